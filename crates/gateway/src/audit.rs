@@ -13,27 +13,34 @@ use base::Wall;
 use base::time::MILLISECOND;
 
 /// Names in one line; a request may have a million.
-pub(crate) const NAMES_MAX: usize = 32;
+pub const NAMES_MAX: usize = 32;
 /// Bytes of a name that are written.
 const NAME_BYTES_MAX: usize = 1024;
 
 /// A line.
-pub(crate) struct Entry<'a> {
-    pub(crate) at: Wall,
-    pub(crate) user: &'a [u8],
-    pub(crate) client: &'a str,
-    /// `resp`, `http`, `zookeeper`, or the name of a service.
-    pub(crate) protocol: &'static str,
-    pub(crate) command: &'static str,
+#[derive(Debug)]
+pub struct Entry<'a> {
+    /// When the request came.
+    pub at: Wall,
+    /// The user's name.
+    pub user: &'a [u8],
+    /// The client's address.
+    pub client: &'a str,
+    /// `resp`, `http`, `zookeeper`, the name of a service, or `service` for a login to one.
+    pub protocol: &'static str,
+    /// The command or the action.
+    pub command: &'static str,
     /// The one that is selected, where there are buckets.
-    pub(crate) bucket: Option<&'a [u8]>,
-    pub(crate) about: Vec<&'a [u8]>,
-    pub(crate) allowed: bool,
+    pub bucket: Option<&'a [u8]>,
+    /// The keys, paths or resources.
+    pub about: Vec<&'a [u8]>,
+    /// Whether the user's rules allow it.
+    pub allowed: bool,
 }
 
 impl Entry<'_> {
     /// Has it written, if there is an audit log.
-    pub(crate) fn note(&self, policy: &Policy) {
+    pub fn note(&self, policy: &Policy) {
         let Some(book) = policy.book.as_ref().filter(|_| policy.audit) else { return };
         let Entry { protocol, command, allowed, .. } = self;
         let names: Vec<String> = self.about.iter().map(|name| quoted(name)).collect();
@@ -55,12 +62,18 @@ fn quoted(bytes: &[u8]) -> String {
     for letter in String::from_utf8_lossy(&bytes[..bytes.len().min(NAME_BYTES_MAX)]).chars() {
         match letter {
             '"' | '\\' => text.extend(['\\', letter]),
-            '\0'..='\x1f' => text.push_str(&format!("\\u{:04x}", letter as u32)),
+            _ if is_formatting(letter) => text.push_str(&format!("\\u{:04x}", letter as u32)),
             letter => text.push(letter),
         }
     }
     text.push('"');
     text
+}
+
+/// Whether a terminal or a reader of lines may act on a character instead of showing it: control
+/// characters, Unicode's separators of lines, and the marks that change the direction of text.
+fn is_formatting(letter: char) -> bool {
+    letter.is_control() || matches!(letter, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 #[cfg(test)]
@@ -70,5 +83,7 @@ mod tests {
     #[test]
     fn a_name_can_not_end_its_text() {
         assert_eq!(quoted(b"a\"b\\c\n\xff"), "\"a\\\"b\\\\c\\u000a\u{fffd}\"");
+        let escaped = r#""\u007f\u0085\u009b\u2028\u202eé""#;
+        assert_eq!(quoted("\x7f\u{85}\u{9b}\u{2028}\u{202e}é".as_bytes()), escaped);
     }
 }

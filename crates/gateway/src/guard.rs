@@ -1,6 +1,7 @@
 //! Who may come in: the users as a gateway knows them, and the proof of a password. All protocols ask here.
 
 use crate::book::{Book, Done, Task};
+use crate::throttle::Throttle;
 use api::Call;
 use api::watch::{Watch, Watched};
 use base::{Bytes, ConnId};
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use wire::visitor::AnonymousAccess;
 
 /// How long a client waits for the book before it is looked at again.
-pub(crate) const LOOK_MS: u64 = 5;
+const LOOK_MS: u64 = 5;
 
 /// The users and limits that all protocols of a node share.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +20,10 @@ pub struct Policy {
     pub book: Option<Arc<Book>>,
     /// Whether the book is told who does what. Default: no.
     pub audit: bool,
+    /// Whether the audit log also records the services' writes of data. Default: no.
+    pub audit_service_writes: bool,
+    /// What slows down the guessing of passwords. Default: nothing.
+    pub throttle: Option<Arc<Throttle>>,
     /// Whether every client needs a password or a certificate. Default: no.
     pub required: bool,
 }
@@ -133,6 +138,36 @@ impl Guard {
         let seals = user.map(|user| user.seals.clone()).unwrap_or_default();
         let task = Task::Prove { password: password.clone(), seals };
         matches!(book.ask(conn, task), Some(Done::Proven(_)))
+    }
+
+    /// Whether a password is right, once it has been judged.
+    pub(crate) fn verdict(
+        &self,
+        conn: ConnId,
+        (name, password): (&[u8], &Bytes),
+        anonymous: AnonymousAccess,
+    ) -> Option<bool> {
+        let is_judged = self.is_judged(conn, (name, password), anonymous);
+        is_judged.then(|| self.is_right(name, password, anonymous))
+    }
+
+    /// Whether a login has its verdict, and the throttle lets the client hear it.
+    pub(crate) fn may_answer(
+        &self,
+        conn: ConnId,
+        (client, user): (&str, &[u8]),
+        verdict: impl FnOnce() -> Option<bool>,
+    ) -> bool {
+        match self.policy.throttle.as_ref().filter(|_| self.knows()).zip(client.parse().ok()) {
+            Some((it, client)) => it.is_due(conn, it.claimant(client, user), verdict),
+            None => verdict().is_some(),
+        }
+    }
+
+    /// The call that ends when a waiting connection should be looked at again.
+    pub(crate) fn pause(&self, conn: ConnId) -> Call {
+        let remaining = self.policy.throttle.as_ref().map(|throttle| throttle.remaining(conn));
+        sleep(remaining.map_or(0, |time| time.as_millis() as u64).clamp(LOOK_MS, 500))
     }
 }
 

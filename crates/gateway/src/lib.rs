@@ -24,11 +24,13 @@
 //! | ZooKeeper connections and four-letter words | `zookeeper/conn.rs`, `zookeeper/words.rs` |
 //! | permission checks | `resp/server/access.rs`, `zookeeper/access.rs` |
 //! | passwords, users and the audit log | `guard.rs`, `book.rs`, `audit.rs` |
+//! | the delay after failed logins | `throttle.rs` |
 
 pub mod accounts;
-mod audit;
+pub mod audit;
 pub mod book;
 pub mod guard;
 pub mod resp;
 mod sampler;
+pub mod throttle;
 pub mod zookeeper;

@@ -1,5 +1,6 @@
 //! What a running service can ask of its node.
 
+use crate::audit::{AuditEntry, Claim, LoginAttempt, LoginKind};
 use crate::caller::{Caller, Connection, Credentials, Denied};
 use crate::metrics::Registry;
 use crate::service::{Action, Service};
@@ -44,6 +45,20 @@ pub trait Host: Send + Sync + 'static {
         on: &str,
         allowed: bool,
     );
+    /// Audits a login, and returns its verdict after the delay that failed logins have caused.
+    fn settle_login(
+        &self,
+        _attempt: LoginAttempt,
+        verdict: Later<Result<Caller, Denied>>,
+    ) -> Later<Result<Caller, Denied>> {
+        verdict
+    }
+    /// See [`Context::audit`].
+    fn record(&self, _service: &'static str, _entry: AuditEntry) {}
+    /// See [`Context::audits_writes`].
+    fn audits_writes(&self) -> bool {
+        false
+    }
     /// See [`Context::redis`].
     fn redis(&self, caller: &Caller) -> Arc<dyn World>;
     /// See [`Context::listeners`].
@@ -137,14 +152,41 @@ impl Context {
         self.host.services()
     }
 
-    /// Logs a client in. A password costs a slow hash only the first time that the node sees it, so
-    /// a protocol without sessions may call this for every request.
+    /// Logs a client in for a session. The audit log names the service as its protocol.
     pub async fn login(
         &self,
         connection: &Connection,
         with: Credentials,
     ) -> Result<Caller, Denied> {
-        self.host.login(connection, with).await
+        self.login_as(LoginKind::Session(self.service), connection, with).await
+    }
+
+    /// Logs a client in. It takes longer after failed logins from the client's address. A password
+    /// costs a slow hash only the first time that the node sees it, so a protocol without sessions
+    /// may call this for every request.
+    pub async fn login_as(
+        &self,
+        kind: LoginKind,
+        connection: &Connection,
+        with: Credentials,
+    ) -> Result<Caller, Denied> {
+        let verdict = self.host.login(connection, with.clone());
+        let attempt = LoginAttempt { kind, connection, claim: Claim::Credentials(&with) };
+        self.host.settle_login(attempt, verdict).await
+    }
+
+    /// Ends a login whose proof the service has checked with the help of [`users`](Context::users).
+    /// Tell the client nothing before it returns.
+    pub async fn finish_login(
+        &self,
+        kind: LoginKind,
+        connection: &Connection,
+        user: &[u8],
+        valid: bool,
+    ) -> Result<Caller, Denied> {
+        let verdict = std::future::ready(self.users().finish_login(connection, user, valid));
+        let attempt = LoginAttempt { kind, connection, claim: Claim::Proof(user) };
+        self.host.settle_login(attempt, Box::pin(verdict)).await
     }
 
     /// Logs the client of an HTTP or gRPC request in.
@@ -154,7 +196,10 @@ impl Context {
         extensions: &Extensions,
     ) -> Result<Caller, Denied> {
         let connection = extensions.get::<Connection>().ok_or(Denied::Login)?;
-        self.login(connection, Credentials::of_headers(headers)?).await
+        let content = headers.get(axum::http::header::CONTENT_TYPE);
+        let is_grpc = content.is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"));
+        let kind = LoginKind::Request(if is_grpc { "grpc" } else { "http" });
+        self.login_as(kind, connection, Credentials::of_headers(headers)?).await
     }
 
     /// The same context, acting under another service's name in [`may`](Context::may) and
@@ -162,6 +207,12 @@ impl Context {
     #[must_use]
     pub fn with_permissions_of(&self, service: &Service) -> Context {
         Context { authority: service.name, ..self.clone() }
+    }
+
+    /// The same for the rules that begin with any other name.
+    #[must_use]
+    pub fn with_authority(&self, authority: &'static str) -> Context {
+        Context { authority, ..self.clone() }
     }
 
     /// Whether the caller may take an action on a resource. Use it to filter lists.
@@ -183,6 +234,23 @@ impl Context {
         }
         let user = || String::from_utf8_lossy(&caller.user).into_owned();
         if allowed { Ok(()) } else { Err(Denied::Permission { user: user(), permission }) }
+    }
+
+    /// Writes a line to the audit log, for what [`authorize`](Context::authorize) does not record.
+    pub fn audit(&self, entry: AuditEntry) {
+        self.host.record(self.authority, entry);
+    }
+
+    /// Whether the audit log is to record writes of data, as `[audit] service_writes` says.
+    pub fn audits_writes(&self) -> bool {
+        self.host.audits_writes()
+    }
+
+    /// Records an allowed write of data, if such writes are audited.
+    pub fn audit_write(&self, caller: &Caller, action: &Action, resources: &[&str]) {
+        if self.audits_writes() {
+            self.audit(AuditEntry::of(caller, action.name, resources));
+        }
     }
 
     /// Connections to this node's Redis gateway that are logged in as the caller and pass no socket.

@@ -13,6 +13,7 @@
 //! | `context` | what a running service can ask of its node |
 //! | `caller` | who is at the other end of a connection |
 //! | `users` | logins by a challenge or an access key, and changes of users |
+//! | `audit` | what a service tells its node about logins, and for the audit log |
 //! | `verifier` | the checks of SCRAM and of MySQL's two password methods |
 //! | [`metrics`] | counters, gauges and histograms for `/metrics` |
 //! | [`backup`] | what a service adds to backups besides its system buckets |
@@ -22,6 +23,7 @@
 //!
 //! `docs/writing-a-service.md` walks through a complete example.
 
+mod audit;
 pub mod backup;
 mod caller;
 pub mod cli;
@@ -34,6 +36,7 @@ mod users;
 mod verifier;
 
 pub use ::handle::peers::{Address, CallError, Node, Peers};
+pub use audit::{AuditEntry, Claim, LoginAttempt, LoginKind};
 pub use caller::{Caller, Connection, Credentials, Denied};
 pub use context::{Context, Host, Settings};
 pub use service::{

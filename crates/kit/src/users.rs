@@ -9,7 +9,7 @@ use std::fmt;
 ///
 /// A protocol with a challenge logs a client in with three steps: get the user's
 /// [`verifiers`](Users::verifiers) or [`access_key`](Users::access_key), check the client's proof,
-/// and report the result to [`finish_login`](Users::finish_login).
+/// and report the result to [`Context::finish_login`](crate::Context::finish_login).
 pub trait Users: Send + Sync + 'static {
     /// Whether a client on this connection must present credentials. If not,
     /// [`Credentials::None`](crate::Credentials) logs it in.
@@ -23,7 +23,7 @@ pub trait Users: Send + Sync + 'static {
     fn access_key(&self, id: &str) -> Later<Result<Option<AccessKey>, Denied>>;
 
     /// Ends a login whose proof the service has checked. It fails unless the proof was `valid` and
-    /// the user is enabled, and then it tells the audit log.
+    /// the user is enabled. Services call it through their context, which audits and throttles it.
     fn finish_login(
         &self,
         connection: &Connection,

@@ -59,6 +59,8 @@ pub struct Setup {
     pub login_required: bool,
     /// Where it is written who does what.
     pub audit: Option<PathBuf>,
+    /// Whether that includes the services' writes of data.
+    pub audit_service_writes: bool,
     /// Who takes the steps of traced requests.
     pub traces: Option<SyncSender<Vec<Span>>>,
     /// How ZooKeeper's clients are served; port and seed are the node's.
@@ -134,6 +136,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let policy = Policy {
         book: Some(Arc::clone(&book)),
         audit: setup.audit.is_some(),
+        audit_service_writes: setup.audit.is_some() && setup.audit_service_writes,
+        throttle: Some(users::throttle()),
         required: setup.login_required,
     };
     let salt_key = users::salt_key(&setup.secret);

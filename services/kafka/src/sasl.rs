@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kit::{Caller, Connection, Context, Credentials, Denied, SCRAM_ITERATIONS, Scram, Verifiers};
 use ring::rand::{SecureRandom, SystemRandom};
 
+const LOGIN: kit::LoginKind = kit::LoginKind::Session("kafka");
 const MECHANISMS: [(&str, Option<Scram>); 3] = [
     ("PLAIN", None),
     ("SCRAM-SHA-256", Some(Scram::Sha256)),
@@ -141,7 +142,8 @@ impl Login {
             Step::ScramFinal(challenge) => {
                 let signature = challenge.check(text?);
                 let user = challenge.user.as_bytes();
-                let caller = context.users().finish_login(connection, user, signature.is_some());
+                let caller =
+                    context.finish_login(LOGIN, connection, user, signature.is_some()).await;
                 let is_incomplete = signature.is_none() && challenge.verifiers.incomplete;
                 self.step =
                     Step::Done(if is_incomplete { Err(Denied::NoVerifier) } else { caller }?);

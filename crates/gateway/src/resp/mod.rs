@@ -173,6 +173,7 @@ impl Gateway for Resp {
             if let Some(book) = &self.server.options.policy.book {
                 book.forget(conn);
             }
+            self.server.options.policy.throttle.iter().for_each(|it| it.forget(conn));
             out.push(FromConn::Close(conn));
         }
     }

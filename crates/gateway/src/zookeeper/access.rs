@@ -7,6 +7,7 @@
 
 use super::Shared;
 use super::request::Request;
+use super::sasl;
 use crate::audit::{Entry, NAMES_MAX};
 use crate::guard::Guard;
 use api::tree::Facts;
@@ -47,17 +48,46 @@ impl Identity {
     }
 
     /// Whether all is known that it takes to allow or refuse a request.
-    pub(super) fn is_ready(&mut self, shared: &Shared, conn: ConnId, asked: &Request) -> bool {
+    /// `nonce` is that of the SASL challenge which the client has to answer.
+    pub(super) fn is_ready(
+        &mut self,
+        shared: &Shared,
+        conn: ConnId,
+        asked: &Request,
+        nonce: Option<&str>,
+    ) -> bool {
         if !shared.guard.knows() {
             return matches!(asked, Request::Ping | Request::Close);
         }
         self.take_certificate(shared);
-        match asked {
-            Request::Auth { scheme, proof } if scheme == "digest" => login(shared, proof)
-                .is_none_or(|(name, password)| {
-                    shared.guard.is_judged(conn, (&name, &password), self.anonymous())
-                }),
+        let (guard, client) = (&shared.guard, &*self.address);
+        match (asked, nonce) {
+            (Request::Auth { scheme, proof }, _) if scheme == "digest" => {
+                match (super_login(shared, proof), login(shared, proof)) {
+                    (Some((name, right)), user) if right || user.is_none() => {
+                        guard.may_answer(conn, (client, name), || Some(right))
+                    }
+                    (_, Some((name, password))) => guard.may_answer(conn, (client, &name), || {
+                        guard.verdict(conn, (&name, &password), self.anonymous())
+                    }),
+                    (_, None) => true,
+                }
+            }
+            (Request::Sasl(token), Some(nonce)) => {
+                let verdict =
+                    || Some(sasl::verify(nonce, token, &shared.options.passwords).is_some());
+                guard.may_answer(conn, (client, sasl::claimed_name(token).as_bytes()), verdict)
+            }
             _ => true,
+        }
+    }
+
+    /// Records a digest that names ZooKeeper's superuser, unless it counts as a user's login.
+    pub(super) fn audit_super(&self, shared: &Shared, proof: &Bytes) {
+        if let Some((name, right)) = super_login(shared, proof)
+            && (right || login(shared, proof).is_none())
+        {
+            self.audit_login(shared, name, right);
         }
     }
 
@@ -67,20 +97,30 @@ impl Identity {
         self.enter(shared, &name, shared.guard.is_right(&name, &password, self.anonymous()))
     }
 
-    /// Takes a name that SASL has proven; false if that is a user who may not come in.
-    pub(super) fn sasl(&mut self, shared: &Shared, name: &[u8]) -> bool {
-        shared.guard.user(name).is_none_or(|user| self.enter(shared, name, user.on))
+    /// Takes the name of a SASL login; false if it is not proven, or a user who may not come in.
+    pub(super) fn sasl(&mut self, shared: &Shared, name: &[u8], proven: bool) -> bool {
+        match shared.guard.user(name) {
+            Some(user) => self.enter(shared, name, proven && user.on),
+            None => {
+                self.audit_login(shared, name, proven);
+                proven
+            }
+        }
     }
 
     fn enter(&mut self, shared: &Shared, user: &[u8], right: bool) -> bool {
         if right {
             self.name = Some(Bytes::copy_from_slice(user));
         }
+        self.audit_login(shared, user, right);
+        right
+    }
+
+    fn audit_login(&self, shared: &Shared, user: &[u8], right: bool) {
         // HTTP's logins were noted where they were judged.
         if !self.http {
             Entry { user, ..self.entry(shared, "auth", right) }.note(&shared.options.policy);
         }
-        right
     }
 
     fn anonymous(&self) -> AnonymousAccess {
@@ -176,6 +216,14 @@ fn login(shared: &Shared, proof: &Bytes) -> Option<(Bytes, Bytes)> {
     let counts = shared.guard.is_ruled() || shared.options.policy.required;
     shared.guard.user(&proof[..colon]).filter(|_| counts)?;
     Some((proof.slice(..colon), proof.slice(colon + 1..)))
+}
+
+/// If a digest's proof names ZooKeeper's superuser: that name, and whether the password is right.
+fn super_login<'a>(shared: &'a Shared, proof: &[u8]) -> Option<(&'a [u8], bool)> {
+    let expected = shared.options.super_digest.as_deref()?;
+    let name = expected.split(':').next()?.as_bytes();
+    let is_named = proof.split(|byte| *byte == b':').next() == Some(name);
+    is_named.then(|| (name, super::digest(proof) == expected))
 }
 
 fn change(op: &Op) -> (PathAccess, &str) {

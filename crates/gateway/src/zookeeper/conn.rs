@@ -5,7 +5,6 @@ use super::reply;
 use super::request::{self, Unread};
 use super::words::WORDS;
 use super::{IDS_BYTES_MAX, OUTPUT_BYTES_MAX, SLOTS_MAX, Shared, digest, sasl};
-use crate::guard::{LOOK_MS, sleep};
 use api::trace::{Begin, Protocol};
 use api::tree::{Call, Client, Reply, Traffic};
 use api::{Consistency, FromConn, Request};
@@ -314,9 +313,9 @@ impl Conn {
         let here = Call::Ping;
         let asked = request::read(code, frame.rest());
         if let Ok(asked) = &asked {
-            if !self.who.is_ready(shared, self.id, asked) {
+            if !self.who.is_ready(shared, self.id, asked, self.nonce.as_deref()) {
                 self.stage = Stage::Waiting;
-                self.send(now, Format::Silent, sleep(LOOK_MS), out);
+                self.send(now, Format::Silent, shared.guard.pause(self.id), out);
                 return Ok(());
             }
             if !self.who.may(shared, op::name(code), asked) {
@@ -398,6 +397,7 @@ impl Conn {
             "digest" => {
                 let id = digest(proof);
                 let is_super = shared.options.super_digest.as_deref() == Some(&id);
+                self.who.audit_super(shared, proof);
                 if !is_super && !self.who.digest(shared, proof) {
                     return Err(Error::AuthFailed);
                 }
@@ -460,10 +460,13 @@ impl Conn {
                 self.nonce = Some(nonce);
                 Some(challenge)
             }
-            Some(nonce) => sasl::verify(&nonce, token, passwords)
-                .filter(|(name, _)| self.is_also(Id::new("sasl", name)).is_ok())
-                .filter(|(name, _)| self.who.sasl(shared, name.as_bytes()))
-                .map(|(_, proof)| proof),
+            Some(nonce) => {
+                let proven = sasl::verify(&nonce, token, passwords)
+                    .filter(|(name, _)| self.is_also(Id::new("sasl", name)).is_ok());
+                let name = sasl::claimed_name(token);
+                let admitted = self.who.sasl(shared, name.as_bytes(), proven.is_some());
+                proven.filter(|_| admitted).map(|(_, proof)| proof)
+            }
         };
         self.ask(now, Format::Silent, Call::Proven(self.by.clone()), out);
         // A token is its length and its bytes; none has the length -1.

@@ -279,6 +279,7 @@ impl Gateway for ZooKeeper {
             if let Some(book) = &self.shared.options.policy.book {
                 book.forget(conn);
             }
+            self.shared.options.policy.throttle.iter().for_each(|it| it.forget(conn));
             out.push(FromConn::Close(conn));
         }
     }

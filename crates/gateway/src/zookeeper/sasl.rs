@@ -32,6 +32,12 @@ pub fn verify(
     SERVICE.verify(nonce, answer, passwords)
 }
 
+/// The name in a client's answer, which may not be proven. It is empty if there is none.
+pub fn claimed_name(answer: &[u8]) -> String {
+    let fields = std::str::from_utf8(answer).ok().and_then(directives);
+    fields.and_then(|mut fields| fields.remove("username")).unwrap_or_default()
+}
+
 impl Service {
     fn verify(
         self,

@@ -316,6 +316,7 @@ impl Loaded {
             peers,
             secret,
             audit: self.path("audit.file"),
+            audit_service_writes: self.text("audit.service_writes") == "on",
             collector: match self.values.get("traces.endpoint") {
                 Some((Value::Text(url), _)) => Some(Collector::parse(url).expect("it was read")),
                 _ => None,

@@ -76,6 +76,8 @@ pub struct Config {
     pub secret: String,
     /// Where it is written who does what.
     pub audit: Option<PathBuf>,
+    /// Whether that includes the services' writes of data.
+    pub audit_service_writes: bool,
     /// Where the steps of traced requests go.
     pub collector: Option<Collector>,
     /// TLS listeners.

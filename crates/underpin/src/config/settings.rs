@@ -376,8 +376,20 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Path,
         default: "",
         about: &[
-            "The audit log: one line of JSON for each login, write, administrative command and",
-            "refusal, on any protocol. To rotate it, rename the file and restart the node.",
+            "The audit log: one line of JSON for each login, administrative change and refusal on",
+            "any protocol, and for each write of keys or of the tree. To rotate it, rename the",
+            "file and restart the node.",
+        ],
+    },
+    Setting {
+        full_name: "audit.service_writes",
+        section: "audit",
+        key: "service_writes",
+        kind: Kind::Choice(&["off", "on"]),
+        default: "off",
+        about: &[
+            "Whether the audit log also records the services' writes of data: SQL statements that",
+            "change rows, uploads and deletions of objects, and requests that produce records.",
         ],
     },
     Setting {

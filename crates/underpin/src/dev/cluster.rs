@@ -140,6 +140,7 @@ impl Cluster {
             password: self.password.clone(),
             login_required: false,
             audit: None,
+            audit_service_writes: false,
             traces: None,
             // Only this machine can ask.
             tree: zookeeper::Options {

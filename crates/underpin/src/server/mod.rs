@@ -130,6 +130,7 @@ fn setup(
         password: config.password.clone(),
         login_required: config.login_required,
         audit: config.audit.clone(),
+        audit_service_writes: config.audit_service_writes,
         traces,
         tree: zookeeper(config),
         tuning: Tuning::among(config, nodes).within(descriptors::raise(), nodes),

@@ -1,5 +1,6 @@
 //! The node as services see it.
 
+use super::logins::{self, Logins};
 use super::nodes::{Listeners, Nodes};
 use super::users::NodeUsers;
 use api::{Call, Consistency, Reply};
@@ -47,6 +48,7 @@ pub struct NodeHost {
     accounts: SharedAccounts,
     access: Access,
     users: NodeUsers,
+    logins: Logins,
     nodes: Nodes,
     directory: PathBuf,
     dev: bool,
@@ -69,12 +71,14 @@ impl NodeHost {
         let accounts = Accounts::new(access.policy.clone(), access.password.clone());
         let accounts = SharedAccounts(Arc::new(Mutex::new(accounts)));
         let bound = listeners.plain.values().chain(listeners.tls.values()).copied();
+        let metrics = Registry::default();
         NodeHost {
+            logins: Logins::new(access.policy.clone(), &metrics),
             database: adapter::database(world, Arc::new(LocalNode(node.clone()))),
             users: NodeUsers::new(node.clone(), accounts.clone(), access.clone(), dev),
             nodes: Nodes::start(node.clone(), listeners),
             node,
-            metrics: Registry::default(),
+            metrics,
             accounts,
             access,
             directory,
@@ -101,6 +105,10 @@ impl NodeHost {
                 _ => (default, Proof::Password(token)),
             },
         }
+    }
+
+    fn has_read_users(&self) -> bool {
+        self.access.policy.book.as_ref().is_none_or(|book| book.generation() > 0)
     }
 
     /// Compares digests, so that the time it takes says nothing about the password.
@@ -158,10 +166,7 @@ impl kit::Host for NodeHost {
                 let login = attempt.accounts.locked().login(id, &caller.user, &proof, anonymous);
                 match login {
                     Login::Accepted => return Ok(caller),
-                    Login::Refused => {
-                        attempt.accounts.audit(&caller, "service", "auth", "", false);
-                        return Err(Denied::Login);
-                    }
+                    Login::Refused => return Err(Denied::Login),
                     Login::Pending if began.elapsed() > LOGIN_MAX => {
                         return Err(Denied::Unavailable);
                     }
@@ -184,6 +189,31 @@ impl kit::Host for NodeHost {
         allowed: bool,
     ) {
         self.accounts.audit(caller, service, action.name, on, allowed);
+    }
+
+    fn settle_login(
+        &self,
+        kit::LoginAttempt { kind, connection, claim }: kit::LoginAttempt,
+        verdict: Later<Result<Caller, Denied>>,
+    ) -> Later<Result<Caller, Denied>> {
+        let (user, is_guess) = match claim {
+            kit::Claim::Proof(user) => (Bytes::copy_from_slice(user), true),
+            kit::Claim::Credentials(credentials) => {
+                let (user, proof) = self.claim(connection, credentials.clone());
+                // A client that gives up on a node that is still starting has not failed.
+                (user, matches!(proof, Proof::Password(_)) && self.has_read_users())
+            }
+        };
+        let attempt = logins::Attempt { kind, address: connection.address, user, is_guess };
+        self.logins.settle(attempt, verdict)
+    }
+
+    fn record(&self, service: &'static str, entry: kit::AuditEntry) {
+        logins::record(&self.access.policy, service, entry);
+    }
+
+    fn audits_writes(&self) -> bool {
+        self.access.policy.audit_service_writes
     }
 
     fn redis(&self, caller: &Caller) -> Arc<dyn World> {
@@ -278,6 +308,6 @@ impl adapter::Node for LocalNode {
     }
 }
 
-fn wall_clock() -> Duration {
+pub(super) fn wall_clock() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }

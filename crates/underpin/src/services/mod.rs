@@ -12,6 +12,7 @@
 pub mod commands;
 pub mod hooks;
 mod host;
+mod logins;
 mod nodes;
 mod running;
 mod threads;

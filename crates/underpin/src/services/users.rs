@@ -147,7 +147,6 @@ impl kit::Users for NodeUsers {
         if valid && self.0.accounts.locked().user(user).is_some_and(|user| user.on) {
             return Ok(caller);
         }
-        self.0.accounts.audit(&caller, "service", "auth", "", false);
         Err(Denied::Login)
     }
 

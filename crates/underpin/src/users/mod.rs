@@ -18,6 +18,12 @@ pub fn book() -> Arc<Book> {
     Arc::new(Book::new(seal::random()))
 }
 
+/// A throttle that knows of no failed login yet.
+pub fn throttle() -> Arc<gateway::throttle::Throttle> {
+    let started = std::time::Instant::now();
+    Arc::new(gateway::throttle::Throttle::new(seal::random(), move || started.elapsed()))
+}
+
 /// The key from which users without verifiers get their SCRAM salts.
 pub fn salt_key(cluster_secret: &str) -> hmac::Key {
     let secret = hmac::Key::new(hmac::HMAC_SHA256, cluster_secret.as_bytes());

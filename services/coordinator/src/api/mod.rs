@@ -84,6 +84,9 @@ impl Session {
     fn allowed(&self, action: &Action, resource: &str) -> Result<&Coordinator> {
         plan::check_id(if *action == TOPICS { "topic" } else { "gid" }, resource)?;
         self.node.context.authorize(&self.caller, action, resource)?;
+        if *action == RUN {
+            self.node.context.audit_write(&self.caller, action, &[resource]);
+        }
         Ok(&self.node.coordinator)
     }
 

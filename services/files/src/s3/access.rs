@@ -11,11 +11,12 @@ use crate::namespace::Bucket;
 use crate::rules::policy::{Effect, Policy};
 use axum::http::StatusCode;
 use bytes::Bytes;
-use kit::{AccessKey, Action, Caller, Connection};
+use kit::{AccessKey, Action, AuditEntry, Caller, Connection, LoginKind};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{HttpResponse, S3Request, S3Result};
 use std::cell::Cell;
+use std::net::SocketAddr;
 
 pub const READ: Action = action("read", "Download objects (BUCKET/KEY)", false);
 pub const WRITE: Action = action("write", "Upload and tag objects (BUCKET/KEY)", false);
@@ -24,8 +25,10 @@ pub const LIST: Action = action("list", "List the keys with a prefix (BUCKET/PRE
 pub const MANAGE: Action =
     action("manage", "Create, configure and delete a bucket (BUCKET/)", true);
 pub const STATUS: Action = action("status", "See capacity and repair (cluster)", false);
-pub const BACKUP: Action = action("backup", "Save and restore all files' bytes (cluster)", false);
+pub const BACKUP: Action = action("backup", "Save and restore all files' bytes (cluster)", true);
 pub const ACTIONS: &[Action] = &[READ, WRITE, DELETE, LIST, MANAGE, STATUS, BACKUP];
+
+const LOGIN: LoginKind = LoginKind::Request("s3");
 
 /// An action of the cluster's rules, with the operation's name in bucket policies.
 pub type Permission = (Action, &'static str);
@@ -35,6 +38,7 @@ pub struct Visit<'a> {
     api: &'a Api,
     /// `None` without a login.
     caller: Option<Caller>,
+    address: SocketAddr,
     name: String,
     bucket: Option<Bucket>,
     policy: Option<Policy>,
@@ -47,7 +51,7 @@ tokio::task_local! {
 }
 
 impl Api {
-    /// Lets the library answer a request, and tells the audit log of a wrong key or signature.
+    /// Lets the library answer a request, and reports a wrong key or signature as a failed login.
     pub(super) async fn audit_login(
         &self,
         connection: &Connection,
@@ -62,7 +66,7 @@ impl Api {
             if body.contains("<Code>SignatureDoesNotMatch<")
                 || body.contains("<Code>InvalidAccessKeyId<")
             {
-                drop(self.context.users().finish_login(connection, &user, false));
+                drop(self.context.finish_login(LOGIN, connection, &user, false).await);
             }
         }
         Ok(response)
@@ -84,13 +88,14 @@ impl Api {
         let (caller, bucket) = (self.caller(who).await?, self.namespace.bucket(name).await?);
         let policy = bucket.as_ref().and_then(|bucket| bucket.policy.as_ref());
         let policy = policy.map(|json| Policy::parse(json, name)).transpose()?;
-        Ok(Visit { api: self, caller, name: name.to_owned(), bucket, policy })
+        let address = who.arrival.connection.address;
+        Ok(Visit { api: self, caller, address, name: name.to_owned(), bucket, policy })
     }
 
     pub(super) async fn caller(&self, who: &Credentials) -> Result<Option<Caller>> {
         let Some(id) = &who.access_key else { return Ok(who.arrival.caller.clone()) };
         let user = self.access_key(id).await?.user;
-        Ok(Some(self.context.users().finish_login(&who.arrival.connection, &user, true)?))
+        Ok(Some(self.context.finish_login(LOGIN, &who.arrival.connection, &user, true).await?))
     }
 
     async fn access_key(&self, id: &str) -> Result<AccessKey> {
@@ -145,17 +150,31 @@ impl Visit<'_> {
         let in_policy = if key.is_empty() || action == LIST { &self.name } else { &resource };
         let user = self.caller.as_ref().map(|caller| &caller.user[..]);
         let effect = self.policy.as_ref().and_then(|it| it.effect(user, operation, in_policy));
+        let audit = |allowed| {
+            let (user, resources) = (user.unwrap_or_default(), &[&*resource]);
+            let (address, action) = (self.address, action.name);
+            self.api.context.audit(AuditEntry { user, address, action, resources, allowed });
+        };
         // A policy cannot lock out those who could repair it.
         match (effect.filter(|_| action != MANAGE || !operation.ends_with("Policy")), &self.caller)
         {
             (Some(Effect::Deny), _) => {
                 let why = format!("The bucket's policy denies {operation}.");
-                Err(Error::new(Code::AccessDenied, why))
+                audit(false);
+                return Err(Error::new(Code::AccessDenied, why));
             }
-            (Some(Effect::Allow), _) if action != MANAGE => Ok(()),
-            (_, Some(caller)) => Ok(self.api.context.authorize(caller, &action, &resource)?),
-            (_, None) => Err(unsigned()),
+            (Some(Effect::Allow), _) if action != MANAGE => {}
+            (_, Some(caller)) => self.api.context.authorize(caller, &action, &resource)?,
+            (_, None) => {
+                audit(false);
+                return Err(unsigned());
+            }
         }
+        let writes = || matches!(action, WRITE | DELETE) && !operation.starts_with("s3:List");
+        if self.api.context.audits_writes() && writes() {
+            audit(true);
+        }
+        Ok(())
     }
 
     /// Checks that the client may know of the bucket. Clients ask about it before they use it, so

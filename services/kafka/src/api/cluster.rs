@@ -155,6 +155,7 @@ async fn find(
         && (call.may(&WRITE, name) || call.may(&MANAGE, name));
     match catalog.get(name).await {
         Err(topics::Error::NoSuchTopic(_)) if may_create => {
+            call.broker.context.audit(kit::AuditEntry::of(&call.caller, MANAGE.name, &[name]));
             let created = catalog.get_or_create(name, options.partitions, Config::default()).await;
             created.map_err(|_| Code::LEADER_NOT_AVAILABLE.into())
         }

@@ -75,6 +75,7 @@ pub async fn delete(call: &Call, request: DeleteGroupsRequest) -> DeleteGroupsRe
     for group in distinct(request.groups) {
         let delete = async {
             call.authorize(&GROUP, &group)?;
+            call.broker.context.audit(kit::AuditEntry::of(&call.caller, "delete-group", &[&group]));
             // The row does not list members that are still in their first rebalance.
             let check = |group: &Group, version| match group.member_count() {
                 0 if version == Version::ABSENT => Err(Code::GROUP_ID_NOT_FOUND),

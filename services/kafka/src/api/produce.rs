@@ -73,6 +73,11 @@ impl Producing<'_> {
         for asked in &self.request.topics {
             topics.push(self.call.topic(&asked.name, asked.id, Some(&WRITE)).await);
         }
+        let context = &self.call.broker.context;
+        if context.audits_writes() && topics.iter().any(Result::is_ok) {
+            let names: Vec<&str> = topics.iter().flatten().map(|topic| &*topic.name).collect();
+            context.audit_write(&self.call.caller, &WRITE, &names);
+        }
         let (mut work, mut turns) = (Vec::new(), turns.into_iter());
         for (asked, topic) in self.request.topics.iter().zip(&topics) {
             for (partition, turn) in asked.partitions.iter().zip(&mut turns) {

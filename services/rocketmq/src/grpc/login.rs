@@ -4,7 +4,9 @@ use crate::error::Result;
 use crate::proto::Code;
 use axum::http::request::Parts;
 use hmac::{Hmac, KeyInit, Mac};
-use kit::{Caller, Connection, Context, Credentials, Denied};
+use kit::{Caller, Connection, Context, Credentials, Denied, LoginKind};
+
+const LOGIN: LoginKind = LoginKind::Request("rocketmq");
 
 pub async fn login(context: &Context, head: &Parts) -> Result<Caller> {
     let connection = head.extensions.get::<Connection>().ok_or(Denied::Login)?;
@@ -17,10 +19,10 @@ pub async fn login(context: &Context, head: &Parts) -> Result<Caller> {
         Some(key) => {
             // The time is not compared with ours: Python's client sends its local time as UTC.
             let valid = is_signed(&key.secret, header(head, "x-mq-date-time"), field("Signature="));
-            users.finish_login(connection, &key.user, valid)
+            context.finish_login(LOGIN, connection, &key.user, valid).await
         }
         // Python's client signs even without credentials, and any key will do for an open cluster.
-        None => context.login(connection, Credentials::None).await,
+        None => context.login_as(LOGIN, connection, Credentials::None).await,
     };
     login.map_err(|denied| match denied {
         Denied::Login => Code::Unauthorized

@@ -46,6 +46,7 @@ pub async fn send(call: &Call, request: SendMessageRequest) -> Result<SendMessag
             Code::BadRequest.because(format!("got {count} messages, expected 1 to {BATCH_MAX}"))
         );
     }
+    audit(call, &request.messages);
     let mut entries: Vec<SendResultEntry> = Vec::new();
     let mut failure = None;
     for message in &request.messages {
@@ -62,6 +63,21 @@ pub async fn send(call: &Call, request: SendMessageRequest) -> Result<SendMessag
         status: Status::overall(entries.iter().map(|it| &it.status)),
         entries,
     })
+}
+
+/// Writes one line for a request. A refusal gets its own when the message is sent.
+fn audit(call: &Call, messages: &[Message]) {
+    let rules = &call.broker.rules;
+    if !rules.audits_writes() {
+        return;
+    }
+    let names = messages.iter().map(|message| call.name(message.topic.as_ref()));
+    let names: std::collections::BTreeSet<_> = names.collect();
+    let allowed = names.iter().map(|name| &**name).filter(|it| rules.may(&call.caller, &WRITE, it));
+    let allowed: Vec<&str> = allowed.collect();
+    if !allowed.is_empty() {
+        rules.audit_write(&call.caller, &WRITE, &allowed);
+    }
 }
 
 async fn send_one(call: &Call, message: &Message) -> Result<SendResultEntry> {

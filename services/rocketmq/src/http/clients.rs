@@ -50,6 +50,7 @@ struct Settle {
 
 pub async fn send(call: Call) -> Reply {
     let (topic, broker, send) = (call.topic(&WRITE).await?, &call.broker, call.json::<Send>()?);
+    broker.rules.audit_write(&call.caller, &WRITE, &[&topic.name]);
     let body = match (send.body, send.body_base64) {
         (Some(text), None) => Some(text.into_bytes()),
         (None, Some(encoded)) => base::base64::decode(&encoded),

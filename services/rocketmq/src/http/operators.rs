@@ -58,7 +58,10 @@ pub async fn groups(call: Call) -> Reply {
 }
 
 pub async fn reset(call: Call) -> Reply {
-    call.queue().await?.1.reset().await?;
+    let (topic, queue) = call.queue().await?;
+    let about = [call.parameter("group"), &topic.name];
+    call.broker.rules.audit(kit::AuditEntry::of(&call.caller, "reset-group", &about));
+    queue.reset().await?;
     Ok(Json(json!({})))
 }
 
@@ -89,6 +92,8 @@ pub async fn resolve(call: Call) -> Reply {
         return Err(Code::BadRequest.because(format!("give at most {BATCH_MAX} ids")));
     }
     let positions: Vec<_> = request.ids.iter().map(|id| position(id)).collect::<Result<_>>()?;
+    let about = [call.parameter("group"), call.parameter("topic")];
+    call.broker.rules.audit(kit::AuditEntry::of(&call.caller, "resolve-dead-letters", &about));
     Ok(Json(json!({"count": queue.resolve(&positions, request.replay).await?})))
 }
 

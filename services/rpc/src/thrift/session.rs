@@ -111,7 +111,8 @@ impl Session {
     async fn login(&mut self, mut arguments: Arguments) -> Result<()> {
         let (user, password) = (arguments.bytes(1)?, arguments.bytes(2)?);
         let credentials = Credentials::Password { user, password };
-        self.server.context.login(&self.client, credentials.clone()).await?;
+        let kind = kit::LoginKind::Session("thrift");
+        self.server.context.login_as(kind, &self.client, credentials.clone()).await?;
         self.credentials = credentials;
         self.streams.clear();
         Ok(())
@@ -143,7 +144,8 @@ impl Session {
         let (server, client) = (Arc::clone(&self.server), self.client.clone());
         let credentials = self.credentials.clone();
         async move {
-            let caller = server.context.login(&client, credentials).await?;
+            let kind = kit::LoginKind::Request("thrift");
+            let caller = server.context.login_as(kind, &client, credentials).await?;
             Ok(Call::new(server, caller, consistency, token))
         }
     }

@@ -18,6 +18,8 @@ use std::time::Duration;
 pub const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most that a client may send in one packet before it has logged in.
 pub const LOGIN_PACKET_MAX: usize = 128 << 10;
+const LOGIN: kit::LoginKind = kit::LoginKind::Session("mysql");
+
 /// What the server has told a client in its greeting.
 #[derive(Clone, Copy)]
 pub struct Greeting {
@@ -90,7 +92,7 @@ async fn authenticate(
 ) -> Result<Caller, Denied> {
     let (context, users) = (&engine.context, engine.context.users());
     if peer.certified_user.as_ref() == Some(&login.user) {
-        return context.login(peer, Credentials::None).await;
+        return context.login_as(LOGIN, peer, Credentials::None).await;
     }
     // The call waits until the node knows the users, so it comes before the list is read.
     let (mut user, mut verifiers) = (&login.user[..], users.verifiers(peer, &login.user).await?);
@@ -103,7 +105,7 @@ async fn authenticate(
         true => verifiers.check_mysql_sha2(nonce, &login.proof),
         false => verifiers.check_mysql_native(nonce, &login.proof),
     };
-    let result = users.finish_login(peer, user, valid);
+    let result = context.finish_login(LOGIN, peer, user, valid).await;
     result.map_err(|denied| if verifiers.incomplete { Denied::NoVerifier } else { denied })
 }
 

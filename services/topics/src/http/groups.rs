@@ -61,6 +61,7 @@ pub(super) async fn reset(session: Session, Path(name): Path<String>, body: Body
     let (Reset { topic, partition, to }, topics) = (parse(body).await?, &session.topics);
     session.authorize(&GROUP, &name)?;
     session.authorize(&READ, &topic)?;
+    session.context.audit(kit::AuditEntry::of(&session.caller, "reset-group", &[&name, &topic]));
     let (topic, committed_ms) = (topics.catalog().get(&topic).await?, topics.now_ms().await?);
     let mut offsets = Offsets::new();
     for index in partition.map_or(0..=topic.partitions - 1, |one| one..=one) {
@@ -85,6 +86,7 @@ pub(super) async fn reset(session: Session, Path(name): Path<String>, body: Body
 
 pub(super) async fn delete(session: Session, Path(name): Path<String>) -> Answer {
     session.authorize(&GROUP, &name)?;
+    session.context.audit(kit::AuditEntry::of(&session.caller, "delete-group", &[&name]));
     session.topics.groups().delete(&name, None).await?;
     Ok(Json(json!({"name": name})))
 }

@@ -25,6 +25,7 @@ pub(super) async fn deliver(
     body: Body,
 ) -> Answer {
     session.authorize(&WRITE, &name)?;
+    session.context.audit_write(&session.caller, &WRITE, &[&name]);
     let header = |name| {
         let value = headers.get(name).filter(|value| !value.is_empty())?;
         Some(Bytes::from_iter(percent_decode(value.as_bytes())))

@@ -54,6 +54,7 @@ pub(super) struct Page {
 /// Each partition's records are appended as one batch. Those without a key share a partition.
 pub(super) async fn produce(session: Session, Path(name): Path<String>, body: Body) -> Answer {
     session.authorize(&WRITE, &name)?;
+    session.context.audit_write(&session.caller, &WRITE, &[&name]);
     let (Produce { records }, topics) = (parse(body).await?, &session.topics);
     if records.len() > RECORDS_MAX {
         return Err(invalid(format!(

@@ -144,8 +144,8 @@ fn request(
         }
         Ok(Ready::Later) => {
             let context = Context { now, db: conn.state.db, spec };
-            let ms = crate::guard::LOOK_MS;
-            return send_and_retry(conn, server, &context, sleep(ms), args, cost, out);
+            let pause = server.guard.pause(conn.id);
+            return send_and_retry(conn, server, &context, pause, args, cost, out);
         }
         Err(wrong) => return refuse(conn, server, wrong),
     };

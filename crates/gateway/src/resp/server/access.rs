@@ -115,7 +115,9 @@ pub fn ready(
     }
     if !about_users
         && let Some((user, password)) = credentials(args)
-        && !server.guard.is_judged(conn.id, (&user, &password), conn.origin.anonymous)
+        && !server.guard.may_answer(conn.id, (&conn.address, &user), || {
+            server.guard.verdict(conn.id, (&user, &password), conn.origin.anonymous)
+        })
     {
         return Ok(Ready::Later);
     }

@@ -1,0 +1,55 @@
+//! What a service tells its node about logins, and for the audit log.
+
+use crate::{Caller, Connection, Credentials};
+use std::net::SocketAddr;
+
+/// A line of the audit log. It names resources, and never holds values or passwords.
+#[derive(Clone, Copy, Debug)]
+pub struct AuditEntry<'a> {
+    /// The user's name. It is empty for a client without a login.
+    pub user: &'a [u8],
+    /// The client's address.
+    pub address: SocketAddr,
+    /// What it has asked for.
+    pub action: &'static str,
+    /// What that concerns.
+    pub resources: &'a [&'a str],
+    /// Whether it was allowed.
+    pub allowed: bool,
+}
+
+impl<'a> AuditEntry<'a> {
+    /// The entry for something that a caller was allowed to do.
+    pub fn of(caller: &'a Caller, action: &'static str, resources: &'a [&'a str]) -> Self {
+        AuditEntry { user: &caller.user, address: caller.address, action, resources, allowed: true }
+    }
+}
+
+/// How a protocol logs its clients in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoginKind {
+    /// Once for a session, on the protocol with this name. Each login is audited.
+    Session(&'static str),
+    /// With every request. A connection's repeated logins are audited once a minute.
+    Request(&'static str),
+}
+
+/// A login whose verdict the node has to record, and perhaps to delay.
+#[derive(Debug)]
+pub struct LoginAttempt<'a> {
+    /// The protocol.
+    pub kind: LoginKind,
+    /// The client.
+    pub connection: &'a Connection,
+    /// Who it claims to be.
+    pub claim: Claim<'a>,
+}
+
+/// Who a client claims to be.
+#[derive(Debug)]
+pub enum Claim<'a> {
+    /// The user of these credentials.
+    Credentials(&'a Credentials),
+    /// This user, with a proof that the service has checked.
+    Proof(&'a [u8]),
+}
