@@ -151,9 +151,9 @@ def test_a_user_has_only_what_was_granted(db, database):
         ("DELETE FROM open", 1142),
         ("DROP TABLE open", 1142),
         ("CREATE DATABASE other", 1044),
-        ("GRANT ALL ON *.* TO app", 1227),
+        ("GRANT ALL ON *.* TO app", 1045),
         ("SET GLOBAL read_only = 1", 1227),
-        (f"KILL {db.thread_id()}", 1094),
+        (f"KILL {db.thread_id()}", 1095),
     ]:
         assert (statement, error_of(rows, app, statement)) == (statement, code)
     app = connect(**login)

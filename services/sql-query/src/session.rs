@@ -127,6 +127,12 @@ pub enum Privilege {
     Update,
     /// It removes rows.
     Delete,
+    /// It locks rows with FOR UPDATE.
+    LockRows,
+    /// It is an UPDATE of several tables, and either reads or changes this one.
+    SelectOrUpdate,
+    /// It is a DELETE of several tables, and either reads this one or removes its rows.
+    SelectOrDelete,
 }
 
 /// The scope that was written before the name of a system variable.

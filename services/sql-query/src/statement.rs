@@ -109,6 +109,11 @@ impl Statement {
         matches!(self.0.body, Body::Insert(_) | Body::Change(_))
     }
 
+    /// Returns whether it is the EXPLAIN of a statement.
+    pub fn explains(&self) -> bool {
+        self.0.explain.is_some()
+    }
+
     /// Returns whether it sets user variables.
     pub fn assigns_variables(&self) -> bool {
         self.0.assigns || !self.0.into.is_empty()

@@ -3,10 +3,15 @@
 //! `GRANT SELECT ON shop.*` is the rule `%S~sql:select:shop.*`. In a rule's names, every byte but
 //! letters, digits, `_`, `-` and `$` is written as `%XX`, so that a name cannot hold a separator or
 //! a wildcard.
+//!
+//! Earlier releases accepted some grants without storing them, and asked for fewer privileges than
+//! MySQL. Rules keep that meaning, unless their user also has [`STRICT_RULE`], which a user's first
+//! GRANT adds.
 
-use kit::{Action, Caller, Context};
+use kit::{Action, AuditEntry, Caller, Context};
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
+use std::collections::BTreeSet;
 
 const fn action(name: &'static str, about: &'static str, audited: bool) -> Action {
     Action { name, about, audited }
@@ -19,10 +24,12 @@ pub const DELETE: Action = action("delete", "Remove rows from DATABASE.TABLE", f
 pub const CREATE: Action = action("create", "Create the table or view DATABASE.TABLE", true);
 pub const DROP: Action = action("drop", "Drop or truncate DATABASE.TABLE", true);
 pub const ALTER: Action = action("alter", "Change the definition of DATABASE.TABLE", true);
-pub const INDEX: Action = action("index", "Add and drop indexes of DATABASE.TABLE", false);
+pub const INDEX: Action = action("index", "Add and drop indexes of DATABASE.TABLE", true);
 pub const REFERENCES: Action = action("references", "Add a foreign key to DATABASE.TABLE", false);
 pub const TEMPORARY: Action = action("temporary", "Create the temporary DATABASE.TABLE", false);
 pub const LOCK: Action = action("lock", "Use LOCK TABLES on DATABASE.TABLE", false);
+pub const SHOW_VIEW: Action =
+    action("showview", "Read the definition of the view DATABASE.TABLE", false);
 pub const PROCESS: Action = action("process", "See the statements of all users; on server", false);
 pub const REPLICATE: Action =
     action("replicate", "Read the binlog, which has the changes of all tables; on server", true);
@@ -31,15 +38,20 @@ pub const ADMIN: Action =
 
 pub const ACTIONS: &[Action] = &[
     SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES, TEMPORARY, LOCK,
-    PROCESS, REPLICATE, ADMIN,
+    SHOW_VIEW, PROCESS, REPLICATE, ADMIN,
 ];
+
+/// It allows nothing. It is no rule of `sql`, so that earlier releases do not take it for a grant.
+pub const STRICT_RULE: &str = "mysql:strict:privileges";
+const STRICT: Action = action("strict", "", false);
 
 /// The resource of the actions that concern no database.
 pub const SERVER: &str = "server";
 pub const INFORMATION_SCHEMA: &str = "information_schema";
 
 /// The actions that make a table visible to a user.
-const ON_TABLES: [Action; 8] = [SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX];
+const ON_TABLES: [Action; 10] =
+    [SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES, SHOW_VIEW];
 
 /// What one session may do. The rules are looked up at each use.
 #[derive(Clone)]
@@ -86,7 +98,7 @@ impl Access {
     }
 
     pub fn may(&self, action: &Action, table: &TableName) -> bool {
-        self.allows(action, &table_resource(&table.database, &table.name))
+        self.allows(action, &resource_of(table))
     }
 
     pub fn may_on_server(&self, action: &Action) -> bool {
@@ -101,21 +113,75 @@ impl Access {
     /// Whether the user has any privilege on all tables of a database.
     pub fn sees_all_in(&self, database: &str) -> bool {
         let resource = database_resource(database);
-        database == INFORMATION_SCHEMA || ON_TABLES.iter().any(|it| self.allows(it, &resource))
+        let mut actions = ON_TABLES.iter().chain(&[LOCK, TEMPORARY]);
+        database == INFORMATION_SCHEMA || actions.any(|it| self.allows(it, &resource))
+    }
+
+    /// Whether `information_schema` shows the columns of a table that the user sees.
+    pub fn sees_columns(&self, table: &TableName) -> bool {
+        [SELECT, INSERT, UPDATE, REFERENCES].iter().any(|it| self.may(it, table))
+            || !self.is_strict()
+    }
+
+    /// Whether `information_schema` shows the query of a view that the user sees.
+    pub fn sees_definition(&self, view: &TableName, definer: &str) -> bool {
+        self.may(&SHOW_VIEW, view) && self.may(&SELECT, view)
+            || definer == self.user
+            || !self.is_strict()
+    }
+
+    /// Whether the user needs all privileges that MySQL asks for.
+    pub fn is_strict(&self) -> bool {
+        let may = |caller| self.context.with_authority("mysql").may(caller, &STRICT, "privileges");
+        self.caller.as_ref().is_some_and(may)
+    }
+
+    /// Checks a privilege that only strict users need.
+    pub fn require_if_strict(&self, action: &Action, table: &TableName) -> Result<()> {
+        if self.is_strict() { self.require(action, table) } else { Ok(()) }
+    }
+
+    /// Checks FOR UPDATE, apart from SELECT.
+    pub fn require_locking_read(&self, table: &TableName) -> Result<()> {
+        let may_lock = [UPDATE, DELETE, LOCK].iter().any(|it| self.may(it, table));
+        if may_lock || !self.is_strict() || self.authorize(&LOCK, &resource_of(table)) {
+            return Ok(());
+        }
+        Err(self.table_denied("SELECT with locking clause", &table.name))
+    }
+
+    /// Checks a privilege that MySQL grants only on databases, and refuses in their name.
+    pub fn require_in_database(&self, action: &Action, table: &TableName) -> Result<()> {
+        self.require(action, table).map_err(|_| self.database_denied(&table.database))
+    }
+
+    /// Records something that no permission stands for.
+    pub fn audit(&self, action: &'static str, resource: &str, allowed: bool) {
+        if let Some(caller) = &self.caller {
+            self.context
+                .audit(AuditEntry { allowed, ..AuditEntry::of(caller, action, &[resource]) });
+        }
+    }
+
+    /// Records an allowed change of these tables' rows, if such writes are audited.
+    pub fn audit_write<'a>(&self, action: &Action, tables: impl Iterator<Item = &'a TableName>) {
+        let Some(caller) = &self.caller else { return };
+        let resources: BTreeSet<String> = tables.map(resource_of).collect();
+        if !resources.is_empty() {
+            let resources: Vec<&str> = resources.iter().map(String::as_str).collect();
+            self.context.audit_write(caller, action, &resources);
+        }
     }
 
     pub fn require(&self, action: &Action, table: &TableName) -> Result<()> {
         if table.database.eq_ignore_ascii_case(INFORMATION_SCHEMA) && *action != SELECT {
             return Err(self.database_denied(INFORMATION_SCHEMA));
         }
-        if self.authorize(action, &table_resource(&table.database, &table.name)) {
+        if self.authorize(action, &resource_of(table)) {
             return Ok(());
         }
-        let (verb, who) = (action.name.to_uppercase(), self.account());
-        Err(Error::new(
-            1142,
-            format!("{verb} command denied to user {who} for table '{}'", table.name),
-        ))
+        let verb = if *action == SHOW_VIEW { "SHOW VIEW" } else { &action.name.to_uppercase() };
+        Err(self.table_denied(verb, &table.name))
     }
 
     pub fn require_database(&self, action: &Action, database: &str) -> Result<()> {
@@ -135,12 +201,17 @@ impl Access {
         Err(Error::new(1227, message))
     }
 
+    pub fn table_denied(&self, verb: &str, table: &str) -> Error {
+        let who = self.account();
+        Error::new(1142, format!("{verb} command denied to user {who} for table '{table}'"))
+    }
+
     pub fn database_denied(&self, database: &str) -> Error {
         let who = self.account();
         Error::new(1044, format!("Access denied for user {who} to database '{database}'"))
     }
 
-    fn account(&self) -> String {
+    pub fn account(&self) -> String {
         format!("'{}'@'{}'", self.user, self.host())
     }
 
@@ -152,6 +223,10 @@ impl Access {
         let authorize = |caller| self.context.authorize(caller, action, resource).is_ok();
         self.caller.as_ref().is_none_or(authorize)
     }
+}
+
+fn resource_of(table: &TableName) -> String {
+    table_resource(&table.database, &table.name)
 }
 
 pub fn table_resource(database: &str, table: &str) -> String {

@@ -137,19 +137,25 @@ pub fn check_privilege(
     table: &TableName,
     definer: Option<&str>,
 ) -> Result<()> {
+    let is_system = table.database.eq_ignore_ascii_case(INFORMATION_SCHEMA);
+    if session.temporary.contains_key(table)
+        || session.overlay.as_ref().is_some_and(|it| it.name == *table)
+    {
+        return Ok(());
+    }
+    let definer = definer.and_then(|definer| session.access.of_user(definer));
+    let user = definer.as_ref().unwrap_or(&session.access);
     let action = match privilege {
-        _ if session.temporary.contains_key(table) => return Ok(()),
-        _ if session.overlay.as_ref().is_some_and(|it| it.name == *table) => return Ok(()),
-        Privilege::Select if table.database.eq_ignore_ascii_case(INFORMATION_SCHEMA) => {
-            return Ok(());
-        }
-        Privilege::Select => &access::SELECT,
         Privilege::Insert => &access::INSERT,
         Privilege::Update => &access::UPDATE,
         Privilege::Delete => &access::DELETE,
+        _ if is_system => return Ok(()),
+        Privilege::LockRows => return user.require_locking_read(table),
+        Privilege::SelectOrUpdate if user.may(&access::UPDATE, table) => return Ok(()),
+        Privilege::SelectOrDelete if user.may(&access::DELETE, table) => return Ok(()),
+        Privilege::Select | Privilege::SelectOrUpdate | Privilege::SelectOrDelete => {
+            &access::SELECT
+        }
     };
-    match definer.and_then(|definer| session.access.of_user(definer)) {
-        Some(definer) => definer.require(action, table),
-        None => session.access.require(action, table),
-    }
+    user.require(action, table)
 }

@@ -14,6 +14,7 @@
 //! | `access` | checks privileges |
 //! | `restore` | says which rows a restore may replace |
 //! | `statistics` | counts a node's statements, and lists the slow ones |
+//! | `redaction` | keeps passwords out of the process list and the slow statements |
 //! | `process` | lists and kills sessions |
 //! | `syntax` | parses the statements that are not queries |
 //! | `catalog` | stores definitions, and caches them on each node |
@@ -29,6 +30,7 @@
 //! | `listing` | builds the results of SHOW and similar statements |
 //! | `information_schema` | computes the rows of `information_schema` |
 //! | `environment` | answers what the planner and the executor ask of a session |
+//! | `planned` | checks EXPLAIN, and audits changes of rows |
 //! | `maintenance` | runs CHECK TABLE and ANALYZE TABLE |
 //! | `analyzer` | collects the planner's statistics in the background |
 //! | `forward` | runs a replica's writes on its source |
@@ -58,8 +60,10 @@ mod information_schema;
 mod listing;
 mod load;
 mod maintenance;
+mod planned;
 mod process;
 mod query;
+mod redaction;
 mod replication;
 mod restore;
 mod results;

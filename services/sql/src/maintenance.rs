@@ -35,6 +35,8 @@ pub async fn run(
         session.access.require(&access::SELECT, &name)?;
         if maintenance == Maintenance::Analyze {
             session.access.require(&access::INSERT, &name)?;
+        } else if maintenance != Maintenance::Check {
+            session.access.require_if_strict(&access::INSERT, &name)?;
         }
         let lines = match examine(session, cx, &name, maintenance).await {
             Ok(faults) if faults.is_empty() => vec![("status", "OK".to_owned())],

@@ -277,6 +277,10 @@ impl Processes {
             let seconds = activity.since.elapsed().as_secs();
             rows.push(ProcessRow { seconds, ..activity.row.clone() });
         }
+        drop(table);
+        for row in &mut rows {
+            row.text = row.text.take().map(crate::redaction::without_passwords);
+        }
         rows
     }
 }

@@ -10,7 +10,7 @@ use crate::catalog::stored::{self, GENERATION};
 use crate::results::{Collected, Done, ResultSink};
 use crate::session::transactions::read_only_error;
 use crate::session::{CachedPlan, Planning, Scope, Session, WRITERS_LOCK, locks};
-use crate::{forward, syntax};
+use crate::{forward, planned, syntax};
 use sql_query::schema::{Table, TableName};
 use sql_query::{Environment, Outcome, Plan, Statement, store_error};
 use sql_store::{Isolation, Mode, View, Wait};
@@ -67,12 +67,16 @@ pub async fn run(
     values: &[Value],
     sink: &mut dyn ResultSink,
 ) -> Result<Done> {
-    let mut attempt = 1;
+    let (mut attempt, mut is_audited) = (1, false);
     let (last_insert_id, named_locks) =
         (session.diagnostics.last_insert_id, session.locks.named_count());
     loop {
         let cached = plan(session, cx, statement, cache.take(), values).await?;
-        let CachedPlan { plan, read_catalog, .. } = &*cache.insert(cached);
+        let CachedPlan { plan, read_catalog, privileges, .. } = &*cache.insert(cached);
+        planned::check_explain(session, statement, privileges)?;
+        if !std::mem::replace(&mut is_audited, true) {
+            planned::audit_writes(session, plan, privileges);
+        }
         let mut scope = session.transactions.enter(&session.variables, !plan.tables().is_empty());
         let is_autocommit = scope.is_autocommit();
         let result =

@@ -18,6 +18,7 @@ mod grouping;
 mod json_table;
 mod literal;
 mod operands;
+mod privileges;
 mod query;
 pub(crate) mod row;
 mod scope;
@@ -125,6 +126,7 @@ pub(crate) struct Binder<'a> {
     /// While the tables of an UPDATE or DELETE are bound, the privileges that they need are not
     /// known yet. Their names and slots are collected here.
     unchecked: Option<Vec<(TableName, std::ops::Range<Slot>)>>,
+    changed: privileges::Changed,
     /// The tables that the statement changes, which its subqueries may not read.
     targets: Vec<(TableId, String)>,
     /// The subqueries of such a statement may read its table under another alias.
@@ -162,6 +164,7 @@ impl<'a> Binder<'a> {
             ctes: Vec::new(),
 
             unchecked: None,
+            changed: privileges::Changed::default(),
             targets: Vec::new(),
             inserts_one_row: false,
             upserted: None,

@@ -190,6 +190,7 @@ impl<'a> Binder<'a> {
         let parts = table.schema_name.iter().chain(&table.table_name);
         let path: Vec<&str> = parts.map(|part| part.value.as_str()).collect();
         self.scopes.push(Scope::new(Clause::From));
+        self.scope().locking.clauses = tail.locks;
         let mut from = self.named_table(&path, None, &[])?;
         self.lock(&mut from, tail.locks)?;
         let fields = self.wildcard(&[])?;

@@ -101,6 +101,7 @@ pub(super) struct Scope<'a> {
     pub in_window: bool,
     pub early: Vec<(Slot, Expr)>,
     pub late: Vec<(Slot, Expr)>,
+    pub locking: super::privileges::Locking<'a>,
 }
 
 impl Scope<'_> {
@@ -120,6 +121,7 @@ impl Scope<'_> {
             in_window: false,
             early: Vec::new(),
             late: Vec::new(),
+            locking: Default::default(),
         }
     }
 
@@ -217,11 +219,13 @@ impl<'a> Binder<'a> {
             };
             self.scopes[depth].references += 1;
             self.note(&item.expr);
+            self.check_read(&path, Some(&item.expr))?;
             if !innermost {
                 item.origin = None;
             }
             return Ok(item);
         }
+        self.check_read(&path, None)?;
         Err(Error::unknown_column(&path.join("."), self.scope().clause.name()))
     }
 

@@ -40,6 +40,7 @@ impl<'a> Binder<'a> {
             ));
         }
         self.scopes.push(Scope { named_windows: &select.named_window, ..Scope::new(Clause::From) });
+        self.scope().locking.clauses = tail.locks;
         let mut from = self.from(&select.from)?;
         from.straight |= select.select_modifiers.as_ref().is_some_and(|given| given.straight_join);
         self.lock(&mut from, tail.locks)?;
@@ -283,6 +284,9 @@ impl<'a> Binder<'a> {
                 match &mut source.kind {
                     SourceKind::Stored(table) if table.inherits_lock || named.is_some() => {
                         table.lock = later;
+                        if strength == Strength::Exclusive {
+                            self.check_locked(&table.layout.table, source.slots.start)?;
+                        }
                         self.bindings.locks_for_update |=
                             strength == Strength::Exclusive && !table.layout.table.temporary;
                     }

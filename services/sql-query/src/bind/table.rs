@@ -61,9 +61,7 @@ impl<'a> Binder<'a> {
         }
         let name = self.table_name(path)?;
         let deferred = self.unchecked.is_some() && self.bindings.query_depth == 0;
-        if !deferred {
-            self.check_privilege(Privilege::Select, &name)?;
-        }
+        self.check_named(&name, alias, deferred)?;
         let first = self.bindings.slots.count();
         let joined = match self.session("a subquery")?.relation(&name)? {
             None => return Err(Error::no_such_table(&name.database, &name.name)),
@@ -83,6 +81,7 @@ impl<'a> Binder<'a> {
                 Joined::of(Source { alias, slots, outer: Vec::new(), keys: Vec::new(), kind })
             }
         };
+        self.note_named(&name, alias, deferred, first..self.bindings.slots.count());
         if self.in_view {
             let slots = first..self.bindings.slots.count();
             self.bindings.in_views.push((name.clone(), slots, self.definer.clone()));

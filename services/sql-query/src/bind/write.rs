@@ -36,7 +36,10 @@ impl<'a> Binder<'a> {
         self.unchecked = Some(Vec::new());
         let path = names(&insert.table);
         let name = self.table_name(&path)?;
-        self.check_privilege(Privilege::Insert, &name)?;
+        let mut needed = vec![Privilege::Insert];
+        needed.extend(insert.replace.then_some(Privilege::Delete));
+        needed.extend((!insert.updates.is_empty()).then_some(Privilege::Update));
+        needed.iter().try_for_each(|privilege| self.check_privilege(*privilege, &name))?;
         let from = self.named_table(&path, None, &[])?;
         self.unchecked = None;
         let not_insertable = || {
@@ -50,11 +53,7 @@ impl<'a> Binder<'a> {
         let existing = target.slots.start..self.bindings.slots.count();
         self.bindings.slots.allocate(existing.len());
 
-        let mut needed = vec![Privilege::Insert];
-        needed.extend(insert.replace.then_some(Privilege::Delete));
-        needed.extend((!insert.updates.is_empty()).then_some(Privilege::Update));
         for privilege in needed {
-            self.check_privilege(privilege, &name)?;
             self.check_through_views(privilege, target.slots.start)?;
         }
         let columns =
@@ -209,9 +208,11 @@ impl<'a> Binder<'a> {
             let column = assigned_slot(&own, path)? - target.slots.start;
             assignments.push(Assignment { column, value: self.assigned(value, target, column)? });
         }
-        if self.bindings.resolved[resolved..].iter().any(|slot| target.slots.contains(slot)) {
+        let read = self.bindings.resolved[resolved..].iter().find(|it| target.slots.contains(it));
+        if let Some(at) = read.map(|slot| slot - target.slots.start) {
             let name = self.table_name(&names(&insert.table))?;
-            self.check_privilege(Privilege::Select, &name)?;
+            let column = target.table.columns.get(at).map_or("", |column| &column.name);
+            self.check_column(Privilege::Select, &name, column)?;
         }
         Ok(Some(Upsert { existing_slot, new_slot, assignments, carried: Vec::new() }))
     }
@@ -242,6 +243,7 @@ impl<'a> Binder<'a> {
         self.declare_ctes(change.with.as_ref())?;
         self.scopes.push(Scope::new(Clause::From));
         self.unchecked = Some(Vec::new());
+        self.changed = super::privileges::Changed::of(change);
         let mut from = self.from(&change.from)?;
         let named = self.unchecked.take().unwrap_or_default();
         let targets = self.change_targets(&change.action, &from, &named)?;
@@ -255,6 +257,10 @@ impl<'a> Binder<'a> {
                 let at = targets.iter().position(|target| target.slots.contains(&slot));
                 let at = at.expect("each assigned column has made its table a target");
                 let column = slot - targets[at].slots.start;
+                for (name, _) in named.iter().filter(|(_, slots)| !single && slots.contains(&slot))
+                {
+                    self.check_column(Privilege::Update, name, &path[path.len() - 1].value)?;
+                }
                 assignments[at].push(Assignment {
                     column,
                     value: self.assigned(value, &targets[at], column)?,

@@ -123,16 +123,15 @@ async fn lock(op: &mut Operation<'_>, name: &TableName, changes: &[Change]) -> R
         }
     }
     if op.session.temporary.contains_key(name) {
-        op.session.access.require(&access::TEMPORARY, &new_name)?;
+        op.session.access.require_in_database(&access::TEMPORARY, &new_name)?;
         if new_name != *name && op.session.temporary.contains_key(&new_name) {
             return Err(Error::table_exists(&new_name.name));
         }
         return Ok(new_name);
     }
     let about_index = |c: &Change| matches!(c, Change::AddIndex(_) | Change::DropIndex(_));
-    if !(changes.iter().all(about_index) && op.session.access.may(&access::INDEX, name)) {
-        op.session.access.require(&access::ALTER, name)?;
-    }
+    let by_index = changes.iter().all(about_index) && op.session.access.may(&access::INDEX, name);
+    op.session.access.require(if by_index { &access::INDEX } else { &access::ALTER }, name)?;
     if new_name != *name {
         check_rename(op, name, &new_name)?;
     }
@@ -161,7 +160,8 @@ fn check_rename(op: &Operation, old: &TableName, new: &TableName) -> Result<()> 
     let access = &op.session.access;
     access.require(&access::ALTER, old)?;
     access.require(&access::DROP, old)?;
-    access.require(&access::CREATE, new)
+    access.require(&access::CREATE, new)?;
+    access.require_if_strict(&access::INSERT, new)
 }
 
 async fn choose(

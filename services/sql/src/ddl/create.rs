@@ -37,8 +37,14 @@ pub async fn database(
 pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Outcome> {
     let name = op.session.resolve(&statement.name)?;
     check_name(&name.name, 1103, "table")?;
-    let action = if statement.temporary { &access::TEMPORARY } else { &access::CREATE };
-    op.session.access.require(action, &name)?;
+    if statement.temporary {
+        op.session.access.require_in_database(&access::TEMPORARY, &name)?;
+    } else {
+        op.session.access.require(&access::CREATE, &name)?;
+        if statement.query.is_some() {
+            op.session.access.require_if_strict(&access::INSERT, &name)?;
+        }
+    }
     let exists = if statement.temporary {
         op.session.refresh().await?;
         op.session.temporary.contains_key(&name)

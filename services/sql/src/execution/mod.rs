@@ -17,11 +17,15 @@ pub use prepared::prepare;
 
 use crate::builtins::gtids;
 use crate::load::Load;
+use crate::process::TEXT_MAX;
+use crate::redaction;
 use crate::results::{Collected, Done, ResultSink};
 use crate::session::{Prepared, Session};
 use crate::syntax::replication::Command;
+use crate::syntax::set::Assignment;
 use crate::syntax::{self, Statement};
 use sql_types::{Result, Value};
+use std::borrow::Cow;
 use tokio::time::Instant;
 
 /// A statement to run.
@@ -60,7 +64,7 @@ pub async fn execute(
                 };
                 (shown, result, dispatch::reads_warnings(&statement))
             }
-            Err(error) => (&b""[..], Err(error), false),
+            Err(error) => (Cow::default(), Err(error), false),
         },
         Request::Prepared(prepared, values) => {
             begin(session, &prepared.statement, &prepared.text);
@@ -72,7 +76,7 @@ pub async fn execute(
             (shown(statement, &prepared.text), result, dispatch::reads_warnings(statement))
         }
     };
-    session.end(&cx, text, started, result.as_ref(), keeps_warnings).await;
+    session.end(&cx, &text, started, result.as_ref(), keeps_warnings).await;
     result.map(Response::Done)
 }
 
@@ -87,18 +91,29 @@ pub async fn collect(session: &mut Session, text: &[u8], collected: &mut Collect
 }
 
 /// Shows a statement in the process list, and returns the text that is shown.
-fn begin<'a>(session: &mut Session, statement: &Statement, text: &'a [u8]) -> &'a [u8] {
+fn begin<'a>(session: &mut Session, statement: &Statement, text: &'a [u8]) -> Cow<'a, [u8]> {
     gtids::forget(session);
     let text = shown(statement, text);
-    session.process.begin(Some(text), session.database.as_deref());
+    session.process.begin(Some(&text), session.database.as_deref());
     text
 }
 
-/// What others may see of a statement. Passwords stay hidden.
-fn shown<'a>(statement: &Statement, text: &'a [u8]) -> &'a [u8] {
-    match statement {
-        Statement::Account(_) => b"(a statement about users)",
-        Statement::Replication(Command::ChangeSource(_)) => b"CHANGE REPLICATION SOURCE TO ...",
-        _ => text,
+/// What others may see of a statement. Passwords stay hidden, also on their way through a user
+/// variable or PREPARE. Any other text that mentions one is masked when it is read.
+fn shown<'a>(statement: &Statement, text: &'a [u8]) -> Cow<'a, [u8]> {
+    let keeps_values = match statement {
+        Statement::Account(_) => return b"(a statement about users)".into(),
+        Statement::Replication(Command::ChangeSource(_)) => {
+            return b"CHANGE REPLICATION SOURCE TO ...".into();
+        }
+        Statement::Prepare { .. } => true,
+        Statement::Set(all) => all.iter().any(|it| matches!(it, Assignment::User(..))),
+        Statement::Query(query) => query.assigns_variables(),
+        _ => false,
+    };
+    if keeps_values {
+        redaction::masked(&text[..text.len().min(TEXT_MAX)]).into()
+    } else {
+        text.into()
     }
 }

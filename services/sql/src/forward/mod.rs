@@ -42,7 +42,10 @@ pub async fn run(
                 return Ok(None);
             }
             session.refresh().await?;
+            session.planning = Default::default();
             let plan = query.plan(session, cx, values)?;
+            let checked = std::mem::take(&mut session.planning.privileges);
+            crate::planned::check_explain(session, query, &checked)?;
             // The statement is planned again, here or there.
             cx.take_warnings();
             if !locks && plan.tables().iter().all(|(table, _)| table.temporary) {
@@ -59,6 +62,7 @@ pub async fn run(
                     return Err(Error::unsupported(what));
                 }
                 let text = text::statement(session, cx, text, values).await?;
+                crate::planned::audit_writes(session, &plan, &checked);
                 return forward(session, cx, &text, Some(&plan), &lock_calls, sink).await.map(Some);
             }
         }

@@ -59,9 +59,11 @@ pub fn view_columns(session: &Session, catalog: &Catalog, stored: &StoredView) -
     Ok(table_columns(&table, &cx))
 }
 
-pub fn view(object: &Object) -> Option<Row> {
+pub fn view(session: &Session, object: &Object) -> Option<Row> {
     let Object::View(stored) = object else { return None };
-    let (TableName { database, name }, query) = (stored.view.name.clone(), &*stored.view.query);
+    let TableName { database, name } = stored.view.name.clone();
+    let is_shown = session.access.sees_definition(&stored.view.name, &stored.definer);
+    let query = if is_shown { &*stored.view.query } else { "" };
     let charset = ("utf8mb4", stored.view.collation.unwrap_or_default().name());
     let definer = format!("{}@%", stored.definer);
     let security = stored.security();

@@ -29,8 +29,11 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
     let mut rows = match &*table.name.name {
         "SCHEMATA" => schemata(session, &catalog),
         "TABLES" => definitions::tables(session, objects().collect()).await?,
-        "COLUMNS" => objects().flat_map(|it| definitions::columns(session, &catalog, it)).collect(),
-        "VIEWS" => objects().filter_map(definitions::view).collect(),
+        "COLUMNS" => {
+            let shown = objects().filter(|it| session.access.sees_columns(it.name()));
+            shown.flat_map(|it| definitions::columns(session, &catalog, it)).collect()
+        }
+        "VIEWS" => objects().filter_map(|it| definitions::view(session, it)).collect(),
         "STATISTICS" => of_tables(&|stored| definitions::statistics(&stored.table)),
         "KEY_COLUMN_USAGE" => of_tables(&|stored| definitions::key_columns(&stored.table)),
         "TABLE_CONSTRAINTS" => of_tables(&|stored| definitions::constraints(&stored.table)),

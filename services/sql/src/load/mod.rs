@@ -60,6 +60,7 @@ impl Load {
             if load.replace {
                 session.access.require(&access::DELETE, &name)?;
             }
+            session.access.audit_write(&access::INSERT, [&name].into_iter());
         }
         let assigned = session.variables.database_collation().map(|it| it.charset());
         let cx = session.new_context();

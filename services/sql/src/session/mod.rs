@@ -28,6 +28,7 @@ use crate::access::{self, Access, INFORMATION_SCHEMA};
 use crate::catalog::{Catalog, StoredTable};
 use crate::engine::Engine;
 use crate::process::{self, Process};
+use crate::redaction;
 use crate::results::{Diagnostics, Done};
 use crate::statistics::SlowStatement;
 use crate::syntax::cursor::Name;
@@ -167,7 +168,7 @@ impl Session {
                 user: self.access.user().to_owned(),
                 database: self.database.clone(),
                 rows_examined,
-                text: process::shortened(text),
+                text: redaction::without_passwords(process::shortened(text)),
             });
         }
         self.process.begin(None, self.database.as_deref());
@@ -257,7 +258,13 @@ impl Session {
     pub async fn kill(&self, id: u64, query_only: bool) -> Result<()> {
         let owner = self.access.caller().filter(|_| !self.access.may_on_server(&access::ADMIN));
         let (short, owner) = (u32::try_from(id).unwrap_or(0), owner.map(|it| &it.user[..]));
-        if !self.engine.processes.kill(short, query_only, owner).await {
+        let processes = &self.engine.processes;
+        if processes.kill(short, query_only, owner).await {
+            self.access.audit("kill", &id.to_string(), true);
+        } else if owner.is_some() && processes.list(None).await.iter().any(|it| it.id == short) {
+            self.access.audit("kill", &id.to_string(), false);
+            return Err(Error::new(1095, format!("You are not owner of thread {id}")));
+        } else {
             return Err(Error::new(1094, format!("Unknown thread id: {id}")));
         }
         self.process.check()

@@ -22,6 +22,7 @@ const PRIVILEGES: &[(&str, Action)] = &[
     ("ALTER", access::ALTER),
     ("CREATE TEMPORARY TABLES", access::TEMPORARY),
     ("LOCK TABLES", access::LOCK),
+    ("SHOW VIEW", access::SHOW_VIEW),
     ("PROCESS", access::PROCESS),
     ("REPLICATION CLIENT", access::PROCESS),
     ("REPLICATION SLAVE", access::REPLICATE),
@@ -34,16 +35,8 @@ const PRIVILEGES: &[(&str, Action)] = &[
 ];
 
 /// The privileges that everybody has, or whose objects cannot exist.
-const EMPTY_PRIVILEGES: &[&str] = &[
-    "USAGE",
-    "SHOW VIEW",
-    "SHOW DATABASES",
-    "EXECUTE",
-    "TRIGGER",
-    "EVENT",
-    "CREATE ROUTINE",
-    "ALTER ROUTINE",
-];
+const EMPTY_PRIVILEGES: &[&str] =
+    &["USAGE", "SHOW DATABASES", "EXECUTE", "TRIGGER", "EVENT", "CREATE ROUTINE", "ALTER ROUTINE"];
 
 pub async fn execute(session: &Session, cx: &Context, statement: &Account) -> Result<()> {
     let accounts = Accounts { access: &session.access, context: &session.engine.context, cx };
@@ -92,7 +85,8 @@ pub fn grants(
     let own = User { name: None, host: None };
     let name = accounts.name(user.unwrap_or(&own));
     if name != accounts.name(&own) {
-        session.access.require_on_server(&access::ADMIN)?;
+        let denied = |_| session.access.table_denied("SELECT", "user");
+        session.access.require_on_server(&access::ADMIN).map_err(denied)?;
     }
     let shown = user.and_then(|user| user.name.as_deref()).unwrap_or(session.access.user());
     let line = |what: &str, on: &str| format!("GRANT {what} ON {on} TO {}@`%`", quote_name(shown));
@@ -166,19 +160,39 @@ impl Accounts<'_> {
     }
 
     async fn grant(&self, session: &Session, grant: &Grant) -> Result<()> {
-        self.access.require_on_server(&access::ADMIN)?;
+        self.require_grantor(session, &grant.target)?;
         let rules = self.rules(session, grant)?;
         for user in &grant.users {
-            if self.find(&self.name(user)).is_none() {
+            let Some(found) = self.find(&self.name(user)) else {
                 return Err(Error::new(1410, "You are not allowed to create a user with GRANT"));
+            };
+            let mut grant = rules.clone();
+            if !found.administrator && !found.grants.iter().any(|rule| may_concern_sql(rule)) {
+                grant.push(access::STRICT_RULE.into());
             }
-            self.change(user, UserChange { grant: rules.clone(), ..UserChange::default() }).await?;
+            self.change(user, UserChange { grant, ..UserChange::default() }).await?;
         }
         Ok(())
     }
 
+    /// MySQL's error depends on what the privileges apply to.
+    fn require_grantor(&self, session: &Session, target: &Target) -> Result<()> {
+        if self.access.require_on_server(&access::ADMIN).is_ok() {
+            return Ok(());
+        }
+        Err(match target {
+            Target::Everything => {
+                Error::new(1045, format!("Access denied for user {}", self.access.account()))
+            }
+            Target::Database(name) => {
+                self.access.database_denied(&session.database_or_current(name.as_deref())?)
+            }
+            Target::Table(_, table) => self.access.table_denied("GRANT", table),
+        })
+    }
+
     async fn revoke(&self, session: &Session, grant: &Grant) -> Result<()> {
-        self.access.require_on_server(&access::ADMIN)?;
+        self.require_grantor(session, &grant.target)?;
         let (rules, resource) = (self.rules(session, grant)?, resource(session, &grant.target)?);
         let all = grant.privileges.iter().any(|privilege| privilege == "ALL");
         for user in &grant.users {
@@ -247,6 +261,12 @@ fn parts(rule: &str) -> Option<(&str, &str)> {
         return Some(("*", "*"));
     }
     rule.strip_prefix("sql:")?.split_once(':')
+}
+
+/// Whether a rule's pattern can match the service `sql`.
+fn may_concern_sql(rule: &str) -> bool {
+    let literal = rule.split(['*', '?', '[', '\\']).next().unwrap_or_default();
+    literal.starts_with("sql:") || "sql:".starts_with(literal)
 }
 
 fn target_text(resource: &str) -> String {

@@ -16,7 +16,8 @@ pub async fn run(session: &mut Session, wanted: &[(Name, bool)]) -> Result<()> {
     for (name, writes) in wanted {
         let name = session.resolve(name)?;
         if !session.temporary.contains_key(&name) {
-            session.access.require(&access::LOCK, &name)?;
+            session.access.require_in_database(&access::LOCK, &name)?;
+            session.access.require_if_strict(&access::SELECT, &name)?;
             for name in with_base_tables(session, name).await? {
                 *tables.entry(name).or_default() |= *writes;
             }

@@ -80,10 +80,13 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
             Listing::picked(headings, &positions, &rows.unwrap_or_default())
         }
         Subject::CreateTable(name) => definition(session, cx, object(session, name)?).await?,
-        Subject::CreateView(name) => match object(session, name)? {
-            Object::Table(stored) => return Err(wrong_kind(&stored.table.name, "VIEW")),
-            view => definition(session, cx, view).await?,
-        },
+        Subject::CreateView(name) => {
+            session.access.require_if_strict(&access::SELECT, &session.resolve(name)?)?;
+            match object(session, name)? {
+                Object::Table(stored) => return Err(wrong_kind(&stored.table.name, "VIEW")),
+                view => definition(session, cx, view).await?,
+            }
+        }
         Subject::CreateDatabase { name, if_not_exists } => {
             let name = database(session, Some(name))?;
             let collation =
@@ -222,6 +225,7 @@ async fn definition(session: &Session, cx: &Context, object: Object) -> Result<L
             )
         }
         Object::View(stored) => {
+            session.access.require_if_strict(&access::SHOW_VIEW, &stored.view.name)?;
             let collation = stored.view.collation.unwrap_or(Collation::DEFAULT);
             // A view whose table is missing is shown as it is stored.
             let view = expanded_view(session, &session.catalog, &stored.view, restate_view);
