@@ -4,6 +4,7 @@
 
 mod address;
 mod agree;
+mod audit;
 mod backups;
 mod balancing;
 mod buckets;
@@ -70,6 +71,7 @@ mod splitting;
 mod sql;
 mod sql_differential;
 mod sql_outdated;
+mod sql_privileges;
 mod sql_scale;
 mod sql_transactions;
 mod stored;

@@ -20,7 +20,7 @@ fn run(script: &str, words: &[String]) {
 }
 
 /// A node, as `Node` in `clients.py` reads it.
-fn node(servers: &Servers, node: usize) -> String {
+pub fn node(servers: &Servers, node: usize) -> String {
     let told = json!({
         "resp": servers.address(node).port(),
         "http": servers.http(node).port(),
