@@ -25,12 +25,14 @@
 //! | the quotas of users | `quota.rs`, `resp/server/quota.rs` |
 //! | permission checks | `resp/server/access.rs`, `zookeeper/access.rs` |
 //! | passwords, users and the audit log | `guard.rs`, `book.rs`, `audit.rs` |
+//! | the delay after failed logins | `throttle.rs` |
 
 pub mod accounts;
-mod audit;
+pub mod audit;
 pub mod book;
 pub mod guard;
 pub mod quota;
 pub mod resp;
 mod sampler;
+pub mod throttle;
 pub mod zookeeper;

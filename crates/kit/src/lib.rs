@@ -13,6 +13,7 @@
 //! | `context` | what a running service can ask of its node |
 //! | `caller` | who is at the other end of a connection |
 //! | `users` | logins by a challenge or an access key, and changes of users |
+//! | `audit` | what a service tells its node about logins, and for the audit log |
 //! | `verifier` | the checks of SCRAM and of MySQL's two password methods |
 //! | [`resources`] | the compute pool, the memory budget and supervised tasks |
 //! | [`http`] | runs HTTP requests within those limits |
@@ -25,6 +26,7 @@
 //!
 //! `docs/writing-a-service.md` walks through a complete example.
 
+mod audit;
 pub mod backup;
 mod caller;
 pub mod cli;
@@ -39,6 +41,7 @@ mod users;
 mod verifier;
 
 pub use ::handle::peers::{Address, CallError, Node, Peers};
+pub use audit::{AuditEntry, Claim, LoginAttempt, LoginKind};
 pub use caller::{Caller, Connection, Credentials, Denied};
 pub use context::{Context, Host, Settings};
 pub use resources;

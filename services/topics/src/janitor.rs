@@ -44,7 +44,11 @@ pub fn start(context: &Context, topics: &Topics) {
     db.spawn(supervise("topics-compaction", move || keep_compact(node, compacted.clone())));
 }
 
-async fn keep_tidy(context: Context, topics: Topics, (metrics, quotas): (LagMetrics, QuotaMetrics)) {
+async fn keep_tidy(
+    context: Context,
+    topics: Topics,
+    (metrics, quotas): (LagMetrics, QuotaMetrics),
+) {
     for round in 1_u64.. {
         context.database().sleep(PAUSE).await;
         let has_logs = context.database().list_logs(None).await.is_ok_and(|logs| !logs.is_empty());

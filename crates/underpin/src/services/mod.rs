@@ -14,6 +14,7 @@
 pub mod commands;
 pub mod hooks;
 mod host;
+mod logins;
 mod nodes;
 mod port;
 mod running;

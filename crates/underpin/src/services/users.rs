@@ -150,7 +150,6 @@ impl kit::Users for NodeUsers {
         if valid && found.is_some() {
             return Ok(caller);
         }
-        self.0.accounts.audit(&caller, "service", "auth", "", false);
         Err(Denied::Login)
     }
 

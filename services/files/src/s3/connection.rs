@@ -69,8 +69,7 @@ async fn serve(mut stream: Box<dyn Stream>, connection: Connection, front: Front
 
 async fn answer(front: &Front, request: Request<s3s::Body>, connection: Connection) -> Response {
     let running = kit::http::begin(&connection.client, &request);
-    let answer =
-        running.run(pin!(front.call(request, connection, None))).await;
+    let answer = running.run(pin!(front.call(request, connection, None))).await;
     let answer = answer.unwrap_or_else(|why| {
         let mut answer = Error::from(why).0.to_http_response().unwrap_or_else(failed);
         // The body may be unread.

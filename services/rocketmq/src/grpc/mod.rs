@@ -66,7 +66,6 @@ async fn dispatch(
 ) -> Result<Responses> {
     // The login comes first, so that an unauthenticated client's message is never buffered.
     let caller = login::login(&broker.context, head).await?;
-    kit::resources::Request::set_current_user(&caller.user);
     usage.begin_request(broker.context.users(), &caller)?;
     let client = (caller.user.clone(), login::header(head, "x-mq-client-id").to_owned());
     if client.1.is_empty() {

@@ -125,7 +125,8 @@ impl Session {
     async fn login(&mut self, mut arguments: Arguments) -> Result<()> {
         let (user, password) = (arguments.bytes(1)?, arguments.bytes(2)?);
         let credentials = Credentials::Password { user, password };
-        let caller = self.server.context.login(&self.client, credentials.clone()).await?;
+        let kind = kit::LoginKind::Session("thrift");
+        let caller = self.server.context.login_as(kind, &self.client, credentials.clone()).await?;
         self.usage.connect(self.server.context.users(), &caller)?;
         (self.credentials, self.life) = (credentials, Some(caller.life));
         self.streams.clear();
@@ -166,7 +167,8 @@ impl Session {
         let (server, client) = (Arc::clone(&self.server), self.client.clone());
         let credentials = self.credentials.clone();
         async move {
-            let caller = server.context.login(&client, credentials).await?;
+            let kind = kit::LoginKind::Request("thrift");
+            let caller = server.context.login_as(kind, &client, credentials).await?;
             Ok(Call::new(server, caller, consistency, token))
         }
     }
