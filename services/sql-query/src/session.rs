@@ -92,8 +92,9 @@ pub trait Session: Send {
     fn check_cancelled(&self) -> Result<(), Error>;
 
     /// Receives each change of a row in statement order, if `Settings::report_changes` is set.
-    /// The effects of cascading foreign keys are left out, as in MySQL's binlog. If the statement
-    /// fails, the session discards what it received.
+    /// The effects of cascading foreign keys are left out, as in MySQL's binlog. A failure or
+    /// IGNORE undoes changes by rolling back to a savepoint, so the session keeps them in the
+    /// transaction.
     fn row_changed(
         &mut self,
         transaction: &Transaction,
@@ -101,6 +102,17 @@ pub trait Session: Send {
         before: Option<&[Value]>,
         after: Option<&[Value]>,
     ) -> Result<(), Error>;
+
+    /// Receives the effects of cascading foreign keys in the same way, each after its cause.
+    fn row_cascaded(
+        &mut self,
+        _transaction: &Transaction,
+        _table: &Arc<Table>,
+        _before: Option<&[Value]>,
+        _after: Option<&[Value]>,
+    ) -> Result<(), Error> {
+        Ok(())
+    }
 }
 
 /// Something that a query can name in its FROM clause.

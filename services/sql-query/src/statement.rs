@@ -67,6 +67,11 @@ pub enum Call {
     GroupConcat,
     /// JSON_ARRAYAGG, which uses the order of rows.
     JsonArrayAgg,
+    /// A value in an UPDATE of a join that reads what another assignment changes. MySQL gives it
+    /// the old or the new value, depending on the order in which it joins the tables.
+    AssignedValue,
+    /// A join condition that reads what an UPDATE of several tables changes.
+    AssignedCondition,
 }
 
 pub(crate) enum Action {

@@ -15,6 +15,7 @@ mod dates;
 mod expression;
 mod from;
 mod grouping;
+mod joined_update;
 mod json_table;
 mod literal;
 mod operands;

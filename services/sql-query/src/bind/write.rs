@@ -294,6 +294,11 @@ impl<'a> Binder<'a> {
             }
         }
         let joins = from.sources().len() > 1;
+        if joins && !deletes {
+            let updated = targets.iter().zip(&assignments);
+            let updated = updated.map(|(it, own)| (&*it.table, it.slots.start, &own[..]));
+            self.bindings.calls.extend(super::joined_update::hazards(&from, updated));
+        }
         let items = needed.into_iter().map(carrier).collect();
         let block = Block { from, order, limit, items, ..Block::default() };
         let node = plan_block(block, false, &mut self.bindings.slots).node;

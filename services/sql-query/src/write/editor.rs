@@ -261,7 +261,7 @@ impl<'w> Editor<'w> {
         self.value(&entry.key).map(|value| Ok(target.layout.decode_entry(value)?.0)).transpose()
     }
 
-    /// Applies a change of the statement itself, and reports it. With `ignore`, a change that
+    /// Applies a change of the statement itself. With `ignore`, a change that
     /// breaks a constraint is undone and gives false.
     pub async fn commit_row(
         &mut self,
@@ -278,19 +278,10 @@ impl<'w> Editor<'w> {
             run.transaction.rollback_to(savepoint);
             self.clear();
         }
-        if forgive(result, ignore, run)?.is_none() {
-            return Ok(false);
-        }
-        let table = self.writer.own().table();
-        if run.settings.report_changes && !table.temporary {
-            let (old, new) = (change.old.map(|old| &old.row), change.new.map(|new| &new.row));
-            let (old, new) = (old.map(|row| &row.values[..]), new.map(|row| &row.values[..]));
-            run.session.row_changed(run.transaction, table, old, new)?;
-        }
-        Ok(true)
+        Ok(forgive(result, ignore, run)?.is_some())
     }
 
-    /// Applies a change whose old row is locked. `depth` counts the cascades that led to it.
+    /// Applies and reports a change whose old row is locked. `depth` counts the cascades before it.
     pub fn apply<'a>(
         &'a mut self,
         at: usize,
@@ -311,6 +302,13 @@ impl<'w> Editor<'w> {
                 self.rewrite_entries(target, old, new, run).await?;
             }
             self.write(target, change, run)?;
+            if run.settings.report_changes && !target.table().temporary {
+                let [old, new] = [change.old, change.new].map(|it| Some(&it?.row.values[..]));
+                match depth {
+                    0 => run.session.row_changed(run.transaction, target.table(), old, new)?,
+                    _ => run.session.row_cascaded(run.transaction, target.table(), old, new)?,
+                }
+            }
             if run.settings.foreign_key_checks
                 && !(target.children.is_empty() && target.parents.is_empty())
             {

@@ -96,6 +96,19 @@ impl TableWriter {
         Ok(())
     }
 
+    /// Computes the generated columns of a row again, and returns the first of `columns` that gets
+    /// another value.
+    pub fn first_stale(
+        &self,
+        environment: Environment<'_>,
+        row: &[Value],
+        columns: &[usize],
+    ) -> Option<usize> {
+        let (run, mut computed) = (&mut Run::new(environment, &[], 0), row.to_vec());
+        let failed = run.regenerate(&mut computed, &self.own().generated).is_err();
+        columns.iter().copied().find(|&at| failed || differ(&computed[at], &row[at], run.cx))
+    }
+
     /// Adds the keys that [`TableWriter::apply_row`] is likely to read for a row image.
     pub fn keys_read(&self, row: &[Value], keys: &mut Vec<Bytes>) {
         let layout = &self.own().layout;

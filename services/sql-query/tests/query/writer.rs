@@ -56,7 +56,8 @@ async fn changes_are_reported_in_order_without_cascades() {
     c.state.settings.report_changes = true;
     c.ok("UPDATE t SET id = id + 1 ORDER BY id DESC; INSERT IGNORE INTO c VALUES (9), (2)").await;
     c.ok("DELETE FROM t WHERE id = 2").await;
-    assert_eq!(c.state.changes, ["t 2 3", "t 1 2", "c - 2", "t 2 -"]);
+    // A real session keeps the changes in the transaction, where IGNORE takes the 9 back.
+    assert_eq!(c.state.changes, ["t 2 3", "t 1 2", "c - 9", "c - 2", "t 2 -"]);
 }
 
 #[tokio::test]
