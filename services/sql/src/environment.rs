@@ -129,6 +129,16 @@ impl sql_query::Session for Session {
     ) -> Result<()> {
         binlog::row_changed(self, transaction, table, (before, after))
     }
+
+    fn row_cascaded(
+        &mut self,
+        transaction: &Transaction,
+        table: &Arc<Table>,
+        before: Option<&[Value]>,
+        after: Option<&[Value]>,
+    ) -> Result<()> {
+        binlog::for_changefeeds(self, transaction, table, (before, after))
+    }
 }
 
 pub fn check_privilege(

@@ -82,6 +82,27 @@ const ANY_SOURCE: &[Case] = &[
         Stop("whose engine ignores it"),
     ),
     (
+        "CREATE TABLE thirds (id INT PRIMARY KEY, n INT, f FLOAT);
+        INSERT INTO thirds VALUES (1, 10, 0.1), (2, NULL, NULL);
+        ALTER TABLE thirds ADD q DECIMAL(10, 2) AS (n / 3) STORED, ADD v DOUBLE AS (f / 3);
+        INSERT INTO thirds (id, n) VALUES (3, 11)",
+        Same("SELECT * FROM thirds"),
+    ),
+    (
+        "SET div_precision_increment = 12;\nALTER TABLE thirds ADD d DOUBLE AS (n / 3) STORED",
+        Stop("div_precision_increment in the column d"),
+    ),
+    (
+        "SET default_week_format = 3;\nCREATE TABLE weeks (d DATE, w INT AS (WEEK(d)));
+        INSERT INTO weeks (d) VALUES ('2024-12-30')",
+        Stop("a virtual column that is 1 on the source"),
+    ),
+    (
+        "CREATE TABLE years (d DATE);\nINSERT INTO years VALUES ('2024-01-31');
+        SET sql_mode = '';\nALTER TABLE years MODIFY d YEAR",
+        Stop("that the source may convert otherwise"),
+    ),
+    (
         "SET explicit_defaults_for_timestamp = OFF;\nCREATE TABLE implicit (t TIMESTAMP)",
         Stop("explicit_defaults_for_timestamp"),
     ),
@@ -171,6 +192,22 @@ const MARIADB: &[Case] = &[
         "SET binlog_format = MIXED;\nUPDATE shares SET text = JSON_EXTRACT('[1.50]', '$')",
         Stop("MariaDB's own JSON_EXTRACT()"),
     ),
+    (
+        "CREATE TABLE labels (a INT);\nINSERT INTO labels VALUES (2);
+        ALTER TABLE labels MODIFY a ENUM('2', '1')",
+        Stop("that the source may convert otherwise"),
+    ),
+    (
+        "CREATE TABLE documents (j JSON);\nINSERT INTO documents VALUES ('[1.50]');
+        ALTER TABLE documents ADD v TEXT AS (JSON_EXTRACT(j, '$[0]'))",
+        Stop("MariaDB's own JSON_EXTRACT()"),
+    ),
+    (
+        "SET binlog_format = MIXED, sql_mode = '';
+        CREATE TABLE derived SELECT LENGTH(a) AS n, CONVERT(a USING utf8mb4) AS t FROM texts;
+        UPDATE derived SET n = 1e12 WHERE t = 's'",
+        Same("SELECT * FROM derived"),
+    ),
     ("ALTER TABLE parent ADD u TEXT DEFAULT (UUID())", Stop("values depend on UUID()")),
     (
         "SET binlog_format = MIXED, lc_time_names = 'de_DE';
@@ -218,6 +255,36 @@ const MYSQL: &[Case] = &[
     ),
 ];
 
+/// These have run to their end when the replica receives them, so the source cannot be asked.
+const PAST: &[Case] = &[
+    (
+        "CREATE TABLE top (id INT PRIMARY KEY);\nINSERT INTO top VALUES (1), (2), (3), (4);
+        CREATE TABLE draft (a INT, FOREIGN KEY (a) REFERENCES top (id) ON DELETE CASCADE);
+        INSERT INTO draft VALUES (1), (2);\nDELETE FROM top WHERE id = 1;
+        RENAME TABLE draft TO kept",
+        Same("SELECT * FROM kept"),
+    ),
+    (
+        "SET default_storage_engine = MyISAM;
+        CREATE TABLE gone (a INT, FOREIGN KEY (a) REFERENCES top (id) ON DELETE CASCADE);
+        INSERT INTO gone VALUES (3);\nRENAME TABLE gone TO ignoring",
+        Stop("whose engine ignores it"),
+    ),
+    (
+        "SET default_storage_engine = MyISAM;
+        CREATE TABLE converted (a INT, FOREIGN KEY (a) REFERENCES top (id) ON DELETE CASCADE);
+        ALTER TABLE converted ENGINE = InnoDB",
+        Stop("whose engine ignores it"),
+    ),
+    (
+        "SET default_storage_engine = MyISAM;
+        CREATE TABLE unordered (u INT NOT NULL UNIQUE);\nINSERT INTO unordered VALUES (2), (1);
+        ALTER TABLE unordered ADD id INT AUTO_INCREMENT PRIMARY KEY;
+        ALTER TABLE unordered ENGINE = InnoDB",
+        Stop("in an order that no key defines"),
+    ),
+];
+
 /// Runs all cases, and then fails with those that went otherwise.
 fn check(address: SocketAddr, options: &str, cases: [&[Case]; 2]) {
     let underpin = Underpin::start(1);
@@ -228,8 +295,11 @@ fn check(address: SocketAddr, options: &str, cases: [&[Case]; 2]) {
     source.run("USE shop");
     replica.run("USE shop");
     let mut failures = Vec::new();
-    for (script, expected) in cases.into_iter().flatten() {
+    let current = cases.into_iter().flatten().map(|case| (case, false));
+    for ((script, expected), is_past) in PAST.iter().map(|case| (case, true)).chain(current) {
+        replica.run(if is_past { "STOP REPLICA" } else { "" });
         Client::connect(address).run(&format!("USE shop;\nSET time_zone = SYSTEM;\n{script}"));
+        replica.run(if is_past { "START REPLICA" } else { "" });
         let errors = skip_to_the_end(&mut source, &mut replica);
         let holds = match expected {
             Same(query) => errors.is_empty() && replica.rows(query) == source.rows(query),

@@ -181,3 +181,44 @@ fn deep_mysql_keeps_the_hidden_table_and_gets_the_same_rows() {
     replica.catch_up(&mut source);
     assert_eq!(replica.value("SELECT DEFAULT(path) FROM shop.selected"), r"a\b");
 }
+
+/// Rows that a MySQL replica computes itself, and events that it must skip.
+const COMPUTED: &str = "USE shop;
+CREATE CHANGEFEED everything;
+CREATE TABLE zoned (id INT PRIMARY KEY, at TIMESTAMP, day DATE AS (DATE(at)) STORED, n INT);
+CREATE TABLE parsed (id INT PRIMARY KEY, s TEXT, t DATETIME AS (CAST(s AS DATETIME)) STORED);
+SET time_zone = '+08:00', sql_mode = 'ALLOW_INVALID_DATES';
+INSERT INTO zoned (id, at, n) VALUES (1, '2024-01-01 01:00:00', 1);
+INSERT INTO parsed (id, s) VALUES (1, '2024-02-31'), (2, '2024-01-01 01:00:00+01:00');
+CREATE TABLE kept LIKE zoned;
+INSERT INTO kept (id, at) SELECT id, at FROM zoned;
+SET time_zone = '+00:00', sql_mode = '';
+ALTER TABLE kept ADD CHECK (id > 0);
+ALTER TABLE zoned MODIFY n INT NOT NULL, ADD KEY (n);
+CREATE TABLE years (id INT PRIMARY KEY, d DATE);
+INSERT INTO years VALUES (1, '2024-01-31');
+ALTER TABLE years MODIFY d YEAR;
+RENAME TABLE years TO renamed;
+CREATE TABLE heir (id INT, FOREIGN KEY (id) REFERENCES renamed (id) ON UPDATE CASCADE);
+INSERT INTO heir VALUES (1);
+UPDATE renamed SET id = 2;
+CREATE DATABASE dropped;
+CREATE TABLE dropped.t (a INT);
+DROP DATABASE dropped";
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_mysql_computes_the_same_rows_behind_one_cluster_and_behind_two() {
+    let clusters = [1, 1].map(Underpin::start);
+    let [mut source, mut middle] = clusters.each_ref().map(|it| it.client(0));
+    source.run(&format!("{LEDGER};\n{COMPUTED}"));
+    source.book(1);
+    middle.follow(clusters[0].addresses[0], BY_GTID);
+    middle.catch_up(&mut source);
+    for cluster in &clusters {
+        let mysql = MySql::start_in_zone(1, "Asia/Tokyo");
+        let mut replica = Client::connect(mysql.address);
+        replica.follow(cluster.addresses[0], BY_GTID);
+        replica.catch_up(&mut source);
+    }
+}

@@ -16,6 +16,8 @@ pub const TABLE_MAP: u8 = 19;
 pub const WRITE_ROWS_V1: u8 = 23;
 pub const DELETE_ROWS_V1: u8 = 25;
 pub const HEARTBEAT: u8 = 27;
+/// It has no meaning to MySQL. Here it wraps an event that is only for changefeeds.
+pub const WRAPPER: u8 = 28;
 pub const ROWS_QUERY: u8 = 29;
 pub const WRITE_ROWS: u8 = 30;
 pub const UPDATE_ROWS: u8 = 31;
@@ -40,6 +42,10 @@ pub const IGNORABLE: u16 = 0x80;
 pub const THREAD_SPECIFIC: u16 = 0x04;
 /// The replica need not have the default database of the statement.
 pub const SUPPRESS_USE: u16 = 0x08;
+/// Only in the relay log: the event's transaction has changed no table that has transactions.
+pub const NO_TRANSACTIONS: u16 = 0x8000;
+/// Only in the relay log: the event's transaction has changed tables with and without them.
+pub const MIXED_ENGINES: u16 = 0x4000;
 
 pub const HEADER_BYTES: usize = 19;
 pub const CHECKSUM_BYTES: usize = 4;
@@ -101,6 +107,16 @@ impl Event {
 
     pub fn reader(&self) -> Reader {
         Reader::new(self.body.clone())
+    }
+
+    /// The event in a form that replicas skip.
+    pub fn wrap(&self) -> Event {
+        Event { kind: WRAPPER, flags: IGNORABLE, body: self.encode(), ..Event::default() }
+    }
+
+    /// The inverse of [`Event::wrap`]. Other events stay as they are.
+    pub fn unwrapped(self) -> Decoded<Event> {
+        if self.kind == WRAPPER { Event::read(&mut self.reader(), true) } else { Ok(self) }
     }
 
     pub fn rotate(file: &str, position: u64) -> Event {

@@ -1,6 +1,6 @@
 //! The event that carries a statement, with the settings of the session that ran it.
 
-use super::event::{Event, QUERY, SUPPRESS_USE, THREAD_SPECIFIC};
+use super::event::{Event, MIXED_ENGINES, NO_TRANSACTIONS, QUERY, SUPPRESS_USE, THREAD_SPECIFIC};
 use super::{Decoded, ReadExt, WriteExt, text};
 use base::codec::{Reader, Writer};
 use bytes::Bytes;
@@ -73,8 +73,14 @@ pub enum Setting {
     DivisionDigits(u8),
     /// The source's global `default_storage_engine`, which no event has, is not InnoDB.
     OtherDefaultEngine,
-    /// The source has not confirmed InnoDB as the engine of the statement's table.
+    /// The source has shown that the engine of the statement's table is not InnoDB.
     OtherEngine,
+    /// The source did not show the statement's table when it was asked for the engine.
+    UnknownEngine,
+    /// The statement's transaction has changed only tables without transactions.
+    NoTransactions,
+    /// The statement's transaction has changed tables with and without transactions.
+    MixedEngines,
 }
 
 impl Query {
@@ -105,7 +111,7 @@ impl Query {
         let words = Vec::from_iter(tokens.iter().map(|token| &self.text[byte_range(token)]));
         let is = |word: &[u8], keyword: &str| word.eq_ignore_ascii_case(keyword.as_bytes());
         let (first, rest) = words.split_first()?;
-        let keywords = ["OR", "REPLACE", "IGNORE", "TABLE", "IF", "NOT", "EXISTS"];
+        let keywords = ["OR", "REPLACE", "IGNORE", "TABLE", "IF", "NOT", "EXISTS", "INTO"];
         let start = rest.iter().position(|word| !keywords.iter().any(|it| is(word, it)))?;
         let (database, name) = match rest[start..] {
             _ if !is(first, verb) => return None,
@@ -186,6 +192,8 @@ impl Query {
         let now_micros = i64::from(event.time) * 1_000_000;
         let mut query = Query { now_micros, is_mariadb, ..Query::control("") };
         query.note(Setting::ThreadSpecific, event.flags & THREAD_SPECIFIC != 0);
+        query.note(Setting::NoTransactions, event.flags & NO_TRANSACTIONS != 0);
+        query.note(Setting::MixedEngines, event.flags & MIXED_ENGINES != 0);
         let database = text(&input.raw(database_bytes.into())?);
         query.database = Some(database).filter(|name| !name.is_empty());
         input.u8()?;

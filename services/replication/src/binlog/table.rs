@@ -35,6 +35,8 @@ pub struct TableMap {
 pub struct Rows {
     pub table_id: u64,
     pub foreign_key_checks: bool,
+    /// Whether the source's table has shown that its engine has no transactions.
+    pub lacks_transactions: bool,
     has_before: bool,
     has_after: bool,
     columns: u64,
@@ -153,6 +155,7 @@ impl Rows {
         Ok(Rows {
             table_id,
             foreign_key_checks,
+            lacks_transactions: event.flags & event::NO_TRANSACTIONS != 0,
             has_before,
             has_after,
             columns,

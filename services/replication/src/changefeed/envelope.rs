@@ -53,7 +53,7 @@ impl Envelope<'_> {
         records
     }
 
-    /// The record of a TRUNCATE or a DROP TABLE, which has no rows. Its key names the table.
+    /// The record that says that all rows of the table are gone. Its key names the table.
     pub fn truncation(&self) -> Record {
         let value = format!("{{{}}}", self.members("t", 0)).into();
         let key = Some(json!([self.shape.name.database, self.shape.name.name]).to_string().into());
@@ -62,7 +62,10 @@ impl Envelope<'_> {
 
     fn key(&self, row: &[Value]) -> Option<Bytes> {
         let key = &self.shape.key;
-        (!key.is_empty()).then(|| self.object(row, key.iter().copied()).into())
+        // Two rows must not get the same key.
+        let exact =
+            |value: &Value, ty: &Type| invalid_date(value).unwrap_or_else(|| field(value, ty));
+        (!key.is_empty()).then(|| self.object(row, key.iter().copied(), exact).into())
     }
 
     fn value(
@@ -72,9 +75,21 @@ impl Envelope<'_> {
         after: Option<&[Value]>,
         row: u64,
     ) -> Bytes {
-        let image = |row: &[Value]| self.object(row, 0..row.len());
+        let mut invalid = Json::Null;
+        for (side, row) in [("before", before), ("after", after)] {
+            for (value, (name, _)) in row.unwrap_or_default().iter().zip(&self.shape.columns) {
+                if let Some(text) = invalid_date(value) {
+                    invalid[side][name] = text;
+                }
+            }
+        }
+        let mut members = self.members(op, row);
+        if !invalid.is_null() {
+            members += &format!(r#","invalid_dates":{invalid}"#);
+        }
+        let image = |row: &[Value]| self.object(row, 0..row.len(), field);
         let [before, after] = [before, after].map(|row| row.map_or("null".into(), image));
-        format!(r#"{{"before":{before},"after":{after},{}}}"#, self.members(op, row)).into()
+        format!(r#"{{"before":{before},"after":{after},{members}}}"#).into()
     }
 
     /// The members of a value that follow its rows.
@@ -99,7 +114,12 @@ impl Envelope<'_> {
     }
 
     /// The members are in the order of the columns.
-    fn object(&self, row: &[Value], positions: impl Iterator<Item = usize>) -> String {
+    fn object(
+        &self,
+        row: &[Value],
+        positions: impl Iterator<Item = usize>,
+        field: fn(&Value, &Type) -> Json,
+    ) -> String {
         let member = |at: usize| {
             let (name, ty) = &self.shape.columns[at];
             format!("{}:{}", json!(name), field(&row[at], ty))
@@ -113,12 +133,23 @@ pub fn is_truncation(record: &Record) -> bool {
     record.value.as_ref().is_some_and(|value| value.starts_with(br#"{"source":"#))
 }
 
-fn field(value: &Value, ty: &Type) -> Json {
-    // A date that does not exist, such as 0000-00-00 or 2020-02-31, is NULL or else the epoch.
-    let exists = |time: &DateTime| {
-        time.month != 0 && DateTime::from_unix_micros(time.unix_micros()).day == time.day
+/// The text of a date that does not exist, such as 0000-00-00 or 2020-02-31.
+fn invalid_date(value: &Value) -> Option<Json> {
+    let (Value::Date(time) | Value::DateTime(time) | Value::Timestamp(time)) = value else {
+        return None;
     };
-    let micros = |time: &DateTime| match time.day != 0 && exists(time) {
+    (!exists(time)).then(|| json!(value.to_text(&Context::default())))
+}
+
+fn exists(time: &DateTime) -> bool {
+    time.day != 0
+        && time.month != 0
+        && DateTime::from_unix_micros(time.unix_micros()).day == time.day
+}
+
+fn field(value: &Value, ty: &Type) -> Json {
+    // Debezium gives a date that does not exist as NULL, or else as the epoch.
+    let micros = |time: &DateTime| match exists(time) {
         true => Some(time.unix_micros()),
         false => (!ty.nullable).then_some(0),
     };

@@ -71,7 +71,8 @@ impl Changefeed {
         self.progress.done.transaction
     }
 
-    fn includes(&self, name: &TableName) -> bool {
+    /// Whether it publishes the changes of a table.
+    pub fn includes(&self, name: &TableName) -> bool {
         let matches = |(database, table): &(String, Option<String>)| {
             *database == name.database && table.as_ref().is_none_or(|it| *it == name.name)
         };

@@ -7,7 +7,7 @@ use crate::binlog::event::{self, Event};
 use crate::binlog::query::Query;
 use crate::binlog::shape::Shape;
 use crate::binlog::table::{Rows, damaged};
-use crate::source::{Position, cascaded_tables};
+use crate::source::{Notice, Position, cascaded_tables};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
@@ -126,7 +126,7 @@ impl<'a> Reader<'a> {
             return Ok(());
         };
         let mut input = base::codec::Reader::new(entry.events.clone());
-        let event = Event::read(&mut input, true).map_err(damaged)?;
+        let event = Event::read(&mut input, true).and_then(Event::unwrapped).map_err(damaged)?;
         let envelope = |shape| Envelope {
             name: &self.feed.topic,
             shape,
@@ -135,15 +135,8 @@ impl<'a> Reader<'a> {
             position: Position::of(entry.offset),
             time_ms: entry.time.as_millis() as i64,
         };
-        if event.kind == event::QUERY {
-            let (query, _) = Query::from_event(&event, false).map_err(damaged)?;
-            let cascaded = cascaded_tables(&query).unwrap_or_default();
-            if let Some(table) = cascaded.iter().find(|it| self.feed.includes(it)) {
-                return Err(cascade_error(table, entry.sequence));
-            }
-            // Nearly all statements are a BEGIN, which is not worth reading.
-            let truncated = (query.text != "BEGIN").then(|| query.table_after("TRUNCATE"));
-            let emptied = truncated.flatten().into_iter().chain(query.dropped_tables());
+        if let event::QUERY | event::WRAPPER = event.kind {
+            let emptied = emptied_tables(&event, self.feed, entry.sequence)?.into_iter();
             let shape = |name| Shape { name, columns: Vec::new(), key: Vec::new() };
             let shapes = Vec::from_iter(emptied.filter(|it| self.feed.includes(it)).map(shape));
             for shape in &shapes {
@@ -176,12 +169,29 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn cascade_error(TableName { database, name }: &TableName, transaction: u64) -> Error {
+/// The tables whose rows a statement or a notice removes. It fails if the changefeed misses rows.
+fn emptied_tables(event: &Event, feed: &Changefeed, transaction: u64) -> Result<Vec<TableName>> {
+    let (emptied, missed, cause) = if event.kind == event::WRAPPER {
+        let cause = "a schema change has brought or changed rows of";
+        match crate::decode(&event.body)? {
+            Notice::Emptied(table) => (vec![table], Vec::new(), cause),
+            Notice::Unrecorded(table) => (Vec::new(), vec![table], cause),
+        }
+    } else {
+        let (query, _) = Query::from_event(event, false).map_err(damaged)?;
+        // Nearly all statements are a BEGIN, which is not worth reading.
+        let truncated = (query.text != "BEGIN").then(|| query.table_after("TRUNCATE"));
+        let emptied = truncated.flatten().into_iter().chain(query.dropped_tables()).collect();
+        let cascaded = cascaded_tables(&query).unwrap_or_default();
+        (emptied, cascaded, "a cascading foreign key may have changed")
+    };
+    let Some(TableName { database, name }) = missed.iter().find(|it| feed.includes(it)) else {
+        return Ok(emptied);
+    };
     let message = format!(
-        "In transaction {transaction}, a cascading foreign key may have changed {database}.{name}, \
-         and such changes cannot be published. Let the consumers read the tables again, and \
-         create the changefeed again FROM {}",
+        "In transaction {transaction}, {cause} {database}.{name}, and the binlog lacks those rows. \
+         Let the consumers read the tables again, and create the changefeed again FROM {}",
         transaction + 1
     );
-    Error::new(1236, message)
+    Err(Error::new(1236, message))
 }

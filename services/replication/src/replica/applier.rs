@@ -8,9 +8,10 @@
 //! [`Claim`]. What cannot be applied stops the applier; all before it is committed.
 
 use super::actions::{self, Action};
-use super::facts::{Facts, Trigger};
+use super::facts::Facts;
 use super::relay::{self, Gtid, Relayed};
 use super::state::{Applied, Config};
+use super::triggers::Triggers;
 use super::{Replica, is_transient};
 use crate::binlog::event::Event;
 use crate::binlog::query::Query;
@@ -61,7 +62,7 @@ pub trait Session: Send {
         &'a mut self,
         txn: &'a Transaction,
         statement: &'a Statement,
-        triggers: &'a [Trigger],
+        triggers: Triggers<'a>,
     ) -> BoxFuture<'a, Result<()>>;
 
     /// Runs a statement that changes a definition. The statement must call [`Claim::store`] in the
@@ -80,6 +81,10 @@ pub struct Changes {
     pub rows: Vec<RowChange>,
     /// `foreign_key_checks`.
     pub foreign_key_checks: bool,
+    /// Whether the source's table has an engine without transactions, such as MyISAM.
+    pub lacks_transactions: bool,
+    /// Whether MariaDB has logged them.
+    pub is_mariadb: bool,
 }
 
 /// The step of the applier's position that goes with one statement.
@@ -235,8 +240,16 @@ impl<'a> Applier<'a> {
                         self.tables.insert(name.clone(), table.map_err(|it| within(name, it))?);
                     }
                     let table = Arc::clone(&self.tables[name]);
+                    let lacks_transactions = rows.lacks_transactions;
+                    let is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
                     let rows = rows.decode(&map, &table).map_err(|it| within(name, it))?;
-                    Action::Rows(Changes { table, rows, foreign_key_checks })
+                    Action::Rows(Changes {
+                        table,
+                        rows,
+                        foreign_key_checks,
+                        lacks_transactions,
+                        is_mariadb,
+                    })
                 }
                 Action::Statement(statement) => Action::Statement(statement),
                 Action::Savepoint(name) => Action::Savepoint(name),
@@ -277,7 +290,7 @@ impl<'a> Applier<'a> {
                     applied.map_err(|error| within(&changes.table.name, error))?;
                 }
                 Action::Statement(statement) => {
-                    self.session.execute(txn, statement, &self.facts.triggers).await?;
+                    self.session.execute(txn, statement, self.facts.triggers()).await?;
                 }
                 Action::Savepoint(name) => savepoints.extend([(&name[..], txn.savepoint())]),
                 Action::RollbackTo(name) => {

@@ -11,6 +11,8 @@ use sql_store::TRANSACTION_BYTES_MAX;
 
 /// A MariaDB transaction of one statement, which no COMMIT follows.
 const MARIADB_STANDALONE: u8 = 1;
+/// A MariaDB transaction that has changed only tables that have transactions.
+const MARIADB_TRANSACTIONAL: u8 = 4;
 /// A format description without the lengths of the kinds of events.
 const FORMAT_BYTES_MIN: usize = 81;
 
@@ -27,6 +29,8 @@ struct Open {
     transaction: Relayed,
     /// Whether it goes on until a commit, rather than ending with its first statement.
     has_begun: bool,
+    /// Whether MariaDB says that it could not be rolled back completely.
+    is_irrevocable: bool,
     bytes: usize,
 }
 
@@ -70,6 +74,9 @@ impl Assembler {
                     Gtid::MariaDb { domain, number },
                     flags & MARIADB_STANDALONE == 0,
                 );
+                if let Some(open) = &mut self.open {
+                    open.is_irrevocable = flags & MARIADB_TRANSACTIONAL == 0;
+                }
             }
             _ if event.flags & event::IGNORABLE != 0 => {}
             _ => return self.add(event),
@@ -80,7 +87,7 @@ impl Assembler {
     /// A transaction that is still open was cut short on the source, and never committed there.
     fn begin(&mut self, event: &Event, gtid: Gtid, has_begun: bool) {
         let transaction = Relayed { gtid, server_id: event.server_id, ..Relayed::default() };
-        self.open = Some(Open { transaction, has_begun, bytes: 0 });
+        self.open = Some(Open { transaction, has_begun, ..Open::default() });
     }
 
     fn add(&mut self, event: Event) -> Decoded<Option<Relayed>> {
@@ -97,13 +104,20 @@ impl Assembler {
             (_, Some(text)) => (true, !open.has_begun && !text.starts_with(b"XA START")),
             _ => (true, false),
         };
+        // Only an engine with transactions commits by XID.
+        let mark = match query.as_ref().map(|(query, _)| &query.text[..]) {
+            Some(b"COMMIT") => event::NO_TRANSACTIONS,
+            None if event.kind == event::XID && open.is_irrevocable => event::MIXED_ENGINES,
+            _ => 0,
+        };
         open.has_begun |= query.is_some();
         open.bytes += event.size();
         if open.bytes > TRANSACTION_BYTES_MAX {
             return Err(DecodeError::Invalid("transaction: it is larger than 1 GiB"));
         }
         open.transaction.events.extend(keeps.then_some(event));
-        let Some(open) = self.open.take_if(|_| ends) else { return Ok(None) };
+        let Some(mut open) = self.open.take_if(|_| ends) else { return Ok(None) };
+        open.transaction.events.iter_mut().for_each(|event| event.flags |= mark);
         self.offset = end.into();
         Ok(Some(Relayed { file: self.file.clone(), offset: self.offset, ..open.transaction }))
     }

@@ -27,7 +27,7 @@ const SNAPSHOT: [&str; 2] = [
 ];
 /// Both sides read and write values under these settings.
 const SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', foreign_key_checks = 0, \
-    sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'";
+    sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', group_concat_max_len = 1073741824";
 
 /// A session of this cluster.
 pub trait Target: Send {
@@ -104,11 +104,7 @@ impl Digest {
 impl<'a> Copier<'a> {
     /// Connects to the source that has been configured.
     pub async fn connect(replica: &'a Replica) -> Result<Copier<'a>> {
-        let source = replica.status().await?.ok_or_else(no_source)?.source;
-        let mut connection = login::connect(&source, 0).await?;
-        connection.timeout = TIMEOUT;
-        let limits = "net_write_timeout = 3600, group_concat_max_len = 1073741824";
-        connection.query(&format!("{SETTINGS}, {limits}")).await?;
+        let (source, connection) = connect(replica).await?;
         Ok(Copier { replica, source, connection })
     }
 
@@ -211,7 +207,11 @@ impl<'a> Copier<'a> {
         let mut comparisons = Vec::new();
         for table in self.objects().await?.iter().filter(|object| !object.is_view) {
             target.report(format!("comparing {}", table.path()));
-            let query = table.select(table.columns.iter().map(Column::exact));
+            // The text of a document does not show the types of its values.
+            let has_json_table = !self.connection.server_version.starts_with("5.");
+            let documents = table.columns.iter().filter(|it| it.ty == "json" && has_json_table);
+            let types = documents.map(|it| documents::types_of(&it.name));
+            let query = table.select(table.columns.iter().map(Column::exact).chain(types));
             let mut theirs = Digest::default();
             self.connection.begin_query(&query).await?;
             while let Some(row) = self.connection.next_row().await? {
@@ -386,7 +386,16 @@ impl Column {
     }
 }
 
-fn quote(name: &str) -> String {
+/// Opens a connection to the configured source for reading whole tables.
+pub(super) async fn connect(replica: &Replica) -> Result<(Source, Connection)> {
+    let source = replica.status().await?.ok_or_else(no_source)?.source;
+    let mut connection = login::connect(&source, 0).await?;
+    connection.timeout = TIMEOUT;
+    connection.query(&format!("{SETTINGS}, net_write_timeout = 3600")).await?;
+    Ok((source, connection))
+}
+
+pub(super) fn quote(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 

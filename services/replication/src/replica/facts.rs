@@ -6,6 +6,7 @@
 
 use super::connection::Connection;
 use super::relay::Relayed;
+use super::triggers::{self, Trigger, Triggers};
 use super::zone;
 use crate::binlog::event;
 use crate::binlog::query::{Query, Setting};
@@ -14,16 +15,15 @@ use sql_query::schema::TableName;
 use sql_query::syntax::{byte_range, tokenize};
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;
-use std::time::Duration;
-
-/// MariaDB looks at the files of every table to list its triggers.
-const LISTING_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
     zone: SystemZone,
     /// All that the source has had in this epoch, since the relay log may be older than a removal.
-    pub triggers: Vec<Trigger>,
+    triggers: Vec<Trigger>,
+    /// What the replica's user has the privilege TRIGGER on, unless that is everything.
+    #[serde(default)]
+    trigger_grants: Option<Vec<String>>,
     /// Whether the source may have logged statements about temporary tables in this epoch.
     #[serde(default)]
     pub logs_temporary_tables: bool,
@@ -33,18 +33,20 @@ pub struct Facts {
     /// Whether the global `default_storage_engine` is another than InnoDB.
     #[serde(default)]
     has_other_engine: bool,
-    /// The tables not known to be InnoDB when a statement of this epoch depended on their engine.
+    /// The tables that were not InnoDB when a statement of this epoch depended on their engine.
     #[serde(default)]
-    pub other_engine_tables: BTreeSet<TableName>,
+    other_engine_tables: BTreeSet<TableName>,
+    /// Those that were gone then, or hidden from the replica's user.
+    #[serde(default)]
+    unknown_engine_tables: BTreeSet<TableName>,
 }
 
-/// A trigger of the source.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trigger {
-    /// Its table.
-    pub table: TableName,
-    /// `INSERT`, `UPDATE` or `DELETE`.
-    pub event: String,
+/// What the source says about the engine of a table.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Engine {
+    InnoDb,
+    Other,
+    Unknown,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,29 +71,24 @@ impl Facts {
                 found.map_or(SystemZone::Unknown(name), SystemZone::Known)
             }
         };
-        let question = "SELECT EVENT_OBJECT_SCHEMA, EVENT_OBJECT_TABLE, EVENT_MANIPULATION \
-                        FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA <> 'sys'";
         connection.query("SET NAMES utf8mb4").await?;
-        let usual = std::mem::replace(&mut connection.timeout, LISTING_TIMEOUT);
-        let cells = connection.query(question).await?.concat();
-        connection.timeout = usual;
-        let trigger = |[database, name, event]: [String; 3]| Trigger {
-            table: TableName { database, name },
-            event,
-        };
-        let triggers = cells.as_chunks().0.iter().cloned().map(trigger).collect();
         Ok(Facts {
             zone,
-            triggers,
+            triggers: triggers::list(connection).await?,
+            trigger_grants: triggers::grants(connection).await?,
             logs_temporary_tables: format != "ROW",
             division_digits: digits.parse().ok(),
             has_other_engine: engine != "InnoDB",
-            other_engine_tables: BTreeSet::new(),
+            ..Facts::default()
         })
     }
 
+    pub fn triggers(&self) -> Triggers<'_> {
+        Triggers { known: &self.triggers, grants: self.trigger_grants.as_deref() }
+    }
+
     /// The table of a definition whose effect depends on the table's engine: it adds a foreign key,
-    /// or may number existing rows.
+    /// may number existing rows, or fills a new table, which no later event need write.
     pub fn needs_engine_of(relayed: &Relayed) -> Option<TableName> {
         let first = relayed.events.first().filter(|event| event.kind == event::QUERY)?;
         let (query, _) = Query::from_event(first, false).ok()?;
@@ -104,21 +101,33 @@ impl Facts {
         }
         match has(b"REFERENCES") && (has(b"CASCADE") || has(b"SET")) {
             true => defined_table(&query),
+            false if has(b"CREATE") && has(b"TABLE") && has(b"SELECT") => defined_table(&query),
             false => has(b"AUTO_INCREMENT").then(|| query.table_after("ALTER"))?,
         }
     }
 
-    /// Whether a table of the source is not InnoDB, or is gone or hidden from the user. The session
-    /// that created it may have had a default engine of its own, which no event has.
-    pub async fn ask_engine(connection: &mut Connection, table: &TableName) -> Result<bool> {
+    /// The session that created a table may have had a default engine of its own, which no event has.
+    pub async fn ask_engine(connection: &mut Connection, table: &TableName) -> Result<Engine> {
         let hex = |name: &str| String::from_iter(name.bytes().map(|byte| format!("{byte:02x}")));
         let question = format!(
-            "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = _utf8mb4 x'{}' \
-             AND TABLE_NAME = _utf8mb4 x'{}' AND ENGINE = 'InnoDB'",
+            "SELECT ENGINE FROM information_schema.TABLES WHERE TABLE_SCHEMA = _utf8mb4 x'{}' \
+             AND TABLE_NAME = _utf8mb4 x'{}'",
             hex(&table.database),
             hex(&table.name)
         );
-        Ok(connection.query(&question).await?.is_empty())
+        Ok(match connection.query(&question).await?.concat().first().map(String::as_str) {
+            Some("InnoDB") => Engine::InnoDb,
+            None | Some("") => Engine::Unknown,
+            Some(_) => Engine::Other,
+        })
+    }
+
+    pub fn note_engine(&mut self, table: TableName, engine: Engine) {
+        match engine {
+            Engine::InnoDb => {}
+            Engine::Other => drop(self.other_engine_tables.insert(table)),
+            Engine::Unknown => drop(self.unknown_engine_tables.insert(table)),
+        }
     }
 
     /// Whether a transaction may have given a table a trigger.
@@ -166,16 +175,29 @@ impl Facts {
     pub fn add_settings(&self, query: &mut Query) {
         query.settings.extend(self.division_digits.map(Setting::DivisionDigits));
         query.settings.extend(self.has_other_engine.then_some(Setting::OtherDefaultEngine));
-        if !self.other_engine_tables.is_empty()
-            && defined_table(query).is_some_and(|it| self.other_engine_tables.contains(&it))
+        for (tables, setting) in [
+            (&self.other_engine_tables, Setting::OtherEngine),
+            (&self.unknown_engine_tables, Setting::UnknownEngine),
+        ] {
+            if !tables.is_empty() && defined_table(query).is_some_and(|it| tables.contains(&it)) {
+                query.settings.push(setting);
+            }
+        }
+        // It matters only for a table whose engine the source has not named.
+        let is_unknown = |verb| {
+            query.table_after(verb).is_some_and(|it| self.unknown_engine_tables.contains(&it))
+        };
+        if query.settings.contains(&Setting::MixedEngines)
+            && !["INSERT", "REPLACE"].into_iter().any(is_unknown)
         {
-            query.settings.push(Setting::OtherEngine);
+            query.settings.retain(|setting| *setting != Setting::MixedEngines);
         }
     }
 
     pub fn update(&mut self, newer: &Facts) {
         self.division_digits = newer.division_digits;
         self.has_other_engine = newer.has_other_engine;
+        self.trigger_grants.clone_from(&newer.trigger_grants);
         self.zone.clone_from(&newer.zone);
         self.logs_temporary_tables |= newer.logs_temporary_tables;
         for trigger in &newer.triggers {

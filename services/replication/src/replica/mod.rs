@@ -10,7 +10,8 @@
 //! | `supervisor` | runs the receiver and the applier on one elected node |
 //! | `connection`, `login` | a client of MySQL's protocol |
 //! | `receiver`, `assembler` | from the source's events to whole transactions in the relay log |
-//! | `facts`, `zone` | what the source's statements depend on and its binlog does not tell |
+//! | `facts`, `triggers`, `zone` | what the source's statements depend on and its binlog does not tell |
+//! | `probe` | lets the applier look at a table of the source |
 //! | `dialect` | spells out what a definition means on another server |
 //! | `relay` | the relay log |
 //! | `applier`, `actions` | from the relay log to tables |
@@ -29,18 +30,21 @@ mod facts;
 mod failover;
 mod literals;
 mod login;
+mod probe;
 mod receiver;
 mod relay;
 mod state;
 mod supervisor;
+mod triggers;
 mod upstream;
 mod zone;
 
 pub use applier::{Changes, Claim, Session};
 pub use control::{Roles, Status};
 pub use copy::{Comparison, Copier, Digest, Target};
-pub use facts::Trigger;
+pub use probe::Probe;
 pub use state::{BUCKET, Coordinates, Fault, Role, Source};
+pub use triggers::{Trigger, Triggers};
 pub use upstream::{Answer, Mark, Upstream};
 
 use crate::duty::Duty;

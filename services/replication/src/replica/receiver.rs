@@ -2,7 +2,7 @@
 
 use super::assembler::Assembler;
 use super::connection::{Connection, is_end, lost};
-use super::facts::Facts;
+use super::facts::{Engine, Facts};
 use super::relay::{self, Gtid, Relayed};
 use super::state::{self, Applied, Config, Coordinates, RECEIVED, Received};
 use super::{Replica, Source, failover, login};
@@ -70,9 +70,10 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
         if !tables.is_empty() && !connection.server_version.contains("Underpin") {
             let mut second = login::connect(source, 0).await?;
             for table in tables {
-                if Facts::ask_engine(&mut second, &table).await? {
+                let engine = Facts::ask_engine(&mut second, &table).await?;
+                if engine != Engine::InnoDb {
                     let noted = replica.report(config.receiver.run, |config| {
-                        config.facts.other_engine_tables.insert(table.clone());
+                        config.facts.note_engine(table.clone(), engine);
                     });
                     noted.await?;
                 }

@@ -8,4 +8,4 @@ pub use dump::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID, Dump, DumpSettings};
 pub use files::{Position, files, offset_after_restore, purge};
 pub(crate) use recorder::Origin;
 pub(crate) use recorder::cascaded_tables;
-pub use recorder::{Recorder, RowSettings};
+pub use recorder::{Audience, Notice, Recorder, RowSettings};

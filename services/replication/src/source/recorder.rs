@@ -12,16 +12,20 @@ use crate::binlog::{Decoded, table};
 use crate::gtid::Uuid;
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use sql_query::schema::{Table, TableName};
 use sql_query::store_error;
 use sql_store::Transaction;
-use sql_types::{Result, Value};
+use sql_types::{Result, SqlMode, Value};
 use std::sync::Arc;
 
-/// The headings of pieces that are not rows. That of rows begins with the kind of their event.
+/// The headings of pieces that are not rows. That of rows begins with the kind of their event, and
+/// with whether it is to be wrapped.
 const ORIGIN: Bytes = Bytes::from_static(&[event::GTID]);
 const DEFINITION: Bytes = Bytes::from_static(&[event::QUERY]);
-/// Begins the statement that names the tables of a cascade. Replicas see an unused savepoint.
+const NOTICE: Bytes = Bytes::from_static(&[event::WRAPPER]);
+/// Begins the statement with which an earlier version has named the tables of a cascade, whose
+/// rows it did not record.
 const CASCADE_NOTE: &str = "SAVEPOINT `cascade` /* ";
 /// An event takes further rows until it has this size.
 const ROWS_EVENT_BYTES: usize = 64 << 10;
@@ -34,18 +38,34 @@ pub struct Recorder {
     headings: Vec<(Arc<Table>, u8, RowSettings, Bytes)>,
 }
 
-/// The settings of a session that a replica needs to apply its rows, and what else their
-/// readers must know.
+/// The settings of a session that a replica needs to apply its rows, and who is to read them.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RowSettings {
     /// `foreign_key_checks`.
     pub foreign_key_checks: bool,
-    /// `time_zone`, if the table's stored generated columns depend on it. A MySQL replica computes
-    /// those again, whatever values the event has.
-    pub time_zone: Option<String>,
-    /// The tables that foreign keys may have changed with the row. The binlog lacks those changes,
-    /// because a replica makes them itself, so a changefeed of these tables must stop.
-    pub cascades: Vec<TableName>,
+    /// `time_zone` and `sql_mode`, if the table's stored generated columns depend on them. A MySQL
+    /// replica computes those again, whatever values the event has.
+    pub generated_under: Option<(String, SqlMode)>,
+    /// Who reads the rows.
+    pub audience: Audience,
+}
+
+/// Who reads a change of a row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Audience {
+    /// Replicas and changefeeds.
+    All,
+    /// Replicas skip it, because they make it themselves, as they do the cascade of a foreign key.
+    Changefeeds,
+}
+
+/// What a definition does to the rows under a name. Only changefeeds read it.
+#[derive(Serialize, Deserialize)]
+pub enum Notice {
+    /// The rows are gone.
+    Emptied(TableName),
+    /// There are new or changed rows that the binlog lacks.
+    Unrecorded(TableName),
 }
 
 /// Where a replicated transaction came from. The applier may join several into one.
@@ -78,10 +98,16 @@ impl Recorder {
         append(txn, self.heading(table, kind, settings), images.finish())
     }
 
-    /// Records a statement that changes a definition. If the transaction has rows too, it
-    /// must be a `CREATE TABLE` that ends with `START TRANSACTION`.
+    /// Records a statement that changes a definition. If the transaction has rows for replicas
+    /// too, it must be a `CREATE TABLE` that ends with `START TRANSACTION`.
     pub fn definition(txn: &Transaction, query: &Query) -> Result<()> {
         append(txn, DEFINITION, query.to_event().encode())
+    }
+
+    /// Records an effect of the transaction's definition.
+    pub fn notice(txn: &Transaction, notice: &Notice) -> Result<()> {
+        let event = Event::new(event::WRAPPER, |out| out.raw(&crate::encode(notice)));
+        append(txn, NOTICE, event.wrap().encode())
     }
 
     /// Notes that whatever the transaction records was replicated from elsewhere.
@@ -98,20 +124,16 @@ impl Recorder {
         }
         let mut out = Writer::new();
         out.u8(kind);
-        // Only a statement can carry a zone, and this one has no other effect.
-        let zone = settings.time_zone.clone().map(|zone| {
+        let is_wrapped = settings.audience == Audience::Changefeeds;
+        out.u8(is_wrapped.into());
+        // Only a statement can carry settings, and this one has no other effect.
+        let carrier = settings.generated_under.clone().map(|(zone, mode)| {
             let query = Query::control("SAVEPOINT `time_zone`");
-            Query { time_zone: Some(zone), ..query }.to_event().encode()
+            Query { time_zone: Some(zone), mode, ..query }.to_event().encode()
         });
-        let cascades = (!settings.cascades.is_empty()).then(|| cascade_note(&settings.cascades));
-        out.bytes(
-            &[
-                cascades.unwrap_or_default(),
-                zone.unwrap_or_default(),
-                table::table_map(table).encode(),
-            ]
-            .concat(),
-        );
+        let map = table::table_map(table);
+        let map = if is_wrapped { map.wrap() } else { map };
+        out.bytes(&[carrier.unwrap_or_default(), map.encode()].concat());
         out.raw(table::begin_rows(table, kind, settings.foreign_key_checks).buffer());
         let heading = out.finish();
         self.headings.truncate(HEADINGS_KEPT - 1);
@@ -155,13 +177,6 @@ pub(crate) fn cascaded_tables(query: &Query) -> Option<Vec<TableName>> {
     serde_json::from_slice(json).ok()
 }
 
-fn cascade_note(tables: &[TableName]) -> Bytes {
-    // A name must not end the comment.
-    let json = serde_json::json!(tables).to_string().replace('*', "\\u002a");
-    let text = format!("{CASCADE_NOTE}{json} */").into();
-    Query { text, ..Query::control("") }.to_event().encode()
-}
-
 fn append(txn: &Transaction, heading: Bytes, data: Bytes) -> Result<()> {
     txn.encode_events_with(assemble);
     let savepoint = txn.savepoint();
@@ -171,14 +186,17 @@ fn append(txn: &Transaction, heading: Bytes, data: Bytes) -> Result<()> {
 
 fn assemble(pieces: &[Bytes]) -> Vec<Bytes> {
     let (mut origin, mut events, mut has_rows) = (None, Vec::new(), false);
+    let mut definition = None;
     let mut pairs = pieces.as_chunks::<2>().0.iter().peekable();
     while let Some([heading, data]) = pairs.next() {
         if *heading == ORIGIN {
             origin = Some(data.clone());
         } else if *heading == DEFINITION {
-            events.insert(0, data.clone());
+            definition = Some(data.clone());
+        } else if *heading == NOTICE {
+            events.push(data.clone());
         } else {
-            let mut input = Reader::new(heading.slice(1..));
+            let (mut input, is_wrapped) = (Reader::new(heading.slice(2..)), heading[1] == 1);
             events.push(input.bytes().expect("a heading has a table map"));
             let rows = Event::new(heading[0], |out| {
                 out.raw(&input.rest());
@@ -189,9 +207,13 @@ fn assemble(pieces: &[Bytes]) -> Vec<Bytes> {
                     out.raw(data);
                 }
             });
-            events.push(rows.encode());
-            has_rows = true;
+            events.push(if is_wrapped { rows.wrap() } else { rows }.encode());
+            has_rows |= !is_wrapped;
         }
+    }
+    // A definition without rows ends its transaction.
+    if let Some(definition) = definition {
+        events.insert(if has_rows { 0 } else { events.len() }, definition);
     }
     if has_rows {
         events.insert(0, Query::control("BEGIN").to_event().encode());

@@ -1,16 +1,18 @@
 //! Records a session's changes for the binlog, and begins sending the binlog to a replica.
 
+pub mod generated;
+
 use crate::access;
 use crate::session::Session;
 use crate::syntax::cursor::{Cursor, bare_word};
 use crate::text::quote_name;
 use bytes::Bytes;
 use replication::Query;
-use replication::source::{Dump, DumpSettings, Recorder, RowSettings};
-use sql_query::schema::{Column, ForeignKey, Generated, ReferentialAction, Table, TableName};
+use replication::source::{Audience, Dump, DumpSettings, Recorder, RowSettings};
+use sql_query::schema::Table;
 use sql_query::syntax::{byte_range, tokenize};
 use sql_store::Transaction;
-use sql_types::{Collation, Context, Kind, Result, SqlMode, Value};
+use sql_types::{Collation, Context, Result, SqlMode, Value};
 use sqlparser::tokenizer::Token;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,56 +31,24 @@ pub fn row_changed(
     if table.temporary || !records_rows(session) {
         return Ok(());
     }
-    let is_zoned = table.columns.iter().any(|column| depends_on_zone(table, column));
     let settings = RowSettings {
         foreign_key_checks: session.variables.settings.foreign_key_checks,
-        time_zone: is_zoned.then(|| logged_zone(&session.variables.context(0))),
-        cascades: cascades(session, table, change),
+        generated_under: generated::settings_to_log(session, txn, table, change)?,
+        audience: Audience::All,
     };
     session.replication.recorder.row_changed(txn, table, change, settings)
 }
 
-/// The tables that foreign keys may change, directly or in turn, when a row changes like this.
-fn cascades(
-    session: &Session,
-    table: &Table,
-    (before, after): (Option<&[Value]>, Option<&[Value]>),
-) -> Vec<TableName> {
-    let Some(before) = before.filter(|_| session.variables.settings.foreign_key_checks) else {
-        return Vec::new();
-    };
-    let writes = |action| matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull);
-    let fires = |key: &ForeignKey| match after {
-        None => writes(key.on_delete),
-        Some(after) => {
-            let mut referenced = key.parent_columns.iter().filter_map(|it| table.column_named(it));
-            writes(key.on_update) && referenced.any(|at| before[at] != after[at])
-        }
-    };
-    let children = |parent: &TableName, fires: &dyn Fn(&ForeignKey) -> bool| {
-        let all = session.catalog.children(parent).map(|child| &child.table);
-        let reached =
-            all.filter(|it| it.foreign_keys.iter().any(|key| key.parent == *parent && fires(key)));
-        Vec::from_iter(reached.map(|child| child.name.clone()))
-    };
-    let (mut found, mut pending) = (Vec::new(), children(&table.name, &fires));
-    while let Some(name) = pending.pop() {
-        if !found.contains(&name) {
-            pending.extend(children(&name, &|key| writes(key.on_delete) || writes(key.on_update)));
-            found.push(name);
-        }
-    }
-    found
-}
-
-/// Whether a column is a stored generated one whose values may depend on the session's time zone.
-pub fn depends_on_zone(table: &Table, column: &Column) -> bool {
-    let Some(Generated { expression, stored: true }) = &column.generated else { return false };
-    // The stored form has columns in backticks and functions in lower case.
-    let is_used =
-        |other: &Column| other.id == column.id || expression.contains(&quote_name(&other.name));
-    expression.contains("from_unixtime(")
-        || table.columns.iter().any(|other| other.ty.kind == Kind::Timestamp && is_used(other))
+/// Records a change that replicas make themselves.
+pub fn for_changefeeds(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    change: (Option<&[Value]>, Option<&[Value]>),
+) -> Result<()> {
+    let audience = Audience::Changefeeds;
+    let settings = RowSettings { foreign_key_checks: true, generated_under: None, audience };
+    session.replication.recorder.row_changed(txn, table, change, settings)
 }
 
 /// The replica's system may be in another zone than `SYSTEM` is here.

@@ -43,9 +43,12 @@ pub struct StoredTable {
     /// What the last ANALYZE TABLE found.
     #[serde(default)]
     pub statistics: Option<Statistics>,
-    /// Whether it was declared with an engine such as MyISAM, which a replication source has used.
+    /// Whether it was declared with an engine such as MyISAM, or has one on a replication source.
     #[serde(default)]
     pub has_other_engine: bool,
+    /// Set while its rows are repeated in the binlog. The definition does not change meanwhile.
+    #[serde(default)]
+    pub repeats_rows: bool,
 }
 
 /// The statement whose indexes are being built.

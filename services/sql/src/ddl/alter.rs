@@ -11,7 +11,11 @@
 //! A new check or foreign key reads all rows, and writes wait for that too.
 
 use super::operation::Operation;
-use super::{build, copy, create, numbering, operation, references};
+use super::retry::OWNER_WAIT;
+use super::{
+    build, changefeeds, conversion, copy, create, numbering, operation, references, repeat,
+};
+use crate::binlog::generated;
 use crate::catalog::stored::{Key, Record};
 use crate::catalog::{Catalog, Object, StoredTable, StoredView};
 use crate::results::Collected;
@@ -22,7 +26,7 @@ use crate::text::quote_name;
 use crate::{access, schema, scratch};
 use sql_query::schema::{Column, ColumnDefault, Index, IndexId, Table, TableName};
 use sql_query::{Outcome, layout, store_error};
-use sql_store::{Direction, View};
+use sql_store::{Direction, Mode, View};
 use sql_types::{Collation, Error, Kind, Result, Type};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -55,9 +59,23 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     let (table, strict) =
         (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
     references::check(&op.session.catalog, &old.table, table, strict)?;
-    super::conversion::check_added_dates(op, &old.table, table).await?;
+    conversion::check_added_dates(op, &old.table, table).await?;
     let unchecked = unchecked(&old.table, table, strict);
-    let algorithm = choose(op, &old.table, table, changes).await?;
+    let mut algorithm = choose(op, &old.table, table, changes).await?;
+    // A copy computes stored generated columns again, and MySQL may choose another algorithm.
+    let is_stale = (algorithm == Algorithm::Copy || mysql_may_copy(&old.table, table, changes))
+        && generated::stale_column(op.session, op.cx, &old.table, table).await?.is_some();
+    if is_stale && algorithm == Algorithm::InPlace {
+        algorithm = Algorithm::Copy;
+    }
+    // The applier leaves it to its source to repeat the rows.
+    new.repeats_rows = op.session.variables.logs_changes
+        && op.session.replication.origin.is_none()
+        && !table.temporary
+        && (is_stale
+            || numbering::may_differ(op, &old.table, table)
+            || !conversion::uncertain(&old.table, table, false).is_empty());
+    let warnings = op.cx.warning_count();
     check_requirements(changes, algorithm, unchecked.is_some())?;
     if algorithm == Algorithm::InPlace {
         return build::start(op, &old, new).await.map(|()| operation::records(0, op.cx));
@@ -81,6 +99,18 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
         set_next_id(op, &new.table, next).await?;
     }
     Arc::make_mut(&mut new.table).name = new_name;
+    if !old.table.temporary {
+        let (old, table) = (&old.table, &new.table);
+        let is_refilled = old.name != table.name
+            || is_stale && algorithm == Algorithm::Copy
+            || changefeeds::changes_values(old, table, op.cx.warning_count() > warnings)
+            // Repeated rows bring the keys of a table that had none.
+            || changefeeds::changes_key(old, table) && (old.primary_key().is_some() || !new.repeats_rows);
+        if is_refilled {
+            changefeeds::emptied(op, &old.name)?;
+            changefeeds::filled(op, table).await?;
+        }
+    }
     replace(op, &old, new).await.map(|()| operation::records(copied, op.cx))
 }
 
@@ -94,6 +124,11 @@ pub async fn rename(op: &mut Operation<'_>, pairs: &[(Name, Name)]) -> Result<()
     op.lock(|catalog| names.iter().flat_map(|(old, new)| related(catalog, old, new)).collect())
         .await?;
     let mut edit = op.edit().await?;
+    let involved = BTreeSet::from_iter(names.iter().flat_map(|(a, b)| [a.clone(), b.clone()]));
+    let tables = |catalog: &Catalog| {
+        Vec::from_iter(involved.iter().filter_map(|it| Some(Arc::clone(&catalog.table(it)?.table))))
+    };
+    let before = tables(edit.catalog());
     for (old, new) in names {
         let object = edit.catalog().object(&old)?.clone();
         edit.check_vacant(&new)?;
@@ -110,6 +145,16 @@ pub async fn rename(op: &mut Operation<'_>, pairs: &[(Name, Name)]) -> Result<()
                 edit.put(Record::View(renamed))?;
             }
         }
+    }
+    let after = tables(edit.catalog());
+    let is_among = |all: &[Arc<Table>], table: &Table| {
+        all.iter().any(|it| it.id == table.id && it.name == table.name)
+    };
+    for table in before.iter().filter(|it| !is_among(&after, it)) {
+        changefeeds::emptied(op, &table.name)?;
+    }
+    for table in after.iter().filter(|it| !is_among(&before, it)) {
+        changefeeds::filled(op, table).await?;
     }
     op.publish(edit).await
 }
@@ -129,7 +174,8 @@ async fn lock(op: &mut Operation<'_>, name: &TableName, changes: &[Change]) -> R
         }
         return Ok(new_name);
     }
-    let about_index = |c: &Change| matches!(c, Change::AddIndex(_) | Change::DropIndex(_));
+    let about_index =
+        |c: &Change| matches!(c, Change::AddIndex(_) | Change::DropIndex(_) | Change::Requires(_));
     if !(changes.iter().all(about_index) && op.session.access.may(&access::INDEX, name)) {
         op.session.access.require(&access::ALTER, name)?;
     }
@@ -191,6 +237,25 @@ async fn choose(
 pub fn copies(old: &Table, new: &Table, changes: &[Change]) -> bool {
     let keeps_indexes = new.indexes.iter().all(|index| is_kept(old, index));
     !(keeps_rows(old, new) && (keeps_indexes || only_adds_indexes(changes)))
+}
+
+/// Whether MySQL may copy the table for changes that need no copy here.
+fn mysql_may_copy(old: &Table, new: &Table, changes: &[Change]) -> bool {
+    let virtuals = |table: &Table| {
+        Vec::from_iter(table.columns.iter().filter(|it| it.is_virtual()).map(|it| it.id))
+    };
+    let copies = |change: &Change| {
+        matches!(
+            change,
+            Change::ReplaceColumn(..)
+                | Change::AddForeignKey(_)
+                | Change::AddCheck { .. }
+                | Change::SetEnforced(..)
+                | Change::Convert(_)
+                | Change::Requires(Requirement::Copy)
+        )
+    };
+    changes.iter().any(copies) || changes.len() > 1 && virtuals(old) != virtuals(new)
 }
 
 fn keeps_rows(old: &Table, new: &Table) -> bool {
@@ -293,20 +358,28 @@ async fn replace(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTable
         op.session.engine.scratch.unmark(&op.txn, new_id).await?;
         scratch::destroy(&op.txn, old_id);
     }
+    let (table, repeats) = (Arc::clone(&new.table), new.repeats_rows);
+    let _owner = if repeats {
+        let lock = repeat::owner_lock(&table);
+        let locked = op.session.store.lock_name(&lock, Mode::Exclusive, OWNER_WAIT).await;
+        Some(locked.map_err(store_error)?)
+    } else {
+        None
+    };
     let mut edit = op.edit().await?;
     if old_id != new_id || !new.table.indexes.iter().all(|index| is_kept(&old.table, index)) {
         new.complete_since = edit.catalog().generation;
     }
-    let (table, repeats) = (Arc::clone(&new.table), numbering::repeats_rows(op, old, &new.table));
     references::store(&mut edit, Some(&old.table), new)?;
-    op.publish_text(edit, &[op.text, if repeats { numbering::ROWS_FOLLOW } else { b"" }].concat())
+    op.publish_text(edit, &[op.text, if repeats { repeat::ROWS_FOLLOW } else { b"" }].concat())
         .await?;
     if old_id != new_id {
         op.session.discarded.retain(|id| *id != new_id);
         scratch::forget_counters(&op.session.store, &[Arc::clone(&old.table)]).await;
     }
-    if repeats {
-        numbering::repeat_rows(op, &table).await;
+    // The statement has succeeded, and another session logs the rows if this one cannot.
+    if repeats && let Err(error) = repeat::run(op.session, &table).await {
+        tracing::debug!(%error, "the rows of an altered table are logged later");
     }
     Ok(())
 }

@@ -4,6 +4,7 @@
 //! it copies a table: the integer 2 becomes the ENUM label `'2'`, and not the second label.
 
 use super::operation::Operation;
+use crate::text::quote_name;
 use sql_query::schema::{Column, IndexId, Table};
 use sql_query::{StoredRow, layout, store_error};
 use sql_store::{Direction, View};
@@ -27,8 +28,45 @@ pub fn prepare(
     Ok(rows)
 }
 
+/// The columns of `old` that the other server may convert to other values than this module does,
+/// each with a condition that holds for the rows in question.
+pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a Column, String)> {
+    let condition = |column: &'a Column| {
+        let (from, to) = (&column.ty, &new.columns.iter().find(|it| it.id == column.id)?.ty);
+        let (name, has_labels) =
+            (quote_name(&column.name), matches!(to.kind, Kind::Enum | Kind::Set));
+        let is_number = from.is_numeric() || from.kind == Kind::Year;
+        let is_plain = from.is_string() && !matches!(from.kind, Kind::Enum | Kind::Set);
+        let is_no_integer = format!("CONVERT({name} USING latin1) NOT REGEXP '^ *[-+]?[0-9]+ *$'");
+        let condition = match to.kind {
+            _ if is_mariadb && from.is_string() && !from.is_text() && to.is_text() => {
+                let text = format!("CONVERT({name} USING {})", to.collation.charset().name());
+                format!("NOT ({name} <=> CAST({text} AS BINARY))")
+            }
+            kind if kind == from.kind => return None,
+            _ if has_labels && (from.is_temporal() || is_mariadb && is_number) => {
+                format!("{name} IS NOT NULL")
+            }
+            Kind::Set if is_mariadb && is_plain => format!("NOT ({is_no_integer})"),
+            Kind::Year if from.is_temporal() => format!("{name} IS NOT NULL"),
+            Kind::Bit if is_plain && from.is_text() => is_no_integer,
+            Kind::Bit if is_plain => format!("{name} IS NOT NULL"),
+            Kind::Bit if from.kind == Kind::Decimal => format!("{name} < 0"),
+            Kind::Time if is_number => format!("{name} NOT BETWEEN -8385959 AND 8385959"),
+            Kind::Time if is_plain => format!("CONVERT({name} USING latin1) REGEXP '[A-Za-z]'"),
+            _ if to.is_temporal() && to.kind != Kind::Time && is_number && !from.is_integer() => {
+                format!("{name} <> FLOOR({name})")
+            }
+            _ if is_mariadb && to.is_integer() && is_plain => is_no_integer,
+            _ => return None,
+        };
+        Some((column, condition))
+    };
+    old.columns.iter().filter_map(condition).collect()
+}
+
 /// Refuses to fill a new column with zero dates if the mode forbids them.
-pub async fn check_added_dates(op: &Operation<'_>, old: &Table, new: &Table) -> Result<()> {
+pub(super) async fn check_added_dates(op: &Operation<'_>, old: &Table, new: &Table) -> Result<()> {
     let gets_zeros = |column: &&Column| {
         column.id.0 >= old.next_column_id
             && matches!(column.ty.kind, Kind::Date | Kind::DateTime)

@@ -75,7 +75,7 @@ fn column_pairs(old: &Table, new: &Table) -> (Vec<usize>, Vec<usize>) {
 }
 
 /// The rows of a table in batches, each with a transaction of its own.
-struct Batches {
+pub struct Batches {
     reader: TableWriter,
     state: &'static str,
     /// The index whose order the rows must have.
@@ -86,13 +86,13 @@ struct Batches {
 }
 
 impl Batches {
-    fn new(op: &mut Operation, table: &Arc<Table>, state: &'static str) -> Result<Batches> {
+    pub fn new(op: &mut Operation, table: &Arc<Table>, state: &'static str) -> Result<Batches> {
         let table = Arc::new(Table { foreign_keys: Vec::new(), ..Table::clone(table) });
         let reader = TableWriter::new(table, op.session, op.cx)?;
         Ok(Batches { reader, state, order: None, after: None, size: BATCH_ROWS_FIRST, count: 0 })
     }
 
-    async fn next(
+    pub async fn next(
         &mut self,
         op: &mut Operation<'_>,
     ) -> Result<Option<(Transaction, Vec<StoredRow>)>> {

@@ -1,7 +1,7 @@
 //! DROP DATABASE, DROP TABLE and TRUNCATE.
 
 use super::operation::Operation;
-use super::references;
+use super::{changefeeds, references};
 use crate::catalog::stored::Key;
 use crate::catalog::{Catalog, Edit, Object, StoredTable};
 use crate::syntax::cursor::Name;
@@ -24,6 +24,7 @@ pub async fn database(op: &mut Operation<'_>, name: &str, if_exists: bool) -> Re
     }
     let names: BTreeSet<TableName> = names(edit.catalog());
     let dropped = remove(op, &mut edit, &names)?;
+    dropped.iter().try_for_each(|table| changefeeds::emptied(op, &table.name))?;
     edit.remove(Key::Database(name.to_owned()))?;
     op.publish(edit).await?;
     scratch::forget_counters(&op.session.store, &dropped).await;

@@ -15,12 +15,15 @@
 //! | `copy` | copies a table's rows to a new definition |
 //! | `batch_size` | chooses how many rows a copy or a build handles at a time |
 //! | `numbering` | gives the rows of a table the ids of a new AUTO_INCREMENT column |
+//! | `repeat` | logs the rows of an altered table, where a replica could compute others |
+//! | `changefeeds` | tells changefeeds what a statement does to rows |
 //! | `conversion` | the values that existing rows get in changed and added columns |
 
 pub mod alter;
 mod batch_size;
 mod build;
-mod conversion;
+mod changefeeds;
+pub mod conversion;
 mod copy;
 mod create;
 mod drop;
@@ -28,6 +31,7 @@ pub mod numbering;
 mod operation;
 mod references;
 mod repair;
+pub mod repeat;
 mod retry;
 mod view;
 
@@ -36,6 +40,7 @@ use crate::engine::Engine;
 use crate::session::Session;
 use crate::syntax::definition::Definition;
 use operation::Operation;
+pub use operation::amend;
 use sql_query::Outcome;
 use sql_store::Isolation;
 use sql_types::{Context, Result};
@@ -110,9 +115,10 @@ async fn run(op: &mut Operation<'_>, definition: &Definition) -> Result<Outcome>
     Ok(Outcome { affected_rows, ..Outcome::default() })
 }
 
-/// Starts the work that a catalog asks for and that nobody may be doing: index builds whose node
-/// has died, and repairs of outdated indexes.
+/// Starts the work that a catalog asks for and that nobody may be doing: index builds and
+/// repetitions of rows whose node has died, and repairs of outdated indexes.
 pub fn resume(engine: &Arc<Engine>, catalog: &Catalog) {
     build::watch(engine, catalog);
+    repeat::watch(engine, catalog);
     repair::watch(engine, catalog);
 }

@@ -3,11 +3,11 @@
 
 use super::repair;
 use crate::binlog;
-use crate::catalog::{Catalog, Edit, metadata_lock};
+use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::session::Session;
 use crate::syntax::change::Change;
 use crate::views;
-use sql_query::schema::{TableId, TableName};
+use sql_query::schema::{Table, TableId, TableName};
 use sql_query::{Environment, Outcome, store_error};
 use sql_store::{Isolation, Mode, Transaction, Wait};
 use sql_types::{Context, Error, Level, Result};
@@ -29,17 +29,21 @@ pub struct Operation<'a> {
 
 impl Operation<'_> {
     /// Locks the tables that `wanted` names, and brings the session's catalog up to date. It waits
-    /// for index builds on them to end.
+    /// for index builds and repetitions of rows on them to end.
     pub async fn lock(&mut self, wanted: impl Fn(&Catalog) -> BTreeSet<TableName>) -> Result<()> {
         let mut held = BTreeSet::new();
         loop {
             let names = wanted(&self.session.catalog);
             let catalog = &self.session.catalog;
-            if names.iter().filter_map(|name| catalog.table(name)).any(|t| t.build.is_some()) {
+            let mut tables = names.iter().filter_map(|name| catalog.table(name));
+            if let Some(busy) = tables.find(|it| it.build.is_some() || it.repeats_rows) {
+                self.session.process.set_state(match busy.repeats_rows {
+                    true => "Waiting for rows to be logged",
+                    false => "Waiting for an index build",
+                });
                 // The build needs these locks to finish.
                 self.restart().await;
                 held.clear();
-                self.session.process.set_state("Waiting for an index build");
                 self.session.process.interruptible(tokio::time::sleep(BUILD_POLL)).await?;
                 self.session.refresh().await?;
             } else if names.is_subset(&held) {
@@ -118,6 +122,22 @@ impl Operation<'_> {
         self.cx.record(Level::Note, error);
         Ok(())
     }
+}
+
+/// Changes something about a table that is not part of its definition, and is not logged.
+pub async fn amend(
+    session: &mut Session,
+    table: &Table,
+    change: impl FnOnce(&mut StoredTable),
+) -> Result<()> {
+    let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
+    let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
+    let found = edit.catalog().table(&table.name).filter(|it| it.table.id == table.id);
+    let Some(mut stored) = found.map(|it| StoredTable::clone(it)) else { return Ok(()) };
+    change(&mut stored);
+    edit.put_table(stored)?;
+    edit.commit().await?;
+    session.refresh().await
 }
 
 /// The answer of the statements that copy rows.

@@ -40,6 +40,7 @@ async fn perform(session: &Session, transfer: Transfer) -> Result<Listing> {
     let (engine, process) = (&session.engine, Arc::clone(&session.process));
     let mut copier = Copier::connect(&engine.replication.replica).await?;
     let mut worker = Worker { session: Session::internal(Arc::clone(engine)).await?, process };
+    worker.session.replication.copies_rows = true;
     Ok(match transfer {
         Transfer::Check => {
             let rows = copier.obstacles().await?.into_iter();

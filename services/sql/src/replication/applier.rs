@@ -1,6 +1,8 @@
 //! The session in which the replica's applier runs.
 
-use super::{definitions, determinism, mariadb, row_order, settings};
+use super::{
+    collations, computed, definitions, determinism, engines, mariadb, row_order, settings,
+};
 use crate::catalog::metadata_lock;
 use crate::engine::Engine;
 use crate::results::Collected;
@@ -13,7 +15,7 @@ use crate::text::quote_string;
 use crate::{ddl, execution};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use replication::replica::{self, Changes, Claim, Trigger};
+use replication::replica::{self, Changes, Claim, Triggers};
 use replication::{Query, RowChange, Setting};
 use sql_query::layout::{auto_increment_counter, table_range};
 use sql_query::schema::{AutoIncrement, Table, TableId, TableName};
@@ -56,7 +58,8 @@ struct Applier {
 
 pub fn open(engine: Arc<Engine>) -> BoxFuture<'static, Result<Box<dyn replica::Session>>> {
     Box::pin(async move {
-        let session = Session::internal(engine).await?;
+        let mut session = Session::internal(engine).await?;
+        session.replication.copies_rows = true;
         let (writers, writers_version, settings) = Default::default();
         let applier = Applier { session, writers, writers_version, settings };
         Ok(Box::new(applier) as Box<dyn replica::Session>)
@@ -113,7 +116,14 @@ impl replica::Session for Applier {
         Box::pin(async move {
             let mut cx = self.row_context();
             let (writer, session) = (self.writer(changes, &cx)?, &mut self.session);
+            if changes.lacks_transactions {
+                engines::note_other(session, &changes.table).await?;
+            }
+            let uncertain = computed::uncertain_virtuals(changes, &cx)?;
             for RowChange { before, after } in &changes.rows {
+                if let Some(row) = after {
+                    computed::check_row(session, txn, &changes.table, row, &uncertain)?;
+                }
                 let environment = Environment { session, transaction: txn, context: &mut cx };
                 writer.apply_row(environment, before.as_deref(), after.as_deref()).await?;
             }
@@ -125,7 +135,7 @@ impl replica::Session for Applier {
         &'a mut self,
         txn: &'a Transaction,
         statement: &'a replication::Statement,
-        triggers: &'a [Trigger],
+        triggers: Triggers<'a>,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let text = decode(&statement.query);
@@ -225,7 +235,7 @@ impl Applier {
         txn: &Transaction,
         statement: &replication::Statement,
         text: &[u8],
-        triggers: &[Trigger],
+        triggers: Triggers<'_>,
     ) -> Result<()> {
         settings::check_text(&statement.query)?;
         let mut cx = self.adopt(&statement.query).await?;
@@ -245,13 +255,14 @@ impl Applier {
         settings::check_change(&statement.query, &tokens, plan.tables())?;
         determinism::check(statement, &tokens, &written)?;
         determinism::check_triggers(&tokens, &written, triggers)?;
-        settings::check_calls(&plan)?;
+        settings::check_calls(&statement.query, &plan)?;
         row_order::check(&mut self.session, &parsed, &tokens)?;
         let calls = parsed.calls(&mut self.session, &cx)?;
         row_order::check_calls(&calls, false)?;
         determinism::refuse(
             statement.query.is_mariadb.then(|| mariadb::differing_call(&calls)).flatten(),
         )?;
+        determinism::refuse(collations::dependency(&statement.query, &calls))?;
         settings::check_columns(&statement.query, &tokens, plan.tables(), &cx)?;
         let mut trials = Vec::new();
         if plan.has_call(Call::Division) {
@@ -262,7 +273,15 @@ impl Applier {
         let start = txn.begin_statement();
         let environment =
             Environment { session: &mut self.session, transaction: txn, context: &mut cx };
-        plan.execute(environment, &[], &mut Collected::default()).await?;
+        let outcome = plan.execute(environment, &[], &mut Collected::default()).await?;
+        let inserts = ["INSERT", "REPLACE"].iter().any(|it| determinism::is_word(&tokens[0], it));
+        if let Some(table) = written.first().filter(|_| inserts && outcome.affected_rows > 0) {
+            if statement.query.settings.contains(&Setting::NoTransactions) {
+                engines::note_other(&mut self.session, table).await?;
+            } else if statement.query.settings.contains(&Setting::MixedEngines) {
+                engines::check_written(table)?;
+            }
+        }
         if trials.into_iter().any(|changes| changes != Some(txn.events_since(start))) {
             return determinism::refuse(Some("div_precision_increment".into()));
         }
@@ -333,9 +352,10 @@ impl Applier {
             let number = query.server_collation;
             return Err(Error::unsupported(format!("the source's collation number {number}")));
         }
-        definitions::add_default_engine(query, &mut definition);
+        engines::add_default(query, &mut definition);
         let mut cx = self.adopt(query).await?;
         definitions::check(&mut self.session, query, &definition, &tokens).await?;
+        definitions::adopt_types(&mut self.session, query, &mut definition).await?;
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }
 }

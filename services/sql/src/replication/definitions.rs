@@ -1,8 +1,9 @@
 //! Makes a replicated definition give the source's table and rows, or refuses it.
 
-use super::{determinism, mariadb, row_order, settings};
+use super::{collations, computed, determinism, engines, mariadb, row_order, settings};
+use crate::binlog::generated;
 use crate::catalog::StoredTable;
-use crate::ddl::{alter, numbering};
+use crate::ddl::{alter, conversion, numbering, repeat};
 use crate::results::Collected;
 use crate::schema::draft::names_other_engine;
 use crate::session::Session;
@@ -12,15 +13,13 @@ use crate::syntax::cursor::Cursor;
 use crate::syntax::definition::Definition;
 use crate::syntax::{self, Statement};
 use crate::text::{quote_name, quote_names};
-use crate::{binlog, execution, schema};
-use replication::replica::dialect;
+use crate::{execution, schema};
+use replication::replica::{Probe, dialect};
 use replication::{Query, Setting};
 use sql_query::Call;
-use sql_query::schema::{
-    AutoIncrement, Column, ColumnDefault, Generated, ReferentialAction, Table,
-};
+use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Table, same_name};
 use sql_query::syntax::{byte_range, tokenize};
-use sql_types::{Error, Kind, Result, SqlMode};
+use sql_types::{Error, Kind, Result, SqlMode, Type};
 use sqlparser::tokenizer::TokenWithSpan;
 use std::sync::Arc;
 
@@ -42,19 +41,61 @@ pub fn translate(query: &Query, text: &[u8]) -> Result<Vec<u8>> {
     with_json_as_text(dialect::with_foreign_keys(&text, query.mode)?, query.mode)
 }
 
-/// Gives a new table that names no engine the one that it has on the source, or else the source's
-/// default. All but InnoDB count as MyISAM.
-pub fn add_default_engine(query: &Query, definition: &mut Definition) {
-    if let Definition::CreateTable(table) = definition
-        && table.like.is_none()
-        && names_other_engine(&table.changes).is_none()
-        && query
-            .settings
-            .iter()
-            .any(|it| matches!(it, Setting::OtherDefaultEngine | Setting::OtherEngine))
-    {
-        table.changes.push(Change::Engine("MyISAM".into()));
+/// MariaDB gives the expressions of CREATE TABLE … SELECT other types than MySQL does, and its
+/// statement event does not name them. So these columns are declared as the source has them.
+pub async fn adopt_types(
+    session: &mut Session,
+    query: &Query,
+    definition: &mut Definition,
+) -> Result<()> {
+    let Definition::CreateTable(table) = &*definition else { return Ok(()) };
+    let Some((select, _)) = table.query.as_ref().filter(|_| query.is_mariadb) else {
+        return Ok(());
+    };
+    let (name, cx) = (session.resolve(&table.name)?, session.new_context());
+    let plan = sql_query::parse(select, query.mode)?.plan(session, &cx, &[])?;
+    let is_declared = |name: &str| columns(definition).any(|it| same_name(&it.name, name));
+    let results = plan.columns().unwrap_or_default().iter();
+    let computed =
+        Vec::from_iter(results.filter(|it| it.origin.is_none() && !is_declared(&it.name)));
+    if computed.is_empty() || session.catalog.objects.contains_key(&name) {
+        return Ok(());
     }
+    let refusal = |cause: &str| {
+        Error::unsupported(format!(
+            "CREATE TABLE … SELECT with MariaDB's types, unless the source shows them: {cause}; \
+             set binlog_format=ROW on the source"
+        ))
+    };
+    let replica = &session.engine.replication.replica;
+    let shown = async { Probe::connect(replica, &name).await?.definition().await };
+    let shown = shown.await.map_err(|error| refusal(&error.message))?;
+    let source = Query { mode: SqlMode::default(), ..query.clone() };
+    let shown = translate(&source, shown.as_bytes())?;
+    let Statement::Definition(Definition::CreateTable(shown)) = syntax::parse(&shown, source.mode)?
+    else {
+        return Err(refusal("it has no such table"));
+    };
+    let mut adopted = shown.changes;
+    adopted.retain(|change| {
+        matches!(change, Change::AddColumn(spec, _) if computed.iter().any(|result| {
+            same_name(&result.name, &spec.name) && is_alike(&result.ty, spec.ty.kind)
+        }))
+    });
+    if adopted.len() < computed.len() {
+        return Err(refusal("a column is missing there, or holds another kind of values"));
+    } else if let Definition::CreateTable(table) = definition {
+        table.changes.splice(..0, adopted);
+    }
+    Ok(())
+}
+
+/// Whether a column of a kind can be what the source has made of a result, and not of a later ALTER.
+fn is_alike(result: &Type, kind: Kind) -> bool {
+    let family = |ty: &Type| (ty.is_integer() || ty.kind == Kind::Decimal, ty.is_string());
+    result.kind == kind
+        || result.kind == Kind::Null
+        || family(result) != (false, false) && family(result) == family(&Type::new(kind))
 }
 
 /// Fails if a statement could leave other rows or other rules for them than on the source.
@@ -73,16 +114,17 @@ pub async fn check(
                 let cx = session.new_context();
                 let select = sql_query::parse(select, query.mode)?;
                 let plan = select.plan(session, &cx, &[])?;
-                settings::check_calls(&plan)?;
+                settings::check_calls(query, &plan)?;
                 row_order::check(session, &select, tokens)?;
                 let calls = select.calls(session, &cx)?;
                 row_order::check_calls(&calls, true)?;
                 determinism::refuse(mariadb::differing_call(&calls).filter(|_| query.is_mariadb))?;
+                determinism::refuse(collations::dependency(query, &calls))?;
                 // The setting also decides the type of the new column.
                 let divides = plan.has_call(Call::Division);
                 determinism::refuse(divides.then(|| "div_precision_increment".into()))?;
             }
-            check_engine(names_other_engine(&table.changes) == Some(true), &table.changes)?;
+            engines::check_keys(names_other_engine(&table.changes) == Some(true), &table.changes)?;
             determinism::check_creation(tokens)
         }
         Definition::AlterTable(name, changes) => {
@@ -90,12 +132,17 @@ pub async fn check(
             let old = session.base_table(&session.resolve(name)?)?;
             let new = schema::apply(&old, &session.new_context(), changes)?;
             let is_reported = query.settings.contains(&Setting::OtherEngine);
-            check_engine(new.has_other_engine || is_reported, changes)?;
+            engines::check_keys(new.has_other_engine || is_reported, changes)?;
+            engines::check_conversion(session, query, &old, changes).await?;
             check_defaults(session, &old.table, &new.table).await?;
             check_computed(session, query, &old.table, &new.table, changes).await?;
+            if query.text.ends_with(repeat::ROWS_FOLLOW) {
+                return Ok(());
+            }
             if query.time_zone.is_some() || alter::copies(&old.table, &new.table, changes) {
                 check_generated(session, &old.table, &new.table).await?;
             }
+            check_conversions(session, query, &old.table, &new.table).await?;
             check_numbering(session, query, &old, &new.table).await
         }
         _ => Ok(()),
@@ -134,19 +181,6 @@ fn check_settings(query: &Query, definition: &Definition, tokens: &[TokenWithSpa
     query.settings.iter().find_map(matters).map_or(Ok(()), |what| Err(Error::unsupported(what)))
 }
 
-/// Engines such as MyISAM accept foreign keys and ignore them.
-fn check_engine(has_other_engine: bool, changes: &[Change]) -> Result<()> {
-    let writes = |action| matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull);
-    let cascades = |change: &Change| match change {
-        Change::AddForeignKey(key) => writes(key.on_delete) || writes(key.on_update),
-        _ => false,
-    };
-    let ignores_cascades = has_other_engine && changes.iter().any(cascades);
-    let what = "a cascading foreign key on a table whose engine ignores it on the source, or could \
-                not be found out; if it is InnoDB, run the statement here and skip it";
-    if ignores_cascades { Err(Error::unsupported(what)) } else { Ok(()) }
-}
-
 /// The rows that exist get the default of a new column, which the binlog does not have.
 async fn check_defaults(session: &mut Session, old: &Table, new: &Table) -> Result<()> {
     for column in new.columns.iter().filter(|column| is_added(old, column)) {
@@ -164,7 +198,7 @@ async fn check_defaults(session: &mut Session, old: &Table, new: &Table) -> Resu
     Ok(())
 }
 
-/// A statement that copies a table computes new defaults and all stored generated columns.
+/// A statement computes new defaults and virtual columns, and if it copies, all stored columns.
 async fn check_computed(
     session: &mut Session,
     query: &Query,
@@ -173,15 +207,50 @@ async fn check_computed(
     changes: &[Change],
 ) -> Result<()> {
     let (cx, copies) = (session.new_context(), alter::copies(old, new, changes));
-    for column in &new.columns {
-        if copies
-            && column.generated.as_ref().map_or(is_added(old, column), |it| it.stored)
-            && let Some(reason) = settings::column_dependency(query, new, column, &cx)?
+    let renamed = changes.iter().rev().find_map(|change| match change {
+        Change::Rename(name) => Some(session.resolve(name)),
+        _ => None,
+    });
+    let name = renamed.transpose()?.unwrap_or_else(|| old.name.clone());
+    for (at, column) in new.columns.iter().enumerate() {
+        let is_computed = match &column.generated {
+            Some(generated) if generated.stored => copies,
+            Some(generated) => {
+                let before = old.columns.iter().find(|it| it.id == column.id);
+                let before = before.and_then(|it| it.generated.as_ref());
+                !schema::columns::is_hidden(column)
+                    && before.is_none_or(|it| it.expression != generated.expression)
+            }
+            None => copies && is_added(old, column),
+        };
+        if is_computed
+            && let Some(reason) = settings::column_dependency(query.is_mariadb, new, column, &cx)?
             && count_to_two(session, old, "TRUE").await? > 0
+            && let Err(error) = computed::confirm(session, &name, new, at).await
         {
             return Err(Error::unsupported(format!(
-                "computing values that depend on {reason}; run the statement here, skip it and \
-                 COMPARE WITH REPLICATION SOURCE"
+                "computing values that depend on {reason}, unless the source confirms them: {}; \
+                 run the statement here, skip it and COMPARE WITH REPLICATION SOURCE",
+                error.message
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Servers differ in how they convert some values to a type of another kind.
+async fn check_conversions(
+    session: &mut Session,
+    query: &Query,
+    old: &Table,
+    new: &Table,
+) -> Result<()> {
+    for (column, condition) in conversion::uncertain(old, new, query.is_mariadb) {
+        if count_to_two(session, old, &condition).await? > 0 {
+            return Err(Error::unsupported(format!(
+                "converting values of the column {} that the source may convert otherwise; run \
+                 the statement here, skip it and COMPARE WITH REPLICATION SOURCE",
+                column.name
             )));
         }
     }
@@ -191,18 +260,13 @@ async fn check_computed(
 /// A server that copies a table computes its stored generated columns again, in the statement's
 /// time zone. The source may have chosen another way than this cluster does.
 async fn check_generated(session: &mut Session, old: &Table, new: &Table) -> Result<()> {
-    for column in old.columns.iter().filter(|it| new.columns.iter().any(|kept| kept.id == it.id)) {
-        let Some(Generated { expression, stored: true }) = &column.generated else { continue };
-        let changes = format!("NOT ({} <=> ({expression}))", quote_name(&column.name));
-        if binlog::depends_on_zone(old, column) && count_to_two(session, old, &changes).await? > 0 {
-            return Err(Error::unsupported(format!(
-                "altering a table whose column {} was computed in another time zone; run the \
-                 statement here in that zone, skip it and COMPARE WITH REPLICATION SOURCE",
-                column.name
-            )));
-        }
-    }
-    Ok(())
+    let cx = &mut session.new_context();
+    let Some(column) = generated::stale_column(session, cx, old, new).await? else { return Ok(()) };
+    Err(Error::unsupported(format!(
+        "altering a table whose column {} was computed in another time zone or mode; run the \
+         statement here with those, skip it and COMPARE WITH REPLICATION SOURCE",
+        column.name
+    )))
 }
 
 async fn check_numbering(
@@ -218,7 +282,7 @@ async fn check_numbering(
     let is_ordered = numbering::order(table).is_some()
         && !old.has_other_engine
         && !query.settings.contains(&Setting::OtherEngine);
-    if is_consecutive && is_ordered || query.text.ends_with(numbering::ROWS_FOLLOW) {
+    if is_consecutive && is_ordered {
         return Ok(());
     }
     let differs = if is_added(table, column) {

@@ -5,7 +5,7 @@
 
 use crate::syntax::cursor::bare_word;
 use replication::Statement;
-use replication::replica::Trigger;
+use replication::replica::{Trigger, Triggers};
 use sql_query::schema::{ColumnDefault, Table};
 use sql_query::syntax::tokenize;
 use sql_types::{Error, Result, SqlMode};
@@ -63,14 +63,21 @@ pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]
 pub fn check_triggers(
     tokens: &[TokenWithSpan],
     written: &[&Table],
-    triggers: &[Trigger],
+    triggers: Triggers,
 ) -> Result<()> {
+    if let Some(Table { name, .. }) = written.iter().find(|it| !triggers.are_shown(&it.name)) {
+        return Err(Error::unsupported(format!(
+            "statement events on {}.{}, whose triggers the source hides; grant TRIGGER to the \
+             replica's user and run STOP REPLICA and START REPLICA, or set binlog_format=ROW",
+            name.database, name.name
+        )));
+    }
     let fires = |Trigger { table, event }: &&Trigger| {
         let is_replaced = is_word(&tokens[0], "REPLACE") && event != "UPDATE";
         written.iter().any(|it| it.name == *table)
             && (is_replaced || tokens.iter().any(|it| is_word(it, event)))
     };
-    refuse(triggers.iter().find(fires).map(|Trigger { table, event }| {
+    refuse(triggers.known.iter().find(fires).map(|Trigger { table, event }| {
         format!("the source's {event} trigger on {}.{}", table.database, table.name)
     }))
 }

@@ -8,11 +8,17 @@
 //! | `row_order` | refuses queries whose result depends on the order of their rows |
 //! | `mariadb` | lists the calls that give the same result on MariaDB |
 //! | `settings` | refuses statements that depended on a setting that the applier lacks |
+//! | `computed` | checks computed columns against the source's values |
+//! | `engines` | refuses foreign keys that the source's engine ignores |
+//! | `collations` | refuses comparisons under another default collation than the source's |
 //! | `definitions` | gives a schema change the meaning that it had on the source, or refuses it |
 
 pub mod applier;
+mod collations;
+mod computed;
 mod definitions;
 mod determinism;
+mod engines;
 mod mariadb;
 mod row_order;
 mod settings;

@@ -3,7 +3,7 @@
 //! A setting stops the replica only at the statements that it could have affected.
 
 use super::determinism::{is_word, refuse};
-use super::mariadb;
+use super::{collations, mariadb};
 use crate::syntax::cursor::is_string;
 use replication::{Query, Setting};
 use sql_query::schema::{Column, ColumnDefault, Table};
@@ -70,11 +70,15 @@ pub fn check_expressions(query: &Query, tokens: &[TokenWithSpan]) -> Result<()> 
 }
 
 /// Checks for the calls that depend on something that no event has.
-pub fn check_calls(plan: &Plan) -> Result<()> {
+pub fn check_calls(query: &Query, plan: &Plan) -> Result<()> {
+    if query.is_mariadb && plan.has_call(Call::AssignedCondition) {
+        return refuse(Some("the order of tables, since their join reads assigned columns".into()));
+    }
     let reasons = [
         (Call::Week, "default_week_format"),
         (Call::GroupConcat, "group_concat_max_len and the order of rows in GROUP_CONCAT()"),
         (Call::JsonArrayAgg, "the order of rows in JSON_ARRAYAGG()"),
+        (Call::AssignedValue, "the order of tables, since their values read assigned columns"),
     ];
     refuse(reasons.into_iter().find(|(call, _)| plan.has_call(*call)).map(|(_, it)| it.into()))
 }
@@ -96,7 +100,7 @@ pub fn check_columns(
                 None => *is_written && takes_defaults,
             };
             if is_computed {
-                refuse(column_dependency(query, table, column, cx)?)?;
+                refuse(column_dependency(query.is_mariadb, table, column, cx)?)?;
             }
         }
     }
@@ -105,7 +109,7 @@ pub fn check_columns(
 
 /// What may give a column's default or generated value another result on the source.
 pub fn column_dependency(
-    query: &Query,
+    is_mariadb: bool,
     table: &Arc<Table>,
     column: &Column,
     cx: &Context,
@@ -125,7 +129,10 @@ pub fn column_dependency(
         _ => None,
     };
     let reason = calls.iter().find_map(setting).map(String::from);
-    let reason = reason.or_else(|| mariadb::differing_call(&calls).filter(|_| query.is_mariadb));
+    let reason = reason.or_else(|| {
+        let differing = mariadb::differing_call(&calls);
+        differing.or_else(|| collations::default_comparison(&calls)).filter(|_| is_mariadb)
+    });
     Ok(reason.map(|it| format!("{it} in the column {}", column.name)))
 }
 

@@ -41,6 +41,7 @@ pub fn empty(name: TableName, collation: Collation, temporary: bool, cx: &Contex
         build: None,
         statistics: None,
         has_other_engine: false,
+        repeats_rows: false,
     }
 }
 

@@ -13,7 +13,7 @@
 
 pub mod locks;
 mod prepared;
-mod replication;
+pub mod replication;
 pub mod source_link;
 pub mod transactions;
 pub mod xa;

@@ -3,6 +3,11 @@
 use replication::replica::{Claim, Coordinates};
 use replication::source::Recorder;
 use replication::{GtidSet, Identity};
+use sql_query::TableWriter;
+use sql_query::schema::Table;
+use sql_types::SqlMode;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// What a session needs for replication.
 #[derive(Default)]
@@ -15,6 +20,19 @@ pub struct ReplicationState {
     /// Where the running definition came from, if it is replicated.
     pub origin: Option<Vec<u8>>,
     pub variables: ReplicationVariables,
+    /// Whether the session stores values of generated columns that another server has computed.
+    pub copies_rows: bool,
+    /// For the tables whose generated columns were checked last.
+    pub generators: Vec<Generator>,
+}
+
+/// What computes the generated columns of one table.
+pub struct Generator {
+    pub table: Arc<Table>,
+    /// By the name of the time zone for which the expressions are bound.
+    pub writers: BTreeMap<String, TableWriter>,
+    /// The time zone and the mode that gave the last row's values.
+    pub last: (String, SqlMode),
 }
 
 /// The values of the variables of replication, such as `gtid_executed`, for the running statement.

@@ -42,13 +42,15 @@ pub enum Change {
     Engine(String),
     /// An option about InnoDB's files, which is kept only to be shown again.
     StorageOption(&'static str, String),
-    /// ALGORITHM=INSTANT, ALGORITHM=INPLACE or LOCK=NONE.
+    /// ALGORITHM=INSTANT, ALGORITHM=COPY or LOCK=NONE.
     Requires(Requirement),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Requirement {
     Instant,
+    /// It binds only a MySQL replica.
+    Copy,
     NoLock,
 }
 

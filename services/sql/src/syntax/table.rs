@@ -231,6 +231,7 @@ fn requirement(cursor: &mut Cursor, out: &mut Vec<Change>) -> Result<bool> {
     };
     match cursor.skip_equals().expect_any(choices)? {
         "INSTANT" => out.push(Change::Requires(Requirement::Instant)),
+        "COPY" => out.push(Change::Requires(Requirement::Copy)),
         "NONE" => out.push(Change::Requires(Requirement::NoLock)),
         _ => {}
     }

@@ -1,9 +1,13 @@
 //! Changefeeds. The expected values are those of the type mappings in Debezium's documentation.
 
 use super::{run, session};
+use crate::catalog::metadata_lock;
 use crate::engine::Engine;
 use kit::testing::Cluster;
 use serde_json::{Value, json};
+use sql_query::schema::TableName;
+use sql_store::{Isolation, Mode, Wait};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use topics::Topics;
@@ -83,6 +87,7 @@ async fn a_date_that_does_not_exist_is_not_published_as_another() {
     run(&mut session(&engine).await, script).await.unwrap();
     let records = published(&engine, "dates").await.concat();
     assert_eq!(records[0].1["after"], json!({"a": null, "b": 18_321}));
+    assert_eq!(records[0].1["invalid_dates"], json!({"after": {"a": "2020-02-31"}}));
 }
 
 #[tokio::test(start_paused = true)]
@@ -151,20 +156,92 @@ async fn a_truncate_or_a_drop_reaches_every_partition() {
     }
 }
 
+/// The operation, the table and the row of each record that is no tombstone.
+async fn summary(engine: &Arc<Engine>, topic: &str) -> Vec<String> {
+    let describe = |(_, value): &(Value, Value)| {
+        let row = value.get("after").filter(|it| !it.is_null()).unwrap_or(&value["before"]);
+        let line = format!("{} {} {row}", value.get("op")?, value["source"]["table"]);
+        Some(line.replace('"', "").replace(" null", ""))
+    };
+    published(engine, topic).await.concat().iter().filter_map(describe).collect()
+}
+
 #[tokio::test(start_paused = true)]
-async fn a_cascade_stops_only_the_changefeeds_of_the_tables_that_it_reaches() {
+async fn the_rows_that_a_cascade_changes_are_published() {
     let cluster = Cluster::new(1);
     let engine = engine(&cluster, 1);
-    let script = "CREATE TABLE p (id INT PRIMARY KEY, n INT);
-        CREATE TABLE c (p INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
-        CREATE CHANGEFEED c FOR d.c; CREATE CHANGEFEED p FOR d.p; INSERT INTO p VALUES (1, 0);
-        UPDATE p SET n = 1; INSERT INTO c VALUES (1); DELETE FROM p";
+    let script = "CREATE TABLE p (id INT PRIMARY KEY);
+        CREATE TABLE c (p INT UNIQUE,
+            FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE ON UPDATE CASCADE);
+        CREATE TABLE g (c INT, FOREIGN KEY (c) REFERENCES c (p) ON DELETE SET NULL);
+        CREATE TABLE keep (p INT, FOREIGN KEY (p) REFERENCES p (id));
+        INSERT INTO p VALUES (1), (2), (3), (4); INSERT INTO c VALUES (1), (2), (4);
+        INSERT INTO g VALUES (1); INSERT INTO keep VALUES (4); CREATE CHANGEFEED f FOR d.c, d.g;
+        DELETE FROM p WHERE id = 3; UPDATE p SET id = 5 WHERE id = 2;
+        DELETE IGNORE FROM p WHERE id IN (1, 4)";
+    run(&mut session(&engine).await, script).await.unwrap();
+    assert_eq!(summary(&engine, "f").await, ["u c {p:5}", "d c {p:1}", "u g {c:null}"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_definition_publishes_the_rows_that_it_moves_changes_or_removes() {
+    let cluster = Cluster::new(1);
+    let engine = engine(&cluster, 1);
+    let script = "CREATE TABLE t (a DECIMAL(3, 1)); CREATE TABLE u LIKE t; CREATE CHANGEFEED f;
+        INSERT INTO u VALUES (1.5); RENAME TABLE t TO old, u TO t; DROP TABLE old;
+        ALTER TABLE t MODIFY a DECIMAL(9, 2); ALTER TABLE t MODIFY a INT;
+        ALTER TABLE t MODIFY a BIGINT; ALTER TABLE t RENAME v; DROP DATABASE d";
+    run(&mut session(&engine).await, script).await.unwrap();
+    assert_eq!(
+        summary(&engine, "f").await.join(", "),
+        "c u {a:1.5}, t t, t u, c t {a:1.5}, t old, t t, c t {a:2}, t t, c v {a:2}, t v"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_changefeed_stops_at_rows_that_a_definition_has_not_recorded() {
+    let cluster = Cluster::new(1);
+    let engine = engine(&cluster, 1);
+    let script = "CREATE TABLE u (a INT); INSERT INTO u VALUES (1); RENAME TABLE u TO t;
+        CREATE CHANGEFEED t FOR d.t FROM START; CREATE CHANGEFEED u FOR d.u FROM START";
     let session = &mut session(&engine).await;
     run(session, script).await.unwrap();
     tokio::time::sleep(Duration::from_secs(60)).await;
     let listing = run(session, "SHOW CHANGEFEEDS").await.unwrap();
-    assert!(listing.lines().next().unwrap().contains("may have changed d.c"), "{listing}");
-    run(session, "DROP CHANGEFEED c").await.unwrap();
-    assert_eq!(published(&engine, "c").await.concat().len(), 1);
-    assert_eq!(published(&engine, "p").await.concat().len(), 4);
+    assert!(listing.lines().next().unwrap().contains("changed rows of d.t"), "{listing}");
+    run(session, "DROP CHANGEFEED t").await.unwrap();
+    assert_eq!(summary(&engine, "u").await, ["c u {a:1}", "t u"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_node_logs_the_numbered_rows_of_a_node_that_dies() {
+    let cluster = Cluster::new(2);
+    let (first, second) = (engine(&cluster, 1), super::engine(&cluster, 2));
+    let (mut watcher, mut doomed) = (session(&first).await, session(&second).await);
+    let rows = Vec::from_iter((0..100).map(|it| format!("({it})"))).join(", ");
+    let script =
+        format!("CREATE TABLE t (a INT); INSERT INTO t VALUES {rows}; CREATE CHANGEFEED t");
+    run(&mut watcher, &script).await.unwrap();
+    // A reader holds the statement up, so that a lock can queue between it and its rows.
+    run(&mut watcher, "BEGIN; SELECT COUNT(*) FROM t FOR SHARE").await.unwrap();
+    let statement = "ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY";
+    second.store.database().spawn(async move { run(&mut doomed, statement).await });
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let name = TableName { database: "d".into(), name: "t".into() };
+    let (blocker, lock) = (first.store.begin(Isolation::ReadCommitted), metadata_lock(&name));
+    let release = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        run(&mut watcher, "COMMIT").await.unwrap();
+    };
+    let locked = blocker.lock_name(&lock, Mode::Exclusive, Wait::For(Duration::from_secs(60)));
+    futures_util::future::join(locked, release).await.0.unwrap();
+    watcher.refresh().await.unwrap();
+    assert!(watcher.catalog.table(&name).unwrap().repeats_rows);
+    cluster.stop(2);
+    blocker.rollback().await;
+    // This waits for the last row.
+    run(&mut watcher, "ALTER TABLE t COMMENT 'done'").await.unwrap();
+    let records = published(&first, "t").await.concat();
+    let ids = BTreeSet::from_iter(records.iter().map(|(key, _)| key["id"].as_u64().unwrap()));
+    assert_eq!(ids.len(), 100);
 }

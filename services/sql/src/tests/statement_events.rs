@@ -4,6 +4,7 @@ use super::{engine, run, session};
 use crate::engine::Engine;
 use crate::replication::applier;
 use kit::testing::Cluster;
+use replication::replica::Triggers;
 use replication::{Query, Setting, Statement};
 use sql_store::Isolation;
 use sql_types::{Collation, Result, SqlMode};
@@ -19,7 +20,7 @@ async fn apply_from(
     settings: &[Setting],
     is_mariadb: bool,
 ) -> Result<()> {
-    let collation = Collation::DEFAULT.id();
+    let collation = if is_mariadb { Collation::Utf8mb4GeneralCi } else { Collation::DEFAULT }.id();
     let query = Query {
         text: text.into(),
         database: Some("d".into()),
@@ -39,7 +40,7 @@ async fn apply_from(
         Statement { query, insert_id: Some(7), last_insert_id: 0, variables: Vec::new() };
     let mut applier = applier::open(Arc::clone(engine)).await?;
     let txn = engine.store.begin(Isolation::ReadCommitted);
-    let result = applier.execute(&txn, &statement, &[]).await;
+    let result = applier.execute(&txn, &statement, Triggers::default()).await;
     match result {
         Ok(()) => drop(txn.commit().await.unwrap()),
         Err(_) => txn.rollback().await,
@@ -80,7 +81,8 @@ async fn a_statement_is_applied_only_if_no_unlogged_setting_can_change_its_rows(
 async fn ordinary_statements_of_mariadb_pass_and_those_that_could_differ_stop() {
     let cluster = Cluster::new(1);
     let engine = &engine(&cluster, 1);
-    let setup = "CREATE TABLE t (n INT, d DECIMAL(5, 2), s TEXT, at DATETIME);
+    let setup = "ALTER DATABASE d COLLATE utf8mb4_general_ci;
+        CREATE TABLE t (n INT, d DECIMAL(5, 2), s TEXT, at DATETIME);
         CREATE TABLE u (n INT, s TEXT); INSERT INTO u VALUES (1, 'a'), (1, 'A');
         CREATE TABLE q (n INT, q DOUBLE AS (n / 3) STORED);
         CREATE TABLE w (d DATE, w INT DEFAULT (WEEK(d)))";
@@ -89,6 +91,8 @@ async fn ordinary_statements_of_mariadb_pass_and_those_that_could_differ_stop() 
         "INSERT INTO t VALUES (1, -1.5, CONCAT('a', 1), NOW() + INTERVAL 1 DAY)",
         "UPDATE t SET d = ROUND(GREATEST(d * 2, 0), 1) WHERE at < '2024-01-01' AND s LIKE 'a%'",
         "UPDATE t JOIN u USING (n) SET t.d = u.n",
+        "UPDATE t JOIN u USING (n) SET t.d = t.d + u.n, u.s = 'a' WHERE u.s = 'b'",
+        "UPDATE t SET s = CONVERT(s USING utf8mb4) WHERE s = _utf8mb4 'a'",
         "UPDATE t JOIN (SELECT s, COUNT(*) AS c FROM u GROUP BY s) AS g USING (s) SET n = c",
     ] {
         apply_from(engine, statement, &[], true).await.expect(statement);
@@ -103,6 +107,10 @@ async fn ordinary_statements_of_mariadb_pass_and_those_that_could_differ_stop() 
         ("UPDATE t SET s = (SELECT DISTINCT s FROM u)", "compare as equal"),
         ("UPDATE t SET d = (SELECT SUM(s) FROM u)", "the order of rows in SUM()"),
         ("UPDATE t JOIN u USING (n) SET t.s = u.s", "one row different values"),
+        ("UPDATE t JOIN u USING (s) SET t.n = u.n, u.n = t.n", "the order of tables"),
+        ("UPDATE t JOIN u USING (s) SET t.n = 1, t.d = t.n", "the order of tables"),
+        ("UPDATE t JOIN u ON t.n < u.n SET t.n = 9, u.s = 'a'", "the order of tables"),
+        ("UPDATE t SET n = CONVERT(s USING utf8mb4) = 's'", "default collation of utf8mb4"),
         ("INSERT INTO q (n) VALUES (1)", "div_precision_increment in the column q"),
         ("INSERT INTO w (d) VALUES (NULL)", "default_week_format in the column w"),
     ] {

@@ -1,0 +1,52 @@
+//! Lets the applier look at a table of the source, where an event does not tell its result.
+//!
+//! The source has moved on since the event, so the table may have changed or be gone.
+
+use super::Replica;
+use super::connection::Connection;
+use super::copy::{self, quote};
+use bytes::Bytes;
+use sql_query::schema::{Column, TableName};
+use sql_types::{Kind, Result};
+
+/// A connection to the source, for one table. It reads times in UTC.
+pub struct Probe {
+    connection: Connection,
+    path: String,
+}
+
+impl Probe {
+    /// Connects to the source that has been configured.
+    pub async fn connect(replica: &Replica, table: &TableName) -> Result<Probe> {
+        let path = format!("{}.{}", quote(&table.database), quote(&table.name));
+        Ok(Probe { connection: copy::connect(replica).await?.1, path })
+    }
+
+    /// The text of SHOW CREATE TABLE.
+    pub async fn definition(mut self) -> Result<String> {
+        let found = self.connection.first_row(&format!("SHOW CREATE TABLE {}", self.path)).await;
+        self.quit().await;
+        found.map(|[_, text]| text)
+    }
+
+    /// Asks for some columns of all rows.
+    pub async fn begin_rows(&mut self, columns: &[&Column]) -> Result<()> {
+        // A FLOAT is shown with six digits, which is not all that it has.
+        let item = |column: &&Column| match column.ty.kind {
+            Kind::Float => format!("CAST({} AS DOUBLE)", quote(&column.name)),
+            _ => quote(&column.name),
+        };
+        let items = Vec::from_iter(columns.iter().map(item)).join(", ");
+        self.connection.begin_query(&format!("SELECT {items} FROM {}", self.path)).await.map(drop)
+    }
+
+    /// The next of those rows, as the text protocol has it.
+    pub async fn next_row(&mut self) -> Result<Option<Vec<Option<Bytes>>>> {
+        self.connection.next_row().await
+    }
+
+    /// Closes the connection.
+    pub async fn quit(self) {
+        self.connection.quit().await;
+    }
+}

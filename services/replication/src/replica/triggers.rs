@@ -1,0 +1,105 @@
+//! The source's triggers, whose effects a statement event lacks.
+
+use super::connection::Connection;
+use serde::{Deserialize, Serialize};
+use sql_query::schema::TableName;
+use sql_types::Result;
+use std::time::Duration;
+
+/// MariaDB looks at the files of every table to list its triggers.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(300);
+/// The answer to SHOW GRANTS of a server that checks no privileges.
+const NO_GRANT_TABLES: u16 = 1290;
+
+/// A trigger of the source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trigger {
+    /// Its table.
+    pub table: TableName,
+    /// `INSERT`, `UPDATE` or `DELETE`.
+    pub event: String,
+}
+
+/// What is known of the source's triggers.
+#[derive(Clone, Copy, Default)]
+pub struct Triggers<'a> {
+    /// Those that the source has shown.
+    pub known: &'a [Trigger],
+    /// What the replica's user has the privilege TRIGGER on, unless that is everything.
+    pub(super) grants: Option<&'a [String]>,
+}
+
+impl Triggers<'_> {
+    /// Whether the source shows the triggers of a table to the replica's user.
+    pub fn are_shown(&self, TableName { database, name }: &TableName) -> bool {
+        let [database, name] = [database, name].map(|it| it.replace('`', "``"));
+        let covers = |grant: &String| match grant.strip_suffix("`.*") {
+            Some(pattern) => is_like(database.as_bytes(), &pattern.as_bytes()[1..]),
+            None => *grant == format!("`{database}`.`{name}`"),
+        };
+        self.grants.is_none_or(|grants| grants.iter().any(covers))
+    }
+}
+
+pub async fn list(connection: &mut Connection) -> Result<Vec<Trigger>> {
+    let question = "SELECT EVENT_OBJECT_SCHEMA, EVENT_OBJECT_TABLE, EVENT_MANIPULATION \
+                    FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA <> 'sys'";
+    let usual = std::mem::replace(&mut connection.timeout, LISTING_TIMEOUT);
+    let cells = connection.query(question).await?.concat();
+    connection.timeout = usual;
+    let trigger = |[database, name, event]: [String; 3]| Trigger {
+        table: TableName { database, name },
+        event,
+    };
+    Ok(cells.as_chunks().0.iter().cloned().map(trigger).collect())
+}
+
+/// The objects on which the user has the privilege TRIGGER, or `None` if it has it on all.
+pub async fn grants(connection: &mut Connection) -> Result<Option<Vec<String>>> {
+    if connection.server_version.contains("Underpin") {
+        return Ok(None);
+    }
+    match connection.query("SHOW GRANTS").await {
+        Err(error) if error.code == NO_GRANT_TABLES => Ok(None),
+        lines => Ok(granted_objects(&lines?.concat())),
+    }
+}
+
+fn granted_objects(lines: &[String]) -> Option<Vec<String>> {
+    let object = |line: &String| {
+        let (privileges, rest) = line.strip_prefix("GRANT ")?.split_once(" ON ")?;
+        let has_it = privileges.split(", ").any(|it| matches!(it, "TRIGGER" | "ALL PRIVILEGES"));
+        // The mode ANSI_QUOTES changes the quotes.
+        has_it.then_some(rest.split_once(" TO ")?.0.replace('"', "`"))
+    };
+    let objects = Vec::from_iter(lines.iter().filter_map(object));
+    objects.iter().all(|it| it != "*.*").then_some(objects)
+}
+
+/// Whether the name of a database matches that of a grant, which has the wildcards of LIKE.
+fn is_like(name: &[u8], pattern: &[u8]) -> bool {
+    match pattern {
+        [] => name.is_empty(),
+        [b'%', rest @ ..] => (0..=name.len()).any(|at| is_like(&name[at..], rest)),
+        [b'_', rest @ ..] => !name.is_empty() && is_like(&name[1..], rest),
+        [b'\\', byte, rest @ ..] | [byte, rest @ ..] => {
+            name.first() == Some(byte) && is_like(&name[1..], rest)
+        }
+    }
+}
+
+#[cfg(test)]
+#[test]
+fn triggers_are_shown_where_a_grant_has_the_privilege() {
+    let lines = [
+        "GRANT SELECT, REPLICATION SLAVE ON *.* TO `reader`@`%`",
+        r"GRANT INSERT, TRIGGER ON `shop\_%`.* TO `reader`@`%`",
+        "GRANT ALL PRIVILEGES ON `blog`.`posts` TO `reader`@`%`",
+    ];
+    let grants = granted_objects(&lines.map(String::from));
+    let triggers = Triggers { known: &[], grants: grants.as_deref() };
+    let tables = [("shop_1", "t"), ("shop1", "t"), ("blog", "posts"), ("blog", "t")];
+    let tables = tables.map(|it| TableName { database: it.0.into(), name: it.1.into() });
+    assert_eq!(tables.map(|it| triggers.are_shown(&it)), [true, false, true, false]);
+    assert_eq!(granted_objects(&["GRANT TRIGGER ON *.* TO `reader`@`%`".into()]), None);
+}

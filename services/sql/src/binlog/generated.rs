@@ -1,0 +1,161 @@
+//! Finds the settings under which a row's generated columns get the values that it has.
+//!
+//! A MySQL replica computes stored generated columns again, whatever values an event has. Those of
+//! dates depend on `time_zone` and `sql_mode`, and a row does not remember which it was written
+//! with. So settings are tried until some give its values, and the binlog carries these.
+
+use crate::schema::expression;
+use crate::session::Session;
+use crate::session::replication::Generator;
+use sql_query::schema::{Column, Table};
+use sql_query::{Environment, TableWriter};
+use sql_store::{Isolation, Transaction};
+use sql_types::{Context, Result, SqlMode, TimeZone, Value};
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+/// No zone has this name, so a MySQL replica stops at it.
+const NO_ZONE: &str = "generated columns would differ";
+const UTC: &str = "+00:00";
+const NO_ZEROS: u64 = SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0;
+const DATE_MODES: [u64; 3] =
+    [NO_ZEROS, SqlMode::ALLOW_INVALID_DATES.0, SqlMode::TIME_TRUNCATE_FRACTIONAL.0];
+/// The name of each function or type of dates has one of these.
+const DATE_WORDS: [&str; 10] =
+    ["date", "time", "year", "quarter", "month", "week", "day", "hour", "minute", "second"];
+const TABLES_KEPT: usize = 8;
+const BATCH_ROWS: usize = 256;
+
+/// The time zone and the mode that a MySQL replica needs for a change, if it needs any.
+pub fn settings_to_log(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    (before, after): (Option<&[Value]>, Option<&[Value]>),
+) -> Result<Option<(String, SqlMode)>> {
+    // An import writes through a definition in which the stored columns are ordinary ones.
+    let is_import = session.replication.copies_rows && session.overlay.is_some();
+    let defined = is_import.then(|| session.catalog.table(&table.name)).flatten();
+    let table = defined.map(|it| &it.table).filter(|it| it.id == table.id).unwrap_or(table);
+    let (columns, has_dates) = (stored_columns(table), stores_dates(table));
+    if columns.is_empty() || !has_dates && !session.replication.copies_rows {
+        return Ok(None);
+    }
+    let (table, row) = (Arc::clone(table), after.or(before).unwrap_or_default());
+    Ok(match find_settings(session, txn, &table, row, &columns)? {
+        Some(settings) => has_dates.then_some(settings),
+        None => after.map(|_| (NO_ZONE.into(), SqlMode(0))),
+    })
+}
+
+/// A time zone and a mode under which some generated columns get the values that a row has.
+pub fn find_settings(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    row: &[Value],
+    columns: &[usize],
+) -> Result<Option<(String, SqlMode)>> {
+    let known = &mut session.replication.generators;
+    let mut generator = match known.iter().position(|it| Arc::ptr_eq(&it.table, table)) {
+        Some(at) => known.remove(at),
+        None => {
+            let last = (UTC.into(), SqlMode(0));
+            Generator { table: Arc::clone(table), writers: Default::default(), last }
+        }
+    };
+    let mut found = None;
+    let others = candidates(&session.variables.context(0), involves_dates(table));
+    for (zone, mode) in [generator.last.clone()].into_iter().chain(others) {
+        let context = &mut Context::new(0, 0);
+        (context.zone, context.mode) = (TimeZone::parse(&zone)?, mode);
+        let writer = match generator.writers.entry(zone.clone()) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(isolated_writer(session, table, context)?),
+        };
+        let environment = Environment { session, transaction: txn, context };
+        if writer.first_stale(environment, row, columns).is_none() {
+            generator.last = (zone, mode);
+            found = Some(generator.last.clone());
+            break;
+        }
+    }
+    session.replication.generators.truncate(TABLES_KEPT - 1);
+    session.replication.generators.insert(0, generator);
+    Ok(found)
+}
+
+/// A stored generated column of `old` that `new` has too, and in which a row's value is not what
+/// the settings of `cx` give. Nobody may write the table.
+pub async fn stale_column<'a>(
+    session: &mut Session,
+    cx: &mut Context,
+    old: &'a Table,
+    new: &Table,
+) -> Result<Option<&'a Column>> {
+    let mut columns = stored_columns(old);
+    columns.retain(|at| new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
+    if columns.is_empty() || !involves_dates(old) {
+        return Ok(None);
+    }
+    let (reader, mut after) = (isolated_writer(session, old, cx)?, None::<bytes::Bytes>);
+    loop {
+        session.process.check()?;
+        let transaction = &session.store.begin(Isolation::ReadCommitted);
+        let environment = Environment { session, transaction, context: cx };
+        let rows = reader.read_rows(environment, after.as_deref(), BATCH_ROWS, false).await?;
+        for row in &rows {
+            let environment = Environment { session, transaction, context: cx };
+            if let Some(at) = reader.first_stale(environment, &row.values, &columns) {
+                return Ok(Some(&old.columns[at]));
+            }
+        }
+        let Some(last) = rows.last() else { return Ok(None) };
+        after = Some(last.key.clone());
+    }
+}
+
+/// Whether a table has stored generated columns that may depend on the time zone or the mode.
+fn stores_dates(table: &Table) -> bool {
+    !stored_columns(table).is_empty() && involves_dates(table)
+}
+
+fn stored_columns(table: &Table) -> Vec<usize> {
+    let is_stored = |at: &usize| table.columns[*at].generated.as_ref().is_some_and(|it| it.stored);
+    (0..table.columns.len()).filter(is_stored).collect()
+}
+
+/// Whether a generated column may read or make a date.
+fn involves_dates(table: &Table) -> bool {
+    let mut dates = table.columns.iter().filter(|column| column.ty.is_temporal());
+    let expressions =
+        || table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
+    expressions().any(|sql| DATE_WORDS.iter().any(|word| sql.contains(word)))
+        || dates.any(|date| {
+            date.generated.is_some() || expressions().any(|it| expression::mentions(it, &date.name))
+        })
+}
+
+/// A writer that is not bound to other tables.
+fn isolated_writer(session: &mut Session, table: &Table, cx: &Context) -> Result<TableWriter> {
+    let table = Table { foreign_keys: Vec::new(), temporary: true, ..table.clone() };
+    TableWriter::new(Arc::new(table), session, cx)
+}
+
+/// Offsets come before names, because a MySQL replica knows those only from its time zone tables.
+fn candidates(own: &Context, has_dates: bool) -> impl Iterator<Item = (String, SqlMode)> + use<> {
+    let own_zone = super::logged_zone(own);
+    let offset = |quarters: i32| {
+        let sign = if quarters < 0 { '-' } else { '+' };
+        format!("{sign}{:02}:{:02}", quarters.abs() / 4, quarters.abs() % 4 * 15)
+    };
+    let offsets = (-12..=14).map(|hours| 4 * hours).chain((-48..56).filter(|it| it % 4 != 0));
+    let names = std::iter::once_with(TimeZone::all_named).flatten().map(|zone| zone.to_string());
+    let first = Some(own_zone.clone()).filter(|zone| zone.starts_with(['+', '-']));
+    let zones = first.into_iter().chain(offsets.map(offset)).chain([own_zone]).chain(names);
+    let own_mode = DATE_MODES.iter().fold(0, |all, mode| all | own.mode.0 & mode);
+    let modes = move |zone: String| {
+        [0, own_mode].into_iter().chain(DATE_MODES).map(move |it| (zone.clone(), SqlMode(it)))
+    };
+    zones.flat_map(modes).take(if has_dates { usize::MAX } else { 0 })
+}

@@ -1,0 +1,87 @@
+//! Tells changefeeds what a statement does to rows without writing them one by one.
+//!
+//! Rows that come under a new name or get other values are recorded in the statement's own
+//! transaction, as insertions that replicas skip. If they are too many, the changefeed stops.
+
+use super::copy::Batches;
+use super::operation::Operation;
+use crate::binlog;
+use replication::source::{Notice, Recorder};
+use sql_query::schema::{Column, Table, TableName, same_name};
+use sql_types::{Kind, Result, Type, Value};
+use std::sync::Arc;
+
+/// The most bytes of values that a statement records for one table.
+const TABLE_BYTES_MAX: usize = 32 << 20;
+
+/// Records that no rows are left under a name.
+pub fn emptied(op: &Operation, name: &TableName) -> Result<()> {
+    notify(op, &Notice::Emptied(name.clone()))
+}
+
+/// Records all rows of a locked table as new ones.
+pub async fn filled(op: &mut Operation<'_>, table: &Arc<Table>) -> Result<()> {
+    if !op.session.variables.logs_changes {
+        return Ok(());
+    }
+    let feeds = op.session.engine.replication.changefeeds.list().await?;
+    let is_published = feeds.iter().any(|feed| feed.includes(&table.name));
+    let (start, mut bytes) = (op.txn.savepoint(), 0);
+    let mut batches = Batches::new(op, table, "recording rows for changefeeds")?;
+    while let Some((_, rows)) = batches.next(op).await? {
+        bytes += rows.iter().flat_map(|row| &row.values).map(Value::size).sum::<usize>();
+        if !is_published || bytes > TABLE_BYTES_MAX {
+            op.txn.rollback_to(start);
+            return notify(op, &Notice::Unrecorded(table.name.clone()));
+        }
+        for row in &rows {
+            binlog::for_changefeeds(op.session, &op.txn, table, (None, Some(&row.values)))?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether a column may have other values under its name than were published. `has_warned` says
+/// that the statement has cut or replaced a value.
+pub fn changes_values(old: &Table, new: &Table, has_warned: bool) -> bool {
+    let expression = |it: &Column| it.generated.as_ref().map(|it| it.expression.clone());
+    new.columns.iter().any(|to| {
+        old.columns.iter().find(|from| same_name(&from.name, &to.name)).is_some_and(|from| {
+            from.id != to.id
+                || from.auto_increment.is_none() && to.auto_increment.is_some()
+                || to.generated.is_some() && expression(from) != expression(to)
+                || from.ty != to.ty && (has_warned || !keeps_values(&from.ty, &to.ty))
+        })
+    })
+}
+
+/// Whether records get other keys.
+pub fn changes_key(old: &Table, new: &Table) -> bool {
+    let names = |table: &Table| {
+        let parts = table.primary_key().into_iter().flat_map(|key| &key.parts);
+        Vec::from_iter(parts.map(|part| table.columns[table.position(part.column)].name.clone()))
+    };
+    names(old) != names(new)
+}
+
+/// Whether each value is kept or else causes a warning.
+fn keeps_values(from: &Type, to: &Type) -> bool {
+    match (from.kind, to.kind) {
+        (_, Kind::Enum | Kind::Set) => {
+            let labels = |ty: &Type| ty.labels.as_deref().cloned().unwrap_or_default();
+            from.kind == to.kind && labels(from).iter().all(|it| labels(to).contains(it))
+        }
+        // It removes the spaces at the end of a text, and pads a binary string.
+        (_, Kind::Char) => {
+            from.kind == Kind::Char
+                && from.is_text() == to.is_text()
+                && (to.is_text() || from.length == to.length)
+        }
+        _ if from.is_string() && to.is_string() => from.is_text() == to.is_text(),
+        _ => from.is_integer() && to.is_integer() || from.kind == to.kind && from.scale <= to.scale,
+    }
+}
+
+fn notify(op: &Operation, notice: &Notice) -> Result<()> {
+    if op.session.variables.logs_changes { Recorder::notice(&op.txn, notice) } else { Ok(()) }
+}

@@ -1,0 +1,114 @@
+//! Logs the rows of an altered table, where a replica could compute others.
+//!
+//! The statement is followed in the binlog by an update of each row to itself. A MySQL replica
+//! takes these rows over or stops. An Underpin replica checks that it has them, or stops.
+//!
+//! The statement marks the table in the catalog, and the mark is taken off after the last row.
+//! Whoever logs the rows holds a named lock. Each node that sees the mark waits for that lock, and
+//! begins again if the mark is still there when it gets it. Logging a row twice does no harm.
+
+use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
+use super::operation::amend;
+use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
+use crate::binlog;
+use crate::catalog::{Catalog, metadata_lock};
+use crate::engine::Engine;
+use crate::session::Session;
+use crate::util::locked;
+use bytes::Bytes;
+use sql_query::schema::Table;
+use sql_query::{Environment, StoredRow, TableWriter, store_error};
+use sql_store::{Isolation, Mode, Wait};
+use sql_types::Result;
+use std::sync::Arc;
+
+/// The end of a statement in the binlog after which its table's rows are repeated.
+pub const ROWS_FOLLOW: &[u8] = b"\n/* the numbered rows follow */";
+/// How often a batch is tried before the work is left to another session.
+const ATTEMPTS: u32 = 60;
+
+/// The name of the lock that is held while the rows of a table are logged.
+pub(super) fn owner_lock(table: &Table) -> Vec<u8> {
+    format!("repeat\0{}", table.id.0).into_bytes()
+}
+
+/// Logs the rows of a marked table, and takes the mark off. The caller holds the owner's lock.
+pub(super) async fn run(session: &mut Session, table: &Table) -> Result<()> {
+    session.overlay = None;
+    let (mut after, mut size, mut attempt) = (None, BATCH_ROWS_FIRST, 1);
+    loop {
+        match batch(session, table, after.as_ref(), size).await {
+            Ok(rows) => {
+                let Some(last) = rows.last() else { break };
+                (after, size, attempt) = (Some(last.key.clone()), next_batch(&rows), 1);
+            }
+            Err(error) if is_transient(&error) && attempt < ATTEMPTS => {
+                (size, attempt) = (1, attempt + 1);
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    amend(session, table, |stored| stored.repeats_rows = false).await
+}
+
+/// Has the rows of the marked tables in a catalog logged if their statements fail to.
+pub(super) fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
+    let tables = catalog.objects.values().filter_map(|object| object.as_table());
+    for stored in tables.filter(|stored| stored.repeats_rows) {
+        if !locked(&engine.watched_repeats).insert(stored.table.id) {
+            continue;
+        }
+        let (engine, table) = (Arc::clone(engine), Arc::clone(&stored.table));
+        engine.store.database().clone().spawn(async move {
+            while let Err(error) = take_over(&engine, &table).await {
+                tracing::debug!(%error, "the rows of an altered table could not be logged yet");
+                tokio::time::sleep(5 * RETRY_PAUSE).await;
+            }
+            locked(&engine.watched_repeats).remove(&table.id);
+            // A later statement may have marked the table while it counted as watched.
+            if let Ok(catalog) = engine.newest_catalog().await {
+                watch(&engine, &catalog);
+            }
+        });
+    }
+}
+
+async fn take_over(engine: &Arc<Engine>, table: &Table) -> Result<()> {
+    let (owner, lock) = (engine.store.session(), owner_lock(table));
+    let _owner = owner.lock_name(&lock, Mode::Exclusive, OWNER_WAIT).await.map_err(store_error)?;
+    let mut session = Session::internal(Arc::clone(engine)).await?;
+    session.refresh().await?;
+    let mut tables = session.catalog.objects.values().filter_map(|object| object.as_table());
+    let Some(marked) = tables.find(|it| it.table.id == table.id && it.repeats_rows) else {
+        return Ok(());
+    };
+    let table = Arc::clone(&marked.table);
+    tracing::info!(table = table.name.name, "logging the rows of an altered table");
+    run(&mut session, &table).await
+}
+
+/// The rows are locked, so their updates lie in the right order among those of other sessions.
+async fn batch(
+    session: &mut Session,
+    table: &Table,
+    after: Option<&Bytes>,
+    size: usize,
+) -> Result<Vec<StoredRow>> {
+    session.process.check()?;
+    let txn = session.store.begin(Isolation::ReadCommitted);
+    let wait = Wait::For(session.variables.metadata_lock_wait());
+    txn.lock_name(&metadata_lock(&table.name), Mode::Shared, wait).await.map_err(store_error)?;
+    session.catch_up(txn.catalog_version()).await?;
+    let current = session.catalog.table(&table.name).filter(|it| it.table.id == table.id);
+    // Another session has finished the work, and the table has been changed since.
+    let Some(table) = current.map(|it| Arc::clone(&it.table)) else { return Ok(Vec::new()) };
+    let context = &mut session.new_context();
+    let reader = TableWriter::new(Arc::clone(&table), session, context)?;
+    let environment = Environment { session, transaction: &txn, context };
+    let rows = reader.read_rows(environment, after.map(|it| &it[..]), size, true).await?;
+    for StoredRow { values, .. } in &rows {
+        binlog::row_changed(session, &txn, &table, (Some(values), Some(values)))?;
+    }
+    txn.commit().await.map(|_| rows).map_err(store_error)
+}

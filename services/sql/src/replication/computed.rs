@@ -1,0 +1,94 @@
+//! Checks computed columns against the source's values, where they could be others than here.
+//!
+//! A row event has the values of virtual columns. An `ALTER TABLE` has none, so the source's rows
+//! are read, and each must have the value that is computed here from its other columns. The source
+//! has moved on since the statement, but a row that it has changed is going to be changed here too.
+
+use super::settings;
+use crate::binlog::generated;
+use crate::schema::expression;
+use crate::session::Session;
+use bytes::Bytes;
+use replication::replica::{Changes, Probe};
+use sql_query::schema::{Column, ColumnDefault, Generated, Table, TableName};
+use sql_store::{Isolation, Transaction};
+use sql_types::{Context, Error, Kind, Result, SqlMode, Value};
+use std::sync::Arc;
+
+/// The positions of the virtual columns that the source may compute otherwise, with the reasons.
+pub fn uncertain_virtuals(changes: &Changes, cx: &Context) -> Result<Vec<(usize, String)>> {
+    let (table, mut found) = (&changes.table, Vec::new());
+    for (at, column) in table.columns.iter().enumerate() {
+        if column.is_virtual() && !crate::schema::columns::is_hidden(column) {
+            let reason = settings::column_dependency(changes.is_mariadb, table, column, cx)?;
+            found.extend(reason.map(|reason| (at, reason)));
+        }
+    }
+    Ok(found)
+}
+
+/// Checks these columns in the new row of an event.
+pub fn check_row(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    row: &[Value],
+    uncertain: &[(usize, String)],
+) -> Result<()> {
+    for (at, reason) in uncertain {
+        if generated::find_settings(session, txn, table, row, &[*at])?.is_none() {
+            let value = row[*at].to_sql(&Context::default());
+            return Err(Error::unsupported(format!(
+                "a virtual column that is {value:.80} on the source and not here, because of \
+                 {reason}; make it a stored column"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Fails unless the source's table has rows, and all have in a column what its expression gives.
+pub async fn confirm(
+    session: &mut Session,
+    name: &TableName,
+    table: &Table,
+    at: usize,
+) -> Result<()> {
+    let sql = match (&table.columns[at].generated, &table.columns[at].default) {
+        (Some(generated), _) => &generated.expression,
+        (_, Some(ColumnDefault::Expression(sql))) => sql,
+        _ => return Ok(()),
+    };
+    // In this definition, the column is the only one that is computed.
+    let mut alone = table.clone();
+    alone.columns.iter_mut().for_each(|column| column.generated = None);
+    alone.columns[at].generated = Some(Generated { expression: sql.clone(), stored: true });
+    let inputs = expression::columns(sql).into_iter().filter_map(|it| table.column_named(&it));
+    let (alone, positions) = (Arc::new(alone), Vec::from_iter(inputs.chain([at])));
+    let columns = Vec::from_iter(positions.iter().map(|at| &table.columns[*at]));
+
+    let mut probe = Probe::connect(&session.engine.replication.replica, name).await?;
+    probe.begin_rows(&columns).await?;
+    let (txn, mut cx) = (session.store.begin(Isolation::ReadCommitted), Context::new(0, 0));
+    cx.mode = SqlMode::ALLOW_INVALID_DATES;
+    let mut result = Err(Error::new(1032, "its table is empty"));
+    while let Some(texts) = probe.next_row().await? {
+        let mut row = vec![Value::Null; table.columns.len()];
+        for ((at, column), text) in positions.iter().zip(&columns).zip(texts) {
+            row[*at] = text.map_or(Ok(Value::Null), |text| read_value(text, column, &cx))?;
+        }
+        if generated::find_settings(session, &txn, &alone, &row, &[at])?.is_none() {
+            let message = format!("it has the value {:.80}", row[at].to_sql(&cx));
+            return Err(Error::new(1032, message));
+        }
+        result = Ok(());
+    }
+    probe.quit().await;
+    result
+}
+
+fn read_value(text: Bytes, column: &Column, cx: &Context) -> Result<Value> {
+    let is_binary = column.ty.kind == Kind::Bit || column.ty.is_string() && !column.ty.is_text();
+    let value = if is_binary { Value::Binary(text) } else { Value::string(text.to_vec()) };
+    sql_types::store(value, &column.ty, &column.name, 1, &cx.quiet())
+}
