@@ -14,7 +14,7 @@
 pub mod locks;
 pub mod memory;
 mod prepared;
-mod replication;
+pub mod replication;
 pub mod source_link;
 pub mod transactions;
 pub mod xa;
