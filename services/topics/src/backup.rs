@@ -121,7 +121,11 @@ impl Export {
         let (mut offset, mut end) = (0, None);
         let mut compacted = Compacted::new(topic, partition);
         while end.is_none_or(|end| offset < end) {
-            let found = Page::read(session, topic, partition, offset)?;
+            let found = match Page::read(session, topic, partition, offset) {
+                // A new topic of the same name does not have this offset.
+                Err(_) if list(session)?.iter().all(|it| it["id"] != listed["id"]) => None,
+                found => found?,
+            };
             let Some((mut page, answer)) = found.filter(|(page, _)| listed["id"] == page.id) else {
                 return Ok(false);
             };
