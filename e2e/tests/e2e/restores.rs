@@ -349,6 +349,7 @@ fn a_merge_does_not_overwrite_a_queue_that_is_begun_while_it_runs() {
     let servers = Servers::start(1);
     redis(&servers, "FLUSHALL");
     tell(&servers, &format!("restore {early} --without-tree"));
+    redis(&servers, "FLUSHDB");
     let mut restore = Command::new(place::underpin());
     restore.args(["restore", &file, "--without-tree", "--merge"]).stderr(Stdio::piped());
     let restore = restore.env("UNDERPIN_ENDPOINT", servers.address(0).to_string()).spawn().unwrap();
