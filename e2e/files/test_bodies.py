@@ -161,6 +161,14 @@ def test_links_and_forms_allow_only_what_was_signed(bucket, old, version):
     assert post(NEW, key="k")[0] in (400, 403)
 
 
+def test_a_form_carries_a_file_that_is_larger_than_its_fields_may_be(s3, bucket):
+    form = s3.generate_presigned_post(bucket, "k")
+    for size in [0, *range(15_000, 16_400, 29), 66_000, 3_000_000]:
+        body = (b"\r\n-" * size)[:size]
+        assert requests.post(form["url"], form["fields"], files={"file": body}).status_code == 204
+        assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == body
+
+
 def test_a_form_lasts_as_long_as_its_policy_and_a_request_does_not(bucket, monkeypatch):
     an_hour_ago = botocore.auth.get_current_datetime() - datetime.timedelta(hours=1)
     monkeypatch.setattr(botocore.auth, "get_current_datetime", lambda: an_hour_ago)

@@ -237,7 +237,17 @@ pub async fn read_form(body: Body, length: usize) -> Result<(Body, Option<String
     }
     let path = start.split_once("; filename=\"").and_then(|(_, rest)| rest.split('"').next());
     let filename = path.and_then(|path| path.rsplit(['/', '\\']).next()).map(str::to_owned);
-    Ok((bytes.into(), filename))
+    Ok((in_pieces(bytes), filename))
+}
+
+/// The library counts a whole piece as fields until it has found the form's file, and limits the
+/// piece that follows a possible boundary.
+fn in_pieces(form: Bytes) -> Body {
+    const PIECE_BYTES: usize = FORM_FIELDS_BYTES_MAX / 4;
+    let starts = (0..form.len()).step_by(PIECE_BYTES);
+    let piece = move |at: usize| form.slice(at..form.len().min(at + PIECE_BYTES));
+    let pieces = starts.map(piece).map(Ok::<_, StdError>);
+    Body::http_body_unsync(axum::body::Body::from_stream(futures_util::stream::iter(pieces)))
 }
 
 async fn read_all(mut body: Body, limit: usize) -> Result<Bytes> {
