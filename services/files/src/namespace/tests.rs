@@ -223,11 +223,11 @@ async fn the_used_bytes_follow_all_changes_and_never_exceed_the_quota() {
                 namespace.copy(source, &bucket, other, &found, &condition).await.map(drop)
             }
             (1, _) => namespace.rename(&bucket, &[(key.into(), other.into())], &condition).await,
-            (2, _) => Ok(drop(namespace.delete(&bucket, &[(source, None)]).await.unwrap())),
+            (2, _) => namespace.delete(&bucket, &[(source, None)]).await.map(drop),
             (3, _) if !all.is_empty() => {
                 let (key, object) = &all[pick(all.len() as u64) as usize];
                 let target = Source { key, version: Some(object.version()), ..source };
-                Ok(drop(namespace.delete(&bucket, &[(target, None)]).await.unwrap()))
+                namespace.delete(&bucket, &[(target, None)]).await.map(drop)
             }
             _ => put(&namespace, &bucket, key, &"x".repeat(1 + pick(30) as usize)).await.map(drop),
         };
