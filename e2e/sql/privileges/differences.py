@@ -8,6 +8,8 @@ KNOWN = [
     (r"(UPDATE|DELETE FROM) d\.(v|lent|invoker)\b", "", "ok", "1142|1356"),
     (r"UPDATE d\.t x JOIN", "but SELECT|^UPDATE", "ok", "1142"),
     ("CHECK TABLE|CREATE (OR REPLACE )?VIEW", "", "ok", "1142"),
+    # Both refuse. Underpin reads a join first, if the user may read or change all of its tables.
+    (r"DELETE d\.t FROM", "SELECT|DELETE|all but", "1142", "1146|1054"),
     # MySQL tells a user without any privilege what does not exist.
     ("SHOW (COLUMNS|INDEX|TABLES|TABLE STATUS) FROM .*missing", "", "1146|1049", "1142|1044"),
     # MySQL refuses these, although SHOW CREATE TABLE shows the same.
