@@ -7,10 +7,16 @@
 
 use crate::syntax::cursor::{bare_word, is_string};
 use crate::text::{quote_name, quote_string};
-use sql_query::schema::{Table, same_name};
+use sql_query::schema::{ColumnDefault, Table, TableName, same_name};
 use sql_query::syntax::{byte_range, is_reserved, portable, string_bytes, tokenize};
-use sql_types::{Charset, Context, Result, SqlMode};
+use sql_query::{BoundCall, expression_calls};
+use sql_types::{Argument, Charset, Context, Error, Kind, Result, SqlMode, Value};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use std::sync::Arc;
+
+/// The `div_precision_increment` with which all definitions divide, so that every session computes
+/// the same values. MySQL takes that of the session that opens the table.
+const DIVISION_DIGITS: u8 = 4;
 
 /// The stored form of an expression over the columns of `table`.
 pub fn normalize(source: &[u8], table: &Table, cx: &Context) -> Result<String> {
@@ -64,7 +70,40 @@ pub fn normalize(source: &[u8], table: &Table, cx: &Context) -> Result<String> {
     let is_call = bare_word(&tokens[0].token).is_some_and(|word| !is_operator_word(word))
         && closing(tokens, 1) == Some(tokens.len() - 1);
     let text = if tokens.len() == 1 || is_call { text } else { format!("({text})") };
+    if cx.div_precision_increment != DIVISION_DIGITS && divides(&text, table, cx) {
+        return Err(Error::unsupported(
+            "a division in a table's definition while div_precision_increment is not 4",
+        ));
+    }
     sql_query::check_new_expression(&text, table, cx).map(|()| text)
+}
+
+/// Fails if a table's definition would divide with other digits than a new global setting gives.
+pub fn check_division_digits(digits: &Value, table: &Table) -> Result<()> {
+    let computed = table.columns.iter().filter_map(|it| match (&it.generated, &it.default) {
+        (Some(generated), _) => Some(&generated.expression),
+        (_, Some(ColumnDefault::Expression(text))) => Some(text),
+        _ => None,
+    });
+    let mut all = computed.chain(table.checks.iter().map(|check| &check.expression));
+    let cx = Context::default();
+    if *digits == Value::UInt(DIVISION_DIGITS.into()) || !all.any(|it| divides(it, table, &cx)) {
+        return Ok(());
+    }
+    let TableName { database, name } = &table.name;
+    Err(Error::unsupported(format!(
+        "a global div_precision_increment other than 4 while the definition of {database}.{name} \
+         has a division"
+    )))
+}
+
+/// Whether a stored expression divides exact numbers.
+fn divides(text: &str, table: &Table, cx: &Context) -> bool {
+    let is_exact = |it: &Argument| !matches!(it.ty.kind, Kind::Float | Kind::Double);
+    let is_division = |call: &BoundCall| call.name == "/" && call.arguments.iter().all(is_exact);
+    text.contains('/')
+        && expression_calls(text, &Arc::new(table.clone()), cx)
+            .map_or(true, |calls| calls.iter().any(is_division))
 }
 
 /// Whether a stored expression names a column.

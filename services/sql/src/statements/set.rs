@@ -2,8 +2,9 @@
 
 use crate::builtins::gtids;
 use crate::builtins::variables::{global_value, session_value};
-use crate::catalog::Edit;
 use crate::catalog::stored::{Key, Record};
+use crate::catalog::{Edit, Object};
+use crate::schema::expression::check_division_digits;
 use crate::session::{Session, WRITERS_LOCK};
 use crate::syntax::set::{Assignment, Scope, Source};
 use crate::variables::definitions::{self, Definition, VarScope};
@@ -144,6 +145,12 @@ pub async fn store_globals(
     session: &mut Session,
     values: Vec<(&'static str, Value)>,
 ) -> Result<()> {
+    if let Some((_, digits)) = values.iter().find(|(name, _)| *name == "div_precision_increment") {
+        session.refresh().await?;
+        for stored in session.catalog.objects.values().filter_map(Object::as_table) {
+            check_division_digits(digits, &stored.table)?;
+        }
+    }
     let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
     if values.iter().any(|(name, value)| {
         matches!(*name, "read_only" | "super_read_only") && *value == true.into()

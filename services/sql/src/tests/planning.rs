@@ -40,3 +40,17 @@ async fn a_table_that_has_been_filled_is_analyzed_in_the_background() {
         assert_eq!(run(session, rows).await.unwrap(), expected);
     }
 }
+
+#[tokio::test]
+async fn a_definition_never_divides_with_other_digits_than_the_settings_give() {
+    let cluster = Cluster::new(1);
+    let session = &mut session(&engine(&cluster, 1)).await;
+    let table = "CREATE TABLE t (n INT, third DECIMAL(30, 20) AS (n / 3) STORED)";
+    let global = "SET GLOBAL div_precision_increment = 12";
+    run(session, "SET div_precision_increment = 12").await.unwrap();
+    assert_eq!(run(session, table).await.unwrap_err().code, 1235);
+    run(session, "CREATE TABLE u (d DOUBLE, CHECK (d / 3 > 0))").await.unwrap();
+    run(session, &format!("SET div_precision_increment = 4; {table}")).await.unwrap();
+    assert_eq!(run(session, global).await.unwrap_err().code, 1235);
+    run(session, &format!("DROP TABLE t; {global}")).await.unwrap();
+}
