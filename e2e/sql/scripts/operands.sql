@@ -25,3 +25,21 @@ INSERT INTO g (id, n) VALUES (2, 1), (3, 1);
 DELETE FROM g WHERE id = 3;
 SELECT id, s FROM g ORDER BY id;
 SELECT id, v FROM g FORCE INDEX (v) ORDER BY v, id;
+# A separator that the character set lacks becomes a question mark, and latin1 counts single bytes.
+CREATE TABLE s (id INT PRIMARY KEY, l VARCHAR(9) CHARSET latin1, a VARCHAR(9) CHARSET ascii, u VARCHAR(9) CHARSET utf8mb3);
+INSERT INTO s VALUES (1, '{C3A9C3A9}', 'a', '{C3A9C3A9}'), (2, '{C3A9C3A9}', 'b', '{C3A9C3A9}');
+SELECT GROUP_CONCAT(l SEPARATOR '{D0B6}') AS l, GROUP_CONCAT(a SEPARATOR '{C3A9}') AS a, GROUP_CONCAT(u SEPARATOR '{F09F9880}') AS u FROM s;
+SET group_concat_max_len = 4;
+SELECT GROUP_CONCAT(l) AS l, GROUP_CONCAT(a, u ORDER BY id) AS u FROM s;
+SELECT LAG(a, 1, '{C3A9}') OVER (ORDER BY id) FROM s;
+# LEAST and GREATEST of a FLOAT and a BIGINT, and of a time where a number is needed.
+CREATE TABLE e (f FLOAT, b BIGINT, t TIME, d DATE, bits BIT(8), n DECIMAL(4, 2));
+INSERT INTO e VALUES (1.1, 16777217, '10:20:30', '2020-03-31', 65, 10.40);
+SELECT GREATEST(f, b) AS a, LEAST(f, b) AS b, GREATEST(b, f) AS c FROM e;
+SELECT GREATEST(t, 9) AS a, GREATEST(t, 9) + 0 AS b, LEAST(t, 9) + 0 AS c, GREATEST(t, 9) > 10 AS d, GREATEST(t, 9) DIV 1 AS e FROM e;
+# An assignment has the type of its variable.
+SELECT (@v := d) + 0 AS a, (@w := t) + 0 AS b, (@v := d) > '2020-1-1' AS c, @x := f AS d, @y := bits AS e FROM e;
+# A variable that was an integer is rounded where text is needed, unless it has become a string.
+SET @i = 0, @s = 0;
+SELECT @i := @i + n AS a, CONCAT(@i) AS b, LENGTH(@i) AS c, IF(1, @i, 0) AS d FROM e;
+SELECT @s := CONCAT(@s, 'xy') AS a, LENGTH(@s) AS b, UPPER(@s) AS c, RIGHT(@s, 1) AS d, @s LIKE '%y' AS e FROM e;

@@ -76,6 +76,8 @@ pub(crate) enum Op {
     /// Looks its arguments up in a long list of constants and parameters.
     InList(Arc<InList>),
     UserVariable(String),
+    /// A variable that was an integer, as text. A fraction that it has got since is rounded.
+    IntegerVariableText(String),
     Assign(String),
     /// A function that the session implements.
     Session(String),
@@ -307,6 +309,7 @@ impl Expr {
             (Op::Parameter(a), Op::Parameter(b)) | (Op::Slot(a), Op::Slot(b)) => a == b,
             (Op::Call(a, _), Op::Call(b, _)) => a == b && same_type(),
             (Op::UserVariable(a), Op::UserVariable(b)) | (Op::Session(a), Op::Session(b)) => a == b,
+            (Op::IntegerVariableText(a), Op::IntegerVariableText(b)) => a == b,
             (Op::InList(a), Op::InList(b)) => all_same(&a.items, &b.items),
             (Op::Convert, Op::Convert) | (Op::Retype, Op::Retype) => same_type(),
             (Op::ValidText, Op::ValidText) | (Op::ValidIn(..), Op::ValidIn(..)) => true,

@@ -59,6 +59,8 @@ enum State {
         text: Vec<u8>,
         types: Vec<Type>,
         collation: Collation,
+        /// The length of the text in its own character set.
+        length: usize,
         is_cut: bool,
     },
     Array {
@@ -113,7 +115,8 @@ impl Aggregate {
                 let kind = if cx.group_concat_max_len > 512 { Kind::Text } else { Kind::VarChar };
                 let ty = Type::string(cx.group_concat_max_len as u64, collation);
                 let types = arguments.to_vec();
-                let state = State::Concat { text: Vec::new(), types, collation, is_cut: false };
+                let state =
+                    State::Concat { text: Vec::new(), types, collation, length: 0, is_cut: false };
                 (Type { kind: kind.max(ty.kind), coercibility, ..ty }, state)
             }
             ("json_arrayagg", [ty]) => {
@@ -198,20 +201,24 @@ impl Accumulator {
                 *squares += distance * (value - *mean);
             }
             State::Concat { is_cut: true, .. } => {}
-            State::Concat { text, types, collation, is_cut } => {
+            State::Concat { text, types, collation, length, is_cut } => {
+                let (start, charset) = (text.len(), collation.charset());
                 if self.count > 1 {
-                    text.extend_from_slice(&last.to_bytes(cx));
+                    // As in MySQL, a character that the result cannot hold becomes `?`.
+                    text.extend_from_slice(&charset.restrict(&last.to_bytes(cx)));
                 }
                 for (part, ty) in others.iter().zip(types.iter()) {
                     text.extend_from_slice(&part.display(ty, cx).unwrap_or_default());
                 }
-                if text.len() > cx.group_concat_max_len {
-                    let ends = collation.characters(text).scan(0, |end, character| {
-                        *end += character.len();
-                        Some(*end)
-                    });
-                    let end = ends.take_while(|&end| end <= cx.group_concat_max_len).last();
-                    text.truncate(end.unwrap_or(0));
+                let (added, room) = (&text[start..], cx.group_concat_max_len - *length);
+                let has_single_bytes = charset.max_bytes() == 1;
+                *length += if has_single_bytes { collation.count(added) } else { added.len() };
+                if *length > cx.group_concat_max_len {
+                    let end = match has_single_bytes {
+                        true => collation.offset(added, room),
+                        false => (0..=room).rfind(|&at| added[at] & 0xC0 != 0x80).unwrap_or(0),
+                    };
+                    text.truncate(start + end);
                     *is_cut = true;
                     let message = format!("Row {} was cut by GROUP_CONCAT()", self.count);
                     cx.warn(Error::new(1260, message))?;

@@ -78,7 +78,6 @@ impl<'a> Binder<'a> {
             }
         }
         if name == "group_concat" {
-            // As in MySQL, a separator is converted without a check.
             args = self.convertible(&name, args)?;
             args.push(self.constant(separator));
             args = super::charsets::unmix(&name, args)?;

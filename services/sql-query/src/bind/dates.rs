@@ -3,7 +3,7 @@
 //! `GREATEST(d, '2020-01-01')` and `IF(c, d, 'none')` are strings. Where a number is needed, MySQL
 //! still gives the number of the date, such as 20200331, and not the 2020 that its text begins with.
 
-use sql_types::{Kind, Type};
+use sql_types::{Context, Function, Kind, Type};
 
 use crate::expr::{Expr, Op};
 
@@ -42,7 +42,18 @@ pub(super) fn date_for_number(operand: Expr) -> Expr {
     let ty = match kinds.map(|kind| kind != Kind::Date).max() {
         Some(true) => Type::datetime(6),
         Some(false) => Type::new(Kind::Date),
-        None => return operand,
+        None => return extreme_number(&operand).unwrap_or(operand),
     };
     Expr::new(Op::Convert, vec![operand], ty)
+}
+
+/// With a TIME among them, LEAST and GREATEST compare their arguments as the numbers that they are.
+fn extreme_number(call: &Expr) -> Option<Expr> {
+    let (name @ ("greatest" | "least"), args) = call.as_call()? else { return None };
+    args.iter().find(|arg| arg.ty.kind == Kind::Time)?;
+    let ty = Type::double().with_nullable(call.ty.nullable);
+    let function =
+        Function::resolve(name, &vec![ty.clone().into(); args.len()], &Context::default()).ok()?;
+    let args = args.iter().map(|arg| arg.clone().converted(&ty)).collect();
+    Some(Expr::new(Op::Call(name.to_owned(), function), args, ty))
 }

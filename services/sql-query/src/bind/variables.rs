@@ -5,6 +5,8 @@
 //! type in which it computes. So after `SET @s = 0`, the sum in `@s := @s + amount` keeps its
 //! cents, while a bare `@s` is an integer.
 
+use std::ops::Range;
+
 use sql_types::{Coercibility, Collation, Context, Kind, Result, Type, Value, convert};
 
 use super::Binder;
@@ -68,6 +70,14 @@ impl Binder<'_> {
 
     pub(super) fn assignment(&mut self, name: &str, value: Expr) -> Result<Expr> {
         self.session("a variable")?;
+        // The result has the type that the variable gets.
+        let value = match &value.ty {
+            ty if ty.is_temporal() || matches!(ty.kind, Kind::Float | Kind::Bit) => {
+                let ty = variable_type(ty).with_nullable(ty.nullable);
+                value.converted(&ty)
+            }
+            _ => value,
+        };
         let (name, ty) = (name.to_lowercase(), value.ty.clone());
         self.bindings.assigned.insert(name.clone(), ty.clone());
         self.bindings.volatile_count += 1;
@@ -81,10 +91,12 @@ pub(super) fn read_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<E
     let domain = match result.kind {
         _ if !args.iter().any(is_changing_number) => return args,
         Kind::Decimal | Kind::Double => result.clone(),
-        _ if matches!(name, "concat" | "concat_ws") => {
-            let text = Type { collation: result.collation, ..Type::new(Kind::MediumText) };
-            let read = |arg: Expr| if is_changing_number(&arg) { arg.typed(&text) } else { arg };
-            return args.into_iter().map(read).collect();
+        _ if let Some(positions) = text_arguments(name) => {
+            let read = |(at, arg): (usize, Expr)| match positions.contains(&at) {
+                true => arg.read_as_text(),
+                false => arg,
+            };
+            return args.into_iter().enumerate().map(read).collect();
         }
         _ if name == "format" => Type::decimal(65, 0),
         _ if !result.boolean && name != "div" => return args,
@@ -95,6 +107,22 @@ pub(super) fn read_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<E
         _ => return args,
     };
     args.into_iter().map(|arg| arg.read_as(&domain)).collect()
+}
+
+/// Returns the positions of the arguments that a function reads as text.
+fn text_arguments(name: &str) -> Option<Range<usize>> {
+    Some(match name {
+        "concat" | "concat_ws" | "replace" | "instr" | "find_in_set" | "strcmp" | "like"
+        | "length" | "octet_length" | "bit_length" | "char_length" | "character_length"
+        | "upper" | "ucase" | "lower" | "lcase" | "reverse" | "trim" | "ltrim" | "rtrim"
+        | "ascii" | "ord" | "quote" | "soundex" | "to_base64" | "from_base64" | "unhex" | "md5"
+        | "sha" | "sha1" | "crc32" => 0..usize::MAX,
+        "locate" | "position" | "substring_index" | "regexp" | "rlike" | "regexp_like"
+        | "regexp_instr" | "regexp_substr" | "regexp_replace" => 0..2,
+        "left" | "right" | "substring" | "substr" | "mid" | "repeat" | "lpad" | "rpad"
+        | "insert" | "sha2" => 0..1,
+        _ => return None,
+    })
 }
 
 /// Returns whether `expr` is a numeric variable that may change while the statement runs.
@@ -110,6 +138,18 @@ impl Expr {
             Kind::Decimal if self.ty.is_integer() => self.typed(&Type::decimal(65, 0)),
             Kind::Double => self.typed(&Type::double()),
             _ => self,
+        }
+    }
+
+    /// Keeps a string that the statement has assigned from becoming a number on its way to text.
+    fn read_as_text(self) -> Expr {
+        let text = Type { collation: Collation::DEFAULT, ..Type::new(Kind::MediumText) };
+        match &self.op {
+            _ if !is_changing_number(&self) => self,
+            Op::UserVariable(name) if self.ty.is_integer() => {
+                Expr::with_volatility(Op::IntegerVariableText(name.clone()), Vec::new(), text, true)
+            }
+            _ => self.typed(&text),
         }
     }
 

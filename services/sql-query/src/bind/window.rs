@@ -164,7 +164,8 @@ impl<'a> Binder<'a> {
                 let default = args.get(2).cloned().unwrap_or_else(Expr::null);
                 let nullable = args[0].ty.nullable || default.ty.nullable;
                 let ty = Type::unify(&[value, default.ty.clone()], name)?.with_nullable(nullable);
-                args = vec![args[0].clone().converted(&ty), distance, default.converted(&ty)];
+                let result = |value| self.alternative(value, &ty, 2).map(|it| it.converted(&ty));
+                args = vec![result(args[0].clone())?, distance, result(default)?];
                 (if name == "lag" { WindowFunction::Lag } else { WindowFunction::Lead }, ty)
             }
             _ => return Err(Error::syntax(format_args!("wrong use of {name} with OVER"))),

@@ -173,6 +173,12 @@ impl Run<'_> {
                 Some((value, ty)) => convert_keeping_bytes(value, &ty, &expr.ty, self.cx),
                 None => Ok(Value::Null),
             },
+            Op::IntegerVariableText(name) => match self.session.user_variable(name) {
+                Some((Value::Decimal(number), _)) => Ok(number.round(0).to_string().into()),
+                Some((Value::Double(number), _)) => Ok(format!("{number:.0}").into()),
+                Some((value, ty)) => convert_keeping_bytes(value, &ty, &expr.ty, self.cx),
+                None => Ok(Value::Null),
+            },
             Op::Assign(name) => {
                 self.assign_variable(name, first(), &expr.ty)?;
                 Ok(without_padding(first(), &expr.ty))

@@ -146,12 +146,12 @@ impl Collation {
 
     /// Compares two strings.
     pub fn compare(self, a: &[u8], b: &[u8]) -> Ordering {
-        if a == b { Ordering::Equal } else { self.scheme().compare(a, b) }
+        if a == b { Ordering::Equal } else { self.scheme().compare(a, b, self.charset()) }
     }
 
     /// Appends bytes that sort as `text` does. No such key is a prefix of another.
     pub fn sort_key(self, text: &[u8], out: &mut Vec<u8>) {
-        self.scheme().sort_key(text, out);
+        self.scheme().sort_key(text, self.charset(), out);
     }
 
     fn scheme(self) -> Scheme {

@@ -1,13 +1,16 @@
 //! The weights of characters, and the sort keys that are made of them.
 
-use super::Collation;
 use super::charset::latin1_byte;
+use super::{Charset, Collation};
 use std::cmp::Ordering;
 use std::sync::LazyLock;
 
 /// The weight in latin1's collations of a character that latin1 lacks. No column holds one, but the
 /// literals of old definitions may, and they must not match `?`.
 const BEYOND_LATIN1: u16 = 0x100;
+
+/// The same for ascii and utf8mb3, where `é` must not match `e`, nor an emoji U+FFFD.
+const BEYOND_CHARSET: [u16; 2] = [0xFFFF; 2];
 
 /// How a collation weighs characters.
 #[derive(Clone, Copy, PartialEq)]
@@ -35,7 +38,7 @@ impl Scheme {
         }
     }
 
-    pub fn compare(self, a: &[u8], b: &[u8]) -> Ordering {
+    pub fn compare(self, a: &[u8], b: &[u8], charset: Charset) -> Ordering {
         if self == Scheme::Bytes {
             return a.cmp(b);
         }
@@ -43,7 +46,7 @@ impl Scheme {
         let common = a.iter().zip(b).take_while(|(a, b)| a == b && a.is_ascii()).count();
         let (a, b) = (&a[common..], &b[common..]);
         for level in 0..self.levels() {
-            let (mut a, mut b) = (self.weights(a, level), self.weights(b, level));
+            let (mut a, mut b) = (self.weights(a, level, charset), self.weights(b, level, charset));
             if let Some(space) = self.space() {
                 let length = a.len().max(b.len());
                 a.resize(length, space);
@@ -59,7 +62,7 @@ impl Scheme {
     /// Without padding, a key ends with zeros. With padding, its end must sort like endless spaces:
     /// above `"a\t"` and below `"a b"`. So each space is followed by a byte that says whether the
     /// next other weight is lower (1) or higher (3), and the end is a space followed by 2.
-    pub fn sort_key(self, text: &[u8], out: &mut Vec<u8>) {
+    pub fn sort_key(self, text: &[u8], charset: Charset, out: &mut Vec<u8>) {
         if self == Scheme::Bytes {
             for &byte in text {
                 out.push(byte);
@@ -71,7 +74,7 @@ impl Scheme {
         }
         let Some(space) = self.space() else {
             for level in 0..self.levels() {
-                for weight in self.weights(text, level) {
+                for weight in self.weights(text, level, charset) {
                     self.put(weight, out);
                 }
                 out.extend([0, 0]);
@@ -79,7 +82,7 @@ impl Scheme {
             return;
         };
         let mut spaces = 0;
-        for weight in self.weights(text, 0) {
+        for weight in self.weights(text, 0, charset) {
             if weight == space {
                 spaces += 1;
                 continue;
@@ -108,7 +111,7 @@ impl Scheme {
         out.push(weight as u8);
     }
 
-    fn weights(self, text: &[u8], level: usize) -> Vec<u16> {
+    fn weights(self, text: &[u8], level: usize, charset: Charset) -> Vec<u16> {
         let widen = |bytes: &[u8]| bytes.iter().map(|&byte| u16::from(byte)).collect();
         let table: &Table = match self {
             Scheme::Bytes | Scheme::PaddedBytes => return widen(text),
@@ -126,6 +129,9 @@ impl Scheme {
         let mut out = Vec::with_capacity(text.len());
         for character in String::from_utf8_lossy(text).chars() {
             match table.get(character as u32) {
+                _ if charset != Charset::Latin1 && !charset.contains(character) => {
+                    out.extend(BEYOND_CHARSET);
+                }
                 Some(weights) => out.extend_from_slice(weights),
                 None => self.implicit(character as u32, table, level, &mut out),
             }
@@ -190,7 +196,10 @@ impl Collation {
             if level > 0 {
                 out.extend([0, 0]);
             }
-            scheme.weights(text, level).into_iter().for_each(|weight| scheme.put(weight, &mut out));
+            scheme
+                .weights(text, level, self.charset())
+                .into_iter()
+                .for_each(|weight| scheme.put(weight, &mut out));
         }
         out
     }

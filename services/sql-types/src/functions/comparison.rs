@@ -127,7 +127,12 @@ fn nullif_type(b: &mut Binding) -> Result<Type> {
 }
 
 fn extreme_type(b: &mut Binding) -> Result<Type> {
-    let ty = Type::unify(&b.site.types, b.site.name)?;
+    let mut ty = Type::unify(&b.site.types, b.site.name)?;
+    // In MySQL, a BIGINT does not widen a FLOAT that comes before it.
+    let keeps_float = |ty: &Type| ty.kind == Kind::Float || ty.is_integer() && ty.kind != Kind::Int;
+    if b.ty(0).kind == Kind::Float && b.site.types.iter().all(keeps_float) {
+        ty = Type { scale: ty.scale, nullable: ty.nullable, ..Type::new(Kind::Float) };
+    }
     let with_date = b.site.types.iter().find(|ty| ty.has_date());
     let with_date = with_date.filter(|_| b.site.types.iter().all(|ty| ty.kind != Kind::Json));
     b.site.comparators.push(Comparator::of(with_date.unwrap_or(&ty)));

@@ -38,7 +38,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         |b| b.binary(b.characters(0)),
         |c| {
             let text: String = c.text(0).split_ascii_whitespace().collect();
-            base::base64::decode(&text).map_or(Ok(Value::Null), |bytes| c.string(bytes))
+            decode_base64(text).map_or(Ok(Value::Null), |bytes| c.string(bytes))
         },
     ),
     define("crc32", (1, 1), unsigned, |c| Ok(Value::UInt(crc32fast::hash(&c.encoded(0)).into()))),
@@ -78,6 +78,18 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         },
     ),
 ];
+
+/// Unlike the strict decoder, MySQL ignores the bits that are left over before the padding.
+fn decode_base64(mut text: String) -> Option<Vec<u8>> {
+    let padding = text.len() - text.trim_end_matches('=').len();
+    if padding > 2 {
+        return None;
+    }
+    text.replace_range(text.len() - padding.., &"AA"[..padding]);
+    let mut bytes = base::base64::decode(&text)?;
+    bytes.truncate(bytes.len() - padding);
+    Some(bytes)
+}
 
 fn hex_type(b: &mut Binding) -> Result<Type> {
     b.text((b.characters(0) * 2 * u64::from(b.ty(0).charset().max_bytes())).max(16))

@@ -122,3 +122,16 @@ fn a_character_that_latin1_lacks_matches_nothing_in_latin1() {
         }
     }
 }
+
+#[test]
+fn the_same_holds_for_ascii_and_utf8mb3() {
+    for (name, stored, literal) in [
+        ("ascii_general_ci", "e", "é"),
+        ("utf8mb3_general_ci", "\u{FFFD}", "😀"),
+        ("utf8mb3_unicode_520_ci", "a", "𝐚"),
+    ] {
+        let ty = Type::varchar(9, Collation::from_name(name).unwrap());
+        assert!(ty.collation.compare(stored.as_bytes(), literal.as_bytes()).is_lt(), "{name}");
+        assert!(key_of(&stored.into(), &ty) < key_of(&literal.into(), &ty), "{name}");
+    }
+}
