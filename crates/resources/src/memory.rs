@@ -1,0 +1,262 @@
+//! The budget for whatever grows with a request.
+//!
+//! Code that is about to hold bytes for a request takes a [`Charge`] for them first, and keeps it for
+//! as long as the bytes. Input is charged as it arrives, never when its length is announced.
+//!
+//! A quarter of the budget is divided into a floor for each listener, and the rest is shared.
+//! Clients that have not logged in are limited further. A charge that does not fit waits for up to a
+//! second. Meanwhile it interrupts the largest request if that is more than twice as large as its
+//! own, so that a few large requests cannot keep all small ones out.
+
+use crate::node::Usage;
+use crate::request::{self, Interrupt, State};
+use crate::{compute, locked};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+/// What a request may hold without asking the ledger. The limit on connections bounds the sum.
+const FREE_BYTES: usize = 16 << 10;
+/// The ledger counts in these steps, so that many small charges rarely take its lock.
+const STEP_BYTES: usize = 16 << 10;
+/// The least that anonymous clients may hold. An S3 form is checked only when all of it is there.
+const ANONYMOUS_BYTES_MIN: usize = 80 << 20;
+const WAIT_STEP: Duration = Duration::from_millis(10);
+const WAIT_STEPS: usize = 100;
+/// A client without a login has this long for its request, and more for what it has sent.
+const ANONYMOUS_TIME: Duration = Duration::from_secs(10);
+const ANONYMOUS_BYTES_PER_SECOND: usize = 16 << 10;
+
+/// Bytes that count against the budget until this is dropped.
+pub struct Charge {
+    request: Option<Arc<State>>,
+    bytes: usize,
+}
+
+/// Who holds how much of a node's budget.
+pub(crate) struct Ledger {
+    budget: usize,
+    floor: usize,
+    shared: usize,
+    anonymous_max: usize,
+    anonymous: usize,
+    by_listener: BTreeMap<&'static str, usize>,
+    holders: BTreeMap<u64, Holder>,
+    out_of_memory: u64,
+}
+
+struct Holder {
+    request: Arc<State>,
+    bytes: usize,
+    is_anonymous: bool,
+}
+
+/// Why a charge does not fit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shortage {
+    Now,
+    Always,
+}
+
+/// Charges the current request. Outside of a request, it only counts the bytes.
+///
+/// # Errors
+///
+/// If they do not fit after a brief wait.
+pub fn charge(bytes: usize) -> Result<Charge, Interrupt> {
+    let mut charge = Charge::of(request::current());
+    charge.grow(bytes).map(|()| charge)
+}
+
+impl Charge {
+    pub(crate) fn of(request: Option<Arc<State>>) -> Charge {
+        Charge { request, bytes: 0 }
+    }
+
+    /// How many bytes it stands for.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Adds bytes. It may wait on the compute pool, so the caller must hold no lock.
+    ///
+    /// # Errors
+    ///
+    /// If they do not fit after a brief wait. The charge is unchanged then.
+    pub fn grow(&mut self, bytes: usize) -> Result<(), Interrupt> {
+        for _ in 0..WAIT_STEPS {
+            match self.try_grow(bytes) {
+                Ok(()) => return Ok(()),
+                Err(Shortage::Now)
+                    if request::current().is_some_and(|it| compute::pause(&it, WAIT_STEP)) => {}
+                Err(_) => break,
+            }
+        }
+        Err(self.refusal())
+    }
+
+    /// The same for async code. Nothing is added if the future is dropped.
+    ///
+    /// # Errors
+    ///
+    /// If they do not fit after a brief wait.
+    pub async fn grow_async(&mut self, bytes: usize) -> Result<(), Interrupt> {
+        for _ in 0..WAIT_STEPS {
+            match self.try_grow(bytes) {
+                Ok(()) => return Ok(()),
+                Err(Shortage::Now) => Box::pin(tokio::time::sleep(WAIT_STEP)).await,
+                Err(Shortage::Always) => break,
+            }
+        }
+        Err(self.refusal())
+    }
+
+    /// Gives up to so many bytes back.
+    pub fn shrink(&mut self, bytes: usize) {
+        let bytes = bytes.min(self.bytes);
+        self.bytes -= bytes;
+        if let Some(request) = &self.request {
+            let before = request.charged_bytes.fetch_sub(bytes, Relaxed);
+            if counted(before) != counted(before - bytes) {
+                locked(&request.client.resources.0.ledger).settle(request);
+            }
+        }
+    }
+
+    /// How much longer a client without a login may take to send the rest of its request.
+    pub fn anonymous_time_left(&self, received_bytes: usize) -> Option<Duration> {
+        let request = self.request.as_ref().filter(|request| request.user.get().is_none())?;
+        let earned = Duration::from_secs((received_bytes / ANONYMOUS_BYTES_PER_SECOND) as u64);
+        Some((ANONYMOUS_TIME + earned).saturating_sub(request.began.elapsed()))
+    }
+
+    fn try_grow(&mut self, bytes: usize) -> Result<(), Shortage> {
+        if bytes > isize::MAX as usize / 4 {
+            return Err(Shortage::Always);
+        }
+        if let Some(request) = &self.request {
+            let within_step = |before: usize| {
+                (counted(before + bytes) == counted(before)).then_some(before + bytes)
+            };
+            if request.charged_bytes.fetch_update(Relaxed, Relaxed, within_step).is_err() {
+                locked(&request.client.resources.0.ledger).grant(request, bytes)?;
+            }
+        }
+        self.bytes = self.bytes.saturating_add(bytes);
+        Ok(())
+    }
+
+    fn refusal(&self) -> Interrupt {
+        let Some(request) = &self.request else { return Interrupt::OutOfMemory };
+        request.interruption().unwrap_or_else(|| {
+            locked(&request.client.resources.0.ledger).out_of_memory += 1;
+            Interrupt::OutOfMemory
+        })
+    }
+}
+
+impl Default for Charge {
+    /// A charge of no bytes on the current request.
+    fn default() -> Charge {
+        Charge::of(request::current())
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.shrink(self.bytes);
+    }
+}
+
+impl std::fmt::Debug for Charge {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Charge({} bytes)", self.bytes)
+    }
+}
+
+/// Takes what a request holds out of the limit on anonymous clients.
+pub(crate) fn note_login(request: &Arc<State>) {
+    if counted(request.charged_bytes.load(Relaxed)) > 0 {
+        locked(&request.client.resources.0.ledger).settle(request);
+    }
+}
+
+/// What the ledger counts for a request that is charged so many bytes.
+fn counted(charged: usize) -> usize {
+    charged.saturating_sub(FREE_BYTES).next_multiple_of(STEP_BYTES)
+}
+
+impl Ledger {
+    pub fn new(budget: usize, listeners: usize) -> Ledger {
+        Ledger {
+            budget,
+            floor: budget / 4 / listeners.max(1),
+            shared: budget - budget / 4,
+            anonymous_max: (budget / 8).max(ANONYMOUS_BYTES_MIN).min(budget / 2),
+            anonymous: 0,
+            by_listener: BTreeMap::new(),
+            holders: BTreeMap::new(),
+            out_of_memory: 0,
+        }
+    }
+
+    pub fn usage(&self) -> Usage {
+        Usage {
+            budget_bytes: self.budget,
+            held_bytes: self.by_listener.clone(),
+            out_of_memory: self.out_of_memory,
+            running: 0,
+        }
+    }
+
+    fn grant(&mut self, request: &Arc<State>, bytes: usize) -> Result<(), Shortage> {
+        let (listener, is_anonymous) = (request.client.listener, request.user.get().is_none());
+        let wanted = counted(request.charged_bytes.load(Relaxed) + bytes);
+        let most = if is_anonymous { self.anonymous_max } else { self.floor + self.shared };
+        if wanted > most || request.interruption().is_some() {
+            return Err(Shortage::Always);
+        }
+        let more = wanted.saturating_sub(self.holders.get(&request.id).map_or(0, |it| it.bytes));
+        if is_anonymous && self.anonymous + more > self.anonymous_max {
+            return Err(self.make_room(wanted, true));
+        }
+        let own = *self.by_listener.entry(listener).or_default() + more;
+        let others = self.by_listener.iter().filter(|(name, _)| **name != listener);
+        let others: usize = others.map(|(_, held)| held.saturating_sub(self.floor)).sum();
+        if own > self.floor && others + (own - self.floor) > self.shared {
+            return Err(self.make_room(wanted, is_anonymous));
+        }
+        request.charged_bytes.fetch_add(bytes, Relaxed);
+        self.settle(request);
+        Ok(())
+    }
+
+    /// Interrupts the largest request, if that is much larger. Anonymous clients end only each other.
+    fn make_room(&mut self, wanted: usize, is_anonymous: bool) -> Shortage {
+        let candidates = self.holders.values().filter(|it| it.is_anonymous || !is_anonymous);
+        let largest = candidates.max_by_key(|it| it.bytes).filter(|it| it.bytes > 2 * wanted);
+        if let Some(largest) = largest.filter(|it| it.request.interruption().is_none()) {
+            largest.request.interrupt(Interrupt::OutOfMemory);
+            self.out_of_memory += 1;
+        }
+        Shortage::Now
+    }
+
+    /// Brings the entry of a request up to date.
+    fn settle(&mut self, request: &Arc<State>) {
+        let held = self.by_listener.entry(request.client.listener).or_default();
+        if let Some(old) = self.holders.remove(&request.id) {
+            *held -= old.bytes;
+            self.anonymous -= if old.is_anonymous { old.bytes } else { 0 };
+        }
+        let bytes = counted(request.charged_bytes.load(Relaxed));
+        if bytes > 0 {
+            let is_anonymous = request.user.get().is_none();
+            *held += bytes;
+            self.anonymous += if is_anonymous { bytes } else { 0 };
+            let holder = Holder { request: Arc::clone(request), bytes, is_anonymous };
+            self.holders.insert(request.id, holder);
+        }
+    }
+}

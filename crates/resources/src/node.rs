@@ -1,0 +1,144 @@
+//! A node's list of requests, and its clients.
+
+use crate::locked;
+use crate::memory::Ledger;
+use crate::request::{Interrupt, Request, Running, State};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+
+/// What the requests of one node share. It is cheap to clone.
+#[derive(Clone)]
+pub struct Resources(pub(crate) Arc<Shared>);
+
+pub(crate) struct Shared {
+    pub ledger: Mutex<Ledger>,
+    pub running: Mutex<BTreeMap<u64, Arc<State>>>,
+    pub last_id: AtomicU64,
+}
+
+/// The figures of a node, for its metrics.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// The size of the memory budget.
+    pub budget_bytes: usize,
+    /// What the requests of each listener hold of it.
+    pub held_bytes: BTreeMap<&'static str, usize>,
+    /// How many requests were refused or ended for lack of memory.
+    pub out_of_memory: u64,
+    /// How many requests are running.
+    pub running: usize,
+}
+
+/// One connection's share of its node. The default belongs to no node, and has no limits.
+#[derive(Clone)]
+pub struct Client {
+    pub(crate) resources: Resources,
+    pub(crate) listener: &'static str,
+    pub(crate) address: Option<SocketAddr>,
+    pub(crate) has_hung_up: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
+    is_over_limit: bool,
+}
+
+impl Resources {
+    /// For a node with this memory budget, of which each of its listeners has a floor.
+    pub fn new(budget_bytes: usize, listeners: usize) -> Resources {
+        Resources(Arc::new(Shared {
+            ledger: Mutex::new(Ledger::new(budget_bytes, listeners)),
+            running: Mutex::default(),
+            last_id: AtomicU64::new(0),
+        }))
+    }
+
+    /// A client of the listener with this name.
+    pub fn client(&self, listener: &'static str, address: SocketAddr) -> Client {
+        Client { address: Some(address), ..self.nameless_client(listener) }
+    }
+
+    /// The running requests, the oldest first.
+    pub fn running(&self) -> Vec<Running> {
+        let all: Vec<_> = locked(&self.0.running).values().cloned().collect();
+        all.iter().map(|request| request.describe()).collect()
+    }
+
+    /// Ends a running request, and returns it. With a `user`, it must be that user's.
+    pub fn kill(&self, id: u64, user: Option<&[u8]>) -> Option<Running> {
+        let request = locked(&self.0.running).get(&id).cloned()?;
+        let running = request.describe();
+        if user.is_some_and(|user| running.user.as_deref() != Some(user)) {
+            return None;
+        }
+        request.interrupt(Interrupt::Killed);
+        Some(running)
+    }
+
+    /// The current figures.
+    pub fn usage(&self) -> Usage {
+        let running = locked(&self.0.running).len();
+        Usage { running, ..locked(&self.0.ledger).usage() }
+    }
+
+    fn nameless_client(&self, listener: &'static str) -> Client {
+        let resources = self.clone();
+        Client { resources, listener, address: None, has_hung_up: None, is_over_limit: false }
+    }
+}
+
+impl Default for Resources {
+    /// No limits.
+    fn default() -> Resources {
+        Resources::new(usize::MAX / 4, 1)
+    }
+}
+
+impl Client {
+    /// Lets long work find out that the client has closed its socket.
+    #[must_use]
+    pub fn watched_by(self, has_hung_up: impl Fn() -> bool + Send + Sync + 'static) -> Client {
+        Client { has_hung_up: Some(Arc::new(has_hung_up)), ..self }
+    }
+
+    /// Marks a client that came when its listener was full.
+    #[must_use]
+    pub fn over_limit(self) -> Client {
+        Client { is_over_limit: true, ..self }
+    }
+
+    /// Whether it came when its listener was full. Only an administrator may then be served.
+    pub fn is_over_limit(&self) -> bool {
+        self.is_over_limit
+    }
+
+    /// Begins a request, which is listed until the result is dropped.
+    pub fn begin(&self, text: impl Into<String>) -> Request {
+        let request = self.unlisted();
+        request.list(text);
+        request
+    }
+
+    /// A request that is not listed yet, such as one that is still arriving. It can also hold the
+    /// memory that a session keeps between its requests.
+    pub fn unlisted(&self) -> Request {
+        Request::new(self.clone(), self.resources.0.last_id.fetch_add(1, Relaxed) + 1)
+    }
+}
+
+impl Default for Client {
+    fn default() -> Client {
+        Resources::default().nameless_client("")
+    }
+}
+
+impl fmt::Debug for Resources {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.usage().fmt(f)
+    }
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Client({} on {:?})", self.listener, self.address)
+    }
+}
