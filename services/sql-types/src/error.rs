@@ -1,5 +1,6 @@
 //! Errors and warnings with MySQL's numbers, on which programs act.
 
+use resources::Interrupt;
 use std::fmt::{self, Display};
 
 /// An error as a MySQL client sees it.
@@ -160,6 +161,23 @@ impl Display for Error {
 }
 
 impl std::error::Error for Error {}
+
+impl From<Interrupt> for Error {
+    #[cold]
+    fn from(interrupt: Interrupt) -> Error {
+        match interrupt {
+            Interrupt::Killed | Interrupt::Disconnected => Error::interrupted(),
+            Interrupt::TimedOut => Error::new(
+                3024,
+                "Query execution was interrupted, maximum statement execution time exceeded",
+            ),
+            Interrupt::OutOfMemory => Error::new(1041, format!("Out of memory; {interrupt}")),
+            Interrupt::Overloaded => {
+                Error::new(1135, format!("Can't create a new thread; {interrupt}"))
+            }
+        }
+    }
+}
 
 const SQLSTATES: &[(&str, &[u16])] = &[
     ("01000", &[1249, 1261, 1262, 1265]),
