@@ -90,6 +90,8 @@ class Comparison:
             return "the servers report different violations"
         if (expected.error, seen.error) == (1265, 1138):
             return "MySQL reports a NULL as truncated data when it copies a table"
+        if (expected.error, seen.error) == (1054, 1356) and "'on clause'" in expected.message:
+            return "MySQL names the column that a view's NATURAL JOIN has lost"
         refuses_zero_date = expected.error == 1292 and "'0000-00-00" in expected.message
         if refuses_zero_date and not seen.error and statement.startswith("ALTER TABLE"):
             self.explained["MySQL refuses stored zero dates when it copies a table"] += 1
