@@ -117,6 +117,11 @@ class Comparison:
             copy_without_indexes(self.unindexed_mysql, self.tables)
             if seen.names and run(self.unindexed_mysql, text).rows == seen.rows:
                 return "MySQL without indexes agrees with Underpin"
+            servers.run(self.unindexed_mysql, "SET optimizer_switch = 'semijoin=off'")
+            plain = run(self.unindexed_mysql, text)
+            servers.run(self.unindexed_mysql, "SET optimizer_switch = DEFAULT")
+            if seen.names and plain.rows == seen.rows:
+                return "MySQL without semijoins agrees with Underpin"
         return None
 
     def change(self, statement):
