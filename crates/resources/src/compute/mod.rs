@@ -68,7 +68,7 @@ struct PoolThread;
 ///
 /// # Errors
 ///
-/// If the request must end.
+/// If the request must end. Every later call in the same poll then fails too.
 #[inline]
 pub fn spend(work: usize) -> Result<(), Interrupt> {
     let left = WORK_LEFT.get();
@@ -78,7 +78,11 @@ pub fn spend(work: usize) -> Result<(), Interrupt> {
     }
     SPENT.set(spent().saturating_add(work as u64));
     WORK_LEFT.set(WORK_BETWEEN_LOOKS);
-    checkpoint()
+    checkpoint().inspect_err(|_| {
+        // The next call must fail too, since this caller may be unable to pass the error on.
+        SPENT.set(SPENT.get().wrapping_sub(WORK_BETWEEN_LOOKS as u64));
+        WORK_LEFT.set(0);
+    })
 }
 
 /// Makes a call that cannot be interrupted, on the pool if the estimate of its `work` is large.
@@ -98,7 +102,7 @@ pub fn run<T>(work: usize, call: impl FnOnce() -> T) -> Result<T, Interrupt> {
 
 /// The work that this thread has reported so far. Tests count it instead of time.
 pub fn spent() -> u64 {
-    SPENT.get().saturating_add((WORK_BETWEEN_LOOKS - WORK_LEFT.get()) as u64)
+    SPENT.get().wrapping_add((WORK_BETWEEN_LOOKS - WORK_LEFT.get()) as u64)
 }
 
 /// How many threads of the process are in the pool now.
