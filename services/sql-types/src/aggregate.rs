@@ -3,6 +3,7 @@
 use crate::decimal::SCALE_MAX;
 use crate::functions::{bit_pattern, combine_bytes, json_name, json_value};
 use crate::types::common_collation;
+use crate::work::{Meter, spend};
 use crate::{Coercibility, Comparator, Context, Decimal, Error, Json, Kind, Result, Type, Value};
 use crate::{Collation, convert};
 use std::cmp::Ordering;
@@ -176,6 +177,7 @@ impl Accumulator {
             return Ok(());
         }
         self.count += 1;
+        spend(20 + arguments.iter().map(Value::string_bytes).sum::<usize>())?;
         let Some((last, others)) = arguments.split_last() else { return Ok(()) };
         match &mut self.state {
             State::Count => {}
@@ -263,10 +265,23 @@ impl Accumulator {
                 finite(if *root { variance.sqrt() } else { variance })?
             }
             State::Concat { text, collation, .. } => {
-                convert::string(text.clone().into(), *collation)
+                spend(text.len())?;
+                cx.charged(convert::string(text.clone().into(), *collation))?
             }
-            State::Array { items, .. } => Json::Array(items.clone()).checked()?,
-            State::Object { members, .. } => Json::object(members.clone()).checked()?,
+            State::Array { items, .. } => {
+                let meter = Meter::default();
+                let items = items.iter().map(|item| item.copy(&meter));
+                cx.charged(Json::Array(items.collect::<Result<_>>()?).checked()?)?
+            }
+            State::Object { members, .. } => {
+                let meter = Meter::default();
+                let copy = |(name, member): &(String, Json)| {
+                    meter.add(name.len())?;
+                    Ok((name.clone(), member.copy(&meter)?))
+                };
+                let members = members.iter().map(copy).collect::<Result<_>>()?;
+                cx.charged(Json::try_object(members)?.checked()?)?
+            }
         })
     }
 

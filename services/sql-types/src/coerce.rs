@@ -13,7 +13,9 @@ impl Value {
             Value::Int(integer) => *integer != 0,
             Value::Decimal(decimal) => !decimal.is_zero(),
             // As in MySQL, only a JSON number can be false.
-            Value::Json(json) => json.compare(&Json::Int(0)).is_ne(),
+            Value::Json(json) => {
+                json.children().next().is_some() || json.compare(&Json::Int(0))?.is_ne()
+            }
             _ => self.to_f64(cx)? != 0.0,
         }))
     }

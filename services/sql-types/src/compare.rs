@@ -2,6 +2,7 @@
 
 use crate::error::excerpt;
 use crate::types::common_collation;
+use crate::work::{Meter, spend};
 use crate::{Coercibility, Collation, Context, Decimal, Error, Json, Kind, Result, Type, Value};
 use crate::{FLOATING, key, number};
 use std::borrow::Cow;
@@ -73,22 +74,27 @@ impl Comparator {
 
     /// The order of two values, or `None` if one is NULL.
     pub fn compare(&self, a: &Value, b: &Value, cx: &Context) -> Result<Option<Ordering>> {
+        if let (Domain::Exact, Value::Int(a), Value::Int(b)) = (self.0, a, b) {
+            return Ok(Some(a.cmp(b)));
+        }
+        spend(20 + a.string_bytes() + b.string_bytes())?;
         Ok(Some(match (self.0, a, b) {
             (_, Value::Null, _) | (_, _, Value::Null) => return Ok(None),
-            (Domain::Exact, Value::Int(a), Value::Int(b)) => a.cmp(b),
             (Domain::Exact, ..) => exact(a, cx)?.cmp(&exact(b, cx)?),
             (Domain::Double, ..) => (a.to_f64(cx)? + 0.0).total_cmp(&(b.to_f64(cx)? + 0.0)),
             (Domain::Rounded { scale }, ..) => {
                 rounded(a, scale, cx)?.total_cmp(&rounded(b, scale, cx)?)
             }
-            (Domain::String(collation), ..) => collation.compare(&a.to_bytes(cx), &b.to_bytes(cx)),
+            (Domain::String(collation), ..) => {
+                collation.try_compare(&a.to_bytes(cx), &b.to_bytes(cx))?
+            }
             (Domain::DateTime { .. }, Value::Timestamp(a), Value::Timestamp(b)) => {
                 a.packed().cmp(&b.packed())
             }
             (Domain::DateTime { literal }, ..) => date(a, literal, cx)?.cmp(&date(b, literal, cx)?),
             (Domain::Time { digits }, ..) => time(a, digits, cx)?.cmp(&time(b, digits, cx)?),
             (Domain::Json { booleans }, ..) => {
-                json(a, booleans, cx).compare(&json(b, booleans, cx))
+                json(a, booleans, cx).compare(&json(b, booleans, cx))?
             }
         }))
     }
@@ -101,10 +107,14 @@ impl Comparator {
             Domain::Exact => key::put_decimal(&exact(value, cx)?, out),
             Domain::Double => key::put_double(value.to_f64(cx)?, out),
             Domain::Rounded { scale } => key::put_double(rounded(value, scale, cx)?, out),
-            Domain::String(collation) => collation.sort_key(&value.to_bytes(cx), out),
+            Domain::String(collation) => {
+                collation.put_key(&value.to_bytes(cx), out, &Meter::holding(out.len())?)?
+            }
             Domain::DateTime { literal } => out.extend(date(value, literal, cx)?.to_be_bytes()),
             Domain::Time { digits } => out.extend(time(value, digits, cx)?.to_be_bytes()),
-            Domain::Json { booleans } => json(value, booleans, cx).sort_key(out),
+            Domain::Json { booleans } => {
+                json(value, booleans, cx).sort_key(out, &Meter::holding(out.len())?)?
+            }
         }
         Ok(())
     }

@@ -1,8 +1,10 @@
 //! What evaluation needs to know of the session, and where its warnings go.
 
-use crate::{Collation, DateTime, Error, Level, Result, SqlMode, TimeZone, Value, Warning};
+use crate::work::{self, LARGE_BYTES};
+use crate::{Collation, DateTime, Error, Json, Level, Result, SqlMode, TimeZone, Value, Warning};
 use base::random::Random;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use resources::memory::{self, Charge};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// The default of MySQL's `max_error_count`.
 const WARNINGS_MAX: usize = 1024;
@@ -38,6 +40,8 @@ struct State {
     seed: u64,
     /// Made on first use, since most statements need none.
     random: Option<Random>,
+    /// The large JSON documents that the statement has made.
+    documents: Vec<(Weak<Json>, Charge)>,
 }
 
 impl Context {
@@ -53,7 +57,13 @@ impl Context {
             max_allowed_packet: 64 << 20,
             group_concat_max_len: 1024,
             div_precision_increment: 4,
-            state: Mutex::new(State { warnings: Vec::new(), warning_count: 0, seed, random: None }),
+            state: Mutex::new(State {
+                warnings: Vec::new(),
+                warning_count: 0,
+                seed,
+                random: None,
+                documents: Vec::new(),
+            }),
         }
     }
 
@@ -104,6 +114,37 @@ impl Context {
     /// A context with the same settings, for conversions whose warnings nobody should see.
     pub fn quiet(&self) -> Context {
         Context { mode: self.mode, zone: self.zone.clone(), ..Context::new(self.now_micros, 0) }
+    }
+
+    /// Charges a computed value to the node's budget for as long as it lives, if it is large.
+    pub(crate) fn charged(&self, value: Value) -> Result<Value> {
+        Ok(match value {
+            Value::Text(text) if text.len() >= LARGE_BYTES => Value::Text(work::charged(text)?),
+            Value::Binary(it) if it.len() >= LARGE_BYTES => Value::Binary(work::charged(it)?),
+            Value::Json(json) => self.charge_document(&json).map(|()| Value::Json(json))?,
+            value => value,
+        })
+    }
+
+    /// A document has no place for its charge, so that is kept here. It includes the text form.
+    pub(crate) fn charge_document(&self, json: &Arc<Json>) -> Result<()> {
+        let size = json.size();
+        if size < LARGE_BYTES {
+            return Ok(());
+        }
+        let mut state = self.state();
+        let documents = &mut state.documents;
+        if documents.last().is_some_and(|(last, _)| last.as_ptr() == Arc::as_ptr(json)) {
+            return Ok(());
+        }
+        // The search for dropped documents must not cost more than making them did.
+        if documents.len() < size / 64 || documents.len().is_power_of_two() {
+            documents.retain(|(document, _)| document.strong_count() > 0);
+        }
+        drop(state);
+        let charge = memory::charge(size + json.text_bytes())?;
+        self.state().documents.push((Arc::downgrade(json), charge));
+        Ok(())
     }
 
     pub(crate) fn random(&self) -> u64 {

@@ -133,6 +133,17 @@ impl Error {
         Error::new(1317, "Query execution was interrupted")
     }
 
+    /// `what` needs more than the `limit` in bytes.
+    pub fn capacity(limit: usize, what: &str) -> Error {
+        Error::new(3170, format!("Memory capacity of {limit} bytes for {what} exceeded"))
+    }
+
+    /// Whether the statement was stopped, or has reached a limit on memory. Such an error says
+    /// nothing about a value, so it must never be turned into NULL or a default.
+    pub fn is_interruption(&self) -> bool {
+        matches!(self.code, 1041 | 1135 | 1317 | 3024 | 3170)
+    }
+
     /// `text` is not, or not entirely, a value of the type `kind`.
     pub(crate) fn truncated(kind: &str, text: &[u8]) -> Error {
         Error::new(1292, format!("Truncated incorrect {kind} value: '{}'", excerpt(text)))

@@ -8,11 +8,31 @@
 //! depend on the width of an integer or the scale of a DECIMAL, so widening a column keeps them.
 
 use crate::compare::{Domain, exact};
-use crate::{Collation, Comparator, Context, DateTime, Decimal, Kind, Type, Value, convert};
+use crate::work::Meter;
+use crate::{
+    Collation, Comparator, Context, DateTime, Decimal, Kind, Result, Type, Value, convert,
+};
 
 /// Appends the key of `value`, which has the type `ty`. `prefix` limits a string to that many
 /// characters. NULL sorts first, or last if `descending`.
 pub fn encode(value: &Value, ty: &Type, descending: bool, prefix: Option<u32>, out: &mut Vec<u8>) {
+    Meter::lenient(|meter| put(value, ty, descending, prefix, out, meter));
+}
+
+/// The same for a computed value, which may be long. Fails if the statement must end, or if `out`
+/// becomes too long.
+pub fn try_encode(value: &Value, ty: &Type, descending: bool, out: &mut Vec<u8>) -> Result<()> {
+    put(value, ty, descending, None, out, &Meter::holding(out.len())?)
+}
+
+fn put(
+    value: &Value,
+    ty: &Type,
+    descending: bool,
+    prefix: Option<u32>,
+    out: &mut Vec<u8>,
+    meter: &Meter,
+) -> Result<()> {
     let start = out.len();
     match value {
         Value::Null => out.push(0),
@@ -22,13 +42,14 @@ pub fn encode(value: &Value, ty: &Type, descending: bool, prefix: Option<u32>, o
         }
         Value::Enum(index, _) if ty.labels.is_some() => put_integer((*index).into(), out),
         Value::Text(text) | Value::Binary(text) if ty.is_string() => {
-            put_string(text, ty.collation, prefix, out);
+            put_string(text, ty.collation, prefix, out, meter)?;
         }
-        _ => put_converted(value, ty, prefix, out),
+        _ => put_converted(value, ty, prefix, out, meter)?,
     }
     if descending {
         out[start..].iter_mut().for_each(|byte| *byte = !*byte);
     }
+    Ok(())
 }
 
 /// Whether the order of an index on `column` is the order in which its values compare with an
@@ -100,7 +121,13 @@ fn datetime_probe(local: DateTime, column: &Type, cx: &Context) -> Option<Value>
     is_plain.then(|| Value::Timestamp(cx.zone.to_utc(local)))
 }
 
-fn put_converted(value: &Value, ty: &Type, prefix: Option<u32>, out: &mut Vec<u8>) {
+fn put_converted(
+    value: &Value,
+    ty: &Type,
+    prefix: Option<u32>,
+    out: &mut Vec<u8>,
+    meter: &Meter,
+) -> Result<()> {
     // A lenient context never fails a conversion.
     let cx = &Context::default();
     match Comparator::of(ty).0 {
@@ -115,7 +142,9 @@ fn put_converted(value: &Value, ty: &Type, prefix: Option<u32>, out: &mut Vec<u8
             out.push(1);
             put_double(value.to_f64(cx).unwrap_or(0.0), out);
         }
-        Domain::String(collation) => put_string(&value.to_bytes(cx), collation, prefix, out),
+        Domain::String(collation) => {
+            put_string(&value.to_bytes(cx), collation, prefix, out, meter)?
+        }
         Domain::DateTime { .. } => {
             put_integer(value.read_datetime(cx).map_or(0, |date| date.value.packed()).into(), out);
         }
@@ -125,17 +154,24 @@ fn put_converted(value: &Value, ty: &Type, prefix: Option<u32>, out: &mut Vec<u8
         Domain::Json { .. } => {
             out.push(1);
             match value {
-                Value::Json(json) => json.sort_key(out),
-                _ => crate::Json::from_value(value, cx).sort_key(out),
+                Value::Json(json) => json.sort_key(out, meter)?,
+                _ => crate::Json::from_value(value, cx).sort_key(out, meter)?,
             }
         }
     }
+    Ok(())
 }
 
-fn put_string(text: &[u8], collation: Collation, prefix: Option<u32>, out: &mut Vec<u8>) {
+fn put_string(
+    text: &[u8],
+    collation: Collation,
+    prefix: Option<u32>,
+    out: &mut Vec<u8>,
+    meter: &Meter,
+) -> Result<()> {
     let length = prefix.map_or(text.len(), |prefix| collation.offset(text, prefix as usize));
     out.push(1);
-    collation.sort_key(&text[..length], out);
+    collation.put_key(&text[..length], out, meter)
 }
 
 pub(crate) fn put_integer(integer: i128, out: &mut Vec<u8>) {

@@ -17,6 +17,9 @@
 //! Text is UTF-8 in memory and on disk, whatever the character set of its column. The character set
 //! only limits which characters are allowed, and decides what `LENGTH` and `HEX` see.
 //!
+//! Whatever takes time or memory in proportion to a value reports that through [`work`], so that its
+//! statement can be interrupted.
+//!
 //! The encodings in [`key`] and [`row`], the weights of the collations and the serialized form of
 //! [`Type`] are stored, so they can be extended but never changed.
 
@@ -38,6 +41,7 @@ mod store;
 mod time;
 mod types;
 mod value;
+pub mod work;
 
 pub use aggregate::{Accumulator, Aggregate};
 pub use collation::{Charset, Collation, recode, recode_literal};

@@ -90,7 +90,8 @@ pub(crate) fn digits(text: &[u8]) -> (&[u8], &[u8]) {
 /// The value of ASCII digits, or 10^30 if it is larger.
 pub(crate) fn integer(digits: &[u8]) -> i128 {
     const LIMIT: i128 = 10_i128.pow(30);
-    digits.iter().fold(0, |sum, digit| (sum * 10 + i128::from(digit - b'0')).min(LIMIT))
+    let significant = digits.iter().skip_while(|&&digit| digit == b'0').take(31);
+    significant.fold(0, |sum, digit| (sum * 10 + i128::from(digit - b'0')).min(LIMIT))
 }
 
 fn sign(text: &[u8]) -> (bool, &[u8]) {

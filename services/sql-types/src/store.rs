@@ -5,7 +5,7 @@ use crate::convert::{FLOAT_MAX, bits};
 use crate::error::excerpt;
 use crate::time::parse::full_year;
 use crate::{Charset, Collation, Context, DateTime, Decimal, Error, FLOATING, Json, Kind, Level};
-use crate::{Result, SqlMode, Time, Type, Value, number};
+use crate::{Result, SqlMode, Time, Type, Value, number, work};
 use bytes::Bytes;
 
 /// Converts `value` for `column` of type `to`. `row` counts from 1 and appears in messages.
@@ -14,6 +14,7 @@ pub fn store(value: Value, to: &Type, column: &str, row: u64, cx: &Context) -> R
     if value.is_null() {
         return Ok(value);
     }
+    work::spend(20 + value.string_bytes())?;
     let target = Target { ty: to, column, row, cx };
     match to.kind {
         Kind::Null => Ok(Value::Null),
@@ -286,7 +287,7 @@ impl Target<'_> {
             return Ok(value.clone());
         }
         let index = match value.as_bytes() {
-            Some(text) => self.find(text).map_or_else(|| plain_number(text), |at| Some(at + 1)),
+            Some(text) => self.find(text)?.map_or_else(|| plain_number(text), |at| Some(at + 1)),
             None => self.whole(value)?,
         };
         let label = index.and_then(|index| self.ty.labels().get(index.checked_sub(1)? as usize));
@@ -303,7 +304,8 @@ impl Target<'_> {
             Some(text) if without_padding(text).is_empty() => {}
             Some(text) => {
                 for part in text.split(|&byte| byte == b',') {
-                    match self.find(part) {
+                    work::spend(10 * self.ty.labels().len())?;
+                    match self.find(part)? {
                         Some(at) => mask |= 1 << at,
                         None => is_bad = true,
                     }
@@ -326,11 +328,18 @@ impl Target<'_> {
         Ok(value.to_decimal(self.cx)?.truncate(0).to_i128().try_into().ok())
     }
 
-    fn find(&self, text: &[u8]) -> Option<u64> {
+    fn find(&self, text: &[u8]) -> Result<Option<u64>> {
         let (text, labels) = (without_padding(text), self.ty.labels());
         let exact = labels.iter().position(|label| label.as_bytes() == text);
-        let equal = |label: &String| self.ty.collation.compare(label.as_bytes(), text).is_eq();
-        exact.or_else(|| labels.iter().position(equal)).map(|at| at as u64)
+        if let Some(at) = exact {
+            return Ok(Some(at as u64));
+        }
+        for (at, label) in (0..).zip(labels) {
+            if self.ty.collation.try_compare(label.as_bytes(), text)?.is_eq() {
+                return Ok(Some(at));
+            }
+        }
+        Ok(None)
     }
 
     fn json(&self, value: Value) -> Result<Value> {
@@ -338,7 +347,7 @@ impl Target<'_> {
         match &value {
             Value::Json(_) => Ok(value),
             Value::Text(text) | Value::Enum(_, text) => {
-                Json::parse_in(text, 3140, "", &format!(" {place}")).map(Value::from)
+                self.cx.charged(Json::parse_in(text, 3140, "", &format!(" {place}"))?.into())
             }
             Value::Binary(_) | Value::Bits(_) => Err(Json::binary_error()),
             _ => {

@@ -3,7 +3,6 @@
 use crate::decimal::PRECISION_MAX;
 use crate::{Context, DateTime, Decimal, Error, Json, Result, Time, Type, number};
 use bytes::Bytes;
-use std::fmt::Write;
 use std::sync::Arc;
 
 /// A SQL value. `==` asks whether two values are identical; SQL's `=` is [`crate::Comparator`].
@@ -103,12 +102,17 @@ impl Value {
         }
     }
 
+    /// The length of a string, and 0 for other values.
+    pub fn string_bytes(&self) -> usize {
+        self.as_bytes().map_or(0, Bytes::len)
+    }
+
     /// Roughly how many bytes of memory it takes.
     pub fn size(&self) -> usize {
         size_of::<Value>()
             + match self {
                 Value::Json(json) => json.size(),
-                _ => self.as_bytes().map_or(0, Bytes::len),
+                _ => self.string_bytes(),
             }
     }
 
@@ -178,10 +182,8 @@ pub(crate) fn quote(text: &str) -> String {
 
 /// Bytes as lowercase hexadecimal digits.
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
+    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
 }
 
 /// Packs digits of `bits` bits each into bytes, with zeros on the left.

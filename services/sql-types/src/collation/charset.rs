@@ -21,7 +21,10 @@ pub enum Charset {
 }
 
 /// The characters of the bytes 0x80 to 0x9F in `latin1`. All other bytes are their own code point.
-const LATIN1_HIGH: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
+const LATIN1_HIGH: [char; 32] = [
+    '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
+    '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
+];
 
 impl Charset {
     /// All supported character sets.
@@ -94,7 +97,7 @@ impl Charset {
         if self != Charset::Latin1 || bytes.is_ascii() {
             return Cow::Borrowed(bytes);
         }
-        let high = |byte: u8| LATIN1_HIGH.chars().nth(usize::from(byte.wrapping_sub(0x80)));
+        let high = |byte: u8| LATIN1_HIGH.get(usize::from(byte.wrapping_sub(0x80))).copied();
         let text: String = bytes.iter().map(|&byte| high(byte).unwrap_or(byte.into())).collect();
         Cow::Owned(text.into_bytes())
     }
@@ -158,7 +161,7 @@ pub fn recode_literal(
 pub(super) fn latin1_byte(character: char) -> Option<u8> {
     match character as u32 {
         0..0x80 | 0xA0..=0xFF => Some(character as u8),
-        _ => LATIN1_HIGH.chars().position(|c| c == character).map(|at| 0x80 + at as u8),
+        _ => LATIN1_HIGH.iter().position(|&c| c == character).map(|at| 0x80 + at as u8),
     }
 }
 

@@ -1,8 +1,16 @@
-//! Matching character by character, for LIKE and for searching.
+//! LIKE, which compares character by character.
+//!
+//! The `%` of a pattern cut it into *segments*. The first must begin the text and the last must end
+//! it, and each of the others takes its leftmost match. That takes linear time, except for a long
+//! segment between two `%` that has a `_`. Its cost is at most the product of the lengths.
 
-use super::{Charset, Collation};
-use crate::store::without_padding;
-use memchr::memmem;
+use super::Collation;
+use crate::Result;
+use crate::work::{Meter, spend};
+
+/// A segment of up to so many characters is simply tried at each place.
+const SHORT_SEGMENT: usize = 16;
+const CHARACTER_WORK: usize = 5;
 
 enum Token<'a> {
     Many,
@@ -10,106 +18,197 @@ enum Token<'a> {
     Character(&'a [u8]),
 }
 
+/// The rest of a pattern.
+#[derive(Clone, Copy)]
+struct Pattern<'a> {
+    collation: Collation,
+    rest: &'a [u8],
+    escape: &'a [u8],
+}
+
+/// The tokens up to the next `%`.
+struct Segment<'a> {
+    tokens: Pattern<'a>,
+    length: usize,
+    has_wildcard: bool,
+    is_last: bool,
+}
+
 impl Collation {
-    /// Whether `text` matches a pattern of LIKE. The cost is at most the product of the lengths.
-    pub fn like(self, text: &[u8], pattern: &[u8], escape: Option<char>) -> bool {
-        let tokens = self.tokens(pattern, escape);
-        let (mut rest, mut next) = (text, 0);
-        // Only the last `%` ever needs to take more characters.
-        let mut retry: Option<(&[u8], usize)> = None;
-        while !rest.is_empty() {
-            let (character, after) = rest.split_at(self.first_length(rest));
-            match tokens.get(next) {
-                Some(Token::Many) if next + 1 == tokens.len() => return true,
-                Some(Token::Many) => {
-                    next += 1;
-                    retry = Some((rest, next));
-                }
-                Some(Token::One) => (rest, next) = (after, next + 1),
-                Some(Token::Character(wanted)) if self.compare(wanted, character).is_eq() => {
-                    (rest, next) = (after, next + 1);
-                }
-                _ => {
-                    let Some((from, token)) = retry else { return false };
-                    (rest, next) = (&from[self.first_length(from)..], token);
-                    retry = Some((rest, next));
-                }
+    /// Whether `text` matches a pattern of LIKE. Fails if the statement must end.
+    pub fn like(self, text: &[u8], pattern: &[u8], escape: Option<char>) -> Result<bool> {
+        let mut buffer = [0; 4];
+        let escape = escape.map_or(&[][..], |escape| escape.encode_utf8(&mut buffer).as_bytes());
+        let mut pattern = Pattern { collation: self, rest: pattern, escape };
+        let first = pattern.segment()?;
+        let Some(mut rest) = first.strip(text)? else { return Ok(false) };
+        if first.is_last {
+            return Ok(rest.is_empty());
+        }
+        loop {
+            let segment = pattern.segment()?;
+            if segment.is_last {
+                return segment.ends(rest);
+            }
+            let Some(after) = segment.find(rest)? else { return Ok(false) };
+            rest = after;
+        }
+    }
+
+    /// Removes the first character of a text.
+    fn take<'a>(self, text: &mut &'a [u8]) -> Option<&'a [u8]> {
+        let length = (!text.is_empty()).then(|| self.first_length(text))?;
+        text.split_off(..length)
+    }
+
+    fn is_same_character(self, a: &[u8], b: &[u8]) -> Result<bool> {
+        let scheme = self.scheme();
+        match (scheme.ascii(a[0]), scheme.ascii(b[0])) {
+            (Some(x), Some(y)) if x != y || scheme.levels() == 1 => Ok(x == y),
+            _ => Ok(self.try_compare(a, b)?.is_eq()),
+        }
+    }
+}
+
+impl<'a> Pattern<'a> {
+    fn token(&mut self) -> Option<Token<'a>> {
+        Some(match self.collation.take(&mut self.rest)? {
+            b"%" => Token::Many,
+            character if character == self.escape => {
+                Token::Character(self.collation.take(&mut self.rest).unwrap_or(character))
+            }
+            b"_" => Token::One,
+            character => Token::Character(character),
+        })
+    }
+
+    /// Reads a segment and the `%` after it.
+    fn segment(&mut self) -> Result<Segment<'a>> {
+        let mut segment = Segment { tokens: *self, length: 0, has_wildcard: false, is_last: true };
+        while let Some(token) = self.token() {
+            spend(CHARACTER_WORK)?;
+            if let Token::Many = token {
+                segment.is_last = false;
+                break;
+            }
+            segment.length += 1;
+            segment.has_wildcard |= matches!(token, Token::One);
+        }
+        Ok(segment)
+    }
+}
+
+impl Segment<'_> {
+    /// What follows the segment, if the text begins with it.
+    fn strip<'t>(&self, mut text: &'t [u8]) -> Result<Option<&'t [u8]>> {
+        let (mut tokens, collation) = (self.tokens, self.tokens.collation);
+        for _ in 0..self.length {
+            spend(CHARACTER_WORK)?;
+            let Some(character) = collation.take(&mut text) else { return Ok(None) };
+            if let Some(Token::Character(wanted)) = tokens.token()
+                && !collation.is_same_character(wanted, character)?
+            {
+                return Ok(None);
             }
         }
-        tokens[next..].iter().all(|token| matches!(token, Token::Many))
+        Ok(Some(text))
     }
 
-    /// The offset at which LOCATE finds `needle`. As in MySQL, a match is equal to it and takes as
-    /// many bytes in the character set, so in UTF-8 `é` matches `è` and `ß` matches `ss`, but `é`
-    /// does not match `e`. The cost is at most the product of the lengths.
-    pub(crate) fn find(self, text: &[u8], needle: &[u8]) -> Option<usize> {
-        if self.is_exact() || needle.is_empty() {
-            return memmem::find(text, needle);
+    fn ends(&self, text: &[u8]) -> Result<bool> {
+        if self.length == 0 {
+            return Ok(true);
         }
-        let is_printable = needle.iter().all(|byte| matches!(byte, b' '..=b'~'));
-        if is_printable && text.is_ascii() && self.name().ends_with("_ci") {
-            return memmem::find(&text.to_ascii_lowercase(), &needle.to_ascii_lowercase());
+        let collation = self.tokens.collation;
+        let Some(skipped) = collation.count(text).checked_sub(self.length) else {
+            return Ok(false);
+        };
+        Ok(self.strip(&text[collation.offset(text, skipped)..])?.is_some())
+    }
+
+    /// What follows the first match of the segment.
+    fn find<'t>(&self, mut text: &'t [u8]) -> Result<Option<&'t [u8]>> {
+        if self.length > SHORT_SEGMENT && self.length <= text.len() && !self.has_wildcard {
+            return self.find_literal(text);
         }
-        let is_boundary = |at: usize| text.get(at).is_none_or(|byte| byte & 0xC0 != 0x80);
-        let spaces = |text: &[u8]| text.len() - without_padding(text).len();
-        let characters = self.count(needle);
-        (0..text.len()).filter(|&start| is_boundary(start)).find(|&start| {
-            let end = match self.charset() {
-                Charset::Latin1 => start + self.offset(&text[start..], characters),
-                _ => start + needle.len(),
-            };
-            text.get(start..end).is_some_and(|part| {
-                is_boundary(end)
-                    && spaces(part) == spaces(needle)
-                    && self.compare(part, needle).is_eq()
-            })
-        })
-    }
-
-    /// The characters of `text`, or its bytes under the binary collation.
-    pub(crate) fn characters(self, mut text: &[u8]) -> impl Iterator<Item = &[u8]> {
-        std::iter::from_fn(move || {
-            let length = (!text.is_empty()).then(|| self.first_length(text))?;
-            text.split_off(..length)
-        })
-    }
-
-    /// The number of characters in `text`.
-    pub(crate) fn count(self, text: &[u8]) -> usize {
-        if self == Collation::Binary || text.is_ascii() {
-            return text.len();
+        while self.length <= text.len() {
+            if let Some(rest) = self.strip(text)? {
+                return Ok(Some(rest));
+            }
+            self.tokens.collation.take(&mut text);
         }
-        self.characters(text).count()
+        Ok(None)
     }
 
-    /// The number of bytes in the first `count` characters of `text`.
-    pub(crate) fn offset(self, text: &[u8], count: usize) -> usize {
-        if self == Collation::Binary || count >= text.len() {
-            return count.min(text.len());
-        }
-        self.characters(text).take(count).map(<[u8]>::len).sum()
-    }
-
-    fn first_length(self, text: &[u8]) -> usize {
-        let wide = self != Collation::Binary && text[0] >= 0xC0;
-        if wide { (text[0].leading_ones() as usize).min(text.len()) } else { 1 }
-    }
-
-    fn tokens(self, pattern: &[u8], escape: Option<char>) -> Vec<Token<'_>> {
-        let mut buffer = [0; 4];
-        let escape = escape.map(|escape| escape.encode_utf8(&mut buffer).as_bytes());
-        let mut characters = self.characters(pattern);
-        let mut tokens = Vec::new();
-        while let Some(character) = characters.next() {
-            tokens.push(match character {
-                b"%" => Token::Many,
-                _ if Some(character) == escape => {
-                    Token::Character(characters.next().unwrap_or(character))
+    /// The same by the algorithm of Knuth, Morris and Pratt.
+    fn find_literal<'t>(&self, mut text: &'t [u8]) -> Result<Option<&'t [u8]>> {
+        /// A character, and the longest proper prefix of the segment that ends with it.
+        type Step<'a> = (&'a [u8], usize);
+        let (mut tokens, collation) = (self.tokens, self.tokens.collation);
+        let advance = |steps: &[Step], mut matched: usize, character: &[u8]| -> Result<usize> {
+            loop {
+                spend(CHARACTER_WORK)?;
+                if collation.is_same_character(steps[matched].0, character)? {
+                    return Ok(matched + 1);
+                } else if matched == 0 {
+                    return Ok(0);
                 }
-                b"_" => Token::One,
-                _ => Token::Character(character),
-            });
+                matched = steps[matched - 1].1;
+            }
+        };
+        let _meter = Meter::holding(self.length * size_of::<Step>())?;
+        let mut steps: Vec<Step> = Vec::with_capacity(self.length);
+        while let Some(Token::Character(character)) = tokens.token() {
+            let border = steps.last().map_or(Ok(0), |last| advance(&steps, last.1, character))?;
+            steps.push((character, border));
         }
-        tokens
+        let mut matched = 0;
+        while let Some(character) = collation.take(&mut text) {
+            matched = advance(&steps, matched, character)?;
+            if matched == steps.len() {
+                return Ok(Some(text));
+            }
+        }
+        Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base::random::Random;
+
+    /// The definition of LIKE.
+    fn matches(text: &[char], pattern: &[char]) -> bool {
+        match (pattern, text) {
+            ([], _) => text.is_empty(),
+            (['%', rest @ ..], _) => (0..=text.len()).any(|at| matches(&text[at..], rest)),
+            (_, []) => false,
+            ([wanted, rest @ ..], [found, after @ ..]) => {
+                (*wanted == '_' || (*wanted == 'b') == (*found == 'b')) && matches(after, rest)
+            }
+        }
+    }
+
+    #[test]
+    fn long_and_short_segments_match_by_the_definition() {
+        let (mut random, mut found) = (Random::new(3), 0);
+        for _ in 0..2000 {
+            let letters = ['a', 'a', 'a', 'a', 'a', 'A', 'á', 'b'];
+            let text: Vec<char> = (0..60).map(|_| *random.pick(&letters).unwrap()).collect();
+            let start = random.between(0, 30) as usize;
+            let mut pattern = text[start..start + random.between(1, 30) as usize].to_vec();
+            for _ in 0..random.between(0, 2) {
+                let at = random.between(0, pattern.len() as u64 - 1) as usize;
+                pattern[at] = *random.pick(&['%', '_', 'a', 'b']).unwrap();
+            }
+            pattern.extend(random.chance(3, 4).then_some('%'));
+            pattern.splice(..0, random.chance(3, 4).then_some('%'));
+            let expected = matches(&text, &pattern);
+            let (text, pattern) = (String::from_iter(text), String::from_iter(pattern));
+            let result = Collation::DEFAULT.like(text.as_bytes(), pattern.as_bytes(), None);
+            assert_eq!(result, Ok(expected), "{text} LIKE {pattern}");
+            found += usize::from(expected);
+        }
+        assert!((500..1500).contains(&found));
     }
 }

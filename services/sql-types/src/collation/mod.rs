@@ -6,10 +6,12 @@
 mod case;
 mod charset;
 mod like;
+mod search;
 mod weights;
 
 pub use charset::{Charset, recode, recode_literal};
 
+use crate::work::Meter;
 use crate::{Error, Result};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -144,14 +146,30 @@ impl Collation {
         matches!(self.scheme(), Scheme::Bytes | Scheme::PaddedBytes | Scheme::Latin1Bytes)
     }
 
-    /// Compares two strings.
+    /// Compares two short strings, such as labels.
     pub fn compare(self, a: &[u8], b: &[u8]) -> Ordering {
-        if a == b { Ordering::Equal } else { self.scheme().compare(a, b, self.charset()) }
+        Meter::lenient(|meter| self.compare_with(a, b, meter))
+    }
+
+    /// Compares two strings of any length. Fails if the statement must end.
+    pub(crate) fn try_compare(self, a: &[u8], b: &[u8]) -> Result<Ordering> {
+        self.compare_with(a, b, &Meter::default())
     }
 
     /// Appends bytes that sort as `text` does. No such key is a prefix of another.
     pub fn sort_key(self, text: &[u8], out: &mut Vec<u8>) {
-        self.scheme().sort_key(text, self.charset(), out);
+        Meter::lenient(|meter| self.put_key(text, out, meter));
+    }
+
+    pub(crate) fn put_key(self, text: &[u8], out: &mut Vec<u8>, meter: &Meter) -> Result<()> {
+        self.scheme().sort_key(text, self.charset(), out, meter)
+    }
+
+    fn compare_with(self, a: &[u8], b: &[u8], meter: &Meter) -> Result<Ordering> {
+        if a == b {
+            return meter.spend(a.len() / 8).map(|()| Ordering::Equal);
+        }
+        self.scheme().compare(a, b, self.charset(), meter)
     }
 
     fn scheme(self) -> Scheme {

@@ -2,6 +2,8 @@
 
 use super::charset::latin1_byte;
 use super::{Charset, Collation};
+use crate::Result;
+use crate::work::{Meter, pieces, pieces_of, spend};
 use std::cmp::Ordering;
 use std::sync::LazyLock;
 
@@ -11,6 +13,10 @@ const BEYOND_LATIN1: u16 = 0x100;
 
 /// The same for ascii and utf8mb3, where `é` must not match `e`, nor an emoji U+FFFD.
 const BEYOND_CHARSET: [u16; 2] = [0xFFFF; 2];
+
+const WEIGHING_WORK: usize = 8;
+/// A comparison weighs so many bytes at a time, since it mostly ends early.
+const COMPARED_BYTES: usize = 64;
 
 /// How a collation weighs characters.
 #[derive(Clone, Copy, PartialEq)]
@@ -38,66 +44,112 @@ impl Scheme {
         }
     }
 
-    pub fn compare(self, a: &[u8], b: &[u8], charset: Charset) -> Ordering {
+    pub fn compare(self, a: &[u8], b: &[u8], charset: Charset, meter: &Meter) -> Result<Ordering> {
         if self == Scheme::Bytes {
-            return a.cmp(b);
+            return meter.spend(a.len().min(b.len()) / 8).map(|()| a.cmp(b));
         }
         // Weights do not depend on their neighbours, so a common beginning decides nothing.
         let common = a.iter().zip(b).take_while(|(a, b)| a == b && a.is_ascii()).count();
         let (a, b) = (&a[common..], &b[common..]);
+        meter.spend(common + 10)?;
+        match (a.first().and_then(|&it| self.ascii(it)), b.first().and_then(|&it| self.ascii(it))) {
+            (Some(x), Some(y)) if x != y => return Ok(x.cmp(&y)),
+            _ => {}
+        }
         for level in 0..self.levels() {
-            let (mut a, mut b) = (self.weights(a, level, charset), self.weights(b, level, charset));
-            if let Some(space) = self.space() {
-                let length = a.len().max(b.len());
-                a.resize(length, space);
-                b.resize(length, space);
-            }
-            if a != b {
-                return a.cmp(&b);
+            let weigh = |piece| self.weights(piece, level, charset);
+            let mut a = Weights::new(pieces_of(a, COMPARED_BYTES).map(weigh));
+            let mut b = Weights::new(pieces_of(b, COMPARED_BYTES).map(weigh));
+            loop {
+                let (x, y) = match (a.next(meter)?, b.next(meter)?) {
+                    (None, None) => break,
+                    (x, y) => (x.or(self.space()), y.or(self.space())),
+                };
+                if x != y {
+                    return Ok(x.cmp(&y));
+                }
             }
         }
-        Ordering::Equal
+        Ok(Ordering::Equal)
     }
 
     /// Without padding, a key ends with zeros. With padding, its end must sort like endless spaces:
     /// above `"a\t"` and below `"a b"`. So each space is followed by a byte that says whether the
     /// next other weight is lower (1) or higher (3), and the end is a space followed by 2.
-    pub fn sort_key(self, text: &[u8], charset: Charset, out: &mut Vec<u8>) {
+    pub fn sort_key(
+        self,
+        text: &[u8],
+        charset: Charset,
+        out: &mut Vec<u8>,
+        meter: &Meter,
+    ) -> Result<()> {
         if self == Scheme::Bytes {
-            for &byte in text {
-                out.push(byte);
-                if byte == 0 {
-                    out.push(1);
+            for piece in pieces(text) {
+                let start = out.len();
+                for &byte in piece {
+                    out.push(byte);
+                    if byte == 0 {
+                        out.push(1);
+                    }
+                }
+                meter.add(out.len() - start)?;
+            }
+            out.extend([0, 0]);
+            return Ok(());
+        }
+        let (padding, mut spaces) = (self.space(), 0);
+        for level in 0..self.levels() {
+            for piece in pieces(text) {
+                let weights = self.weights(piece, level, charset);
+                meter.spend(WEIGHING_WORK * piece.len())?;
+                meter.add(if padding.is_some() { 3 } else { 2 } * weights.len())?;
+                for weight in weights {
+                    match padding {
+                        Some(space) if weight == space => spaces += 1,
+                        Some(space) => {
+                            for _ in 0..std::mem::take(&mut spaces) {
+                                self.put(space, out);
+                                out.push(if weight < space { 1 } else { 3 });
+                            }
+                            self.put(weight, out);
+                        }
+                        None => self.put(weight, out),
+                    }
                 }
             }
-            return out.extend([0, 0]);
-        }
-        let Some(space) = self.space() else {
-            for level in 0..self.levels() {
-                for weight in self.weights(text, level, charset) {
-                    self.put(weight, out);
+            match padding {
+                Some(space) => {
+                    self.put(space, out);
+                    out.push(2);
                 }
-                out.extend([0, 0]);
+                None => out.extend([0, 0]),
             }
-            return;
-        };
-        let mut spaces = 0;
-        for weight in self.weights(text, 0, charset) {
-            if weight == space {
-                spaces += 1;
-                continue;
-            }
-            for _ in 0..std::mem::take(&mut spaces) {
-                self.put(space, out);
-                out.push(if weight < space { 1 } else { 3 });
-            }
-            self.put(weight, out);
         }
-        self.put(space, out);
-        out.push(2);
+        Ok(())
     }
 
-    fn levels(self) -> usize {
+    /// The first-level weight of an ASCII character, if it has exactly one.
+    pub fn ascii(self, byte: u8) -> Option<u16> {
+        match self.table(0) {
+            _ if !byte.is_ascii() => None,
+            None => Some(byte.into()),
+            Some(table) => table.get(byte.into()).filter(|it| it.len() == 1).map(|it| it[0]),
+        }
+    }
+
+    fn table(self, level: usize) -> Option<&'static Table> {
+        Some(match self {
+            Scheme::Bytes | Scheme::PaddedBytes | Scheme::Latin1Bytes => return None,
+            Scheme::General => &GENERAL,
+            Scheme::Swedish => &SWEDISH,
+            Scheme::Latin1General => &LATIN1_GENERAL,
+            Scheme::Uca400 => &UCA_400,
+            Scheme::Uca520 => &UCA_520,
+            Scheme::Uca900(_) => &UCA_900[level],
+        })
+    }
+
+    pub fn levels(self) -> usize {
         if let Scheme::Uca900(levels) = self { levels } else { 1 }
     }
 
@@ -112,19 +164,12 @@ impl Scheme {
     }
 
     fn weights(self, text: &[u8], level: usize, charset: Charset) -> Vec<u16> {
-        let widen = |bytes: &[u8]| bytes.iter().map(|&byte| u16::from(byte)).collect();
-        let table: &Table = match self {
-            Scheme::Bytes | Scheme::PaddedBytes => return widen(text),
-            Scheme::Latin1Bytes => {
-                let weight = |it| latin1_byte(it).map_or(BEYOND_LATIN1, u16::from);
-                return String::from_utf8_lossy(text).chars().map(weight).collect();
-            }
-            Scheme::General => &GENERAL,
-            Scheme::Swedish => &SWEDISH,
-            Scheme::Latin1General => &LATIN1_GENERAL,
-            Scheme::Uca400 => &UCA_400,
-            Scheme::Uca520 => &UCA_520,
-            Scheme::Uca900(_) => &UCA_900[level],
+        if self == Scheme::Latin1Bytes {
+            let weight = |it| latin1_byte(it).map_or(BEYOND_LATIN1, u16::from);
+            return String::from_utf8_lossy(text).chars().map(weight).collect();
+        }
+        let Some(table) = self.table(level) else {
+            return text.iter().map(|&byte| u16::from(byte)).collect();
         };
         let mut out = Vec::with_capacity(text.len());
         for character in String::from_utf8_lossy(text).chars() {
@@ -175,31 +220,70 @@ impl Scheme {
     }
 }
 
-impl Collation {
-    /// The result of `WEIGHT_STRING`.
-    pub fn weight_string(self, text: &[u8]) -> Vec<u8> {
-        let mut out = Vec::new();
-        let width = match self {
-            Collation::Utf8mb4Bin => 3,
-            Collation::Utf8mb3Bin => 2,
-            Collation::AsciiGeneralCi => return text.to_ascii_uppercase(),
-            _ => 0,
-        };
-        if width > 0 {
-            for character in String::from_utf8_lossy(text).chars() {
-                out.extend_from_slice(&(character as u32).to_be_bytes()[4 - width..]);
-            }
-            return out;
+/// The weights of a text, which are computed for one piece of it at a time.
+struct Weights<I> {
+    pieces: I,
+    current: std::vec::IntoIter<u16>,
+}
+
+impl<I: Iterator<Item = Vec<u16>>> Weights<I> {
+    fn new(pieces: I) -> Weights<I> {
+        Weights { pieces, current: Default::default() }
+    }
+
+    #[inline]
+    fn next(&mut self, meter: &Meter) -> Result<Option<u16>> {
+        while self.current.len() == 0 {
+            let Some(weights) = self.pieces.next() else { break };
+            // A piece of characters without weights has taken work too.
+            meter.spend(
+                WEIGHING_WORK * if weights.is_empty() { COMPARED_BYTES } else { weights.len() },
+            )?;
+            self.current = weights.into_iter();
         }
-        let scheme = self.scheme();
-        for level in 0..scheme.levels() {
+        Ok(self.current.next())
+    }
+}
+
+impl Collation {
+    /// The result of `WEIGHT_STRING` for a short text.
+    pub fn weight_string(self, text: &[u8]) -> Vec<u8> {
+        let levels = (0..self.scheme().levels()).map(|level| self.weight_bytes(text, level));
+        levels.collect::<Vec<_>>().join(&[0, 0][..])
+    }
+
+    /// The same for any text. It is passed to `put` in parts.
+    pub(crate) fn put_weights(
+        self,
+        text: &[u8],
+        mut put: impl FnMut(&[u8]) -> Result<()>,
+    ) -> Result<()> {
+        for level in 0..self.scheme().levels() {
             if level > 0 {
-                out.extend([0, 0]);
+                put(&[0, 0])?;
             }
-            scheme
-                .weights(text, level, self.charset())
-                .into_iter()
-                .for_each(|weight| scheme.put(weight, &mut out));
+            for piece in pieces(text) {
+                spend(WEIGHING_WORK * piece.len())?;
+                put(&self.weight_bytes(piece, level))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn weight_bytes(self, text: &[u8], level: usize) -> Vec<u8> {
+        let (scheme, mut out) = (self.scheme(), Vec::new());
+        match self {
+            Collation::AsciiGeneralCi => return text.to_ascii_uppercase(),
+            Collation::Utf8mb4Bin | Collation::Utf8mb3Bin => {
+                let skipped = if self == Collation::Utf8mb4Bin { 1 } else { 2 };
+                for character in String::from_utf8_lossy(text).chars() {
+                    out.extend_from_slice(&(character as u32).to_be_bytes()[skipped..]);
+                }
+            }
+            _ => {
+                let weights = scheme.weights(text, level, self.charset());
+                weights.into_iter().for_each(|weight| scheme.put(weight, &mut out));
+            }
         }
         out
     }

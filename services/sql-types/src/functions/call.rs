@@ -2,9 +2,11 @@
 
 use super::{Argument, Site};
 use crate::types::common_collation;
+use crate::work::{LARGE_BYTES, Meter};
 use crate::{Charset, Coercibility, Collation, Context, Error, Json, Kind, Result, Type, Value};
 use bytes::Bytes;
 use std::ops::{Bound, Index, RangeBounds};
+use std::sync::Arc;
 
 /// A function while its result type is being computed.
 pub(super) struct Binding<'a> {
@@ -69,6 +71,8 @@ pub(super) struct Call<'a> {
     pub ty: &'a Type,
     pub site: &'a Site,
     pub cx: &'a Context,
+    /// Has the JSON values that the call makes.
+    pub meter: &'a Meter,
 }
 
 impl Index<usize> for Call<'_> {
@@ -128,17 +132,6 @@ impl Call<'_> {
         Ok(crate::convert::string(bytes.into(), self.ty.collation))
     }
 
-    /// A result of `length` bytes, which is built only if it is within `max_allowed_packet`.
-    pub fn bounded(&self, length: usize, build: impl FnOnce() -> Vec<u8>) -> Result<Value> {
-        if length <= self.cx.max_allowed_packet {
-            return self.string(build());
-        }
-        let (name, limit) = (self.site.name, self.cx.max_allowed_packet);
-        let message =
-            format!("Result of {name}() was larger than max_allowed_packet ({limit}) - truncated");
-        self.null_with(Error::new(1301, message))
-    }
-
     /// NULL with a warning.
     pub fn null_with(&self, warning: Error) -> Result<Value> {
         self.cx.warn(warning).map(|()| Value::Null)
@@ -170,7 +163,13 @@ impl Call<'_> {
 
     pub fn overflow(&self, kind: &str) -> Error {
         let name = self.site.name;
-        let arguments: Vec<String> = self.arguments.iter().map(|a| a.to_sql(self.cx)).collect();
+        let show = |value: &Value| match value.as_bytes() {
+            Some(long) if long.len() > 128 => {
+                Value::from(crate::error::excerpt(long)).to_sql(self.cx)
+            }
+            _ => value.to_sql(self.cx),
+        };
+        let arguments: Vec<String> = self.arguments.iter().map(show).collect();
         match &arguments[..] {
             [a, b] if name.len() == 1 => Error::overflow(kind, format!("({a} {name} {b})")),
             _ => Error::overflow(kind, format!("{name}({})", arguments.join(","))),
@@ -178,12 +177,16 @@ impl Call<'_> {
     }
 
     /// An argument that must be a JSON document or its text.
-    pub fn document(&self, at: usize) -> Result<std::sync::Arc<Json>> {
+    pub fn document(&self, at: usize) -> Result<Arc<Json>> {
         let place = || format!("argument {} to function {}", at + 1, self.site.name);
         match &self[at] {
             Value::Json(json) => Ok(json.clone()),
             Value::Text(text) | Value::Enum(_, text) => {
-                Json::parse_in(text, 3141, &format!(" in {}", place()), "").map(Into::into)
+                let json = Json::parse_in(text, 3141, &format!(" in {}", place()), "")?.into();
+                if text.len() * size_of::<Json>() >= LARGE_BYTES {
+                    self.cx.charge_document(&json)?;
+                }
+                Ok(json)
             }
             Value::Binary(_) | Value::Bits(_) => Err(Json::binary_error()),
             _ => {
@@ -194,9 +197,21 @@ impl Call<'_> {
         }
     }
 
+    /// The same, to be changed.
+    pub fn own_document(&self, at: usize) -> Result<Json> {
+        match Arc::try_unwrap(self.document(at)?) {
+            Ok(parsed) => self.meter.add(parsed.size()).map(|()| parsed),
+            Err(shared) => shared.copy(self.meter),
+        }
+    }
+
     /// An argument as a value inside a JSON document.
-    pub fn json(&self, at: usize) -> Json {
-        json_value(&self[at], &self.site.types[at], self.cx)
+    pub fn json(&self, at: usize) -> Result<Json> {
+        if let Value::Json(json) = &self[at] {
+            return json.copy(self.meter);
+        }
+        self.meter.add(size_of::<Json>() + self[at].string_bytes())?;
+        Ok(json_value(&self[at], &self.site.types[at], self.cx))
     }
 }
 

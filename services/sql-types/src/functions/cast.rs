@@ -6,6 +6,7 @@ use crate::convert::FLOAT_MAX;
 use crate::time::parse::full_year;
 use crate::types::check_precision;
 use crate::value::hex;
+use crate::work::each_piece;
 use crate::{Charset, Coercibility, Collation, Context, Decimal, Declaration, Error, Kind, Result};
 use crate::{Type, Value};
 
@@ -95,12 +96,15 @@ impl Function {
     }
 }
 
-pub(super) fn or_null(c: &Call) -> Value {
+pub(super) fn or_null(c: &Call) -> Result<Value> {
     let mut cx = c.cx.quiet();
     (cx.strict, cx.max_allowed_packet) = (true, c.cx.max_allowed_packet);
-    let result = (c.site.body)(&Call { cx: &cx, ..*c }).unwrap_or_default();
+    let result = match (c.site.body)(&Call { cx: &cx, ..*c }) {
+        Err(error) if error.is_interruption() => return Err(error),
+        result => result.unwrap_or_default(),
+    };
     let has_wrapped = c.ty.is_integer() && result.to_i128(&cx) != c[0].to_i128(&cx);
-    if has_wrapped { Value::Null } else { result }
+    Ok(if has_wrapped { Value::Null } else { result })
 }
 
 fn bits(c: &Call) -> Result<u64> {
@@ -134,18 +138,30 @@ fn padded_binary(c: &Call) -> Result<Value> {
     if bytes.len() > length {
         c.cx.warn(Error::truncated(&format!("BINARY({length})"), &bytes))?;
     }
-    c.bounded(length, || bytes.iter().copied().chain(std::iter::repeat(0)).take(length).collect())
+    c.bounded(length, |out| {
+        out.extend_from_slice(&bytes[..bytes.len().min(length)]);
+        out.resize(length, 0);
+        Ok(())
+    })
 }
 
 fn text(c: &Call) -> Result<Value> {
     let charset = c.ty.charset();
     let bytes = c[0].display(&c.site.types[0], c.cx).unwrap_or_default();
     if !matches!(c[0], Value::Binary(_) | Value::Bits(_)) {
-        return c.string(charset.restrict(&bytes).into_owned());
+        let mut text = Vec::with_capacity(bytes.len());
+        each_piece(&bytes, 4, |piece| text.extend_from_slice(&charset.restrict(piece)))?;
+        return c.string(text);
     }
-    let decoded = charset.decode(&bytes);
-    if str::from_utf8(&decoded).is_ok_and(|text| text.chars().all(|c| charset.contains(c))) {
-        return c.string(decoded.into_owned());
+    let (mut text, mut is_valid) = (Vec::with_capacity(bytes.len()), true);
+    each_piece(&bytes, 8, |piece| {
+        let decoded = charset.decode(piece);
+        is_valid &=
+            str::from_utf8(&decoded).is_ok_and(|it| it.chars().all(|c| charset.contains(c)));
+        text.extend_from_slice(&decoded);
+    })?;
+    if is_valid {
+        return c.string(text);
     }
     let start = hex(&bytes[..bytes.len().min(3)]).to_uppercase();
     c.null_with(Error::new(1300, format!("Invalid {} character string: '{start}'", charset.name())))
@@ -158,7 +174,7 @@ fn shortened_text(c: &Call) -> Result<Value> {
     if end < bytes.len() {
         c.cx.warn(Error::truncated(&format!("CHAR({})", c.ty.length), bytes))?;
     }
-    c.string(bytes.slice(..end))
+    c.string(if end < bytes.len() { bytes[..end].to_vec().into() } else { bytes.clone() })
 }
 
 fn year(c: &Call) -> Result<Value> {
@@ -178,6 +194,6 @@ fn year(c: &Call) -> Result<Value> {
 fn json(c: &Call) -> Result<Value> {
     match c[0] {
         Value::Text(_) | Value::Json(_) => c.document(0).map(Value::Json),
-        _ => Ok(c.json(0).into()),
+        _ => Ok(c.json(0)?.into()),
     }
 }

@@ -40,7 +40,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         "strcmp",
         (2, 2),
         |b| b.collate(..).and(integer(b)),
-        |c| Ok(Value::Int(c.site.collation.compare(&c.bytes(0), &c.bytes(1)) as i64)),
+        |c| Ok(Value::Int(c.site.collation.try_compare(&c.bytes(0), &c.bytes(1))? as i64)),
     ),
     define("nullif", (2, 2), nullif_type, |c| match order(c, 1)? {
         Some(Ordering::Equal) => Ok(Value::Null),
@@ -113,7 +113,7 @@ fn like(c: &Call) -> Result<Value> {
         Some(text) => text.chars().next(),
         None => (!c.cx.mode.has(SqlMode::NO_BACKSLASH_ESCAPES)).then_some('\\'),
     };
-    Ok(c.site.collation.like(&c.bytes(0), &c.bytes(1), escape).into())
+    Ok(c.site.collation.like(&c.bytes(0), &c.bytes(1), escape)?.into())
 }
 
 fn nullif_type(b: &mut Binding) -> Result<Type> {

@@ -6,7 +6,10 @@ use crate::time::interval::{Field, Unit};
 use crate::time::parse::full_year;
 use crate::time::{DAY, HOUR, MINUTE, SECOND, days_in_month, format};
 use crate::types::check_precision;
+use crate::work::spend;
 use crate::{DateTime, Decimal, Error, Kind, Result, SqlMode, Time, Type, Value};
+
+const PATTERN_BYTES_MAX: usize = 16 << 10;
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     define("now,current_timestamp,localtime,localtimestamp,sysdate", (0, 1), now_type, now)
@@ -85,13 +88,19 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         "date_format",
         (2, 2),
         |b| b.text(b.characters(1) * 10),
-        |c| part(c, |date| formatted(c, Some(date), date.time())),
+        |c| {
+            let pattern = pattern(c)?;
+            part(c, |date| formatted(&pattern, Some(date), date.time()))
+        },
     ),
     define(
         "time_format",
         (2, 2),
         |b| b.text(b.characters(1) * 10),
-        |c| Ok(c[0].to_time(c.cx)?.map(|time| formatted(c, None, time)).into()),
+        |c| {
+            let pattern = pattern(c)?;
+            Ok(c[0].to_time(c.cx)?.map(|time| formatted(&pattern, None, time)).into())
+        },
     ),
     define("str_to_date", (2, 2), scanned_type, str_to_date),
     define("get_format", (2, 2), |b| b.text(17), get_format),
@@ -203,7 +212,7 @@ fn from_unix(c: &Call) -> Result<Value> {
     let local = c.cx.zone.to_local(DateTime::from_unix_micros(micros));
     Ok(match c.count() {
         1 => Value::DateTime(local.truncate(c.ty.scale)),
-        _ => formatted(c, Some(local), local.time()),
+        _ => formatted(&pattern(c)?, Some(local), local.time()),
     })
 }
 
@@ -280,12 +289,22 @@ fn make_time(c: &Call) -> Result<Value> {
     time_result(c, is_valid.then(time))
 }
 
-fn formatted(c: &Call, date: Option<DateTime>, time: Time) -> Value {
-    format::format(&c.text(1), date, time).filter(|text| !text.is_empty()).into()
+/// The second argument, as a pattern for writing or reading a date.
+fn pattern(c: &Call) -> Result<String> {
+    let pattern = c.text(1);
+    if pattern.len() > PATTERN_BYTES_MAX {
+        return Err(Error::capacity(PATTERN_BYTES_MAX, "the format of a date"));
+    }
+    spend(50 * pattern.len()).map(|()| pattern)
+}
+
+fn formatted(pattern: &str, date: Option<DateTime>, time: Time) -> Value {
+    format::format(pattern, date, time).filter(|text| !text.is_empty()).into()
 }
 
 fn scanned_type(b: &mut Binding) -> Result<Type> {
-    let Some(pattern) = b.constant(1).and_then(Value::as_str) else { return Ok(Type::datetime(6)) };
+    let pattern = b.constant(1).and_then(Value::as_str).filter(|it| it.len() <= PATTERN_BYTES_MAX);
+    let Some(pattern) = pattern else { return Ok(Type::datetime(6)) };
     let digits = if format::mentions(pattern, "f") { 6 } else { 0 };
     let has_time = format::mentions(pattern, "HISThiklrsf");
     Ok(match (format::mentions(pattern, "MVUXYWabcjmvuxywDde"), has_time) {
@@ -296,7 +315,7 @@ fn scanned_type(b: &mut Binding) -> Result<Type> {
 }
 
 fn str_to_date(c: &Call) -> Result<Value> {
-    let scanned = format::scan(&c.text(1), &c.bytes(0));
+    let scanned = format::scan(&pattern(c)?, &c.bytes(0));
     let is_time = c.ty.kind == Kind::Time;
     // Only here does NO_ZERO_DATE also refuse a single field that is zero.
     let has_zero = |date: &DateTime| date.year == 0 || !date.is_complete();

@@ -3,8 +3,12 @@
 use super::call::{Binding, Call, boolean, unsigned};
 use super::{Definition, bit_pattern, define};
 use crate::value::{from_digits, hex};
+use crate::work::{each_piece, spend};
 use crate::{Coercibility, Collation, Error, Kind, Result, Type, Value};
 use sha2::Digest;
+
+/// How many digits are decoded at a time. It is a multiple of 4.
+const CHUNK_BYTES: usize = 4 << 10;
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     define("hex", (1, 1), hex_type, |c| {
@@ -12,43 +16,16 @@ pub(super) const FUNCTIONS: &[Definition] = &[
             return Ok(format!("{:X}", bit_pattern(&c[0], c.cx)?).into());
         }
         let bytes = c.encoded(0);
-        c.bounded(bytes.len() * 2, || hex(&bytes).to_uppercase().into_bytes())
+        c.bounded(bytes.len() * 2, |out| {
+            each_piece(&bytes, 5, |piece| out.extend(hex(piece).to_ascii_uppercase().as_bytes()))
+        })
     }),
-    define(
-        "unhex",
-        (1, 1),
-        |b| b.binary(b.characters(0).div_ceil(2)),
-        |c| {
-            from_digits(&c.bytes(0), 4)
-                .map_or_else(|| c.invalid("string", 0), |bytes| c.string(bytes))
-        },
-    ),
-    define(
-        "to_base64",
-        (1, 1),
-        |b| b.text(b.characters(0) * 6),
-        |c| {
-            let text = base::base64::encode(&c.encoded(0));
-            c.bounded(text.len(), || text.as_bytes().chunks(76).collect::<Vec<_>>().join(&b'\n'))
-        },
-    ),
-    define(
-        "from_base64",
-        (1, 1),
-        |b| b.binary(b.characters(0)),
-        |c| {
-            let text: String = c.text(0).split_ascii_whitespace().collect();
-            decode_base64(text).map_or(Ok(Value::Null), |bytes| c.string(bytes))
-        },
-    ),
+    define("unhex", (1, 1), |b| b.binary(b.characters(0).div_ceil(2)), unhex),
+    define("to_base64", (1, 1), |b| b.text(b.characters(0) * 6), to_base64),
+    define("from_base64", (1, 1), |b| b.binary(b.characters(0)), from_base64),
     define("crc32", (1, 1), unsigned, |c| Ok(Value::UInt(crc32fast::hash(&c.encoded(0)).into()))),
-    define("md5", (1, 1), |b| b.text(32), |c| Ok(hex(&md5::Md5::digest(c.encoded(0))).into())),
-    define(
-        "sha,sha1",
-        (1, 1),
-        |b| b.text(40),
-        |c| Ok(hex(&sha1::Sha1::digest(c.encoded(0))).into()),
-    ),
+    define("md5", (1, 1), |b| b.text(32), digest::<md5::Md5>),
+    define("sha,sha1", (1, 1), |b| b.text(40), digest::<sha1::Sha1>),
     define("sha2", (2, 2), |b| b.text(128), sha2),
     define("uuid", (0, 0), uuid_type, uuid).volatile(),
     define("is_uuid", (1, 1), boolean, |c| Ok(parse_uuid(&c.bytes(0)).is_some().into())),
@@ -79,16 +56,53 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     ),
 ];
 
-/// Unlike the strict decoder, MySQL ignores the bits that are left over before the padding.
-fn decode_base64(mut text: String) -> Option<Vec<u8>> {
-    let padding = text.len() - text.trim_end_matches('=').len();
-    if padding > 2 {
-        return None;
+fn unhex(c: &Call) -> Result<Value> {
+    let (digits, mut out) = (c.bytes(0), Vec::new());
+    // An odd digit stands at the beginning.
+    for chunk in digits.rchunks(CHUNK_BYTES).rev() {
+        spend(5 * chunk.len())?;
+        let Some(bytes) = from_digits(chunk, 4) else { return c.invalid("string", 0) };
+        out.extend_from_slice(&bytes);
     }
-    text.replace_range(text.len() - padding.., &"AA"[..padding]);
-    let mut bytes = base::base64::decode(&text)?;
-    bytes.truncate(bytes.len() - padding);
-    Some(bytes)
+    c.string(out)
+}
+
+fn to_base64(c: &Call) -> Result<Value> {
+    const LINE_BYTES: usize = 57;
+    let bytes = c.encoded(0);
+    c.bounded(bytes.len().div_ceil(3) * 4 + bytes.len().saturating_sub(1) / LINE_BYTES, |out| {
+        for (at, line) in bytes.chunks(LINE_BYTES).enumerate() {
+            spend(4 * line.len())?;
+            out.extend((at > 0).then_some(b'\n'));
+            out.extend_from_slice(base::base64::encode(line).as_bytes());
+        }
+        Ok(())
+    })
+}
+
+/// Unlike the strict decoder, MySQL ignores the bits that are left over before the padding.
+fn from_base64(c: &Call) -> Result<Value> {
+    let (mut text, mut out) = (Vec::new(), Vec::new());
+    let keep = |piece: &[u8]| text.extend(piece.iter().filter(|byte| !byte.is_ascii_whitespace()));
+    each_piece(&c.bytes(0), 2, keep)?;
+    let mut padding = 0;
+    for byte in text.iter_mut().rev().take(2).take_while(|byte| **byte == b'=') {
+        (*byte, padding) = (b'A', padding + 1);
+    }
+    for chunk in text.chunks(CHUNK_BYTES) {
+        spend(20 * chunk.len())?;
+        let chunk = str::from_utf8(chunk).ok().filter(|chunk| !chunk.ends_with('='));
+        let Some(bytes) = chunk.and_then(base::base64::decode) else { return Ok(Value::Null) };
+        out.extend(bytes);
+    }
+    out.truncate(out.len() - padding);
+    c.string(out)
+}
+
+fn digest<D: Digest>(c: &Call) -> Result<Value> {
+    let mut state = D::new();
+    each_piece(&c.encoded(0), 4, |piece| state.update(piece))?;
+    Ok(hex(&state.finalize()).into())
 }
 
 fn hex_type(b: &mut Binding) -> Result<Type> {
@@ -96,17 +110,16 @@ fn hex_type(b: &mut Binding) -> Result<Type> {
 }
 
 fn sha2(c: &Call) -> Result<Value> {
-    let bytes = c.encoded(0);
-    Ok(Value::from(match c.integer(1)? {
-        224 => hex(&sha2::Sha224::digest(bytes)),
-        0 | 256 => hex(&sha2::Sha256::digest(bytes)),
-        384 => hex(&sha2::Sha384::digest(bytes)),
-        512 => hex(&sha2::Sha512::digest(bytes)),
+    match c.integer(1)? {
+        224 => digest::<sha2::Sha224>(c),
+        0 | 256 => digest::<sha2::Sha256>(c),
+        384 => digest::<sha2::Sha384>(c),
+        512 => digest::<sha2::Sha512>(c),
         _ => {
             let message = "Incorrect parameters in the call to native function 'sha2'";
-            return c.null_with(Error::new(1583, message));
+            c.null_with(Error::new(1583, message))
         }
-    }))
+    }
 }
 
 fn uuid_type(_: &mut Binding) -> Result<Type> {
@@ -134,6 +147,7 @@ fn parse_uuid(text: &[u8]) -> Option<bytes::Bytes> {
         [b'{', inner @ .., b'}'] if inner.len() == 36 => inner,
         _ => text,
     };
+    let text = Some(text).filter(|text| text.len() <= 36)?;
     let parts: Vec<&[u8]> = text.split(|&byte| byte == b'-').collect();
     let lengths: Vec<usize> = parts.iter().map(|part| part.len()).collect();
     from_digits(&parts.concat(), 4).filter(|_| matches!(lengths[..], [32] | [8, 4, 4, 4, 12]))

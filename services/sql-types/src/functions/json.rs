@@ -2,23 +2,34 @@
 
 use super::call::{Binding, Call, boolean, document, json_name, nullable_integer};
 use super::{Definition, MANY, define, wrong_count};
-use crate::json::quote;
+use crate::json::Quoted;
 use crate::types::common_collation;
+use crate::work::{Meter, spend};
 use crate::{Coercibility, Collation, Error, Json, JsonPath, Result, Type, Value};
 use std::collections::BTreeSet;
+use std::mem::discriminant;
+
+/// Two bytes of a path can become a leg with a name.
+const PATH_BYTES_PER_BYTE: usize = 32;
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     define("json_array", (0, MANY), document, |c| {
-        Json::Array((0..c.count()).map(|at| c.json(at)).collect()).checked()
+        Json::Array((0..c.count()).map(|at| c.json(at)).collect::<Result<_>>()?).checked()
     })
-    .taking_null(),
+    .taking_null()
+    .joining_from(0),
     define(
         "json_object",
         (0, MANY),
         |b| with_pairs(b, 0),
         |c| {
-            let member = |at| Ok((json_name(&c[at], c.cx)?, c.json(at + 1)));
-            Json::object((0..c.count()).step_by(2).map(member).collect::<Result<_>>()?).checked()
+            let member = |at: usize| {
+                let name = json_name(&c[at], c.cx)?;
+                c.meter.add(size_of::<String>() + name.len())?;
+                Ok((name, c.json(at + 1)?))
+            };
+            Json::try_object((0..c.count()).step_by(2).map(member).collect::<Result<_>>()?)?
+                .checked()
         },
     )
     .taking_null(),
@@ -33,7 +44,11 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     // The arguments of the cast that a RETURNING clause becomes.
     define("json_value as text", (2, 3), long_text, |c| Ok(scalar_text(c)?.into())),
     define("json_value as json", (2, 3), document, |c| {
-        Ok(scalar(c, || c.document(2).map_or_else(|_| c.json(2), |json| (*json).clone()))?.into())
+        let default = || match c.own_document(2) {
+            Err(invalid) if !invalid.is_interruption() => c.json(2),
+            document => document,
+        };
+        Ok(scalar(c, default)?.into())
     }),
     define("json_unquote", (1, 1), unquoted_type, unquote),
     define(
@@ -41,14 +56,14 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         (1, 1),
         |b| text(b.characters(0) * 6 + 2),
         |c| match &c[0] {
-            Value::Text(_) | Value::Enum(..) => Ok(quote(&c.text(0)).into()),
+            Value::Text(_) | Value::Enum(..) => c.formatted(format_args!("{}", Quoted(&c.text(0)))),
             Value::Binary(_) => Err(Json::binary_error()),
             _ => Err(wrong_type(c)),
         },
     ),
-    define("json_pretty", (1, 1), long_text, |c| Ok(format!("{:#}", c.document(0)?).into())),
+    define("json_pretty", (1, 1), long_text, |c| c.formatted(format_args!("{:#}", c.document(0)?))),
     define("json_valid", (1, 1), boolean, |c| match c.document(0) {
-        Err(too_deep) if too_deep.code == 3157 => Err(too_deep),
+        Err(error) if error.code == 3157 || error.is_interruption() => Err(error),
         parsed => Ok(parsed.is_ok().into()),
     }),
     define("json_type", (1, 1), |_| text(17), |c| Ok(type_name(&*c.document(0)?).into())),
@@ -68,28 +83,32 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     define("json_keys", (1, 2), document, |c| {
         inspect(c, 1, |json| match json {
             Json::Object(members) => {
-                Json::Array(members.iter().map(|(name, _)| Json::String(name.clone())).collect())
-                    .into()
+                let name = |(name, _): &(String, Json)| {
+                    c.meter.add(size_of::<Json>() + name.len()).map(|()| Json::String(name.clone()))
+                };
+                Ok(Json::Array(members.iter().map(name).collect::<Result<_>>()?).into())
             }
-            _ => Value::Null,
+            _ => Ok(Value::Null),
         })
     }),
     define("json_contains", (2, 3), condition, |c| {
         let candidate = c.document(1)?;
-        inspect(c, 2, |json| contains(json, &candidate).into())
+        inspect(c, 2, |json| contains(json, &candidate).map(Value::from))
     }),
     define("json_contains_path", (3, MANY), condition, |c| {
         let (document, all) = (c.document(0)?, wants_all(c)?);
         let paths = paths(c, 2)?;
-        let found = paths.iter().filter(|path| !path.find(&document).is_empty()).count();
+        let mut found = 0;
+        for path in &paths {
+            found += usize::from(!path.find(&document)?.is_empty());
+        }
         Ok(if all { found == paths.len() } else { found > 0 }.into())
     }),
     define("json_overlaps", (2, 2), condition, |c| {
-        Ok(overlaps(&*c.document(0)?, &*c.document(1)?).into())
+        Ok(overlaps(&*c.document(0)?, &*c.document(1)?)?.into())
     }),
     define("member of", (2, 2), condition, |c| {
-        let wanted = c.json(0);
-        Ok(items(&*c.document(1)?).iter().any(|item| item.compare(&wanted).is_eq()).into())
+        Ok(shares_item(&[c.json(0)?], items(&*c.document(1)?))?.into())
     }),
     define("json_search", (3, MANY), search_type, search).taking_null(),
 ];
@@ -101,7 +120,7 @@ pub(super) fn with_pairs(b: &mut Binding, leading: usize) -> Result<Type> {
 
 /// An argument as a path without wildcards.
 pub(super) fn single_path(c: &Call, at: usize) -> Result<JsonPath> {
-    let path = JsonPath::parse(&c.text(at))?;
+    let path = path(c, at)?;
     if path.is_multiple() {
         let message = "In this situation, path expressions may not contain the * and ** tokens \
                        or an array range.";
@@ -134,47 +153,58 @@ fn wrong_type(c: &Call) -> Error {
 }
 
 fn paths(c: &Call, from: usize) -> Result<Vec<JsonPath>> {
-    (from..c.count()).map(|at| JsonPath::parse(&c.text(at))).collect()
+    (from..c.count()).map(|at| path(c, at)).collect()
+}
+
+fn path(c: &Call, at: usize) -> Result<JsonPath> {
+    let text = c.text(at);
+    c.meter.add(PATH_BYTES_PER_BYTE * text.len())?;
+    JsonPath::parse(&text)
 }
 
 /// JSON_VALUE. A third argument is the result if nothing matches. Several matches give NULL.
-fn scalar(c: &Call, default: impl Fn() -> Json) -> Result<Option<Json>> {
-    let (document, path) = (c.document(0)?, JsonPath::parse(&c.text(1))?);
-    Ok(match path.find(&document)[..] {
-        [] if c.count() == 3 => Some(default()),
-        [only] if *only != Json::Null => Some(only.clone()),
+fn scalar(c: &Call, default: impl Fn() -> Result<Json>) -> Result<Option<Json>> {
+    let (document, path) = (c.document(0)?, path(c, 1)?);
+    Ok(match path.find(&document)?[..] {
+        [] if c.count() == 3 => Some(default()?),
+        [only] if *only != Json::Null => Some(only.copy(c.meter)?),
         _ => None,
     })
 }
 
 fn scalar_text(c: &Call) -> Result<Option<String>> {
-    Ok(scalar(c, || Json::String(c.text(2)))?.map(|json| unquoted(&json)))
+    Ok(scalar(c, || Ok(Json::String(c.text(2))))?.map(|json| unquoted(&json)))
 }
 
 fn extract(c: &Call) -> Result<Option<Json>> {
     let (document, paths) = (c.document(0)?, paths(c, 1)?);
-    let found: Vec<&Json> = paths.iter().flat_map(|path| path.find(&document)).collect();
-    Ok(match (&paths[..], &found[..]) {
-        (_, []) => None,
-        ([path], [only]) if !path.is_multiple() => Some((*only).clone()),
-        _ => {
-            // Wildcards can repeat a subtree once for each of its ancestors.
-            let size: usize = found.iter().map(|json| json.size()).sum();
-            if size > document.size().saturating_add(c.cx.max_allowed_packet) {
-                return c.bounded(size, Vec::new).map(|_| None);
+    if let [path] = &paths[..]
+        && !path.is_multiple()
+    {
+        return path.find(&document)?.first().map(|json| json.copy(c.meter)).transpose();
+    }
+    // Wildcards can repeat a subtree once for each of its ancestors.
+    let (mut copies, mut size, mut document_size) = (Vec::new(), 0, None);
+    for path in &paths {
+        for json in path.find(&document)? {
+            size += json.size();
+            let surplus = size.saturating_sub(c.cx.max_allowed_packet);
+            if surplus > 0 && surplus > *document_size.get_or_insert_with(|| document.size()) {
+                return c.too_long().map(|_| None);
             }
-            Some(Json::Array(found.into_iter().cloned().collect()))
+            copies.push(json.copy(c.meter)?);
         }
-    })
+    }
+    Ok((!copies.is_empty()).then_some(Json::Array(copies)))
 }
 
 /// Looks at the document, or at its part under the optional path.
-fn inspect(c: &Call, path: usize, look: impl Fn(&Json) -> Value) -> Result<Value> {
+fn inspect(c: &Call, path: usize, look: impl Fn(&Json) -> Result<Value>) -> Result<Value> {
     let document = c.document(0)?;
     if path >= c.count() {
-        return Ok(look(&document));
+        return look(&document);
     }
-    Ok(single_path(c, path)?.find(&document).first().map(|json| look(json)).into())
+    single_path(c, path)?.find(&document)?.first().map_or(Ok(Value::Null), |json| look(json))
 }
 
 fn unquoted(json: &Json) -> String {
@@ -220,37 +250,69 @@ fn items(json: &Json) -> &[Json] {
     if let Json::Array(items) = json { items } else { std::slice::from_ref(json) }
 }
 
-fn sort_key(json: &Json) -> Vec<u8> {
-    let mut key = Vec::new();
-    json.sort_key(&mut key);
-    key
+fn is_container(json: &Json) -> bool {
+    matches!(json, Json::Array(_) | Json::Object(_))
 }
 
-fn contains(target: &Json, candidate: &Json) -> bool {
-    match (target, candidate) {
-        (Json::Object(_), Json::Object(members)) => members
-            .iter()
-            .all(|(name, member)| target.get(name).is_some_and(|own| contains(own, member))),
-        (Json::Array(own), _) => {
-            let keys: BTreeSet<Vec<u8>> = own.iter().map(sort_key).collect();
-            items(candidate).iter().all(|wanted| match wanted {
-                Json::Array(_) | Json::Object(_) => own.iter().any(|item| {
-                    std::mem::discriminant(item) == std::mem::discriminant(wanted)
-                        && contains(item, wanted)
-                }),
-                _ => keys.contains(&sort_key(wanted)),
-            })
+fn keys<'a>(values: impl Iterator<Item = &'a Json>, meter: &Meter) -> Result<BTreeSet<Vec<u8>>> {
+    let mut keys = BTreeSet::new();
+    for value in values {
+        if keys.insert(value.key(meter)?) {
+            meter.add(2 * size_of::<Vec<u8>>())?;
         }
-        _ => target.compare(candidate).is_eq(),
     }
+    Ok(keys)
 }
 
-fn overlaps(a: &Json, b: &Json) -> bool {
-    if let (Json::Object(members), Json::Object(_)) = (a, b) {
-        return members.iter().any(|(name, x)| b.get(name).is_some_and(|y| x.compare(y).is_eq()));
+fn any<T>(
+    values: impl IntoIterator<Item = T>,
+    mut test: impl FnMut(T) -> Result<bool>,
+) -> Result<bool> {
+    for value in values {
+        spend(10)?;
+        if test(value)? {
+            return Ok(true);
+        }
     }
-    let keys: BTreeSet<Vec<u8>> = items(a).iter().map(sort_key).collect();
-    items(b).iter().any(|item| keys.contains(&sort_key(item)))
+    Ok(false)
+}
+
+/// Each array or object of the candidate is compared with all those of the target.
+fn contains(target: &Json, candidate: &Json) -> Result<bool> {
+    let lacks_something = match (target, candidate) {
+        (Json::Object(_), Json::Object(members)) => any(members, |(name, member)| {
+            spend(name.len() / 8)?;
+            Ok(!target.get(name).map_or(Ok(false), |own| contains(own, member))?)
+        })?,
+        (Json::Array(own), _) => {
+            spend(own.len())?;
+            let meter = Meter::default();
+            let scalars = keys(own.iter().filter(|item| !is_container(item)), &meter)?;
+            any(items(candidate), |wanted| {
+                Ok(!match is_container(wanted) {
+                    true => any(own, |item| {
+                        Ok(discriminant(item) == discriminant(wanted) && contains(item, wanted)?)
+                    })?,
+                    false => scalars.contains(&wanted.key(&Meter::default())?),
+                })
+            })?
+        }
+        _ => is_container(target) || is_container(candidate) || target.compare(candidate)?.is_ne(),
+    };
+    Ok(!lacks_something)
+}
+
+fn overlaps(a: &Json, b: &Json) -> Result<bool> {
+    let (Json::Object(members), Json::Object(_)) = (a, b) else {
+        return shares_item(items(a), items(b));
+    };
+    any(members, |(name, x)| b.get(name).map_or(Ok(false), |y| Ok(x.compare(y)?.is_eq())))
+}
+
+fn shares_item(a: &[Json], b: &[Json]) -> Result<bool> {
+    let meter = Meter::default();
+    let keys = keys(a.iter(), &meter)?;
+    any(b, |item| Ok(keys.contains(&item.key(&Meter::default())?)))
 }
 
 fn wants_all(c: &Call) -> Result<bool> {
@@ -279,33 +341,56 @@ fn search(c: &Call) -> Result<Value> {
     }
     let (document, all, pattern) = (c.document(0)?, wants_all(c)?, c.bytes(2));
     let escape = c.arguments.get(3).and_then(|escape| escape.as_str()?.chars().next());
-    let roots: BTreeSet<*const Json> = match c.count() {
-        ..=4 => [&raw const *document].into(),
-        _ => paths(c, 4)?.iter().flat_map(|p| p.find(&document)).map(std::ptr::from_ref).collect(),
-    };
-    let mut found = Vec::new();
-    let mut pending = vec![(&*document, "$".to_owned(), false)];
-    while let Some((json, path, is_inside)) = pending.pop().filter(|_| all || found.is_empty()) {
-        let is_inside = is_inside || roots.contains(&std::ptr::from_ref(json));
-        match json {
-            Json::Array(items) => pending.extend(
-                items
-                    .iter()
-                    .enumerate()
-                    .rev()
-                    .map(|(at, item)| (item, format!("{path}[{at}]"), is_inside)),
-            ),
-            Json::Object(members) => pending.extend(members.iter().rev().map(|(name, member)| {
-                (member, path.clone() + &JsonPath::member_text(name), is_inside)
-            })),
-            Json::String(text)
-                if is_inside
-                    && c.site.collation.like(text.as_bytes(), &pattern, escape.or(Some('\\'))) =>
-            {
-                found.push(Json::String(path));
+    let mut roots = BTreeSet::new();
+    for path in paths(c, 4)? {
+        for root in path.find(&document)? {
+            if roots.insert(std::ptr::from_ref(root)) {
+                c.meter.add(2 * size_of::<usize>())?;
             }
-            _ => {}
         }
     }
+    let (escape, path) = (escape.or(Some('\\')), "$".to_owned());
+    let mut search = Search { c, pattern: &pattern, escape, all, roots, path, found: Vec::new() };
+    search.visit(&document, c.count() <= 4)?;
+    let mut found = search.found;
     Ok(if found.len() > 1 { Json::Array(found).into() } else { found.pop().into() })
+}
+
+struct Search<'a> {
+    c: &'a Call<'a>,
+    pattern: &'a [u8],
+    escape: Option<char>,
+    all: bool,
+    /// The values in which it searches.
+    roots: BTreeSet<*const Json>,
+    /// The path of the value that is being visited.
+    path: String,
+    found: Vec<Json>,
+}
+
+impl Search<'_> {
+    fn visit(&mut self, json: &Json, is_inside: bool) -> Result<()> {
+        let is_inside = is_inside || self.roots.contains(&std::ptr::from_ref(json));
+        if let Json::String(text) = json
+            && is_inside
+            && self.c.site.collation.like(text.as_bytes(), self.pattern, self.escape)?
+        {
+            self.c.meter.add(size_of::<Json>() + self.path.len())?;
+            self.found.push(Json::String(self.path.clone()));
+        }
+        let length = self.path.len();
+        for (at, child) in json.children().enumerate() {
+            if !self.all && !self.found.is_empty() {
+                break;
+            }
+            self.path += &match json {
+                Json::Object(members) => JsonPath::member_text(&members[at].0),
+                _ => format!("[{at}]"),
+            };
+            spend(50 + self.path.len() - length)?;
+            self.visit(child, is_inside)?;
+            self.path.truncate(length);
+        }
+        Ok(())
+    }
 }

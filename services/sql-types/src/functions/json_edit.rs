@@ -3,10 +3,10 @@
 use super::call::{Call, document};
 use super::json::{single_path, with_pairs};
 use super::{Definition, MANY, define};
-use crate::json::{Leg, find};
+use crate::json::{DEPTH_MAX, Leg, Step, find, name_order};
+use crate::work::spend;
 use crate::{Error, Json, Result, Value};
 use std::mem::replace;
-use std::sync::Arc;
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     editor("json_set", |c| edit(c, |json, legs, new| put(json, legs, new, true, true))),
@@ -29,10 +29,17 @@ fn edit(c: &Call, change: fn(&mut Json, &[Leg], Json) -> Result<()>) -> Result<V
     if c[0].is_null() || paths.clone().any(|at| c[at].is_null()) {
         return Ok(Value::Null);
     }
-    let mut json = Arc::unwrap_or_clone(c.document(0)?);
+    let mut json = c.own_document(0)?;
+    let mut depth_max = json.depth();
     for at in paths {
-        change(&mut json, &single_path(c, at)?.legs, c.json(at + 1))?;
-        json.check_depth()?;
+        let (legs, new) = (single_path(c, at)?.legs, c.json(at + 1)?);
+        // A change can also wrap what was there in an array.
+        depth_max = depth_max.max(legs.len() + new.depth()) + 1;
+        change(&mut json, &legs, new)?;
+        if depth_max > DEPTH_MAX {
+            json.check_depth()?;
+            depth_max = json.depth();
+        }
     }
     Ok(json.into())
 }
@@ -46,11 +53,12 @@ fn put(json: &mut Json, legs: &[Leg], new: Json, adds: bool, replaces: bool) -> 
         match (last, json.find_mut(parents)) {
             (Leg::Member(name), Some(Json::Object(members))) => {
                 let (Ok(at) | Err(at)) = find(members, name);
+                spend(size_of_val(&members[at..]) / 8)?;
                 members.insert(at, (name.clone(), new));
             }
             (Leg::Item(step), Some(parent)) => {
                 let mut items = into_items(replace(parent, Json::Null));
-                items.insert(step.index(items.len()).clamp(0, items.len() as i64) as usize, new);
+                insert_item(&mut items, *step, new)?;
                 *parent = Json::Array(items);
             }
             _ => {}
@@ -73,13 +81,18 @@ fn insert(json: &mut Json, legs: &[Leg], new: Json) -> Result<()> {
         return Err(Error::new(3165, "A path expression is not a path to a cell in an array."));
     };
     if let Some(Json::Array(items)) = json.find_mut(parents) {
-        items.insert(step.index(items.len()).clamp(0, items.len() as i64) as usize, new);
+        insert_item(items, *step, new)?;
     }
     Ok(())
 }
 
+fn insert_item(items: &mut Vec<Json>, step: Step, new: Json) -> Result<()> {
+    let at = step.index(items.len()).clamp(0, items.len() as i64) as usize;
+    spend(size_of_val(&items[at..]) / 8).map(|()| items.insert(at, new))
+}
+
 fn remove(c: &Call) -> Result<Value> {
-    let mut json = Arc::unwrap_or_clone(c.document(0)?);
+    let mut json = c.own_document(0)?;
     for at in 1..c.count() {
         let path = single_path(c, at)?;
         let Some((last, parents)) = path.legs.split_last() else {
@@ -89,9 +102,15 @@ fn remove(c: &Call) -> Result<Value> {
             ));
         };
         match (last, json.find_mut(parents)) {
-            (Leg::Member(name), Some(Json::Object(members))) => members.retain(|(n, _)| n != name),
+            (Leg::Member(name), Some(Json::Object(members))) => {
+                if let Ok(at) = find(members, name) {
+                    spend(size_of_val(&members[at..]) / 8)?;
+                    members.remove(at);
+                }
+            }
             (Leg::Item(step), Some(Json::Array(items))) => {
                 if let Some(at) = step.within(items.len()) {
+                    spend(size_of_val(&items[at..]) / 8)?;
                     items.remove(at);
                 }
             }
@@ -101,47 +120,55 @@ fn remove(c: &Call) -> Result<Value> {
     Ok(json.into())
 }
 
-fn merge(c: &Call, combine: fn(Json, Json) -> Json) -> Result<Value> {
-    let document = |at| c.document(at).map(Arc::unwrap_or_clone);
-    (1..c.count()).try_fold(document(0)?, |json, at| Ok(combine(json, document(at)?)))?.checked()
+fn merge(c: &Call, combine: fn(Json, Json) -> Result<Json>) -> Result<Value> {
+    let add = |json, at| combine(json, c.own_document(at)?);
+    (1..c.count()).try_fold(c.own_document(0)?, add)?.checked()
 }
 
-fn preserve(a: Json, b: Json) -> Json {
+fn preserve(a: Json, b: Json) -> Result<Json> {
     match (a, b) {
         (Json::Object(members), Json::Object(others)) => {
-            merge_members(members, others, |old, new| {
-                Some(match old {
-                    Some(old) => preserve(old, new),
-                    None => new,
-                })
+            merge_members(members, others, |old, new| match old {
+                Some(old) => preserve(old, new).map(Some),
+                None => Ok(Some(new)),
             })
         }
-        (a, b) => Json::Array(into_items(a).into_iter().chain(into_items(b)).collect()),
+        (a, b) => {
+            let mut items = into_items(a);
+            items.extend(into_items(b));
+            Ok(Json::Array(items))
+        }
     }
 }
 
 /// RFC 7396.
-fn patch(target: Json, changes: Json) -> Json {
-    let Json::Object(changes) = changes else { return changes };
+fn patch(target: Json, changes: Json) -> Result<Json> {
+    let Json::Object(changes) = changes else { return Ok(changes) };
     let members = if let Json::Object(members) = target { members } else { Vec::new() };
     merge_members(members, changes, |old, new| {
-        (new != Json::Null).then(|| patch(old.unwrap_or(Json::Null), new))
+        (new != Json::Null).then(|| patch(old.unwrap_or(Json::Null), new)).transpose()
     })
 }
 
-/// Replaces each member that `others` names with what `combine` returns.
+/// Replaces each member that `others` names with what `combine` returns. Both lists are sorted.
 fn merge_members(
     members: Vec<(String, Json)>,
     others: Vec<(String, Json)>,
-    combine: fn(Option<Json>, Json) -> Option<Json>,
-) -> Json {
-    let mut merged: std::collections::BTreeMap<String, Json> = members.into_iter().collect();
+    combine: fn(Option<Json>, Json) -> Result<Option<Json>>,
+) -> Result<Json> {
+    spend(20 * members.len())?;
+    let mut merged = Vec::with_capacity(members.len() + others.len());
+    let mut members = members.into_iter().peekable();
     for (name, new) in others {
-        if let Some(combined) = combine(merged.remove(&name), new) {
-            merged.insert(name, combined);
+        spend(20)?;
+        while let Some(earlier) = members.next_if(|(own, _)| name_order(own, &name).is_lt()) {
+            merged.push(earlier);
         }
+        let old = members.next_if(|(own, _)| *own == name).map(|(_, old)| old);
+        merged.extend(combine(old, new)?.map(|combined| (name, combined)));
     }
-    Json::object(merged.into_iter().collect())
+    merged.extend(members);
+    Ok(Json::Object(merged))
 }
 
 fn into_items(json: Json) -> Vec<Json> {

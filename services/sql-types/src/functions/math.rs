@@ -172,7 +172,9 @@ fn rebase(c: &Call, from: i64, to: i64) -> Value {
         return Value::Null;
     };
     let text = text.trim_start();
-    let digits = text.strip_prefix(['-', '+']).unwrap_or(text).chars();
+    let digits = text.strip_prefix(['-', '+']).unwrap_or(text).trim_start_matches('0');
+    // In any base, more digits than these exceed 64 bits.
+    let digits = digits.chars().take(65);
     let magnitude =
         digits.map_while(|digit| digit.to_digit(from_base as u32)).fold(0, |sum, digit| {
             (sum * i128::from(from_base) + i128::from(digit)).min(u64::MAX.into())
@@ -200,7 +202,7 @@ fn format(c: &Call) -> Result<Value> {
     let (group, point) = match locale.map(|locale| locale.to_text(c.cx)).as_deref() {
         None | Some("en_US" | "en_GB") => (',', "."),
         Some("de_DE") => ('.', ","),
-        Some(other) => return Err(Error::unsupported(format!("FORMAT in the locale {other}"))),
+        Some(other) => return Err(Error::unsupported(format!("FORMAT in the locale {other:.64}"))),
     };
     let digits = c.integer(1)?.clamp(0, SCALE_MAX.into()) as i32;
     let text = match c.site.types[0].as_number().kind {

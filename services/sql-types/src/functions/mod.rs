@@ -7,6 +7,8 @@ mod arithmetic;
 mod call;
 mod cast;
 mod comparison;
+#[cfg(test)]
+mod cost_tests;
 mod date_arithmetic;
 mod dates;
 mod encoding;
@@ -15,10 +17,12 @@ mod json_edit;
 mod math;
 mod network;
 mod operand;
+mod output;
 mod regexp;
 mod regexp_backtrack;
 mod regexp_folding;
 mod regexp_pattern;
+mod regexp_stepwise;
 mod regexp_syntax;
 mod strings;
 #[cfg(test)]
@@ -28,10 +32,14 @@ pub(crate) use arithmetic::{bit_pattern, combine_bytes};
 pub(crate) use call::{json_name, json_value};
 pub use cast::Cast;
 
-use crate::{Coercibility, Collation, Comparator, Context, Error, Result, Type, Value};
+use crate::work::{LARGE_BYTES, Meter, report, spend};
+use crate::{Charset, Coercibility, Collation, Comparator, Context, Error, Result, Type, Value};
 use call::{Binding, Call};
+use resources::compute;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex};
+
+const ARGUMENT_WORK: usize = 20;
 
 /// What is known about an argument before any row is read.
 #[derive(Clone, Debug)]
@@ -85,8 +93,57 @@ impl Function {
         if !site.takes_null && arguments.iter().any(Value::is_null) {
             return Ok(Value::Null);
         }
-        let call = Call { arguments, ty: &self.ty, site, cx };
-        if self.null_on_error { Ok(cast::or_null(&call)) } else { (site.body)(&call) }
+        let call = Call { arguments, ty: &self.ty, site, cx, meter: &Meter::default() };
+        let bytes: usize = arguments.iter().map(Value::string_bytes).sum();
+        if bytes >= LARGE_BYTES {
+            return self.call_large(&call, bytes);
+        }
+        spend(ARGUMENT_WORK * (1 + arguments.len()) + bytes)?;
+        match self.compute(&call)? {
+            result if result.string_bytes() < LARGE_BYTES && !matches!(result, Value::Json(_)) => {
+                Ok(result)
+            }
+            result => call.kept(result),
+        }
+    }
+
+    /// The result, if the first arguments already make it longer than `max_allowed_packet`. As in
+    /// MySQL, the other arguments need not be evaluated then.
+    pub fn overflow(&self, first: &[Value], cx: &Context) -> Option<Result<Value>> {
+        let site = &*self.site;
+        let (others, joined) = first.split_at_checked(site.joins_from?)?;
+        report(joined.len());
+        // Text that is held in UTF-8 can be up to three times as long as in latin1.
+        let length = |(value, ty): (&Value, &Type)| match ty.charset() {
+            Charset::Latin1 if site.collation == Collation::Binary => value.string_bytes() / 3,
+            _ => value.string_bytes(),
+        };
+        let length: usize = joined.iter().zip(&site.types[others.len()..]).map(length).sum();
+        if length <= cx.max_allowed_packet {
+            return None;
+        }
+        let is_null = if site.takes_null { others } else { first }.iter().any(Value::is_null);
+        let call = Call { arguments: first, ty: &self.ty, site, cx, meter: &Meter::default() };
+        Some(if is_null { Ok(Value::Null) } else { call.too_long() })
+    }
+
+    /// Every function may read its strings a few times, and hold two copies of one, without
+    /// reporting that itself.
+    #[cold]
+    fn call_large(&self, call: &Call, bytes: usize) -> Result<Value> {
+        if let Some(result) = self.overflow(call.arguments, call.cx) {
+            return result;
+        }
+        let longest = call.arguments.iter().map(Value::string_bytes).max().unwrap_or(0);
+        let copies = Meter::holding(2 * longest)?;
+        let work = ARGUMENT_WORK * call.count() + bytes;
+        let result = compute::run(work, || self.compute(call))??;
+        drop(copies);
+        call.kept(result)
+    }
+
+    fn compute(&self, call: &Call) -> Result<Value> {
+        if self.null_on_error { cast::or_null(call) } else { (self.site.body)(call) }
     }
 
     /// Whether it is one of the date and time functions, which may read any argument as a date.
@@ -105,6 +162,7 @@ impl Function {
             name,
             body: definition.body,
             takes_null: definition.takes_null,
+            joins_from: definition.joins_from,
             types: arguments.iter().map(|argument| argument.ty.clone()).collect(),
             collation: cx.collation,
             div_precision_increment: cx.div_precision_increment,
@@ -128,6 +186,7 @@ struct Site {
     name: &'static str,
     body: Body,
     takes_null: bool,
+    joins_from: Option<usize>,
     types: Vec<Type>,
     /// The collation in which the function works on strings.
     collation: Collation,
@@ -144,7 +203,7 @@ enum Memory {
     #[default]
     Empty,
     /// The last pattern, with its flags, and its compiled form.
-    Pattern(String, Arc<regexp_pattern::Pattern>),
+    Pattern((String, Option<String>), Arc<regexp_pattern::Pattern>),
     /// When the statement began, and the state of the generator of `RAND(seed)`.
     Sequence(Option<(i64, [u64; 2])>),
 }
@@ -161,6 +220,8 @@ struct Definition {
     body: Body,
     /// Unless this is set, a NULL argument makes the result NULL.
     takes_null: bool,
+    /// The result is at least as long as the arguments from this position on.
+    joins_from: Option<usize>,
     /// With at most this many arguments, the function is not deterministic.
     volatile_up_to: Option<usize>,
 }
@@ -174,12 +235,25 @@ const fn define(
     result: ResultType,
     body: Body,
 ) -> Definition {
-    Definition { names, least, most, result, body, takes_null: false, volatile_up_to: None }
+    Definition {
+        names,
+        least,
+        most,
+        result,
+        body,
+        takes_null: false,
+        joins_from: None,
+        volatile_up_to: None,
+    }
 }
 
 impl Definition {
     const fn taking_null(self) -> Definition {
         Definition { takes_null: true, ..self }
+    }
+
+    const fn joining_from(self, first: usize) -> Definition {
+        Definition { joins_from: Some(first), ..self }
     }
 
     const fn volatile(self) -> Definition {

@@ -47,7 +47,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
 
 /// Also accepts short forms: `127.1` is `127.0.0.1`.
 fn parse_short(text: &str) -> Option<u64> {
-    let parts: Vec<u8> = text.split('.').map(|part| part.parse().ok()).collect::<Option<_>>()?;
+    let parts: Vec<u8> =
+        text.split('.').take(5).map(|part| part.parse().ok()).collect::<Option<_>>()?;
     let (last, others) = parts.split_last().filter(|_| parts.len() <= 4)?;
     let mut octets = [0, 0, 0, *last];
     octets[..others.len()].copy_from_slice(others);

@@ -2,10 +2,13 @@
 //! and back-references, which MySQL's ICU has, so those are refused.
 
 use super::call::{Binding, Call, boolean, nullable_integer};
+use super::output::Output;
 use super::regexp_pattern::Pattern;
 use super::regexp_syntax::Flags;
 use super::{Definition, Memory, define};
+use crate::work::spend;
 use crate::{Charset, Collation, Error, Result, Type, Value};
+use std::borrow::Cow;
 use std::sync::{Arc, PoisonError};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
@@ -27,7 +30,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
             let (text, pattern) = (characters(c, 0), compile(c, 4)?);
             let found =
                 pattern.for_text(&text)?.find(&text, start(c, &text, 2)?, occurrence(c)?)?;
-            found.map_or(Ok(Value::Null), |groups| c.string(bytes(c, &text[groups[0].clone()])))
+            found.map_or(Ok(Value::Null), |groups| {
+                c.string(bytes(c, &text[groups[0].clone()]).into_owned())
+            })
         },
     ),
     define("regexp_replace", (3, 6), |b| bind(b).and(b.string(..2, u32::MAX.into())), replace),
@@ -49,24 +54,28 @@ fn bind(b: &mut Binding) -> Result<Type> {
 /// An argument as text. As in MySQL, each byte of a binary string is a character of latin1.
 fn characters(c: &Call, at: usize) -> String {
     match c.site.collation {
-        Collation::Binary => String::from_utf8_lossy(&Charset::Latin1.decode(&c.bytes(at))).into(),
+        Collation::Binary => {
+            let decoded = Charset::Latin1.decode(&c.bytes(at)).into_owned();
+            String::from_utf8(decoded).expect("latin1 decodes to UTF-8")
+        }
         _ => c.text(at),
     }
 }
 
 /// The reverse of [`characters`], for a result.
-fn bytes(c: &Call, text: &str) -> Vec<u8> {
+fn bytes<'a>(c: &Call, text: &'a str) -> Cow<'a, [u8]> {
     match c.site.collation {
-        Collation::Binary => Charset::Latin1.encode(text.as_bytes()).into_owned(),
-        _ => text.into(),
+        Collation::Binary => Charset::Latin1.encode(text.as_bytes()),
+        _ => text.as_bytes().into(),
     }
 }
 
 fn compile(c: &Call, flags_at: usize) -> Result<Arc<Pattern>> {
     let (pattern, flags) = (characters(c, 1), c.arguments.get(flags_at).map(|f| f.to_text(c.cx)));
-    let key = format!("{flags:?}{pattern}");
-    let mut memory = c.site.memory.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Memory::Pattern(known, compiled) = &*memory
+    let key = (pattern, flags);
+    let (pattern, flags) = &key;
+    let memory = || c.site.memory.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Memory::Pattern(known, compiled) = &*memory()
         && *known == key
     {
         return Ok(compiled.clone());
@@ -74,7 +83,7 @@ fn compile(c: &Call, flags_at: usize) -> Result<Arc<Pattern>> {
     if pattern.is_empty() {
         return Err(Error::new(3685, "Illegal argument to a regular expression."));
     }
-    let letters = flags.unwrap_or_default();
+    let letters = flags.as_deref().unwrap_or_default();
     let ignores_case = c.site.collation.name().ends_with("_ci");
     let mut flags = Flags { ignores_case, ..Flags::default() };
     for letter in letters.chars() {
@@ -86,8 +95,8 @@ fn compile(c: &Call, flags_at: usize) -> Result<Arc<Pattern>> {
             _ => return Err(Error::wrong_arguments(c.site.name)),
         }
     }
-    let compiled = Arc::new(Pattern::new(pattern, flags)?);
-    *memory = Memory::Pattern(key, compiled.clone());
+    let compiled = Arc::new(Pattern::new(pattern.clone(), flags)?);
+    *memory() = Memory::Pattern(key, compiled.clone());
     Ok(compiled)
 }
 
@@ -127,29 +136,30 @@ fn replace(c: &Call) -> Result<Value> {
         0 => (0, usize::MAX),
         nth => (nth.max(1) as usize - 1, 1),
     };
-    let (mut out, mut done, limit) = (String::new(), 0, c.cx.max_allowed_packet);
     let matches = pattern.for_text(&text)?.matches(&text, start);
-    for (number, groups) in matches.take(skipped.saturating_add(taken)).enumerate() {
-        let groups = groups?;
-        if number < skipped {
-            continue;
+    c.growing(|out| {
+        let mut done = 0;
+        for (number, groups) in matches.take(skipped.saturating_add(taken)).enumerate() {
+            let groups = groups?;
+            if number < skipped {
+                continue;
+            }
+            out.push(&bytes(c, &text[done..groups[0].start]))?;
+            done = groups[0].end;
+            let groups: Vec<&str> = groups.into_iter().map(|range| &text[range]).collect();
+            expand(c, &replacement, &groups, out)?;
         }
-        out += &text[done..groups[0].start];
-        done = groups[0].end;
-        let groups: Vec<&str> = groups.into_iter().map(|range| &text[range]).collect();
-        expand(&replacement, &groups, limit, &mut out)?;
-    }
-    out += &text[done..];
-    c.bounded(out.len(), || bytes(c, &out))
+        out.push(&bytes(c, &text[done..]))
+    })
 }
 
-/// Appends a replacement, in which `$1` is a group. Stops beyond `limit`.
-fn expand(replacement: &str, groups: &[&str], limit: usize, out: &mut String) -> Result<()> {
+/// Appends a replacement, in which `$1` is a group.
+fn expand(c: &Call, replacement: &str, groups: &[&str], out: &mut Output) -> Result<()> {
     let digit = |character: &char| character.to_digit(10).map(|digit| digit as usize);
-    let mut characters = replacement.chars().peekable();
-    while let Some(character) = characters.next().filter(|_| out.len() <= limit) {
-        match character {
-            '\\' => out.extend(unescape(&mut characters)),
+    let (mut characters, mut buffer) = (replacement.chars().peekable(), [0; 4]);
+    while let Some(character) = characters.next() {
+        let part = match character {
+            '\\' => unescape(&mut characters).map_or("", |it| it.encode_utf8(&mut buffer)),
             '$' => {
                 let invalid = || Error::new(3887, "A capture group has an invalid name.");
                 let mut number = characters.next().as_ref().and_then(digit).ok_or_else(invalid)?;
@@ -157,13 +167,15 @@ fn expand(replacement: &str, groups: &[&str], limit: usize, out: &mut String) ->
                 while let Some(last) = characters.peek().and_then(digit)
                     && number * 10 + last < groups.len()
                 {
+                    spend(5)?;
                     number = number * 10 + last;
                     characters.next();
                 }
-                out.push_str(groups.get(number).ok_or_else(out_of_bounds)?);
+                groups.get(number).ok_or_else(out_of_bounds)?
             }
-            _ => out.push(character),
-        }
+            _ => &*character.encode_utf8(&mut buffer),
+        };
+        out.push(&bytes(c, part))?;
     }
     Ok(())
 }

@@ -6,6 +6,7 @@
 //!
 //! Backtracking can take exponential time, so a search fails after too many steps, as in MySQL.
 
+use crate::work::{Meter, spend};
 use crate::{Error, Result};
 use regex::Regex;
 use regex_syntax::hir::{Class, ClassUnicode, Hir, HirKind, Look, Repetition};
@@ -156,14 +157,15 @@ impl Search<'_> {
     /// The first match that begins at the offset `start` or later.
     pub fn find(&mut self, start: usize) -> Result<Option<Slots>> {
         let (text, mut slots) = (self.text, vec![None; self.program.slot_count]);
-        let mut stack = Vec::new();
+        let (mut stack, meter) = (Vec::new(), Meter::default());
+        spend(slots.len())?;
         for offset in (start..=text.len()).filter(|&offset| text.is_char_boundary(offset)) {
             stack.push(Undo::Resume { address: 0, offset });
             while let Some(undo) = stack.pop() {
                 match undo {
                     Undo::Restore { slot, value } => slots[slot] = value,
                     Undo::Resume { address, offset } => {
-                        if self.run(address, offset, &mut slots, &mut stack)? {
+                        if self.run(address, offset, &mut slots, &mut stack, &meter)? {
                             return Ok(Some(slots));
                         }
                     }
@@ -180,9 +182,15 @@ impl Search<'_> {
         mut offset: usize,
         slots: &mut Slots,
         stack: &mut Vec<Undo>,
+        meter: &Meter,
     ) -> Result<bool> {
         while let Some(instruction) = self.program.code.get(address) {
-            self.spend(1)?;
+            self.spend(if let Instruction::Literal(it) = instruction {
+                1 + it.len() / 64
+            } else {
+                1
+            })?;
+            meter.hold(size_of_val(&stack[..]))?;
             if stack.len() > STACK_MAX {
                 return Err(Error::new(
                     3698,
@@ -223,7 +231,7 @@ impl Search<'_> {
     fn spend(&mut self, steps: usize) -> Result<()> {
         let timeout = || Error::new(3699, "Timeout exceeded in regular expression match.");
         self.steps_left = self.steps_left.checked_sub(steps).ok_or_else(timeout)?;
-        Ok(())
+        spend(10 * steps)
     }
 
     fn holds(&mut self, look: Look, offset: usize) -> Result<bool> {

@@ -1,5 +1,6 @@
 //! Full case folding, by which ICU's literals `ss` and `ß` match each other.
 
+use crate::work::spend;
 use crate::{Error, Result};
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
@@ -28,8 +29,9 @@ pub(super) fn fold(character: char) -> impl Iterator<Item = char> {
 /// Appends a pattern for the texts that fold to `folded`. It needs the flag `i`.
 pub(super) fn spellings(mut folded: &[char], out: &mut String) -> Result<()> {
     while !folded.is_empty() {
+        spend(500)?;
         let (mut at, mut length) = (0, 1);
-        while at < length {
+        while at < length && length <= CHAIN_MAX {
             length = starting(&folded[at..]).map(|it| at + it.1.len()).fold(length, usize::max);
             at += 1;
         }

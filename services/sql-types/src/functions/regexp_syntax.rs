@@ -3,6 +3,7 @@
 //! Of the flags, only `i` is passed on. The others decide what `.`, `^` and `$` are rewritten to.
 
 use super::regexp_folding::{fold, push_literal, spellings};
+use crate::work::spend;
 use crate::{Error, Result};
 
 /// How the names of the groups begin that stand in for `$`.
@@ -17,6 +18,11 @@ pub(super) const LINE_START: &str = "line_start_";
 
 /// What ends a line in ICU, besides CR and LF.
 pub(super) const RARE_BREAKS: [char; 5] = ['\x0B', '\x0C', '\u{85}', '\u{2028}', '\u{2029}'];
+
+/// Compiling cannot be interrupted, so these limit its time and memory.
+const PATTERN_BYTES_MAX: usize = 128 << 10;
+const SOURCE_BYTES_MAX: usize = 1 << 20;
+const LARGE_CLASSES_MAX: usize = 256;
 
 /// ICU's classes cover all of Unicode. Any other name is that of a property.
 const CLASSES: &[(&str, &str)] = &[
@@ -57,6 +63,8 @@ pub(super) struct Translation {
     pub reads_past_end: bool,
     /// It has a `|`, or a `^` in a group. So a match may do without a `^`.
     pub has_choices: bool,
+    /// How many classes it has that may take milliseconds and kilobytes to compile, such as `\pL`.
+    pub large_classes: usize,
 }
 
 /// An open parenthesis.
@@ -88,19 +96,42 @@ struct Translator<'a> {
 /// Unless it `is_thorough`, the result is only for texts without CR, [`RARE_BREAKS`] and characters
 /// that fold to several. It is smaller and faster then.
 pub(super) fn translate(pattern: &str, flags: Flags, is_thorough: bool) -> Result<Translation> {
+    if pattern.len() > PATTERN_BYTES_MAX {
+        return Err(too_large());
+    }
     let mut translator = Translator { rest: pattern, flags, is_thorough, ..Translator::default() };
     translator.write(if flags.ignores_case { "(?i)" } else { "" });
     let mut previous = "";
     while let Some(token) = translator.token() {
+        translator.count(token, false)?;
         translator.translate(token, previous)?;
         previous = token;
     }
     translator.write_literals()?;
+    translator.count("", false)?;
     translator.out.reads_past_end |= translator.repeats_end && translator.may_read_breaks;
     Ok(translator.out)
 }
 
+pub(super) fn too_large() -> Error {
+    Error::new(3700, "The regular expression pattern exceeds limits on size or complexity.")
+}
+
 impl<'a> Translator<'a> {
+    /// Fails if the pattern is too large with this token.
+    fn count(&mut self, token: &str, ends_range: bool) -> Result<()> {
+        // Some tokens search the rest of the pattern for their end.
+        spend(100 + self.rest.len() / 16)?;
+        let is_large = match token.as_bytes() {
+            [b'\\', b'w' | b'W' | b'p' | b'P', ..] | [b'[', b':', ..] => true,
+            _ => ends_range && literal(token).is_some_and(|last| last > '\u{FFF}'),
+        };
+        self.out.large_classes += usize::from(is_large);
+        let fits = self.out.large_classes <= LARGE_CLASSES_MAX
+            && self.out.source.len() <= SOURCE_BYTES_MAX;
+        if fits { Ok(()) } else { Err(too_large()) }
+    }
+
     fn token(&mut self) -> Option<&'a str> {
         while self.flags.has_comments {
             self.rest = self.rest.trim_start();
@@ -139,7 +170,7 @@ impl<'a> Translator<'a> {
                 self.note_atom(!matches!(token, "^" | r"\A" | r"\d" | r"\w"));
                 match token {
                     "." => self.write(self.dot()),
-                    _ if token.starts_with('[') => self.set(token),
+                    _ if token.starts_with('[') => self.set(token)?,
                     _ => self.write(escape(token)),
                 }
             }
@@ -272,7 +303,7 @@ impl<'a> Translator<'a> {
     }
 
     /// Reads a set in brackets that begins with `first`.
-    fn set(&mut self, first: &'a str) {
+    fn set(&mut self, first: &'a str) -> Result<()> {
         // For each open bracket, where its current operand begins in the output, and whether that
         // has a single sign whose second set is being read.
         let mut open: Vec<(usize, bool)> = Vec::new();
@@ -314,7 +345,11 @@ impl<'a> Translator<'a> {
             follows_set |= token.starts_with(r"\p") || token.starts_with(r"\P");
             previous = token;
             next = if open.is_empty() { None } else { self.token_in_set() };
+            self.count(next.unwrap_or_default(), previous == "-")?;
+            // To ignore case in a set, the compiler visits each of its characters.
+            self.out.large_classes += usize::from(matches!(next, Some(r"\D" | r"\S")));
         }
+        Ok(())
     }
 
     /// In a set, a brace is a plain character.

@@ -2,8 +2,10 @@
 
 use super::call::{Binding, Call, integer};
 use super::{Definition, MANY, bit_pattern, define};
+use crate::work::{each_piece, spend};
 use crate::{Coercibility, Collation, Kind, Result, Type, Value};
 use bytes::Bytes;
+use memchr::memmem;
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     define("length,octet_length", (1, 1), integer, |c| count(c.encoded(0).len())),
@@ -17,19 +19,24 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let first = collation.charset().encode(&text[..collation.offset(&text, 1)]);
         count(first.iter().fold(0, |number, &byte| number << 8 | usize::from(byte)))
     }),
-    define("concat", (1, MANY), joined_type, |c| join(c, 0..c.count(), b"")),
+    define("concat", (1, MANY), joined_type, |c| join(c, 0..c.count(), b"")).joining_from(0),
     define("concat_ws", (2, MANY), joined_type, |c| match c[0] {
         Value::Null => Ok(Value::Null),
         _ => join(c, 1..c.count(), &c.bytes(0)),
     })
-    .taking_null(),
+    .taking_null()
+    .joining_from(1),
     define("upper,ucase", (1, 1), same_type, |c| map_case(c, Collation::to_upper)),
     define("lower,lcase", (1, 1), same_type, |c| map_case(c, Collation::to_lower)),
     define("reverse", (1, 1), same_type, |c| {
         let text = c.bytes(0);
-        let mut characters: Vec<&[u8]> = c.site.collation.characters(&text).collect();
-        characters.reverse();
-        c.string(characters.concat())
+        let (mut out, mut end) = (vec![0; text.len()], text.len());
+        for character in c.site.collation.characters(&text) {
+            spend(5)?;
+            out[end - character.len()..end].copy_from_slice(character);
+            end -= character.len();
+        }
+        c.string(out)
     }),
     define("left", (2, 2), |b| part_type(b, 1), |c| c.string(slice(c, 0, c.integer(1)?))),
     define(
@@ -71,16 +78,23 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     ),
     define("find_in_set", (2, 2), search_type, |c| {
         let (wanted, list) = (c.bytes(0), c.bytes(1));
-        let is_wanted = |item: &[u8]| c.site.collation.compare(item, &wanted).is_eq();
+        let position = |items: &mut dyn Iterator<Item = &[u8]>| -> Result<Option<usize>> {
+            for (at, item) in items.enumerate() {
+                if c.site.collation.try_compare(item, &wanted)?.is_eq() {
+                    return Ok(Some(at));
+                }
+            }
+            Ok(None)
+        };
         // For a literal and a SET column, MySQL gives the position in the column's definition.
         if let (Value::Enum(mask, _), [needle, set]) = (&c[1], &c.site.types[..])
             && set.kind == Kind::Set
             && needle.coercibility == Coercibility::Literal
         {
-            let found = set.labels().iter().position(|label| is_wanted(label.as_bytes()));
+            let found = position(&mut set.labels().iter().map(String::as_bytes))?;
             return count(found.filter(|at| mask >> at & 1 == 1).map_or(0, |at| at + 1));
         }
-        let found = list.split(|&byte| byte == b',').position(is_wanted);
+        let found = position(&mut list.split(|&byte| byte == b','))?;
         count(found.filter(|_| !list.is_empty()).map_or(0, |at| at + 1))
     }),
     define("elt", (2, MANY), chosen_type, |c| match usize::try_from(c.integer(0)?) {
@@ -119,7 +133,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         "weight_string",
         (1, 1),
         |b| b.collate(..).map(|_| Type::string(b.characters(0) * 16, Collation::Binary)),
-        |c| c.string(c.site.types[0].collation.weight_string(&c.bytes(0))),
+        |c| c.growing(|out| c.site.types[0].collation.put_weights(&c.bytes(0), |it| out.push(it))),
     ),
     define("charset", (1, 1), name_type, |c| Ok(c.site.types[0].charset().name().into()))
         .taking_null(),
@@ -188,19 +202,39 @@ fn slice(c: &Call, skipped: i64, taken: i64) -> Bytes {
 
 /// Joins those of some arguments that are not NULL.
 fn join(c: &Call, which: impl Iterator<Item = usize>, separator: &[u8]) -> Result<Value> {
-    let parts: Vec<Bytes> = which.filter(|&at| !c[at].is_null()).map(|at| c.bytes(at)).collect();
+    let (mut parts, mut length) = (Vec::new(), 0);
+    for part in which.filter(|&at| !c[at].is_null()).map(|at| c.bytes(at)) {
+        spend(part.len())?;
+        length += part.len();
+        if length > c.cx.max_allowed_packet {
+            return c.too_long();
+        }
+        parts.push(part);
+    }
+    concatenate(c, &parts, separator)
+}
+
+fn concatenate(c: &Call, parts: &[Bytes], separator: &[u8]) -> Result<Value> {
     let separators = separator.len() * parts.len().saturating_sub(1);
-    c.bounded(parts.iter().map(Bytes::len).sum::<usize>() + separators, || parts.join(separator))
+    c.bounded(parts.iter().map(Bytes::len).sum::<usize>() + separators, |out| {
+        for (at, part) in parts.iter().enumerate() {
+            out.extend_from_slice(if at > 0 { separator } else { b"" });
+            out.extend_from_slice(part);
+        }
+        Ok(())
+    })
 }
 
 fn map_case(c: &Call, map: fn(Collation, char) -> char) -> Result<Value> {
-    match c.ty.collation {
-        Collation::Binary => c.string(c.bytes(0)),
-        collation => {
-            let map = |character| map(collation, character);
-            c.string(String::from_utf8_lossy(&c.bytes(0)).chars().map(map).collect::<String>())
-        }
+    let (text, collation) = (c.bytes(0), c.ty.collation);
+    if collation == Collation::Binary {
+        return c.string(text);
     }
+    let mut out = String::with_capacity(text.len());
+    each_piece(&text, 20, |piece| {
+        out.extend(String::from_utf8_lossy(piece).chars().map(|it| map(collation, it)));
+    })?;
+    c.string(out)
 }
 
 fn substring(c: &Call) -> Result<Value> {
@@ -212,8 +246,12 @@ fn substring(c: &Call) -> Result<Value> {
 }
 
 /// The offsets at which `needle`, which is not empty, occurs without overlap.
-fn occurrences(text: &[u8], needle: &[u8]) -> Vec<usize> {
-    memchr::memmem::find_iter(text, needle).collect()
+fn occurrences(text: &[u8], needle: &[u8]) -> impl Iterator<Item = Result<usize>> {
+    memmem::find_iter(text, needle).map(|at| spend(20 + needle.len()).map(|()| at))
+}
+
+fn count_occurrences(text: &[u8], needle: &[u8]) -> Result<usize> {
+    occurrences(text, needle).try_fold(0, |count, at| at.map(|_| count + 1))
 }
 
 fn substring_index(c: &Call) -> Result<Value> {
@@ -221,26 +259,36 @@ fn substring_index(c: &Call) -> Result<Value> {
     if wanted == 0 || delimiter.is_empty() {
         return c.string("");
     }
-    let found = occurrences(&text, &delimiter);
-    c.string(match wanted.unsigned_abs() as usize {
-        nth if nth > found.len() => text,
-        nth if wanted > 0 => text.slice(..found[nth - 1]),
-        nth => text.slice(found[found.len() - nth] + delimiter.len()..),
-    })
+    let skipped = match wanted {
+        1.. => wanted - 1,
+        _ => count_occurrences(&text, &delimiter)? as i64 + wanted,
+    };
+    for (number, at) in (0..=skipped).zip(occurrences(&text, &delimiter)) {
+        match at? {
+            _ if number < skipped => {}
+            at if wanted > 0 => return c.string(text.slice(..at)),
+            at => return c.string(text.slice(at + delimiter.len()..)),
+        }
+    }
+    c.string(text)
 }
 
 fn replace(c: &Call) -> Result<Value> {
     let (text, old, new) = (c.bytes(0), c.bytes(1), c.bytes(2));
-    let found = if old.is_empty() { Vec::new() } else { occurrences(&text, &old) };
-    c.bounded(text.len() - found.len() * old.len() + found.len() * new.len(), || {
-        let (mut out, mut done) = (Vec::new(), 0);
-        for at in &found {
-            out.extend_from_slice(&text[done..*at]);
+    let count = if old.is_empty() { 0 } else { count_occurrences(&text, &old)? };
+    if count == 0 {
+        return c.string(text);
+    }
+    c.bounded(text.len() - count * old.len() + count * new.len(), |out| {
+        let mut done = 0;
+        for at in occurrences(&text, &old).take(count) {
+            let at = at?;
+            out.extend_from_slice(&text[done..at]);
             out.extend_from_slice(&new);
             done = at + old.len();
         }
         out.extend_from_slice(&text[done..]);
-        out
+        Ok(())
     })
 }
 
@@ -248,33 +296,51 @@ fn trim(c: &Call, leading: bool, trailing: bool) -> Result<Value> {
     let (text, unwanted) = (c.bytes(0), if c.count() > 1 { c.bytes(1) } else { " ".into() });
     let mut rest = &text[..];
     while leading && !unwanted.is_empty() && rest.starts_with(&unwanted) {
+        spend(5)?;
         rest = &rest[unwanted.len()..];
     }
     while trailing && !unwanted.is_empty() && rest.ends_with(&unwanted) {
+        spend(5)?;
         rest = &rest[..rest.len() - unwanted.len()];
     }
     c.string(text.slice_ref(rest))
 }
 
 fn pad(c: &Call, left: bool) -> Result<Value> {
-    let (text, wanted, filler) = (c.bytes(0), c.integer(1)?, c.bytes(2));
-    if wanted <= length(c) {
+    let (text, wanted, filler, length) = (c.bytes(0), c.integer(1)?, c.bytes(2), length(c));
+    if wanted <= length {
         return if wanted < 0 { Ok(Value::Null) } else { c.string(slice(c, 0, wanted)) };
     }
-    let (missing, each) = ((wanted - length(c)) as usize, c.site.collation.count(&filler));
+    let (missing, each) = ((wanted - length) as usize, c.site.collation.count(&filler));
     if each == 0 {
         return c.string("");
     }
-    let rest = &filler[..c.site.collation.offset(&filler, missing % each)];
-    c.bounded(filler.len().saturating_mul(missing / each).saturating_add(text.len()), || {
-        let whole = filler.repeat(missing / each);
-        if left { [&whole, rest, &text] } else { [&text[..], &whole, rest] }.concat()
+    let rest = c.site.collation.offset(&filler, missing % each);
+    let padding = filler.len().saturating_mul(missing / each).saturating_add(rest);
+    c.bounded(padding.saturating_add(text.len()), |out| {
+        out.extend_from_slice(if left { b"" } else { &text });
+        append_repeated(&filler, padding, out)?;
+        out.extend_from_slice(if left { &text } else { b"" });
+        Ok(())
     })
 }
 
 fn repeat(c: &Call, text: &[u8], times: i64) -> Result<Value> {
     let times = if text.is_empty() { 0 } else { times.max(0) as usize };
-    c.bounded(text.len().saturating_mul(times), || text.repeat(times))
+    let length = text.len().saturating_mul(times);
+    c.bounded(length, |out| append_repeated(text, length, out))
+}
+
+/// Appends the first `length` bytes of an endless repetition of `text`.
+fn append_repeated(text: &[u8], length: usize, out: &mut Vec<u8>) -> Result<()> {
+    let start = out.len();
+    out.extend_from_slice(&text[..text.len().min(length)]);
+    while let missing @ 1.. = start + length - out.len() {
+        let doubled = missing.min(out.len() - start);
+        spend(doubled)?;
+        out.extend_from_within(start..start + doubled);
+    }
+    Ok(())
 }
 
 fn insert(c: &Call) -> Result<Value> {
@@ -284,7 +350,7 @@ fn insert(c: &Call) -> Result<Value> {
     }
     let end = if replaced < 0 { i64::MAX } else { (from - 1).saturating_add(replaced) };
     let parts = [slice(c, 0, from - 1), c.bytes(3), slice(c, end, i64::MAX)];
-    c.bounded(parts.iter().map(Bytes::len).sum(), || parts.concat())
+    concatenate(c, &parts, b"")
 }
 
 fn locate(c: &Call, text: &[u8], needle: &[u8], from: i64) -> Result<Value> {
@@ -293,7 +359,7 @@ fn locate(c: &Call, text: &[u8], needle: &[u8], from: i64) -> Result<Value> {
         return count(0);
     }
     let rest = &text[collation.offset(text, from as usize - 1)..];
-    let found = collation.find(rest, needle);
+    let found = collation.find(rest, needle)?;
     count(found.map_or(0, |at| from as usize + collation.count(&rest[..at])))
 }
 
@@ -323,32 +389,44 @@ fn quote(c: &Call) -> Result<Value> {
     if c[0].is_null() {
         return c.string("NULL");
     }
-    let mut out = vec![b'\''];
-    for byte in c.bytes(0) {
-        match byte {
-            0 => out.extend(b"\\0"),
-            0x1A => out.extend(b"\\Z"),
-            b'\\' | b'\'' => out.extend([b'\\', byte]),
-            _ => out.push(byte),
-        }
-    }
-    out.push(b'\'');
-    c.bounded(out.len(), || out)
+    let text = c.bytes(0);
+    let escaped = text.iter().filter(|byte| matches!(byte, 0 | 0x1A | b'\\' | b'\'')).count();
+    c.bounded(text.len() + escaped + 2, |out| {
+        out.push(b'\'');
+        each_piece(&text, 3, |piece| {
+            for &byte in piece {
+                match byte {
+                    0 => out.extend(b"\\0"),
+                    0x1A => out.extend(b"\\Z"),
+                    b'\\' | b'\'' => out.extend([b'\\', byte]),
+                    _ => out.push(byte),
+                }
+            }
+        })?;
+        out.push(b'\'');
+        Ok(())
+    })
 }
 
 fn soundex(c: &Call) -> Result<Value> {
-    let code = |letter: char| match letter {
-        'A'..='Z' => char::from(b"01230120022455012623010202"[letter as usize - 'A' as usize]),
+    let code = |letter: char| match letter.to_ascii_uppercase() {
+        letter @ 'A'..='Z' => {
+            char::from(b"01230120022455012623010202"[letter as usize - 'A' as usize])
+        }
         _ => '0',
     };
-    let text = c.text(0).to_ascii_uppercase();
-    let mut letters = text.chars().filter(|&x| x.is_ascii_alphabetic() || x >= '\u{C0}');
-    let Some(first) = letters.next() else { return c.string("") };
-    let (mut out, mut last) = (first.to_string(), code(first));
-    for digit in letters.map(code).filter(|&digit| digit != '0') {
-        if std::mem::replace(&mut last, digit) != digit {
-            out.push(digit);
+    let (mut out, mut last) = (String::new(), None);
+    each_piece(c.text(0).as_bytes(), 5, |piece| {
+        let piece = String::from_utf8_lossy(piece);
+        for letter in piece.chars().filter(|&x| x.is_ascii_alphabetic() || x >= '\u{C0}') {
+            match (last, code(letter)) {
+                (None, _) => out.push(letter.to_ascii_uppercase()),
+                (Some(last), digit) if digit != '0' && digit != last => out.push(digit),
+                _ => continue,
+            }
+            last = Some(code(letter));
         }
-    }
-    c.string(format!("{out:0<4}"))
+    })?;
+    let missing = if out.is_empty() { 0 } else { 4 - out.chars().take(4).count() };
+    c.string(out + &"000"[..missing])
 }

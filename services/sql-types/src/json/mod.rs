@@ -5,14 +5,19 @@ mod path;
 mod text;
 
 pub use path::JsonPath;
-pub(crate) use path::Leg;
-pub(crate) use text::quote;
+pub(crate) use path::{Leg, Step};
+pub(crate) use text::Quoted;
+use text::quote;
 
+use crate::work::{self, Meter};
 use crate::{Collation, Context, DateTime, Decimal, Error, Result, Time, Value, key};
 use std::cmp::Ordering;
 
 /// The deepest nesting of arrays and objects, as in MySQL.
 pub(crate) const DEPTH_MAX: usize = 100;
+const VISIT_WORK: usize = 5;
+/// The work of writing the key or the text of one value.
+const WRITE_WORK: usize = 50;
 
 /// A JSON value. As in MySQL, it can also hold SQL's decimals, dates and binary strings.
 #[derive(Clone, Debug, PartialEq)]
@@ -52,6 +57,36 @@ impl Json {
         members.sort_by(|(a, _), (b, _)| name_order(a, b));
         members.dedup_by(|(a, _), (b, _)| a == b);
         Json::Object(members)
+    }
+
+    /// The same for any number of members. Fails if the statement must end.
+    pub(crate) fn try_object(mut members: Vec<(String, Json)>) -> Result<Json> {
+        members.reverse();
+        work::sort_by(&mut members, |(a, _), (b, _)| name_order(a, b))?;
+        members.dedup_by(|(a, _), (b, _)| a == b);
+        Ok(Json::Object(members))
+    }
+
+    /// A clone that can be interrupted, and whose memory is added to `meter`.
+    pub(crate) fn copy(&self, meter: &Meter) -> Result<Json> {
+        meter.add(self.own_size())?;
+        Ok(match self {
+            Json::Array(items) => {
+                let mut copies = Vec::with_capacity(items.len());
+                for item in items {
+                    copies.push(item.copy(meter)?);
+                }
+                Json::Array(copies)
+            }
+            Json::Object(members) => {
+                let mut copies = Vec::with_capacity(members.len());
+                for (name, member) in members {
+                    copies.push((name.clone(), member.copy(meter)?));
+                }
+                Json::Object(copies)
+            }
+            scalar => scalar.clone(),
+        })
     }
 
     /// A SQL value as a JSON value. A string becomes a JSON string and is not parsed.
@@ -106,18 +141,40 @@ impl Json {
 
     /// The result of JSON_DEPTH.
     pub(crate) fn depth(&self) -> usize {
+        work::report(VISIT_WORK);
         1 + self.children().map(Json::depth).max().unwrap_or(0)
     }
 
     /// Roughly how many bytes of memory it takes.
     pub(crate) fn size(&self) -> usize {
+        work::report(VISIT_WORK);
+        self.own_size() + self.children().map(Json::size).sum::<usize>()
+    }
+
+    /// The same without its children.
+    fn own_size(&self) -> usize {
+        size_of::<Json>()
+            + match self {
+                Json::String(text) => text.len(),
+                Json::Opaque(_, bytes) => bytes.len(),
+                Json::Object(members) => {
+                    members.iter().map(|(name, _)| size_of::<String>() + name.len()).sum()
+                }
+                _ => 0,
+            }
+    }
+
+    /// Roughly how long its text is.
+    pub(crate) fn text_bytes(&self) -> usize {
+        let quoted = |text: &str| text.len() + 5 * text.bytes().filter(|&byte| byte < b' ').count();
         let own = match self {
-            Json::String(text) => text.len(),
-            Json::Opaque(_, bytes) => bytes.len(),
-            Json::Object(members) => members.iter().map(|(name, _)| name.len()).sum(),
+            Json::String(text) => quoted(text),
+            Json::Opaque(_, bytes) => bytes.len() / 3 * 4,
+            Json::Object(members) => members.iter().map(|(name, _)| quoted(name) + 4).sum(),
             _ => 0,
         };
-        size_of::<Json>() + own + self.children().map(Json::size).sum::<usize>()
+        work::report(VISIT_WORK + own / 4);
+        2 + own + self.children().map(Json::text_bytes).sum::<usize>()
     }
 
     /// A computed document as a value, unless it is nested too deeply.
@@ -133,15 +190,20 @@ impl Json {
         Error::new(3144, "Cannot create a JSON value from a string with CHARACTER SET 'binary'.")
     }
 
-    pub(crate) fn compare(&self, other: &Json) -> Ordering {
-        let (mut a, mut b) = (Vec::new(), Vec::new());
-        self.sort_key(&mut a);
-        other.sort_key(&mut b);
-        a.cmp(&b)
+    pub(crate) fn compare(&self, other: &Json) -> Result<Ordering> {
+        let meters = [Meter::default(), Meter::default()];
+        Ok(self.key(&meters[0])?.cmp(&other.key(&meters[1])?))
+    }
+
+    pub(crate) fn key(&self, meter: &Meter) -> Result<Vec<u8>> {
+        let mut key = Vec::new();
+        self.sort_key(&mut key, meter).map(|()| key)
     }
 
     /// Values sort by type first, in MySQL's order. All numbers are one type.
-    pub(crate) fn sort_key(&self, out: &mut Vec<u8>) {
+    pub(crate) fn sort_key(&self, out: &mut Vec<u8>, meter: &Meter) -> Result<()> {
+        meter.spend(WRITE_WORK)?;
+        meter.add(8)?;
         out.push(match self {
             Json::Null => 1,
             Json::Int(_) | Json::UInt(_) | Json::Double(_) | Json::Decimal(_) => 2,
@@ -165,22 +227,23 @@ impl Json {
                 let (digits, exponent) = text.split_once('e').unwrap_or_default();
                 key::put_digits(*double < 0.0, digits, exponent.parse().unwrap_or(0) + 1, out);
             }
-            Json::String(text) => Collation::Binary.sort_key(text.as_bytes(), out),
-            Json::Opaque(_, bytes) => Collation::Binary.sort_key(bytes, out),
+            Json::String(text) => Collation::Binary.put_key(text.as_bytes(), out, meter)?,
+            Json::Opaque(_, bytes) => Collation::Binary.put_key(bytes, out, meter)?,
             Json::Date(time) | Json::DateTime(time) => key::put_integer(time.packed().into(), out),
             Json::Time(time) => key::put_integer(time.micros.into(), out),
             Json::Array(items) => {
-                items.iter().for_each(|item| item.sort_key(out));
+                items.iter().try_for_each(|item| item.sort_key(out, meter))?;
                 out.push(0);
             }
             Json::Object(members) => {
                 key::put_integer(members.len() as i128, out);
                 for (name, member) in members {
-                    Collation::Binary.sort_key(name.as_bytes(), out);
-                    member.sort_key(out);
+                    Collation::Binary.put_key(name.as_bytes(), out, meter)?;
+                    member.sort_key(out, meter)?;
                 }
             }
         }
+        Ok(())
     }
 }
 
@@ -189,7 +252,7 @@ pub(crate) fn find(members: &[(String, Json)], name: &str) -> Result<usize, usiz
     members.binary_search_by(|(other, _)| name_order(other, name))
 }
 
-fn name_order(a: &str, b: &str) -> Ordering {
+pub(crate) fn name_order(a: &str, b: &str) -> Ordering {
     (a.len(), a).cmp(&(b.len(), b))
 }
 

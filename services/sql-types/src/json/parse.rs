@@ -3,6 +3,7 @@
 
 use super::{DEPTH_MAX, Json, too_deep};
 use crate::number::digits;
+use crate::work::Meter;
 use crate::{Error, Result};
 
 impl Json {
@@ -14,9 +15,10 @@ impl Json {
     /// Parses a document. An error has the number `code`, and names its place `before` or `after`
     /// the reason.
     pub(crate) fn parse_in(text: &[u8], code: u16, before: &str, after: &str) -> Result<Json> {
-        let mut parser = Parser { rest: text };
+        let mut parser = Parser { rest: text, meter: Meter::default() };
         parser.document().map_err(|failure| match failure {
             Failure::TooDeep => too_deep(),
+            Failure::Interrupted(error) => *error,
             Failure::Invalid(reason) => {
                 let at = text.len() - parser.rest.len();
                 let place = format!("at position {at}{after}");
@@ -29,12 +31,20 @@ impl Json {
 enum Failure {
     TooDeep,
     Invalid(&'static str),
+    Interrupted(Box<Error>),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        Failure::Interrupted(error.into())
+    }
 }
 
 const INVALID: Failure = Failure::Invalid("Invalid value.");
 
 struct Parser<'a> {
     rest: &'a [u8],
+    meter: Meter,
 }
 
 impl Parser<'_> {
@@ -50,6 +60,7 @@ impl Parser<'_> {
     }
 
     fn value(&mut self, depth: usize) -> Result<Json, Failure> {
+        self.meter.add(size_of::<Json>())?;
         match self.peek() {
             _ if depth > DEPTH_MAX => Err(Failure::TooDeep),
             Some(b'"') => self.string().map(Json::String),
@@ -71,6 +82,9 @@ impl Parser<'_> {
             }
             items.push(self.value(depth + 1)?);
         }
+        if self.meter.is_large() {
+            items.shrink_to_fit();
+        }
         Ok(Json::Array(items))
     }
 
@@ -87,13 +101,17 @@ impl Parser<'_> {
             self.expect(":", "Missing a colon after a name of object member.")?;
             members.push((name, self.value(depth + 1)?));
         }
-        Ok(Json::object(members))
+        if self.meter.is_large() {
+            members.shrink_to_fit();
+        }
+        Ok(Json::try_object(members)?)
     }
 
     fn string(&mut self) -> Result<String, Failure> {
         let mut strings = serde_json::Deserializer::from_slice(self.rest).into_iter();
         let text = strings.next().and_then(Result::ok);
         self.rest = &self.rest[strings.byte_offset()..];
+        self.meter.add(size_of::<String>() + strings.byte_offset())?;
         text.ok_or(Failure::Invalid("Invalid encoding in string."))
     }
 

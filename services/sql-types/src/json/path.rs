@@ -1,6 +1,7 @@
 //! Paths into JSON documents, such as `$.items[0].name`.
 
 use super::{Json, find, quote};
+use crate::work::{Meter, spend};
 use crate::{Error, Result};
 use std::collections::BTreeSet;
 
@@ -61,17 +62,17 @@ impl JsonPath {
         !self.legs.iter().all(|leg| matches!(leg, Leg::Member(_) | Leg::Item(_)))
     }
 
-    /// The values that it matches, each once.
-    pub fn find<'a>(&self, document: &'a Json) -> Vec<&'a Json> {
-        let mut found = vec![document];
+    /// The values that it matches, each once. Fails if the statement must end.
+    pub fn find<'a>(&self, document: &'a Json) -> Result<Vec<&'a Json>> {
+        let (mut found, meter, mut may_repeat) = (vec![document], Meter::default(), false);
         for leg in &self.legs {
-            let (mut next, mut seen) = (Vec::new(), BTreeSet::new());
-            for json in found {
-                follow(leg, json, &mut seen, &mut next);
-            }
-            found = next;
+            may_repeat |= matches!(leg, Leg::Descendants);
+            let seen = may_repeat.then(BTreeSet::new);
+            let mut next = Matches { found: Vec::new(), seen, meter: &meter };
+            found.into_iter().try_for_each(|json| next.follow(leg, json))?;
+            found = next.found;
         }
-        found
+        Ok(found)
     }
 
     /// The text of the leg that leads to the member `name`.
@@ -96,32 +97,48 @@ impl Json {
     }
 }
 
-fn follow<'a>(
-    leg: &Leg,
-    json: &'a Json,
-    seen: &mut BTreeSet<*const Json>,
-    out: &mut Vec<&'a Json>,
-) {
-    // A value that is not an array counts as an array of itself.
-    let items = if let Json::Array(items) = json { items } else { std::slice::from_ref(json) };
-    let matches: Vec<&Json> = match (leg, json) {
-        (Leg::Member(name), _) => json.get(name).into_iter().collect(),
-        (Leg::Item(step), _) => step.within(items.len()).map(|at| &items[at]).into_iter().collect(),
-        (Leg::Members, Json::Object(_)) | (Leg::Items, Json::Array(_)) => json.children().collect(),
-        (Leg::Members | Leg::Items, _) => Vec::new(),
-        (Leg::Range(from, to), _) => {
-            let (from, to) = (from.index(items.len()).max(0), (to.index(items.len()) + 1).max(0));
-            items.iter().take(to as usize).skip(from as usize).collect()
-        }
-        (Leg::Descendants, _) => {
-            if seen.insert(json) {
-                out.push(json);
-                json.children().for_each(|child| follow(leg, child, seen, out));
+/// The values that one leg leads to.
+struct Matches<'a, 'm> {
+    found: Vec<&'a Json>,
+    /// Only after `**` can a value be reached in two ways.
+    seen: Option<BTreeSet<*const Json>>,
+    meter: &'m Meter,
+}
+
+impl<'a> Matches<'a, '_> {
+    fn follow(&mut self, leg: &Leg, json: &'a Json) -> Result<()> {
+        // A value that is not an array counts as an array of itself.
+        let items = if let Json::Array(items) = json { items } else { std::slice::from_ref(json) };
+        spend(if let Leg::Member(name) = leg { 20 + name.len() / 8 } else { 20 })?;
+        match (leg, json) {
+            (Leg::Member(name), _) => self.extend(json.get(name)),
+            (Leg::Item(step), _) => self.extend(step.within(items.len()).map(|at| &items[at])),
+            (Leg::Members, Json::Object(_)) | (Leg::Items, Json::Array(_)) => {
+                self.extend(json.children())
             }
-            return;
+            (Leg::Members | Leg::Items, _) => Ok(()),
+            (Leg::Range(from, to), _) => {
+                let (from, to) = (from.index(items.len()), to.index(items.len()) + 1);
+                self.extend(items.iter().take(to.max(0) as usize).skip(from.max(0) as usize))
+            }
+            (Leg::Descendants, _) if self.add(json)? => {
+                json.children().try_for_each(|child| self.follow(leg, child))
+            }
+            (Leg::Descendants, _) => Ok(()),
         }
-    };
-    out.extend(matches.into_iter().filter(|&json| seen.insert(json)));
+    }
+
+    fn extend(&mut self, values: impl IntoIterator<Item = &'a Json>) -> Result<()> {
+        values.into_iter().try_for_each(|json| self.add(json).map(drop))
+    }
+
+    /// Returns whether the value is new.
+    fn add(&mut self, json: &'a Json) -> Result<bool> {
+        spend(if self.seen.is_some() { 100 } else { 5 })?;
+        let is_new = self.seen.as_mut().is_none_or(|seen| seen.insert(json));
+        self.found.extend(is_new.then_some(json));
+        self.meter.hold(4 * size_of_val(&self.found[..])).map(|()| is_new)
+    }
 }
 
 fn parse_legs(rest: &mut &str) -> Option<Vec<Leg>> {

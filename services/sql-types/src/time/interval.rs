@@ -67,7 +67,7 @@ impl Unit {
             {
                 Ok(Unit { first, last })
             }
-            _ => Err(Error::syntax(format!("'{name}' is not a unit of time"))),
+            _ => Err(Error::syntax(format!("'{name:.64}' is not a unit of time"))),
         }
     }
 
@@ -99,9 +99,9 @@ impl Interval {
             return Ok(Some(unit.first.length().times(amount.to_i64(cx)?.into())));
         }
         let text = amount.to_bytes(cx);
-        let parts: Vec<&[u8]> =
-            text.split(|byte| !byte.is_ascii_digit()).filter(|part| !part.is_empty()).collect();
         let fields = unit.fields();
+        let parts = text.split(|byte| !byte.is_ascii_digit()).filter(|part| !part.is_empty());
+        let parts: Vec<&[u8]> = parts.take(fields.len() + 1).collect();
         if parts.len() > fields.len() {
             return Ok(None);
         }

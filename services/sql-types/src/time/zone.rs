@@ -26,7 +26,7 @@ impl TimeZone {
         } else {
             jiff::tz::TimeZone::get(text).ok().filter(|zone| !zone.is_unknown()).map(Rule::Named)
         };
-        let unknown = || Error::new(1298, format!("Unknown or incorrect time zone: '{text}'"));
+        let unknown = || Error::new(1298, format!("Unknown or incorrect time zone: '{text:.64}'"));
         rule.map(TimeZone).ok_or_else(unknown)
     }
 

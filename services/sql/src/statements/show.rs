@@ -40,9 +40,11 @@ pub async fn run(
                 Subject::Databases | Subject::Tables(_) | Subject::TableStatus(_)
             );
             let collation = if exact { Collation::Utf8mb4Bin } else { Collation::Utf8mb4GeneralCi };
-            listing
-                .rows
-                .retain(|row| collation.like(&row[0].to_bytes(cx), pattern.as_bytes(), Some('\\')));
+            for row in std::mem::take(&mut listing.rows) {
+                if collation.like(&row[0].to_bytes(cx), pattern.as_bytes(), Some('\\'))? {
+                    listing.rows.push(row);
+                }
+            }
         }
         Some(Filter::Where(condition)) => {
             let start = format!("SELECT * FROM {INFORMATION_SCHEMA}.{LISTING} WHERE ");
@@ -225,7 +227,10 @@ async fn definition(session: &Session, cx: &Context, object: Object) -> Result<L
             let collation = stored.view.collation.unwrap_or(Collation::DEFAULT);
             // A view whose table is missing is shown as it is stored.
             let view = expanded_view(session, &session.catalog, &stored.view, restate_view);
-            let view = view.unwrap_or_else(|_| stored.view.clone());
+            let view = match view {
+                Err(error) if !error.is_interruption() => stored.view.clone(),
+                view => view?,
+            };
             let stored = StoredView { view, ..StoredView::clone(stored) };
             let row = row![name, create_table::view(&stored), "utf8mb4", collation.name()];
             Listing::with("View,Create View,character_set_client,collation_connection", vec![row])
