@@ -5,10 +5,13 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use sql_types::work::report;
 use sql_types::{Charset, Comparator, Function, Type, Value};
 
 use crate::bind::with_stack;
 use crate::plan::{Node, Rows};
+
+const VISIT_WORK: usize = 5;
 
 /// An index into the values of a running statement.
 pub(crate) type Slot = usize;
@@ -279,6 +282,7 @@ impl Expr {
 
     /// Visits the slots that the expression reads, also through its subqueries.
     pub fn visit_slots(&self, visit: &mut dyn FnMut(Slot)) {
+        report(VISIT_WORK);
         if let Op::Slot(slot) = self.op {
             visit(slot);
         } else if let Some(subquery) = self.op.subquery() {
@@ -300,6 +304,7 @@ impl Expr {
 
     /// Returns whether both are written alike, as GROUP BY and DISTINCT require.
     pub fn is_same(&self, other: &Expr) -> bool {
+        report(VISIT_WORK);
         if Arc::ptr_eq(&self.0, &other.0) {
             return true;
         }

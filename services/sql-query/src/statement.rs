@@ -5,6 +5,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use resources::compute;
+use resources::memory::charge;
+use sql_types::work::spend;
 use sql_types::{Context, Error, Level, Result, SqlMode, Type, Value};
 use sqlparser::ast::SetExpr;
 
@@ -17,6 +20,8 @@ use crate::schema::Table;
 use crate::session::{Environment, Outcome, ResultColumn, RowSink, Session};
 use crate::syntax::statement::{Body, Explain, Syntax, parse_expression, parse_statement};
 use crate::write::{ChangePlan, InsertPlan, OnDuplicate, TableWriter};
+
+const LARGE_ROW_BYTES: usize = 64 << 10;
 
 /// Parses a query, INSERT, REPLACE, UPDATE, DELETE or DO, or the EXPLAIN of one.
 pub fn parse(sql: &[u8], mode: SqlMode) -> Result<Statement> {
@@ -124,6 +129,8 @@ impl Statement {
     ) -> Result<Plan> {
         let mut bindings = Bindings::new(parameter_types(parameters, cx), self.0.assigns);
         let action = with_stack(|| self.bind(session, cx, &mut bindings))?;
+        // An interrupted planner has cut its search short, and that plan must not be kept.
+        spend(0)?;
         if self.0.explain == Some(Explain::Analyze) && !matches!(action, Action::Query(_)) {
             return Err(Error::unsupported("EXPLAIN ANALYZE of a statement that is not a query"));
         }
@@ -322,10 +329,14 @@ impl Query {
         let (mut cursor, mut found) = (Cursor::new(&self.rows.node), 0);
         let end = offset.saturating_add(count);
         while (found < end || self.counted.is_some()) && cursor.next(run).await? {
-            if (offset..end).contains(&found)
-                && sink.push(&run.evaluate_all(&self.rows.outputs).await?)?
-            {
-                sink.flush().await?;
+            if (offset..end).contains(&found) {
+                let row = run.evaluate_all(&self.rows.outputs).await?;
+                // The sink copies the row.
+                let bytes: usize = row.iter().map(Value::string_bytes).sum();
+                let _charge = (bytes > LARGE_ROW_BYTES).then(|| charge(bytes)).transpose()?;
+                if compute::run(bytes, || sink.push(&row))?? {
+                    sink.flush().await?;
+                }
             }
             found += 1;
         }

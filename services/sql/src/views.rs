@@ -132,14 +132,18 @@ impl sql_query::Session for Planner<'_> {
 /// Expands the views that an earlier release has stored, before `edit` changes what they name. A
 /// view that cannot be expanded now, as when its table is missing, stays as it is.
 pub fn expand_stored(session: &Session, edit: &mut Edit) -> Result<()> {
-    let expand = |object: &Object| match object {
-        Object::View(stored) if !stored.view.expanded => {
+    let mut views = Vec::new();
+    for object in edit.catalog().objects.values() {
+        if let Object::View(stored) = object
+            && !stored.view.expanded
+        {
             let expand = sql_query::expand_stored_view;
-            let view = expanded_view(session, edit.catalog(), &stored.view, expand).ok()?;
-            Some(StoredView { view, ..StoredView::clone(stored) })
+            match expanded_view(session, edit.catalog(), &stored.view, expand) {
+                Ok(view) => views.push(StoredView { view, ..StoredView::clone(stored) }),
+                Err(error) if error.is_interruption() => return Err(error),
+                Err(_) => {}
+            }
         }
-        _ => None,
-    };
-    let views: Vec<_> = edit.catalog().objects.values().filter_map(expand).collect();
+    }
     views.into_iter().try_for_each(|view| edit.put(Record::View(view)))
 }

@@ -109,6 +109,7 @@ impl<'a> Binder<'a> {
 
     /// Binds a call of a function or operator of `sql_types`.
     pub(super) fn function(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        sql_types::work::spend(100 * args.len())?;
         self.record(name, &args);
         let args = self.convertible(name, unmix(name, args)?)?;
         let arguments = args

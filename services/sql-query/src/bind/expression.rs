@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_types::work::spend;
 use sql_types::{Cast, Collation, Context, Error, Function, Kind, Result, Type};
 use sqlparser::ast::{self, CaseWhen};
 
@@ -13,9 +14,11 @@ use crate::syntax::{DEPTH_MAX, too_deep};
 /// Merged views and aliases can make an expression larger than the parser saw it.
 const HEIGHT_MAX: usize = DEPTH_MAX + 64;
 const SIZE_MAX: usize = 1 << 22;
+const BIND_WORK: usize = 300;
 
 impl<'a> Binder<'a> {
     pub(super) fn expression(&mut self, expr: &'a ast::Expr) -> Result<Expr> {
+        spend(BIND_WORK)?;
         let bound = match expr {
             ast::Expr::Value(literal) => return self.literal(&literal.value),
             _ => with_stack(|| self.compound(expr))?,

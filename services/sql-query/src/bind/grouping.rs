@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use sql_types::work::spend;
 use sql_types::{Error, Result, SqlMode, Type};
 
 use super::Binder;
@@ -65,6 +66,7 @@ impl Binder<'_> {
             bits.map_err(|error| failure = Some(error)).ok()
         };
         for expr in later_exprs(block) {
+            spend(1)?;
             *expr = expr.rewrite(&mut replace);
         }
         failure.map_or(Ok(()), Err)
@@ -100,6 +102,7 @@ fn check_groups(block: &Block, rollup: bool, fields: &[Field]) -> Result<()> {
     let mut known: BTreeSet<Slot> = grouping.keys.iter().filter_map(Expr::as_slot).collect();
     if !rollup {
         loop {
+            spend(1)?;
             let count = known.len();
             add_determined(&block.from, &block.from, &[], &mut known);
             if known.len() == count {
@@ -120,6 +123,7 @@ fn check_groups(block: &Block, rollup: bool, fields: &[Field]) -> Result<()> {
     ];
     for (clause, exprs) in clauses {
         for (number, expr) in (1..).zip(exprs) {
+            spend(1)?;
             let Some(slot) = free_slot(expr, &grouping.keys, &is_free) else { continue };
             let column = describe(slot, fields);
             let mode = "this is incompatible with sql_mode=only_full_group_by";
@@ -155,6 +159,7 @@ fn check_distinct(block: &Block, fields: &[Field]) -> Result<()> {
     let is_aggregate = |slot| calls.clone().any(|call| call.slot == slot);
     for (number, key) in (1..).zip(&block.order) {
         let is_free = |slot| block.from.owns(slot) || is_aggregate(slot);
+        spend(1)?;
         let Some(slot) = free_slot(&key.expr, &items, &is_free) else { continue };
         let (code, what) = match is_aggregate(slot) {
             true => (3066, "contains aggregate function".to_owned()),

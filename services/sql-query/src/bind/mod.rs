@@ -49,11 +49,13 @@ pub(crate) use scope::Clause;
 pub use variables::variable_content;
 pub(crate) use variables::without_padding;
 pub use view::{expand_stored_view, expand_view, restate_view};
+pub(crate) use write::bulk_rows;
 
 /// Limits on what views and common table expressions can expand to.
 const QUERY_DEPTH_MAX: usize = 63;
 const QUERIES_MAX: usize = 20_000;
 const SLOTS_MAX: usize = 1 << 20;
+const QUERY_WORK: usize = 2000;
 
 /// What all binders of one statement share. Each view has a binder of its own.
 #[derive(Default)]
@@ -216,6 +218,7 @@ impl<'a> Binder<'a> {
             return Err(Error::new(1473, "Too high level of nesting for select"));
         }
         self.bindings.query_count += 1;
+        sql_types::work::spend(QUERY_WORK)?;
         if self.bindings.query_count > QUERIES_MAX {
             return Err(too_deep("queries, counting those of views", QUERIES_MAX));
         }

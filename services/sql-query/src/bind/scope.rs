@@ -189,6 +189,7 @@ impl<'a> Binder<'a> {
         for depth in (0..self.scopes.len()).rev() {
             let innermost = depth + 1 == self.scopes.len();
             let scope = &self.scopes[depth];
+            sql_types::work::spend(10 * (scope.fields.len() + scope.items.len()))?;
             let hidden =
                 |field: &Field| scope.hidden_alias(field).filter(|_| innermost && bare.is_some());
             let mut item = match resolve(scope, &path, innermost)? {

@@ -56,6 +56,7 @@ pub fn expand_stored_view(view: &View, session: &mut dyn Session) -> Result<Stri
     let query = parse_query(repaired.as_bytes(), SqlMode::default());
     match query.and_then(|query| bind_alone(view, &query, session)) {
         Ok((items, _)) if has_names(&items, &view.columns) => Ok(repaired),
+        Err(error) if error.is_interruption() => Err(error),
         // The widths go on differing, so no later change can pair the columns by position.
         _ if items.len() != view.columns.len() => Ok(plain),
         _ => Err(view.invalid()),

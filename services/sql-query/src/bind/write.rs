@@ -3,18 +3,19 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use sql_types::{Error, Kind, Result, Type};
+use resources::memory::Charge;
+use sql_types::{Context, Error, Kind, Result, SqlMode, Type};
 use sqlparser::ast;
 
-use super::Binder;
 use super::scope::{Clause, Field, Scope, names};
 use super::select::Tail;
+use super::{Binder, Bindings};
 use crate::expr::{Expr, Slot, slots_of};
 use crate::plan::logical::{Block, Item, Joined, SourceKind};
 use crate::plan::{Lock, OnConflict, Strength, plan_block};
 use crate::schema::{Table, TableName};
 use crate::session::Privilege;
-use crate::syntax::statement::{Action, Change, Insert, InsertSource, Path};
+use crate::syntax::statement::{Action, Change, Insert, InsertSource, Path, parse_rows};
 use crate::syntax::tree::{self, as_call};
 use crate::write::{
     Assignment, ChangePlan, ChangeTarget, InsertPlan, NewRows, OnDuplicate, TableWriter, Upsert,
@@ -63,7 +64,7 @@ impl<'a> Binder<'a> {
             InsertSource::Rows(rows) => {
                 self.targets = vec![(target.table.id, name.name.clone())];
                 self.inserts_one_row = rows.len() == 1;
-                let rows = self.insert_rows(rows, &columns, &target, insert.columns.is_some())?;
+                let rows = self.insert_rows(insert, rows, &columns, &target)?;
                 self.add_new_row(insert, &columns, &existing, &target)?;
                 (rows, self.upsert(insert, &target, existing, Vec::new())?)
             }
@@ -117,12 +118,12 @@ impl<'a> Binder<'a> {
 
     fn insert_rows(
         &mut self,
+        insert: &Insert,
         rows: &'a [Vec<ast::Expr>],
         columns: &[usize],
         target: &Written,
-        listed: bool,
     ) -> Result<NewRows> {
-        let all_defaults = !listed && rows.iter().all(Vec::is_empty);
+        let all_defaults = insert.columns.is_none() && rows.iter().all(Vec::is_empty);
         let mut bound = Vec::with_capacity(rows.len());
         for (number, row) in (1..).zip(rows) {
             if row.len() != columns.len() && !all_defaults {
@@ -132,8 +133,14 @@ impl<'a> Binder<'a> {
                 row.iter().zip(columns).map(|(value, &at)| self.assigned(value, target, at));
             bound.push(values.collect::<Result<Vec<_>>>()?);
         }
+        if let (Some(bulk), Some(_)) = (&insert.bulk, &self.bindings.seen) {
+            for chunk in bulk.chunks() {
+                bulk_rows(chunk, bulk.mode, &target.table, columns, self.cx, self.bindings)?;
+            }
+        }
         let reads_row = self.bindings.slots.used_in(target.slots.clone()).next().is_some();
-        Ok(NewRows::Values { rows: bound, row_slot: reads_row.then_some(target.slots.start) })
+        let row_slot = reads_row.then_some(target.slots.start);
+        Ok(NewRows::Values { rows: bound, bulk: insert.bulk.clone(), row_slot })
     }
 
     fn insert_select(
@@ -406,6 +413,26 @@ fn assigned_field<'s>(scope: &'s Scope, path: &Path) -> Result<&'s Field> {
 fn assigned_slot(scope: &Scope, path: &Path) -> Result<Slot> {
     let Item { expr, name, .. } = &assigned_field(scope, path)?.item;
     expr.as_slot().ok_or_else(|| Error::new(1348, format!("Column '{name}' is not updatable")))
+}
+
+/// Parses and binds a chunk of the rows that a long INSERT has kept as text.
+pub(crate) fn bulk_rows(
+    chunk: &[u8],
+    mode: SqlMode,
+    table: &Arc<Table>,
+    columns: &[usize],
+    cx: &Context,
+    bindings: &mut Bindings,
+) -> Result<(Vec<Vec<Option<Expr>>>, Charge)> {
+    let (rows, charge) = parse_rows(chunk, mode)?;
+    let (mut binder, mut bound) = (Binder::new(None, cx, bindings), Vec::new());
+    let target = Written { table: table.clone(), slots: 0..0 };
+    for row in &rows {
+        let values =
+            row.iter().zip(columns).map(|(value, &at)| binder.assigned(value, &target, at));
+        bound.push(values.collect::<Result<_>>()?);
+    }
+    Ok((bound, charge))
 }
 
 /// Unlike a bit literal, a BIT value is stored as a number, except into TEXT and BLOB.

@@ -6,7 +6,7 @@
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
-use sql_types::{Accumulator, Result, Value, key};
+use sql_types::{Accumulator, Result, Value, key, work};
 
 use super::memory::{Reservation, row_bytes};
 use super::simple::Replay;
@@ -88,7 +88,7 @@ impl Group {
                     run.pause().await?;
                 }
             }
-            state.pending.sort_by(|a, b| a.0.cmp(&b.0));
+            work::sort_by(&mut state.pending, |a, b| a.0.cmp(&b.0))?;
             state.pending.iter().try_for_each(|(_, args)| state.accumulator.add(args, run.cx))?;
             run.slots[call.slot] = state.accumulator.finish(run.cx)?;
         }
@@ -116,7 +116,7 @@ async fn add_row(calls: &[AggregateCall], groups: &mut [Group], run: &mut Run<'_
                 continue;
             }
             for (value, arg) in args.iter().zip(&call.args) {
-                key::encode(value, &arg.ty, false, None, &mut identity);
+                key::try_encode(value, &arg.ty, false, &mut identity)?;
             }
             if call.name == "count" {
                 args.truncate(1);
@@ -129,6 +129,7 @@ async fn add_row(calls: &[AggregateCall], groups: &mut [Group], run: &mut Run<'_
         };
         for Group { states, reservation, .. } in &mut *groups {
             let state = &mut states[at];
+            work::spend(10 + identity.len())?;
             if call.distinct {
                 if state.seen.contains(&identity) {
                     continue;
@@ -213,7 +214,7 @@ impl<'p> AggregateCursor<'p> {
         while self.input.next(run).await? {
             if self.open.is_empty() || !grouping.keys.is_empty() {
                 let values = run.evaluate_all(&grouping.keys).await?;
-                self.enter_group(&values, run);
+                self.enter_group(&values, run)?;
             }
             add_row(&grouping.calls, &mut self.open, run).await?;
             if !self.finished.is_empty() {
@@ -231,14 +232,13 @@ impl<'p> AggregateCursor<'p> {
     }
 
     /// Finishes the open groups to which a row with these keys does not belong, and opens its own.
-    fn enter_group(&mut self, values: &[Value], run: &Run<'_>) {
+    fn enter_group(&mut self, values: &[Value], run: &Run<'_>) -> Result<()> {
         let grouping = &self.plan.grouping;
         let keys = values.iter().zip(&grouping.keys).map(|(value, expr)| {
             let mut bytes = Vec::new();
-            key::encode(value, &expr.ty, false, None, &mut bytes);
-            bytes
+            key::try_encode(value, &expr.ty, false, &mut bytes).map(|()| bytes)
         });
-        let keys: Vec<Vec<u8>> = keys.collect();
+        let keys: Vec<Vec<u8>> = keys.collect::<Result<_>>()?;
         let same = keys.iter().zip(&self.open_keys).take_while(|(a, b)| a == b).count();
         let (kept, count) = match grouping.rollup {
             Some(_) => (same + 1, keys.len() + 1),
@@ -246,8 +246,16 @@ impl<'p> AggregateCursor<'p> {
         };
         let kept = kept.min(self.open.len());
         self.finished.extend(self.open.drain(kept..).rev());
-        self.open.extend((kept..count).map(|level| Group::new(self.plan, &values[..level], run)));
+        for level in kept..count {
+            let mut group = Group::new(self.plan, &values[..level], run);
+            if grouping.rollup.is_some() {
+                // Each level has a group, and each of those has the keys before it.
+                group.reservation.require(group.bytes(&[]) + level * size_of::<Value>(), USER)?;
+            }
+            self.open.push(group);
+        }
         self.open_keys = keys;
+        Ok(())
     }
 }
 

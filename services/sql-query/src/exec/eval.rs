@@ -5,9 +5,10 @@
 //! evaluated (`Lazy`) and what is done with them (`apply`).
 
 use futures_util::future::BoxFuture;
+use sql_types::work::spend;
 use sql_types::{Context, Error, Result, Type, Value, convert, recode, store};
 
-use super::Run;
+use super::{Run, VALUE_WORK};
 use crate::bind::{check_charset, variable_content, without_padding};
 use crate::expr::{Expr, Op};
 
@@ -17,16 +18,52 @@ impl Run<'_> {
     }
 
     pub async fn evaluate_all(&mut self, exprs: &[Expr]) -> Result<Vec<Value>> {
-        let mut values = Vec::with_capacity(exprs.len());
+        let (mut values, mut bytes) = (Vec::with_capacity(exprs.len()), 0);
         for expr in exprs {
-            values.push(self.evaluate(expr).await?);
+            let value = self.evaluate(expr).await?;
+            self.add_value(&value, &mut bytes)?;
+            values.push(value);
         }
         Ok(values)
     }
 
+    /// Counts a value of a row or of a call's arguments, which are all held at once.
+    fn add_value(&self, value: &Value, bytes: &mut usize) -> Result<()> {
+        let size = value.size();
+        *bytes += size;
+        let limit = self.settings.memory_bytes_max.max(2 * self.cx.max_allowed_packet);
+        if *bytes > limit {
+            return Err(Error::capacity(limit, "one row or the arguments of one call"));
+        }
+        spend(VALUE_WORK + size / 8)
+    }
+
+    /// Adds an argument of a call. Returns the call's result if it is too long already.
+    fn add_argument(
+        &self,
+        call: &Expr,
+        value: Value,
+        arguments: &mut Arguments,
+    ) -> Result<Option<Value>> {
+        let is_string = value.string_bytes() > 0;
+        arguments.string_bytes += value.string_bytes();
+        arguments.values.push(value);
+        if let Op::Call(_, function) = &call.op
+            && is_string
+            && arguments.string_bytes > self.cx.max_allowed_packet
+            && let Some(result) = function.overflow(&arguments.values, self.cx)
+        {
+            return result.map(Some);
+        }
+        let Arguments { values, bytes, .. } = arguments;
+        self.add_value(&values[values.len() - 1], bytes).map(|()| None)
+    }
+
     /// Returns whether a condition is true, rather than false or NULL.
     pub async fn holds(&mut self, condition: &Expr) -> Result<bool> {
-        Ok(self.evaluate(condition).await?.truth(self.cx)? == Some(true))
+        let value = self.evaluate(condition).await?;
+        spend(value.string_bytes())?;
+        Ok(value.truth(self.cx)? == Some(true))
     }
 
     /// Evaluates an expression of a table's definition on one of its rows.
@@ -97,11 +134,14 @@ impl Run<'_> {
                 self.apply(expr, &values)
             }
             (_, args) => {
-                let mut values = Vec::with_capacity(args.len());
+                let mut arguments = Arguments::of(expr);
                 for arg in args {
-                    values.push(self.compute(arg)?);
+                    let value = self.compute(arg)?;
+                    if let Some(result) = self.add_argument(expr, value, &mut arguments)? {
+                        return Ok(result);
+                    }
                 }
-                self.apply(expr, &values)
+                self.apply(expr, &arguments.values)
             }
         }
     }
@@ -117,7 +157,14 @@ impl Run<'_> {
                     }
                 }
             }
-            let values = self.evaluate_all(&expr.args).await?;
+            let mut arguments = Arguments::of(expr);
+            for arg in &expr.args {
+                let value = self.evaluate(arg).await?;
+                if let Some(result) = self.add_argument(expr, value, &mut arguments)? {
+                    return Ok(result);
+                }
+            }
+            let values = arguments.values;
             match &expr.op {
                 Op::Session(name) => self.session.call(name, &values).await,
                 op if op.subquery().is_some() => Box::pin(self.subquery_value(expr, &values)).await,
@@ -127,10 +174,13 @@ impl Run<'_> {
     }
 
     fn apply(&mut self, expr: &Expr, values: &[Value]) -> Result<Value> {
+        if let Op::Call(_, function) = &expr.op {
+            return function.call(values, self.cx);
+        }
+        spend(VALUE_WORK + values.first().map_or(0, Value::string_bytes))?;
         let first = || values[0].clone();
         let recoded = || recode(first(), &expr.args[0].ty, &expr.ty);
         match &expr.op {
-            Op::Call(_, function) => function.call(values, self.cx),
             Op::Parameter(at) => Ok(self.parameters[*at].clone()),
             Op::Convert => convert_keeping_bytes(first(), &expr.args[0].ty, &expr.ty, self.cx),
             Op::Store(column) => store(recoded(), &expr.ty, column, 1, self.cx),
@@ -204,6 +254,20 @@ fn convert_keeping_bytes(value: Value, from: &Type, to: &Type, cx: &Context) -> 
     }
 }
 
+/// The arguments of a call that have been evaluated so far.
+struct Arguments {
+    values: Vec<Value>,
+    /// Their memory, and the part of it that is strings.
+    bytes: usize,
+    string_bytes: usize,
+}
+
+impl Arguments {
+    fn of(call: &Expr) -> Arguments {
+        Arguments { values: Vec::with_capacity(call.args.len()), bytes: 0, string_bytes: 0 }
+    }
+}
+
 /// Decides which argument of AND, OR, CASE or COALESCE is evaluated next.
 #[derive(Default)]
 struct Lazy {
@@ -216,6 +280,7 @@ impl Lazy {
     fn take(&mut self, expr: &Expr, value: Value, cx: &Context) -> Result<Option<Value>> {
         let (at, last) = (self.next, self.next + 1 == expr.args.len());
         self.next += 1;
+        spend(VALUE_WORK + value.string_bytes())?;
         match expr.op {
             Op::Coalesce => Ok((last || !value.is_null()).then_some(value)),
             Op::Case if last || at % 2 == 1 => Ok(Some(value)),

@@ -1,9 +1,9 @@
 //! JSON_TABLE. The rows of one document are computed together.
 
-use sql_types::{Error, Json, Kind, Result, Value, store};
+use sql_types::{Error, Json, Kind, Result, Value, store, work};
 
 use super::memory::{Reservation, row_bytes};
-use super::{Advance, Next, Run};
+use super::{Advance, Next, Run, VALUE_WORK};
 use crate::plan::{JsonColumn, JsonContent, JsonRows, JsonTable};
 
 pub(super) struct JsonCursor<'p> {
@@ -60,6 +60,7 @@ impl Expansion<'_> {
                 row[column.slot - self.table.slots.start] =
                     self.value(column, &element, ordinal, run)?;
             }
+            work::spend(VALUE_WORK * row.len())?;
             let count = self.rows.len();
             rows.nested.iter().try_for_each(|nested| self.expand(nested, &element, &row, run))?;
             if self.rows.len() == count {
@@ -90,7 +91,8 @@ impl Expansion<'_> {
             Json::Array(_) | Json::Object(_) => Err(not_scalar(name)),
             scalar => convert(Value::from(scalar)),
         };
-        let fall_back = |fallback: &Option<Value>, error| match fallback {
+        let fall_back = |fallback: &Option<Value>, error: Error| match fallback {
+            _ if error.is_interruption() => Err(error),
             Some(Value::Json(json)) => from_json(Json::clone(json)),
             Some(_) => Ok(Value::Null),
             None => Err(error),

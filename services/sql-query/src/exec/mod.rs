@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use sql_store::Transaction;
+use sql_types::work::{report, spend};
 use sql_types::{Context, Error, Result, Value, key};
 use tokio::time::Instant;
 
@@ -39,6 +40,9 @@ use memory::Memory;
 
 /// After this many rows, a statement checks whether it was cancelled and lets other tasks run.
 const ROWS_BETWEEN_PAUSES: u32 = 512;
+/// The work of passing a row from one operator to the next.
+const ROW_WORK: usize = 100;
+const VALUE_WORK: usize = 10;
 
 /// The state of one running statement.
 pub(crate) struct Run<'a> {
@@ -108,6 +112,7 @@ impl<'a> Run<'a> {
 
     /// Must be called for each row by any loop that does not get its rows from a cursor.
     pub async fn pause(&mut self) -> Result<()> {
+        spend(ROW_WORK)?;
         self.rows_since_pause += 1;
         if self.rows_since_pause >= ROWS_BETWEEN_PAUSES {
             self.rows_since_pause = 0;
@@ -118,10 +123,12 @@ impl<'a> Run<'a> {
     }
 
     pub fn save(&self, slots: &[Slot]) -> Vec<Value> {
+        report(VALUE_WORK * slots.len());
         slots.iter().map(|&slot| self.slots[slot].clone()).collect()
     }
 
     pub fn restore(&mut self, slots: &[Slot], values: impl IntoIterator<Item = Value>) {
+        report(VALUE_WORK * slots.len());
         slots.iter().zip(values).for_each(|(&slot, value)| self.slots[slot] = value);
     }
 
@@ -156,7 +163,7 @@ impl<'a> Run<'a> {
     async fn group_key(&mut self, exprs: &[Expr]) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         for expr in exprs {
-            key::encode(&self.evaluate(expr).await?, &expr.ty, false, None, &mut bytes);
+            key::try_encode(&self.evaluate(expr).await?, &expr.ty, false, &mut bytes)?;
         }
         Ok(bytes)
     }
@@ -164,7 +171,7 @@ impl<'a> Run<'a> {
     async fn sort_key(&mut self, keys: &[SortKey]) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         for SortKey { expr, descending } in keys {
-            key::encode(&self.evaluate(expr).await?, &expr.ty, *descending, None, &mut bytes);
+            key::try_encode(&self.evaluate(expr).await?, &expr.ty, *descending, &mut bytes)?;
         }
         Ok(bytes)
     }

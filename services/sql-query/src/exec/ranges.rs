@@ -1,7 +1,11 @@
 //! Computes the ranges of keys that the probes of a scan stand for.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
+use resources::memory::Charge;
 use sql_store::KeyRange;
+use sql_types::work::{self, spend};
 use sql_types::{Kind, Result, Type, Value, key};
 
 use super::Run;
@@ -11,6 +15,10 @@ use crate::plan::{Bound, Choice, Probe, Scan};
 
 /// Lists for several parts of an index are not combined into more keys than this.
 const COMBINATIONS_MAX: usize = 10_000;
+/// A longer string is not made into a key, which could take many times its memory.
+const PROBE_BYTES_MAX: usize = 64 << 10;
+/// What a span takes beyond its two keys.
+const SPAN_BYTES: usize = 200;
 
 /// Keys of one index.
 pub(super) struct Span {
@@ -20,14 +28,32 @@ pub(super) struct Span {
     pub point: bool,
 }
 
+/// The memory of the spans while they are computed. Most scans have too few to be charged.
+#[derive(Default)]
+struct SpanBytes {
+    uncharged: usize,
+    charge: Option<Charge>,
+}
+
+impl SpanBytes {
+    fn add(&mut self, key: &[u8]) -> Result<()> {
+        let bytes = SPAN_BYTES + 2 * key.len();
+        self.uncharged += bytes;
+        if self.uncharged > 64 * SPAN_BYTES {
+            self.charge.get_or_insert_default().grow(std::mem::take(&mut self.uncharged))?;
+        }
+        spend(bytes)
+    }
+}
+
 /// Returns disjoint spans in the order of their keys.
 pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
-    let mut spans = Vec::new();
+    let (mut spans, mut bytes) = (Vec::new(), SpanBytes::default());
     for probe in &scan.probes {
-        add_spans(&scan.layout, probe, &mut spans, run).await?;
+        add_spans(&scan.layout, probe, &mut spans, &mut bytes, run).await?;
     }
     spans.retain(|span| !span.range.is_empty());
-    spans.sort_by(|a, b| a.range.start.cmp(&b.range.start));
+    work::sort_by(&mut spans, |a, b| a.range.start.cmp(&b.range.start))?;
     spans.dedup_by(|next, kept| {
         let overlaps = kept.range.contains(&next.range.start);
         if overlaps {
@@ -44,6 +70,7 @@ async fn add_spans(
     layout: &Layout,
     probe: &Probe,
     spans: &mut Vec<Span>,
+    bytes: &mut SpanBytes,
     run: &mut Run<'_>,
 ) -> Result<()> {
     let index = &layout.indexes[probe.index];
@@ -56,12 +83,13 @@ async fn add_spans(
         {
             break;
         }
-        let longer = prefixes.iter().flat_map(|(prefix, has_null)| {
-            values.iter().map(move |value| {
-                (extend(layout, prefix, part, value), *has_null || value.is_null())
-            })
-        });
-        prefixes = longer.collect();
+        for (prefix, has_null) in std::mem::take(&mut prefixes) {
+            for value in &values {
+                let key = extend(layout, &prefix, part, value);
+                bytes.add(&key)?;
+                prefixes.push((key, has_null || value.is_null()));
+            }
+        }
         matched += 1;
     }
     let mut bounds = Vec::new();
@@ -70,6 +98,7 @@ async fn add_spans(
             Bound::Lower { value, .. } | Bound::Upper { value, .. } | Bound::Pattern(value) => {
                 match run.evaluate(value).await? {
                     Value::Null => return Ok(()),
+                    value if value.string_bytes() > PROBE_BYTES_MAX => continue,
                     value => value,
                 }
             }
@@ -79,7 +108,9 @@ async fn add_spans(
     }
     for (prefix, has_null) in prefixes {
         let mut range = KeyRange::of_prefix(&prefix);
+        spend(SPAN_BYTES)?;
         for (bound, value) in &bounds {
+            spend(SPAN_BYTES + prefix.len() + value.string_bytes())?;
             narrow(&mut range, layout, &prefix, index.parts[matched], bound, value, run);
         }
         let point = index.unique && matched == index.parts.len() && !has_null;
@@ -116,18 +147,32 @@ async fn choice_values(
             set.complete.concat()
         }
     };
+    if values.iter().any(|value| value.string_bytes() > PROBE_BYTES_MAX) {
+        return Ok(None);
+    }
     let values = values.iter().zip(sources.iter().cycle()).filter(|(value, _)| !value.is_null());
     let ty = &layout.table.columns[part.column].ty;
     if let (Kind::Enum, Some(labels)) = (ty.kind, &ty.labels) {
-        let texts: Vec<Bytes> = values.map(|(value, _)| value.to_bytes(run.cx)).collect();
+        let key = |text: &[u8]| {
+            let mut key = Vec::new();
+            ty.collation.sort_key(text, &mut key);
+            spend(SPAN_BYTES + key.len()).map(|()| key)
+        };
+        let texts = values.map(|(value, _)| key(&value.to_bytes(run.cx)));
+        let (texts, mut equal) = (texts.collect::<Result<HashSet<_>>>()?, Vec::new());
         // An invalid value is stored as number 0, whose text is empty.
-        let labels = (0..).zip([""].into_iter().chain(labels.iter().map(String::as_str)));
-        let equal = labels.filter(|(_, label)| {
-            texts.iter().any(|text| ty.collation.compare(label.as_bytes(), text).is_eq())
-        });
-        return Ok(Some(equal.map(|(number, _)| Value::Enum(number, Bytes::new())).collect()));
+        for (number, label) in (0..).zip([""].into_iter().chain(labels.iter().map(String::as_str)))
+        {
+            if texts.contains(&key(label.as_bytes())?) {
+                equal.push(Value::Enum(number, Bytes::new()));
+            }
+        }
+        return Ok(Some(equal));
     }
-    Ok(values.map(|(value, source)| exact_key(value, source, ty, run)).collect())
+    let keys = values.map(|(value, source)| {
+        spend(SPAN_BYTES + value.string_bytes()).map(|()| exact_key(value, source, ty, run))
+    });
+    keys.collect()
 }
 
 /// Returns the value of the column's type that compares exactly as `value` does, if there is one.

@@ -5,7 +5,8 @@ use std::collections::BinaryHeap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use sql_types::{Result, Value};
+use resources::memory::Charge;
+use sql_types::{Result, Value, work};
 
 use super::memory::{Memory, Reservation, row_bytes};
 use super::spill::{self, SpillFile, SpillReader};
@@ -36,6 +37,7 @@ enum Source {
     Runs {
         readers: Vec<SpillReader>,
         heap: BinaryHeap<Reverse<(Bytes, usize, Bytes)>>,
+        _charge: Charge,
     },
 }
 
@@ -50,7 +52,7 @@ impl Sorter {
         let mut bytes = row_bytes(&key, &values);
         self.rows.push((key, values));
         if self.rows.len() / 2 > self.limit.max(32) {
-            self.sort();
+            self.sort()?;
             self.reservation.release();
             bytes = self.rows.iter().map(|(key, values)| row_bytes(key, values)).sum();
         }
@@ -59,28 +61,33 @@ impl Sorter {
 
     pub fn finish(mut self) -> Result<Sorted> {
         if self.runs.is_empty() {
-            self.sort();
+            self.sort()?;
             let rows = self.rows.into_iter();
             return Ok(Sorted(Source::Memory { rows, _reservation: self.reservation }));
         }
         self.spill()?;
         let (mut readers, mut heap) = (Vec::new(), BinaryHeap::new());
         let file = self.file.expect("there is a run");
+        let mut charge = Charge::default();
         for (at, run) in self.runs.into_iter().enumerate() {
             let mut reader = file.read(run, MERGE_CHUNK_BYTES);
-            heap.extend(reader.next()?.map(|(key, values)| Reverse((key, at, values))));
+            let first = reader.next()?;
+            let bytes = first.as_ref().map_or(0, |(key, values)| key.len() + values.len());
+            charge.grow(bytes.max(MERGE_CHUNK_BYTES))?;
+            heap.extend(first.map(|(key, values)| Reverse((key, at, values))));
             readers.push(reader);
         }
-        Ok(Sorted(Source::Runs { readers, heap }))
+        Ok(Sorted(Source::Runs { readers, heap, _charge: charge }))
     }
 
-    fn sort(&mut self) {
-        self.rows.sort_by(|a, b| a.0.cmp(&b.0));
+    fn sort(&mut self) -> Result<()> {
+        work::sort_by(&mut self.rows, |a, b| a.0.cmp(&b.0))?;
         self.rows.truncate(self.limit);
+        Ok(())
     }
 
     fn spill(&mut self) -> Result<()> {
-        self.sort();
+        self.sort()?;
         let file = match (&mut self.file, &self.reservation.memory.directory) {
             (Some(file), _) => file,
             (none, Some(directory)) => none.insert(SpillFile::create(directory)?),
@@ -99,7 +106,7 @@ impl Sorted {
     pub fn next(&mut self) -> Result<Option<Record>> {
         match &mut self.0 {
             Source::Memory { rows, .. } => Ok(rows.next()),
-            Source::Runs { readers, heap } => {
+            Source::Runs { readers, heap, .. } => {
                 let Some(Reverse((key, at, values))) = heap.pop() else { return Ok(None) };
                 heap.extend(readers[at].next()?.map(|(key, values)| Reverse((key, at, values))));
                 Ok(Some((key, spill::decode(&values)?)))

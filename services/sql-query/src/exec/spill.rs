@@ -10,8 +10,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
+use sql_types::work::spend;
 use sql_types::{Error, Result, Value, row};
 
+const RECORD_WORK: usize = 100;
 const WRITE_BYTES: usize = 256 << 10;
 /// A record is the lengths of its key and of its values, and then both.
 const HEADER_BYTES: usize = 16;
@@ -37,6 +39,7 @@ impl SpillFile {
     pub fn append(&mut self, key: &[u8], values: &[Value]) -> Result<()> {
         let mut encoded = Vec::new();
         row::encode_values(values, &mut encoded);
+        spend(RECORD_WORK + key.len() + encoded.len())?;
         self.buffer.extend((key.len() as u64).to_be_bytes());
         self.buffer.extend((encoded.len() as u64).to_be_bytes());
         self.buffer.extend_from_slice(key);
@@ -72,6 +75,7 @@ impl SpillReader {
         }
         let mut header = self.take(HEADER_BYTES)?;
         let (key_bytes, value_bytes) = (header.get_u64() as usize, header.get_u64() as usize);
+        spend(RECORD_WORK + key_bytes + value_bytes)?;
         Ok(Some((self.take(key_bytes)?, self.take(value_bytes)?)))
     }
 

@@ -5,11 +5,11 @@ use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use sql_types::{Comparator, Context, Error, Result, Value, key};
+use sql_types::{Comparator, Context, Error, Result, Value, key, work};
 
 use super::lookup::{Builder, RowTable};
 use super::memory::{Reservation, row_bytes};
-use super::{Cursor, Run};
+use super::{Cursor, Run, VALUE_WORK};
 use crate::expr::{Comparison, Expr, InList, Op, Subquery};
 
 const USER: &str = "the rows of IN, ANY or ALL";
@@ -35,6 +35,7 @@ impl RowSet {
     fn insert(&mut self, row: Vec<Value>, comparators: &[Comparator], cx: &Context) -> Result<()> {
         let key = set_key(&row, comparators, cx)?;
         let bytes = row_bytes(&key, &row);
+        work::spend(bytes)?;
         if self.keys.insert(key) {
             let partial = row.iter().any(Value::is_null);
             if partial { &mut self.partial } else { &mut self.complete }.push(row);
@@ -76,6 +77,7 @@ impl RowSet {
         let spilled = self.overflow.iter().filter(|_| !hashed).flat_map(|table| table.rows());
         for row in kept.map(|row| Ok(Cow::from(row))).chain(spilled.map(|row| row.map(Cow::from))) {
             let (row, mut outcome) = (row?, Some(true));
+            work::spend(VALUE_WORK * row.len())?;
             for ((a, b), comparator) in left.iter().zip(row.iter()).zip(comparators) {
                 match comparator.compare(a, b, cx)? {
                     Some(order) if comparison.holds(order) => {}

@@ -3,10 +3,10 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use sql_types::{Accumulator, Error, Result, Value};
+use sql_types::{Accumulator, Error, Result, Value, work};
 
 use super::pages::PagedRows;
-use super::{Advance, Cursor, Next, Run};
+use super::{Advance, Cursor, Next, Run, VALUE_WORK};
 use crate::plan::{Edge, Window, WindowCall, WindowFunction};
 
 // A kept row has these two values, then the inputs of each call, and then the saved slots.
@@ -228,6 +228,7 @@ impl Computation<'_> {
                 let edge = &mut self.edges[side];
                 while *edge < rows.len() {
                     let order = comparator.compare(&rows.get(*edge)?[ORDER_VALUE], limit, run.cx);
+                    work::spend(VALUE_WORK)?;
                     // NULL sorts before all values.
                     let order = order.ok().flatten().unwrap_or(Ordering::Less);
                     let order = if self.descending { order.reverse() } else { order };

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use sql_types::work::{report, spend};
 use sql_types::{Kind, Type, key};
 
 use super::logical::Stored;
@@ -17,6 +18,9 @@ const REQUEST_COST: f64 = 2.0;
 const FETCH_COST: f64 = 2.0;
 /// The cost of sorting one row.
 pub(super) const SORT_COST: f64 = 1.0;
+const CONDITION_WORK: usize = 100;
+/// The operands of an OR get probes of their own only if those have no more values than this.
+const UNION_VALUES_MAX: usize = 1 << 22;
 
 /// What is known when a table is read.
 pub(super) struct Request<'a> {
@@ -211,8 +215,18 @@ impl Request<'_> {
 
     /// Returns a probe for each operand of an OR, if all of them can use an index.
     fn union(&self, condition: &Expr, common: &Restrictions) -> Option<Vec<Probe>> {
+        // Each probe has its own copy of the lists in the common restrictions.
+        let listed = common.iter().map(|(_, restriction)| match restriction {
+            Restriction::Equal(Choice::List(values)) => values.len(),
+            _ => 1,
+        });
+        if listed.sum::<usize>() * condition.args.len() > UNION_VALUES_MAX {
+            return None;
+        }
+        report(common.len());
         let mut probes = Vec::new();
         for operand in &condition.args {
+            spend(CONDITION_WORK).ok()?;
             if let Op::Or = operand.op {
                 probes.extend(self.union(operand, common)?);
                 continue;
@@ -230,6 +244,7 @@ impl Request<'_> {
         let mut probe = Probe { index, equal: Vec::new(), bounds: Vec::new() };
         for part in &self.table.layout.indexes[index].parts {
             let all = restrictions.iter().copied().flatten();
+            report(5 * restrictions.iter().map(|some| some.len()).sum::<usize>());
             let own = all.filter(|(column, _)| *column == part.column).map(|(_, own)| own);
             let choices = own.clone().filter_map(|restriction| match restriction {
                 Restriction::Equal(choice) => Some(choice),
@@ -307,7 +322,10 @@ impl Request<'_> {
     }
 
     fn restrict(&self, condition: &Expr, out: &mut Restrictions) {
-        if let Op::And = condition.op {
+        // Any plan will do for a statement that has been interrupted.
+        if spend(CONDITION_WORK).is_err() {
+            return;
+        } else if let Op::And = condition.op {
             return condition.args.iter().for_each(|operand| self.restrict(operand, out));
         }
         if let Some((name, [a, b])) = condition.as_call()

@@ -158,7 +158,9 @@ impl Search<'_> {
     }
 
     fn step(&self, at: usize, placed: Members, outer_rows: f64) -> Step {
-        let Member::Source(source) = &self.members[at] else {
+        // Any plan will do for a statement that has been interrupted.
+        let goes_on = sql_types::work::spend(100 + 5 * self.conditions.len()).is_ok();
+        let (Member::Source(source), true) = (&self.members[at], goes_on) else {
             return Step { cost: outer_rows, rows: 1.0, ordered: false };
         };
         let (conditions, goal) = (self.ready(at, placed), self.goal_at(placed));

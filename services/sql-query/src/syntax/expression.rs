@@ -19,6 +19,7 @@ pub(super) type Parsed<T = Expr> = Result<T, ParserError>;
 
 /// The stack that the parser needs for one level of queries, in a build without optimisation.
 const STACK_BYTES_PER_LEVEL: usize = 256 << 10;
+const PARSE_WORK: usize = 300;
 
 /// MySQL's dialect, for the tokens of [`tokenize`](super::tokenize).
 #[derive(Debug)]
@@ -115,6 +116,7 @@ impl MySql {
         if self.depth.get() > DEPTH_MAX {
             return self.fail(too_deep("levels in an expression", DEPTH_MAX));
         }
+        sql_types::work::spend(PARSE_WORK).or_else(|error| self.fail(error))?;
         let siblings = self.height.replace(0);
         self.depth.set(self.depth.get() + 1);
         let expr = self.with_stack(1, || self.operators(parser, level));

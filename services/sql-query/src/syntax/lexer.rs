@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use resources::memory::Charge;
+use sql_types::work::{report, spend};
 use sql_types::{Error, Result, SqlMode};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Word};
@@ -15,6 +17,9 @@ pub(crate) const SYSTEM_VARIABLE: char = '$';
 
 /// Comments such as `/*!80400 … */` are code up to this version.
 const VERSION: u32 = 80499;
+
+const TOKEN_WORK: usize = 50;
+const TOKEN_BATCH: usize = 8192;
 
 /// Longer operators come before their prefixes.
 static OPERATORS: [(&str, Token); 31] = [
@@ -57,17 +62,88 @@ static OPERATORS: [(&str, Token); 31] = [
 /// byte, and a bit literal a `SingleQuotedRawStringLiteral`. Parameters are numbered from `?0`.
 /// `@name` is one word with the quote style `@`, and `@@name` one with the quote style `$`.
 pub fn tokenize(sql: &[u8], mode: SqlMode) -> Result<Vec<TokenWithSpan>> {
-    let mut lexer = Lexer { sql, mode, at: 0, in_code_comment: false, parameters: 0 };
-    let mut tokens: Vec<TokenWithSpan> = Vec::new();
-    while lexer.skip_space()? {
-        let start = lexer.at;
-        let adjacent = tokens.last().filter(|last| byte_range(last).end == start);
-        let token = lexer.token(adjacent.map(|last| &last.token))?;
-        let location = |offset: usize| Location { line: 1, column: offset as u64 + 1 };
-        tokens.push(TokenWithSpan::new(token, Span::new(location(start), location(lexer.at))));
+    collect(tokens(sql, mode))
+}
+
+/// The same tokens one at a time, which takes no memory. Only a syntax error can end them early.
+pub fn tokens(sql: &[u8], mode: SqlMode) -> Tokens<'_> {
+    let lexer = Lexer { sql, mode, at: 0, in_code_comment: false, parameters: 0 };
+    Tokens { lexer, previous: Previous::Other }
+}
+
+/// The result of [`tokens`].
+pub struct Tokens<'a> {
+    lexer: Lexer<'a>,
+    previous: Previous,
+}
+
+/// The token before, as far as it matters for one that follows without a space.
+#[derive(Clone, Copy, PartialEq)]
+enum Previous {
+    Period,
+    Name,
+    Other,
+}
+
+impl Tokens<'_> {
+    /// Whether the last token lies in `/*! … */`.
+    pub(super) fn is_in_code_comment(&self) -> bool {
+        self.lexer.in_code_comment
     }
-    if lexer.in_code_comment {
-        return Err(syntax_error(sql, sql.len()));
+
+    /// Goes on at an offset between two tokens that are not in a comment.
+    pub(super) fn skip_to(&mut self, offset: usize) {
+        (self.lexer.at, self.previous) = (offset, Previous::Other);
+    }
+
+    fn read(&mut self) -> Result<Option<TokenWithSpan>> {
+        let (end_of_previous, lexer) = (self.lexer.at, &mut self.lexer);
+        if !lexer.skip_space()? {
+            let is_open = lexer.in_code_comment;
+            return if is_open { Err(syntax_error(lexer.sql, lexer.at)) } else { Ok(None) };
+        }
+        let start = lexer.at;
+        let token =
+            lexer.token(if start == end_of_previous { self.previous } else { Previous::Other })?;
+        report(TOKEN_WORK + 2 * (lexer.at - end_of_previous));
+        self.previous = match &token {
+            Token::Period => Previous::Period,
+            Token::Word(word)
+                if lexer.rest().starts_with(b".")
+                    && (word.quote_style.is_some() || !super::is_reserved(&word.value)) =>
+            {
+                Previous::Name
+            }
+            _ => Previous::Other,
+        };
+        let location = |offset: usize| Location { line: 1, column: offset as u64 + 1 };
+        Ok(Some(TokenWithSpan::new(token, Span::new(location(start), location(lexer.at)))))
+    }
+}
+
+impl Iterator for Tokens<'_> {
+    type Item = Result<TokenWithSpan>;
+
+    fn next(&mut self) -> Option<Result<TokenWithSpan>> {
+        let token = self.read();
+        if token.is_err() {
+            (self.lexer.at, self.lexer.in_code_comment) = (self.lexer.sql.len(), false);
+        }
+        token.transpose()
+    }
+}
+
+/// Keeps tokens. If they are many, that can be interrupted and must fit the node's budget.
+pub(super) fn collect(
+    source: impl Iterator<Item = Result<TokenWithSpan>>,
+) -> Result<Vec<TokenWithSpan>> {
+    let (mut tokens, mut charge) = (Vec::new(), None::<Charge>);
+    for token in source {
+        tokens.push(token?);
+        if tokens.len() % TOKEN_BATCH == 0 {
+            spend(0)?;
+            charge.get_or_insert_default().grow(TOKEN_BATCH * 2 * size_of::<TokenWithSpan>())?;
+        }
     }
     Ok(tokens)
 }
@@ -163,12 +239,9 @@ impl<'a> Lexer<'a> {
         Ok(())
     }
 
-    /// `previous` is the token before, if no space lies between.
-    fn token(&mut self, previous: Option<&Token>) -> Result<Token> {
-        let after_name = matches!(previous, Some(Token::Word(word))
-            if word.quote_style.is_some() || !super::is_reserved(&word.value));
+    fn token(&mut self, previous: Previous) -> Result<Token> {
         match self.rest() {
-            [byte, ..] if previous == Some(&Token::Period) && is_name_byte(*byte) => {
+            [byte, ..] if previous == Previous::Period && is_name_byte(*byte) => {
                 let name = self.take_while(is_name_byte);
                 self.quoted_word(name.to_vec(), '`')
             }
@@ -188,7 +261,7 @@ impl<'a> Lexer<'a> {
                 Ok(Token::Placeholder(format!("?{}", self.parameters - 1)))
             }
             [b'0'..=b'9', ..] => self.number_or_word(),
-            [b'.', b'0'..=b'9', ..] if !after_name => self.number_or_word(),
+            [b'.', b'0'..=b'9', ..] if previous != Previous::Name => self.number_or_word(),
             [b'$', b'$', ..] => Err(syntax_error(self.sql, self.at)),
             [byte, ..] if is_name_byte(*byte) => self.word(),
             rest => {

@@ -7,6 +7,7 @@
 //!
 //! Every kind of nesting is bounded, so that no statement can overflow the stack.
 
+pub(crate) mod bulk;
 mod calls;
 mod clauses;
 mod expression;
@@ -22,7 +23,7 @@ pub(crate) mod tree;
 use sql_types::Error;
 
 pub use expression::MySql;
-pub use lexer::{byte_range, string_bytes, tokenize};
+pub use lexer::{Tokens, byte_range, string_bytes, tokenize, tokens};
 pub use portable::portable;
 pub use reserved::is_reserved;
 pub use transcode::{ascii_outline, transcode};

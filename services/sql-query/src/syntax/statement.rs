@@ -1,15 +1,28 @@
 //! The statements that read and change rows.
 
+use std::ops::Range;
+use std::sync::Arc;
+
+use resources::compute;
+use resources::memory::{self, Charge};
 use sql_types::{Error, Result, SqlMode};
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{Expr, Ident, OrderByExpr, Query, TableWithJoins, With};
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::Token;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::bulk::BulkRows;
 use super::clauses::Found;
 use super::expression::{Parsed, eat, expect, is_name, starts_query, unexpected};
-use super::lexer::is_word;
-use super::{DEPTH_MAX, MySql, clauses, syntax_error, tokenize, too_deep};
+use super::lexer::{self, byte_range, is_word};
+use super::{DEPTH_MAX, MySql, clauses, syntax_error, too_deep};
+
+/// The memory for one token while a statement is parsed, and in the syntax tree and the plan.
+const PARSING_BYTES: usize = 768;
+const PARSED_BYTES: usize = 400;
+/// How many copies of a long literal there are at once.
+const LITERAL_COPIES: usize = 3;
+const TOKEN_WORK: usize = 100;
 
 /// A name with its qualifiers, such as `database.table.column`.
 pub(crate) type Path = Vec<Ident>;
@@ -24,6 +37,7 @@ pub(crate) struct Syntax {
     /// Whether it contains `:=`, so that user variables may change while it runs.
     pub assigns: bool,
     pub time_limit: Option<std::time::Duration>,
+    _charge: Charge,
 }
 
 pub(crate) enum Body {
@@ -48,6 +62,8 @@ pub(crate) struct Insert {
     pub ignore: bool,
     pub columns: Option<Vec<Path>>,
     pub source: InsertSource,
+    /// The rows after those of `source`.
+    pub bulk: Option<Arc<BulkRows>>,
     /// `AS new (a, b)`.
     pub alias: Option<(Ident, Vec<Path>)>,
     /// ON DUPLICATE KEY UPDATE.
@@ -77,14 +93,30 @@ pub(crate) enum Action {
 }
 
 pub(crate) fn parse_statement(sql: &[u8], mode: SqlMode) -> Result<Syntax> {
-    let ((explain, body), Found { into, parameter_count, assigns, time_limit, .. }) =
-        parse_all(sql, mode, |dialect, parser| {
+    let bulk = BulkRows::find(sql, mode)?;
+    let skipped = bulk.as_ref().map_or(0..0, |rows| rows.place.clone());
+    let ((explain, mut body), Found { into, parameter_count, assigns, time_limit, .. }, _charge) =
+        parse_around(sql, skipped, mode, |dialect, parser| {
             Ok((explain(dialect, parser)?, body(dialect, parser)?))
         })?;
+    if let Some(bulk) = bulk {
+        match &mut body {
+            Body::Insert(insert) if matches!(insert.source, InsertSource::Rows(_)) => {
+                insert.bulk = Some(Arc::new(bulk));
+            }
+            // A table was named VALUES, without quotes.
+            _ => return Err(syntax_error(sql, bulk.place.start)),
+        }
+    }
     if !into.is_empty() && !matches!(body, Body::Query(_)) {
         return Err(Error::syntax("INTO is allowed only in the outermost SELECT"));
     }
-    Ok(Syntax { body, explain, into, parameter_count, assigns, time_limit })
+    Ok(Syntax { body, explain, into, parameter_count, assigns, time_limit, _charge })
+}
+
+/// Parses a chunk of [`BulkRows`].
+pub(crate) fn parse_rows(sql: &[u8], mode: SqlMode) -> Result<(Vec<Vec<Expr>>, Charge)> {
+    parse_all(sql, mode, rows).map(|(rows, _, charge)| (rows, charge))
 }
 
 pub(crate) fn parse_query(sql: &[u8], mode: SqlMode) -> Result<Box<Query>> {
@@ -95,13 +127,48 @@ pub(crate) fn parse_expression(sql: &[u8], mode: SqlMode) -> Result<Expr> {
     Ok(parse_all(sql, mode, |dialect, parser| dialect.expression(parser))?.0)
 }
 
-/// Parses all of `sql`. Also returns what the pass over its tokens found.
+/// Parses all of `sql`. Also returns what the pass over its tokens found, and the charge for
+/// the result.
 fn parse_all<T>(
     sql: &[u8],
     mode: SqlMode,
     parse: impl FnOnce(&MySql, &mut Parser) -> Parsed<T>,
+) -> Result<(T, Found, Charge)> {
+    parse_around(sql, 0..0, mode, parse)
+}
+
+/// The same without the `skipped` bytes, which begin at the end of a token.
+fn parse_around<T>(
+    sql: &[u8],
+    skipped: Range<usize>,
+    mode: SqlMode,
+    parse: impl FnOnce(&MySql, &mut Parser) -> Parsed<T>,
+) -> Result<(T, Found, Charge)> {
+    let text_bytes = sql.len() - skipped.len();
+    let mut charge = memory::charge(LITERAL_COPIES * text_bytes)?;
+    let mut source = lexer::tokens(sql, mode);
+    let source = std::iter::from_fn(|| {
+        let token = source.next()?;
+        if token.as_ref().is_ok_and(|token| byte_range(token).end == skipped.start) {
+            source.skip_to(skipped.end);
+        }
+        Some(token)
+    });
+    let tokens = compute::run(text_bytes, || lexer::collect(source))??;
+    let count = tokens.len();
+    charge.grow(PARSING_BYTES * count)?;
+    let (parsed, found) =
+        compute::run(TOKEN_WORK * count + text_bytes, || parse_tokens(sql, tokens, mode, parse))??;
+    charge.shrink((PARSING_BYTES - PARSED_BYTES) * count + text_bytes);
+    Ok((parsed, found, charge))
+}
+
+fn parse_tokens<T>(
+    sql: &[u8],
+    tokens: Vec<TokenWithSpan>,
+    mode: SqlMode,
+    parse: impl FnOnce(&MySql, &mut Parser) -> Parsed<T>,
 ) -> Result<(T, Found)> {
-    let tokens = tokenize(sql, mode)?;
     let time_limit = super::hints::time_limit(sql, &tokens);
     let (tokens, mut found) = clauses::prepare(tokens)?;
     found.time_limit = time_limit;
@@ -199,10 +266,7 @@ fn insert(dialect: &MySql, parser: &mut Parser, replace: bool) -> Parsed<Insert>
         columns = Some(names);
         InsertSource::Rows(vec![values])
     } else if eat(parser, "VALUES") || eat(parser, "VALUE") {
-        InsertSource::Rows(parser.parse_comma_separated(|parser| {
-            eat(parser, "ROW");
-            parenthesized(parser, |parser| dialect.expression(parser))
-        })?)
+        InsertSource::Rows(rows(dialect, parser)?)
     } else {
         InsertSource::Query(parser.parse_query()?)
     };
@@ -217,7 +281,14 @@ fn insert(dialect: &MySql, parser: &mut Parser, replace: bool) -> Parsed<Insert>
         ["DUPLICATE", "KEY", "UPDATE"].into_iter().try_for_each(|word| expect(parser, word))?;
         updates = assignments(dialect, parser)?;
     }
-    Ok(Insert { table, replace, ignore, columns, source, alias, updates })
+    Ok(Insert { table, replace, ignore, columns, source, bulk: None, alias, updates })
+}
+
+fn rows(dialect: &MySql, parser: &mut Parser) -> Parsed<Vec<Vec<Expr>>> {
+    parser.parse_comma_separated(|parser| {
+        eat(parser, "ROW");
+        parenthesized(parser, |parser| dialect.expression(parser))
+    })
 }
 
 fn change(

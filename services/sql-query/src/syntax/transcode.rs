@@ -6,7 +6,7 @@ use sql_types::{Charset, SqlMode};
 use sqlparser::tokenizer::{Token, Word};
 
 use super::lexer::is_word;
-use super::{byte_range, tokenize};
+use super::{byte_range, tokens};
 
 /// Converts one statement of a client in `charset`. Strings that MySQL takes as bytes stay as they
 /// are: those after an introducer such as `_binary`, the ids of XA, the file name and the
@@ -15,17 +15,18 @@ pub fn transcode(sql: &[u8], charset: Charset, is_binary: bool, mode: SqlMode) -
     if charset != Charset::Latin1 || sql.is_ascii() {
         return Cow::Borrowed(sql);
     }
-    // A statement that has no tokens fails when it is parsed.
-    let tokens = tokenize(&ascii_outline(sql), mode).unwrap_or_default();
-    let begins_with = |word| tokens.first().is_some_and(|first| is_word(&first.token, word));
+    // A statement that has an invalid token fails when it is parsed.
+    let outline = ascii_outline(sql);
+    let mut tokens = tokens(&outline, mode).map_while(Result::ok).peekable();
+    let mut begins_with = |word| tokens.peek().is_some_and(|first| is_word(&first.token, word));
     let (keeps_all, is_load) = (is_binary || begins_with("XA"), begins_with("LOAD"));
     let (mut text, mut copied, mut keeps_next) = (Vec::new(), 0, false);
-    for token in &tokens {
+    for token in tokens {
         if !matches!(token.token, Token::SingleQuotedString(_)) {
             keeps_next = is_introducer(&token.token)
                 || is_load && (is_word(&token.token, "BY") || is_word(&token.token, "INFILE"));
         } else if keeps_all || keeps_next {
-            let range = byte_range(token);
+            let range = byte_range(&token);
             text.extend_from_slice(&charset.decode(&sql[copied..range.start]));
             copied = range.end;
             text.extend_from_slice(&sql[range]);

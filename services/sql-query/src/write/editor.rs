@@ -8,6 +8,7 @@ use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use resources::memory::Charge;
 use sql_store::{Isolation, Mode, View, Wait};
 use sql_types::{Error, Result, Value};
 
@@ -17,6 +18,9 @@ use crate::errors::store_error;
 use crate::exec::Run;
 use crate::layout::{Entry, PRIMARY};
 use crate::schema::IndexState;
+
+/// What a write takes in a transaction beyond its key and value.
+const ENTRY_BYTES: usize = 160;
 
 /// A row with its index entries.
 pub(super) struct Image {
@@ -109,12 +113,21 @@ pub(super) struct Editor<'w> {
     pub childless: HashSet<Bytes>,
     /// Rows that differ from their version in the transaction's snapshot.
     newer: HashSet<Bytes>,
+    /// For what it has added to the transaction.
+    written: Charge,
 }
 
 impl<'w> Editor<'w> {
     pub fn new(writer: &'w TableWriter) -> Editor<'w> {
         let (parents, childless, newer) = Default::default();
-        Editor { writer, known: HashMap::new(), parents, childless, newer }
+        Editor {
+            writer,
+            written: Charge::default(),
+            known: HashMap::new(),
+            parents,
+            childless,
+            newer,
+        }
     }
 
     /// Takes the locks and reads the keys that the changes will need, in few requests.
@@ -365,6 +378,9 @@ impl<'w> Editor<'w> {
     }
 
     fn set(&mut self, key: &Bytes, value: Option<Bytes>, run: &Run<'_>) -> Result<()> {
+        let bytes = ENTRY_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len);
+        sql_types::work::spend(bytes)?;
+        self.written.grow(bytes)?;
         if let Some(known) = self.known.get_mut(key) {
             known.clone_from(&value);
         }

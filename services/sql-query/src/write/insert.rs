@@ -1,6 +1,7 @@
 //! Runs INSERT and REPLACE.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_types::{Result, Value};
@@ -9,6 +10,7 @@ use super::editor::{Change, Editor, Image};
 use super::ids::Ids;
 use super::values::{Place, forgive};
 use super::{Assignment, BATCH_ROWS, OWN, OnDuplicate, TableWriter, Target};
+use crate::bind::{Bindings, bulk_rows};
 use crate::errors::store_error;
 use crate::exec::sorter::Sorter;
 use crate::exec::{Cursor, Run};
@@ -16,6 +18,7 @@ use crate::expr::{Expr, Slot};
 use crate::layout::row_id_counter;
 use crate::plan::Rows;
 use crate::session::Outcome;
+use crate::syntax::bulk::BulkRows;
 
 pub(crate) struct InsertPlan {
     pub writer: TableWriter,
@@ -31,6 +34,8 @@ pub(crate) enum NewRows {
     /// from `row_slot` on.
     Values {
         rows: Vec<Vec<Option<Expr>>>,
+        /// Further rows, which are bound while the statement runs.
+        bulk: Option<Arc<BulkRows>>,
         row_slot: Option<Slot>,
     },
     Query(Rows),
@@ -50,8 +55,12 @@ impl InsertPlan {
     pub async fn execute(&self, run: &mut Run<'_>) -> Result<Outcome> {
         let mut inserter = Inserter::new(&self.writer, self.on_duplicate, self.upsert.as_ref());
         let fed = match &self.rows {
-            NewRows::Values { rows, row_slot } => {
-                self.feed_values(&mut inserter, rows, *row_slot, run).await
+            NewRows::Values { rows, bulk: None, row_slot } => {
+                inserter.row_count = Some(rows.len() as u64);
+                self.feed_values(&mut inserter, rows, 1, *row_slot, run).await
+            }
+            NewRows::Values { rows, bulk: Some(bulk), .. } => {
+                Box::pin(self.feed_bulk(&mut inserter, rows, bulk, run)).await
             }
             NewRows::Query(query) => Box::pin(self.feed_query(&mut inserter, query, run)).await,
         };
@@ -66,18 +75,40 @@ impl InsertPlan {
         Ok(outcome)
     }
 
+    async fn feed_bulk(
+        &self,
+        inserter: &mut Inserter<'_>,
+        first: &[Vec<Option<Expr>>],
+        bulk: &BulkRows,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        inserter.row_count = Some((first.len() + bulk.count) as u64);
+        self.feed_values(inserter, first, 1, None, run).await?;
+        let (table, mut number) = (&self.writer.own().layout.table, 1 + first.len() as u64);
+        for chunk in bulk.chunks() {
+            let bindings = &mut Bindings::default();
+            let (rows, _charge) =
+                bulk_rows(chunk, bulk.mode, table, &self.columns, run.cx, bindings)?;
+            self.feed_values(inserter, &rows, number, None, run).await?;
+            number += rows.len() as u64;
+        }
+        Ok(())
+    }
+
+    /// `first_number` is the number of the first of these rows in the statement.
     async fn feed_values(
         &self,
         inserter: &mut Inserter<'_>,
         rows: &[Vec<Option<Expr>>],
+        first_number: u64,
         row_slot: Option<Slot>,
         run: &mut Run<'_>,
     ) -> Result<()> {
         let target = self.writer.own();
         let width = target.table().columns.len();
-        let refuses_null = rows.len() == 1 && self.on_duplicate != OnDuplicate::Ignore;
-        inserter.row_count = Some(rows.len() as u64);
-        for (number, row) in (1..).zip(rows) {
+        let refuses_null =
+            inserter.row_count == Some(1) && self.on_duplicate != OnDuplicate::Ignore;
+        for (number, row) in (first_number..).zip(rows) {
             let (place, mut given) = (Place { number, refuses_null }, vec![None; width]);
             if let Some(first) = row_slot {
                 let defaults = target.table().columns.iter().enumerate().map(|(at, column)| {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use resources::{Interrupt, Request, Resources, compute};
 use sql_types::SqlMode;
 
 use crate::connection::Connection;
@@ -40,6 +41,90 @@ async fn a_cancelled_statement_stops() {
     let mut c = thousand_rows().await;
     c.state.cancelled = true;
     assert_eq!(c.code("SELECT COUNT(*) FROM t a, t b, t c, t d").await, 1317);
+}
+
+fn request(budget_bytes: usize) -> Request {
+    let request =
+        Resources::new(budget_bytes, 1).client("sql", ([127, 0, 0, 1], 1).into()).begin("");
+    request.set_user(b"user");
+    request
+}
+
+#[tokio::test]
+async fn a_killed_request_stops_after_little_work() {
+    let (mut c, request) = (thousand_rows().await, request(1 << 30));
+    request.interrupt(Interrupt::TimedOut);
+    let numbers = Vec::from_iter((0..2000).map(|it| it.to_string())).join(",");
+    for sql in [
+        "SELECT COUNT(*) FROM t a, t b, t c, t d".to_owned(),
+        "SELECT a.id FROM t a, t b ORDER BY a.s, b.n".to_owned(),
+        "SELECT SUM(n) OVER (ROWS 900 PRECEDING) FROM t".to_owned(),
+        "SELECT REPEAT('a', 7000) LIKE CONCAT('%', REPEAT('a_', 2000), 'b%')".to_owned(),
+        format!("SELECT 1 FROM t WHERE id IN ({numbers})"),
+    ] {
+        let before = compute::spent();
+        assert_eq!(request.scope(Box::pin(c.code(&sql))).await, 3024, "{sql:.60}");
+        assert!(compute::spent() - before < 1_000_000, "{sql:.60}");
+    }
+}
+
+#[tokio::test]
+async fn what_a_statement_holds_must_fit_the_budget() {
+    let (mut c, directory) = (thousand_rows().await, tempfile::tempdir().unwrap());
+    let sort = "SELECT id FROM t ORDER BY BINARY CONCAT(n, REPEAT('a', 3000))";
+    let numbers = Vec::from_iter((0..5000).map(|it| it.to_string())).join(",");
+    c.ok("CREATE TABLE wide (id INT PRIMARY KEY, s VARCHAR(2000))").await;
+    for sql in [
+        sort,
+        "SELECT DISTINCT BINARY CONCAT(n, REPEAT('a', 3000)) FROM t",
+        "SELECT JSON_ARRAYAGG(REPEAT('a', 3000)) FROM t",
+        "SELECT GREATEST(SPACE(900000), SPACE(900000), SPACE(900000))",
+        "SELECT JSON_VALID(CONCAT('[', REPEAT('1,', 100000), '1]'))",
+        "INSERT INTO wide SELECT id, REPEAT('a', 1500) FROM t",
+        &format!("SELECT 1 IN ({numbers})"),
+    ] {
+        assert_eq!(request(2 << 20).scope(Box::pin(c.code(sql))).await, 1041, "{sql:.60}");
+    }
+    let expected = c.ok(sort).await;
+    c.state.settings.spill_directory = Some(Arc::new(directory.path().into()));
+    assert_eq!(request(2 << 20).scope(Box::pin(c.ok(sort))).await, expected);
+}
+
+/// MySQL also stops at the argument that makes the result too long.
+#[tokio::test]
+async fn concat_does_not_evaluate_all_of_its_long_arguments() {
+    let (mut c, arguments) = (Connection::new(), vec!["SPACE(40000000)"; 60].join(", "));
+    let sql = format!("SELECT CONCAT({arguments}, @late := 1) IS NULL; SELECT @late");
+    assert_eq!(request(100 << 20).scope(Box::pin(c.ok(&sql))).await, "NULL");
+    assert_eq!(c.code(&format!("SELECT FIELD({arguments})")).await, 3170);
+}
+
+#[tokio::test]
+async fn a_long_insert_of_literals_takes_little_memory_and_stores_the_same() {
+    let mut c = Connection::new();
+    let row = |id| format!(r"({id},-1.5,'a,(\'{id}',NULL,_binary 'x',0x41)");
+    let rows = Vec::from_iter((0..3000).map(row)).join(",");
+    for name in ["a", "b"] {
+        let columns =
+            "id INT PRIMARY KEY, d DECIMAL(3,1), s VARCHAR(20), n INT, b VARCHAR(1), h INT";
+        c.ok(&format!("CREATE TABLE {name} ({columns})")).await;
+    }
+    // One expression makes it an ordinary statement.
+    let ordinary = format!("INSERT INTO a VALUES {rows}, (0 + 7, 0, '', 0, '', 0)");
+    let upsert = " ON DUPLICATE KEY UPDATE n = 9";
+    let ordinary = ordinary + upsert;
+    assert_eq!(request(2 << 20).scope(Box::pin(c.code(&ordinary))).await, 1041);
+    let expected = c.run(&ordinary, &[]).await.unwrap().outcome;
+    let bulk = format!("INSERT INTO b VALUES {rows}, (7, 0, '', 0, '', 0){upsert}");
+    let answer = request(2 << 20).scope(Box::pin(c.run(&bulk, &[]))).await;
+    assert_eq!(answer.unwrap().outcome, expected);
+    assert_eq!(c.ok("TABLE a").await, c.ok("TABLE b").await);
+    for (last, message) in
+        [("(1)", "at row 3001"), ("(1,'x','',0,'',0)", "at row 3001"), ("", "near")]
+    {
+        let error = c.run(&format!("REPLACE b VALUES {rows},{last}"), &[]).await.err().unwrap();
+        assert!(error.message.contains(message), "{error}");
+    }
 }
 
 /// Each shape works at a modest depth, and at any depth it works or is refused.

@@ -113,12 +113,12 @@ pub fn mentions(expression: &str, column: &str) -> bool {
 
 /// The columns that a stored expression names.
 pub fn columns(expression: &str) -> Vec<String> {
-    let tokens = tokenize(expression.as_bytes(), SqlMode::default()).unwrap_or_default();
+    let tokens = sql_query::syntax::tokens(expression.as_bytes(), SqlMode::default());
     let quoted = |token: TokenWithSpan| match token.token {
         Token::Word(word) if word.quote_style == Some('`') => Some(word.value),
         _ => None,
     };
-    tokens.into_iter().filter_map(quoted).collect()
+    tokens.map_while(Result::ok).filter_map(quoted).collect()
 }
 
 fn column_name<'a>(table: &'a Table, name: &str) -> Option<&'a str> {

@@ -33,8 +33,10 @@ async fn with_base_tables(session: &mut Session, name: TableName) -> Result<Vec<
         let (database, view) = (quote_name(&name.database), quote_name(&name.name));
         let (text, cx) = (format!("SELECT 1 FROM {database}.{view}"), session.new_context());
         // The session cannot use a view that it cannot plan, so there is nothing to protect.
-        if let Ok(plan) = sql_query::parse(text.as_bytes(), cx.mode)?.plan(session, &cx, &[]) {
-            names.extend(plan.tables().iter().map(|(table, _)| table.name.clone()));
+        match sql_query::parse(text.as_bytes(), cx.mode)?.plan(session, &cx, &[]) {
+            Ok(plan) => names.extend(plan.tables().iter().map(|(table, _)| table.name.clone())),
+            Err(error) if error.is_interruption() => return Err(error),
+            Err(_) => {}
         }
     }
     names.push(name);

@@ -94,10 +94,12 @@ pub fn split(text: &[u8], mode: SqlMode) -> Vec<Range<usize>> {
     let (mut places, mut start) = (Vec::new(), 0);
     if text[..end].contains(&b';') {
         // A text that has no tokens is one statement, which then fails with its syntax error.
-        let tokens = tokenize(&text[..end], mode).unwrap_or_default();
-        for token in tokens.iter().filter(|token| token.token == Token::SemiColon) {
-            places.push(start..byte_range(token).start);
-            start = byte_range(token).end;
+        for token in sql_query::syntax::tokens(&text[..end], mode) {
+            let Ok(token) = token else { return Vec::from_iter(Some(0..end)) };
+            if token.token == Token::SemiColon {
+                places.push(start..byte_range(&token).start);
+                start = byte_range(&token).end;
+            }
         }
     }
     places.push(start..end);
