@@ -90,6 +90,8 @@ class Comparison:
             return "the servers report different violations"
         if (expected.error, seen.error) == (1265, 1138):
             return "MySQL reports a NULL as truncated data when it copies a table"
+        if (expected.error, seen.error) == (1054, 1356) and "'on clause'" in expected.message:
+            return "MySQL names the column that a view's NATURAL JOIN has lost"
         refuses_zero_date = expected.error == 1292 and "'0000-00-00" in expected.message
         if refuses_zero_date and not seen.error and statement.startswith("ALTER TABLE"):
             self.explained["MySQL refuses stored zero dates when it copies a table"] += 1
@@ -115,6 +117,11 @@ class Comparison:
             copy_without_indexes(self.unindexed_mysql, self.tables)
             if seen.names and run(self.unindexed_mysql, text).rows == seen.rows:
                 return "MySQL without indexes agrees with Underpin"
+            servers.run(self.unindexed_mysql, "SET optimizer_switch = 'semijoin=off'")
+            plain = run(self.unindexed_mysql, text)
+            servers.run(self.unindexed_mysql, "SET optimizer_switch = DEFAULT")
+            if seen.names and plain.rows == seen.rows:
+                return "MySQL without semijoins agrees with Underpin"
         return None
 
     def change(self, statement):

@@ -5,10 +5,13 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use sql_types::work::report;
 use sql_types::{Charset, Comparator, Function, Type, Value};
 
 use crate::bind::with_stack;
 use crate::plan::{Node, Rows};
+
+const VISIT_WORK: usize = 5;
 
 /// An index into the values of a running statement.
 pub(crate) type Slot = usize;
@@ -76,6 +79,8 @@ pub(crate) enum Op {
     /// Looks its arguments up in a long list of constants and parameters.
     InList(Arc<InList>),
     UserVariable(String),
+    /// A variable that was an integer, as text. A fraction that it has got since is rounded.
+    IntegerVariableText(String),
     Assign(String),
     /// A function that the session implements.
     Session(String),
@@ -277,6 +282,7 @@ impl Expr {
 
     /// Visits the slots that the expression reads, also through its subqueries.
     pub fn visit_slots(&self, visit: &mut dyn FnMut(Slot)) {
+        report(VISIT_WORK);
         if let Op::Slot(slot) = self.op {
             visit(slot);
         } else if let Some(subquery) = self.op.subquery() {
@@ -298,6 +304,7 @@ impl Expr {
 
     /// Returns whether both are written alike, as GROUP BY and DISTINCT require.
     pub fn is_same(&self, other: &Expr) -> bool {
+        report(VISIT_WORK);
         if Arc::ptr_eq(&self.0, &other.0) {
             return true;
         }
@@ -307,6 +314,7 @@ impl Expr {
             (Op::Parameter(a), Op::Parameter(b)) | (Op::Slot(a), Op::Slot(b)) => a == b,
             (Op::Call(a, _), Op::Call(b, _)) => a == b && same_type(),
             (Op::UserVariable(a), Op::UserVariable(b)) | (Op::Session(a), Op::Session(b)) => a == b,
+            (Op::IntegerVariableText(a), Op::IntegerVariableText(b)) => a == b,
             (Op::InList(a), Op::InList(b)) => all_same(&a.items, &b.items),
             (Op::Convert, Op::Convert) | (Op::Retype, Op::Retype) => same_type(),
             (Op::ValidText, Op::ValidText) | (Op::ValidIn(..), Op::ValidIn(..)) => true,

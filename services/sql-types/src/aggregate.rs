@@ -3,6 +3,7 @@
 use crate::decimal::SCALE_MAX;
 use crate::functions::{bit_pattern, combine_bytes, json_name, json_value};
 use crate::types::common_collation;
+use crate::work::{Meter, spend};
 use crate::{Coercibility, Comparator, Context, Decimal, Error, Json, Kind, Result, Type, Value};
 use crate::{Collation, convert};
 use std::cmp::Ordering;
@@ -59,6 +60,8 @@ enum State {
         text: Vec<u8>,
         types: Vec<Type>,
         collation: Collation,
+        /// The length of the text in its own character set.
+        length: usize,
         is_cut: bool,
     },
     Array {
@@ -113,7 +116,8 @@ impl Aggregate {
                 let kind = if cx.group_concat_max_len > 512 { Kind::Text } else { Kind::VarChar };
                 let ty = Type::string(cx.group_concat_max_len as u64, collation);
                 let types = arguments.to_vec();
-                let state = State::Concat { text: Vec::new(), types, collation, is_cut: false };
+                let state =
+                    State::Concat { text: Vec::new(), types, collation, length: 0, is_cut: false };
                 (Type { kind: kind.max(ty.kind), coercibility, ..ty }, state)
             }
             ("json_arrayagg", [ty]) => {
@@ -173,6 +177,7 @@ impl Accumulator {
             return Ok(());
         }
         self.count += 1;
+        spend(20 + arguments.iter().map(Value::string_bytes).sum::<usize>())?;
         let Some((last, others)) = arguments.split_last() else { return Ok(()) };
         match &mut self.state {
             State::Count => {}
@@ -198,20 +203,24 @@ impl Accumulator {
                 *squares += distance * (value - *mean);
             }
             State::Concat { is_cut: true, .. } => {}
-            State::Concat { text, types, collation, is_cut } => {
+            State::Concat { text, types, collation, length, is_cut } => {
+                let (start, charset) = (text.len(), collation.charset());
                 if self.count > 1 {
-                    text.extend_from_slice(&last.to_bytes(cx));
+                    // As in MySQL, a character that the result cannot hold becomes `?`.
+                    text.extend_from_slice(&charset.restrict(&last.to_bytes(cx)));
                 }
                 for (part, ty) in others.iter().zip(types.iter()) {
                     text.extend_from_slice(&part.display(ty, cx).unwrap_or_default());
                 }
-                if text.len() > cx.group_concat_max_len {
-                    let ends = collation.characters(text).scan(0, |end, character| {
-                        *end += character.len();
-                        Some(*end)
-                    });
-                    let end = ends.take_while(|&end| end <= cx.group_concat_max_len).last();
-                    text.truncate(end.unwrap_or(0));
+                let (added, room) = (&text[start..], cx.group_concat_max_len - *length);
+                let has_single_bytes = charset.max_bytes() == 1;
+                *length += if has_single_bytes { collation.count(added) } else { added.len() };
+                if *length > cx.group_concat_max_len {
+                    let end = match has_single_bytes {
+                        true => collation.offset(added, room),
+                        false => (0..=room).rfind(|&at| added[at] & 0xC0 != 0x80).unwrap_or(0),
+                    };
+                    text.truncate(start + end);
                     *is_cut = true;
                     let message = format!("Row {} was cut by GROUP_CONCAT()", self.count);
                     cx.warn(Error::new(1260, message))?;
@@ -256,10 +265,23 @@ impl Accumulator {
                 finite(if *root { variance.sqrt() } else { variance })?
             }
             State::Concat { text, collation, .. } => {
-                convert::string(text.clone().into(), *collation)
+                spend(text.len())?;
+                cx.charged(convert::string(text.clone().into(), *collation))?
             }
-            State::Array { items, .. } => Json::Array(items.clone()).checked()?,
-            State::Object { members, .. } => Json::object(members.clone()).checked()?,
+            State::Array { items, .. } => {
+                let meter = Meter::default();
+                let items = items.iter().map(|item| item.copy(&meter));
+                cx.charged(Json::Array(items.collect::<Result<_>>()?).checked()?)?
+            }
+            State::Object { members, .. } => {
+                let meter = Meter::default();
+                let copy = |(name, member): &(String, Json)| {
+                    meter.add(name.len())?;
+                    Ok((name.clone(), member.copy(&meter)?))
+                };
+                let members = members.iter().map(copy).collect::<Result<_>>()?;
+                cx.charged(Json::try_object(members)?.checked()?)?
+            }
         })
     }
 

@@ -40,7 +40,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         "strcmp",
         (2, 2),
         |b| b.collate(..).and(integer(b)),
-        |c| Ok(Value::Int(c.site.collation.compare(&c.bytes(0), &c.bytes(1)) as i64)),
+        |c| Ok(Value::Int(c.site.collation.try_compare(&c.bytes(0), &c.bytes(1))? as i64)),
     ),
     define("nullif", (2, 2), nullif_type, |c| match order(c, 1)? {
         Some(Ordering::Equal) => Ok(Value::Null),
@@ -113,7 +113,7 @@ fn like(c: &Call) -> Result<Value> {
         Some(text) => text.chars().next(),
         None => (!c.cx.mode.has(SqlMode::NO_BACKSLASH_ESCAPES)).then_some('\\'),
     };
-    Ok(c.site.collation.like(&c.bytes(0), &c.bytes(1), escape).into())
+    Ok(c.site.collation.like(&c.bytes(0), &c.bytes(1), escape)?.into())
 }
 
 fn nullif_type(b: &mut Binding) -> Result<Type> {
@@ -127,7 +127,12 @@ fn nullif_type(b: &mut Binding) -> Result<Type> {
 }
 
 fn extreme_type(b: &mut Binding) -> Result<Type> {
-    let ty = Type::unify(&b.site.types, b.site.name)?;
+    let mut ty = Type::unify(&b.site.types, b.site.name)?;
+    // In MySQL, a BIGINT does not widen a FLOAT that comes before it.
+    let keeps_float = |ty: &Type| ty.kind == Kind::Float || ty.is_integer() && ty.kind != Kind::Int;
+    if b.ty(0).kind == Kind::Float && b.site.types.iter().all(keeps_float) {
+        ty = Type { scale: ty.scale, nullable: ty.nullable, ..Type::new(Kind::Float) };
+    }
     let with_date = b.site.types.iter().find(|ty| ty.has_date());
     let with_date = with_date.filter(|_| b.site.types.iter().all(|ty| ty.kind != Kind::Json));
     b.site.comparators.push(Comparator::of(with_date.unwrap_or(&ty)));
