@@ -24,7 +24,7 @@ REFUSALS = (
     botocore.exceptions.BotoCoreError,
     botocore.exceptions.ClientError,
 )
-ENDLESS = "SELECT BENCHMARK(100000000000, MD5(RAND()))"
+ENDLESS = "SELECT REPEAT('a', 3000000) LIKE CONCAT('%', REPEAT('a_', 500000), 'b%')"
 
 
 def statement(text):
@@ -120,7 +120,13 @@ def keys():
 
 ROCKETMQ = "/apache.rocketmq.v2.MessagingService/"
 LOADS = {
-    "SQL: a function that computes": statement("SELECT BENCHMARK(300000, MD5(RAND()))"),
+    "SQL: a function that computes": statement(
+        ENDLESS.replace("SELECT", "SELECT /*+ MAX_EXECUTION_TIME(2000) */")
+    ),
+    "SQL: REGEXP_REPLACE": statement(
+        "WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 50) SELECT "
+        "SUM(LENGTH(REGEXP_REPLACE(REPEAT(CONCAT('word ', n), 3000), '[a-z]+', 'x'))) FROM r"
+    ),
     "SQL: LIKE": statement(
         "SELECT /*+ MAX_EXECUTION_TIME(2000) */ "
         "REPEAT('a', 1000000) LIKE CONCAT('%', REPEAT('a', 100000), 'b')"

@@ -14,7 +14,7 @@ STATEMENT = heavy.statement(heavy.ENDLESS)
 
 def running(*login):
     requests = json.loads(node.underpin("top", "--json", *login).stdout)["requests"]
-    return [it for it in requests if "BENCHMARK" in it["text"] and it["busy_ms"] > 0]
+    return [it for it in requests if heavy.ENDLESS == it["text"] and it["busy_ms"] > 0]
 
 
 def test_every_service_answers_beside_more_statements_than_cores(quiet):
