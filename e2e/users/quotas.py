@@ -6,6 +6,7 @@ Nothing depends on speed: Redis clients use up the user's allowance for many min
 protocols are then refused until the quota is lifted.
 """
 
+import hmac
 import http.client
 import select
 from typing import Any
@@ -13,11 +14,9 @@ from typing import Any
 import confluent_kafka
 import pymysql
 import redis
-import rocketmq as mq
 from botocore.exceptions import ClientError
 from clients import HOST, PATIENCE, Resp, Tree, basic, is_error, jute, password, until
 from protocols import (
-    CARD,
     NODE,
     RPC,
     admin,
@@ -33,6 +32,7 @@ from protocols import (
     thrift,
     underpin,
 )
+from rocketmq.grpc_protocol import service_pb2, service_pb2_grpc
 
 EXHAUSTED = "RESOURCE_EXHAUSTED"
 
@@ -59,15 +59,13 @@ def http_answer(user: str) -> tuple[int, int]:
         return answer.status, int(answer.getheader("Retry-After", "0"))
 
 
-def rocketmq_error(user: str) -> str | None:
-    login = mq.Credentials(f"key-{user}", password(user))
-    producer = mq.Producer(mq.ClientConfiguration(CARD["grpc"], login, request_timeout=60), ("t",))
-    try:
-        producer.startup()
-    except Exception as error:
-        return str(error)
-    producer.shutdown()
-    return None
+def rocketmq_status(user: str) -> Any:
+    """RocketMQ's own client hides the status of a refused route, so this uses only its stub."""
+    signature = hmac.new(password(user).encode(), b"now", "sha1").hexdigest()
+    login = f"MQv2-HMAC-SHA1 Credential=key-{user}, Signature={signature}"
+    stub = service_pb2_grpc.MessagingServiceStub(grpc(user).channel)
+    metadata = [("x-mq-date-time", "now"), ("authorization", login), ("x-mq-client-id", user)]
+    return stub.Heartbeat(service_pb2.HeartbeatRequest(), PATIENCE, metadata).status
 
 
 def requests_are_refused(user: str, quota: str) -> None:
@@ -75,7 +73,9 @@ def requests_are_refused(user: str, quota: str) -> None:
     assert status == 429 and retry_after >= 1, (status, retry_after)
     assert rpc_error(grpc(user)) == EXHAUSTED
     assert s3_error(user) == "SlowDown"
-    assert "42900" in (told := rocketmq_error(user) or "") and quota in told, told
+    told = rocketmq_status(user)
+    assert told.code == 42900 and quota in told.message, told
+    assert rocketmq_status("free").code == 20000
     assert http_answer("free")[0] == 200 and s3_error("free") is None
 
 
