@@ -96,7 +96,7 @@ impl Pattern {
 impl Compiled {
     fn new(translation: Translation) -> Result<Compiled> {
         let config = Regex::config().nfa_size_limit(Some(PATTERN_BYTES_MAX));
-        let config = config.hybrid_cache_capacity(CACHE_BYTES_MAX);
+        let config = config.hybrid_cache_capacity(CACHE_BYTES_MAX).dfa(false);
         let (regex, tree) = compile(&translation, |tree| {
             let regex = Regex::builder().configure(config).build_from_hir(&tree);
             Ok((regex.map_err(|_| too_large())?, tree))
