@@ -127,9 +127,12 @@ impl Charge {
         let bytes = bytes.min(self.bytes);
         self.bytes -= bytes;
         if let Some(request) = &self.request {
-            let before = request.charged_bytes.fetch_sub(bytes, Relaxed);
+            if request.account.is_some() {
+                request.charged_bytes.fetch_sub(bytes, Relaxed);
+            }
+            let before = request.payer().charged_bytes.fetch_sub(bytes, Relaxed);
             if counted(before) != counted(before - bytes) {
-                locked(&request.client.resources.0.ledger).settle(request);
+                locked(&request.client.resources.0.ledger).settle(request.payer());
             }
         }
     }
@@ -158,8 +161,15 @@ impl Charge {
             let within_step = |before: usize| {
                 (counted(before + bytes) == counted(before)).then_some(before + bytes)
             };
-            if request.charged_bytes.fetch_update(Relaxed, Relaxed, within_step).is_err() {
-                locked(&request.client.resources.0.ledger).grant(request, bytes)?;
+            let payer = request.payer();
+            if payer.charged_bytes.fetch_update(Relaxed, Relaxed, within_step).is_err() {
+                if request.interruption().is_some() {
+                    return Err(Shortage::Always);
+                }
+                locked(&request.client.resources.0.ledger).grant(payer, bytes)?;
+            }
+            if request.account.is_some() {
+                request.charged_bytes.fetch_add(bytes, Relaxed);
             }
         }
         self.bytes = self.bytes.saturating_add(bytes);
@@ -233,7 +243,7 @@ impl Ledger {
         let (listener, is_anonymous) = (request.client.listener, request.user.get().is_none());
         let wanted = counted(request.charged_bytes.load(Relaxed) + bytes);
         let most = if is_anonymous { self.anonymous_max } else { self.floor + self.shared };
-        if wanted > most || request.interruption().is_some() {
+        if wanted > most {
             return Err(Shortage::Always);
         }
         let more = wanted.saturating_sub(self.holders.get(&request.id).map_or(0, |it| it.bytes));
@@ -255,16 +265,18 @@ impl Ledger {
     /// each other.
     fn make_room(&mut self, asker: u64, wanted: usize, is_anonymous: bool) -> Shortage {
         let candidates = self.holders.values().filter(|it| it.is_anonymous || !is_anonymous);
-        // One that is slow to end must not protect the others.
-        let is_slow = |at: Instant| at.elapsed() > WAIT_STEP * (WAIT_STEPS / 2);
-        let candidates = candidates.filter(|it| !it.request.interrupted_at().is_some_and(is_slow));
         let gives_way = |it: &&Holder| {
             it.bytes > 2 * wanted || it.is_anonymous && it.request.began.elapsed() > ANONYMOUS_TIME
         };
         let candidates = candidates.filter(|it| it.request.id != asker).filter(gives_way);
-        let largest = candidates.max_by_key(|it| it.bytes);
-        if let Some(largest) = largest.filter(|it| it.request.interruption().is_none()) {
-            largest.request.interrupt(Interrupt::OutOfMemory);
+        // One that is slow to end must not protect the others.
+        let is_slow = |at: Instant| at.elapsed() > WAIT_STEP * (WAIT_STEPS / 2);
+        let largest = candidates
+            .map(|it| (it.bytes, it.request.main_holder()))
+            .filter(|(_, request)| !request.interrupted_at().is_some_and(is_slow))
+            .max_by_key(|(bytes, _)| *bytes);
+        if let Some((_, request)) = largest.filter(|(_, it)| it.interruption().is_none()) {
+            request.interrupt(Interrupt::OutOfMemory);
             self.out_of_memory += 1;
         }
         Shortage::Now

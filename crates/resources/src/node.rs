@@ -121,7 +121,17 @@ impl Client {
     /// A request that is not listed yet, such as one that is still arriving. It can also hold the
     /// memory that a session keeps between its requests.
     pub fn unlisted(&self) -> Request {
-        Request::new(self.clone(), self.resources.0.last_id.fetch_add(1, Relaxed) + 1)
+        Request::new(self.clone(), self.new_id(), None)
+    }
+
+    /// An unlisted request of the session that `account` stands for. Its charges count as the
+    /// session's, so that the session can be ended for those that outlive the request.
+    pub fn of_session(&self, account: &Request) -> Request {
+        Request::new(self.clone(), self.new_id(), Some(account))
+    }
+
+    fn new_id(&self) -> u64 {
+        self.resources.0.last_id.fetch_add(1, Relaxed) + 1
     }
 }
 

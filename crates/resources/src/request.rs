@@ -9,7 +9,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -43,7 +43,11 @@ pub(crate) struct State {
     pub id: u64,
     pub client: Client,
     pub pace: Pace,
-    /// The sum of its charges.
+    /// The account of its session, if it has one.
+    pub account: Option<Arc<State>>,
+    /// For such an account, the newest request of its session.
+    pub newest: Mutex<Weak<State>>,
+    /// The sum of its charges. For an account, that includes those of the session's requests.
     pub charged_bytes: AtomicUsize,
     /// The name of the user, once the client has logged in.
     pub user: OnceLock<Vec<u8>>,
@@ -53,6 +57,7 @@ pub(crate) struct State {
     text: Mutex<Option<String>>,
     deadline: Mutex<Option<Instant>>,
     ends_with_client: AtomicBool,
+    has_ended: AtomicBool,
     is_killed: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     interrupt: OnceLock<(Interrupt, Instant)>,
     interrupted: Notify,
@@ -86,22 +91,30 @@ pub struct Scoped<F> {
 }
 
 impl Request {
-    pub(crate) fn new(client: Client, id: u64) -> Request {
-        Request(Arc::new(Listing(Arc::new(State {
+    pub(crate) fn new(client: Client, id: u64, account: Option<&Request>) -> Request {
+        let account = account.map(Request::state);
+        let state = Arc::new(State {
             id,
+            account: account.cloned(),
+            newest: Mutex::default(),
             client,
             pace: Pace::default(),
             charged_bytes: AtomicUsize::new(0),
-            user: OnceLock::new(),
+            user: account.map(|account| account.user.clone()).unwrap_or_default(),
             began: Instant::now(),
             kept: Mutex::new(Some(Vec::new())),
             text: Mutex::default(),
             deadline: Mutex::default(),
             ends_with_client: AtomicBool::new(false),
+            has_ended: AtomicBool::new(false),
             is_killed: OnceLock::new(),
             interrupt: OnceLock::new(),
             interrupted: Notify::new(),
-        }))))
+        });
+        if let Some(account) = account {
+            *locked(&account.newest) = Arc::downgrade(&state);
+        }
+        Request(Arc::new(Listing(state)))
     }
 
     /// Runs a pinned future as a part of this request. An interrupt does not drop the future; it
@@ -201,9 +214,25 @@ impl Request {
 }
 
 impl State {
+    /// Whom the ledger knows as the holder of this request's charges.
+    pub fn payer(self: &Arc<State>) -> &Arc<State> {
+        self.account.as_ref().unwrap_or(self)
+    }
+
+    /// What must end to free most of this holder's memory: itself, or its session's request.
+    pub fn main_holder(self: &Arc<State>) -> Arc<State> {
+        let holds_most = |request: &Arc<State>| {
+            let is_running = !request.has_ended.load(Relaxed);
+            is_running && 2 * request.charged_bytes.load(Relaxed) > self.charged_bytes.load(Relaxed)
+        };
+        locked(&self.newest).upgrade().filter(holds_most).unwrap_or_else(|| Arc::clone(self))
+    }
+
     pub fn interrupt(&self, why: Interrupt) {
         if self.interrupt.set((why, Instant::now())).is_ok() {
             self.interrupted.notify_waiters();
+            let newest = locked(&self.newest).upgrade();
+            newest.into_iter().for_each(|request| request.interrupt(why));
         }
     }
 
@@ -250,6 +279,7 @@ impl State {
 
 impl Drop for Listing {
     fn drop(&mut self) {
+        self.0.has_ended.store(true, Relaxed);
         let kept = locked(&self.0.kept).take();
         drop(kept);
         if locked(&self.0.text).is_some() {

@@ -93,6 +93,25 @@ async fn a_large_request_gives_way_to_a_small_one() {
     assert_eq!(holder.await.unwrap(), Interrupt::OutOfMemory);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_session_gives_way_for_what_its_finished_requests_have_left() {
+    let node = Resources::new(800 * MIB, 1);
+    let client = node.client("sql", ([127, 0, 0, 1], 1).into());
+    let (account, mut small) = (client.unlisted(), request(&node, "sql", Some("app")).charge());
+    account.set_user(b"app");
+    let running = client.of_session(&account);
+    let mut large = running.charge();
+    large.grow(800 * MIB).unwrap();
+    assert!(small.grow_async(MIB).await.is_err());
+    assert_eq!((running.interruption().is_some(), account.interruption()), (true, None));
+    drop((large, running));
+
+    let mut kept: Vec<_> = (0..800).map(|_| client.of_session(&account).charge()).collect();
+    kept.iter_mut().for_each(|charge| charge.grow(MIB).unwrap());
+    assert!(small.grow_async(MIB).await.is_err());
+    assert_eq!(account.interruption(), Some(Interrupt::OutOfMemory));
+}
+
 #[tokio::test]
 async fn anonymous_clients_share_a_small_budget_until_they_log_in() {
     let node = Resources::new(800 * MIB, 1);

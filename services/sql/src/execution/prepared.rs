@@ -8,11 +8,16 @@ use crate::query;
 use crate::results::{Done, ResultSink};
 use crate::session::{Prepared, Session};
 use crate::syntax::{self, Statement};
+use kit::resources::memory;
 use sql_query::ResultColumn;
 use sql_query::syntax::{byte_range, tokenize};
 use sql_types::{Charset, Context, Error, Result, SqlMode, Value};
 use sqlparser::tokenizer::Token;
 use std::ops::Range;
+
+/// About what a prepared statement takes besides its text and a query's tree, and for each token.
+const STATEMENT_BYTES: usize = 2 << 10;
+const TOKEN_BYTES: usize = 100;
 
 /// Prepares a statement, and returns the columns of its result if they can be known now.
 pub async fn prepare(session: &mut Session, text: &[u8]) -> Result<(Prepared, Vec<ResultColumn>)> {
@@ -43,8 +48,9 @@ pub async fn prepare(session: &mut Session, text: &[u8]) -> Result<(Prepared, Ve
         }
         _ => Vec::new(),
     };
+    let _charge = memory::charge(STATEMENT_BYTES + 2 * text.len() + TOKEN_BYTES * tokens.len())?;
     let (text, database) = (text.to_vec(), session.database.clone());
-    Ok((Prepared { text, statement, placeholders, database, plan: None }, columns))
+    Ok((Prepared { text, statement, placeholders, database, plan: None, _charge }, columns))
 }
 
 /// Runs a prepared query or change of rows in the database that it was prepared in.

@@ -13,7 +13,6 @@ const COPIES_OF_WRITES: usize = 3;
 /// A session's share of its node.
 pub struct Memory {
     client: Client,
-    user: Vec<u8>,
     /// Holds the session's charges. The session ends when this is interrupted.
     pub account: Request,
     kept: Charge,
@@ -30,7 +29,7 @@ impl Memory {
     pub fn new(client: Client, user: &[u8]) -> Memory {
         let account = client.unlisted();
         account.set_user(user);
-        Memory { client, user: user.to_vec(), kept: account.charge(), account }
+        Memory { client, kept: account.charge(), account }
     }
 
     pub fn client(&self) -> &Client {
@@ -44,9 +43,7 @@ impl Memory {
 
     /// The request of a new statement.
     pub fn request(&self) -> Request {
-        let request = self.client.unlisted();
-        request.set_user(&self.user);
-        request
+        self.client.of_session(&self.account)
     }
 
     /// Charges for what the session holds now.

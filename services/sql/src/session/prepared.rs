@@ -1,6 +1,7 @@
 //! The prepared statements of a session, with their cached plans.
 
 use crate::syntax::Statement;
+use kit::resources::memory::Charge;
 use sql_query::schema::TableName;
 use sql_query::{Plan, Privilege};
 use sql_types::Error;
@@ -17,6 +18,7 @@ pub struct Prepared {
     /// The default database when it was prepared, which it keeps.
     pub database: Option<String>,
     pub plan: Option<CachedPlan>,
+    pub _charge: Charge,
 }
 
 /// A plan with what it was made for.
