@@ -7,7 +7,6 @@ use crate::types::common_collation;
 use crate::work::{Meter, spend};
 use crate::{Coercibility, Collation, Error, Json, JsonPath, Result, Type, Value};
 use std::collections::BTreeSet;
-use std::mem::discriminant;
 
 /// Two bytes of a path can become a leg with a name.
 const PATH_BYTES_PER_BYTE: usize = 32;
@@ -289,12 +288,12 @@ fn contains(target: &Json, candidate: &Json) -> Result<bool> {
             let meter = Meter::default();
             let scalars = keys(own.iter().filter(|item| !is_container(item)), &meter)?;
             any(items(candidate), |wanted| {
-                Ok(!match is_container(wanted) {
-                    true => any(own, |item| {
-                        Ok(discriminant(item) == discriminant(wanted) && contains(item, wanted)?)
-                    })?,
-                    false => scalars.contains(&wanted.key(&Meter::default())?),
-                })
+                if !is_container(wanted) && scalars.contains(&wanted.key(&Meter::default())?) {
+                    return Ok(false);
+                }
+                // A nested array can contain anything, also a scalar.
+                let holds = |item| Ok(is_container(item) && contains(item, wanted)?);
+                any(own, holds).map(|is_found| !is_found)
             })?
         }
         _ => is_container(target) || is_container(candidate) || target.compare(candidate)?.is_ne(),
@@ -341,17 +340,21 @@ fn search(c: &Call) -> Result<Value> {
     }
     let (document, all, pattern) = (c.document(0)?, wants_all(c)?, c.bytes(2));
     let escape = c.arguments.get(3).and_then(|escape| escape.as_str()?.chars().next());
-    let mut roots = BTreeSet::new();
-    for path in paths(c, 4)? {
-        for root in path.find(&document)? {
-            if roots.insert(std::ptr::from_ref(root)) {
-                c.meter.add(2 * size_of::<usize>())?;
-            }
+    let (escape, path) = (escape.or(Some('\\')), "$".to_owned());
+    let (roots, matched, found) = Default::default();
+    let mut search = Search { c, pattern: &pattern, escape, all, roots, matched, path, found };
+    let paths = paths(c, 4)?;
+    if paths.is_empty() {
+        search.visit(&document, true)?;
+    }
+    // The results are in the order of the paths.
+    for path in paths {
+        if all || search.found.is_empty() {
+            search.roots = path.find(&document)?.into_iter().map(std::ptr::from_ref).collect();
+            c.meter.add(2 * size_of::<usize>() * search.roots.len())?;
+            search.visit(&document, false)?;
         }
     }
-    let (escape, path) = (escape.or(Some('\\')), "$".to_owned());
-    let mut search = Search { c, pattern: &pattern, escape, all, roots, path, found: Vec::new() };
-    search.visit(&document, c.count() <= 4)?;
     let mut found = search.found;
     Ok(if found.len() > 1 { Json::Array(found).into() } else { found.pop().into() })
 }
@@ -363,6 +366,8 @@ struct Search<'a> {
     all: bool,
     /// The values in which it searches.
     roots: BTreeSet<*const Json>,
+    /// The strings that an earlier path has led to.
+    matched: BTreeSet<*const Json>,
     /// The path of the value that is being visited.
     path: String,
     found: Vec<Json>,
@@ -374,6 +379,7 @@ impl Search<'_> {
         if let Json::String(text) = json
             && is_inside
             && self.c.site.collation.like(text.as_bytes(), self.pattern, self.escape)?
+            && self.matched.insert(std::ptr::from_ref(json))
         {
             self.c.meter.add(size_of::<Json>() + self.path.len())?;
             self.found.push(Json::String(self.path.clone()));
