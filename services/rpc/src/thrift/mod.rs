@@ -160,6 +160,7 @@ impl Connection {
 
     /// Reports a protocol error and closes the connection, since the next message cannot be found.
     async fn refuse(mut self, why: String) -> io::Result<()> {
+        self.input = BytesMut::new();
         let unread = Header { name: String::new(), kind: MessageKind::Call, sequence: 0 };
         let header = self.parser.header().cloned().unwrap_or(unread);
         self.write(&session::application_exception(header, session::PROTOCOL_ERROR, why)).await?;

@@ -68,20 +68,23 @@ impl Compression {
         };
         plain.map(Bytes::from).map_err(|error| match error.kind() {
             io::ErrorKind::FileTooLarge => BatchError::TooLarge,
+            // Producers send a corrupt batch again, but not an invalid one.
+            io::ErrorKind::OutOfMemory => BatchError::Corrupt("no memory to decompress it".into()),
             _ => BatchError::Invalid(format!("its records are not valid {self:?}: {error}")),
         })
     }
 }
 
 fn read_bounded(decoder: &mut dyn Read) -> io::Result<Vec<u8>> {
+    // No turn is given up while the buffer is held, which bounds the number of such buffers. A reader
+    // must not take an interrupt for a damaged batch, so it is ignored.
+    let _ = compute::spend(SMALL_BYTES);
     let mut plain = Vec::new();
     let mut decoder = decoder.take(SMALL_BYTES as u64);
     if decoder.read_to_end(&mut plain)? == SMALL_BYTES {
         decoder.set_limit((DECOMPRESSED_BYTES_MAX - SMALL_BYTES) as u64);
         compute::run_regardless(LARGE_WORK, || decoder.read_to_end(&mut plain))?;
     }
-    // Its records are read next. A reader must not take an interrupt for a damaged batch.
-    let _ = compute::spend(plain.len());
     let decoder = decoder.into_inner();
     match decoder.read(&mut [0])? {
         0 => Ok(plain),
