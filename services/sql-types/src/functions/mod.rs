@@ -119,7 +119,8 @@ impl Function {
             _ => value.string_bytes(),
         };
         let length: usize = joined.iter().zip(&site.types[others.len()..]).map(length).sum();
-        if length <= cx.max_allowed_packet {
+        let least = if self.ty.kind == crate::Kind::Json { output::DOCUMENT_TEXT_BYTES } else { 0 };
+        if length <= cx.max_allowed_packet.max(least) {
             return None;
         }
         let is_null = if site.takes_null { others } else { first }.iter().any(Value::is_null);

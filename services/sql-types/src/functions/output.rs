@@ -10,7 +10,7 @@ use std::fmt;
 const TOO_LONG: u16 = 1301;
 /// A JSON document may have so much text however low `max_allowed_packet` is, since it may be a
 /// part of one that is stored.
-const DOCUMENT_TEXT_BYTES: usize = 64 << 20;
+pub(super) const DOCUMENT_TEXT_BYTES: usize = 64 << 20;
 
 /// A result whose length is not known in advance.
 pub(super) struct Output {
@@ -76,6 +76,10 @@ impl Call<'_> {
     /// NULL with the warning that the result exceeds `max_allowed_packet`.
     pub fn too_long(&self) -> Result<Value> {
         let (name, limit) = (self.site.name, self.cx.max_allowed_packet);
+        // MySQL never returns NULL for these.
+        if ["hex", "json_quote", "make_set", "regexp_replace"].contains(&name) {
+            return Err(Error::capacity(limit, "the result of a function (max_allowed_packet)"));
+        }
         let message =
             format!("Result of {name}() was larger than max_allowed_packet ({limit}) - truncated");
         self.null_with(Error::new(TOO_LONG, message))
