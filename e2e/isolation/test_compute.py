@@ -60,7 +60,7 @@ def test_the_requests_of_others_need_a_permission(allowed, tmp_path):
     name, password = f"user{int(allowed)}", tmp_path / "password"
     password.write_text("secret")
     rules = ["%S~monitor:top:*", "%S~monitor:kill:*"] if allowed else []
-    heavy.keys().execute_command("ACL", "SETUSER", name, "on", ">secret", "+@connection", *rules)
+    heavy.keys().execute_command("ACL", "SETUSER", name, "on", ">secret", "+@all", *rules)
     login = ["--user", name, "--password-file", str(password)]
     node.until("the user", lambda: node.underpin("top", *login, check=False).returncode == 0)
     with ThreadPoolExecutor() as pool:

@@ -124,7 +124,7 @@ fn literal(tokens: &mut Tokens) -> Option<()> {
     let is_literal = match next(tokens)? {
         Token::Number(..) => true,
         Token::Minus => matches!(next(tokens)?, Token::Number(..)),
-        word if ["NULL", "TRUE", "FALSE"].iter().any(|it| is_word(&word, it)) => true,
+        word if ["NULL", "TRUE", "FALSE", "DEFAULT"].iter().any(|it| is_word(&word, it)) => true,
         Token::Word(word) if word.quote_style.is_none() => {
             Charset::from_name(word.value.strip_prefix('_')?).is_ok() && is_string(&next(tokens)?)
         }

@@ -5,10 +5,12 @@ mod destination;
 mod reader;
 
 use crate::results::{Collected, Done};
+use crate::session::memory::COPIES_OF_WRITES;
 use crate::session::{Scope, Session};
 use crate::syntax::load::{LoadData, Target};
 use crate::{access, query};
 use destination::Destination;
+use kit::resources::memory::Charge;
 use reader::{Line, Reader};
 use sql_query::schema::{Table, TableName};
 use sql_query::{Environment, OnDuplicate, Outcome, Statement, TableWriter};
@@ -37,6 +39,8 @@ pub struct Load {
     /// The number of rows that were written before `rows`.
     written: u64,
     outcome: Outcome,
+    /// For what it has added to the transaction.
+    charge: Charge,
 }
 
 /// How a line becomes a row.
@@ -67,6 +71,7 @@ impl Load {
         let (scope, destination) = open(session, &name, load.replace, &cx).await?;
         let default = session.catalog.collation_of(&name.database).unwrap_or_default().charset();
         Ok(Box::new(Load {
+            charge: Charge::default(),
             text: text.to_vec(),
             file: load.file.clone(),
             started: Instant::now(),
@@ -191,11 +196,14 @@ impl Load {
         let first = self.written + 1;
         self.written += rows.len() as u64;
         process.check()?;
+        let before = self.scope.txn.written_bytes();
         let environment =
             Environment { session, transaction: &self.scope.txn, context: &mut self.cx };
         let insert =
             self.writer.insert(environment, &self.mapping.columns, rows, self.on_duplicate, first);
         let done = process.interruptible(insert).await??;
+        let added_bytes = self.scope.txn.written_bytes().saturating_sub(before);
+        self.charge.grow_async(COPIES_OF_WRITES * added_bytes).await?;
         crate::analyzer::note_changes(session, &self.table, done.affected_rows);
         self.outcome.affected_rows += done.affected_rows;
         self.outcome.generated_id = self.outcome.generated_id.or(done.generated_id);

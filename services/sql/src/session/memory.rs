@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 /// What a user variable takes besides its name and its value.
 const VARIABLE_BYTES: usize = 128;
 /// How much memory a transaction takes for each byte that it has written, until it has committed.
-const COPIES_OF_WRITES: usize = 3;
+pub const COPIES_OF_WRITES: usize = 3;
 
 /// A session's share of its node.
 pub struct Memory {

@@ -62,7 +62,7 @@ pub async fn open_session(
         return Err(Error::new(1040, "Too many connections"));
     }
     session.variables.settings.found_rows = agreed.has(Capabilities::FOUND_ROWS);
-    session.variables.set_names(client_collation(login.collation_id));
+    session.variables.set_names(client_collation(login.collation_id)?);
     if !login.database.is_empty() {
         session.use_database(&session.variables.decode_name(&login.database)).await?;
     }
@@ -146,8 +146,25 @@ pub fn bad_handshake() -> Error {
 
 /// The collation that a handshake asks for. If it is missing here, the client's bytes must still be
 /// read in its character set.
-fn client_collation(id: u16) -> Collation {
+fn client_collation(id: u16) -> Result<Collation> {
     const OTHERS_OF_LATIN1: [u16; 5] = [5, 15, 31, 49, 94];
+    /// The default collations of the character sets that are missing here, such as cp850 and gbk.
+    const FOREIGN: [u16; 32] = [
+        1, 3, 4, 6, 7, 9, 10, 12, 13, 16, 18, 19, 22, 24, 25, 26, 28, 30, 32, 36, 37, 38, 39, 40,
+        41, 51, 57, 59, 92, 95, 97, 248,
+    ];
+    if FOREIGN.contains(&id) {
+        let advice = "connect with --default-character-set=utf8mb4";
+        return Err(Error::new(1115, format!("Unknown character set: '#{id}'; {advice}")));
+    }
     let other = OTHERS_OF_LATIN1.contains(&id).then_some(Collation::Latin1SwedishCi);
-    Collation::from_id(id).or(other).unwrap_or_default()
+    Ok(Collation::from_id(id).or(other).unwrap_or_default())
+}
+
+#[cfg(test)]
+#[test]
+fn a_missing_character_set_is_refused_and_a_missing_collation_is_not() {
+    let (gbk, latin1_german1_ci) = (28, 5);
+    assert_eq!(client_collation(gbk).unwrap_err().code, 1115);
+    assert_eq!(client_collation(latin1_german1_ci).unwrap(), Collation::Latin1SwedishCi);
 }

@@ -89,13 +89,37 @@ impl Packets {
             }
             for arrived in (CHARGE_STEP..length).step_by(CHARGE_STEP) {
                 input.fill(arrived).await?;
-                input.charge.grow_async(COPIES * CHARGE_STEP).await.map_err(ReadError::Refused)?;
+                if let Err(why) = input.charge.grow_async(COPIES * CHARGE_STEP).await {
+                    drop(whole);
+                    return Box::pin(self.skip(length)).await.and(Err(ReadError::Refused(why)));
+                }
             }
             input.fill(length).await?;
             whole.unsplit(input.buffer.split_to(length));
             if length < PAYLOAD_MAX {
                 return Ok(whole.freeze());
             }
+        }
+    }
+
+    /// Drops the packet of this length and the rest of its payload, so that an error gets the
+    /// sequence number that the client expects.
+    async fn skip(&mut self, mut length: usize) -> Result<(), ReadError> {
+        let input = &mut self.input;
+        loop {
+            let mut left = length;
+            while input.buffer.len() < left {
+                left -= std::mem::take(&mut input.buffer).len();
+                input.charge.shrink(usize::MAX);
+                input.fill(1).await?;
+            }
+            input.buffer.advance(left);
+            if length < PAYLOAD_MAX {
+                return Ok(());
+            }
+            input.fill(HEADER).await?;
+            length = input.buffer.get_uint_le(3) as usize;
+            self.output.sequence = input.buffer.get_u8().wrapping_add(1);
         }
     }
 }
