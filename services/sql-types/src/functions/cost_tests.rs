@@ -119,9 +119,7 @@ fn a_long_result_is_null_before_it_is_built() {
         ("concat_ws", vec![long.clone(), "a".into(), "b".into()]),
         ("export_set", vec![Value::Int(5), long.clone(), long.clone()]),
         ("replace", vec![long.clone(), "'".into(), long.clone()]),
-        ("json_array", vec![long.clone(); 60]),
         ("quote", vec![long.clone()]),
-        ("hex", vec![long.clone()]),
         ("to_base64", vec![long.clone()]),
     ] {
         let function = resolve(name, &row).unwrap();
@@ -130,6 +128,10 @@ fn a_long_result_is_null_before_it_is_built() {
         assert_eq!(cx.take_warnings()[0].error.code, 1301, "{name}");
         assert!(allocated < LONG / 2, "{name} has allocated {allocated}");
     }
+    // MySQL has a value for both.
+    let call = |name, row: &[Value]| resolve(name, row).unwrap().call(row, &cx);
+    assert!(!call("json_array", &[long.clone(), long.clone()]).unwrap().is_null());
+    assert_eq!(call("hex", &[long]).unwrap_err().code, 3170);
 }
 
 #[test]
