@@ -169,9 +169,11 @@ impl Api {
             Statements::Bytes(bytes) => (&bytes[..], true),
         };
         let mut script = Script::new(text, true);
-        while let Some(text) = script.next(session.variables.mode).filter(|_| error.is_none()) {
+        while error.is_none() {
+            let (variables, account) = (&session.variables, &session.memory.account);
             // The statement before it may have been SET NAMES.
-            let text = if is_encoded { session.variables.decode(text) } else { text.into() };
+            let decode = |text| if is_encoded { variables.decode(text) } else { text.into() };
+            let Some(text) = script.next_within(account, variables.mode, decode) else { break };
             let mut result = Collected::with_limit(room);
             match execution::collect(&mut session, &text, &mut result).await {
                 Ok(()) => {

@@ -1,7 +1,8 @@
 //! Takes a statement from its text to its result.
 //!
-//! [`execute`] makes the statement a request of its node, parses it, shows it in the process list, checks that the session still
-//! has its locks, runs it, and records its warnings and its duration.
+//! [`execute`] makes the statement a request of its node, parses it, shows it in the process
+//! list, checks that the session still has its locks, runs it, and records its warnings and its
+//! duration.
 //!
 //! | module | what it does |
 //! | --- | --- |

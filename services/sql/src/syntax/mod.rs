@@ -20,10 +20,9 @@ pub mod xa;
 use account::Account;
 use cursor::{Cursor, Name};
 use definition::Definition;
-use sql_query::syntax::{byte_range, tokenize};
+use sql_query::syntax::tokenize;
 use sql_types::{Error, Result, SqlMode};
 use sqlparser::tokenizer::Token;
-use std::ops::Range;
 
 /// One statement.
 pub enum Statement {
@@ -86,24 +85,6 @@ pub enum Maintenance {
 pub fn trim(text: &[u8]) -> &[u8] {
     let is_filler = |byte: &&u8| byte.is_ascii_whitespace() || **byte == b';';
     &text[..text.len() - text.iter().rev().take_while(is_filler).count()]
-}
-
-/// The places of the statements in a text, without their semicolons. There is at least one.
-pub fn split(text: &[u8], mode: SqlMode) -> Vec<Range<usize>> {
-    let end = trim(text).len();
-    let (mut places, mut start) = (Vec::new(), 0);
-    if text[..end].contains(&b';') {
-        // A text that has no tokens is one statement, which then fails with its syntax error.
-        for token in sql_query::syntax::tokens(&text[..end], mode) {
-            let Ok(token) = token else { return Vec::from_iter(Some(0..end)) };
-            if token.token == Token::SemiColon {
-                places.push(start..byte_range(&token).start);
-                start = byte_range(&token).end;
-            }
-        }
-    }
-    places.push(start..end);
-    places
 }
 
 /// Parses one statement.

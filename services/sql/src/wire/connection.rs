@@ -45,9 +45,6 @@ const RESET_CONNECTION: u8 = 0x1f;
 
 /// How long the rest of a refused command is read. Closing at once would reset the connection.
 const LINGER: Duration = Duration::from_secs(2);
-/// A longer script is split and converted on the compute pool, with this estimate of the work.
-const SHORT_SCRIPT_BYTES: usize = 1 << 20;
-const LONG_SCRIPT_WORK: usize = 4 << 20;
 
 struct Connection {
     packets: Packets,
@@ -167,12 +164,10 @@ impl Connection {
 
     async fn query(&mut self, text: &[u8]) -> Result<()> {
         let mut script = Script::new(text, self.agreed.has(Capabilities::MULTI_STATEMENTS));
-        let is_long = text.len() > SHORT_SCRIPT_BYTES;
         loop {
             let (variables, account) = (&self.session.variables, &self.session.memory.account);
             // The statement before it may have been SET NAMES.
-            let mut next = || script.next(variables.mode).map(|it| variables.decode(it));
-            let next = if is_long { account.compute(LONG_SCRIPT_WORK, next) } else { next() };
+            let next = script.next_within(account, variables.mode, |it| variables.decode(it));
             let Some(statement) = next else { break };
             let (session, packets) = (&mut self.session, &mut self.packets);
             answer(session, packets, self.agreed, Request::Text(&statement), !script.is_done())
