@@ -16,6 +16,7 @@ use crate::engine::Engine;
 use crate::session::Session;
 use crate::util::locked;
 use bytes::Bytes;
+use kit::resources::tasks::supervise;
 use sql_query::schema::Table;
 use sql_query::{Environment, StoredRow, TableWriter, store_error};
 use sql_store::{Isolation, Mode, Wait};
@@ -61,10 +62,13 @@ pub(super) fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
         }
         let (engine, table) = (Arc::clone(engine), Arc::clone(&stored.table));
         engine.store.database().clone().spawn(async move {
-            while let Err(error) = take_over(&engine, &table).await {
-                tracing::debug!(%error, "the rows of an altered table could not be logged yet");
-                tokio::time::sleep(5 * RETRY_PAUSE).await;
-            }
+            let finish = || async {
+                while let Err(error) = take_over(&engine, &table).await {
+                    tracing::debug!(%error, "the rows of an altered table could not be logged yet");
+                    tokio::time::sleep(5 * RETRY_PAUSE).await;
+                }
+            };
+            supervise("sql-repeat", finish).await;
             locked(&engine.watched_repeats).remove(&table.id);
             // A later statement may have marked the table while it counted as watched.
             if let Ok(catalog) = engine.newest_catalog().await {
