@@ -11,6 +11,7 @@ pub mod failure;
 pub mod id;
 pub mod key;
 pub mod log;
+pub mod quota;
 pub mod random;
 pub mod time;
 

@@ -12,34 +12,14 @@
 //! [charges](Seat::charge) for it and waits. Bytes are always charged, since an answer's size is
 //! known only when it exists.
 
+pub use base::quota::{Exceeded, Limit};
+
 use base::Wall;
 use base::time::SECOND;
 use state::users::Quota;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-
-/// One part of a quota.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Limit {
-    /// Connections at a time.
-    Connections,
-    /// Requests a second.
-    Requests,
-    /// Bytes a second.
-    Bytes,
-}
-
-/// Why a connection or a request is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Exceeded {
-    /// Which limit is reached.
-    pub limit: Limit,
-    /// Its value.
-    pub value: u64,
-    /// When another attempt may succeed.
-    pub retry_after: Duration,
-}
 
 /// What one user uses.
 #[derive(Debug, Default)]

@@ -217,9 +217,7 @@ impl Context {
         extensions: &Extensions,
     ) -> Result<Caller, Denied> {
         let connection = extensions.get::<Connection>().ok_or(Denied::Login)?;
-        let content = headers.get(axum::http::header::CONTENT_TYPE);
-        let is_grpc = content.is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"));
-        let kind = LoginKind::Request(if is_grpc { "grpc" } else { "http" });
+        let kind = LoginKind::Request(if crate::http::is_grpc(headers) { "grpc" } else { "http" });
         self.login_as(kind, connection, Credentials::of_headers(headers)?).await
     }
 

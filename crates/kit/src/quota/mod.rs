@@ -16,6 +16,7 @@
 mod http;
 mod paced;
 
+pub use base::quota::{Exceeded, Limit};
 pub use http::{limit_grpc, serve_http};
 pub use paced::Paced;
 
@@ -27,28 +28,6 @@ use std::time::Duration;
 /// Paced transfers keep a user slightly behind with its bytes. A new request is refused only if the
 /// user is further behind than this.
 const BYTES_PATIENCE: Duration = Duration::from_secs(1);
-
-/// One part of a quota.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Limit {
-    /// Connections at a time.
-    Connections,
-    /// Requests a second.
-    Requests,
-    /// Bytes a second, received and sent.
-    Bytes,
-}
-
-/// Why a connection or a request is refused. It has had no effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Exceeded {
-    /// Which limit is reached.
-    pub limit: Limit,
-    /// Its value.
-    pub value: u64,
-    /// When another attempt may succeed.
-    pub retry_after: Duration,
-}
 
 /// One connection's place in its user's quota, which the node supplies. Dropping it frees the place.
 pub trait Seat: Send + Sync {
@@ -125,20 +104,3 @@ impl fmt::Debug for Usage {
         f.write_str("Usage(..)")
     }
 }
-
-impl fmt::Display for Exceeded {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let unit = match self.limit {
-            Limit::Connections => "connections",
-            Limit::Requests => "requests a second",
-            Limit::Bytes => "bytes a second",
-        };
-        write!(
-            f,
-            "the user has reached its quota of {} {unit} on this node; try again later",
-            self.value
-        )
-    }
-}
-
-impl std::error::Error for Exceeded {}

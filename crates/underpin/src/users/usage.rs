@@ -15,20 +15,20 @@ struct NodeSeat(meter::Seat);
 
 /// Counts a connection of the user with this life.
 pub fn connect(book: &Book, life: u64) -> Result<Box<dyn Seat>, Exceeded> {
-    Ok(Box::new(NodeSeat(book.connect(life).map_err(exceeded)?)))
+    Ok(Box::new(NodeSeat(book.connect(life)?)))
 }
 
 impl Seat for NodeSeat {
     fn charge(&self, limit: Limit, amount: u64) -> Duration {
         match self.0.is_limited() {
-            true => self.0.charge(now(), metered(limit), amount),
+            true => self.0.charge(now(), limit, amount),
             false => Duration::ZERO,
         }
     }
 
     fn admit(&self, limit: Limit, amount: u64, patience: Duration) -> Result<(), Exceeded> {
         match self.0.is_limited() {
-            true => self.0.admit(now(), metered(limit), amount, patience).map_err(exceeded),
+            true => self.0.admit(now(), limit, amount, patience),
             false => Ok(()),
         }
     }
@@ -75,23 +75,6 @@ pub fn report(book: Arc<Book>, metrics: &Registry) {
             tokio::time::sleep(REFRESH).await;
         }
     });
-}
-
-fn metered(limit: Limit) -> meter::Limit {
-    match limit {
-        Limit::Connections => meter::Limit::Connections,
-        Limit::Requests => meter::Limit::Requests,
-        Limit::Bytes => meter::Limit::Bytes,
-    }
-}
-
-fn exceeded(meter::Exceeded { limit, value, retry_after }: meter::Exceeded) -> Exceeded {
-    let limit = match limit {
-        meter::Limit::Connections => Limit::Connections,
-        meter::Limit::Requests => Limit::Requests,
-        meter::Limit::Bytes => Limit::Bytes,
-    };
-    Exceeded { limit, value, retry_after }
 }
 
 fn now() -> Wall {

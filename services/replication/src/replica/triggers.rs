@@ -3,7 +3,7 @@
 use super::connection::Connection;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
-use sql_types::Result;
+use sql_types::{Collation, Result};
 use std::time::Duration;
 
 /// MariaDB looks at the files of every table to list its triggers.
@@ -34,7 +34,10 @@ impl Triggers<'_> {
     pub fn are_shown(&self, TableName { database, name }: &TableName) -> bool {
         let [database, name] = [database, name].map(|it| it.replace('`', "``"));
         let covers = |grant: &String| match grant.strip_suffix("`.*") {
-            Some(pattern) => is_like(database.as_bytes(), &pattern.as_bytes()[1..]),
+            Some(pattern) => {
+                let pattern = &pattern.as_bytes()[1..];
+                Collation::Binary.like(database.as_bytes(), pattern, Some('\\')) == Ok(true)
+            }
             None => *grant == format!("`{database}`.`{name}`"),
         };
         self.grants.is_none_or(|grants| grants.iter().any(covers))
@@ -74,18 +77,6 @@ fn granted_objects(lines: &[String]) -> Option<Vec<String>> {
     };
     let objects = Vec::from_iter(lines.iter().filter_map(object));
     objects.iter().all(|it| it != "*.*").then_some(objects)
-}
-
-/// Whether the name of a database matches that of a grant, which has the wildcards of LIKE.
-fn is_like(name: &[u8], pattern: &[u8]) -> bool {
-    match pattern {
-        [] => name.is_empty(),
-        [b'%', rest @ ..] => (0..=name.len()).any(|at| is_like(&name[at..], rest)),
-        [b'_', rest @ ..] => !name.is_empty() && is_like(&name[1..], rest),
-        [b'\\', byte, rest @ ..] | [byte, rest @ ..] => {
-            name.first() == Some(byte) && is_like(&name[1..], rest)
-        }
-    }
 }
 
 #[cfg(test)]
