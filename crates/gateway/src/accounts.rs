@@ -31,7 +31,7 @@ pub enum Proof {
 /// The state of a login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Login {
-    /// The client is that user, which has this [life](User::life).
+    /// The client is that user, which has this [incarnation](User::incarnation).
     Accepted(u64),
     /// It is not.
     Refused,
@@ -85,10 +85,11 @@ impl Accounts {
             }
             Proof::Password(_) => return Login::Pending,
         };
-        if accepted { Login::Accepted(guard.life(user)) } else { Login::Refused }
+        if accepted { Login::Accepted(guard.incarnation(user)) } else { Login::Refused }
     }
 
-    /// The life of a user who has a quota, if the proof is known to be right. It hashes nothing.
+    /// The incarnation of a user who has a quota, if the proof is known to be right.
+    /// It hashes nothing.
     pub fn recognize(
         &mut self,
         user: &[u8],
@@ -96,13 +97,13 @@ impl Accounts {
         anonymous: AnonymousAccess,
     ) -> Option<u64> {
         let guard = self.current();
-        let life = guard.user(user).filter(|user| user.quota.is_set())?.life;
+        let incarnation = guard.user(user).filter(|user| user.quota.is_set())?.incarnation;
         let is_right = match proof {
             Proof::None => guard.is_open(user, anonymous),
             Proof::Certificate => guard.is_on(user),
             Proof::Password(password) => guard.is_right(user, password, anonymous),
         };
-        is_right.then_some(life)
+        is_right.then_some(incarnation)
     }
 
     /// Drops what is left of a login that was pending.
@@ -111,9 +112,9 @@ impl Accounts {
     }
 
     /// Whether a user has a permission of the form `SERVICE:ACTION:RESOURCE`.
-    pub fn may(&mut self, user: &[u8], life: u64, permission: &str) -> bool {
+    pub fn may(&mut self, user: &[u8], incarnation: u64, permission: &str) -> bool {
         self.current()
-            .living(user, life)
+            .living(user, incarnation)
             .is_some_and(|user| user.on && user.may_in_service(permission))
     }
 

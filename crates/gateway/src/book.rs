@@ -13,7 +13,7 @@
 
 use crate::quota::{Exceeded, Meter, Seat};
 use base::{Bytes, ConnId};
-use state::users::{DEFAULT, Lives, Users};
+use state::users::{DEFAULT, Incarnations, Users};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -68,10 +68,10 @@ pub struct Book {
 struct State {
     users: Arc<Users>,
     /// The stored numbers of their creations, as they were last read.
-    lives: Lives,
-    /// The last [`User::life`](state::users::User::life) that was given out.
-    last_life: u64,
-    /// What each user uses, by its life.
+    incarnations: Incarnations,
+    /// The last [`User::incarnation`](state::users::User::incarnation) that was given out.
+    last_incarnation: u64,
+    /// What each user uses, by its incarnation.
     meters: BTreeMap<u64, Arc<Meter>>,
     /// How often somebody wanted the users to be read again, and the last of these that was.
     wanted: u64,
@@ -123,15 +123,15 @@ impl Book {
         self.has_quotas.load(Ordering::Relaxed)
     }
 
-    /// What the user with this life uses.
-    pub fn meter(&self, life: u64) -> Arc<Meter> {
+    /// What the user with this incarnation uses.
+    pub fn meter(&self, incarnation: u64) -> Arc<Meter> {
         // That of a deleted user is dropped when the users are next read.
-        Arc::clone(self.state().meters.entry(life).or_default())
+        Arc::clone(self.state().meters.entry(incarnation).or_default())
     }
 
-    /// Counts a connection of the user with this life, if its quota has room for it.
-    pub fn connect(&self, life: u64) -> Result<Seat, Exceeded> {
-        self.meter(life).connect(life)
+    /// Counts a connection of the user with this incarnation, if its quota has room for it.
+    pub fn connect(&self, incarnation: u64) -> Result<Seat, Exceeded> {
+        self.meter(incarnation).connect(incarnation)
     }
 
     /// Has the users read again; [`Book::has_read`] says when what was written until now is known.
@@ -226,10 +226,10 @@ impl Book {
     }
 
     /// These are the users, as they were after `ticket` was given. A leader of an earlier version
-    /// reports no `lives`; a user is then new only if the last reading did not have it.
-    pub fn publish(&self, ticket: u64, mut users: Users, lives: Option<Lives>) {
+    /// reports no `incarnations`; a user is then new only if the last reading did not have it.
+    pub fn publish(&self, ticket: u64, mut users: Users, incarnations: Option<Incarnations>) {
         let mut state = self.state();
-        state.assign_lives(&mut users, lives);
+        state.assign_incarnations(&mut users, incarnations);
         if *state.users != users || self.generation() == 0 {
             state.set_quotas(&users);
             self.has_quotas.store(users.values().any(|it| it.quota.is_set()), Ordering::Relaxed);
@@ -292,19 +292,20 @@ impl Book {
 }
 
 impl State {
-    fn assign_lives(&mut self, users: &mut Users, lives: Option<Lives>) {
+    fn assign_incarnations(&mut self, users: &mut Users, incarnations: Option<Incarnations>) {
         for (name, user) in users.iter_mut().filter(|(name, _)| *name != DEFAULT) {
-            let is_same = lives.as_ref().is_none_or(|now| now.of(name) == self.lives.of(name));
-            user.life = match self.users.get(name) {
-                Some(known) if is_same => known.life,
+            let is_same =
+                incarnations.as_ref().is_none_or(|now| now.of(name) == self.incarnations.of(name));
+            user.incarnation = match self.users.get(name) {
+                Some(known) if is_same => known.incarnation,
                 _ => {
-                    self.last_life += 1;
-                    self.last_life
+                    self.last_incarnation += 1;
+                    self.last_incarnation
                 }
             };
         }
-        if let Some(lives) = lives {
-            self.lives = lives;
+        if let Some(incarnations) = incarnations {
+            self.incarnations = incarnations;
         }
     }
 
@@ -314,9 +315,9 @@ impl State {
         let of_default = before.get(&0).filter(|_| !users.contains_key(DEFAULT));
         self.meters.extend(of_default.map(|meter| (0, Arc::clone(meter))));
         for user in users.values() {
-            let meter = before.remove(&user.life).unwrap_or_default();
+            let meter = before.remove(&user.incarnation).unwrap_or_default();
             meter.set(user.quota);
-            self.meters.insert(user.life, meter);
+            self.meters.insert(user.incarnation, meter);
         }
     }
 }
@@ -326,20 +327,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_keeps_its_life_until_it_is_deleted_whichever_version_leads() {
+    fn a_user_keeps_its_incarnation_until_it_is_deleted_whichever_version_leads() {
         let book = Book::new([7; 32]);
-        let life = |users: &str, lives: Option<&str>| {
-            let lives = lives.map(|row| Lives::decode(row.as_bytes()));
-            book.publish(1, state::users::decode(users.as_bytes()), lives);
-            book.users().values().next().map(|user| user.life)
+        let incarnation = |users: &str, incarnations: Option<&str>| {
+            let incarnations = incarnations.map(|row| Incarnations::decode(row.as_bytes()));
+            book.publish(1, state::users::decode(users.as_bytes()), incarnations);
+            book.users().values().next().map(|user| user.incarnation)
         };
-        assert_eq!(life("user a on", None), Some(1));
-        assert_eq!(life("user a off", Some("")), Some(1));
-        assert_eq!(life("user a off", Some("1\na 1")), Some(2), "deleted and created unseen");
-        assert_eq!(life("user a on", None), Some(2));
-        assert_eq!(life("", None), None);
-        assert_eq!(life("user a on", None), Some(3));
-        assert_eq!(life("user a on", Some("1\na 1")), Some(3));
+        assert_eq!(incarnation("user a on", None), Some(1));
+        assert_eq!(incarnation("user a off", Some("")), Some(1));
+        assert_eq!(
+            incarnation("user a off", Some("1\na 1")),
+            Some(2),
+            "deleted and created unseen"
+        );
+        assert_eq!(incarnation("user a on", None), Some(2));
+        assert_eq!(incarnation("", None), None);
+        assert_eq!(incarnation("user a on", None), Some(3));
+        assert_eq!(incarnation("user a on", Some("1\na 1")), Some(3));
     }
 
     #[test]

@@ -88,13 +88,13 @@ impl Guard {
     }
 
     /// The user of a login, unless it has been deleted since.
-    pub(crate) fn living(&self, name: &[u8], life: u64) -> Option<&Arc<User>> {
-        self.user(name).filter(|user| user.life == life)
+    pub(crate) fn living(&self, name: &[u8], incarnation: u64) -> Option<&Arc<User>> {
+        self.user(name).filter(|user| user.incarnation == incarnation)
     }
 
-    /// The life that a login under this name is bound to.
-    pub(crate) fn life(&self, name: &[u8]) -> u64 {
-        self.user(name).map_or(u64::MAX, |user| user.life)
+    /// The incarnation that a login under this name is bound to.
+    pub(crate) fn incarnation(&self, name: &[u8]) -> u64 {
+        self.user(name).map_or(u64::MAX, |user| user.incarnation)
     }
 
     pub(crate) fn users(&self) -> impl Iterator<Item = &Arc<User>> {

@@ -58,8 +58,8 @@ struct Allowance {
 /// One connection of a user. Dropping it frees its place.
 #[derive(Debug)]
 pub struct Seat {
-    /// The life of its user.
-    pub life: u64,
+    /// The incarnation of its user.
+    pub incarnation: u64,
     meter: Arc<Meter>,
 }
 
@@ -76,7 +76,7 @@ impl Meter {
     }
 
     /// Counts one more connection, if there is room for it.
-    pub fn connect(self: Arc<Meter>, life: u64) -> Result<Seat, Exceeded> {
+    pub fn connect(self: Arc<Meter>, incarnation: u64) -> Result<Seat, Exceeded> {
         let mut state = self.state();
         let reading = &mut state.limits[Limit::Connections as usize].reading;
         if reading.value > 0 && self.connections.load(Relaxed) >= reading.value {
@@ -86,7 +86,7 @@ impl Meter {
         }
         self.connections.fetch_add(1, Relaxed);
         drop(state);
-        Ok(Seat { life, meter: self })
+        Ok(Seat { incarnation, meter: self })
     }
 
     /// The counts of connections, requests and bytes.

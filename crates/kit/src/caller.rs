@@ -72,15 +72,15 @@ pub struct Caller {
     /// The user's name.
     pub user: Bytes,
     /// Tells the user from earlier and later ones of that name. It means something only on this node.
-    pub life: u64,
+    pub incarnation: u64,
     /// The client's address.
     pub address: SocketAddr,
 }
 
 impl Caller {
     /// Refuses a login whose proof was checked against the credentials of a deleted user.
-    pub fn of_life(self, life: u64) -> Result<Caller, Denied> {
-        if self.life == life { Ok(self) } else { Err(Denied::Login) }
+    pub fn of_incarnation(self, incarnation: u64) -> Result<Caller, Denied> {
+        if self.incarnation == incarnation { Ok(self) } else { Err(Denied::Login) }
     }
 }
 

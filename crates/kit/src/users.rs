@@ -32,12 +32,12 @@ pub trait Users: Send + Sync + 'static {
         valid: bool,
     ) -> Result<Caller, Denied>;
 
-    /// The [life](Caller::life) of the user who has this name now.
-    fn life(&self, user: &[u8]) -> Option<u64>;
+    /// The [incarnation](Caller::incarnation) of the user who has this name now.
+    fn incarnation(&self, user: &[u8]) -> Option<u64>;
 
     /// Whether the caller's user has been deleted.
     fn is_deleted(&self, caller: &Caller) -> bool {
-        self.life(&caller.user) != Some(caller.life)
+        self.incarnation(&caller.user) != Some(caller.incarnation)
     }
 
     /// Whether any user has a quota.
@@ -70,8 +70,8 @@ pub struct AccessKey {
     pub secret: String,
     /// The user whose permissions apply.
     pub user: Bytes,
-    /// Its life, for [`Caller::of_life`].
-    pub life: u64,
+    /// Its incarnation, for [`Caller::of_incarnation`].
+    pub incarnation: u64,
 }
 
 /// A user, without its credentials.
@@ -79,8 +79,8 @@ pub struct AccessKey {
 pub struct User {
     /// Its name.
     pub name: String,
-    /// See [`Caller::life`].
-    pub life: u64,
+    /// See [`Caller::incarnation`].
+    pub incarnation: u64,
     /// Whether it may log in.
     pub enabled: bool,
     /// Whether it has `+@all ~*`, which allows everything in every service.

@@ -52,8 +52,9 @@ pub struct Verifiers {
     /// Whether the user has a password without verifiers, which an older version set or which was
     /// given as a hash. Report a failed proof as [`Denied::NoVerifier`](crate::Denied) then.
     pub incomplete: bool,
-    /// The life of the user that they belong to, for [`Caller::of_life`](crate::Caller::of_life).
-    pub life: u64,
+    /// The incarnation of the user that they belong to, for
+    /// [`Caller::of_incarnation`](crate::Caller::of_incarnation).
+    pub incarnation: u64,
 }
 
 impl Verifiers {
@@ -186,7 +187,7 @@ mod tests {
         let salt = fixed(&bytes("W22ZaJ0SNY7soEsUEjb6gQ=="));
         let stored = |it: &&str| Verifier::decode(&Verifier::new(it.as_bytes(), salt).encode());
         let passwords = passwords.iter().filter_map(stored).collect();
-        Verifiers { salt, passwords, open: false, incomplete: false, life: 0 }
+        Verifiers { salt, passwords, open: false, incomplete: false, incarnation: 0 }
     }
 
     #[test]

@@ -22,8 +22,8 @@ pub(crate) struct Watcher {
     /// The command that it must be allowed.
     pub command: Words,
     pub user: Bytes,
-    /// The life of that user when the watch began.
-    pub life: Option<u64>,
+    /// The incarnation of that user when the watch began.
+    pub incarnation: Option<u64>,
 }
 
 /// Asks again and again; ends when no node answers, and the client comes again.

@@ -115,7 +115,8 @@ async fn watch(
         _ => refused.into_response(),
     })?;
     let user = login.user();
-    let watcher = Watcher { exchange, command: like_it, life: life_of(&site, &user), user };
+    let watcher =
+        Watcher { exchange, command: like_it, incarnation: incarnation_of(&site, &user), user };
     let said = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     if !said(header::ACCEPT).is_some_and(|kinds| kinds.contains("text/event-stream")) {
         let seen = ask_while_allowed(&site, watch, watcher).await?;
@@ -134,7 +135,7 @@ async fn watch(
 pub(crate) async fn ask_while_allowed(
     site: &Site,
     watch: Watch,
-    Watcher { exchange, command, user, life }: Watcher,
+    Watcher { exchange, command, user, incarnation }: Watcher,
 ) -> Result<Seen, Response> {
     let mut asked = std::pin::pin!(ask(site, watch));
     loop {
@@ -145,7 +146,7 @@ pub(crate) async fn ask_while_allowed(
             .await
             .map_err(IntoResponse::into_response)?;
         // A new user of that name may have the same password.
-        if life_of(site, &user) != life {
+        if incarnation_of(site, &user) != incarnation {
             return Err(Denied.into_response());
         }
         if let Ok(seen) = seen {
@@ -154,8 +155,8 @@ pub(crate) async fn ask_while_allowed(
     }
 }
 
-fn life_of(site: &Site, user: &[u8]) -> Option<u64> {
-    site.context.as_ref()?.users().life(user)
+fn incarnation_of(site: &Site, user: &[u8]) -> Option<u64> {
+    site.context.as_ref()?.users().incarnation(user)
 }
 
 /// Asks the first node of this process that answers.

@@ -26,8 +26,8 @@ pub struct Visitor {
     pub address: SocketAddr,
     /// Who it has proven to be.
     pub user: Option<Bytes>,
-    /// If it has logged in to a service: the life of that user. The service counts its quota.
-    pub life: Option<u64>,
+    /// The incarnation of its user, if it has logged in to a service, which then counts its quota.
+    pub incarnation: Option<u64>,
     /// How it is treated without credentials.
     pub anonymous: AnonymousAccess,
     /// It came by HTTP.
@@ -54,7 +54,7 @@ impl Visitor {
         Visitor {
             address,
             user: None,
-            life: None,
+            incarnation: None,
             anonymous,
             http: false,
             preface: 0,

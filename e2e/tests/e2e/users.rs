@@ -125,7 +125,7 @@ fn run_on_every_protocol(script: &str) {
 
 #[test]
 fn no_login_of_a_deleted_user_gets_the_rights_of_its_successor() {
-    run_on_every_protocol("lives.py");
+    run_on_every_protocol("incarnations.py");
 }
 
 #[test]

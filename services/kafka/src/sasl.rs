@@ -147,7 +147,10 @@ impl Login {
                 let is_incomplete = signature.is_none() && challenge.verifiers.incomplete;
                 self.step =
                     Step::Done(if is_incomplete { Err(Denied::NoVerifier) } else { caller }?);
-                if self.caller().is_some_and(|caller| caller.life != challenge.verifiers.life) {
+                if self
+                    .caller()
+                    .is_some_and(|caller| caller.incarnation != challenge.verifiers.incarnation)
+                {
                     self.step = Step::Failed;
                     return Err(Denied::Login);
                 }

@@ -85,8 +85,8 @@ impl Access {
     /// What another user may do. Returns `None` if that is this user, or if there is no such user.
     pub fn of_user(&self, name: &str) -> Option<Access> {
         let own = self.caller.as_ref().filter(|own| own.user != name)?;
-        let life = self.context.users().life(name.as_bytes())?;
-        let caller = Caller { user: name.to_owned().into(), life, address: own.address };
+        let incarnation = self.context.users().incarnation(name.as_bytes())?;
+        let caller = Caller { user: name.to_owned().into(), incarnation, address: own.address };
         Some(Access::new(self.context.clone(), Some(caller), name.to_owned()))
     }
 

@@ -213,7 +213,7 @@ impl Api {
             return Session::open(Arc::clone(&self.engine), id, Some(caller), user, client).await;
         };
         let is_own = |kept: &IdleSession| {
-            kept.session.access.caller().is_some_and(|it| it.life == caller.life)
+            kept.session.access.caller().is_some_and(|it| it.incarnation == caller.incarnation)
         };
         let mut kept = locked(&self.kept);
         let found = kept.get(name).is_some_and(is_own);

@@ -24,7 +24,7 @@ pub(super) struct Identity {
     /// The user that it has proven to be.
     name: Option<Bytes>,
     /// Which of the users that have had this name it is.
-    life: u64,
+    incarnation: u64,
     /// Whom its introduction names, until the users are known.
     vouched: Option<Bytes>,
     /// It knows the password of `super`, for whom no rule holds.
@@ -39,7 +39,7 @@ impl Identity {
         Identity {
             address,
             name: None,
-            life: 0,
+            incarnation: 0,
             vouched: None,
             above: false,
             barred: false,
@@ -120,7 +120,7 @@ impl Identity {
 
     fn enter(&mut self, shared: &Shared, user: &[u8], right: bool) -> bool {
         if right {
-            self.life = shared.guard.life(user);
+            self.incarnation = shared.guard.incarnation(user);
             self.name = Some(Bytes::copy_from_slice(user));
         }
         self.audit_login(shared, user, right);
@@ -140,19 +140,19 @@ impl Identity {
 
     /// Whether its user has been deleted.
     pub(super) fn is_gone(&self, guard: &Guard) -> bool {
-        self.name.as_ref().is_some_and(|name| guard.living(name, self.life).is_none())
+        self.name.as_ref().is_some_and(|name| guard.living(name, self.incarnation).is_none())
     }
 
-    /// The life of the user whose quota it uses, if that is known.
-    pub(super) fn counted_life(&self, guard: &Guard) -> Option<u64> {
+    /// The incarnation of the user whose quota it uses, if that is known.
+    pub(super) fn counted_incarnation(&self, guard: &Guard) -> Option<u64> {
         // HTTP has counted its own requests.
         let is_counted = !self.above && !self.http && self.vouched.is_none();
-        self.user(guard).filter(|_| is_counted).map(|user| user.life)
+        self.user(guard).filter(|_| is_counted).map(|user| user.incarnation)
     }
 
     fn user<'a>(&self, guard: &'a Guard) -> Option<&'a Arc<User>> {
         match &self.name {
-            Some(name) => guard.living(name, self.life),
+            Some(name) => guard.living(name, self.incarnation),
             None if !self.barred && guard.is_open(DEFAULT, AnonymousAccess::Welcome) => {
                 guard.user(DEFAULT)
             }

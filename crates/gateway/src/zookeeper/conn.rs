@@ -233,8 +233,8 @@ impl Conn {
         frame: &[u8],
         out: &mut Vec<FromConn>,
     ) -> bool {
-        let Some(life) = self.who.counted_life(&shared.guard) else { return true };
-        match self.usage.delay_ms(shared, now, (life, self.timeout_ms), frame) {
+        let Some(incarnation) = self.who.counted_incarnation(&shared.guard) else { return true };
+        match self.usage.delay_ms(shared, now, (incarnation, self.timeout_ms), frame) {
             Ok(None) => return true,
             Ok(Some(ms)) => {
                 self.stage = Stage::Waiting;

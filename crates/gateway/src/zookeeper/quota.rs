@@ -20,13 +20,13 @@ pub(super) struct Usage {
 }
 
 impl Usage {
-    /// Counts a request of the user with this life. Returns the milliseconds after which to offer
-    /// it again, if it must wait.
+    /// Counts a request of the user with this incarnation. Returns the milliseconds after which
+    /// to offer it again, if it must wait.
     pub(super) fn delay_ms(
         &mut self,
         shared: &Shared,
         now: Mono,
-        (life, timeout_ms): (u64, u32),
+        (incarnation, timeout_ms): (u64, u32),
         frame: &[u8],
     ) -> Result<Option<u64>, Exceeded> {
         let code = frame.get(4..8).and_then(|code| code.try_into().ok()).map(i32::from_be_bytes);
@@ -35,8 +35,8 @@ impl Usage {
             return Ok(None);
         }
         let seat = match self.seat.take() {
-            Some(seat) if seat.life == life => self.seat.insert(seat),
-            _ => self.seat.insert(book.connect(life)?),
+            Some(seat) if seat.incarnation == incarnation => self.seat.insert(seat),
+            _ => self.seat.insert(book.connect(incarnation)?),
         };
         let due = self.due.take();
         if !seat.is_limited() || code == Some(op::PING) {

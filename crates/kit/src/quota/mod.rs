@@ -43,7 +43,7 @@ pub struct Usage(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// With the life of its user.
+    /// With the incarnation of its user.
     seat: Option<(u64, Box<dyn Seat>)>,
     /// Bytes that passed before the user was known.
     early_bytes: u64,
@@ -53,8 +53,8 @@ impl Usage {
     /// Counts it as a connection of the caller, unless it is one already.
     pub fn connect(&self, users: &dyn Users, caller: &Caller) -> Result<(), Exceeded> {
         let mut state = self.state();
-        if state.seat.as_ref().is_none_or(|(life, _)| *life != caller.life) {
-            state.seat = users.connect(caller)?.map(|seat| (caller.life, seat));
+        if state.seat.as_ref().is_none_or(|(incarnation, _)| *incarnation != caller.incarnation) {
+            state.seat = users.connect(caller)?.map(|seat| (caller.incarnation, seat));
         }
         Ok(())
     }
@@ -75,7 +75,7 @@ impl Usage {
         seat.admit(Limit::Bytes, 0, BYTES_PATIENCE)?;
         seat.admit(Limit::Requests, 1, Duration::ZERO)?;
         seat.charge(Limit::Bytes, state.early_bytes);
-        state.seat = Some((caller.life, seat));
+        state.seat = Some((caller.incarnation, seat));
         Ok(())
     }
 

@@ -24,7 +24,7 @@ struct State {
     /// Each with its password. An empty one means that it needs none.
     users: BTreeMap<String, (User, Option<Bytes>)>,
     keys: BTreeMap<String, AccessKey>,
-    last_life: u64,
+    last_incarnation: u64,
 }
 
 impl Default for TestUsers {
@@ -32,7 +32,7 @@ impl Default for TestUsers {
         let user =
             User { name: DEFAULT.into(), enabled: true, administrator: true, ..User::default() };
         let users = [(DEFAULT.into(), (user, Some(Bytes::new())))].into();
-        TestUsers(Arc::new(Mutex::new(State { users, keys: BTreeMap::new(), last_life: 0 })))
+        TestUsers(Arc::new(Mutex::new(State { users, keys: BTreeMap::new(), last_incarnation: 0 })))
     }
 }
 
@@ -47,8 +47,8 @@ impl TestUsers {
     /// Gives a user an access key.
     pub fn add_access_key(&self, user: &str, id: &str, secret: &str) {
         let user = Bytes::copy_from_slice(user.as_bytes());
-        let life = self.life(&user).unwrap_or_default();
-        let key = AccessKey { id: id.to_owned(), secret: secret.to_owned(), user, life };
+        let incarnation = self.incarnation(&user).unwrap_or_default();
+        let key = AccessKey { id: id.to_owned(), secret: secret.to_owned(), user, incarnation };
         locked(&self.0).keys.insert(id.to_owned(), key);
     }
 
@@ -78,7 +78,8 @@ impl TestUsers {
                 parts.all(|(pattern, part)| matches(pattern.as_bytes(), part.as_bytes()))
                     && (grant.ends_with('*') || grant.matches(':').count() >= 2)
             };
-            user.life == caller.life && (user.administrator || user.grants.iter().any(allows))
+            user.incarnation == caller.incarnation
+                && (user.administrator || user.grants.iter().any(allows))
         })
     }
 
@@ -93,8 +94,8 @@ impl TestUsers {
 
     fn apply(&self, name: &str, change: UserChange) {
         let mut state = locked(&self.0);
-        state.last_life += 1;
-        let new = (User { life: state.last_life, ..User::default() }, None);
+        state.last_incarnation += 1;
+        let new = (User { incarnation: state.last_incarnation, ..User::default() }, None);
         let (user, password) = state.users.entry(name.to_owned()).or_insert(new);
         name.clone_into(&mut user.name);
         user.enabled = change.enabled.unwrap_or(user.enabled);
@@ -107,7 +108,7 @@ impl TestUsers {
     fn check_administrator(&self, caller: &Caller) -> Result<(), UserError> {
         let found = self
             .enabled(&caller.user)
-            .filter(|(user, _)| user.administrator && user.life == caller.life);
+            .filter(|(user, _)| user.administrator && user.incarnation == caller.incarnation);
         found.map(drop).ok_or(UserError::Denied)
     }
 }
@@ -122,24 +123,30 @@ impl Users for TestUsers {
         let open = password.as_ref().is_some_and(Bytes::is_empty);
         let passwords = password.iter().filter(|_| !open).map(|it| Verifier::new(it, SALT));
         let passwords = passwords.collect();
-        let life = self.life(user).unwrap_or_default();
-        Box::pin(ready(Ok(Verifiers { salt: SALT, passwords, open, incomplete: false, life })))
+        let incarnation = self.incarnation(user).unwrap_or_default();
+        Box::pin(ready(Ok(Verifiers {
+            salt: SALT,
+            passwords,
+            open,
+            incomplete: false,
+            incarnation,
+        })))
     }
 
     fn access_key(&self, id: &str) -> Later<Result<Option<AccessKey>, Denied>> {
         let open = id == "underpin" && self.password(DEFAULT.as_bytes()) == Some(Bytes::new());
         let (secret, user) = ("underpin-secret".into(), DEFAULT.into());
-        let of_dev = open.then(|| AccessKey { id: id.into(), secret, user, life: 0 });
+        let of_dev = open.then(|| AccessKey { id: id.into(), secret, user, incarnation: 0 });
         Box::pin(ready(Ok(locked(&self.0).keys.get(id).cloned().or(of_dev))))
     }
 
     fn finish_login(&self, from: &Connection, user: &[u8], valid: bool) -> Result<Caller, Denied> {
-        let life = self.enabled(user).filter(|_| valid).ok_or(Denied::Login)?.0.life;
-        Ok(Caller { user: Bytes::copy_from_slice(user), life, address: from.address })
+        let incarnation = self.enabled(user).filter(|_| valid).ok_or(Denied::Login)?.0.incarnation;
+        Ok(Caller { user: Bytes::copy_from_slice(user), incarnation, address: from.address })
     }
 
-    fn life(&self, user: &[u8]) -> Option<u64> {
-        locked(&self.0).users.get(str::from_utf8(user).ok()?).map(|(user, _)| user.life)
+    fn incarnation(&self, user: &[u8]) -> Option<u64> {
+        locked(&self.0).users.get(str::from_utf8(user).ok()?).map(|(user, _)| user.incarnation)
     }
 
     fn list(&self) -> Vec<User> {

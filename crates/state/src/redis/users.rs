@@ -10,8 +10,8 @@ use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::keyspace::row::Kind;
 use crate::users::{
-    self, ACCESS_KEYS_LEVEL, BUCKET, DEFAULT, KEY, LIVES_KEY, Lives, QUOTAS_LEVEL, RuleError, User,
-    Users,
+    self, ACCESS_KEYS_LEVEL, BUCKET, DEFAULT, INCARNATIONS_KEY, Incarnations, KEY, QUOTAS_LEVEL,
+    RuleError, User, Users,
 };
 use base::Bytes;
 
@@ -70,9 +70,14 @@ pub(super) fn set(on: &mut Call) -> CommandResult {
         ));
     }
     if is_new {
-        let mut lives = Lives::decode(&row(on, LIVES_KEY));
-        lives.begin(name.clone(), &users);
-        on.executor.put_value(BUCKET, LIVES_KEY, (Kind::String, lives.encode()), None);
+        let mut incarnations = Incarnations::decode(&row(on, INCARNATIONS_KEY));
+        incarnations.begin(name.clone(), &users);
+        on.executor.put_value(
+            BUCKET,
+            INCARNATIONS_KEY,
+            (Kind::String, incarnations.encode()),
+            None,
+        );
     }
     users.insert(name, user);
     keep(on, &users);
@@ -95,11 +100,11 @@ pub(super) fn delete(on: &mut Call) -> CommandResult {
     Ok(super::integer(gone))
 }
 
-/// UNDERPIN.USERS [LIVES]
+/// UNDERPIN.USERS [INCARNATIONS]
 pub(super) fn all(on: &mut Call) -> CommandResult {
     match &on.args[1..] {
         [] => Ok(Answer::Bytes(row(on, KEY))),
-        [word] if is(word, "lives") => Ok(Answer::Bytes(row(on, LIVES_KEY))),
+        [word] if is(word, "incarnations") => Ok(Answer::Bytes(row(on, INCARNATIONS_KEY))),
         _ => Err(arity("underpin.users")),
     }
 }

@@ -17,9 +17,9 @@
 //! **Buckets.** With `%B~pattern` the rules about keys hold only in buckets whose names match; a database's
 //! name is its number. `allbuckets` takes that back. Selectors in brackets have buckets of their own.
 //!
-//! **Services.** `%S~pattern` allows the actions whose `SERVICE:ACTION:RESOURCE` matches part by part, and
-//! `resetservices` takes these rules back; `%S!pattern` removes one of them. Without such a rule
-//! only `+@all ~*` opens a service.
+//! **Services.** `%S~pattern` allows the actions whose `SERVICE:ACTION:RESOURCE` matches part by
+//! part, and `resetservices` takes these rules back; `%S!pattern` removes one of them. Without such
+//! a rule only `+@all ~*` opens a service.
 //!
 //! What a rule forbids is decided by [`User::may`] alone: on the command with its arguments, before it is
 //! carried out, whoever asks for it and by whatever way.
@@ -27,8 +27,8 @@
 mod category;
 mod check;
 mod credentials;
+mod incarnations;
 mod keyless;
-mod lives;
 mod quota;
 mod rule;
 mod service;
@@ -36,7 +36,7 @@ mod service;
 pub use category::Category;
 pub use check::{Denied, PathAccess};
 pub use credentials::{ACCESS_KEYS_LEVEL, split_verifiers};
-pub use lives::{LIVES_KEY, Lives};
+pub use incarnations::{INCARNATIONS_KEY, Incarnations};
 pub use quota::{QUOTAS_LEVEL, Quota};
 pub use rule::{Permission, RuleError, Rules};
 
@@ -79,7 +79,7 @@ pub struct User {
     pub quota: Quota,
     /// Tells it from all other users that this node has known, also those of the same name. It is
     /// not stored: the node sets it when it reads the users. That of `default` is 0.
-    pub life: u64,
+    pub incarnation: u64,
 }
 
 /// All users by name.

@@ -167,13 +167,13 @@ impl kit::Host for NodeHost {
         let anonymous = anonymous(connection);
         let id = ConnId(self.next_attempt.fetch_sub(1, Ordering::Relaxed));
         let mut attempt = Attempt { accounts: self.accounts.clone(), id, waited: false };
-        let caller = Caller { user, life: u64::MAX, address: connection.address };
+        let caller = Caller { user, incarnation: u64::MAX, address: connection.address };
         Box::pin(async move {
             let began = tokio::time::Instant::now();
             loop {
                 let login = attempt.accounts.locked().login(id, &caller.user, &proof, anonymous);
                 match login {
-                    Login::Accepted(life) => return Ok(Caller { life, ..caller }),
+                    Login::Accepted(incarnation) => return Ok(Caller { incarnation, ..caller }),
                     Login::Refused => return Err(Denied::Login),
                     Login::Pending if began.elapsed() > LOGIN_MAX => {
                         return Err(Denied::Unavailable);
@@ -185,7 +185,7 @@ impl kit::Host for NodeHost {
     }
 
     fn may(&self, caller: &Caller, permission: &str) -> bool {
-        self.accounts.locked().may(&caller.user, caller.life, permission)
+        self.accounts.locked().may(&caller.user, caller.incarnation, permission)
     }
 
     fn caller_with_quota(&self, connection: &Connection, with: Credentials) -> Option<Caller> {
@@ -196,8 +196,8 @@ impl kit::Host for NodeHost {
             }
             claim => claim,
         };
-        let life = self.accounts.locked().recognize(&user, &proof, anonymous(connection))?;
-        Some(Caller { user, life, address: connection.address })
+        let incarnation = self.accounts.locked().recognize(&user, &proof, anonymous(connection))?;
+        Some(Caller { user, incarnation, address: connection.address })
     }
 
     fn audit(
@@ -264,9 +264,13 @@ pub(super) fn anonymous(connection: &Connection) -> AnonymousAccess {
 
 /// Connections to the Redis gateway that are logged in as the caller.
 pub(super) fn redis_world(node: &runtime::Cluster, caller: &Caller) -> Arc<dyn World> {
-    let (user, life) = (Some(caller.user.clone()), Some(caller.life));
-    let visitor =
-        Visitor { user, life, anonymous: AnonymousAccess::Barred, ..Visitor::at(caller.address) };
+    let (user, incarnation) = (Some(caller.user.clone()), Some(caller.incarnation));
+    let visitor = Visitor {
+        user,
+        incarnation,
+        anonymous: AnonymousAccess::Barred,
+        ..Visitor::at(caller.address)
+    };
     node.world(REDIS_GATEWAY, Some(visitor))
 }
 

@@ -101,7 +101,13 @@ impl Shared {
             let known = self.configured.get_or_init(derive);
             passwords.push(if known.salt() == salt { known.clone() } else { derive() });
         }
-        Verifiers { salt, passwords, open, incomplete, life: user.map_or(0, |user| user.life) }
+        Verifiers {
+            salt,
+            passwords,
+            open,
+            incomplete,
+            incarnation: user.map_or(0, |user| user.incarnation),
+        }
     }
 
     /// A salt for a user who has none. It is the same on every node, as a stored one is.
@@ -117,7 +123,7 @@ impl Shared {
                 self.dev && id == DEV_KEY.0 && accounts.is_open(DEFAULT, AnonymousAccess::Usual);
             Some((accounts.user(DEFAULT).filter(|_| open)?, DEV_KEY.1.to_owned()))
         })?;
-        Some(AccessKey { id, secret, user: user.name.clone(), life: user.life })
+        Some(AccessKey { id, secret, user: user.name.clone(), incarnation: user.incarnation })
     }
 }
 
@@ -145,16 +151,17 @@ impl kit::Users for NodeUsers {
 
     fn finish_login(&self, from: &Connection, user: &[u8], valid: bool) -> Result<Caller, Denied> {
         let found = self.0.accounts.locked().user(user).filter(|user| user.on);
-        let life = found.as_ref().map_or(u64::MAX, |user| user.life);
-        let caller = Caller { user: Bytes::copy_from_slice(user), life, address: from.address };
+        let incarnation = found.as_ref().map_or(u64::MAX, |user| user.incarnation);
+        let caller =
+            Caller { user: Bytes::copy_from_slice(user), incarnation, address: from.address };
         if valid && found.is_some() {
             return Ok(caller);
         }
         Err(Denied::Login)
     }
 
-    fn life(&self, user: &[u8]) -> Option<u64> {
-        self.0.accounts.locked().user(user).map(|user| user.life)
+    fn incarnation(&self, user: &[u8]) -> Option<u64> {
+        self.0.accounts.locked().user(user).map(|user| user.incarnation)
     }
 
     fn has_quotas(&self) -> bool {
@@ -162,7 +169,13 @@ impl kit::Users for NodeUsers {
     }
 
     fn connect(&self, caller: &Caller) -> Result<Option<Box<dyn Seat>>, Exceeded> {
-        self.0.access.policy.book.as_ref().map(|book| usage::connect(book, caller.life)).transpose()
+        self.0
+            .access
+            .policy
+            .book
+            .as_ref()
+            .map(|book| usage::connect(book, caller.incarnation))
+            .transpose()
     }
 
     fn list(&self) -> Vec<User> {
@@ -170,7 +183,7 @@ impl kit::Users for NodeUsers {
         let users = self.0.accounts.locked().users();
         let describe = |user: &Arc<state::users::User>| User {
             name: text(&user.name),
-            life: user.life,
+            incarnation: user.incarnation,
             enabled: user.on,
             administrator: user.is_administrator(),
             grants: user.service_patterns().map(text).collect(),

@@ -8,7 +8,7 @@ use base::{Bytes, Failure};
 use gateway::book::{Book, Done, Task};
 use runtime::Cluster;
 use state::kv::{Answer, Batch, Bucket, Op, Outcome};
-use state::users::{BUCKET, KEY, Lives, Users};
+use state::users::{BUCKET, Incarnations, KEY, Users};
 use std::fs::File;
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -62,8 +62,8 @@ fn read(book: &Book, cluster: &Cluster, runtime: &Runtime) {
             false => Consistency::Strong,
         };
         match runtime.block_on(users(cluster, level)) {
-            Some((users, lives)) => {
-                book.publish(ticket, users, lives);
+            Some((users, incarnations)) => {
+                book.publish(ticket, users, incarnations);
                 cluster.review_rights();
             }
             None => std::thread::sleep(PAUSE),
@@ -71,13 +71,13 @@ fn read(book: &Book, cluster: &Cluster, runtime: &Runtime) {
     }
 }
 
-async fn users(cluster: &Cluster, level: Consistency) -> Option<(Users, Option<Lives>)> {
+async fn users(cluster: &Cluster, level: Consistency) -> Option<(Users, Option<Incarnations>)> {
     let mut batch = Batch::one(Bucket(0), Op::Command(vec!["UNDERPIN.USERS".into()]));
-    batch.ops.push((Bucket(0), Op::Command(vec!["UNDERPIN.USERS".into(), "LIVES".into()])));
+    batch.ops.push((Bucket(0), Op::Command(vec!["UNDERPIN.USERS".into(), "INCARNATIONS".into()])));
     match cluster.call(Call::Kv(batch), level, PATIENCE).await {
         Ok(Reply::Kv(Outcome::Answers(answers))) => match &answers[..] {
-            [Answer::Bytes(row), Answer::Bytes(lives)] => {
-                Some((state::users::decode(row), Some(Lives::decode(lives))))
+            [Answer::Bytes(row), Answer::Bytes(incarnations)] => {
+                Some((state::users::decode(row), Some(Incarnations::decode(incarnations))))
             }
             // A leader of an earlier version does not know the second command.
             [Answer::Bytes(row), Answer::Error(_)] => Some((state::users::decode(row), None)),

@@ -13,9 +13,9 @@ const REFRESH: Duration = Duration::from_secs(1);
 
 struct NodeSeat(meter::Seat);
 
-/// Counts a connection of the user with this life.
-pub fn connect(book: &Book, life: u64) -> Result<Box<dyn Seat>, Exceeded> {
-    Ok(Box::new(NodeSeat(book.connect(life)?)))
+/// Counts a connection of the user with this incarnation.
+pub fn connect(book: &Book, incarnation: u64) -> Result<Box<dyn Seat>, Exceeded> {
+    Ok(Box::new(NodeSeat(book.connect(incarnation)?)))
 }
 
 impl Seat for NodeSeat {
@@ -53,7 +53,7 @@ pub fn report(book: Arc<Book>, metrics: &Registry) {
             let (mut values, mut open, mut totals, mut excesses) = (vec![], vec![], vec![], vec![]);
             for user in book.users().values().filter(|user| user.quota.is_set()) {
                 let name = String::from_utf8_lossy(&user.name).into_owned();
-                let readings = book.meter(user.life).readings();
+                let readings = book.meter(user.incarnation).readings();
                 for (quota, reading) in
                     ["connections", "requests", "bytes"].into_iter().zip(readings)
                 {

@@ -96,9 +96,9 @@ impl Api {
 
     pub(super) async fn caller(&self, who: &Credentials) -> Result<Option<Caller>> {
         let Some(id) = &who.access_key else { return Ok(who.arrival.caller.clone()) };
-        let AccessKey { user, life, .. } = self.access_key(id).await?;
+        let AccessKey { user, incarnation, .. } = self.access_key(id).await?;
         let caller = self.context.finish_login(LOGIN, &who.arrival.connection, &user, true).await?;
-        let caller = caller.of_life(life)?;
+        let caller = caller.of_incarnation(incarnation)?;
         who.arrival.usage.begin_request(self.context.users(), &caller)?;
         Ok(Some(caller))
     }

@@ -20,7 +20,7 @@ pub async fn login(context: &Context, head: &Parts) -> Result<Caller> {
             // The time is not compared with ours: Python's client sends its local time as UTC.
             let valid = is_signed(&key.secret, header(head, "x-mq-date-time"), field("Signature="));
             let login = context.finish_login(LOGIN, connection, &key.user, valid).await;
-            login.and_then(|caller| caller.of_life(key.life))
+            login.and_then(|caller| caller.of_incarnation(key.incarnation))
         }
         // Python's client signs even without credentials, and any key will do for an open cluster.
         None => context.login_as(LOGIN, connection, Credentials::None).await,

@@ -30,8 +30,9 @@ pub struct Session {
     client: kit::Connection,
     /// They are checked at each call, so that disabling a user takes effect at once.
     credentials: Credentials,
-    /// The life of the user that they first belonged to. A later one may have the same password.
-    life: Option<u64>,
+    /// The incarnation of the user that they first belonged to. A later one may have the same
+    /// password.
+    incarnation: Option<u64>,
     pub usage: Usage,
     consistency: String,
     token: String,
@@ -46,7 +47,7 @@ impl Session {
             server,
             client,
             credentials: Credentials::None,
-            life: None,
+            incarnation: None,
             usage: Usage::default(),
             consistency: String::new(),
             token: String::new(),
@@ -128,7 +129,7 @@ impl Session {
         let kind = kit::LoginKind::Session("thrift");
         let caller = self.server.context.login_as(kind, &self.client, credentials.clone()).await?;
         self.usage.connect(self.server.context.users(), &caller)?;
-        (self.credentials, self.life) = (credentials, Some(caller.life));
+        (self.credentials, self.incarnation) = (credentials, Some(caller.incarnation));
         self.streams.clear();
         Ok(())
     }
@@ -154,7 +155,8 @@ impl Session {
 
     /// Refuses a call if the connection's user has been deleted or has used up its quota.
     fn admit(&mut self, caller: &Caller) -> Result<()> {
-        let caller = caller.clone().of_life(*self.life.get_or_insert(caller.life))?;
+        let caller =
+            caller.clone().of_incarnation(*self.incarnation.get_or_insert(caller.incarnation))?;
         self.usage.connect(self.server.context.users(), &caller)?;
         Ok(self.usage.admit()?)
     }

@@ -116,7 +116,7 @@ async fn authenticate(
     };
     let result = context.finish_login(LOGIN, peer, user, valid).await;
     let denial = |denied| if verifiers.incomplete { Denied::NoVerifier } else { denied };
-    result.map_err(denial)?.of_life(verifiers.life)
+    result.map_err(denial)?.of_incarnation(verifiers.incarnation)
 }
 
 fn denial(denied: &Denied, user: &str, peer: &Connection, has_proof: bool) -> Error {

@@ -72,7 +72,7 @@ pub fn auth(
     };
     let user = if args.len() == 3 { args[1].clone() } else { Bytes::from_static(DEFAULT) };
     if result.is_ok() {
-        state.log_in(&user, guard.life(&user));
+        state.log_in(&user, guard.incarnation(&user));
     }
     let login = attempt(user, &result);
     write_status(out, result.map(|()| "OK"));
@@ -151,7 +151,7 @@ fn greet(
     }
     if let Some((user, password)) = proof {
         prove(anonymous, guard, user, password)?;
-        state.log_in(user, guard.life(user));
+        state.log_in(user, guard.incarnation(user));
     }
     if !state.admitted {
         return Err(

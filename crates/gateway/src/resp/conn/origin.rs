@@ -10,8 +10,8 @@ pub struct Origin {
     pub http: bool,
     /// Whom its certificate names.
     pub certified: Option<Bytes>,
-    /// If a service has logged it in: the life of that user.
-    pub life: Option<u64>,
+    /// If a service has logged it in: the incarnation of that user.
+    pub incarnation: Option<u64>,
     /// Requests that must succeed and have no reply yet.
     pub preface: u8,
     /// One of these is under way, so no other is read.

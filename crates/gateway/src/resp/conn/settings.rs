@@ -25,7 +25,7 @@ pub struct State {
     /// Its user.
     pub user: Bytes,
     /// Which of the users that have had this name it is.
-    pub life: u64,
+    pub incarnation: u64,
     pub consistency: Consistency,
     /// How many replicas must answer, in leaderless buckets.
     pub quorum: Quorum,
@@ -49,7 +49,7 @@ impl State {
             admitted: false,
             authenticated: false,
             user: Bytes::from_static(DEFAULT),
-            life: 0,
+            incarnation: 0,
             consistency: Consistency::Strong,
             quorum: Quorum::default(),
             no_evict: false,
@@ -57,8 +57,8 @@ impl State {
     }
 
     /// Logs the connection in as this user.
-    pub fn log_in(&mut self, name: &[u8], life: u64) {
-        (self.user, self.life) = (Bytes::copy_from_slice(name), life);
+    pub fn log_in(&mut self, name: &[u8], incarnation: u64) {
+        (self.user, self.incarnation) = (Bytes::copy_from_slice(name), incarnation);
         (self.admitted, self.authenticated) = (true, true);
     }
 }

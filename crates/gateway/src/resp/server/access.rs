@@ -52,11 +52,11 @@ pub fn may(conn: &Conn, server: &Server, spec: &Spec, args: &[Bytes]) -> Result<
 /// Whether the user that a connection has logged in as is gone. That is seen only by a connection
 /// that was being worked on when the users changed; the others are closed at once.
 pub fn is_deleted(conn: &Conn, server: &Server) -> bool {
-    let State { user, life, admitted, .. } = &conn.state;
+    let State { user, incarnation, admitted, .. } = &conn.state;
     user != DEFAULT
         && *admitted
         && server.guard.knows()
-        && server.guard.living(user, *life).is_none()
+        && server.guard.living(user, *incarnation).is_none()
 }
 
 /// Whether this is UNDERPIN.USERS from a user who must not see verifiers and access keys. Whoever

@@ -16,12 +16,12 @@ pub fn introduce(conn: &mut Conn, server: &Server, now: Time, visitor: Visitor) 
         return conn.pipeline.kill();
     }
     conn.address = visitor.address.to_string();
-    conn.usage.is_counted_elsewhere = visitor.http || visitor.life.is_some();
+    conn.usage.is_counted_elsewhere = visitor.http || visitor.incarnation.is_some();
     conn.origin = Origin {
         anonymous: visitor.anonymous,
         http: visitor.http,
         certified: visitor.user,
-        life: visitor.life,
+        incarnation: visitor.incarnation,
         preface: visitor.preface,
         awaited: false,
         rehearsal: visitor.rehearsal,
@@ -36,8 +36,10 @@ pub fn introduce(conn: &mut Conn, server: &Server, now: Time, visitor: Visitor) 
 /// Sets the user that a connection has before it logs in.
 pub fn set_initial_user(conn: &mut Conn, server: &Server) {
     let user = conn.origin.certified.as_ref().and_then(|name| server.guard.user(name));
-    match user.filter(|user| conn.origin.life.is_none_or(|life| life == user.life)) {
-        Some(user) if user.on => conn.state.log_in(&user.name, user.life),
+    match user.filter(|user| {
+        conn.origin.incarnation.is_none_or(|incarnation| incarnation == user.incarnation)
+    }) {
+        Some(user) if user.on => conn.state.log_in(&user.name, user.incarnation),
         _ => conn.state.admitted = server.guard.is_open(DEFAULT, conn.origin.anonymous),
     }
 }

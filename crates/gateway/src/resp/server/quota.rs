@@ -29,7 +29,7 @@ pub fn delay_ms(
     if spec.has(NO_AUTH) {
         return count_login(conn, server, spec, args).map(|()| None);
     }
-    take_seat(conn, server, conn.state.life)?;
+    take_seat(conn, server, conn.state.incarnation)?;
     let usage = &mut conn.usage;
     let Some(seat) = usage.seat.as_ref().filter(|seat| seat.is_limited()) else { return Ok(None) };
     if !std::mem::replace(&mut usage.is_charged, true) {
@@ -62,20 +62,22 @@ fn count_login(
         {
             // HTTP has counted only the login of its preface.
             conn.usage.is_counted_elsewhere &= conn.origin.awaited;
-            take_seat(conn, server, server.guard.life(&user))
+            take_seat(conn, server, server.guard.incarnation(&user))
         }
         _ => Ok(()),
     }
 }
 
 #[inline]
-fn take_seat(conn: &mut Conn, server: &Server, life: u64) -> Result<(), CommandError> {
+fn take_seat(conn: &mut Conn, server: &Server, incarnation: u64) -> Result<(), CommandError> {
     let usage = &mut conn.usage;
-    if usage.seat.as_ref().is_some_and(|seat| seat.life == life) || usage.is_counted_elsewhere {
+    if usage.seat.as_ref().is_some_and(|seat| seat.incarnation == incarnation)
+        || usage.is_counted_elsewhere
+    {
         return Ok(());
     }
     let Some(book) = &server.options.policy.book else { return Ok(()) };
-    usage.seat = Some(book.connect(life).map_err(|exceeded| {
+    usage.seat = Some(book.connect(incarnation).map_err(|exceeded| {
         let most = exceeded.value;
         format!("ERR max number of clients reached: the user's quota is {most} connections")
     })?);

@@ -111,7 +111,7 @@ impl Server {
             }
             match (
                 before.get(&conn.state.user),
-                self.guard.living(&conn.state.user, conn.state.life),
+                self.guard.living(&conn.state.user, conn.state.incarnation),
             ) {
                 (_, None) => gone.push(conn.id),
                 (Some(before), Some(user)) if before != user => {
@@ -133,7 +133,7 @@ impl Server {
 
     /// A connection's user, unless everybody may do everything.
     pub fn user(&self, state: &State) -> Option<&Arc<User>> {
-        if self.guard.is_ruled() { self.guard.living(&state.user, state.life) } else { None }
+        if self.guard.is_ruled() { self.guard.living(&state.user, state.incarnation) } else { None }
     }
 
     /// A client of this node has changed the users, and the next request must see the change.

@@ -15,16 +15,16 @@ use base::Bytes;
 use std::collections::BTreeMap;
 
 /// The key of their row, in the users' bucket.
-pub const LIVES_KEY: &[u8] = b"lives";
+pub const INCARNATIONS_KEY: &[u8] = b"incarnations";
 
 /// The number of each user's creation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lives {
+pub struct Incarnations {
     last: u64,
     by_name: BTreeMap<Bytes, u64>,
 }
 
-impl Lives {
+impl Incarnations {
     /// The number of a user's creation, if it has one.
     pub fn of(&self, name: &[u8]) -> Option<u64> {
         self.by_name.get(name).copied()
@@ -47,7 +47,7 @@ impl Lives {
     }
 
     /// Reads their row, which may be empty.
-    pub fn decode(row: &[u8]) -> Lives {
+    pub fn decode(row: &[u8]) -> Incarnations {
         let number = |digits: &[u8]| str::from_utf8(digits).ok()?.parse().ok();
         let mut lines = row.split(|byte| *byte == b'\n');
         let last = lines.next().and_then(number).unwrap_or(0);
@@ -55,6 +55,6 @@ impl Lives {
             let space = line.iter().position(|byte| *byte == b' ')?;
             Some((Bytes::copy_from_slice(&line[..space]), number(&line[space + 1..])?))
         };
-        Lives { last, by_name: lines.filter_map(entry).collect() }
+        Incarnations { last, by_name: lines.filter_map(entry).collect() }
     }
 }

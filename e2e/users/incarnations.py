@@ -1,6 +1,6 @@
 """What a deleted user has open never gets the rights of a new user of that name.
 
-    python lives.py NODE BINARY
+    python incarnations.py NODE BINARY
 
 The user is deleted and created in one transaction, with the same password.
 """
