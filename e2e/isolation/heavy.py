@@ -24,6 +24,7 @@ REFUSALS = (
     botocore.exceptions.BotoCoreError,
     botocore.exceptions.ClientError,
 )
+SET_OPTION, MULTI_STATEMENTS_ON = 0x1B, b"\0\0"
 ENDLESS = "SELECT REPEAT('a', 3000000) LIKE CONCAT('%', REPEAT('a_', 500000), 'b%')"
 
 
@@ -41,6 +42,13 @@ def sql_prepared():
     cursor = node.sql()
     for number in range(2000):
         cursor.execute(f"PREPARE s{number} FROM 'SELECT 1 IN ({'1+1,' * 5000}1)'")
+
+
+def sql_script():
+    cursor = node.sql()
+    cursor.connection._execute_command(SET_OPTION, MULTI_STATEMENTS_ON)
+    cursor.connection._read_packet()
+    cursor.execute("x" + ";" * 12 * MIB + "x")
 
 
 def sql_transaction():
@@ -138,6 +146,7 @@ LOADS = {
     ),
     "SQL: the largest packet": statement(lambda: f"SELECT LENGTH('{'a' * 63 * MIB}')"),
     "SQL: a packet too large": statement(lambda: f"SELECT LENGTH('{'a' * 65 * MIB}')"),
+    "SQL: a script of semicolons": sql_script,
     "SQL: user variables": sql_variables,
     "SQL: prepared statements": sql_prepared,
     "SQL: a large transaction": sql_transaction,
