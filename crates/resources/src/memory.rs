@@ -157,6 +157,11 @@ impl Charge {
         Err(self.refusal())
     }
 
+    /// Adds bytes if they fit without a wait, and returns whether they did.
+    pub fn grow_now(&mut self, bytes: usize) -> bool {
+        self.try_grow(bytes).is_ok()
+    }
+
     /// Gives up to so many bytes back.
     pub fn shrink(&mut self, bytes: usize) {
         let bytes = bytes.min(self.bytes);

@@ -21,7 +21,8 @@ pub struct Resources(pub(crate) Arc<Shared>);
 
 pub(crate) struct Shared {
     pub ledger: Mutex<Ledger>,
-    pub running: Mutex<BTreeMap<u64, Arc<State>>>,
+    /// The open connections, by their places in memory.
+    connections: Mutex<BTreeMap<usize, Weak<Connection>>>,
     pub last_id: AtomicU64,
 }
 
@@ -49,6 +50,8 @@ pub(crate) struct Connection {
     pub listener: &'static str,
     pub address: Option<SocketAddr>,
     pub has_hung_up: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
+    /// Its listed requests. With a list for each connection, clients do not contend for one lock.
+    pub running: Mutex<BTreeMap<u64, Arc<State>>>,
     pub cut_answers: CutAnswers,
     extra: OnceLock<Arc<Extra>>,
 }
@@ -65,7 +68,7 @@ impl Resources {
     pub fn new(budget_bytes: usize, listeners: usize) -> Resources {
         Resources(Arc::new(Shared {
             ledger: Mutex::new(Ledger::new(budget_bytes, listeners)),
-            running: Mutex::default(),
+            connections: Mutex::default(),
             last_id: AtomicU64::new(0),
         }))
     }
@@ -77,13 +80,12 @@ impl Resources {
 
     /// The running requests, the oldest first.
     pub fn running(&self) -> Vec<Running> {
-        let all: Vec<_> = locked(&self.0.running).values().cloned().collect();
-        all.iter().map(|request| request.describe()).collect()
+        self.listed().values().map(|request| request.describe()).collect()
     }
 
     /// Ends a running request, and returns it. With a `user`, it must be that user's.
     pub fn kill(&self, id: u64, user: Option<&[u8]>) -> Option<Running> {
-        let request = locked(&self.0.running).get(&id).cloned()?;
+        let request = self.listed().remove(&id)?;
         let running = request.describe();
         if user.is_some_and(|user| running.user.as_deref() != Some(user)) {
             return None;
@@ -94,19 +96,42 @@ impl Resources {
 
     /// The current figures.
     pub fn usage(&self) -> Usage {
-        let running = locked(&self.0.running).len();
+        let running = self.connections().iter().map(|it| locked(&it.running).len()).sum();
         Usage { running, ..locked(&self.0.ledger).usage() }
     }
 
+    fn listed(&self) -> BTreeMap<u64, Arc<State>> {
+        self.connections().iter().flat_map(|it| locked(&it.running).clone()).collect()
+    }
+
+    fn connections(&self) -> Vec<Arc<Connection>> {
+        locked(&self.0.connections).values().filter_map(Weak::upgrade).collect()
+    }
+
     fn new_client(&self, listener: &'static str, address: Option<SocketAddr>) -> Client {
-        Client(Arc::new(Connection {
+        let connection = Arc::new(Connection {
             resources: self.clone(),
             listener,
             address,
             has_hung_up: OnceLock::new(),
+            running: Mutex::default(),
             cut_answers: CutAnswers::default(),
             extra: OnceLock::new(),
-        }))
+        });
+        locked(&self.0.connections).insert(connection.place(), Arc::downgrade(&connection));
+        Client(connection)
+    }
+}
+
+impl Connection {
+    fn place(&self) -> usize {
+        std::ptr::from_ref(self).addr()
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        locked(&self.resources.0.connections).remove(&self.place());
     }
 }
 

@@ -142,7 +142,7 @@ impl Request {
     pub fn list(&self, text: impl Into<String>) {
         let state = self.state();
         if locked(&state.text).replace(text.into()).is_none() {
-            locked(&state.client.resources.0.running).insert(state.id, Arc::clone(state));
+            locked(&state.client.running).insert(state.id, Arc::clone(state));
         }
     }
 
@@ -304,7 +304,7 @@ impl Drop for Listing {
         let kept = [&self.0.kept, &self.0.for_answer].map(|charges| locked(charges).take());
         drop(kept);
         if locked(&self.0.text).is_some() {
-            locked(&self.0.client.resources.0.running).remove(&self.0.id);
+            locked(&self.0.client.running).remove(&self.0.id);
         }
     }
 }
