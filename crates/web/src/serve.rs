@@ -6,8 +6,8 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
-use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
+use futures_util::future::{Either, FutureExt, ready};
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::{Service, service_fn};
@@ -40,36 +40,44 @@ const UNIMPLEMENTED: &str = "12";
 const HEALTH_CHECKS: [&str; 3] = ["/livez", "/startupz", "/readyz"];
 const TOO_MANY: &str = "the node has too many connections";
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Port {
+    Http,
+    Grpc,
+}
+
 /// Serves each connection with `router`. Every request has the [`Connection`] as an extension.
 pub fn handler(router: Router) -> StreamHandler {
-    // This turns handlers into routes once, in place of once for each request.
-    let router = router.with_state(());
-    Arc::new(move |stream, connection| Box::pin(serve(stream, connection, router.clone())))
+    handler_of(router, Port::Http)
 }
 
 /// The same for gRPC services.
 pub fn grpc_handler(router: Router) -> StreamHandler {
-    handler(router.fallback(unknown_method).layer(from_fn(only_grpc)))
+    handler_of(router.fallback(unknown_method), Port::Grpc)
+}
+
+fn handler_of(router: Router, port: Port) -> StreamHandler {
+    // This turns handlers into routes once, in place of once for each request.
+    let router = router.with_state(());
+    Arc::new(move |stream, connection| Box::pin(serve(stream, connection, router.clone(), port)))
 }
 
 /// The answer to a request that no route gets.
-fn refusal(request: &Request<Incoming>, connection: &Connection) -> Option<Response> {
+fn refusal(request: &Request<Incoming>, connection: &Connection, port: Port) -> Option<Response> {
     if connection.client.is_over_limit() && !is_for_operators(request) {
         return Some(kit::http::failure(is_grpc(request.headers()), true, TOO_MANY));
     }
+    let headers = request.headers();
     // A service of some node has made this call, to an address that a client chose.
-    let text = "this is a listener of Underpin, which its services never call\n";
-    let is_own = request.headers().contains_key(kit::OUTBOUND_HEADER);
-    is_own.then(|| (StatusCode::FORBIDDEN, text).into_response())
-}
-
-/// Refuses whatever a web page can make a browser send: it names its origin for every POST.
-async fn only_grpc(request: Request, next: Next) -> Response {
-    if !is_grpc(request.headers()) || request.headers().contains_key(header::ORIGIN) {
-        let text = "this port speaks gRPC; the web page and the HTTP API have another port\n";
-        return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
+    if headers.contains_key(kit::OUTBOUND_HEADER) {
+        let text = "this is a listener of Underpin, which its services never call\n";
+        return Some((StatusCode::FORBIDDEN, text).into_response());
     }
-    next.run(request).await
+    // This refuses whatever a web page can make a browser send: it names its origin for every POST.
+    let is_foreign =
+        port == Port::Grpc && (!is_grpc(headers) || headers.contains_key(header::ORIGIN));
+    let text = "this port speaks gRPC; the web page and the HTTP API have another port\n";
+    is_foreign.then(|| (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response())
 }
 
 async fn unknown_method() -> Response {
@@ -84,7 +92,7 @@ fn is_for_operators(request: &Request<Incoming>) -> bool {
         || path.starts_with("/v1/requests")
 }
 
-async fn serve(stream: Box<dyn Stream>, connection: Connection, router: Router) {
+async fn serve(stream: Box<dyn Stream>, connection: Connection, router: Router, port: Port) {
     let mut stream = BufReader::with_capacity(HTTP2_PREFACE.len(), stream);
     let Ok(Ok(first)) = timeout(HEAD_MAX, stream.fill_buf()).await else { return };
     let is_http2 = first == HTTP2_PREFACE;
@@ -105,18 +113,16 @@ async fn serve(stream: Box<dyn Stream>, connection: Connection, router: Router) 
             request.headers_mut().entry(header::HOST).or_insert(host);
         }
         request.extensions_mut().insert(connection.clone());
-        let (router, client) = (router.clone(), connection.client.clone());
-        let refusal = refusal(&request, &connection).map(Box::new);
-        let route = move |request| -> Later<Response> {
-            let answer = router.call(request);
-            Box::pin(async move { answer.await.into_response() })
+        let route = |request| -> Later<Response> {
+            Box::pin(router.call(request).map(IntoResponse::into_response))
         };
-        async move {
-            Ok::<_, Infallible>(match refusal {
-                Some(refusal) => *refusal,
-                None => kit::http::serve(&client, request.map(Body::new), route).await,
-            })
-        }
+        let answer = match refusal(&request, &connection, port) {
+            Some(refusal) => Either::Left(ready(refusal)),
+            None => {
+                Either::Right(kit::http::serve(&connection.client, request.map(Body::new), &route))
+            }
+        };
+        answer.map(Ok::<_, Infallible>)
     });
     // An error here is the client's: it broke off, or does not speak HTTP.
     if !is_http2 {

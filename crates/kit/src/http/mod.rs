@@ -60,24 +60,35 @@ struct Incoming {
 /// Finds the ends of gRPC's messages, of which one call may have any number.
 #[derive(Default)]
 struct GrpcFraming {
-    prefix: Vec<u8>,
+    prefix_bytes: usize,
     missing_bytes: usize,
     has_had_one: bool,
 }
 
 /// Answers one request by `handler`, unless the request is interrupted or the handler panics.
-pub async fn serve(
+pub fn serve(
     client: &Client,
     mut request: http::Request<Body>,
-    handler: impl FnOnce(http::Request<Body>) -> Later<Response>,
-) -> Response {
+    handler: &dyn Fn(http::Request<Body>) -> Later<Response>,
+) -> impl Future<Output = Response> + use<> {
     let (running, progress) = (begin(client, &request), Progress::default());
     let (is_grpc, is_read) = (is_grpc(request.headers()), request.method().is_safe());
     request.extensions_mut().insert(progress.clone());
     if !request.body().is_end_stream() {
         request = request.map(|body| Body::new(Incoming::new(body, &running, &progress, is_grpc)));
     }
-    let answer = std::pin::pin!(running.run(handler(request)));
+    // The request stays out of the future, which HTTP/2 copies several times into a new task.
+    finish(running, handler(request), progress, is_grpc, is_read)
+}
+
+async fn finish(
+    running: Request,
+    answer: Later<Response>,
+    progress: Progress,
+    is_grpc: bool,
+    is_read: bool,
+) -> Response {
+    let answer = std::pin::pin!(running.run(answer));
     let answer = resources::tasks::contain("a request over HTTP", answer).await;
     // A handler that still waits for the body, or has failed for lack of it, has done nothing.
     let unread = running.interruption().filter(|_| progress.0.is_awaited.load(Relaxed));
@@ -146,7 +157,18 @@ impl Incoming {
                 Poll::Pending => return self.poll_deadline(context).map(Err),
             };
             match frame.into_data() {
-                Ok(bytes) => self.begin_charge(bytes),
+                Ok(bytes) => {
+                    let cost = self.count(&bytes);
+                    let mut charge = self.charge.take().expect("no piece is being charged");
+                    if charge.grow_now(cost) {
+                        self.charge = Some(charge);
+                        return Poll::Ready(Ok(Some(Ok(Frame::data(bytes)))));
+                    }
+                    self.charging = Some(Box::pin(async move {
+                        let charged = charge.grow_async(cost).await;
+                        (charge, charged.map(|()| bytes))
+                    }));
+                }
                 Err(trailers) => return Poll::Ready(Ok(Some(Ok(trailers)))),
             }
         }
@@ -156,16 +178,16 @@ impl Incoming {
         Poll::Ready(bytes.map(|bytes| Some(Ok(Frame::data(bytes)))))
     }
 
-    fn begin_charge(&mut self, bytes: Bytes) {
-        let mut charge = self.charge.take().expect("no piece is being charged");
+    /// Notes that a piece has arrived, and returns what to charge for it.
+    fn count(&mut self, bytes: &[u8]) -> usize {
         let mut cost = COPIES * bytes.len();
         match &mut self.grpc {
             Some(framing) => {
                 if framing.is_between_messages() && !bytes.is_empty() {
-                    charge.shrink(usize::MAX);
+                    self.charge.iter_mut().for_each(|charge| charge.shrink(usize::MAX));
                     self.received_bytes = 0;
                 }
-                framing.advance(&bytes);
+                framing.advance(bytes);
             }
             None => {
                 let values = bytes.iter().filter(|byte| matches!(byte, b',' | b':' | b'[' | b'{'));
@@ -176,10 +198,7 @@ impl Incoming {
         if self.received_bytes > SMALL_BODY_BYTES {
             self.request.expect_long_work();
         }
-        self.charging = Some(Box::pin(async move {
-            let charged = charge.grow_async(cost).await;
-            (charge, charged.map(|()| bytes))
-        }));
+        cost
     }
 
     fn poll_deadline(&mut self, context: &mut Context<'_>) -> Poll<Interrupt> {
@@ -232,13 +251,13 @@ impl Drop for Incoming {
 
 impl GrpcFraming {
     fn is_between_messages(&self) -> bool {
-        self.prefix.is_empty()
+        self.prefix_bytes == 0
     }
 
     fn advance(&mut self, mut bytes: &[u8]) {
         while let Some((first, rest)) = bytes.split_first() {
-            if self.prefix.len() < GRPC_PREFIX_BYTES {
-                self.prefix.push(*first);
+            if self.prefix_bytes < GRPC_PREFIX_BYTES {
+                self.prefix_bytes += 1;
                 self.missing_bytes = (self.missing_bytes << 8 | usize::from(*first)) & 0xffff_ffff;
                 bytes = rest;
             } else {
@@ -246,8 +265,8 @@ impl GrpcFraming {
                 self.missing_bytes -= taken;
                 bytes = &bytes[taken..];
             }
-            if self.prefix.len() == GRPC_PREFIX_BYTES && self.missing_bytes == 0 {
-                self.prefix.clear();
+            if self.prefix_bytes == GRPC_PREFIX_BYTES && self.missing_bytes == 0 {
+                self.prefix_bytes = 0;
                 self.has_had_one = true;
             }
         }

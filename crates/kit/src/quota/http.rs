@@ -17,19 +17,28 @@ const RESOURCE_EXHAUSTED: &str = "8";
 
 /// Serves an HTTP request within its user's quota, or answers 429.
 pub async fn serve_http(context: &Context, request: Request, next: Next) -> Response {
-    serve(context, request, next).await.unwrap_or_else(|exceeded| {
+    serve(context, request, |request| next.run(request)).await.unwrap_or_else(|exceeded| {
         let seconds = exceeded.retry_after.as_nanos().div_ceil(1_000_000_000).to_string();
         let retry = [(header::RETRY_AFTER, seconds)];
         (StatusCode::TOO_MANY_REQUESTS, retry, format!("{exceeded}\n")).into_response()
     })
 }
 
-/// Refuses the calls of a gRPC service that exceed their users' quotas.
+/// Serves a gRPC call by `handler` within its user's quota, or refuses it.
+pub async fn serve_grpc<F: Future<Output = Response>>(
+    context: &Context,
+    request: Request,
+    handler: impl FnOnce(Request) -> F,
+) -> Response {
+    serve(context, request, handler).await.unwrap_or_else(grpc_refusal)
+}
+
+/// The same for all routes of a gRPC service, at the cost of a layer.
 pub fn limit_grpc(routes: Router, context: &Context) -> Router {
     let context = context.clone();
     routes.route_layer(from_fn(move |request: Request, next: Next| {
         let context = context.clone();
-        async move { serve(&context, request, next).await.unwrap_or_else(grpc_refusal) }
+        async move { serve_grpc(&context, request, |request| next.run(request)).await }
     }))
 }
 
@@ -43,9 +52,13 @@ fn grpc_refusal(exceeded: Exceeded) -> Response {
     headers.into_response()
 }
 
-async fn serve(context: &Context, request: Request, next: Next) -> Result<Response, Exceeded> {
+async fn serve<F: Future<Output = Response>>(
+    context: &Context,
+    request: Request,
+    handler: impl FnOnce(Request) -> F,
+) -> Result<Response, Exceeded> {
     let Some(caller) = context.caller_with_quota(request.headers(), request.extensions()) else {
-        return Ok(next.run(request).await);
+        return Ok(handler(request).await);
     };
     let usage = Usage::default();
     if let Err(exceeded) = usage.begin_request(context.users(), &caller) {
@@ -54,6 +67,6 @@ async fn serve(context: &Context, request: Request, next: Next) -> Result<Respon
         drop(context.login_request(&head.headers, &head.extensions).await);
         return Err(exceeded);
     }
-    let response = next.run(request.map(|body| Body::new(usage.pace(body)))).await;
+    let response = handler(request.map(|body| Body::new(usage.pace(body)))).await;
     Ok(response.map(|body| Body::new(usage.pace(body))))
 }

@@ -17,7 +17,7 @@ mod http;
 mod paced;
 
 pub use base::quota::{Exceeded, Limit};
-pub use http::{limit_grpc, serve_http};
+pub use http::{limit_grpc, serve_grpc, serve_http};
 pub use paced::Paced;
 
 use crate::{Caller, Users};

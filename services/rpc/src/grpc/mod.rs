@@ -13,9 +13,10 @@ use crate::proto::{Method, SERVICE_NAME};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, Response};
+use axum::response::IntoResponse;
 use axum::routing::post;
 use bytes::Bytes;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,14 +30,21 @@ const ERROR_MESSAGE_BYTES_MAX: usize = 2 << 10;
 
 /// The API, and health checks and reflection for all services on the listener.
 pub fn routes(server: &Arc<Server>) -> std::result::Result<Router, String> {
-    let api = Router::new().route(&format!("/{SERVICE_NAME}/{{method}}"), post(serve));
+    let api = Router::new().route(&format!("/{SERVICE_NAME}/{{method}}"), post(serve_within_quota));
     let (reflection, services) = reflection::routes(&server.context)?;
     let health = health::routes(server.context.database().clone(), services);
-    let api = kit::quota::limit_grpc(api.with_state(Arc::clone(server)), &server.context);
-    Ok(api.merge(reflection).merge(health))
+    Ok(api.with_state(Arc::clone(server)).merge(reflection).merge(health))
 }
 
-async fn serve(State(server): State<Arc<Server>>, request: Request) -> Response<Body> {
+async fn serve_within_quota(
+    State(server): State<Arc<Server>>,
+    request: Request,
+) -> axum::response::Response {
+    let handler = |request| Box::pin(serve(&server, request)).map(IntoResponse::into_response);
+    kit::quota::serve_grpc(&server.context, request, handler).await
+}
+
+async fn serve(server: &Arc<Server>, request: Request) -> Response<Body> {
     let (head, body) = request.into_parts();
     // The login comes first, so that an unauthenticated client's message is never buffered.
     let accepted = async {
@@ -46,7 +54,7 @@ async fn serve(State(server): State<Arc<Server>>, request: Request) -> Response<
         let caller = server.context.login_request(&head.headers, &head.extensions).await?;
         let consistency = text(&head.headers, "underpin-consistency")?;
         let token = text(&head.headers, "underpin-token")?;
-        Ok((Call::new(server, caller, consistency, token), method, deadline))
+        Ok((Call::new(Arc::clone(server), caller, consistency, token), method, deadline))
     };
     let (call, method, deadline) = match accepted.await {
         Ok(accepted) => accepted,
@@ -54,7 +62,7 @@ async fn serve(State(server): State<Arc<Server>>, request: Request) -> Response<
     };
     // On the wire, a unary response is a stream of one message.
     let service = tower::service_fn(|request: tonic::Request<Bytes>| {
-        respond(&call, method, request.into_inner(), deadline)
+        Box::pin(respond(&call, method, request.into_inner(), deadline))
     });
     let mut grpc =
         tonic::server::Grpc::new(codec::Raw).max_decoding_message_size(MESSAGE_BYTES_MAX);
