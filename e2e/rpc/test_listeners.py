@@ -4,6 +4,7 @@ import json
 import os
 import socket
 import ssl
+import struct
 import time
 import urllib.request
 import uuid
@@ -317,6 +318,30 @@ def test_bad_thrift_messages_are_refused(message, kind, text):
         reply = connection.recv(1000)
     assert reply[:3] == bytes([0x82, kind << 5 | 1, 9])
     assert text in reply
+
+
+def test_pipelined_thrift_replies_do_not_wait_for_a_later_call(key):
+    def call(name, sequence, fields):
+        head = struct.pack(">Ii", 0x8001_0001, len(name)) + name + struct.pack(">i", sequence)
+        return head + b"\x0c\0\1\x0b\0\2" + struct.pack(">i", len(key)) + key + fields + b"\0\0"
+
+    def read_until(ending):
+        received = b""
+        while ending not in received:
+            received += (piece := connection.recv(1 << 16))
+            assert piece, "the connection was closed"
+        return received
+
+    sizes = b"".join(call(b"QueueSize", sequence, b"") for sequence in range(1_000))
+    pop = call(b"QueuePop", 1_000, b"\x0a\0\3" + struct.pack(">q", 3_600_000))
+    host, port = THRIFT_AT.split(":")
+    with socket.create_connection((host, int(port)), PATIENCE) as connection:
+        # The pop waits, and half a call follows it.
+        connection.sendall(sizes + pop + pop[:9])
+        replies = read_until(b"QueueSize" + struct.pack(">i", 999)).split(b"QueueSize")[1:]
+        assert [struct.unpack(">i", reply[:4])[0] for reply in replies] == list(range(1_000))
+        Grpc(GRPC).call("QueuePush", key=key, items=[b"the item"])
+        read_until(b"the item")
 
 
 def test_the_node_serves_its_idl_files_and_counts_calls():

@@ -17,18 +17,18 @@ mod value;
 mod writer;
 
 use crate::Server;
-use bytes::BytesMut;
-use kit::resources::Client;
+use bytes::{Bytes, BytesMut};
 use kit::resources::memory::Charge;
+use kit::resources::{Client, Request};
 use kit::{Stream, StreamHandler};
 use parser::Parser;
 use session::Session;
 use std::io;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::time::{Instant, Sleep, sleep, timeout};
 use value::{Header, Message, MessageKind};
 
 /// A client that stops for this long in the middle of a message, or before a login that it needs, is
@@ -42,6 +42,11 @@ const COPIES: usize = 4;
 const VALUE_BYTES: usize = 256;
 /// Before a message takes more, the connection's login is checked.
 const ANONYMOUS_BYTES: usize = 256 << 10;
+/// The copies of a message of this size fit into what any request may hold.
+const SMALL_BYTES: usize = 4 << 10;
+/// How many replies to pipelined calls are collected for one write, and for how long.
+const HELD_BYTES_MAX: usize = 16 << 10;
+const HELD_TIME: Duration = Duration::from_millis(1);
 
 /// Why no message was read.
 enum Unread {
@@ -51,12 +56,13 @@ enum Unread {
 
 pub fn handler(server: Arc<Server>) -> StreamHandler {
     Arc::new(move |stream, peer| {
-        let (input, parser) = Default::default();
+        let (input, output, parser) = Default::default();
         let client = peer.client.clone();
         let session = Session::new(Arc::clone(&server), peer);
         let stream = Box::new(session.usage.pace(stream));
-        let connection = Connection { stream, input, parser, client };
         Box::pin(async move {
+            let output_due = Box::pin(sleep(Duration::ZERO));
+            let connection = Connection { stream, input, output, output_due, parser, client };
             // A connection that breaks concerns only its client.
             let _ = connection.serve(session).await;
         })
@@ -66,6 +72,9 @@ pub fn handler(server: Arc<Server>) -> StreamHandler {
 struct Connection {
     stream: Box<dyn Stream>,
     input: BytesMut,
+    /// The replies that are not sent yet, and when they must be.
+    output: BytesMut,
+    output_due: Pin<Box<Sleep>>,
     parser: Parser,
     client: Client,
 }
@@ -76,21 +85,20 @@ impl Connection {
             if self.input.is_empty() {
                 // An idle connection does not keep the buffer of a large message.
                 self.input = BytesMut::new();
-                self.wait(session.is_admitted()).await?;
+                self.wait(&mut session).await?;
             }
-            let request = self.client.begin("(arriving)");
-            let received = request.run(pin!(self.receive(session.identify()))).await;
-            let call = match received {
-                Ok(Ok(call)) => call,
-                Ok(Err(Unread::Closed(error))) => return Err(error),
-                Ok(Err(Unread::Refused(why))) => return self.refuse(why).await,
-                Err(why) => return self.refuse(why.to_string()).await,
+            let request = self.client.unlisted();
+            let call = match self.receive(&request, &mut session).await {
+                Ok(call) => call,
+                Err(Unread::Closed(error)) => return Err(error),
+                Err(Unread::Refused(why)) => return self.refuse(why).await,
             };
             if self.client.is_over_limit() {
                 let why = "the node has too many connections".into();
                 let error =
                     session::application_exception(call.header, session::INTERNAL_ERROR, why);
-                return self.write(&error).await;
+                self.queue(&error)?;
+                return self.flush().await;
             }
             if call.header.kind != MessageKind::Call {
                 return self.refuse("the API has only calls that get a reply".into()).await;
@@ -100,33 +108,58 @@ impl Connection {
             let answer = pin!(session.answer(call));
             let reply = tokio::select! {
                 biased;
-                reply = request.run(answer) => reply.map_err(io::Error::other)?,
+                reply = request.run(answer) => reply,
                 error = self.closed() => return Err(error),
             };
             drop(request);
-            self.write(&reply).await?;
+            let Ok(reply) = reply else { return self.flush().await };
+            self.reply(&reply).await?;
         }
     }
 
-    /// Waits for the next message. Only a client that `is_admitted` may stay silent for long.
-    async fn wait(&mut self, is_admitted: impl Future<Output = bool>) -> io::Result<()> {
+    /// Waits for the next message. Only a client that has logged in, or need not, may stay silent for
+    /// long.
+    async fn wait(&mut self, session: &mut Session) -> io::Result<()> {
+        if session.is_logged_in() {
+            return self.read().await;
+        }
         let is_over_limit = self.client.is_over_limit();
         match timeout(if is_over_limit { LINGER } else { STALL_TIMEOUT }, self.read()).await {
-            Err(_) if !is_over_limit && is_admitted.await => self.read().await,
+            Err(_) if !is_over_limit && session.identify().await => self.read().await,
             read => read?,
         }
     }
 
-    /// Reads a message, and charges the current request for it. `identify` checks the login.
-    async fn receive(&mut self, identify: impl Future<Output = ()>) -> Result<Message, Unread> {
-        let (mut charge, mut received) = (Charge::default(), self.input.len());
-        let mut identify = Some(identify);
+    /// Reads the next message. A small one that has arrived whole needs no accounting.
+    async fn receive(
+        &mut self,
+        request: &Request,
+        session: &mut Session,
+    ) -> Result<Message, Unread> {
+        let received = self.input.len();
+        match self.parser.parse(&mut self.input).map_err(Unread::Refused)? {
+            Some(message) if received - self.input.len() <= SMALL_BYTES => Ok(message),
+            parsed => {
+                self.flush().await.map_err(Unread::Closed)?;
+                request.list("(arriving)");
+                let rest = Box::pin(self.receive_rest(parsed, received, session));
+                request.run(rest).await.map_err(|why| Unread::Refused(why.to_string()))?
+            }
+        }
+    }
+
+    /// Reads on until a message is `parsed`, and charges the current request for it.
+    async fn receive_rest(
+        &mut self,
+        mut parsed: Option<Message>,
+        mut received: usize,
+        session: &mut Session,
+    ) -> Result<Message, Unread> {
+        let (mut charge, mut values, mut is_identified) = (Charge::default(), 0, false);
         loop {
-            let values = self.parser.values();
-            let parsed = self.parser.parse(&mut self.input).map_err(Unread::Refused)?;
             let cost = COPIES * received + VALUE_BYTES * values;
-            if let Some(identify) = identify.take_if(|_| cost > ANONYMOUS_BYTES) {
-                identify.await;
+            if cost > ANONYMOUS_BYTES && !std::mem::replace(&mut is_identified, true) {
+                session.identify().await;
             }
             let charged = charge.grow_async(cost.saturating_sub(charge.bytes())).await;
             charged.map_err(|why| Unread::Refused(why.to_string()))?;
@@ -140,6 +173,8 @@ impl Connection {
             let read = timeout(time, self.read()).await.map_err(io::Error::from);
             read.flatten().map_err(Unread::Closed)?;
             received += self.input.len() - before;
+            values = self.parser.values();
+            parsed = self.parser.parse(&mut self.input).map_err(Unread::Refused)?;
         }
     }
 
@@ -151,8 +186,15 @@ impl Connection {
         }
     }
 
-    /// Ends when the client closes the connection. It reads ahead only a little.
+    /// Ends when the client closes the connection. Before it reads ahead a little, it sends the
+    /// replies that are held back. It is safe to cancel.
     async fn closed(&mut self) -> io::Error {
+        if !self.output.is_empty() {
+            self.output_due.as_mut().await;
+            if let Err(error) = self.flush().await {
+                return error;
+            }
+        }
         while self.input.len() < READ_BYTES {
             if let Err(error) = self.read().await {
                 return error;
@@ -161,9 +203,32 @@ impl Connection {
         std::future::pending().await
     }
 
-    async fn write(&mut self, message: &Message) -> io::Result<()> {
+    /// Sends a reply. If another call follows, it waits briefly for that one's, to share a write.
+    async fn reply(&mut self, message: &Message) -> io::Result<()> {
+        let is_first = self.output.is_empty();
+        self.queue(message)?;
+        if self.input.is_empty() || self.output.len() >= HELD_BYTES_MAX {
+            return self.flush().await;
+        }
+        if is_first {
+            self.output_due.as_mut().reset(Instant::now() + HELD_TIME);
+        }
+        Ok(())
+    }
+
+    fn queue(&mut self, message: &Message) -> io::Result<()> {
         let dialect = self.parser.dialect().ok_or(io::ErrorKind::InvalidData)?;
-        self.stream.write_all(&writer::write(dialect, message)).await?;
+        let bytes = writer::write(dialect, message);
+        match self.output.is_empty() {
+            true => self.output = Bytes::from(bytes).into(),
+            false => self.output.extend_from_slice(&bytes),
+        }
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> io::Result<()> {
+        self.stream.write_all_buf(&mut self.output).await?;
+        self.output = BytesMut::new();
         self.stream.flush().await
     }
 
@@ -172,7 +237,8 @@ impl Connection {
         self.input = BytesMut::new();
         let unread = Header { name: String::new(), kind: MessageKind::Call, sequence: 0 };
         let header = self.parser.header().cloned().unwrap_or(unread);
-        self.write(&session::application_exception(header, session::PROTOCOL_ERROR, why)).await?;
+        self.queue(&session::application_exception(header, session::PROTOCOL_ERROR, why))?;
+        self.flush().await?;
         self.stream.shutdown().await?;
         // Closing a socket with unread input resets it, and the client would lose the reply.
         timeout(LINGER, tokio::io::copy(&mut self.stream, &mut tokio::io::sink())).await??;

@@ -70,19 +70,15 @@ impl Session {
         Message { header: Header { kind: MessageKind::Reply, ..header }, fields }
     }
 
-    /// Tells the current request its user, if the connection's login holds.
-    pub fn identify(&self) -> impl Future<Output = ()> + use<> {
-        futures_util::FutureExt::map(self.call(String::new(), String::new()), drop)
+    /// Tells the current request its user. Returns false if the connection lacks a valid login.
+    pub async fn identify(&mut self) -> bool {
+        let call = self.call(String::new(), String::new()).await;
+        !call.is_err_and(|error| error.code == Code::Unauthenticated)
     }
 
-    /// Whether the client has logged in, or need not.
-    pub fn is_admitted(&self) -> impl Future<Output = bool> + use<> {
-        let first_call =
-            self.incarnation.is_none().then(|| self.call(String::new(), String::new()));
-        async move {
-            let Some(call) = first_call else { return true };
-            !call.await.is_err_and(|error| error.code == Code::Unauthenticated)
-        }
+    /// Whether a login or a call of the client has been accepted.
+    pub fn is_logged_in(&self) -> bool {
+        self.incarnation.is_some()
     }
 
     /// Returns the result, or nothing for a method of the type `void`.
