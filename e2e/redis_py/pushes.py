@@ -101,6 +101,41 @@ def large_requests_send_every_event() -> None:
     assert [subscriber.get_message(timeout=PATIENCE)["data"] for _ in keys * 2] == keys * 2
 
 
+def a_key_that_is_rewritten_after_its_expiry_has_expired_once() -> None:
+    near.config_set("notify-keyspace-events", "KA")
+    subscriber = near.pubsub()
+    subscriber.subscribe("__keyspace@0__:lease")
+    assert subscriber.get_message(timeout=PATIENCE)
+    for words, event in [
+        ("SET lease 2", "set"),
+        ("SET lease 2 NX", "set"),
+        ("MSET lease 2 lease 3", "set"),
+        ("INCR lease", "incrby"),
+        ("RPUSH lease 2", "rpush"),
+    ]:
+        writer.set("lease", 1, px=20)
+        while writer.exists("lease"):
+            pass
+        writer.execute_command(*words.split())
+        writer.delete("lease")
+        heard: list[str] = []
+        while heard[-1:] != ["del"]:
+            heard.append(subscriber.get_message(timeout=PATIENCE)["data"])
+        assert heard[:4] == ["set", "expire", "expired", event], (words, heard)
+        assert heard.count("expired") == 1, (words, heard)
+
+
+def a_script_that_catches_its_limit_keeps_nothing() -> None:
+    if "underpin" not in str(near.info()).lower():
+        return
+    writer.set("wide", "a" * 1_000_000)
+    script = "redis.call('SET', 'kept', 1) for _ = 1, 70 do redis.pcall('GET', 'wide') end"
+    try:
+        raise AssertionError(writer.eval(script, 0))
+    except redis.ResponseError:
+        assert not writer.exists("kept")
+
+
 def blocked_clients_are_unblocked() -> None:
     client = Client()
     assert not near.client_unblock(client.id)
@@ -124,4 +159,6 @@ invalidations_pass_a_blocked_read("ON")
 invalidations_pass_a_blocked_read("ON", "BCAST")
 undeclared_keys_are_invalidated()
 large_requests_send_every_event()
+a_key_that_is_rewritten_after_its_expiry_has_expired_once()
+a_script_that_catches_its_limit_keeps_nothing()
 blocked_clients_are_unblocked()

@@ -130,6 +130,11 @@ impl Data {
         let mut reads = Vec::new();
         for command in commands {
             reads.append(&mut self.machine.reads(command));
+            if let Command::Kv(batch) | Command::Once { batch, .. } = command
+                && core.events.any()
+            {
+                reads.extend(state::kv::rows(batch));
+            }
         }
         self.resolve(core, reads)
     }

@@ -309,7 +309,20 @@ impl<'a> Executor<'a> {
         }
         match self.touched.iter_mut().find(|(of, known, _)| *of == bucket && known == key) {
             Some(known) => known.2 = there,
-            None => self.touched.push((bucket, Bytes::copy_from_slice(key), there)),
+            None => {
+                let key = Bytes::copy_from_slice(key);
+                self.notify_expiry(bucket, &key);
+                self.touched.push((bucket, key, there));
+            }
+        }
+    }
+
+    /// Tells of an expired key that is about to be replaced, since no sweep will find it then.
+    fn notify_expiry(&mut self, bucket: Bucket, key: &Key) {
+        let stamp = self.stamp_of((bucket, key));
+        let expired = self.look(&row::place(bucket, key)).filter(|row| !row.live(stamp));
+        for (letter, name) in expired.as_ref().map_or(&[][..], events::of_expiry) {
+            self.notify(*letter, name, bucket, key);
         }
     }
 

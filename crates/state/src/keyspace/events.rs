@@ -9,6 +9,8 @@
 //! They are published like the [messages](super::channel) of a transaction: by the node that proposed the
 //! command, once it is applied.
 
+use super::row::Row;
+use super::row::trailer::Trailer;
 use super::sharded::is_system;
 use super::spec::Group;
 use super::{Bucket, Expiry, Op};
@@ -88,6 +90,15 @@ pub(crate) fn of_op(op: &Op) -> (u8, &'static str) {
         Op::Rename { .. } => (b'g', "rename_to"),
         Op::Copy { .. } => (b'g', "copy_to"),
         _ => (b'$', "set"),
+    }
+}
+
+/// The letters and names of the events that tell of an expired row.
+pub(crate) fn of_expiry(row: &Row) -> &'static [(u8, &'static str)] {
+    let trailer = Trailer::of(row.kind, &row.value);
+    match trailer.is_some_and(|it| it.key_ms != row.expires_at_ms) {
+        true => &[(b'h', "hexpired"), (b'g', "del")],
+        false => &[(b'x', "expired")],
     }
 }
 

@@ -109,7 +109,8 @@ pub fn reads(batch: &Batch) -> Vec<RowKey> {
     rows
 }
 
-/// The rows of all keys that a batch names, whether it reads or writes them.
+/// The rows of all keys that a batch names, whether it reads or writes them. With keyspace
+/// notifications, a batch must be given all of these, to tell of the expired keys that it replaces.
 pub fn rows(batch: &Batch) -> impl Iterator<Item = RowKey> {
     keys(batch).map(|(bucket, key)| row::place(bucket, key))
 }

@@ -14,12 +14,11 @@
 use super::Command;
 use crate::changes::{Change, Changes, RowKey, Space};
 use crate::executor::page;
-use crate::keyspace::row::trailer::Trailer;
 use crate::keyspace::row::{
     self, LargeValue, ORPHAN_CHECK_MS, Row, TAG_EXPIRY, TAG_FIELD_EXPIRY, TAG_ORPHAN_CHECK,
     TAG_PAGE_TOMBSTONE, TAG_SESSION_DUE,
 };
-use crate::keyspace::{Batch, Op, Rows, channel, session};
+use crate::keyspace::{Batch, Op, Rows, channel, events, session};
 use crate::redis::hash::PURGE;
 use crate::two_phase::{Bounds, position};
 use base::checksum::hash64;
@@ -112,13 +111,10 @@ pub(crate) fn apply(stamp: Stamp, index: &Bytes, rows: &dyn Rows, changes: &mut 
     let row = rows.get(&at).map(|bytes| Row::of_table(&at, bytes));
     if let Some(row) = row.filter(|row| !row.live(stamp)) {
         changes.push(Change::Delete(at));
-        let by_fields = Trailer::of(row.kind, &row.value).is_some_and(|it| it.key_ms != Some(end));
-        let names: &[_] =
-            if by_fields { &[(b'h', "hexpired"), (b'g', "del")] } else { &[(b'x', "expired")] };
         let told = |(letter, name): &(u8, &'static str)| {
             rows.events().messages(*letter, name, (bucket, &key))
         };
-        for (channel, text) in names.iter().flat_map(told) {
+        for (channel, text) in events::of_expiry(&row).iter().flat_map(told) {
             let place = channel::place(stamp, changes.len() as u64, false, &channel);
             changes.push(Change::Put(place, text));
         }

@@ -56,12 +56,25 @@ pub(super) struct World<'c, 'a, 't> {
     blind: u32,
     prefetcher: Prefetcher,
     scanner: Scanner,
+    /// The first error that told the script of a limit on what it reads or copies.
+    exhaustion: Option<Answer>,
 }
 
 impl<'c, 'a, 't> World<'c, 'a, 't> {
     /// What the script of a call may do.
     pub(super) fn of(on: &'c mut Call<'a, 't>) -> World<'c, 'a, 't> {
-        World { on, blind: 0, prefetcher: Prefetcher::default(), scanner: Scanner::default() }
+        on.executor.is_exhausted = false;
+        let (prefetcher, scanner) = Default::default();
+        World { on, blind: 0, prefetcher, scanner, exhaustion: None }
+    }
+}
+
+impl Drop for World<'_, '_, '_> {
+    /// A script that has caught such an error fails too: it may have taken it for a value.
+    fn drop(&mut self) {
+        if let Some(error) = self.exhaustion.take() {
+            self.on.executor.abort(error);
+        }
     }
 }
 
@@ -109,6 +122,9 @@ impl Host for World<'_, '_, '_> {
             others.for_each(|key| undeclared.note(key));
         }
         let answer = self.on.call(args);
+        if self.on.executor.is_exhausted {
+            self.exhaustion.get_or_insert_with(|| answer.clone());
+        }
         self.prefetcher.called(self.on, args, &answer);
         // It goes on for a while as if there were no such row, so that one run asks for many.
         self.blind += u32::from(self.on.executor.lacks_rows());

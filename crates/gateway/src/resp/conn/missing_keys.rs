@@ -3,7 +3,7 @@
 //! A missing key has no version, so EXEC's conditions cannot tell that it was created and deleted
 //! again. That matters if the client has seen the key in between, because its transaction may rest
 //! on what it saw. So a command that names such a key also asks for the key's version, in the same
-//! batch, and EXEC is aborted if the key existed then.
+//! batch, and EXEC is aborted if the key existed then. So it is if a scan has shown the key.
 //!
 //! ```text
 //! WATCH a     -> [Versions([a])]           0: it is missing
@@ -14,7 +14,8 @@
 //! ```
 
 use api::Reply;
-use base::{Failure, Key};
+use base::Key;
+use state::kv::scan::{Found, WalkReply};
 use state::kv::{self, Answer, Batch, Bucket, Condition, Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +28,8 @@ pub struct MissingKeys {
     appeared: BTreeSet<(Bucket, Key)>,
     /// The commands that name some of them and have no answer yet, by their numbers.
     probes: BTreeMap<u64, Probe>,
+    /// The buckets of the scans that have no last answer yet, by their numbers.
+    scans: BTreeMap<u64, Bucket>,
 }
 
 #[derive(Debug)]
@@ -52,6 +55,7 @@ impl MissingKeys {
     pub fn clear(&mut self) {
         self.keys.clear();
         self.appeared.clear();
+        self.scans.clear();
         self.probes.values_mut().for_each(|probe| probe.keys.clear());
     }
 
@@ -71,6 +75,13 @@ impl MissingKeys {
         true
     }
 
+    /// The request `seq` lists keys of a bucket.
+    pub fn scan(&mut self, seq: u64, bucket: Bucket) {
+        if !self.keys.is_empty() {
+            self.scans.insert(seq, bucket);
+        }
+    }
+
     /// The keys that a command names. A script or SORT can also read others.
     fn visible_to(&self, batch: &Batch) -> Vec<(Bucket, Key)> {
         if let [(own, Op::Command(args))] = &batch.ops[..]
@@ -83,8 +94,24 @@ impl MissingKeys {
         named.filter_map(|key| self.keys.get(&key).cloned()).collect()
     }
 
-    /// Takes what a probe has found out of the answer to the command `seq`.
-    pub fn answered(&mut self, seq: u64, result: &mut Result<Reply, Failure>) {
+    /// The scan `seq` has found these keys.
+    fn listed(&mut self, seq: u64, found: &[Found]) {
+        let Some(&bucket) = self.scans.get(&seq) else { return };
+        let watched = found.iter().filter_map(|it| self.keys.get(&(bucket, it.key.clone())));
+        self.appeared.extend(watched.cloned());
+    }
+
+    /// Takes what a probe has found out of an answer.
+    pub fn answered(&mut self, answer: &mut api::Answer) {
+        let (seq, result) = (answer.seq, &mut answer.result);
+        if let Ok(Reply::Walk(WalkReply::Page { found, .. } | WalkReply::Range { found, .. })) =
+            result
+        {
+            self.listed(seq, found);
+        }
+        if !answer.more {
+            self.scans.remove(&seq);
+        }
         let Some(Probe { keys, operations }) = self.probes.remove(&seq) else { return };
         let Ok(Reply::Kv(Outcome::Answers(answers))) = result else { return };
         if operations == 0 {
@@ -100,7 +127,7 @@ impl MissingKeys {
 
     /// Whether EXEC must wait for an answer before it can ask [`contradicts`](Self::contradicts).
     pub fn is_waiting(&self) -> bool {
-        self.probes.values().any(|probe| !probe.keys.is_empty())
+        !self.scans.is_empty() || self.probes.values().any(|probe| !probe.keys.is_empty())
     }
 
     /// Whether the condition wants a key to be missing that the client has seen since.

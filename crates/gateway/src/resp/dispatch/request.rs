@@ -196,7 +196,7 @@ pub fn answer(
     mut answer: Answer,
     out: &mut Vec<FromConn>,
 ) {
-    conn.watch.missing.answered(answer.seq, &mut answer.result);
+    conn.watch.missing.answered(&mut answer);
     if let Some((_, error)) =
         conn.pipeline.unblocked.take_if(|(seq, _)| *seq == answer.seq && !answer.more)
         && let Ok(reply) = &mut answer.result

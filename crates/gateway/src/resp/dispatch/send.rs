@@ -85,6 +85,9 @@ pub fn send(
     }
     let order = Order::of(&call);
     let seq = conn.pipeline.seq_next;
+    if let Call::Walk(walk) = &call {
+        conn.watch.missing.scan(seq, walk.bucket);
+    }
     let deadline = deadline(server, now, spec, &call);
     if may_trace(conn, server) {
         trace(conn, server, now, spec, seq, out);

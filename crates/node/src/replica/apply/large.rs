@@ -77,7 +77,11 @@ impl LargeEntry {
                     self.finish(cx.core, entry, reply);
                     return Ok(None);
                 };
-                let mut loaded = match cx.data.resolve(cx.core, kv::reads(&piece)) {
+                let reads = match cx.core.events.any() {
+                    true => kv::rows(&piece).collect(),
+                    false => kv::reads(&piece),
+                };
+                let mut loaded = match cx.data.resolve(cx.core, reads) {
                     Ok(loaded) => loaded,
                     Err(missing) => {
                         *waiting = Some(piece);
