@@ -4,6 +4,7 @@ import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from unittest import mock
 
 import pymysql
 import pytest
@@ -393,3 +394,33 @@ def test_a_view_uses_its_tables_with_the_privileges_of_its_definer(db, database)
         assert error_of(rows, guest, statement) == error, statement
     rows(db, "REVOKE SELECT ON t FROM owner")
     assert error_of(rows, guest, "EXECUTE kept") in (1142, 1356)
+
+
+def test_a_missing_collation_of_the_handshake_decides_no_result():
+    class Turkish(pymysql.Connection):
+        """Names its collation only in the handshake, as the drivers for Go and Node.js do."""
+
+        def set_character_set(self, charset, collation=None):
+            pass
+
+    turkish = pymysql.charset.Charset(233, "utf8mb4", "utf8mb4_turkish_ci")
+    with mock.patch("pymysql.connections.charset_by_name", return_value=turkish):
+        client = Turkish(host="127.0.0.1", port=PORTS[0], user="root", autocommit=True)
+    rows(client, "CREATE DATABASE turkish")
+    rows(client, "CREATE TABLE turkish.t (id INT PRIMARY KEY, name VARCHAR(9), d DATE)")
+    rows(client, "INSERT INTO turkish.t VALUES (1, 'I', '2020-01-01')")
+    harmless = "name = 'i' AND 'a' = 'a' AND id = '1' AND d > '2019-1-1'"
+    assert rows(client, f"SELECT id FROM turkish.t WHERE {harmless} ORDER BY name") == [(1,)]
+    for dependent in ["SELECT 'i' = 'I'", "SET @a = UPPER('i')", "SELECT 'i' UNION SELECT 'I'"]:
+        assert error_of(rows, client, dependent) == 1235
+    rows(client, "SET NAMES utf8mb4")
+    assert rows(client, "SELECT 'i' = 'I'") == [(1,)]
+
+
+def test_conversions_that_depend_on_mysqls_plan_are_refused():
+    client = connect()
+    rows(client, "CREATE DATABASE dubious")
+    rows(client, "CREATE TABLE dubious.t (e ENUM('10', '5'), d DATE)")
+    assert error_of(rows, client, "SELECT 7 > ALL (SELECT e FROM dubious.t)") == 1235
+    assert error_of(rows, client, "ALTER TABLE dubious.t ADD n BIGINT AS (d)") == 1235
+    rows(client, "ALTER TABLE dubious.t ADD n BIGINT AS (d + 0)")

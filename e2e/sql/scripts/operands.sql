@@ -43,3 +43,17 @@ SELECT (@v := d) + 0 AS a, (@w := t) + 0 AS b, (@v := d) > '2020-1-1' AS c, @x :
 SET @i = 0, @s = 0;
 SELECT @i := @i + n AS a, CONCAT(@i) AS b, LENGTH(@i) AS c, IF(1, @i, 0) AS d FROM e;
 SELECT @s := CONCAT(@s, 'xy') AS a, LENGTH(@s) AS b, UPPER(@s) AS c, RIGHT(@s, 1) AS d, @s LIKE '%y' AS e FROM e;
+# IF and CASE pass on the index of an ENUM and the number of a BIT value. ANY_VALUE gives the label.
+CREATE TABLE l (id INT PRIMARY KEY, st ENUM('10', '20', '5'), se SET('10', '20', '5'), bits BIT(8), d DATE, big BIGINT, wide BIT(64));
+INSERT INTO l VALUES (1, '20', '5', 65, '2020-03-04', 0, 0);
+SELECT IF(id, st, st) + 0 AS a, IF(id, se, 'x') * 1 AS b, CASE WHEN id THEN st ELSE 'x' END = 2 AS c, CAST(IF(id, st, 'x') AS SIGNED) AS d, IF(id, st, 'x') AS e FROM l;
+SELECT IF(id, bits, 'x') + 0 AS a, IF(id, bits, 'x') = 65 AS b, IF(id, bits, 'x') AS c, COALESCE(st, 'x') + 0 AS d, IF(id, (SELECT st FROM l), 'x') + 0 AS e FROM l;
+SELECT ANY_VALUE(st) + 0 AS a, ANY_VALUE(se) + 0 AS b, ANY_VALUE(st) = 20 AS c, ANY_VALUE(st) AS d FROM l GROUP BY d;
+SELECT bits AS a FROM l UNION ALL SELECT 'x';
+# A DATE column that is copied into a BIGINT gets a time, and a computed date does not.
+UPDATE l SET big = d, wide = d;
+INSERT INTO l (id, big) SELECT 2, d FROM l;
+INSERT INTO l (id, big) SELECT 3, DATE(d) FROM l WHERE id = 1;
+INSERT INTO l (id, d, big) VALUES (4, '2021-01-02', d);
+INSERT INTO l (id, big) VALUES (5, DATE '2021-01-02');
+SELECT id, big, wide + 0 AS wide FROM l;

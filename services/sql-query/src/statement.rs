@@ -37,8 +37,9 @@ pub async fn evaluate(
     let cx = &*environment.context;
     let syntax = parse_expression(sql, cx.mode)?;
     let mut bindings = Bindings::new(parameter_types(parameters, cx), false);
-    let expr =
-        Binder::new(Some(environment.session), cx, &mut bindings).lone_expression(&syntax)?;
+    let expr = bindings.checking_collation(cx, |bindings| {
+        Binder::new(Some(&mut *environment.session), cx, bindings).lone_expression(&syntax)
+    })?;
     let mut run = Run::new(environment, parameters, bindings.slots.count());
     Ok((run.evaluate(&expr).await?, expr.ty.clone()))
 }
@@ -138,7 +139,8 @@ impl Statement {
         parameters: &[Value],
     ) -> Result<Plan> {
         let mut bindings = Bindings::new(parameter_types(parameters, cx), self.0.assigns);
-        let action = with_stack(|| self.bind(session, cx, &mut bindings))?;
+        let action =
+            bindings.checking_collation(cx, |it| with_stack(|| self.bind(session, cx, it)))?;
         // An interrupted planner has cut its search short, and that plan must not be kept.
         spend(0)?;
         if self.0.explain == Some(Explain::Analyze) && !matches!(action, Action::Query(_)) {

@@ -22,6 +22,8 @@ pub struct Context {
     pub clock: Option<fn() -> i64>,
     /// `collation_connection`.
     pub collation: Collation,
+    /// Whether that only stands in for a missing collation that the client has asked for.
+    pub lacks_collation: bool,
     /// Whether warnings are errors: true for writes in strict mode without IGNORE.
     pub strict: bool,
     /// The longest string that a function may return.
@@ -53,6 +55,7 @@ impl Context {
             now_micros,
             clock: None,
             collation: Collation::DEFAULT,
+            lacks_collation: false,
             strict: false,
             max_allowed_packet: 64 << 20,
             group_concat_max_len: 1024,

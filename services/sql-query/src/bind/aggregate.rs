@@ -70,6 +70,7 @@ impl<'a> Binder<'a> {
                             Some(at) => args[at].clone(),
                             None => self.expression(&key.expr)?,
                         };
+                        self.record("order", [&expr]);
                         order.push(SortKey { expr, descending: is_descending(key)? });
                     }
                 }

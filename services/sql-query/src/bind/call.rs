@@ -82,7 +82,7 @@ impl<'a> Binder<'a> {
             ("any_value", [value]) => {
                 let value = self.expression(value)?;
                 let ty = Type { boolean: false, ..value.ty.clone() };
-                Ok(Expr::new(Op::AnyValue, vec![value], ty))
+                Ok(super::expression::without_labels(Expr::new(Op::AnyValue, vec![value], ty)))
             }
             ("grouping", [_, ..]) if self.scope().clause.allows_aggregates() => {
                 Ok(Expr::new(Op::Grouping, self.expressions(&args)?, Type::bigint().not_null()))
@@ -216,7 +216,9 @@ impl<'a> Binder<'a> {
         }
         let ty = function.ty.clone();
         self.record_conversion("cast", &value, &ty);
-        let value = if ty.is_numeric() { date_for_number(value) } else { value };
+        // A cast to an integer reads the text of IF and CASE.
+        let reads_number = ty.is_numeric() && !(ty.is_integer() && matches!(value.op, Op::Case));
+        let value = if reads_number { date_for_number(value) } else { value };
         Ok(Expr::new(Op::Call("cast".into(), function), vec![value.read_as(&ty)], ty))
     }
 

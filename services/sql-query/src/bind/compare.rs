@@ -123,6 +123,15 @@ impl<'a> Binder<'a> {
         if block.items.len() != left.len() {
             return Err(wrong_width(left.len()));
         }
+        let is_ordering = !matches!(operator, "=" | "<>");
+        let mixes = left[0].ty.is_numeric() && block.items[0].expr.ty.labels.is_some();
+        if is_ordering && mixes && dependencies.outer.is_empty() {
+            // Depending on its plan, MySQL takes the indexes, or the label that sorts first or last.
+            return Err(Error::unsupported(format!(
+                "a number {operator} ANY or ALL of an ENUM or SET; select `column + 0` for its \
+                 index, or CONCAT(column) for its label"
+            )));
+        }
         for (value, item) in left.iter_mut().zip(&mut block.items) {
             self.record("in", [&*value, &item.expr]);
             let sides = unmix(operator, vec![value.clone(), item.expr.clone()])?;

@@ -200,7 +200,7 @@ impl<'a> Binder<'a> {
             append(nodes.collect())
         };
         if operands.iter().any(|operand| !operand.all) {
-            self.record("distinct", items.iter().map(|item| &item.expr));
+            self.record_keys("distinct", items.iter().map(|item| &item.expr));
         }
         let recursive = Recursive {
             id,

@@ -2,6 +2,7 @@
 //!
 //! `GREATEST(d, '2020-01-01')` and `IF(c, d, 'none')` are strings. Where a number is needed, MySQL
 //! still gives the number of the date, such as 20200331, and not the 2020 that its text begins with.
+//! `IF` and `CASE` pass on the number of an ENUM, a SET or a BIT value in the same way.
 
 use sql_types::{Context, Function, Kind, Type};
 
@@ -21,7 +22,7 @@ pub(super) fn dates_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<
 
 /// The same for one operand. Its consumer must already be bound, and read any value as a number.
 pub(super) fn date_for_number(operand: Expr) -> Expr {
-    if !operand.ty.is_text() {
+    if !operand.ty.is_string() || !operand.ty.is_text() && !matches!(operand.op, Op::Case) {
         return operand;
     }
     let dated = match (&operand.op, operand.as_call()) {
@@ -31,7 +32,7 @@ pub(super) fn date_for_number(operand: Expr) -> Expr {
             let last = operand.args.len() - 1;
             let args = operand.args.iter().enumerate().map(|(at, arg)| match &arg.op {
                 _ if at % 2 == 0 && at < last => arg.clone(),
-                Op::Convert if arg.args[0].ty.is_temporal() => arg.args[0].clone(),
+                Op::Convert if has_own_number(&arg.args[0]) => arg.args[0].clone(),
                 _ => date_for_number(arg.clone()),
             });
             return Expr::new(Op::Case, args.collect(), operand.ty.clone());
@@ -45,6 +46,13 @@ pub(super) fn date_for_number(operand: Expr) -> Expr {
         None => return extreme_number(&operand).unwrap_or(operand),
     };
     Expr::new(Op::Convert, vec![operand], ty)
+}
+
+/// Whether a value's number is not the one in its text. An ENUM has lost its index if it comes from a
+/// subquery or from ANY_VALUE.
+fn has_own_number(value: &Expr) -> bool {
+    let has_index = value.ty.labels.is_some() && !matches!(value.op, Op::Scalar(..) | Op::AnyValue);
+    value.ty.is_temporal() || value.ty.kind == Kind::Bit || has_index
 }
 
 /// With a TIME among them, LEAST and GREATEST compare their arguments as the numbers that they are.

@@ -118,7 +118,7 @@ fn is_dual(from: &ast::TableWithJoins) -> bool {
 }
 
 /// An ENUM or a SET as a plain string, which stands for the number in its text and not its index.
-fn without_labels(value: Expr) -> Expr {
+pub(super) fn without_labels(value: Expr) -> Expr {
     if value.ty.labels.is_none() {
         return value;
     }

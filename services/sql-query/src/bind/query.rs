@@ -1,6 +1,6 @@
 //! Binds whole queries: WITH, set operations, VALUES and TABLE.
 
-use sql_types::{Error, Result, Type};
+use sql_types::{Error, Kind, Result, Type};
 use sqlparser::ast::{self, OrderByKind, SetExpr, SetOperator, SetQuantifier};
 
 use super::Binder;
@@ -130,12 +130,16 @@ impl<'a> Binder<'a> {
             self.new_columns(parts[0].columns.iter().map(|c| c.name.clone()), types);
         let keys: Vec<Expr> = items.iter().map(|item| item.expr.clone()).collect();
         if operands[1..].iter().any(|it| !it.all || it.operator != SetOperator::Union) {
-            self.record("distinct", &keys);
+            self.record_keys("distinct", &keys);
         }
 
         let mut chain = Chain { inputs: Vec::new(), distinct: false, levels: 0, keys };
         for (operand, part) in operands.iter().zip(parts) {
             let convert = |(output, key): (Expr, &Expr)| {
+                // Among strings, a BIT value becomes its digits.
+                let number = Type::unsigned_bigint().with_nullable(output.ty.nullable);
+                let has_digits = output.ty.kind == Kind::Bit && key.ty.is_string();
+                let output = if has_digits { output.converted(&number) } else { output };
                 Ok(self.alternative(output, &key.ty, 2)?.converted(&key.ty))
             };
             let outputs = part.outputs.into_iter().zip(&chain.keys).map(convert);

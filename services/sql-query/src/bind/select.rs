@@ -80,7 +80,7 @@ impl<'a> Binder<'a> {
         (block.items, block.windows) = (scope.items, scope.windows);
         (block.early, block.late) = (scope.early, scope.late);
         let distinct = block.items.iter().filter(|_| block.distinct).map(|item| &item.expr);
-        self.record("distinct", distinct.chain(&scope.group_keys));
+        self.record_keys("distinct", distinct.chain(&scope.group_keys));
         if aggregated {
             let (keys, calls) = (scope.group_keys, scope.aggregates);
             block.grouping = Some(Grouping { keys, calls, rollup: None });
@@ -227,6 +227,7 @@ impl<'a> Binder<'a> {
                 Some(at) => self.select_item(self.scopes.len() - 1, at)?.expr,
                 None => self.expression(&key.expr)?,
             };
+            self.record("order", [&expr]);
             order.push(SortKey { expr, descending: is_descending(key)? });
         }
         Ok(order)

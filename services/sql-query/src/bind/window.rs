@@ -58,6 +58,7 @@ impl<'a> Binder<'a> {
                 descending: is_descending(key)?,
             });
         }
+        self.record_keys("order", partition.iter().chain(order.iter().map(|key| &key.expr)));
         let (start, end) = self.frame(window.frame, &order)?;
         let slot = self.bindings.slots.allocate_used();
         let call = WindowCall { name: name.to_owned(), function, args, start, end, slot };

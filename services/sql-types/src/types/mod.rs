@@ -377,6 +377,12 @@ impl Type {
         matches!(self.kind, Kind::Date | Kind::DateTime | Kind::Timestamp)
     }
 
+    /// Whether a DATE column is copied into this type as `YYYYMMDD000000`. MySQL also tries that for
+    /// the narrower integers, and fails.
+    pub fn takes_date_with_time(&self) -> bool {
+        self.kind == Kind::BigInt || self.kind == Kind::Bit && self.length >= 45
+    }
+
     /// The most characters of the text form.
     pub(crate) fn characters(&self) -> u64 {
         let (length, point) = (u64::from(self.length), u64::from(self.scale > 0));

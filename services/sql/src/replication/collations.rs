@@ -5,10 +5,6 @@ use replication::Query;
 use sql_query::BoundCall;
 use sql_types::Collation;
 
-/// The calls whose results depend on a collation.
-const COMPARING: &str = "=,<>,<,<=,>,>=,<=>,between,in,nullif,min,max,distinct,greatest,least,\
-    like,strcmp,instr,locate,field,find_in_set,upper,ucase,lower,lcase,weight_string,collation";
-
 /// Why the calls of a statement may give another result on the source.
 pub fn dependency(query: &Query, calls: &[BoundCall]) -> Option<String> {
     // MariaDB has no column with this server's default collation.
@@ -21,13 +17,8 @@ pub fn dependency(query: &Query, calls: &[BoundCall]) -> Option<String> {
 
 /// Describes the first call whose result this server's default collation decides.
 pub fn default_comparison(calls: &[BoundCall]) -> Option<String> {
-    let compares = |BoundCall { name, arguments }: &&BoundCall| {
-        let texts = || arguments.iter().map(|it| &it.ty).filter(|ty| ty.is_string());
-        let deciding = texts().map(|ty| ty.coercibility).min();
-        (name.starts_with("regexp") || COMPARING.split(',').any(|it| it == name))
-            && arguments.iter().all(|it| !it.ty.is_numeric() || name == "locate")
-            && texts()
-                .any(|ty| Some(ty.coercibility) == deciding && ty.collation == Collation::DEFAULT)
+    let compares = |call: &&BoundCall| {
+        call.deciding_texts().iter().any(|ty| ty.collation == Collation::DEFAULT)
     };
     let name = calls.iter().find(compares)?.name.to_uppercase();
     Some(format!("the source's default collation of utf8mb4 in {name}()"))

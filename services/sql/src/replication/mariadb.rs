@@ -10,7 +10,7 @@ use sql_types::{Argument, Kind, Value};
 const ANY: &str = "idftbDTo";
 const SAME: &[(&str, &[&str])] = &[
     ("=,<>,<,<=,>,>=,<=>,between,in,nullif", &["idftbo", "DSz", "TC"]),
-    ("not,xor,isnull,istrue,isfalse,is utf8,count,min,max,distinct", &[ANY]),
+    ("not,xor,isnull,istrue,isfalse,is utf8,count,min,max,distinct,order", &[ANY]),
     ("as operand", &["idft ofT"]),
     ("case", &["idfo", "pb"]),
     ("store", &["idftbDTo idfo", "pv t", "pb b", "idftbD D", "idDTSC T"]),

@@ -72,7 +72,7 @@ pub fn check_calls(calls: &[BoundCall], stores_all: bool) -> Result<()> {
         matches!(&*call.name, "min" | "max" | "distinct") && call.arguments.iter().any(may_tie)
     };
     let shows_choice = |BoundCall { name, arguments }: &BoundCall| match &**name {
-        "min" | "max" | "distinct" | "count" | "isnull" => false,
+        "min" | "max" | "distinct" | "order" | "count" | "isnull" => false,
         "store" => may_tie(&arguments[0]),
         "=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>" | "in" | "between" => {
             let deciding = arguments

@@ -4,6 +4,7 @@ use super::draft::{Draft, cannot_drop, check_name};
 use super::expression;
 use crate::syntax::change::{Change, ColumnPosition};
 use crate::syntax::column::{ColumnSpec, DefaultSpec};
+use crate::text::quote_name;
 use sql_query::describe_expression;
 use sql_query::schema::{
     AutoIncrement, Column, ColumnDefault, ColumnId, Generated, Table, same_name,
@@ -325,6 +326,15 @@ fn set_generated(draft: &mut Draft, position: usize, spec: &ColumnSpec) -> Resul
         return Err(Error::new(1221, "Incorrect usage of DEFAULT and generated column"));
     }
     let expression = expression::normalize(text, &draft.table, draft.cx)?;
+    let is_date = |it: &Column| it.ty.kind == Kind::Date && quote_name(&it.name) == expression;
+    if draft.table.columns[position].ty.takes_date_with_time()
+        && draft.table.columns.iter().any(is_date)
+    {
+        // Columns of earlier releases have YYYYMMDD here, and MySQL has YYYYMMDD000000.
+        return Err(Error::unsupported(format!(
+            "the DATE {expression} as a generated number; write {expression} + 0 for YYYYMMDD"
+        )));
+    }
     draft.table.columns[position].generated = Some(Generated { expression, stored: spec.stored });
     Ok(())
 }

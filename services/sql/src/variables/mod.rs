@@ -29,6 +29,8 @@ pub struct Variables {
     pub logs_changes: bool,
     pub mode: SqlMode,
     pub collation: Collation,
+    /// See [`Context::lacks_collation`]. It ends when the client sets another.
+    pub lacks_collation: bool,
     /// A collation of the client's character set.
     client: Collation,
     pub settings: Settings,
@@ -79,6 +81,7 @@ impl Variables {
         (cx.mode, cx.zone, cx.collation) = (self.mode, self.zone.clone(), self.collation);
         (cx.max_allowed_packet, cx.group_concat_max_len) = (self.packet_max, self.group_concat_max);
         cx.div_precision_increment = self.division_digits;
+        cx.lacks_collation = self.lacks_collation;
         cx.clock = Some(now_micros);
         cx
     }
@@ -158,6 +161,7 @@ impl Variables {
 
     /// Stores a value that has been checked. Call [`parse`](Self::parse) after the last one.
     pub fn set(&mut self, name: &'static str, value: Value) {
+        self.lacks_collation &= name != "collation_connection";
         self.values.insert(name, value);
     }
 

@@ -63,7 +63,9 @@ pub async fn open_session(
     }
     peer.client.keep_over_limit();
     session.variables.settings.found_rows = agreed.has(Capabilities::FOUND_ROWS);
-    session.variables.set_names(client_collation(login.collation_id)?);
+    let (collation, is_stand_in) = client_collation(login.collation_id)?;
+    session.variables.set_names(collation);
+    session.variables.lacks_collation = is_stand_in;
     if !login.database.is_empty() {
         session.use_database(&session.variables.decode_name(&login.database)).await?;
     }
@@ -145,27 +147,29 @@ pub fn bad_handshake() -> Error {
     Error::new(1043, "Bad handshake")
 }
 
-/// The collation that a handshake asks for. If it is missing here, the client's bytes must still be
-/// read in its character set.
-fn client_collation(id: u16) -> Result<Collation> {
-    const OTHERS_OF_LATIN1: [u16; 5] = [5, 15, 31, 49, 94];
-    /// The default collations of the character sets that are missing here, such as cp850 and gbk.
-    const FOREIGN: [u16; 32] = [
-        1, 3, 4, 6, 7, 9, 10, 12, 13, 16, 18, 19, 22, 24, 25, 26, 28, 30, 32, 36, 37, 38, 39, 40,
-        41, 51, 57, 59, 92, 95, 97, 248,
-    ];
-    if FOREIGN.contains(&id) {
-        let advice = "connect with --default-character-set=utf8mb4";
-        return Err(Error::new(1115, format!("Unknown character set: '#{id}'; {advice}")));
+/// The collation that a handshake asks for, or else one of its character set that stands in for it.
+/// As in MySQL, a number that names none gives the default.
+fn client_collation(id: u16) -> Result<(Collation, bool)> {
+    if let Some(collation) = Collation::from_id(id) {
+        return Ok((collation, false));
     }
-    let other = OTHERS_OF_LATIN1.contains(&id).then_some(Collation::Latin1SwedishCi);
-    Ok(Collation::from_id(id).or(other).unwrap_or_default())
+    match id {
+        5 | 15 | 31 | 49 | 94 => Ok((Collation::Latin1SwedishCi, true)),
+        76 | 193..=215 | 223 => Ok((Collation::Utf8mb3UnicodeCi, true)),
+        225..=247 => Ok((Collation::DEFAULT, true)),
+        1..=16 | 18..=99 | 101..=124 | 128..=151 | 159..=183 | 248..=250 => {
+            let advice = "connect with --default-character-set=utf8mb4";
+            Err(Error::new(1115, format!("Unknown character set: '#{id}'; {advice}")))
+        }
+        _ => Ok((Collation::DEFAULT, false)),
+    }
 }
 
 #[cfg(test)]
 #[test]
-fn a_missing_character_set_is_refused_and_a_missing_collation_is_not() {
-    let (gbk, latin1_german1_ci) = (28, 5);
-    assert_eq!(client_collation(gbk).unwrap_err().code, 1115);
-    assert_eq!(client_collation(latin1_german1_ci).unwrap(), Collation::Latin1SwedishCi);
+fn a_missing_character_set_is_refused_and_a_missing_collation_has_a_stand_in() {
+    let (gbk, cp1251_bin, latin1_german1_ci) = (28, 50, 5);
+    assert_eq!([gbk, cp1251_bin].map(|id| client_collation(id).unwrap_err().code), [1115; 2]);
+    assert_eq!(client_collation(latin1_german1_ci).unwrap(), (Collation::Latin1SwedishCi, true));
+    assert_eq!(client_collation(0).unwrap(), (Collation::DEFAULT, false));
 }
