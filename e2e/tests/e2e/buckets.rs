@@ -48,6 +48,25 @@ fn a_bucket_that_was_made_is_there_at_once_at_every_node() {
 }
 
 #[test]
+fn a_copy_from_a_bucket_reaches_its_database_and_replaces_an_expired_key_audibly() {
+    let servers = Servers::start(1);
+    servers.tell(0, &["bucket", "create", "accounts", "--shards", "2"]);
+    let open = || Conn::open(servers.address(0), Duration::from_secs(60)).unwrap();
+    let (mut bucket, mut database, mut subscriber) = (open(), open(), open());
+    bucket.accepted(&["CONFIG", "SET", "notify-keyspace-events", "Ex"]);
+    bucket.accepted(&["SELECT", "accounts"]);
+    subscriber.accepted(&["SUBSCRIBE", "__keyevent@0__:expired"]);
+    for key in ["a", "b", "c", "d"] {
+        bucket.accepted(&["SET", key, "new"]);
+        database.accepted(&["SET", key, "old", "PX", "1"]);
+        while database.call(&["EXISTS", key]).unwrap().text() != "0" {}
+        assert_eq!(bucket.call(&["COPY", key, key, "DB", "0"]).unwrap().text(), "1");
+        assert_eq!(database.call(&["GET", key]).unwrap().text(), "new");
+        assert!(subscriber.receive().unwrap().text().ends_with(key));
+    }
+}
+
+#[test]
 fn notifications_that_would_never_come_are_refused() {
     let servers = Servers::start(1);
     servers.tell(0, &["bucket", "create", "accounts", "--shards", "1"]);

@@ -13,9 +13,10 @@ use super::row::Row;
 use super::row::trailer::Trailer;
 use super::sharded::is_system;
 use super::spec::Group;
-use super::{Bucket, Expiry, Op};
+use super::{Bucket, Expiry, Op, channel};
+use crate::changes::{Change, Changes};
 use crate::keyspace::spec::is;
-use base::Bytes;
+use base::{Bytes, Stamp};
 
 /// The letters of `notify-keyspace-events`, in the order in which Redis shows them.
 const LETTERS: &[u8; 14] = b"g$lshzxetdnKEm";
@@ -99,6 +100,21 @@ pub(crate) fn of_expiry(row: &Row) -> &'static [(u8, &'static str)] {
     match trailer.is_some_and(|it| it.key_ms != row.expires_at_ms) {
         true => &[(b'h', "hexpired"), (b'g', "del")],
         false => &[(b'x', "expired")],
+    }
+}
+
+/// Adds the messages that tell of an expired row to the changes of a command with this stamp.
+pub(crate) fn publish_expiry(
+    events: Events,
+    stamp: Stamp,
+    (key, row): ((Bucket, &Bytes), &Row),
+    changes: &mut Changes,
+) {
+    for (letter, name) in of_expiry(row) {
+        for (channel, text) in events.messages(*letter, name, key) {
+            let place = channel::place(stamp, changes.len() as u64, false, &channel);
+            changes.push(Change::Put(place, text));
+        }
     }
 }
 

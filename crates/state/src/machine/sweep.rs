@@ -18,7 +18,7 @@ use crate::keyspace::row::{
     self, LargeValue, ORPHAN_CHECK_MS, Row, TAG_EXPIRY, TAG_FIELD_EXPIRY, TAG_ORPHAN_CHECK,
     TAG_PAGE_TOMBSTONE, TAG_SESSION_DUE,
 };
-use crate::keyspace::{Batch, Op, Rows, channel, events, session};
+use crate::keyspace::{Batch, Op, Rows, events, session};
 use crate::redis::hash::PURGE;
 use crate::two_phase::{Bounds, position};
 use base::checksum::hash64;
@@ -111,13 +111,7 @@ pub(crate) fn apply(stamp: Stamp, index: &Bytes, rows: &dyn Rows, changes: &mut 
     let row = rows.get(&at).map(|bytes| Row::of_table(&at, bytes));
     if let Some(row) = row.filter(|row| !row.live(stamp)) {
         changes.push(Change::Delete(at));
-        let told = |(letter, name): &(u8, &'static str)| {
-            rows.events().messages(*letter, name, (bucket, &key))
-        };
-        for (channel, text) in events::of_expiry(&row).iter().flat_map(told) {
-            let place = channel::place(stamp, changes.len() as u64, false, &channel);
-            changes.push(Change::Put(place, text));
-        }
+        events::publish_expiry(rows.events(), stamp, ((bucket, &key), &row), changes);
         if let Some(LargeValue { value_id, .. }) = LargeValue::of(&row) {
             changes.extend([0, 1].map(|root| put(row::page_tombstone(bucket, value_id, root))));
         }

@@ -52,9 +52,13 @@ pub fn is_script(args: &[Bytes]) -> bool {
 
 /// Whether a request may look at keys or change some that it does not name, in its own database or others.
 pub fn roams(args: &[Bytes]) -> bool {
-    let Some(spec) = table::find(as_user::split(args).1) else { return false };
+    let args = as_user::split(args).1;
+    let Some(spec) = table::find(args) else { return false };
     let scripts = ["eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"];
-    scripts.contains(&spec.name) || ["move", "sort", "sort_ro"].contains(&spec.name)
+    let names_database = || args.iter().skip(3).any(|option| args::is(option, "db"));
+    scripts.contains(&spec.name)
+        || spec.name == "copy" && names_database()
+        || ["move", "sort", "sort_ro"].contains(&spec.name)
 }
 
 /// Whether a request may pick elements at random without changing anything. Any script may.

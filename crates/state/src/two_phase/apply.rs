@@ -10,7 +10,9 @@ use super::bounds::Bounds;
 use super::place::{FORMAT, PrepareRecord, TAG_COMMIT, TAG_PREPARE, encode_keys, place};
 use super::{Step, Vote};
 use crate::changes::{Change, Changes, RowKey};
-use crate::keyspace::{Rows, computed, row, rows::read};
+use crate::keyspace::computed::RowChange;
+use crate::keyspace::row::{Owner, Row};
+use crate::keyspace::{Rows, computed, events, row, rows::read};
 use crate::kv::pack::encode_range;
 use base::codec::Writer;
 use base::{KeyRange, Stamp};
@@ -38,6 +40,7 @@ pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Ch
         }
         Step::Fill { changes: wanted, .. } => computed::apply(wanted, rows, changes),
         Step::Commit { name, changes: wanted, others, gives, .. } => {
+            publish_expiries(stamp, wanted, rows, changes);
             computed::apply(wanted, rows, changes);
             if let Some(gone) = gives {
                 let mut bounds =
@@ -57,6 +60,7 @@ pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Ch
             let at = place(TAG_PREPARE, *name);
             if let Some(record) = read(rows, &at, PrepareRecord::decode) {
                 if *committed {
+                    publish_expiries(stamp, &record.changes, rows, changes);
                     computed::apply(&record.changes, rows, changes);
                 }
                 if let Some(new) = record.takes.filter(|_| *committed) {
@@ -80,4 +84,21 @@ pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Ch
         Step::LockRange { .. } | Step::Check { .. } | Step::Release { .. } => {}
     }
     vote
+}
+
+/// Tells of the expired keys that a transaction replaces. Its locks have shown them as missing.
+fn publish_expiries(stamp: Stamp, wanted: &[RowChange], rows: &dyn Rows, changes: &mut Changes) {
+    for change in wanted.iter().filter(|_| rows.events().any()) {
+        // A new row has the stamp of its key's lock.
+        if let RowChange::Put(at, new) = change
+            && let Owner::Key(bucket, key) = row::owner(at)
+            && bucket.is_database()
+            && row::is_key(at)
+            && let Some(locked_at) = row::version_of(new)
+            && let Some(old) = rows.get(at).filter(|old| row::has_ended(at, old, locked_at))
+        {
+            let old = Row::of_table(at, old);
+            events::publish_expiry(rows.events(), stamp, ((bucket, &key), &old), changes);
+        }
+    }
 }
