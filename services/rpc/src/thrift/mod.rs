@@ -45,7 +45,7 @@ const ANONYMOUS_BYTES: usize = 256 << 10;
 /// The copies of a message of this size fit into what any request may hold.
 const SMALL_BYTES: usize = 4 << 10;
 /// How many replies to pipelined calls are collected for one write, and for how long.
-const HELD_BYTES_MAX: usize = 16 << 10;
+const HELD_BYTES_MAX: usize = 4 << 10;
 const HELD_TIME: Duration = Duration::from_millis(1);
 
 /// Why no message was read.
