@@ -411,7 +411,18 @@ def test_a_missing_collation_of_the_handshake_decides_no_result():
     rows(client, "INSERT INTO turkish.t VALUES (1, 'I', '2020-01-01')")
     harmless = "name = 'i' AND 'a' = 'a' AND id = '1' AND d > '2019-1-1'"
     assert rows(client, f"SELECT id FROM turkish.t WHERE {harmless} ORDER BY name") == [(1,)]
-    for dependent in ["SELECT 'i' = 'I'", "SET @a = UPPER('i')", "SELECT 'i' UNION SELECT 'I'"]:
+    harmless = "('a' = '' OR name = LOWER('A') OR DATE_FORMAT(d, '%Y') = '2020') AND id IN ('1', 2)"
+    assert rows(client, f"SELECT DISTINCT 'x', id FROM turkish.t WHERE {harmless}") == [("x", 1)]
+    rows(client, "SET @i = 'i'")
+    for dependent in [
+        "SELECT 'i' = 'I'",
+        "SELECT @i = 'I'",
+        "SELECT CAST('i' AS CHAR) = 'I'",
+        "SELECT 'i' IN ('I', 5)",
+        "SET @a = UPPER('i')",
+        "SELECT 'i' UNION SELECT 'I'",
+        "SELECT COUNT(DISTINCT IF(id = 1, 'i', 'I')) FROM turkish.t",
+    ]:
         assert error_of(rows, client, dependent) == 1235
     rows(client, "SET NAMES utf8mb4")
     assert rows(client, "SELECT 'i' = 'I'") == [(1,)]
@@ -424,3 +435,14 @@ def test_conversions_that_depend_on_mysqls_plan_are_refused():
     assert error_of(rows, client, "SELECT 7 > ALL (SELECT e FROM dubious.t)") == 1235
     assert error_of(rows, client, "ALTER TABLE dubious.t ADD n BIGINT AS (d)") == 1235
     rows(client, "ALTER TABLE dubious.t ADD n BIGINT AS (d + 0)")
+
+
+def test_a_new_scale_is_refused_exactly_if_it_would_round():
+    client = connect()
+    rows(client, "CREATE DATABASE scales")
+    rows(client, "CREATE TABLE scales.t (d DOUBLE, f FLOAT)")
+    rows(client, "INSERT INTO scales.t VALUES (-0.07, 8388607.5), (1.36, 1)")
+    rows(client, "ALTER TABLE scales.t MODIFY d DOUBLE(8, 2)")
+    rows(client, "ALTER TABLE scales.t MODIFY d DOUBLE(9, 4)")
+    rows(client, "ALTER TABLE scales.t MODIFY d DOUBLE(9, 2)")
+    assert error_of(rows, client, "ALTER TABLE scales.t MODIFY f FLOAT(12, 0)") == 1235

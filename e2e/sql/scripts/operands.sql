@@ -57,3 +57,7 @@ INSERT INTO l (id, big) SELECT 3, DATE(d) FROM l WHERE id = 1;
 INSERT INTO l (id, d, big) VALUES (4, '2021-01-02', d);
 INSERT INTO l (id, big) VALUES (5, DATE '2021-01-02');
 SELECT id, big, wide + 0 AS wide FROM l;
+INSERT INTO l (id, big) SELECT DISTINCT 6, DATE(d) FROM l WHERE id = 1;
+SELECT big FROM l WHERE id = 6;
+SELECT IF(id, st, 'x') IN (1, 2) AS a, IF(id, st, 0) IN (1, 2, 3, 4, 5, 6, 7, 8, 9) AS b, IF(id, st, 'x') IN ('20', '1') AS c FROM l WHERE id = 1;
+SELECT bits AS a FROM l WHERE id = 1 UNION ALL SELECT CAST('1' AS JSON);

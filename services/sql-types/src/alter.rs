@@ -8,7 +8,7 @@
 //! and so an error in strict mode. Where it makes up an unrelated value, that is refused.
 
 use crate::error::excerpt;
-use crate::store::{store, without_padding};
+use crate::store::without_padding;
 use crate::time::{DAY, parse};
 use crate::{
     Context, DateTime, Error, Json, Kind, Level, Result, Time, Type, Value, number, recode,
@@ -29,9 +29,7 @@ pub fn alter(
         return Ok(Value::Timestamp(DateTime::from_unix_micros(cx.now_micros).truncate(to.scale)));
     } else if value.is_null() || from.kind == to.kind {
         // MySQL would keep such a value, unless it copies the table.
-        let is_real = matches!(value, Value::Float(_) | Value::Double(_));
-        let stored = || store(value.clone(), to, column, row, &cx.quiet());
-        if is_real && to.scale < from.scale && stored().is_ok_and(|it| is_rounded(&value, &it)) {
+        if to.scale < from.scale && decimal_places(&value, from) > usize::from(to.scale) {
             if cx.strict {
                 return Err(Error::unsupported(format!(
                     "keeping more digits in column '{column}' at row {row} than {} has; round the \
@@ -67,13 +65,18 @@ pub fn alter(
     Ok(if to.kind == Kind::Bit { read } else { recode(read, from, to) })
 }
 
-/// Whether storing a float has lost digits. It may also change the last bit, as it does for 1.36.
-fn is_rounded(value: &Value, stored: &Value) -> bool {
-    match (value, stored) {
-        (Value::Float(a), Value::Float(b)) => (a - b).abs() > a.abs() * f32::EPSILON,
-        (Value::Double(a), Value::Double(b)) => (a - b).abs() > a.abs() * 2.0 * f64::EPSILON,
-        _ => value != stored,
-    }
+/// The digits after the point that a FLOAT or DOUBLE needs: those of its shortest text, or those
+/// that its column shows. Storing it in that column may have changed its last bits.
+fn decimal_places(value: &Value, ty: &Type) -> usize {
+    let scale = usize::from(ty.scale);
+    let texts = match value {
+        Value::Float(number) => [number.to_string(), format!("{number:.scale$}")],
+        Value::Double(number) => [number.to_string(), format!("{number:.scale$}")],
+        _ => return 0,
+    };
+    let [shortest, shown] =
+        texts.map(|text| text.split_once('.').map_or(0, |it| it.1.trim_end_matches('0').len()));
+    if ty.scale == crate::types::FLOATING { shortest } else { shortest.min(shown) }
 }
 
 struct Source<'a> {

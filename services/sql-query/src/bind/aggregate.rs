@@ -58,6 +58,9 @@ impl<'a> Binder<'a> {
         let distinct = list.duplicate_treatment == Some(DuplicateTreatment::Distinct);
         let mut args = self.expressions(&arguments_of(call))?;
         self.record(&name, &args);
+        if distinct && self.cx.lacks_collation {
+            self.record_keys("distinct", &args);
+        }
         if matches!(name.as_str(), "min" | "max" | "group_concat") {
             args = args.iter().map(|arg| arg.clone().converted(&arg.ty)).collect();
         }

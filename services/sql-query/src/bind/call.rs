@@ -214,7 +214,7 @@ impl<'a> Binder<'a> {
         if let Some((tree::RETURNING_JSON | tree::RETURNING_TEXT, _)) = value.as_call() {
             function = function.returning();
         }
-        let ty = function.ty.clone();
+        let ty = self.as_of_connection(function.ty.clone());
         self.record_conversion("cast", &value, &ty);
         // A cast to an integer reads the text of IF and CASE.
         let reads_number = ty.is_numeric() && !(ty.is_integer() && matches!(value.op, Op::Case));

@@ -1,8 +1,8 @@
 //! Lists the calls that are bound, for a caller that must judge what a statement computes.
 
-use sql_types::{Argument, Coercibility, Context, Error, Result, Type, Value};
+use sql_types::{Argument, Context, Type, Value};
 
-use super::{Binder, Bindings};
+use super::Binder;
 use crate::expr::{Expr, Op};
 
 /// One use of a function, an operator or an aggregate, by its name in lower case.
@@ -31,43 +31,6 @@ impl BoundCall {
         let texts = || arguments.iter().map(|it| &it.ty).filter(|ty| compares && ty.is_string());
         let deciding = texts().map(|ty| ty.coercibility).min();
         texts().filter(|ty| Some(ty.coercibility) == deciding).collect()
-    }
-
-    /// Whether all its arguments are one constant, as in `'a' = 'a'`, which no collation tells apart.
-    fn compares_equal_constants(&self) -> bool {
-        let first = self.arguments.first().and_then(|it| it.constant.as_ref());
-        !self.name.starts_with(char::is_alphabetic)
-            && first.is_some()
-            && self.arguments.iter().all(|it| it.constant.as_ref() == first)
-    }
-}
-
-impl Bindings {
-    /// Binds a statement. If the connection's collation only stands in for the one that the client
-    /// has asked for, it must decide no result.
-    pub fn checking_collation<T>(
-        &mut self,
-        cx: &Context,
-        bind: impl FnOnce(&mut Bindings) -> Result<T>,
-    ) -> Result<T> {
-        self.seen = cx.lacks_collation.then(Vec::new);
-        let bound = bind(self)?;
-        let is_own =
-            |ty: &&Type| ty.collation == cx.collation && ty.coercibility >= Coercibility::Literal;
-        let depends = |call: &&BoundCall| {
-            let has_dates = call.arguments.iter().any(|it| it.ty.is_temporal());
-            call.deciding_texts().iter().any(is_own)
-                && !has_dates
-                && !call.compares_equal_constants()
-        };
-        match self.seen.iter().flatten().find(depends) {
-            Some(call) => Err(Error::unsupported(format!(
-                "the collation that this client asked for at its login, which decides the result of \
-                 {} here; choose another with SET NAMES or COLLATE",
-                call.name.to_uppercase()
-            ))),
-            None => Ok(bound),
-        }
     }
 }
 

@@ -7,6 +7,7 @@ use sqlparser::ast;
 
 use super::Binder;
 use super::charsets::{are_mixed, unmix};
+use super::dates::date_for_number;
 use super::expression::wrong_width;
 use super::operands::adapts;
 use crate::expr::{CacheId, Comparison, Expr, InList, Op};
@@ -86,6 +87,9 @@ impl<'a> Binder<'a> {
         if left.len() == 1 {
             left = self.convertible("in", [left, values].concat())?;
             values = left.split_off(1);
+        }
+        if left.len() == 1 && values.iter().all(|value| value.ty.is_numeric()) {
+            left = left.into_iter().map(date_for_number).collect();
         }
         let nullable = left.iter().chain(&values).any(|operand| operand.ty.nullable);
         let list = Arc::new(InList { id: CacheId::new(), items: values, comparators, spelled_out });

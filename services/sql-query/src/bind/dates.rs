@@ -15,6 +15,7 @@ const COMPARING: [&str; 8] = ["=", "<>", "<", "<=", ">", ">=", "<=>", "between"]
 /// Makes the arguments of a call deliver dates instead of their text, if it computes with numbers.
 pub(super) fn dates_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<Expr> {
     let takes_numbers = result.kind == Kind::Double
+        || name == "in" && args[1..].iter().all(|arg| arg.ty.is_numeric())
         || NUMERIC.contains(&name)
         || COMPARING.contains(&name) && args.iter().any(|arg| arg.ty.is_numeric());
     if takes_numbers { args.into_iter().map(date_for_number).collect() } else { args }

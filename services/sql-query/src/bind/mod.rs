@@ -24,6 +24,7 @@ mod query;
 pub(crate) mod row;
 mod scope;
 mod select;
+mod stand_in;
 mod table;
 mod variables;
 mod view;
@@ -51,7 +52,7 @@ pub(crate) use scope::Clause;
 pub use variables::variable_content;
 pub(crate) use variables::without_padding;
 pub use view::{expand_stored_view, expand_view, restate_view};
-pub(crate) use write::bulk_rows;
+pub(crate) use write::{bulk_rows, copied_form};
 
 /// Limits on what views and common table expressions can expand to.
 const QUERY_DEPTH_MAX: usize = 63;

@@ -136,9 +136,10 @@ impl<'a> Binder<'a> {
         let mut chain = Chain { inputs: Vec::new(), distinct: false, levels: 0, keys };
         for (operand, part) in operands.iter().zip(parts) {
             let convert = |(output, key): (Expr, &Expr)| {
-                // Among strings, a BIT value becomes its digits.
+                // Among strings, a BIT value becomes its digits, except in TEXT and BLOB.
                 let number = Type::unsigned_bigint().with_nullable(output.ty.nullable);
-                let has_digits = output.ty.kind == Kind::Bit && key.ty.is_string();
+                let has_digits =
+                    output.ty.kind == Kind::Bit && key.ty.is_string() && !key.ty.is_blob();
                 let output = if has_digits { output.converted(&number) } else { output };
                 Ok(self.alternative(output, &key.ty, 2)?.converted(&key.ty))
             };

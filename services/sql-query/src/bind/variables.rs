@@ -62,6 +62,7 @@ impl Binder<'_> {
         let stored = self.session("a variable")?.user_variable(&name).map(|(_, ty)| ty);
         let assigned = self.bindings.assigned.get(&name).filter(|ty| ty.kind != Kind::Null);
         let ty = variable_type(stored.as_ref().or(assigned).unwrap_or(&Type::null()));
+        let ty = self.as_of_connection(ty);
         self.bindings.reads_variables = true;
         let volatile = self.bindings.assigns;
         self.bindings.volatile_count += usize::from(volatile);

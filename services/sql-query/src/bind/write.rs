@@ -168,6 +168,9 @@ impl<'a> Binder<'a> {
             upsert.carried = slots_of(values).into_iter().filter(|&s| block.from.owns(s)).collect();
             block.items.extend(upsert.carried.iter().map(|&slot| carrier(slot)));
         }
+        for (item, &at) in block.items.iter_mut().zip(columns).filter(|it| it.0.origin.is_some()) {
+            item.expr = copied_form(item.expr.clone(), &target.table.columns[at].ty);
+        }
         let mut rows = plan_block(block, false, &mut self.bindings.slots);
         for (output, &at) in rows.outputs.iter_mut().zip(columns) {
             self.record_conversion("store", output, &target.table.columns[at].ty);
@@ -239,7 +242,7 @@ impl<'a> Binder<'a> {
         }
         let (value, ty) = (self.expression(value)?, &target.table.columns[at].ty);
         self.record_conversion("store", &value, ty);
-        Ok(Some(stored_form(value, ty)))
+        Ok(Some(stored_form(copied_form(value, ty), ty)))
     }
 
     pub(crate) fn change(&mut self, change: &'a Change) -> Result<ChangePlan> {
@@ -444,6 +447,13 @@ pub(crate) fn bulk_rows(
         bound.push(values.collect::<Result<_>>()?);
     }
     Ok((bound, charge))
+}
+
+/// A DATE column that is copied into a wide number gets a time. A computed date does not.
+pub(crate) fn copied_form(value: Expr, column: &Type) -> Expr {
+    let is_date = value.as_slot().is_some() && value.ty.kind == Kind::Date;
+    let with_time = Type::datetime(0).with_nullable(value.ty.nullable);
+    if is_date && column.takes_date_with_time() { value.converted(&with_time) } else { value }
 }
 
 /// Unlike a bit literal, a BIT value is stored as a number, except into TEXT and BLOB.

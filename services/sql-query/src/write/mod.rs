@@ -22,6 +22,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use sql_types::{Context, Result, Value};
 
+use crate::bind::copied_form;
 use crate::bind::row::{generated_columns, row_expression};
 use crate::expr::Expr;
 use crate::layout::{Decoder, Layout};
@@ -150,7 +151,9 @@ impl TableWriter {
 impl Target {
     fn new(table: Arc<Table>, session: &mut dyn Session, cx: &Context) -> Result<Target> {
         let defaults = table.columns.iter().map(|column| match &column.default {
-            Some(ColumnDefault::Expression(sql)) => row_expression(sql, &table, cx).map(Some),
+            Some(ColumnDefault::Expression(sql)) => {
+                row_expression(sql, &table, cx).map(|it| Some(copied_form(it, &column.ty)))
+            }
             _ => Ok(None),
         });
         let checks =

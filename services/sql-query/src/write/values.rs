@@ -78,13 +78,7 @@ impl Target {
 
     /// Prepares the value of `expr` for a column of another type.
     pub(super) fn recode(&self, at: usize, value: Value, expr: &Expr) -> Value {
-        let ty = &self.table().columns[at].ty;
-        match value {
-            Value::Date(date) if expr.as_slot().is_some() && ty.takes_date_with_time() => {
-                Value::DateTime(date)
-            }
-            value => recode(without_padding(value, &expr.ty), &expr.ty, ty),
-        }
+        recode(without_padding(value, &expr.ty), &expr.ty, &self.table().columns[at].ty)
     }
 
     fn reject_null(&self, at: usize, value: Value, place: Place, run: &Run<'_>) -> Result<Value> {

@@ -156,7 +156,7 @@ fn client_collation(id: u16) -> Result<(Collation, bool)> {
     match id {
         5 | 15 | 31 | 49 | 94 => Ok((Collation::Latin1SwedishCi, true)),
         76 | 193..=215 | 223 => Ok((Collation::Utf8mb3UnicodeCi, true)),
-        225..=247 => Ok((Collation::DEFAULT, true)),
+        225..=247 => Ok((Collation::Utf8mb4UnicodeCi, true)),
         1..=16 | 18..=99 | 101..=124 | 128..=151 | 159..=183 | 248..=250 => {
             let advice = "connect with --default-character-set=utf8mb4";
             Err(Error::new(1115, format!("Unknown character set: '#{id}'; {advice}")))
