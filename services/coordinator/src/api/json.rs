@@ -50,12 +50,13 @@ impl Fields {
             let problem = "is not supported; give the headers with their values in branch_headers";
             return Err(Error::invalid("passthrough_headers", problem));
         }
+        let payloads = self.payloads()?;
         Ok(Request {
             gid: self.take("gid")?,
             trans_type: self.take("trans_type")?,
             protocol,
             steps: self.take("steps")?,
-            payloads: self.take::<Vec<String>>("payloads")?.into_iter().map(Bytes::from).collect(),
+            payloads,
             query_prepared: self.take("query_prepared")?,
             custom_data: self.take("custom_data")?,
             wait_result: self.take("wait_result")?,
@@ -68,6 +69,24 @@ impl Fields {
             rollback_reason: self.take("rollback_reason")?,
             req_extra: self.take("req_extra")?,
         })
+    }
+
+    /// The payloads of the steps. As in DTM, a step that `payloads` leaves out may have `data`.
+    fn payloads(&mut self) -> Result<Vec<Bytes>> {
+        let mut payloads: Vec<String> = self.take("payloads")?;
+        let steps = self.0.get_mut("steps").and_then(Value::as_array_mut).into_iter().flatten();
+        for (index, step) in steps.enumerate().skip(payloads.len()) {
+            match step.get_mut("data").map(Value::take) {
+                Some(Value::String(data)) => payloads.push(data),
+                // The check of the steps reports that a payload is missing.
+                None | Some(Value::Null) => break,
+                Some(_) => {
+                    let problem = "expected a string; encode the payload as JSON text";
+                    return Err(Error::invalid(&format!("steps[{index}].data"), problem));
+                }
+            }
+        }
+        Ok(payloads.into_iter().map(Bytes::from).collect())
     }
 
     /// The body of `registerBranch`, with its gid.

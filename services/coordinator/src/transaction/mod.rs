@@ -105,7 +105,7 @@ pub struct Options {
     pub retry_interval_ms: Option<u64>,
     #[serde(skip_serializing_if = "is_default")]
     pub request_timeout_ms: Option<u64>,
-    /// How often a saga's action is retried before the saga is rolled back.
+    /// How many retries a saga's actions have between them before the saga is rolled back.
     #[serde(skip_serializing_if = "is_default")]
     pub retry_limit: Option<u32>,
     /// How long after its creation a message is held back.

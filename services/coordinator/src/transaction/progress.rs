@@ -5,6 +5,8 @@ use bytes::Bytes;
 
 /// How long after a call's timeout another node may assume that the caller has crashed.
 const LEASE_MARGIN_MS: u64 = 2000;
+/// How often `retry_limit` retries one action without a pause. A larger limit is no busy loop.
+const IMMEDIATE_RETRIES_MAX: u32 = 100;
 
 /// The coordinator's defaults and limits for timing.
 #[derive(Clone, Debug)]
@@ -117,6 +119,8 @@ pub fn record(txn: &mut Transaction, call: &Call, outcome: &Outcome, context: &C
         return;
     }
     let interval_ms = retry_interval_ms(txn, context.policy);
+    // As in DTM, a saga with a retry limit does not wait between the attempts of an action.
+    let retry_at_once = retry_limit(txn).is_some() && call.attempt <= IMMEDIATE_RETRIES_MAX;
     let operation = operation_mut(txn, call.target);
     operation.state = state;
     if !error.is_empty() {
@@ -124,6 +128,11 @@ pub fn record(txn: &mut Transaction, call: &Call, outcome: &Outcome, context: &C
     }
     if state == State::Waiting {
         let ongoing = *outcome == Outcome::Ongoing;
+        if retry_at_once {
+            // One error is enough to make the retry count against its destination's budget.
+            (operation.errors, operation.due_ms) = (u32::from(!ongoing), now_ms);
+            return;
+        }
         operation.errors = if ongoing { 0 } else { operation.errors.saturating_add(1) };
         operation.due_ms = now_ms + backoff_ms(interval_ms, operation.errors, context);
         return;
@@ -206,7 +215,7 @@ fn settle(txn: &mut Transaction, now_ms: u64, policy: &Policy) -> Vec<Target> {
             txn.set_status(Status::Failed, now_ms);
         } else if deadline_ms(txn, policy).is_some_and(|deadline| deadline <= now_ms) {
             txn.abort("it timed out", now_ms);
-        } else if targets.iter().any(|&target| is_out_of_retries(txn, target, now_ms)) {
+        } else if is_out_of_retries(txn, now_ms) {
             txn.abort("an action reached the retry limit", now_ms);
         } else if let Some(&target) = empty {
             let operation = operation_mut(txn, target);
@@ -230,12 +239,21 @@ fn deadline_ms(txn: &Transaction, policy: &Policy) -> Option<u64> {
     Some(txn.created_ms + timeout_ms)
 }
 
-fn is_out_of_retries(txn: &Transaction, target: Target, now_ms: u64) -> bool {
-    let operation = operation(txn, target);
-    let in_flight = operation.state == State::Calling && now_ms < operation.due_ms;
-    (txn.mode, txn.status) == (Mode::Saga, Status::Submitted)
-        && txn.options.retry_limit.is_some_and(|limit| operation.attempts > limit)
-        && !in_flight
+/// The retry limit, while it applies: only to the actions of a saga.
+fn retry_limit(txn: &Transaction) -> Option<u32> {
+    txn.options.retry_limit.filter(|_| (txn.mode, txn.status) == (Mode::Saga, Status::Submitted))
+}
+
+/// Whether the retries that are needed now would exceed the limit, which all actions share.
+fn is_out_of_retries(txn: &Transaction, now_ms: u64) -> bool {
+    let Some(limit) = retry_limit(txn) else { return false };
+    let (mut used, mut needed) = (0, 0);
+    for action in txn.branches.iter().map(|branch| &branch.forward) {
+        let in_flight = action.state == State::Calling && now_ms < action.due_ms;
+        used += u64::from(action.attempts.saturating_sub(1));
+        needed += u64::from(action.attempts > 0 && !action.is_done() && !in_flight);
+    }
+    needed > 0 && used + needed > u64::from(limit)
 }
 
 /// The earliest time for the next call of an operation.

@@ -178,6 +178,28 @@ fn the_retry_limit_counts_calls_whose_node_crashed() {
 }
 
 #[test]
+fn a_sagas_actions_share_the_retry_limit_and_are_retried_at_once() {
+    let mut run = Run::new(&Request { retry_limit: 2, ..request("saga", 2) }, Status::Submitted);
+    assert_eq!(run.calls(), ["action 01"]);
+    assert_eq!(run.answer(Outcome::Ongoing), ["action 01"]);
+    assert_eq!(run.answer(Outcome::Success), ["action 02"]);
+    assert_eq!(run.answer(error()), ["action 02"]);
+    assert_eq!(run.answer(error()), ["compensate 02"]);
+    // A compensation has no limit, and backs off.
+    assert_eq!(run.answer(error()), NONE);
+    assert_eq!((run.wake(), run.now_ms), (vec!["compensate 02".into()], 10_000));
+}
+
+#[test]
+fn a_large_retry_limit_is_no_busy_loop() {
+    let request = Request { retry_limit: 1_000_000, ..request("saga", 1) };
+    let mut run = Run::new(&request, Status::Submitted);
+    run.calls();
+    assert_eq!((0..1000).take_while(|_| !run.answer(Outcome::Ongoing).is_empty()).count(), 100);
+    assert_eq!((run.wake(), run.now_ms), (vec!["action 01".into()], 10_000));
+}
+
+#[test]
 fn a_retry_that_its_destination_cannot_take_is_postponed_and_not_counted() {
     let mut run = Run { admit: false, ..saga(1) };
     assert_eq!(run.calls(), ["action 01"]);
