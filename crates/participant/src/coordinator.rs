@@ -221,9 +221,9 @@ impl Coordinator {
             return Err(Error::Invalid("the coordinator's client has no endpoints".into()));
         }
         let (deadline, mut pause) = (Instant::now() + TIMEOUT, Duration::from_millis(20));
+        let login = Vec::from_iter(self.authorization.as_deref().map(|is| ("authorization", is)));
         loop {
-            let url = &self.urls[self.next.load(Ordering::Relaxed) % self.urls.len()];
-            match self.send(&format!("{url}/{route}"), query, self.authorization.as_deref(), body) {
+            match self.send(&format!("{}/{route}", self.node_url()), query, &login, body) {
                 Err(Error::Unavailable(_)) if Instant::now() + pause < deadline => {}
                 result => return result,
             }
@@ -233,21 +233,42 @@ impl Coordinator {
         }
     }
 
+    /// The node that this client currently uses.
+    fn node_url(&self) -> &str {
+        &self.urls[self.next.load(Ordering::Relaxed) % self.urls.len()]
+    }
+
+    /// The address of DTM's API on that node, without a login that its URL may hold.
+    fn dtm_url(&self) -> String {
+        let (scheme, rest) = self.node_url().split_once("://").unwrap_or(("http", self.node_url()));
+        let authority = rest.split('/').next().unwrap_or(rest);
+        format!("{scheme}://{}/api/dtmsvr", &rest[authority.rfind('@').map_or(0, |at| at + 1)..])
+    }
+
+    /// The option `branch_headers`.
+    fn branch_headers(&self) -> Vec<(&str, &str)> {
+        let headers = self.options.get("branch_headers").and_then(Value::as_object).into_iter();
+        headers.flatten().filter_map(|(name, value)| Some((&**name, value.as_str()?))).collect()
+    }
+
     fn send(
         &self,
         url: &str,
         query: &[(&str, &str)],
-        authorization: Option<&str>,
+        headers: &[(&str, &str)],
         body: Option<&Value>,
     ) -> Result<String> {
         let mut request = self.agent.get(url).query_pairs(query.iter().copied());
         let mut post = self.agent.post(url).query_pairs(query.iter().copied());
-        if let Some(value) = authorization {
-            request = request.header("authorization", value);
-            post = post.header("authorization", value);
+        for &(name, value) in headers {
+            request = request.header(name, value);
+            post = post.header(name, value);
+        }
+        if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("content-type")) {
+            post = post.content_type("application/json");
         }
         let response = match body {
-            Some(body) => post.content_type("application/json").send(body.to_string()),
+            Some(body) => post.send(body.to_string()),
             None => request.call(),
         };
         let unavailable = |error| Error::Unavailable(format!("{url}: {error}"));
@@ -298,7 +319,15 @@ impl Branches<'_> {
     }
 
     fn call(&self, url: &str, call: &Call, payload: &Value) -> Result<String> {
-        let answer = self.coordinator.send(url, &call.fields(), None, Some(payload))?;
+        if url.is_empty() {
+            return Ok(String::new());
+        }
+        // Participants that use DTM's libraries register their branches with these parameters.
+        let (dtm, headers) = (self.coordinator.dtm_url(), self.coordinator.branch_headers());
+        let mut query = call.fields().to_vec();
+        query.push(("dtm", &dtm));
+        query.extend((call.trans_type() == "xa").then_some(("phase2_url", url)));
+        let answer = self.coordinator.send(url, &query, &headers, Some(payload))?;
         // The coordinator's rule: `dtm_result` decides, or else the words anywhere in the body.
         match field(&answer, "dtm_result").as_ref().unwrap_or(&answer) {
             words if words.contains("ONGOING") => Err(Error::Ongoing(answer)),

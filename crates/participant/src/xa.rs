@@ -17,6 +17,12 @@ const PREFIX: &str = "underpin:";
 const ID_BYTES_MAX: usize = 64;
 /// PostgreSQL's undefined_object, and MySQL's XAER_NOTA and XA_RBROLLBACK.
 const UNKNOWN_ID: [&str; 3] = ["42704", "1397", "1402"];
+/// MySQL's XAER_DUPID.
+const DUPLICATE_ID: &str = "1440";
+/// MySQL answers XA RECOVER with XAER_RMERR if the user lacks the privilege XA_RECOVER_ADMIN.
+const MAY_NOT_LIST: [&str; 2] = ["1401", "1227"];
+/// How long a repeated call waits for the connection that is still working on its branch.
+const REPEAT_WAIT_SECONDS: u32 = 5;
 
 /// Prepares, commits and rolls back XA branches. The barrier's table must exist.
 #[derive(Clone, Debug, Default)]
@@ -55,10 +61,9 @@ impl Xa {
     ) -> Result<Outcome> {
         let (call, postgres) = (&call.with_op("action"), db.dialect() == Dialect::Postgres);
         let xid = xid(db.dialect(), call)?;
-        if prepared(&mut db)?.contains(call) {
+        if !start(&mut db, call, &xid)? {
             return Ok(Outcome::Repeated);
         }
-        db.run(&if postgres { "BEGIN".into() } else { format!("XA START {xid}") })?;
         let decided = decide(call, |op, reason| self.barrier.claim(&mut db, call, op, reason));
         let result = decided.and_then(|outcome| {
             if outcome != Outcome::Applied {
@@ -110,7 +115,8 @@ impl Xa {
     /// Finishes the prepared branches whose global transactions are decided.
     ///
     /// Run this when a service starts, and from time to time. MySQL lists the branches of the whole
-    /// server, so its databases must share one barrier table, named with its schema.
+    /// server, so its databases must share one barrier table, named with its schema. MySQL 8 lists
+    /// them only to a user with XA_RECOVER_ADMIN. Others get [`Error::Invalid`].
     pub fn recover(&self, db: &mut impl Connection, coordinator: &Coordinator) -> Result<Recovery> {
         let mut recovery = Recovery::default();
         for call in prepared(db)? {
@@ -162,6 +168,35 @@ fn xid(dialect: Dialect, call: &Call) -> Result<String> {
     })
 }
 
+/// Begins the branch's transaction. Returns false if the branch is prepared already.
+fn start(db: &mut impl Connection, call: &Call, xid: &str) -> Result<bool> {
+    if db.dialect() == Dialect::Postgres {
+        if prepared(db)?.contains(call) {
+            return Ok(false);
+        }
+        return db.run("BEGIN").map(|()| true);
+    }
+    // MySQL refuses the id of a prepared branch just as that of a running one, which may still fail.
+    // A connection keeps this lock until it closes, so whoever gets it knows that none is running.
+    let running = || {
+        let (branch, gid) = (call.branch_id(), call.gid());
+        Error::Ongoing(format!("another connection is preparing branch {branch} of {gid}"))
+    };
+    let lock = format!("SELECT GET_LOCK(SHA2(?, 256), {REPEAT_WAIT_SECONDS})");
+    if db.rows(&lock, &[xid])? != [["1"]] {
+        return Err(running());
+    }
+    match db.run(&format!("XA START {xid}")) {
+        // Earlier versions of this crate take no lock, but their users may list the branches.
+        Err(error) if error.has_code(&[DUPLICATE_ID]) => match prepared(db) {
+            Ok(calls) if !calls.contains(call) => Err(running()),
+            Ok(_) | Err(Error::Invalid(_)) => Ok(false),
+            Err(error) => Err(error),
+        },
+        result => result.map(|()| true),
+    }
+}
+
 /// The prepared branches that this crate or the Python package made.
 fn prepared(db: &mut impl Connection) -> Result<Vec<Call>> {
     let sql = match db.dialect() {
@@ -182,5 +217,10 @@ fn prepared(db: &mut impl Connection) -> Result<Vec<Call>> {
         };
         Call::new("xa", gid, branch, "action").ok()
     };
-    Ok(db.rows(sql, &[])?.iter().filter_map(call).collect())
+    match db.rows(sql, &[]) {
+        Err(error) if error.has_code(&MAY_NOT_LIST) => Err(Error::Invalid(format!(
+            "MySQL refuses XA RECOVER ({error}); run GRANT XA_RECOVER_ADMIN ON *.* for this user"
+        ))),
+        rows => Ok(rows?.iter().filter_map(call).collect()),
+    }
 }

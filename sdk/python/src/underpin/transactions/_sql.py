@@ -6,13 +6,14 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar
 
 Connection = Any
-"""A DB-API connection of PyMySQL or psycopg."""
+"""A DB-API connection of PyMySQL, MySQL Connector/Python, psycopg or psycopg2."""
 
 T = TypeVar("T")
 
 MYSQL_DUPLICATE_KEY = 1062
 MYSQL_DEADLOCK = 1213
 _DEADLOCK_TRIES = 20
+_PSYCOPG2_IDLE = 0
 
 
 def table_name(name: str) -> str:
@@ -29,8 +30,9 @@ class Session:
         modules = " ".join(cls.__module__ for cls in type(connection).__mro__).lower()
         self.connection = connection
         self.postgres = "psycopg" in modules
+        self._psycopg2 = "psycopg2" in modules
         if not self.postgres and "mysql" not in modules:
-            raise TypeError(f"expected a connection of PyMySQL or psycopg, got {type(connection)}")
+            raise TypeError(f"expected a connection to MySQL or PostgreSQL, got {type(connection)}")
 
     def execute(self, sql: str, parameters: Sequence[object] | None = None) -> int:
         """Run a statement and return the number of rows that it changed."""
@@ -62,15 +64,25 @@ class Session:
     @contextlib.contextmanager
     def autocommit(self) -> Iterator[None]:
         """Leave transactions to explicit statements. No transaction may be open."""
-        method = None if self.postgres else self.connection.autocommit
-        before = self.connection.autocommit if self.postgres else self.connection.get_autocommit()
+        # In PyMySQL, `autocommit` is a method. In the other drivers it is a property.
+        setting = self.connection.autocommit
+        method = setting if callable(setting) else None
+        before = self.connection.get_autocommit() if method else setting
         change = method or (lambda value: setattr(self.connection, "autocommit", value))
         change(True)
         try:
+            if self._psycopg2:
+                # Inside `with connection:`, psycopg2 begins a transaction even with autocommit.
+                self.execute("SELECT 1")
+                if self.connection.get_transaction_status() != _PSYCOPG2_IDLE:
+                    self.execute("COMMIT")
             yield
         finally:
             # This fails only if the connection is closed.
             with contextlib.suppress(Exception):
+                if self._psycopg2:
+                    # This tells the driver that its transaction has ended.
+                    self.connection.rollback()
                 change(before)
 
     @contextlib.contextmanager
@@ -105,8 +117,6 @@ class Session:
 
 def error_code(error: Exception) -> object:
     """PostgreSQL's SQLSTATE or MySQL's error number."""
-    return getattr(error, "sqlstate", None) if _is_postgres(error) else next(iter(error.args), None)
-
-
-def _is_postgres(error: Exception) -> bool:
-    return "psycopg" in type(error).__module__
+    if "psycopg" in type(error).__module__:
+        return getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
+    return next(iter(error.args), None)

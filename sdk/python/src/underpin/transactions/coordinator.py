@@ -9,7 +9,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 import uuid
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
@@ -51,6 +51,11 @@ class Coordinator:
             secret = base64.b64encode(f"{user}:{password}".encode()).decode()
             self._headers["Authorization"] = f"Basic {secret}"
         self.timeout = timeout
+
+    @property
+    def dtm_url(self) -> str:
+        """The address of DTM's API on the node that this client currently uses."""
+        return f"{self._urls[self._next % len(self._urls)]}/api/dtmsvr"
 
     @staticmethod
     def new_gid() -> str:
@@ -118,13 +123,13 @@ class Coordinator:
     def tcc(self, gid: str, **options: Any) -> Iterator["TccTransaction"]:
         """Run a TCC transaction. It is submitted when the block ends, and aborted if it raises."""
         with self._prepared({"gid": gid, "trans_type": "tcc", **options}):
-            yield TccTransaction(self, gid)
+            yield TccTransaction(self, gid, options.get("branch_headers"))
 
     @contextlib.contextmanager
     def xa(self, gid: str, **options: Any) -> Iterator["XaTransaction"]:
         """Run an XA transaction. It is submitted when the block ends, and aborted if it raises."""
         with self._prepared({"gid": gid, "trans_type": "xa", **options}):
-            yield XaTransaction(self, gid)
+            yield XaTransaction(self, gid, options.get("branch_headers"))
 
     def register_xa(self, call: Call, url: str) -> None:
         """Register an XA branch. Participants do this when one of DTM's clients calls them."""
@@ -169,9 +174,15 @@ class Coordinator:
 
 
 class _Branches:
-    def __init__(self, coordinator: Coordinator, gid: str) -> None:
+    def __init__(
+        self, coordinator: Coordinator, gid: str, headers: Mapping[str, str] | None = None
+    ) -> None:
         self.coordinator = coordinator
         self.gid = gid
+        # The coordinator sends values in UTF-8, and urllib writes each character as one byte.
+        self._headers = {
+            name: value.encode().decode("latin-1") for name, value in (headers or {}).items()
+        }
         self._count = 0
 
     def _next_call(self, trans_type: str, op: str) -> Call:
@@ -179,8 +190,16 @@ class _Branches:
         return Call(trans_type, self.gid, f"{self._count:02}", op)
 
     def _call(self, url: str, call: Call, payload: object) -> bytes:
-        url += ("&" if "?" in url else "?") + urllib.parse.urlencode(asdict(call))
-        answer = _send(url, {} if payload is None else payload, {}, self.coordinator.timeout)
+        if not url:
+            return b""
+        # Participants that use DTM's libraries register their branches with these parameters.
+        query = {**asdict(call), "dtm": self.coordinator.dtm_url}
+        if call.trans_type == "xa":
+            query["phase2_url"] = url
+        url = url.partition("#")[0]
+        url += ("&" if "?" in url else "?") + urllib.parse.urlencode(query)
+        body = {} if payload is None else payload
+        answer = _send(url, body, self._headers, self.coordinator.timeout)
         # The rule of the coordinator: `dtm_result` decides, or else the words anywhere in the body.
         words = answer.decode(errors="replace")
         with contextlib.suppress(ValueError, KeyError, TypeError):

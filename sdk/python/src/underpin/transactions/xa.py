@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from ._sql import Connection, Session, error_code
 from .barrier import Barrier, decide
-from .call import Call, Outcome
+from .call import Call, Ongoing, Outcome
 from .coordinator import Coordinator
 
 _FORMAT_ID = 0x5550
@@ -19,6 +19,12 @@ _PREFIX = "underpin:"
 _ID_BYTES_MAX = 64
 # PostgreSQL's undefined_object, and MySQL's XAER_NOTA and XA_RBROLLBACK.
 _UNKNOWN_ID = ("42704", 1397, 1402)
+# MySQL's XAER_DUPID.
+_DUPLICATE_ID = 1440
+# MySQL answers XA RECOVER with XAER_RMERR if the user lacks the privilege XA_RECOVER_ADMIN.
+_MAY_NOT_LIST = (1401, 1227)
+# How long a repeated call waits for the connection that is still working on its branch.
+_REPEAT_WAIT_SECONDS = 5
 
 
 @dataclass
@@ -51,9 +57,8 @@ class Xa:
         try:
             xid = _xid(session, call)
             with session.autocommit():
-                if call in _prepared(session):
+                if not _start(session, call, xid):
                     return Outcome.REPEATED
-                session.execute("BEGIN" if session.postgres else f"XA START {xid}")
                 try:
                     outcome = decide(call, self.barrier.claimer(session, call))
                     if outcome is Outcome.APPLIED:
@@ -95,6 +100,7 @@ class Xa:
 
         Run this when a service starts, and from time to time. MySQL lists the branches of the
         whole server, so its databases must share one barrier table, named with its schema.
+        MySQL 8 lists them only to a user with XA_RECOVER_ADMIN. Others get a `PermissionError`.
         """
         session, recovery = Session(connection), Recovery()
         with session.autocommit():
@@ -134,6 +140,31 @@ def _xid(session: Session, call: Call) -> str:
     return f"X'{gid.hex()}', X'{branch.hex()}', {_FORMAT_ID}"
 
 
+def _start(session: Session, call: Call, xid: str) -> bool:
+    """Begin the branch's transaction. Returns False if the branch is prepared already."""
+    if session.postgres:
+        if call in _prepared(session):
+            return False
+        session.execute("BEGIN")
+        return True
+    # MySQL refuses the id of a prepared branch just as that of a running one, which may still fail.
+    # A connection keeps this lock until it closes, so whoever gets it knows that none is running.
+    running = Ongoing(f"another connection is preparing branch {call.branch_id} of {call.gid}")
+    if session.query(f"SELECT GET_LOCK(SHA2(%s, 256), {_REPEAT_WAIT_SECONDS})", [xid]) != [(1,)]:
+        raise running
+    try:
+        session.execute(f"XA START {xid}")
+    except Exception as error:
+        if error_code(error) != _DUPLICATE_ID:
+            raise
+        # Earlier versions of this package take no lock, but their users may list the branches.
+        with contextlib.suppress(PermissionError):
+            if call not in _prepared(session):
+                raise running from error
+        return False
+    return True
+
+
 def _prepared(session: Session) -> list[Call]:
     """The prepared branches that this package made."""
     if session.postgres:
@@ -142,8 +173,17 @@ def _prepared(session: Session) -> list[Call]:
         )
         names = [name.split(":", 2) for (name,) in rows if name.startswith(_PREFIX)]
         return [Call("xa", name[2], name[1], "action") for name in names if len(name) == 3]
+    try:
+        rows = session.query("XA RECOVER")
+    except Exception as error:
+        if error_code(error) not in _MAY_NOT_LIST:
+            raise
+        raise PermissionError(
+            f"MySQL refuses XA RECOVER with error {error_code(error)}; "
+            "run GRANT XA_RECOVER_ADMIN ON *.* for this user"
+        ) from error
     calls = []
-    for format_id, gid_bytes, _, data in session.query("XA RECOVER"):
+    for format_id, gid_bytes, _, data in rows:
         if format_id == _FORMAT_ID:
             data = data.encode() if isinstance(data, str) else bytes(data)
             calls.append(Call("xa", data[:gid_bytes].decode(), data[gid_bytes:].decode(), "action"))
