@@ -1,5 +1,6 @@
 //! `underpin outbox`.
 
+use crate::database;
 use crate::destination::{self, Destination};
 use crate::relay::{self, Relay};
 use crate::table::{self, Message, Outbox};
@@ -116,6 +117,10 @@ struct RelayArgs {
     #[arg(long, value_name = "MS", default_value_t = 10_000)]
     #[arg(value_parser = value_parser!(u64).range(1..=300_000))]
     timeout_ms: u64,
+    /// How long this relay may be frozen or cut off before another one takes over
+    #[arg(long, value_name = "MS", default_value_t = 10_000)]
+    #[arg(value_parser = value_parser!(u64).range(2_000..=600_000))]
+    lease_ms: u64,
     /// How many keys are delivered at a time
     #[arg(long, value_name = "N", default_value_t = 8)]
     #[arg(value_parser = value_parser!(u8).range(1..=64))]
@@ -128,7 +133,7 @@ struct RelayArgs {
 fn run(matches: &ArgMatches, _: &dyn Remote) -> Result<(), Failed> {
     match Noun::from_arg_matches(matches).map_err(|error| usage(error.to_string()))?.verb {
         Verb::Init { source, print: true } => {
-            let dialect = table::dialect(&source.database).map_err(failed)?;
+            let dialect = database::dialect(&source.database).map_err(failed)?;
             put(&(table::schema(dialect, &source.table).join(";\n") + ";"))
         }
         Verb::Init { source, print: false } => {
@@ -187,6 +192,7 @@ fn relay(args: RelayArgs) -> Result<Relay, Failed> {
         table: source.table,
         destinations,
         poll_interval: Duration::from_millis(args.poll_ms),
+        lease_duration: Duration::from_millis(args.lease_ms),
         failures_max: args.max_failures,
     })
 }

@@ -1,6 +1,7 @@
 //! The relay's loop.
 
 use crate::destination::{Destination, Problem};
+use crate::lease::Lease;
 use crate::table::{Message, Outbox};
 use client::Channel;
 use kit::cli::report::say;
@@ -27,6 +28,8 @@ pub struct Relay {
     /// One for each worker.
     pub destinations: Vec<Destination>,
     pub poll_interval: Duration,
+    /// How long this relay may be silent before the database gives its table to another.
+    pub lease_duration: Duration,
     /// How often a message may fail before it is set aside.
     pub failures_max: u32,
     /// Signals from a pub/sub channel that rows were inserted.
@@ -52,13 +55,15 @@ impl Relay {
     }
 
     fn session(&mut self, reported: &mut String) -> Result<std::convert::Infallible> {
-        let mut outbox = Outbox::open(&self.database, &self.table)?;
-        while !outbox.lock()? {
+        let lease = Lease::acquire(&self.database, &self.table, self.lease_duration, || {
             report_once(reported, format!("another relay has {}; standing by", self.table));
             std::thread::sleep(PAUSE);
-        }
+        })?;
+        let mut outbox = Outbox::open(&self.database, &self.table)?;
+        outbox.listen()?;
         report_once(reported, format!("relaying {}", self.table));
         loop {
+            lease.check()?;
             let batch = outbox.due(now_ms(), BATCH)?;
             if batch.is_empty() {
                 match &self.wakeups {
@@ -67,9 +72,11 @@ impl Relay {
                 }
                 continue;
             }
-            let Results { delivered, undelivered } = self.deliver(batch);
+            let Results { delivered, undelivered } = self.deliver(batch, &lease);
             outbox.delete(&delivered)?;
             for (message, problem) in undelivered {
+                // After the lease has expired, the row's next attempt is another relay's to decide.
+                lease.check()?;
                 self.settle(&mut outbox, message, problem, reported)?;
             }
             if delivered.is_empty() {
@@ -80,7 +87,7 @@ impl Relay {
     }
 
     /// Delivers different keys in parallel, and each key's messages in order until one fails.
-    fn deliver(&mut self, batch: Vec<Message>) -> Results {
+    fn deliver(&mut self, batch: Vec<Message>, lease: &Lease) -> Results {
         let mut by_key: BTreeMap<String, Vec<Message>> = BTreeMap::new();
         for message in batch {
             by_key.entry(message.key.clone()).or_default().push(message);
@@ -91,9 +98,10 @@ impl Relay {
         let (keys, results) = (Mutex::new(keys.into_iter()), Mutex::new(Results::default()));
         let next_key = || keys.lock().expect("no worker panics").next();
         let deadline = Instant::now() + BATCH_TIME;
+        let may_begin = || Instant::now() < deadline && lease.is_held();
         let work = |destination: &mut Destination| {
             while let Some(messages) = next_key() {
-                for message in messages.into_iter().take_while(|_| Instant::now() < deadline) {
+                for message in messages.into_iter().take_while(|_| may_begin()) {
                     let result = destination.deliver(&message);
                     let mut results = results.lock().expect("no worker panics");
                     let Err(problem) = result else {

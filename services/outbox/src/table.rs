@@ -1,22 +1,14 @@
 //! The outbox table in MySQL, MariaDB or PostgreSQL.
 
-use participant::{Connection, Dialect, Error, Result, Table};
+use crate::database::Database;
+use participant::{Dialect, Error, Result, Table};
 use postgres::fallible_iterator::FallibleIterator;
 use std::time::Duration;
-
-/// How long a database may stay silent before its connection counts as lost.
-const TIMEOUT: Duration = Duration::from_secs(60);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An open outbox table.
 pub struct Outbox {
     db: Database,
     table: Table,
-}
-
-enum Database {
-    MySql(Box<mysql::Conn>),
-    Postgres(Box<postgres::Client>),
 }
 
 /// A row of the table.
@@ -91,49 +83,10 @@ pub fn schema(dialect: Dialect, table: &Table) -> Vec<String> {
     }
 }
 
-/// The kind of database that a URL names.
-pub fn dialect(url: &str) -> Result<Dialect> {
-    match url.split_once("://") {
-        Some(("mysql" | "mariadb", _)) => Ok(Dialect::MySql),
-        Some(("postgres" | "postgresql", _)) => Ok(Dialect::Postgres),
-        _ => {
-            Err(Error::Invalid("the database URL must begin with mysql:// or postgresql://".into()))
-        }
-    }
-}
-
 impl Outbox {
     /// Connects to the database.
     pub fn open(url: &str, table: &Table) -> Result<Outbox> {
-        let malformed =
-            |error: String| Error::Invalid(format!("the database URL is wrong: {error}"));
-        let db = match dialect(url)? {
-            Dialect::MySql => {
-                let url = url.replacen("mariadb://", "mysql://", 1);
-                let options = mysql::Opts::from_url(&url).map_err(|e| malformed(e.to_string()))?;
-                let options = mysql::OptsBuilder::from_opts(options)
-                    .prefer_socket(false)
-                    .tcp_connect_timeout(Some(CONNECT_TIMEOUT))
-                    .read_timeout(Some(TIMEOUT))
-                    .write_timeout(Some(TIMEOUT))
-                    // Without gap locks, the relay never blocks a service's inserts.
-                    .init(vec![
-                        "SET autocommit = 1",
-                        "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
-                    ]);
-                Database::MySql(Box::new(mysql::Conn::new(options)?))
-            }
-            Dialect::Postgres => {
-                let config = url.parse::<postgres::Config>();
-                let mut config =
-                    config.map_err(|error| malformed(Error::from(error).to_string()))?;
-                config.connect_timeout(CONNECT_TIMEOUT).tcp_user_timeout(TIMEOUT);
-                Database::Postgres(Box::new(
-                    config.keepalives_idle(TIMEOUT).connect(postgres::NoTls)?,
-                ))
-            }
-        };
-        Ok(Outbox { db, table: table.clone() })
+        Ok(Outbox { db: Database::open(url)?, table: table.clone() })
     }
 
     /// Creates the table if it does not exist.
@@ -142,24 +95,14 @@ impl Outbox {
         statements.iter().try_for_each(|statement| self.db.get().run(statement))
     }
 
-    /// Tries to become the table's only relay. The lock lasts as long as the connection.
-    pub fn lock(&mut self) -> Result<bool> {
-        let (db, table) = (self.db.get(), &self.table);
-        // The server frees the lock of a relay that has vanished without closing its connection.
-        let sql = match db.dialect() {
-            Dialect::MySql => {
-                db.run("SET wait_timeout = 600")?;
-                let name = table.to_string();
-                let schema =
-                    name.split_once('.').map_or("DATABASE()".into(), |(s, _)| format!("'{s}'"));
-                format!("SELECT GET_LOCK(MD5(CONCAT({schema}, '.{}')), 0)", table.unqualified())
+    /// Asks PostgreSQL to say when rows are inserted.
+    pub fn listen(&mut self) -> Result<()> {
+        match self.db {
+            Database::MySql(_) => Ok(()),
+            Database::Postgres(_) => {
+                self.db.get().run(&format!("LISTEN {}", self.table.unqualified()))
             }
-            Dialect::Postgres => {
-                db.run(&format!("SET tcp_keepalives_idle = 60; LISTEN {}", table.unqualified()))?;
-                format!("SELECT pg_try_advisory_lock(21840, '{table}'::regclass::oid::int)::int")
-            }
-        };
-        Ok(db.rows(&sql, &[])? == [["1"]])
+        }
     }
 
     /// Waits for `limit`, or until PostgreSQL says that rows were inserted.
@@ -253,15 +196,6 @@ impl Outbox {
             Ok(Message { id, message_id, topic, key, payload, attempts, failures, last_error })
         };
         self.db.get().rows(&sql, &[])?.into_iter().map(message).collect()
-    }
-}
-
-impl Database {
-    fn get(&mut self) -> &mut dyn Connection {
-        match self {
-            Database::MySql(connection) => &mut **connection,
-            Database::Postgres(client) => &mut **client,
-        }
     }
 }
 
