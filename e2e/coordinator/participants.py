@@ -18,6 +18,7 @@ from underpin.transactions import (
     Coordinator,
     Failure,
     Inbox,
+    Ongoing,
     Outcome,
     Step,
     StoreBarrier,
@@ -44,10 +45,17 @@ class InSql:
         barrier.create_table(self.db)
         sql(self.db, "CREATE TABLE IF NOT EXISTS effects (gid VARCHAR(99), op VARCHAR(20))")
 
-    def connect(self):
-        db = connect(os.environ[self.variable])
+    def open(self, url):
+        return connect(url)
+
+    def connect(self, variable=None):
+        db = self.open(os.environ[variable or self.variable])
         self.addCleanup(lambda: getattr(db, "open", True) and db.close())
         return db
+
+    def administrator(self):
+        """A connection that may list the prepared branches."""
+        return self.db
 
     def effect(self, op):
         return lambda db: sql(db, "INSERT INTO effects VALUES (%s, %s)", self.gid, op)
@@ -146,8 +154,9 @@ class InSql:
 
         self.prepare(work)
         self.finish("rollback")
+        xa.finish(self.db, self.call("rollback", "xa"))
         self.assertRaises(Failure, self.prepare)
-        self.assertEqual((self.effects(), list(sql(self.db, self.prepared))), ([], []))
+        self.assertEqual((self.effects(), list(sql(self.administrator(), self.prepared))), ([], []))
 
     def test_recovery_follows_the_coordinator(self):
         names = {}
@@ -157,7 +166,7 @@ class InSql:
             for step in ["prepare", route] if route else []:
                 body = {"gid": self.gid, "trans_type": "xa", "timeout_to_fail": 3600}
                 coordinator.request(step, body)
-        found = xa.recover(self.db, coordinator)
+        found = xa.recover(self.administrator(), coordinator)
         groups = [found.committed, found.rolled_back, found.undecided, found.unknown]
         self.assertEqual(
             [[call.gid for call in group] for group in groups], [[n] for n in names.values()]
@@ -194,10 +203,29 @@ class InPostgres(InSql, unittest.TestCase):
         self.assertRaisesRegex(Exception, "aborted", self.prepare, work)
 
 
-class InMariaDb(InSql, unittest.TestCase):
-    variable = "UNDERPIN_MARIADB_URL"
+class InMySqlDialect(InSql):
     waiting = "SELECT count(*) FROM information_schema.processlist WHERE info LIKE 'INSERT%'"
     prepared = "XA RECOVER"
+
+    def test_a_repeat_does_not_take_a_running_branch_for_a_prepared_one(self):
+        waiting = self.waiting.replace("INSERT", "SELECT GET_LOCK")
+        repeats = []
+        with ThreadPoolExecutor(1) as pool:
+
+            def work(db):
+                repeats.append(pool.submit(self.prepare))
+                until("the repeat", lambda: repeats[0].done() or sql(self.db, waiting)[0][0])
+                refuse(db)
+
+            self.assertRaises(Failure, self.prepare, work)
+        gave_up = isinstance(repeats[0].exception(), Ongoing)
+        self.assertEqual(self.prepare() if gave_up else repeats[0].result(), Outcome.APPLIED)
+        self.finish("commit")
+        self.assertEqual(self.effects(), ["action"])
+
+
+class InMariaDb(InMySqlDialect, unittest.TestCase):
+    variable = "UNDERPIN_MARIADB_URL"
 
     def test_dtmcli_with_its_own_barrier_shares_the_table(self):
         sql(self.db, "CREATE DATABASE IF NOT EXISTS dtm_barrier")

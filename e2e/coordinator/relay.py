@@ -2,7 +2,9 @@
 
 import json
 import os
+import signal
 import subprocess
+import threading
 import unittest
 import urllib.request
 
@@ -12,7 +14,9 @@ from support import NODES, Participant, gid, underpin, until
 from underpin.transactions import Outbox
 
 
-class Relay:
+class Fixture:
+    """An outbox table in the database that the environment's `variable` names."""
+
     def setUp(self):
         self.table = f"outbox_{gid()[:8]}"
         self.source = ["--database", os.environ[self.variable], "--table", self.table]
@@ -41,6 +45,8 @@ class Relay:
     def status(self):
         return json.loads(underpin("outbox", "status", "--json", *self.source))
 
+
+class Relay(Fixture):
     def test_a_row_that_commits_after_a_higher_id_is_not_lost(self):
         self.relay()
         slow = self.connect()
@@ -72,6 +78,24 @@ class Relay:
         until("an empty table", lambda: self.status()["pending"] == 0)
         self.assertEqual((self.delivered(), self.status()["set_aside"]), (list(range(300)), 0))
 
+    def test_a_frozen_relay_is_replaced_and_does_not_go_on_with_its_batch(self):
+        thawed = threading.Event()
+        self.addCleanup(thawed.set)
+        self.service.answers["/first/paid"] = lambda call: (thawed.wait() and 200, "")
+        for number in range(5):
+            self.outbox.add(self.db, "paid", "a", number)
+        words = ["--lease-ms", "2000", "--timeout-ms", "300000"]
+        first = self.relay(*words, to=self.service.url + "/first/{topic}")
+        until("the first delivery", lambda: self.service.calls)
+        first.send_signal(signal.SIGSTOP)
+        self.relay(says="relay")
+        until("an empty table", lambda: len(self.delivered()) >= 5 and not self.status()["pending"])
+        first.send_signal(signal.SIGCONT)
+        thawed.set()
+        self.assertIn("lease on the table is lost", first.stderr.readline())
+        self.assertIn("standing by", first.stderr.readline())
+        self.assertEqual((self.delivered("/first/paid"), self.delivered()), ([0], [0, 1, 2, 3, 4]))
+
     def test_a_row_that_can_never_be_delivered_is_set_aside(self):
         self.service.answers = {"/bad": lambda call: (422, "no"), "/crash": lambda call: (500, "")}
         for topic in ["bad", "crash", "paid"]:
@@ -97,7 +121,7 @@ class Relay:
             os.environ["UNDERPIN_REDIS_URL"],
             f"redis://{os.environ['UNDERPIN_ENDPOINT']}/1",
         ]:
-            client, mysql = redis.Redis.from_url(url), "MARIADB" in self.variable
+            client, mysql = redis.Redis.from_url(url), "POSTGRES" not in self.variable
             words = ["--poll-ms", "300000", "--stream", self.table + ":{topic}"]
             process = self.relay(*words, *(["--wake", url] if mysql else []), to=url, says="relay")
             stream = f"{self.table}:paid"
@@ -147,11 +171,18 @@ class Relay:
         )
 
 
-class FromPostgres(Relay, unittest.TestCase):
+class WithoutTls:
+    def test_a_server_without_tls_is_refused_if_the_url_requires_it(self):
+        url = os.environ[self.variable] + "?sslmode=require"
+        said = underpin("outbox", "status", "--database", url, "--table", self.table, code=3)
+        self.assertRegex(said, "does not (support TLS|have this capability)")
+
+
+class FromPostgres(Relay, WithoutTls, unittest.TestCase):
     variable = "UNDERPIN_POSTGRES_URL"
 
 
-class FromMariaDb(Relay, unittest.TestCase):
+class FromMariaDb(Relay, WithoutTls, unittest.TestCase):
     variable = "UNDERPIN_MARIADB_URL"
 
 

@@ -8,6 +8,7 @@ import unittest
 import requests
 from dtmcli import msg, saga, tcc, utils
 from support import DTM, NODES, Participant, gid, underpin, until
+from underpin.transactions import Coordinator
 
 service = Participant()
 service.answers["/refuse"] = lambda call: (409, {"dtm_result": "FAILURE"})
@@ -91,6 +92,26 @@ class Sagas(unittest.TestCase):
             ends(gid, "failed")
             self.assertEqual(service.paths(gid), ["/broken", "/undo0"])
 
+    def test_the_retry_limit_does_not_wait_for_the_retry_interval(self):
+        made, gid = new_saga("/broken", retry_limit=2, retry_interval=3600, wait_result=True)
+        self.assertRaises(utils.DTMFailureError, made.submit)
+        paths = [call["path"] for call in service.calls if call.get("gid") == gid]
+        self.assertEqual(paths[:4], ["/broken"] * 3 + ["/undo0"])
+
+    def test_a_step_may_carry_its_payload_as_data(self):
+        steps = [{"action": f"{URL}/out", "data": "[1]"}, {"action": f"{URL}/in", "data": "[2]"}]
+        for mode, payloads, first in [("saga", None, b"[1]"), ("msg", ["[0]"], b"[0]")]:
+            body = {"gid": gid(), "trans_type": mode, "steps": steps, "payloads": payloads}
+            self.assertEqual(post("submit", **body).status_code, 200)
+            ends(body["gid"], "succeed")
+            bodies = {c["path"]: c["body"] for c in service.calls if c.get("gid") == body["gid"]}
+            self.assertEqual(bodies, {"/out": first, "/in": b"[2]"})
+        for data, field in [(None, "payloads"), ({}, "steps[0].data")]:
+            steps[0]["data"] = data
+            answer = post("submit", gid=gid(), trans_type="saga", steps=steps)
+            self.assertEqual(answer.status_code, 400)
+            self.assertIn(field, answer.text)
+
     def test_force_stop_ends_a_transaction_without_compensations(self):
         made, gid = new_saga("/out", "/broken")
         made.submit()
@@ -116,6 +137,38 @@ class TwoPhases(unittest.TestCase):
         self.assertEqual(post("abort", gid=name, trans_type="tcc").status_code, 409)
         ends(name, "succeed")
         self.assertEqual(service.paths(name), ["/try1", "/try2", "/confirm2", "/confirm1"])
+
+    def test_a_participant_with_dtmcli_joins_a_tcc_transaction_of_our_client(self):
+        def nested(call):
+            inner = tcc.tcc_from_req(call["dtm"], call["gid"], call["branch_id"])
+            inner.call_branch({}, f"{URL}/try2", f"{URL}/confirm2", f"{URL}/cancel2")
+            return 200, {"dtm_result": "SUCCESS"}
+
+        service.answers["/nested"], name = nested, gid()
+        with Coordinator(NODES).tcc(name, timeout_to_fail=3600) as transaction:
+            transaction.call(f"{URL}/nested", f"{URL}/confirm1", f"{URL}/cancel1", {})
+            transaction.call("", f"{URL}/confirm3", "", {})
+        ends(name, "succeed")
+        expected = ["/nested", "/try2", "/confirm3", "/confirm2", "/confirm1"]
+        self.assertEqual(service.paths(name), expected)
+
+    def test_both_phases_get_the_headers_and_an_xa_branch_can_register_itself(self):
+        def branch(call):
+            if call["op"] != "action":
+                return 200, {"dtm_result": "SUCCESS"}
+            # This is the request of XaLocalTransaction in DTM's Go client.
+            body = {name: call[name] for name in ["gid", "trans_type", "branch_id"]}
+            body["url"] = call["phase2_url"]
+            return requests.post(call["dtm"] + "/registerBranch", json=body).status_code, ""
+
+        service.answers["/xa"], name = branch, gid()
+        options = {"branch_headers": {"X-Token": "t 密"}, "timeout_to_fail": 3600}
+        with Coordinator(NODES).xa(name, **options) as transaction:
+            transaction.call(f"{URL}/xa?x=1&y=2", {})
+        ends(name, "succeed")
+        calls = [call for call in service.calls if call.get("gid") == name]
+        seen = {(c["op"], c["y"], c["headers"]["X-Token"].encode("latin-1")) for c in calls}
+        self.assertEqual(seen, {(op, "2", "t 密".encode()) for op in ["action", "commit"]})
 
     def test_tcc_cancels(self):
         name, result = self.run_tcc("/refuse")

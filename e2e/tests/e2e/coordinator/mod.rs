@@ -7,6 +7,7 @@ mod transfers;
 use std::process::Command;
 use underpin_e2e::cluster::{Cluster, Servers};
 use underpin_e2e::database::{Database, Kind};
+use underpin_e2e::mysql::MySql;
 use underpin_e2e::redis::Redis;
 use underpin_e2e::{http, place, resp, wait};
 
@@ -23,13 +24,43 @@ fn dtmcli_works_unchanged_and_operators_can_repair_transactions() {
 #[test]
 fn participants_and_the_relay_work_in_both_databases() {
     let servers = coordinators(1).started();
-    let databases = [Kind::MariaDb, Kind::Postgres].map(Database::start);
+    let mut databases = [Kind::MariaDb, Kind::Postgres].map(Database::start);
     succeed(&mut python("participants.py", &servers, &databases));
     rust_sdk::check(&servers, &databases);
     let redis = Redis::start(&[]);
     let url = format!("redis://{}", redis.address);
     succeed(python("relay.py", &servers, &databases).env("UNDERPIN_REDIS_URL", url));
     transfers::without_faults(&servers, &databases);
+    let authorities = databases.each_mut().map(Database::restart_with_tls);
+    let names = ["UNDERPIN_MARIADB_CA", "UNDERPIN_POSTGRES_CA"];
+    succeed(python("relay_tls.py", &servers, &databases).envs(names.into_iter().zip(authorities)));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_participants_and_the_relay_work_in_mysql_and_with_other_drivers() {
+    let drivers = place::target().join("deep-participant-drivers");
+    if !drivers.join("psycopg2").exists() {
+        let pins = ["psycopg2-binary==2.9.13", "mysql-connector-python==26.10.0"];
+        let mut pip = Command::new(place::python());
+        succeed(pip.args(["-m", "pip", "install", "--target"]).arg(&drivers).args(pins));
+    }
+    let (servers, mysql) = (coordinators(1).started(), MySql::start(1));
+    let (postgres, redis) = (Database::start(Kind::Postgres), Redis::start(&[]));
+    let run = |sql| MySql::tool("mysql", mysql.address, &["-e", sql]);
+    wait::until("MySQL", wait::READY, || run("DO 1").output().ok().filter(|o| o.status.success()));
+    let user = "CREATE DATABASE e2e; CREATE USER app IDENTIFIED BY 'pw'; GRANT ALL ON e2e.* TO app";
+    succeed(&mut run(user));
+    let [url, root] =
+        ["app:pw", "root"].map(|user| format!("mysql://{user}@{}/e2e", mysql.address));
+    rust_sdk::check_mysql(&servers, &url, &root);
+    let path = format!("{}:{}", python_path(), drivers.display());
+    succeed(python("more_peers.py", &servers, &[]).env("PYTHONPATH", path).envs([
+        ("UNDERPIN_MYSQL_URL", url),
+        ("UNDERPIN_MYSQL_ROOT_URL", root),
+        ("UNDERPIN_POSTGRES_URL", postgres.url()),
+        ("UNDERPIN_REDIS_URL", format!("redis://{}", redis.address)),
+    ]));
 }
 
 #[test]
@@ -89,13 +120,17 @@ fn python(script: &str, servers: &Servers, databases: &[Database]) -> Command {
     command
         .arg(format!("{ROOT}/e2e/coordinator/{script}"))
         .env("PYTHONDONTWRITEBYTECODE", "1")
-        .env("PYTHONPATH", format!("{ROOT}/sdk/python/src:{ROOT}/examples/transfer"))
+        .env("PYTHONPATH", python_path())
         .env("UNDERPIN_BIN", place::underpin())
         .env("UNDERPIN_ENDPOINT", servers.address(0).to_string())
         .env("UNDERPIN_HTTP", nodes.collect::<Vec<_>>().join(","));
     let names = ["UNDERPIN_MARIADB_URL", "UNDERPIN_POSTGRES_URL"];
     command.envs(names.into_iter().zip(databases.iter().map(Database::url)));
     command
+}
+
+fn python_path() -> String {
+    format!("{ROOT}/sdk/python/src:{ROOT}/examples/transfer")
 }
 
 fn succeed(command: &mut Command) -> String {

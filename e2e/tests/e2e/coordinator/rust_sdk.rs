@@ -16,26 +16,38 @@ use underpin_e2e::{place, wait};
 pub fn check(servers: &Servers, [mariadb, postgres]: &[Database; 2]) {
     let coordinator = Coordinator::new([format!("http://{}", servers.http(0))]);
     let url = mariadb.url();
-    in_sql(&mariadb.url(), &coordinator, move || {
-        mysql::Conn::new(format!("{url}?prefer_socket=false").as_str()).unwrap()
-    });
+    in_sql(&mariadb.url(), &coordinator, &mut open_mysql(&url), move || open_mysql(&url));
     let url = postgres.url();
-    in_sql(&postgres.url(), &coordinator, move || {
-        postgres::Client::connect(&url, postgres::NoTls).unwrap()
-    });
+    let connect = move || postgres::Client::connect(&url, postgres::NoTls).unwrap();
+    in_sql(&postgres.url(), &coordinator, &mut connect(), connect);
     in_underpin(&mut Client::new(Options::new([servers.address(0).to_string()])));
 }
 
+/// The same in MySQL, for a user who has privileges only in one database.
+pub fn check_mysql(servers: &Servers, url: &str, administrator_url: &str) {
+    let coordinator = Coordinator::new([format!("http://{}", servers.http(0))]);
+    let own = url.to_owned();
+    in_sql(url, &coordinator, &mut open_mysql(administrator_url), move || open_mysql(&own));
+    let refused = Xa::default().recover(&mut open_mysql(url), &coordinator);
+    assert!(matches!(refused, Err(Error::Invalid(why)) if why.contains("GRANT XA_RECOVER_ADMIN")));
+}
+
+fn open_mysql(url: &str) -> mysql::Conn {
+    mysql::Conn::new(format!("{url}?prefer_socket=false").as_str()).unwrap()
+}
+
+/// `administrator` may list the prepared branches.
 fn in_sql<C: Connection>(
     url: &str,
     coordinator: &Coordinator,
+    administrator: &mut C,
     connect: impl Fn() -> C + Clone + Send + Sync + 'static,
 ) {
     let mut db = connect();
     Barrier::default().create_table(&mut db).unwrap();
     db.run("CREATE TABLE rust_effects (gid VARCHAR(99), op VARCHAR(20))").unwrap();
     the_barrier_filters_calls(&connect);
-    xa_leaves_no_orphans(&connect, coordinator);
+    xa_leaves_no_orphans(&connect, administrator, coordinator);
     the_inbox_sends_a_compensation(url, &mut db);
     every_mode_runs_through_the_coordinator(&mut db, coordinator, &serve(connect));
 }
@@ -79,7 +91,11 @@ fn the_barrier_filters_calls<C: Connection>(connect: &(impl Fn() -> C + Sync)) {
     assert!(matches!(late, Err(Error::Failure(_))));
 }
 
-fn xa_leaves_no_orphans<C: Connection>(connect: &impl Fn() -> C, coordinator: &Coordinator) {
+fn xa_leaves_no_orphans<C: Connection>(
+    connect: &impl Fn() -> C,
+    administrator: &mut C,
+    coordinator: &Coordinator,
+) {
     let (xa, db) = (Xa::default(), &mut connect());
     let call = |gid: &str, op| Call::new("xa", gid, "01", op).unwrap();
     let prepare = |gid: &str| {
@@ -96,11 +112,12 @@ fn xa_leaves_no_orphans<C: Connection>(connect: &impl Fn() -> C, coordinator: &C
         let gid = &format!("{}:'\\é", Coordinator::new_gid());
         let run = coordinator.xa(gid, |_| {
             assert_eq!([prepare(gid), prepare(gid)], [Ok(Outcome::Applied), Ok(Outcome::Repeated)]);
-            assert_eq!(xa.recover(db, coordinator)?.undecided, [call(gid, "action")]);
+            assert_eq!(xa.recover(administrator, coordinator)?.undecided, [call(gid, "action")]);
             result.clone()
         });
         assert_eq!(run, result);
-        let found = wait::until("recovery", wait::READY, || xa.recover(db, coordinator).ok());
+        let found =
+            wait::until("recovery", wait::READY, || xa.recover(administrator, coordinator).ok());
         assert_eq!(
             (found.committed.len(), found.rolled_back.len()),
             (run.iter().len(), 1 - run.iter().len())
@@ -130,6 +147,7 @@ fn the_inbox_sends_a_compensation<C: Connection>(url: &str, db: &mut C) {
 
 fn every_mode_runs_through_the_coordinator<C: Connection>(db: &mut C, to: &Coordinator, url: &str) {
     let steps = [Step { action: url.into(), compensate: url.into(), payload: json!({}) }];
+    let to = to.clone().with_option("branch_headers", json!({"x-token": "t 密"}));
     let gids = [(); 4].map(|()| Coordinator::new_gid());
     to.saga(&gids[0], &steps).unwrap();
     to.tcc(&gids[1], |branches| branches.tcc(url, url, url, &json!({}))).unwrap();
@@ -168,7 +186,8 @@ fn in_underpin(client: &mut Client) {
 /// A participant that records each operation as an effect. It returns its URL.
 fn serve<C: Connection>(connect: impl Fn() -> C + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}/", listener.local_addr().unwrap());
+    let url = format!("http://{}/branch", listener.local_addr().unwrap());
+    let missing = |name| Err(Error::Failure(format!("the call has no {name}")));
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let mut reader = BufReader::new(&stream);
@@ -179,7 +198,11 @@ fn serve<C: Connection>(connect: impl Fn() -> C + Send + 'static) -> String {
             let parameter =
                 |name: &str| words.iter().find_map(|w| w.strip_prefix(&format!("{name}=")));
             let Ok(call) = Call::from_query(parameter) else { continue };
+            let has = |name, end| parameter(name).is_some_and(|value| value.ends_with(end));
             let result = match (call.trans_type(), call.op()) {
+                _ if !head.iter().any(|line| line == "x-token: t 密") => missing("x-token"),
+                ("tcc", "try") | ("xa", "action") if !has("dtm", "dtmsvr") => missing("dtm"),
+                ("xa", "action") if !has("phase2_url", "branch") => missing("phase2_url"),
                 ("xa", "action") => {
                     Xa::default().prepare(connect(), &call, |db| effect(db, &call)).map(drop)
                 }
