@@ -16,16 +16,24 @@ from s3 import MIB, content
 
 
 @contextlib.contextmanager
-def mounted(bucket, path, **variables):
+def mount_process(bucket, path, *flags, **variables):
     path.mkdir()
-    command = [os.environ["UNDERPIN_BIN"], "mount", f"s3://{bucket}/in", path]
+    command = [os.environ["UNDERPIN_BIN"], "mount", f"s3://{bucket}/in", path, *flags]
     process = subprocess.Popen(command, env=os.environ | {"TMPDIR": str(path.parent)} | variables)
     while not path.is_mount():
         assert process.poll() is None
         time.sleep(0.05)
-    yield path
-    process.terminate()
+    try:
+        yield process
+    finally:
+        process.terminate()
     assert process.wait() == 0 and not path.is_mount()
+
+
+@contextlib.contextmanager
+def mounted(bucket, path, *flags, **variables):
+    with mount_process(bucket, path, *flags, **variables):
+        yield path
 
 
 @pytest.fixture
@@ -295,3 +303,12 @@ def test_only_one_of_two_mounts_creates_a_directory(root, other):
     with ThreadPoolExecutor(2) as threads:
         for name in map(str, range(20)):
             assert sum(threads.map(creates, [root / name, other / name])) == 1
+
+
+def test_only_one_of_two_mounts_creates_an_empty_file_exclusively(root, other):
+    first, second = (os.open(it / "lock", os.O_CREAT | os.O_EXCL) for it in [root, other])
+    os.close(first)
+    with pytest.raises(OSError) as raised:
+        os.fsync(second)
+    os.close(second)
+    assert raised.value.errno == errno.ESTALE

@@ -264,7 +264,9 @@ fn no_group_skips_the_new_records_of_a_topic_that_was_restored_without_its_own()
     assert_eq!(tell(&old, receive), "old\n");
     let (whole, bare) = (backup(&old, "whole"), old.home(0).join("bare").display().to_string());
     tell(&old, &format!("backup {bare} --without-tree --without-records"));
-    for source in [bare, format!("{whole} --without-records")] {
+    // An earlier version made this one in the same way, and saved the groups in it.
+    let earlier = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/stored/without-records.backup");
+    for source in [bare, format!("{whole} --without-records"), earlier.to_owned()] {
         let new = Servers::start(1);
         redis(&new, "FLUSHALL");
         tell(&new, &format!("restore {source} --without-tree"));
@@ -272,6 +274,17 @@ fn no_group_skips_the_new_records_of_a_topic_that_was_restored_without_its_own()
         tell(&new, "topic produce t new");
         assert_eq!(tell(&new, receive), "new\n");
     }
+}
+
+#[test]
+fn the_groups_of_empty_topics_are_restored() {
+    let (old, new) = (Servers::start(1), Servers::start(1));
+    for line in ["topic create t", "group reset readers t --to latest"] {
+        tell(&old, line);
+    }
+    redis(&new, "FLUSHALL");
+    tell(&new, &format!("restore {} --without-tree", backup(&old, "all")));
+    assert!(tell(&new, "group list").contains("readers"));
 }
 
 #[test]

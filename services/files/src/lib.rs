@@ -11,7 +11,8 @@
 //! | `namespace` | buckets, objects, versions and multipart uploads as rows and transactions |
 //! | `rules` | what users configure on a bucket: policy, CORS and lifecycle |
 //! | `checksum` | S3's checksum algorithms |
-//! | `routes` | the HTTP port: S3 with the cluster's login, the status, quotas, and blobs for backups |
+//! | `leases` | what makes the file locks of different mounts exclude each other |
+//! | `routes` | the HTTP port: S3 with the cluster's login, the status, quotas, leases, and blobs |
 //! | `peers` | connects the chunk store to the other nodes |
 //! | `backup`, `drain` | its parts of `underpin backup` and `underpin node remove` |
 
@@ -19,6 +20,7 @@ mod backup;
 mod checksum;
 mod drain;
 mod error;
+mod leases;
 mod metrics;
 mod namespace;
 mod peers;
@@ -39,6 +41,8 @@ const S3: Listener = Listener {
     serves_over_limit: false,
 };
 
+const RESTORE: &[kit::restore::Rule] = &[namespace::quota::RESTORE, leases::RESTORE];
+
 /// What this service adds to the binary.
 pub const SERVICE: Service = Service {
     name: "files",
@@ -52,7 +56,7 @@ pub const SERVICE: Service = Service {
     }),
     openapi: include_str!("openapi.json"),
     backup: Some(&backup::BACKUP),
-    restore: namespace::quota::RESTORE,
+    restore: RESTORE,
     drain: Some(drain::wait_until_moved),
     start,
     ..Service::EMPTY

@@ -1,6 +1,7 @@
 //! The routes on the HTTP port.
 
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Result, ensure};
+use crate::leases::{self, Outcome};
 use crate::namespace::Bucket;
 use crate::namespace::objects::Download;
 use crate::namespace::restore::Restored;
@@ -12,7 +13,7 @@ use axum::http::header::{self, HeaderValue};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, get, put};
+use axum::routing::{any, get, post, put};
 use axum::{Json, Router};
 use base::codec::Reader;
 use bytes::Bytes;
@@ -34,6 +35,7 @@ pub fn routes(front: Front) -> Router {
         .route("/v1/files/s3/{*path}", any(s3))
         .route("/v1/files/status", get(status))
         .route("/v1/files/quotas/{bucket}", get(show_quota).put(set_quota))
+        .route("/v1/files/leases/{bucket}", post(lease))
         .route("/v1/files/holds/{number}", put(hold).delete(hold))
         .route("/v1/files/rows", put(restore_rows))
         .route("/v1/files/blobs/{id}", get(export).put(import))
@@ -139,6 +141,26 @@ async fn describe_quota(front: &Front, name: &str) -> Result<Json<Value>> {
     };
     let usage = namespace.usage(name).await?;
     Ok(Json(json!({"bytes": bytes, "used_bytes": usage.bytes, "counting": usage.is_counting})))
+}
+
+async fn lease(
+    State(front): State<Front>,
+    Path(name): Path<String>,
+    request: Request,
+) -> Result<Json<Outcome>> {
+    let ((head, body), api) = (request.into_parts(), &front.api);
+    let caller = api.context.login_request(&head.headers, &head.extensions).await?;
+    let address = head.extensions.get::<Connection>().ok_or(Denied::Login)?.address;
+    ensure(
+        s3s::path::check_bucket_name(&name),
+        Code::InvalidBucketName,
+        "The bucket's name is invalid.",
+    )?;
+    let invalid = |why| Error::new(Code::InvalidArgument, format!("The body is invalid: {why}."));
+    let request: leases::Request =
+        serde_json::from_slice(&read_body(body, 8 << 10).await?).map_err(invalid)?;
+    api.check_may_open((caller, address), &name, &request.key).await?;
+    Ok(Json(leases::serve(&api.namespace.db, &name, &request).await?))
 }
 
 async fn hold(State(front): State<Front>, Path(number): Path<u64>, head: Parts) -> Result<()> {

@@ -12,6 +12,7 @@
 //! | `messages`, `client` | the JSON of that API, and its client |
 //! | `plan` | the program and the splits of a job |
 //! | `formats` | inputs that are not lines of text |
+//! | `warnings` | input that may have been read otherwise than its user expects |
 //! | `locality` | which map tasks are near a worker |
 //! | `engine` | sorting, shell commands and the built-in jobs, on streams of lines |
 //! | `worker` | leases, heartbeats, and what an attempt reads and writes |
@@ -26,6 +27,7 @@ mod locality;
 mod messages;
 mod plan;
 mod server;
+mod warnings;
 mod worker;
 
 use kit::{Service, Tab};

@@ -12,6 +12,8 @@ use std::io::{self, Read};
 pub const PLAN_NAME: &str = "plan.json";
 /// The version of the plan and of the files between tasks.
 pub const FORMAT: u32 = 1;
+/// That of a plan with `hadoop_lines`, which an earlier worker must refuse instead of ignoring it.
+pub const FORMAT_WITH_HADOOP_LINES: u32 = 2;
 /// What opening an object counts as, so that a task does not get too many small ones.
 const OBJECT_COST_BYTES: u64 = 256 << 10;
 /// At how many places, and how much, the input is sampled for the bounds of a sort's parts.
@@ -35,6 +37,9 @@ pub struct Plan {
     /// Whether objects are read as lines also if they seem to have another format.
     #[serde(default)]
     pub binary: bool,
+    /// Whether the lines of objects end as they do in Hadoop.
+    #[serde(default)]
+    pub hadoop_lines: bool,
 }
 
 /// The lines of an object that begin from `start` on and before `end`.

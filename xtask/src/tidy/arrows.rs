@@ -32,7 +32,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("web", &["base", "wire", "state", "api", "node", "runtime", "kit"]),
     ("client", &["base", "protocols", "wire", "handle", "resp-client"]),
     ("cmdline", &["base", "client", "kit"]),
-    ("tools", &["base", "wire", "state", "client", "kit", "cmdline"]),
+    ("tools", &["base", "wire", "protocols", "state", "client", "kit", "cmdline"]),
     ("lock", &["client"]),
     ("participant", &["base", "client"]),
     ("coordinator", &["base", "handle", "kit", "sim"]),

@@ -4,9 +4,9 @@
 //! conditional, and travels in the same pipeline as an unconditional one would. A write whose answer
 //! was lost is sent again and then finds its own key, so a refused write is followed by a comparison.
 
-use super::Writing;
 use super::file::{DUMP, Key, STRING};
 use super::keys::{self, RESTARTS_MAX, client_of};
+use super::{Writing, leaderless};
 use crate::redis::ordered::{Complaints, Ordered};
 use crate::redis::pieces::{Words, of_whole};
 use axum::http::{HeaderValue, Request, Response, header};
@@ -58,7 +58,8 @@ pub fn load(writing: &mut Writing, database: u32, rows: Vec<Key>) -> Result<Vec<
                 _ => taken.push(row.key),
             }
         }
-        return keys::load(writing, database, absent).map(|()| taken);
+        taken.extend(leaderless::load(client, absent)?);
+        return Ok(taken);
     }
     let commands: Vec<Command> = rows.iter().map(create).collect::<Result<_, _>>()?;
     let mut refused = Vec::new();

@@ -29,6 +29,7 @@ const BLOCK_BYTES_MAX: u32 = 160 << 20;
 const PIECE_BYTES: usize = 16 << 20;
 const PIECE: u8 = 255;
 const LAST_PIECE: u8 = 254;
+const WITH_BLOCKS: &str = "with-blocks";
 
 /// What a block holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,6 +88,17 @@ impl Bucket {
     /// Whether it holds the state of a service.
     pub fn is_system(&self) -> bool {
         self.name.starts_with('_')
+    }
+
+    /// Notes that the backup also has the blocks that its rows are positions in, if there are any.
+    /// It takes the place of a setting, because earlier versions ignore unknown ones.
+    pub fn mark_saved_with_blocks(&mut self) {
+        self.settings.push((WITH_BLOCKS.to_owned(), 1));
+    }
+
+    /// Whether that was noted.
+    pub fn is_saved_with_blocks(&self) -> bool {
+        self.settings.iter().any(|(name, _)| name == WITH_BLOCKS)
     }
 }
 

@@ -101,6 +101,11 @@ impl Hooks {
         self.backups.iter().find_map(|hook| rows(hook.backup, bucket))
     }
 
+    /// The service whose blocks the rows of this bucket are positions in.
+    pub(super) fn with_positions_in(&self, bucket: &str) -> Option<&'static Backup> {
+        self.wanted().find(|backup| matches!(rows(backup, bucket), Some(Rows::Positions)))
+    }
+
     /// Checks keys of this bucket that a backup has.
     pub(super) fn check_keys(&self, bucket: &str, keys: &[Key]) -> Result<(), Failed> {
         let Some(Rows::Index { check }) = self.rows(bucket) else { return Ok(()) };

@@ -14,12 +14,14 @@ mod functions;
 mod hooks;
 mod ids;
 mod keys;
+mod leaderless;
 mod merge;
 mod restore;
 mod rows;
 mod snapshot;
 mod snapshot_read;
 mod tree;
+mod tree_restore;
 mod users;
 
 use client::{Client, Command, Options};

@@ -5,7 +5,9 @@ use super::claim::Claim;
 use super::concurrent::Begun;
 use super::file::{Bucket, Input, Key, Node, Part, Totals};
 use super::merge::{Comparison, Kept, check_finished};
-use super::{Hooks, Restore, Writing, buckets, functions, ids, keys, rows, told, tree, users};
+use super::{
+    Hooks, Restore, Writing, buckets, functions, ids, keys, rows, told, tree, tree_restore, users,
+};
 use base::Bytes;
 use client::tree::TreeClient;
 use client::{Client, Options};
@@ -13,9 +15,9 @@ use cmdline::Done;
 use cmdline::progress::Progress;
 use cmdline::session::Session;
 use kit::backup::Rows;
-use kit::cli::report::{Exit, Failed, print, put};
+use kit::cli::report::{Exit, Failed, print, put, say};
 use kit::restore::{Link, Role};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -185,7 +187,6 @@ struct Target<'a> {
     hooks: &'a Hooks,
     client: Client,
     tree_access: Option<tree::Access>,
-    tree: Option<TreeClient>,
     writing: Writing,
     session: Session,
     /// The name of the backup.
@@ -214,7 +215,6 @@ impl<'a> Target<'a> {
             hooks,
             client,
             tree_access,
-            tree,
             writing,
             session,
             backup,
@@ -238,7 +238,7 @@ impl<'a> Target<'a> {
             users::check_allowed(&mut self.client)?;
         }
         let (mut users, mut skipped) = (Vec::new(), Vec::new());
-        let mut rest = tree::Rest::new(args.merge);
+        let (mut nodes, mut kinds) = (Vec::new(), BTreeSet::new());
         let mut progress = Progress::new("restored", size);
         let (mut read, mut refused, mut restorers) = (0, Refusals::default(), hooks.restorers());
         while let Some((part, _)) = next_part(&mut input, hooks).map_err(|why| {
@@ -256,6 +256,7 @@ impl<'a> Target<'a> {
                     self.store(database, keys, &mut kept, &mut refused)?;
                 }
                 Part::Service { kind, content } => {
+                    kinds.insert(kind);
                     if let Some(restorer) = restorers.get_mut(&kind) {
                         refused.defer(Exit::Conflict, restorer.store(&self.session, content))?;
                     }
@@ -265,19 +266,17 @@ impl<'a> Target<'a> {
                 Part::Namespace(namespace) => {
                     refused.defer(Exit::Usage, ids::load(&mut self.client, namespace))?;
                 }
-                Part::Nodes(nodes) => self.make_nodes(&mut rest, nodes)?,
+                Part::Nodes(some) => nodes.extend(some),
                 Part::End(_) => {}
             }
             progress.add(count, input.bytes() - read);
             read = input.bytes();
         }
         refused.0.extend(restorers.values().flat_map(|restorer| restorer.conflicts()));
-        for (database, rows) in std::mem::take(&mut self.deferred) {
-            self.write(database, rows, &kept)?;
-        }
-        rest.taken.drain(..).for_each(|path| self.begun.note(format!("znode {path}")));
+        self.write_deferred(&kinds, &kept)?;
+        self.make_nodes(&nodes, &mut refused)?;
         refused.0.extend(self.begun.failures());
-        self.finish(rest, &users)?;
+        self.finish(&users)?;
         progress.finish();
         refused.report()
     }
@@ -292,13 +291,39 @@ impl<'a> Target<'a> {
         Ok(())
     }
 
-    fn make_nodes(&mut self, rest: &mut tree::Rest, nodes: Vec<Node>) -> Done {
-        // The first session may have ended while the keys were stored.
-        if let Some(tree_access) = self.tree_access.take() {
-            let (tree, sees_lifetimes) = tree_access.open_and_probe()?;
-            (self.tree, rest.sees_lifetimes) = (Some(tree), sees_lifetimes);
+    fn make_nodes(&mut self, nodes: &[Node], refused: &mut Refusals) -> Done {
+        let Some(access) = self.tree_access.as_ref().filter(|_| !nodes.is_empty()) else {
+            return Ok(());
+        };
+        let tree = access.open_and_probe()?;
+        let omitted = tree_restore::restore(tree, &self.backup, nodes, self.args.merge)?;
+        omitted.taken.iter().for_each(|path| self.begun.note(format!("znode {path}")));
+        refused.0.extend(omitted.denied);
+        Ok(())
+    }
+
+    /// Writes the rows that follow the blocks, of which the backup had these kinds.
+    ///
+    /// Earlier versions saved positions also if a flag left the blocks out, and did not note that
+    /// flag. A backup of theirs without any block has either lost its data or had none.
+    fn write_deferred(&mut self, kinds: &BTreeSet<u8>, kept: &Kept) -> Done {
+        let mut flags = BTreeSet::new();
+        for (database, rows) in std::mem::take(&mut self.deferred) {
+            let bucket = &self.writing.buckets[&database];
+            match self.hooks.with_positions_in(&bucket.name) {
+                Some(it) if !kinds.contains(&it.block_kind) && !bucket.is_saved_with_blocks() => {
+                    flags.extend((!rows.is_empty()).then_some(it.flag));
+                }
+                _ => self.write(database, rows, kept)?,
+            }
         }
-        self.tree.as_mut().map_or(Ok(()), |tree| rest.load(tree, nodes))
+        for flag in flags {
+            say(&format!(
+                "warning: an earlier version made this backup with --{flag}, or had nothing to \
+                 save there; the groups are left out, because their offsets would skip new data"
+            ));
+        }
+        Ok(())
     }
 
     fn store(
@@ -328,7 +353,9 @@ impl<'a> Target<'a> {
         };
         refused.defer(Exit::Conflict, restored)?;
         match self.hooks.rows(&name) {
-            Some(Rows::AfterBlocks) => self.deferred.entry(database).or_default().extend(rows),
+            Some(Rows::AfterBlocks | Rows::Positions) => {
+                self.deferred.entry(database).or_default().extend(rows);
+            }
             _ => self.write(database, rows, kept)?,
         }
         Ok(())
@@ -365,10 +392,7 @@ impl<'a> Target<'a> {
         Ok(())
     }
 
-    fn finish(mut self, rest: tree::Rest, users: &[Bytes]) -> Done {
-        if let Some(tree) = &mut self.tree {
-            rest.finish(tree)?;
-        }
+    fn finish(mut self, users: &[Bytes]) -> Done {
         // Until here, an interrupted restore can be repeated. Users come last all the same, because
         // they may take this user's rights away.
         self.claims.into_values().try_for_each(Claim::finish)?;

@@ -1,6 +1,6 @@
 //! Writes the snapshot of all buckets into a backup, and then the services' blocks.
 
-use super::file::{Key, Output, Part, Place};
+use super::file::{Bucket, Key, Output, Part, Place};
 use super::hooks::{Hooks, rows};
 use super::keys::{self, Saved, Sink};
 use super::{buckets, written};
@@ -56,6 +56,9 @@ impl Sink for Snapshot<'_> {
     fn buckets(&mut self, client: &mut Client) -> Result<Vec<u32>, Failed> {
         let mut all = buckets::with_system(client)?;
         all.retain(|bucket| !self.hooks.leaves_out(&bucket.name));
+        let positions =
+            all.iter_mut().filter(|it| self.hooks.with_positions_in(&it.name).is_some());
+        positions.for_each(Bucket::mark_saved_with_blocks);
         let saver_of = |name: &str| {
             let mut savers = self.savers.iter().enumerate();
             savers.find_map(|(at, (backup, _))| Some((at, rows(backup, name)?)))

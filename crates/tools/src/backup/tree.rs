@@ -9,7 +9,7 @@
 
 use super::file::{Node, Output, Part};
 use super::written;
-use client::tree::{Acl, Lifetime, TreeClient, TreeError, code, four_letters};
+use client::tree::{Lifetime, TreeClient, TreeError, code, four_letters};
 use cmdline::progress::Progress;
 use kit::cli::report::{Exit, Failed, say};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,8 +30,6 @@ pub struct Access {
 const BLOCK_NODES: usize = 1_000;
 /// Bytes after which a block ends.
 const BLOCK_BYTES: usize = 1 << 20;
-/// How often the expired nodes above a node are created again.
-const RECREATIONS_MAX: usize = 10;
 /// Once it was read whole, so long a tree may change faster than it can be read.
 const RESTLESS_MAX: Duration = Duration::from_secs(60);
 
@@ -90,7 +88,7 @@ impl Access {
 }
 
 /// What a request about a node came to.
-fn failed(path: &str, error: TreeError) -> Failed {
+pub fn failed(path: &str, error: TreeError) -> Failed {
     match error {
         TreeError::Refused(code::NO_AUTH) => {
             Failed::new(Exit::Denied, format!("the access list of {path} does not allow it"))
@@ -147,6 +145,15 @@ pub fn save(tree_access: &Access, output: &mut Output) -> Result<(), Failed> {
                 Failed::new(Exit::Unavailable, what).help("try again when there are fewer writes")
             );
         }
+    }
+    // ZooKeeper shows the hashes in an access list only to those who may change it.
+    let is_masked = |acl: &client::tree::Acl| acl.scheme == "digest" && acl.id.ends_with(":x");
+    if let Some(node) = copy.nodes.values().find(|node| node.acls.iter().any(is_masked)) {
+        say(&format!(
+            "warning: access lists such as that of {} are saved without their passwords, so those \
+             users lose their rights in a restore; add --auth digest:super:PASSWORD",
+            node.path
+        ));
     }
     let (mut block, mut bytes) = (Vec::new(), 0);
     for node in copy.nodes.into_values() {
@@ -227,177 +234,4 @@ fn number(stat: &client::tree::Stat) -> i32 {
 pub fn any(client: &mut TreeClient) -> Result<bool, Failed> {
     let names = client.children("/").map_err(|error| failed("/", error))?;
     Ok(names.iter().any(|name| name != "zookeeper"))
-}
-
-/// Nodes that every tree has.
-const ALWAYS: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"];
-
-/// What is left to do once all nodes are there: an access list may forbid what is to come, and so may a
-/// quota.
-#[derive(Default)]
-pub struct Rest {
-    quotas: Vec<Node>,
-    /// The children that are made count too.
-    numbers: Vec<(String, i32)>,
-    acls: Vec<(String, Vec<Acl>)>,
-    /// The container and TTL nodes, which can expire during the restore.
-    expiring: BTreeMap<String, Node>,
-    /// See [`Access::open_and_probe`].
-    pub sees_lifetimes: bool,
-    /// Whether a node that exists gets the backup's data and access list.
-    replaces: bool,
-    /// The nodes that keep what clients have written.
-    pub taken: Vec<String>,
-}
-
-impl Rest {
-    /// Begins a restore, which `replaces` existing nodes or not.
-    pub fn new(replaces: bool) -> Rest {
-        Rest { replaces, ..Rest::default() }
-    }
-
-    /// Makes nodes as they were.
-    pub fn load(&mut self, client: &mut TreeClient, nodes: Vec<Node>) -> Result<(), Failed> {
-        for node in nodes {
-            match node.path.starts_with("/zookeeper/quota/") {
-                true => self.quotas.push(node),
-                false => self.make(client, node)?,
-            }
-        }
-        Ok(())
-    }
-
-    fn make(&mut self, client: &mut TreeClient, node: Node) -> Result<(), Failed> {
-        let (path, open) = (node.path.clone(), [Acl::open()]);
-        let about = |error| failed(&path, error);
-        // An empty tree may have quotas.
-        let is_internal = path.split('/').nth(1) == Some("zookeeper");
-        let (replaces, mut is_written) = (self.replaces || is_internal, true);
-        if !ALWAYS.contains(&path.as_str()) {
-            is_written = self.write(client, &node, replaces).map_err(about)? || replaces;
-        } else if let Some(data) = node.data.as_ref().filter(|it| path == "/" && !it.is_empty()) {
-            is_written = set_root(client, data, replaces).map_err(about)?;
-        }
-        if !is_written && !is_equal(client, &node).map_err(about)? {
-            self.taken.push(path.clone());
-        }
-        if node.number > 0 && !is_internal {
-            self.numbers.push((path.clone(), node.number));
-        }
-        if is_written && node.acls != open && path != "/zookeeper/config" {
-            self.acls.push((path, node.acls));
-        }
-        Ok(())
-    }
-
-    /// Creates a node, and again those above it that have expired before they had a child.
-    /// Returns whether it is new.
-    fn write(
-        &mut self,
-        client: &mut TreeClient,
-        node: &Node,
-        replaces: bool,
-    ) -> Result<bool, TreeError> {
-        let Node { path, lifetime, .. } = node;
-        let above = path.match_indices('/').filter_map(|(at, _)| self.expiring.get(&path[..at]));
-        let mut write = |it: &Node| {
-            let (data, open) = (it.data.as_deref(), [Acl::open()]);
-            if replaces {
-                return client.write_as(&it.path, data, &open, it.lifetime);
-            }
-            match client.create_as(&it.path, data, &open, it.lifetime) {
-                Err(TreeError::Refused(code::NODE_EXISTS)) => Ok(false),
-                created => created.map(|()| true),
-            }
-        };
-        let mut is_new = write(node);
-        for _ in 0..RECREATIONS_MAX {
-            if is_new != Err(TreeError::Refused(code::NO_NODE)) {
-                break;
-            }
-            is_new = above.clone().chain([node]).try_fold(false, |_, it| write(it));
-        }
-        let is_new = is_new?;
-        if !is_new && self.sees_lifetimes {
-            match client.lifetime(path) {
-                Ok(own) if own != *lifetime => say(&format!(
-                    "warning: {path} stays {}, although it is {} in the backup",
-                    describe(own),
-                    describe(*lifetime)
-                )),
-                Ok(_) | Err(TreeError::Refused(_)) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        if *lifetime != Lifetime::Persistent {
-            self.expiring.insert(path.clone(), node.clone());
-        }
-        Ok(is_new)
-    }
-
-    /// It is no failure that a container or TTL node is gone.
-    fn unless_expired(&self, path: &str, result: Result<(), TreeError>) -> Result<(), Failed> {
-        match result {
-            Err(TreeError::Refused(code::NO_NODE)) if self.expiring.contains_key(path) => Ok(()),
-            result => result.map_err(|error| failed(path, error)),
-        }
-    }
-
-    /// Numbers, quotas and, last, access lists.
-    pub fn finish(mut self, client: &mut TreeClient) -> Result<(), Failed> {
-        for (path, next) in std::mem::take(&mut self.numbers) {
-            self.unless_expired(&path, number_from(client, &path, next))?;
-        }
-        for node in std::mem::take(&mut self.quotas) {
-            self.make(client, node)?;
-        }
-        for (path, acls) in &self.acls {
-            self.unless_expired(path, client.set_acls(path, acls))?;
-        }
-        Ok(())
-    }
-}
-
-/// Sets the root's data, unless it has some that must not be replaced. Returns whether it did.
-fn set_root(client: &mut TreeClient, data: &[u8], replaces: bool) -> Result<bool, TreeError> {
-    if replaces {
-        return client.set("/", data, -1).map(|_| true);
-    }
-    let (own, stat) = client.get("/")?;
-    Ok(own.is_empty() && client.set("/", data, stat.version).map(|_| true)?)
-}
-
-/// Whether the tree has this node with the same data and access list.
-fn is_equal(client: &mut TreeClient, node: &Node) -> Result<bool, TreeError> {
-    match client.get(&node.path).and_then(|(data, _)| Ok((data, client.acls(&node.path)?))) {
-        Ok((data, acls)) => {
-            Ok(data == node.data.as_deref().unwrap_or_default() && acls == node.acls)
-        }
-        Err(TreeError::Refused(_)) => Ok(false),
-        Err(error) => Err(error),
-    }
-}
-
-fn describe(lifetime: Lifetime) -> String {
-    match lifetime {
-        Lifetime::Persistent => "persistent".into(),
-        Lifetime::Ephemeral => "ephemeral".into(),
-        Lifetime::Container => "a container".into(),
-        Lifetime::Ttl(ttl_ms) => format!("a node with a TTL of {ttl_ms} ms"),
-    }
-}
-
-/// The next numbered child of `path` gets at least this number.
-fn number_from(client: &mut TreeClient, path: &str, next: i32) -> Result<(), TreeError> {
-    // What a new cluster says until its nodes know each other's versions.
-    const NOT_UNDERSTOOD: i32 = -5;
-    let until = Instant::now() + Duration::from_secs(10);
-    loop {
-        match client.number(path, next) {
-            Err(TreeError::Refused(NOT_UNDERSTOOD)) if Instant::now() < until => {
-                std::thread::sleep(Duration::from_millis(100));
-            }
-            result => return result,
-        }
-    }
 }

@@ -2,7 +2,8 @@
 
 use super::{Site, with_engines};
 use underpin_e2e::files::succeed;
-use underpin_e2e::place;
+use underpin_e2e::resp::Conn;
+use underpin_e2e::{place, wait};
 
 /// Makes `s3://data/odd/`, whose objects are not lines of text.
 const FORMATS: &str = r#"
@@ -68,6 +69,34 @@ fn other_formats_and_failures_inside_a_pipe_fail_a_job() {
 }
 
 #[test]
+fn inputs_that_may_be_misread_get_a_warning_and_have_an_exact_form() {
+    let site = Site::start(1);
+    let mut conn = Conn::open(site.nodes.servers.address(0), wait::READY).unwrap();
+    conn.accepted(&["MSET", "k1", "a\nb\r", "k2", r"a\nb"]);
+    conn.accepted(&["HSET", "k3", "field", "value"]);
+    site.run(
+        r#"
+        run() { underpin job run sort --output s3://data/$1 "${@:2}" 2> said; }
+        run plain --input kv://0/k
+        parts s3://data/plain | cmp - <(printf '%s\t%s\n' k1 $'a\\nb\r' k2 'a\nb')
+        grep 'job.skipped_keys is 1' said; grep 'job.ambiguous_lines is 1' said
+        run exact --input kv://0/k --escape --hadoop-lines
+        parts s3://data/exact | cmp - <(printf '%s\t%s\n' k1 $'a\\nb\r' k2 'a\\nb')
+        [ $(grep -c warning said) = 1 ]
+
+        printf '\xef\xbb\xbfa\r\nb\r\rc\na\n\xef\xbb\xbfd\r' > dos
+        underpin fs cp dos s3://data/dos
+        run kept --input s3://data/dos
+        parts s3://data/kept | cmp - <(sort dos)
+        grep 'job.lines_with_cr_or_bom is 3' said
+        run hadoop --input s3://data/dos --hadoop-lines
+        parts s3://data/hadoop | cmp - <(printf '\na\na\nb\nc\n\xef\xbb\xbfd\n')
+        [ $(grep -c warning said) = 0 ]
+        "#,
+    );
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_dask_and_spark_match_and_fail_like_the_built_in_engine() {
     let script = r#"
@@ -84,6 +113,9 @@ fn deep_dask_and_spark_match_and_fail_like_the_built_in_engine() {
             grep 'command 1 of the pipe' error
         done
         engine=dask
+        printf '\xef\xbb\xbfb\r\nc\ra\n' | underpin fs cp - s3://data/dos
+        run sort --hadoop-lines --input s3://data/dos --output s3://data/hadoop
+        [ "$(parts s3://data/hadoop)" = $'a\nb\nc' ]
         fails 2 run grep '(?u)\bé' --input s3://data/lines --output s3://data/out
         fails 1 run sort --input s3://data/cut.zst --output s3://data/out
         grep 'cut.zst is truncated' error

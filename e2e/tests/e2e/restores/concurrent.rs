@@ -1,7 +1,7 @@
 //! Clients that write during a restore. A proxy holds the restore while they do.
 
 use super::{backup, call, redis, run, tell};
-use client::tree::{Acl, Mode, TreeClient};
+use client::tree::{Acl, Mode, TreeClient, TreeError, code};
 use serde_json::json;
 use std::process::{Command, Stdio};
 use underpin_e2e::cluster::Servers;
@@ -110,6 +110,66 @@ fn a_restore_keeps_what_a_client_adds_to_a_collection_that_comes_in_pieces() {
         assert!(code == 5 && said.contains("`hash`") && !said.contains("`whole`"), "{said}");
         assert_eq!(ask(&format!("HGET hash {field}")), "new");
         assert_eq!(["HLEN whole", "LLEN list", "ZCARD ranks"].map(ask), ["4", "2", "2"]);
+    }
+}
+
+#[test]
+fn a_write_to_a_leaderless_bucket_just_before_the_restores_own_is_kept() {
+    let (old, new) = (Servers::start(1), Servers::start(1));
+    tell(&old, "bucket create carts --leaderless");
+    let keys = "SET word saved, SADD set saved, SADD kind saved, HSET hash saved 1, INCRBY sum 7";
+    send(&old, &format!("SELECT carts, {keys}, SET brief saved EX 9999, HSET rest saved 1"));
+    let arguments = format!("{} --without-tree", backup(&old, "all"));
+    redis(&new, "FLUSHALL");
+    let ask = |command: &str| send(&new, &format!("SELECT carts, {command}"));
+    let write = || drop(ask("SET word new, SADD set new, SET kind new, HSET hash new 1"));
+    // The restore has looked for all keys when it sends the first value.
+    let (code, said) = restore_around(&new, (&arguments, "saved"), write);
+    let named = ["`word`", "`set`", "`kind`", "`hash`", "`sum`", "`rest`", "`brief`"];
+    assert_eq!(named.map(|it| said.contains(it)), [true, true, true, true, false, false, false]);
+    assert_eq!(code, 5, "{said}");
+    let reads = ["GET word", "GET kind", "SISMEMBER set new", "HGET hash new", "INCR sum"];
+    assert_eq!(reads.map(ask), ["new", "new", "1", "1", "8"]);
+    assert!(ask("TTL brief").parse::<i64>().unwrap() > 0 && ask("HGET rest saved") == "1");
+}
+
+#[test]
+fn an_interrupted_restore_exposes_no_znode_and_a_repeat_ends_with_the_right_acls() {
+    let open = |servers: &Servers, proof: &str| {
+        let mut tree = TreeClient::open(&[servers.zookeeper(0).to_string()], wait::READY).unwrap();
+        tree.add_auth("digest", proof).unwrap();
+        tree
+    };
+    let (old, new) = (Servers::start(1), Servers::start(1));
+    let (paths, mut owner) = (["/a", "/a/child", "/merged", "/stop"], open(&old, "owner:secret"));
+    for path in paths {
+        let only_owner = Acl { scheme: "auth".into(), ..Acl::open() };
+        owner.create(path, b"secret", &[only_owner], Mode::Persistent).unwrap();
+    }
+    let file = old.home(0).join("all").display().to_string();
+    tell(
+        &old,
+        &format!("backup {file} --zookeeper {} --auth digest:owner:secret", old.zookeeper(0)),
+    );
+    redis(&new, "FLUSHALL");
+    let mut stranger = open(&new, "stranger:other");
+    stranger.create("/merged", b"public", &[Acl::open()], Mode::Persistent).unwrap();
+
+    let gate = Gate::start(new.zookeeper(0), "/stop");
+    let mut restore = Command::new(place::underpin());
+    restore.args(["restore", &file, "--merge", "--zookeeper", &gate.address().to_string()]);
+    let mut restore = restore.env("UNDERPIN_ENDPOINT", new.address(0).to_string()).spawn().unwrap();
+    wait::until("the last znode", wait::READY * 3, || gate.is_reached().then_some(()));
+    restore.kill().and_then(|()| restore.wait()).unwrap();
+    for path in &paths[..3] {
+        assert_eq!(stranger.get(path), Err(TreeError::Refused(code::NO_AUTH)), "{path}");
+    }
+
+    tell(&new, &format!("restore {file} --merge --zookeeper {}", new.zookeeper(0)));
+    let mut restored = open(&new, "owner:secret");
+    for path in paths {
+        assert_eq!(restored.acls(path), owner.acls(path), "{path}");
+        assert_eq!(restored.get(path).unwrap().0, b"secret");
     }
 }
 

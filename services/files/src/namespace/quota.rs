@@ -48,7 +48,7 @@ const COUNTER_TIMEOUT: Duration = Duration::from_secs(2);
 const PAGE_ROWS: usize = 500;
 
 /// A restored bucket is counted again, because a merge adds objects that its counter lacks.
-pub const RESTORE: &[Rule] = &[Rule::Mixed(Mixed {
+pub const RESTORE: Rule = Rule::Mixed(Mixed {
     bucket: FILES,
     role: |key| match key {
         _ if key.starts_with(MARK.as_bytes()) => Role::Local,
@@ -56,7 +56,7 @@ pub const RESTORE: &[Rule] = &[Rule::Mixed(Mixed {
         _ => Role::Data,
     },
     conflicts: None,
-})];
+});
 
 /// The bytes that one run of a transaction adds and removes. The default counts nothing.
 #[derive(Clone, Default)]

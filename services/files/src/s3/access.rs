@@ -113,10 +113,31 @@ impl Api {
 
     /// Identifies the client and reads a bucket, for several checks.
     pub(super) async fn visit(&self, who: &Credentials, name: &str) -> Result<Visit<'_>> {
-        let (caller, bucket) = (self.caller(who).await?, self.namespace.bucket(name).await?);
+        self.visit_as(self.caller(who).await?, who.arrival.connection.address, name).await
+    }
+
+    /// Checks that a user may read or write an object, as whoever opens a file to lock it must.
+    pub async fn check_may_open(
+        &self,
+        (caller, address): (Caller, SocketAddr),
+        bucket: &str,
+        key: &str,
+    ) -> Result<()> {
+        let visit = self.visit_as(Some(caller), address, bucket).await?;
+        visit
+            .check((READ, "s3:GetObject"), key)
+            .or_else(|_| visit.check((WRITE, "s3:PutObject"), key))
+    }
+
+    async fn visit_as(
+        &self,
+        caller: Option<Caller>,
+        address: SocketAddr,
+        name: &str,
+    ) -> Result<Visit<'_>> {
+        let bucket = self.namespace.bucket(name).await?;
         let policy = bucket.as_ref().and_then(|bucket| bucket.policy.as_ref());
         let policy = policy.map(|json| Policy::parse(json, name)).transpose()?;
-        let address = who.arrival.connection.address;
         Ok(Visit { api: self, caller, address, name: name.to_owned(), bucket, policy })
     }
 

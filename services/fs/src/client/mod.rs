@@ -4,6 +4,7 @@
 //! therefore needs neither an access key nor an S3 listener. A request that fails because a node is
 //! unavailable is repeated for a minute, on the other endpoints too.
 
+pub(crate) mod lease;
 mod reader;
 mod url;
 mod writer;
@@ -43,7 +44,11 @@ pub struct Client {
     session: Arc<dyn Session>,
     /// Whether any node has answered. A wrong endpoint should fail at once.
     reached: Arc<AtomicBool>,
+    guard: Option<Arc<Guard>>,
 }
+
+/// Says why nothing may be changed now.
+type Guard = dyn Fn() -> std::result::Result<(), String> + Send + Sync;
 
 /// An object's metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -101,7 +106,18 @@ struct Request<'a> {
 impl Client {
     /// A client that sends its requests through `session`.
     pub fn new(session: Arc<dyn Session>) -> Client {
-        Client { session, reached: Arc::default() }
+        Client { session, reached: Arc::default(), guard: None }
+    }
+
+    /// A client that asks `guard` before each try of a request that changes something.
+    pub(crate) fn guarded(self, guard: Arc<Guard>) -> Client {
+        Client { guard: Some(guard), ..self }
+    }
+
+    /// Fails if its guard allows no change now.
+    pub(crate) fn check_guard(&self) -> Result<()> {
+        let verdict = self.guard.as_ref().map_or(Ok(()), |guard| guard());
+        verdict.map_err(|why| Error::new(Exit::No, "", why))
     }
 
     /// The names of all buckets.
@@ -312,7 +328,7 @@ impl Client {
                 Ok(response) => return Ok(response),
                 Err(error) => Error { repeated, ..error },
             };
-            let passing = matches!(error.exit, Exit::Unavailable | Exit::Unknown);
+            let passing = error.is_passing();
             if !passing || !self.reached.load(Ordering::Relaxed) || began.elapsed() > RETRY_MAX {
                 return Err(error);
             }
@@ -323,6 +339,9 @@ impl Client {
 
     fn send_once(&self, request: &Request) -> Result<http::Response<Bytes>> {
         let Request { method, url, query, headers, body } = request;
+        if !method.is_safe() {
+            self.check_guard()?;
+        }
         let separator = if query.is_empty() { "" } else { "?" };
         let target = format!("/v1/files/s3{}{separator}{query}", url.path());
         let mut built = http::Request::builder().method(method).uri(target);
@@ -378,6 +397,11 @@ impl Error {
     /// Whether the request, or an earlier try of it, may have taken effect.
     pub fn is_in_doubt(&self) -> bool {
         self.repeated || self.exit == Exit::Unknown
+    }
+
+    /// Whether a later try may succeed.
+    pub(crate) fn is_passing(&self) -> bool {
+        matches!(self.exit, Exit::Unavailable | Exit::Unknown)
     }
 
     fn new(exit: Exit, code: &str, message: String) -> Error {

@@ -1,31 +1,88 @@
 //! Answers the kernel's requests, one at a time.
 
+use super::locks::{Attempt, Lock, Locks};
 use super::posix::{Access, Change};
-use super::tree::{Attributes, Result, Tree};
+use super::process;
+use super::tree::{Attributes, Result, TTL, Tree};
+use super::waiters::{Event, Waiter};
+use crate::client::lease::Mode;
 use fuser::{BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags};
 use fuser::{Generation, INodeNo, InitFlags, KernelConfig, LockOwner, OpenFlags, RenameFlags};
 use fuser::{ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry};
-use fuser::{ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags};
+use fuser::{ReplyLock, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags};
+use kit::cli::report;
 use rustix::fs::OFlags;
 use std::ffi::OsStr;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::sync::mpsc::Sender;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
 
-/// For how long the kernel trusts a name or a size.
-const TTL: Duration = Duration::from_secs(1);
 /// FUSE's inode number for an entry that has not been looked up.
 const UNKNOWN_INODE: INodeNo = INodeNo(0xffff_ffff);
+/// Linux's `F_RDLCK`, `F_WRLCK` and `F_UNLCK`, by their numbers.
+const LOCK_TYPES: [Option<Mode>; 3] = [Some(Mode::Shared), Some(Mode::Exclusive), None];
 
-pub struct Files(Mutex<Tree>);
+pub struct Files {
+    shared: Shared,
+    waiters: Sender<Event>,
+    /// The thread that was last asked about, and its process.
+    last_sender: Mutex<(u32, u32)>,
+}
 
-impl Files {
-    pub fn new(tree: Tree) -> Files {
-        Files(Mutex::new(tree))
+/// What this thread shares with that of the [waiters](super::waiters).
+#[derive(Clone)]
+pub struct Shared(Arc<Mutex<State>>);
+
+pub struct State {
+    tree: Tree,
+    locks: Locks,
+}
+
+impl Shared {
+    pub fn new(tree: Tree, locks: Locks) -> Shared {
+        Shared(Arc::new(Mutex::new(State { tree, locks })))
     }
 
-    fn tree(&self) -> MutexGuard<'_, Tree> {
+    pub fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    pub fn lock(&mut self, inode: u64, lock: Lock) -> Result<Attempt> {
+        self.locks.lock(&mut self.tree, inode, lock)
+    }
+}
+
+impl Files {
+    pub fn new(shared: Shared, waiters: Sender<Event>) -> Files {
+        Files { shared, waiters, last_sender: Mutex::default() }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.shared.state()
+    }
+
+    fn process(&self, request: &Request) -> u32 {
+        let mut last = self.last_sender.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.0 != request.pid() {
+            *last = (request.pid(), process::of(request.pid()));
+        }
+        last.1
+    }
+
+    /// Ends some locks, and has those who wait for them try again.
+    fn unlock(&self, end: impl FnOnce(&mut Locks, &mut Tree) -> Result<()>) -> Result<()> {
+        let State { tree, locks } = &mut *self.state();
+        let _ = self.waiters.send(Event::Unlocked);
+        end(locks, tree)
+    }
+
+    /// Renames or deletes a file.
+    fn change_names(&self, change: impl FnOnce(&mut Tree) -> Result<()>) -> Result<()> {
+        let State { tree, locks } = &mut *self.state();
+        change(tree).map(|()| locks.follow_names(tree))
     }
 }
 
@@ -33,19 +90,26 @@ impl Filesystem for Files {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         // Without this, the kernel truncates with a second request, which works as well.
         let _ = config.add_capabilities(InitFlags::FUSE_ATOMIC_O_TRUNC);
+        if config
+            .add_capabilities(InitFlags::FUSE_POSIX_LOCKS | InitFlags::FUSE_FLOCK_LOCKS)
+            .is_err()
+        {
+            report::say("warning: with this kernel, locks hold only within this mount");
+        }
         Ok(())
     }
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        entry(reply, self.tree().lookup(parent.0, name));
+        entry(reply, self.state().tree.lookup(parent.0, name));
     }
 
     fn forget(&self, _: &Request, inode: INodeNo, lookups: u64) {
-        self.tree().forget(inode.0, lookups);
+        self.state().tree.forget(inode.0, lookups);
     }
 
     fn getattr(&self, _: &Request, inode: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        attributes(reply, self.tree().attributes(inode.0));
+        let tree = &mut self.state().tree;
+        attributes(reply, tree.revalidate(inode.0).and_then(|()| tree.attributes(inode.0)));
     }
 
     fn setattr(
@@ -66,7 +130,7 @@ impl Filesystem for Files {
         _: Option<BsdFileFlags>,
         reply: ReplyAttr,
     ) {
-        let mut tree = self.tree();
+        let tree = &mut self.state().tree;
         let resized = size.map_or(Ok(()), |size| tree.resize(inode.0, size));
         let modified = match modified {
             Some(TimeOrNow::SpecificTime(time)) => Some(time),
@@ -87,15 +151,15 @@ impl Filesystem for Files {
         _umask: u32,
         reply: ReplyEntry,
     ) {
-        entry(reply, self.tree().make_directory(parent.0, name, access(by, mode)));
+        entry(reply, self.state().tree.make_directory(parent.0, name, access(by, mode)));
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        done(reply, self.tree().unlink(parent.0, name));
+        done(reply, self.change_names(|tree| tree.unlink(parent.0, name)));
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        done(reply, self.tree().remove_directory(parent.0, name));
+        done(reply, self.state().tree.remove_directory(parent.0, name));
     }
 
     fn rename(
@@ -113,7 +177,7 @@ impl Filesystem for Files {
             return reply.error(Errno::EINVAL);
         }
         let (from, to) = ((parent.0, name), (new_parent.0, new_name));
-        done(reply, self.tree().rename(from, to, flags.is_empty()));
+        done(reply, self.change_names(|tree| tree.rename(from, to, flags.is_empty())));
     }
 
     fn create(
@@ -123,11 +187,14 @@ impl Filesystem for Files {
         name: &OsStr,
         mode: u32,
         _umask: u32,
-        _flags: i32,
+        flags: i32,
         reply: ReplyCreate,
     ) {
-        match self.tree().create(parent.0, name, access(by, mode)) {
+        let tree = &mut self.state().tree;
+        let is_exclusive = OFlags::from_bits_retain(flags as u32).contains(OFlags::EXCL);
+        match tree.create(parent.0, name, access(by, mode), is_exclusive) {
             Ok((file, handle)) => {
+                tree.note_user(file.inode, self.process(by));
                 let (handle, flags) = (FileHandle(handle), FopenFlags::empty());
                 reply.created(&TTL, &stat(&file), Generation(0), handle, flags);
             }
@@ -135,12 +202,13 @@ impl Filesystem for Files {
         }
     }
 
-    fn open(&self, _: &Request, inode: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
-        let mut tree = self.tree();
+    fn open(&self, by: &Request, inode: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+        let tree = &mut self.state().tree;
         let flags = OFlags::from_bits_retain(flags.0 as u32);
         let truncates = flags.contains(OFlags::TRUNC);
         let writes = truncates || flags.intersects(OFlags::WRONLY | OFlags::RDWR);
         let open = tree.open(inode.0, writes).and_then(|handle| {
+            tree.note_user(inode.0, self.process(by));
             match truncates.then(|| tree.resize(inode.0, 0)) {
                 Some(Err(errno)) => tree.release(inode.0, handle).and(Err(errno)),
                 _ => Ok(handle),
@@ -160,7 +228,7 @@ impl Filesystem for Files {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        match self.tree().read(inode.0, handle.0, offset, size.into()) {
+        match self.state().tree.read(inode.0, handle.0, offset, size.into()) {
             Ok(bytes) => reply.data(&bytes),
             Err(errno) => reply.error(errno),
         }
@@ -168,7 +236,7 @@ impl Filesystem for Files {
 
     fn write(
         &self,
-        _: &Request,
+        by: &Request,
         inode: INodeNo,
         _: FileHandle,
         offset: u64,
@@ -179,18 +247,23 @@ impl Filesystem for Files {
         reply: ReplyWrite,
     ) {
         let appends = OFlags::from_bits_retain(flags.0 as u32).contains(OFlags::APPEND);
-        match self.tree().write(inode.0, offset, bytes, appends) {
+        let tree = &mut self.state().tree;
+        tree.note_user(inode.0, self.process(by));
+        match tree.write(inode.0, offset, bytes, appends) {
             Ok(()) => reply.written(bytes.len() as u32),
             Err(errno) => reply.error(errno),
         }
     }
 
-    fn flush(&self, _: &Request, inode: INodeNo, it: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        done(reply, self.tree().close(inode.0, it.0));
+    fn flush(&self, _: &Request, inode: INodeNo, it: FileHandle, by: LockOwner, reply: ReplyEmpty) {
+        let stored = self.state().tree.close(inode.0, it.0);
+        // Closing any descriptor of a file ends the process's `fcntl` locks on it.
+        let ends = |lock: &Lock| lock.owner == by.0;
+        done(reply, stored.and(self.unlock(|locks, tree| locks.close(tree, inode.0, ends))));
     }
 
     fn fsync(&self, _: &Request, inode: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        done(reply, self.tree().flush(inode.0));
+        done(reply, self.state().tree.flush(inode.0));
     }
 
     fn release(
@@ -203,11 +276,62 @@ impl Filesystem for Files {
         _flush: bool,
         reply: ReplyEmpty,
     ) {
-        done(reply, self.tree().release(inode.0, handle.0));
+        let ends = |lock: &Lock| lock.handle == handle.0;
+        let unlocked = self.unlock(|locks, tree| locks.close(tree, inode.0, ends));
+        done(reply, unlocked.and(self.state().tree.release(inode.0, handle.0)));
+    }
+
+    fn getlk(
+        &self,
+        _: &Request,
+        inode: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+        first: u64,
+        last: u64,
+        lock_type: i32,
+        process: u32,
+        reply: ReplyLock,
+    ) {
+        let mode = LOCK_TYPES.get(lock_type as usize).copied().flatten();
+        let lock = Lock { owner: owner.0, handle: handle.0, process, first, last, mode };
+        let State { tree, locks } = &*self.state();
+        match locks.test(tree, inode.0, lock) {
+            Ok(found) => {
+                let found = found.unwrap_or(Lock { mode: None, ..lock });
+                let lock_type = LOCK_TYPES.iter().take_while(|it| **it != found.mode).count();
+                reply.locked(found.first, found.last, lock_type as i32, found.process);
+            }
+            Err(errno) => reply.error(errno),
+        }
+    }
+
+    /// A `flock` arrives as a lock on all bytes, and the library does not say that it is one.
+    fn setlk(
+        &self,
+        by: &Request,
+        inode: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+        first: u64,
+        last: u64,
+        lock_type: i32,
+        process: u32,
+        sleeps: bool,
+        reply: ReplyEmpty,
+    ) {
+        let mode = LOCK_TYPES.get(lock_type as usize).copied().flatten();
+        let lock = Lock { owner: owner.0, handle: handle.0, process, first, last, mode };
+        if mode.is_none() {
+            return done(reply, self.unlock(|locks, tree| locks.unlock(tree, inode.0, lock)));
+        }
+        let waiter = Waiter::new(inode.0, lock, sleeps.then(|| by.pid()), reply);
+        // A reply that is dropped reports an I/O error.
+        let _ = self.waiters.send(Event::Request(waiter));
     }
 
     fn opendir(&self, _: &Request, inode: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        opened(reply, self.tree().open_directory(inode.0));
+        opened(reply, self.state().tree.open_directory(inode.0));
     }
 
     fn readdir(
@@ -218,7 +342,7 @@ impl Filesystem for Files {
         offset: u64,
         mut reply: ReplyDirectory,
     ) {
-        let tree = self.tree();
+        let tree = &self.state().tree;
         let rest = tree.listing(handle.0).get(offset as usize..).unwrap_or_default();
         for (next, (name, is_directory)) in (offset + 1..).zip(rest) {
             if reply.add(UNKNOWN_INODE, next, kind(*is_directory), name) {
@@ -229,7 +353,7 @@ impl Filesystem for Files {
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, it: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        self.tree().release_directory(it.0);
+        self.state().tree.release_directory(it.0);
         reply.ok();
     }
 

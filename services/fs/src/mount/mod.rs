@@ -10,21 +10,29 @@
 //! | `tree` | inodes, names and open handles |
 //! | `posix` | modes, owners and times as metadata |
 //! | `staged` | the local copy of a file that is being written |
+//! | `locks`, `waiters` | file locks, also between mounts, and the programs that wait for them |
+//! | `process` | who has sent a request |
 
 mod fuse;
+mod locks;
 mod posix;
+mod process;
 mod staged;
 mod tree;
+mod waiters;
 
 use crate::{Client, Url};
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
 use kit::cli::report::{self, Exit, Failed};
 use kit::cli::{Command, Remote};
+use locks::{Leases, Locks};
 use posix::Access;
 use rustix::process::{getgid, getuid};
 use std::io;
 use std::path::PathBuf;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The command's declaration.
@@ -47,6 +55,10 @@ struct Mount {
     /// Let all users of this machine read and write with your login
     #[arg(long)]
     allow_other: bool,
+    /// For how long this mount keeps its file locks if it dies or cannot reach the cluster
+    #[arg(long, value_name = "SECONDS", default_value_t = 30)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    lock_lease: u64,
 }
 
 /// The directories of this machine on which a bucket is mounted.
@@ -78,12 +90,22 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
     config.acl = if args.allow_other { SessionACL::All } else { SessionACL::Owner };
     let mode = if args.allow_other { 0o666 } else { 0o644 };
     let defaults = Access { mode, user: getuid().as_raw(), group: getgid().as_raw() };
-    let files = fuse::Files::new(tree::Tree::new(client, root, defaults));
+    let leases = Arc::new(Leases::new(client.clone(), Duration::from_secs(args.lock_lease)));
+    let (checked, renewed) = (Arc::clone(&leases), Arc::clone(&leases));
+    let tree = tree::Tree::new(client.guarded(Arc::new(move || checked.check())), root, defaults);
+    let shared = fuse::Shared::new(tree, Locks::new(Arc::clone(&leases)));
+    let (sender, events) = mpsc::channel();
+    let files = fuse::Files::new(shared.clone(), sender);
     let needs = |error| failed(error).help("mounting needs /dev/fuse and the package fuse3");
     let mut session = Session::new(files, &args.directory, &config).map_err(needs)?;
     unmount_on_signal(session.unmount_callable()).map_err(failed)?;
+    let kernel = session.notifier();
+    std::thread::spawn(move || waiters::serve(&shared, &events, &kernel));
+    std::thread::spawn(move || renewed.keep_renewing());
     report::say(&format!("{} is mounted on {}", args.url, args.directory.display()));
-    session.run().map_err(failed)
+    let ended = session.run().map_err(failed);
+    leases.release_all();
+    ended
 }
 
 fn unmount_on_signal(mut unmounter: SessionUnmounter) -> io::Result<()> {

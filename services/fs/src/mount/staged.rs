@@ -48,9 +48,10 @@ pub enum Uploaded {
 }
 
 impl Staged {
-    /// A file that has no object yet.
-    pub fn create(metadata: Metadata) -> io::Result<Staged> {
-        let (base, change) = (Expected::Nothing, Change::Appended(0));
+    /// A file that has no object yet. If it `is_exclusive`, it never joins another client's.
+    pub fn create(metadata: Metadata, is_exclusive: bool) -> io::Result<Staged> {
+        let change = if is_exclusive { Change::Other } else { Change::Appended(0) };
+        let base = Expected::Nothing;
         Ok(Staged { file: tempfile::tempfile()?, base, change, metadata, is_in_doubt: false })
     }
 
@@ -79,8 +80,10 @@ impl Staged {
 
     /// `appends` says whether the file was opened with `O_APPEND`.
     pub fn write(&mut self, offset: u64, bytes: &[u8], appends: bool) -> io::Result<()> {
+        // The kernel's offset is out of date if a lock has brought a shorter object.
+        let offset = if appends { self.size()? } else { offset };
         self.change = match self.change {
-            _ if !appends || offset != self.size()? => Change::Other,
+            _ if !appends => Change::Other,
             Change::None => Change::Appended(offset),
             earlier => earlier,
         };

@@ -1,6 +1,11 @@
 //! The inodes that the kernel knows, and what each operation does to the objects.
 
+mod coherence;
+
+pub use coherence::Outdated;
+
 use super::posix::{self, Access, Change};
+use super::process::Processes;
 use super::staged::{Staged, Uploaded};
 use crate::client::{self, Expected, Metadata, RENAMES_MAX};
 use crate::{Client, Object, Url, Writer};
@@ -11,9 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io;
 use std::ops::Range;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
 pub const ROOT: u64 = 1;
+/// For how long the kernel trusts a name or a size.
+pub const TTL: Duration = Duration::from_secs(1);
 const KEY_BYTES_MAX: usize = 1_024;
 /// A read fetches at least this much, and twice as much as before while reads are sequential.
 const READ_AHEAD: Range<u64> = 128 << 10..8 << 20;
@@ -43,12 +50,18 @@ struct Inode {
     /// Whether it lost its key to another client. Its changes can no longer be stored, which is an
     /// error. Changes to a file that was deleted through this mount vanish without one.
     is_stale: bool,
+    /// The key that it has lost in that way.
+    lost_key: Option<String>,
+    /// When the kernel last got its attributes.
+    shown: Option<Instant>,
+    /// Whether a lock was granted since then.
+    is_suspect: bool,
     is_directory: bool,
     /// For a directory that lost an entry through this mount. It stays although no key has its
     /// prefix, so that `rm -r` and `rmdir` find it.
     is_kept: bool,
-    /// The object as it was last seen, or a directory's marker. Its bytes are fixed while the file
-    /// is open.
+    /// The object as it was last seen, or a directory's marker. While the file is open, its bytes
+    /// change only with a lock.
     object: Object,
     staged: Option<Staged>,
     /// When this mount last changed it. Programs would take the time of the upload for a change.
@@ -57,6 +70,8 @@ struct Inode {
     opens: u64,
     /// The handles that may write.
     writers: BTreeSet<u64>,
+    /// Who has opened it or written to it since it was last closed by all.
+    users: Processes,
 }
 
 /// What `stat` shows.
@@ -105,6 +120,7 @@ impl Tree {
         inode.lookups = inode.lookups.saturating_sub(lookups);
         if inode.lookups == 0
             && let Some(Inode { key: Some(key), .. }) = self.inodes.remove(&number)
+            && self.names.get(&key) == Some(&number)
         {
             self.names.remove(&key);
         }
@@ -112,7 +128,8 @@ impl Tree {
 
     pub fn attributes(&mut self, number: u64) -> Result<Attributes> {
         let defaults = self.defaults;
-        let Inode { is_directory, object, staged, written, .. } = self.inode(number)?;
+        let Inode { is_directory, object, staged, written, shown, .. } = self.inode(number)?;
+        *shown = Some(Instant::now());
         let size = staged.as_ref().map_or(Ok(object.size), Staged::size)?;
         let mut metadata = object.metadata.clone();
         metadata.extend(staged.iter().flat_map(|staged| staged.metadata.clone()));
@@ -156,9 +173,11 @@ impl Tree {
         parent: u64,
         name: &OsStr,
         access: Access,
+        is_exclusive: bool,
     ) -> Result<(Attributes, u64)> {
         let key = self.child(parent, name)?;
-        let staged = Staged::create(Change::from(access).metadata(self.defaults))?;
+        self.client.check_guard().map_err(errno)?;
+        let staged = Staged::create(Change::from(access).metadata(self.defaults), is_exclusive)?;
         self.unname(&key);
         let number = self.remember(key, None)?.inode;
         let inode = self.inode(number)?;
@@ -174,7 +193,7 @@ impl Tree {
             let key = self.key(number)?;
             let current = self.client.head(&self.url(&key)).map_err(errno)?;
             if current.is_none_or(|current| current.etag != self.inodes[&number].object.etag) {
-                self.outdate(&key);
+                self.outdate_inode(number);
                 return Err(Errno::ESTALE);
             }
         }
@@ -183,6 +202,11 @@ impl Tree {
         inode.opens += 1;
         inode.writers.extend(writes.then_some(handle));
         Ok(handle)
+    }
+
+    /// Notes that a process has opened a file, or writes to it.
+    pub fn note_user(&mut self, number: u64, process: u32) {
+        self.inodes.entry(number).and_modify(|inode| drop(inode.users.insert(process)));
     }
 
     pub fn read(&mut self, number: u64, handle: u64, offset: u64, length: u64) -> Result<Bytes> {
@@ -240,10 +264,10 @@ impl Tree {
                 metadata.append(&mut staged.metadata);
                 *object = Object { key, size: staged.size()?, etag, modified, metadata };
             }
-            Uploaded::Merged => self.outdate(&key),
+            Uploaded::Merged => self.outdate_inode(number),
             Uploaded::Conflict => {
-                report_conflict(&url, staged);
-                self.outdate(&key);
+                report_unstored(&format!("another client has changed {url}"), staged);
+                self.outdate_inode(number);
                 return Err(Errno::ESTALE);
             }
         }
@@ -380,10 +404,9 @@ impl Tree {
         let number = *self.names.entry(key.clone()).or_insert(fresh);
         let new = || Inode { key: Some(key), is_directory, ..Inode::default() };
         let inode = self.inodes.entry(number).or_insert_with(new);
-        inode.lookups += 1;
+        (inode.lookups, inode.is_suspect) = (inode.lookups + 1, false);
         if let Some(object) = object {
-            inode.written.take_if(|_| inode.object.etag != object.etag);
-            inode.object = object;
+            inode.see(object);
         }
         self.attributes(number)
     }
@@ -415,7 +438,7 @@ impl Tree {
         match stored {
             Ok(etag) if *is_directory => self.inode(number)?.object.etag = etag,
             // A copy that converts the redundancy of a multipart object has another tag.
-            Ok(etag) if etag != object.etag => self.outdate(key),
+            Ok(etag) if etag != object.etag => self.outdate_inode(number),
             Ok(_) => {}
             // The kernel looks the name up again and retries.
             Err(Errno::EEXIST | Errno::ENOENT) => return Err(Errno::ESTALE),
@@ -426,6 +449,7 @@ impl Tree {
 
     /// The local copy of a file. If it is new, it has the object's first `size` bytes.
     fn stage(&mut self, number: u64, size: u64) -> Result<&mut Staged> {
+        self.client.check_guard().map_err(errno)?;
         let (client, url) = (self.client.clone(), self.key(number).map(|key| self.url(&key)));
         let Inode { staged, object, written, is_stale: false, .. } = self.inode(number)? else {
             return Err(Errno::ESTALE);
@@ -443,7 +467,8 @@ impl Tree {
 
     fn unstage(&mut self, number: u64) -> Result<()> {
         let flushed = self.flush(number);
-        self.inode(number)?.staged = None;
+        let inode = self.inode(number)?;
+        (inode.staged, inode.users) = (None, Processes::new());
         flushed
     }
 
@@ -456,10 +481,18 @@ impl Tree {
 
     /// Takes a key from its inode because another client has replaced or deleted the object.
     fn outdate(&mut self, key: &str) {
-        if let Some(inode) = self.names.get(key).and_then(|it| self.inodes.get_mut(it)) {
-            inode.is_stale = true;
+        if let Some(&number) = self.names.get(key) {
+            self.outdate_inode(number);
         }
-        self.unname(key);
+    }
+
+    fn outdate_inode(&mut self, number: u64) {
+        let Some(inode) = self.inodes.get_mut(&number) else { return };
+        let Some(key) = inode.key.take() else { return };
+        if self.names.get(&key) == Some(&number) {
+            self.names.remove(&key);
+        }
+        (inode.is_stale, inode.lost_key) = (true, Some(key));
     }
 
     fn unname(&mut self, key: &str) {
@@ -518,18 +551,23 @@ impl Tree {
 }
 
 impl Inode {
+    fn see(&mut self, object: Object) {
+        self.written.take_if(|_| self.object.etag != object.etag);
+        self.object = object;
+    }
+
     fn is_dirty(&self) -> bool {
         self.staged.as_ref().is_some_and(Staged::is_dirty)
     }
 }
 
 /// Many programs ignore an error of `close`, so the refused bytes are kept.
-fn report_conflict(url: &Url, staged: &Staged) {
+fn report_unstored(why: &str, staged: &Staged) {
     let fate = match staged.save() {
         Ok(path) => format!("is saved as {}", path.display()),
         Err(error) => format!("is lost, because it cannot be saved: {error}"),
     };
-    report::say(&format!("error: another client has changed {url}; this mount's version {fate}"));
+    report::say(&format!("error: {why}; this mount's version {fate}"));
 }
 
 fn errno(error: client::Error) -> Errno {

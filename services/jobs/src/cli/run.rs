@@ -8,6 +8,7 @@ use crate::client::{Client, persist};
 use crate::engine::{Program, Side};
 use crate::job::{Outcome, Submission, TASKS_MAX};
 use crate::messages::Assignment;
+use crate::warnings;
 use crate::worker::Worker;
 use fs::Url;
 use kit::cli::report::{self, Exit, Failed};
@@ -32,6 +33,13 @@ pub struct Args {
     /// Read the inputs as lines also if they seem to be archives or other binary files
     #[arg(long)]
     pub(super) binary: bool,
+    /// Read objects as Hadoop does: a carriage return ends a line, alone or before a newline, and a
+    /// byte-order mark is dropped
+    #[arg(long)]
+    pub(super) hadoop_lines: bool,
+    /// Double the backslashes of kv:// and topic:// inputs, so that \n always stands for a newline
+    #[arg(long)]
+    escape: bool,
     /// The folder for the result, which must be empty
     #[arg(long, value_name = "s3://BUCKET/FOLDER/")]
     output: Url,
@@ -161,7 +169,8 @@ pub fn run(args: &Args, client: &Client, remote: &dyn Remote) -> Done {
     let options = args.resources.options(false)?;
     let sides = [(&args.input, Side::Left), (&args.right, Side::Right)];
     let inputs = sides.iter().flat_map(|(inputs, side)| inputs.iter().map(|input| (input, *side)));
-    let inputs = inputs.map(|(input, side)| inputs::resolve(input, side, client, remote));
+    let inputs =
+        inputs.map(|(input, side)| inputs::resolve(input, side, args.escape, client, remote));
     let setup = Setup::new(
         args,
         &program,
@@ -199,6 +208,9 @@ pub fn run(args: &Args, client: &Client, remote: &dyn Remote) -> Done {
             let report = setup.run(&client.files, &assignment, &control);
             is_set_up = report.is_ok();
             worker.end(&assignment, &control, report);
+            if args.detach {
+                warnings::print(&control.counters());
+            }
         }
         if args.detach && is_set_up {
             return Ok(true);
@@ -212,6 +224,7 @@ pub fn run(args: &Args, client: &Client, remote: &dyn Remote) -> Done {
         return report::put(&id.to_string());
     }
     let detail = persist(|| client.show(id, args.json))?;
+    warnings::print(&detail.job.counters);
     if args.json {
         views::json(&detail)?;
     }

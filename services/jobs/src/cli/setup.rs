@@ -8,7 +8,9 @@ use crate::engine::{Control, Order, Program};
 use crate::job::{Report, Shape, TASKS_MAX};
 use crate::locality::Locations;
 use crate::messages::Assignment;
-use crate::plan::{self, FORMAT, PLAN_NAME, Piece, Plan, ShippedFile, digest};
+use crate::plan::{
+    self, FORMAT, FORMAT_WITH_HADOOP_LINES, PLAN_NAME, Piece, Plan, ShippedFile, digest,
+};
 use crate::worker::Options;
 use fs::Client;
 use kit::cli::report::Failed;
@@ -82,7 +84,7 @@ impl<'a> Setup<'a> {
             shipped.push(file);
         }
         let plan = Plan {
-            format: FORMAT,
+            format: if args.hadoop_lines { FORMAT_WITH_HADOOP_LINES } else { FORMAT },
             program: program.clone(),
             splits: plan::split(&objects, args.split_size.unwrap_or(split_bytes)),
             reducers,
@@ -91,6 +93,7 @@ impl<'a> Setup<'a> {
             variables: args.env.clone(),
             silence_s: args.task_timeout,
             binary: args.binary,
+            hadoop_lines: args.hadoop_lines,
         };
         if let Some(external) = external {
             let ready_parts = external.run(&plan, assignment, control, &options)?;

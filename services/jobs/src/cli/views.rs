@@ -39,6 +39,7 @@ pub fn list(jobs: &[Detail]) -> Done {
 
 pub fn show(detail: &Detail) -> Done {
     let Detail { job, ended, now_ms, .. } = detail;
+    crate::warnings::print(&job.counters);
     let mut text = format!(
         "job {} of {}: {}\nstate    {}, {}\noutput   {}\n\
          map      {} of {} tasks\nreduce   {} of {} tasks\n",

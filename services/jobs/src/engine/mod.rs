@@ -6,6 +6,7 @@
 //! | file | what it is about |
 //! | --- | --- |
 //! | `lines` | reading lines, and those of one split |
+//! | `endings` | reading them as Hadoop does |
 //! | `buffer`, `sorter` | sorting in memory, and within a memory limit |
 //! | `merge` | merging sorted streams |
 //! | `command` | Hadoop Streaming's contract with a shell command |
@@ -17,6 +18,7 @@
 mod buffer;
 mod command;
 mod control;
+mod endings;
 mod lines;
 mod merge;
 mod program;
@@ -28,6 +30,7 @@ mod words;
 
 pub use command::{pause_commands, pipe};
 pub use control::Control;
+pub use endings::Endings;
 pub use lines::{LineReader, Lines, Source};
 pub use merge::{FAN_IN, merge_all};
 pub use program::{Program, Side};

@@ -1,10 +1,11 @@
 //! What an attempt does in each phase.
 
 use super::{Options, shuffle};
-use crate::engine::{Control, Emit, Environment, FAN_IN, Sorter, merge_all, write_line};
+use crate::engine::{Control, Emit, Endings, Environment, FAN_IN, Sorter, merge_all, write_line};
 use crate::job::Phase;
 use crate::messages::{Assignment, TaskOutput};
-use crate::plan::{FORMAT, PLAN_NAME, Piece, Plan, digest};
+use crate::plan::{FORMAT, FORMAT_WITH_HADOOP_LINES, PLAN_NAME, Piece, Plan, digest};
+use crate::warnings::LINES_WITH_CR_OR_BOM;
 use fs::{Client, Reader, Writer};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -103,7 +104,8 @@ fn compute(
 
 fn read_plan(client: &Client, assignment: &Assignment) -> io::Result<Plan> {
     let bytes = fetch_verified(client, assignment, PLAN_NAME, &assignment.plan_digest)?;
-    let plan = serde_json::from_slice::<Plan>(&bytes).ok().filter(|plan| plan.format == FORMAT);
+    let is_known = |plan: &Plan| [FORMAT, FORMAT_WITH_HADOOP_LINES].contains(&plan.format);
+    let plan = serde_json::from_slice::<Plan>(&bytes).ok().filter(is_known);
     plan.ok_or_else(|| io::Error::other("the plan has an unknown format; upgrade this worker"))
 }
 
@@ -173,13 +175,22 @@ impl Task<'_> {
         ]);
         let mut lines = piece.open(self.client, environment.control, self.plan.binary)?;
         let (program, first) = (&self.plan.program, lines.offset());
-        program.map(&mut lines, piece.side, &environment, emit).map_err(|error| {
+        // In an exported bucket, topic or table, a carriage return is part of a value.
+        let is_object = !piece.url.key.starts_with(&self.assignment.temporary("").key);
+        let as_hadoop = self.plan.hadoop_lines && is_object;
+        let mut endings = Endings::new(&mut lines, piece.start == 0, as_hadoop);
+        let mapped = program.map(&mut endings, piece.side, &environment, emit);
+        let Endings { kept, added, .. } = endings;
+        if kept > 0 && is_object && !self.plan.binary {
+            environment.control.count(LINES_WITH_CR_OR_BOM, kept as i64);
+        }
+        mapped.map_err(|error| {
             let (url, last) = (&piece.url, lines.offset());
             let unpacked = if piece.is_compressed() { " of its unpacked text" } else { "" };
             io::Error::other(format!("{error}; input: {url}, bytes {first} to {last}{unpacked}"))
         })?;
         environment.control.count("job.input_bytes", (lines.offset() - first) as i64);
-        environment.control.count("job.input_lines", lines.count() as i64);
+        environment.control.count("job.input_lines", (lines.count() + added) as i64);
         Ok(())
     }
 

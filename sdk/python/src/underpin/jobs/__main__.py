@@ -9,7 +9,7 @@ from typing import Any
 
 from underpin.jobs._tasks import Shuffled, Tasks
 
-_PLAN_FORMAT = 1
+_PLAN_FORMATS = (1, 2)
 
 
 def _sorted_partitions(tasks: Tasks, task: int) -> list[list[Shuffled]]:
@@ -67,7 +67,7 @@ def _on_spark(tasks: Tasks, master: str | None, slots: int) -> int:
 
 def main() -> None:
     request = json.load(sys.stdin)
-    if request["plan"]["format"] != _PLAN_FORMAT:
+    if request["plan"]["format"] not in _PLAN_FORMATS:
         sys.exit("this package is too old for the job: upgrade it with pip")
     engine = request["engine"]
     run = {"dask": _on_dask, "spark": _on_spark}[engine]

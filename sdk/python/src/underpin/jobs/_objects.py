@@ -150,6 +150,13 @@ def inputs(connection: Connection, bucket: str, key: str) -> list[Piece]:
     return found
 
 
+def as_in_hadoop(lines: Iterable[bytes], *, is_at_start: bool) -> Iterator[bytes]:
+    """Ends lines at carriage returns too, and drops the byte-order mark of an object."""
+    for number, line in enumerate(lines):
+        text = line.removeprefix(b"\xef\xbb\xbf") if is_at_start and number == 0 else line
+        yield from text.removesuffix(b"\r").split(b"\r")
+
+
 def write_lines(connection: Connection, bucket: str, key: str, lines: Iterable[bytes]) -> int:
     """Writes an object through a temporary file, and returns the number of lines."""
     count = 0

@@ -1,6 +1,7 @@
 """Stored data as partitions of rows that any process can read."""
 
 import re
+import warnings
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -79,7 +80,11 @@ def _bucket(connection: Connection, bucket: str, prefix: str) -> Source:
 def _values(connection: Connection, bucket: str, keys: list[bytes]) -> Iterator[Row]:
     for at in range(0, len(keys), 100):
         some = keys[at : at + 100]
-        pairs = zip(some, redis(connection, bucket, ["MGET", *some]), strict=True)
+        values = redis(connection, bucket, ["MGET", *some])
+        if None in values:
+            why = f"kv://{bucket} has keys that are not strings or were deleted; they are left out"
+            warnings.warn(why, stacklevel=1)
+        pairs = zip(some, values, strict=True)
         yield from ((key, from_json(value)) for key, value in pairs if value is not None)
 
 

@@ -80,6 +80,8 @@ class Tasks:
             bucket, key = it["url"]["bucket"], it["url"]["key"]
             piece = _objects.Piece(bucket, key, it["etag"], it["size"], it["start"], it["end"])
             lines = piece.lines(self._connection, binary=self._plan.get("binary", False))
+            if self._plan.get("hadoop_lines") and not key.startswith(self._folder):
+                lines = _objects.as_in_hadoop(lines, is_at_start=piece.start == 0)
             if self._kind == "word_count":
                 counts = Counter(word for line in lines for word in line.split())
                 lines = (b"%s\t%d" % pair for pair in counts.items())

@@ -8,6 +8,7 @@ mod topic;
 use crate::client::Client;
 use crate::engine::{Control, Emit, Side, write_line};
 use crate::plan::Piece;
+use crate::warnings::AMBIGUOUS_LINES;
 use fs::{Object, Url, Writer};
 use kit::cli::Remote;
 use kit::cli::report::{Exit, Failed};
@@ -33,7 +34,7 @@ pub enum Resolved {
 }
 
 /// Emits all lines of an input.
-type Export = Box<dyn FnOnce(Emit) -> io::Result<()>>;
+type Export = Box<dyn FnOnce(Emit, &Control) -> io::Result<()>>;
 
 impl FromStr for Input {
     type Err = String;
@@ -57,17 +58,18 @@ impl FromStr for Input {
     }
 }
 
-/// Checks that an input exists and may be read.
+/// Checks that an input exists and may be read. `escapes` is that of [`pair_line`].
 pub fn resolve(
     input: &Input,
     side: Side,
+    escapes: bool,
     client: &Client,
     remote: &dyn Remote,
 ) -> Result<Resolved, Failed> {
     let export = match input {
         Input::Objects(url) => return objects(&client.files, url, side).map(Resolved::Objects),
-        Input::Bucket { name, prefix } => bucket::open(remote, name, prefix)?,
-        Input::Topic(selection) => topic::open(client, selection)?,
+        Input::Bucket { name, prefix } => bucket::open(remote, name, prefix, escapes)?,
+        Input::Topic(selection) => topic::open(client, selection, escapes)?,
         Input::Table { database, name } => table::open(client, database, name)?,
     };
     Ok(Resolved::Export(export, side))
@@ -86,7 +88,7 @@ impl Resolved {
             Resolved::Export(export, side) => (export, side),
         };
         let mut out = Writer::new(client, staging.clone());
-        export(&mut |line| control.check().and_then(|()| write_line(&mut out, line)))?;
+        export(&mut |line| control.check().and_then(|()| write_line(&mut out, line)), control)?;
         out.finish()?;
         let object =
             client.head(&staging)?.ok_or_else(|| io::Error::other("the export is gone"))?;
@@ -133,14 +135,18 @@ fn push_field(line: &mut Vec<u8>, field: &[u8], special: &[u8]) {
     }
 }
 
-/// A key, a tab and a value. Backslashes stay as they are, so that JSON stays JSON.
-fn pair_line(key: Option<&[u8]>, value: &[u8]) -> Vec<u8> {
-    let mut line = Vec::new();
+/// A key, a tab and a value. Unless `escapes` is set, backslashes stay as they are, so that JSON
+/// stays JSON, and the lines that have got one are counted.
+fn pair_line(key: Option<&[u8]>, value: &[u8], escapes: bool, control: &Control) -> Vec<u8> {
+    let (mut line, special) = (Vec::new(), if escapes { &b"\t\n\\"[..] } else { b"\t\n" });
     if let Some(key) = key {
-        push_field(&mut line, key, b"\t\n");
+        push_field(&mut line, key, special);
         line.push(b'\t');
     }
-    push_field(&mut line, value, b"\n");
+    push_field(&mut line, value, &special[1..]);
+    if !escapes && line.len() > key.map_or(0, |key| key.len() + 1) + value.len() {
+        control.count(AMBIGUOUS_LINES, 1);
+    }
     line
 }
 

@@ -46,7 +46,7 @@ pub fn open(client: &Client, database: &str, name: &str) -> Result<Export, Faile
     let name = format!("{}.{}", quoted(database), quoted(name));
     let mut table = Table { client: client.clone(), name, session: Value::Null };
     table.query(&format!("SELECT * FROM {} LIMIT 0", table.name), false)?;
-    Ok(Box::new(move |emit| {
+    Ok(Box::new(move |emit, _| {
         let exported = table.export(emit);
         // The node ends an idle session by itself too.
         let _ = table.query("ROLLBACK", false);

@@ -3,7 +3,6 @@
 
 use super::{Export, interrupted, pair_line};
 use crate::client::{Client, persist};
-use crate::engine::Emit;
 use kit::cli::escape;
 use kit::cli::report::{Exit, Failed};
 use serde_json::Value;
@@ -44,7 +43,7 @@ impl FromStr for Selection {
     }
 }
 
-pub fn open(client: &Client, selection: &Selection) -> Result<Export, Failed> {
+pub fn open(client: &Client, selection: &Selection, escapes: bool) -> Result<Export, Failed> {
     let topic = get(client, &format!("/v1/topics/{}", escape(&selection.name)))?;
     let wanted = |log: &Value| {
         let partition = log["partition"].as_u64()?;
@@ -59,8 +58,12 @@ pub fn open(client: &Client, selection: &Selection) -> Result<Export, Failed> {
         return Err(Failed::new(Exit::No, what));
     }
     let (client, selection) = (client.clone(), selection.clone());
-    Ok(Box::new(move |emit| {
-        ranges.into_iter().try_for_each(|(index, it)| selection.export(&client, index, it, emit))
+    Ok(Box::new(move |emit, control| {
+        let mut take =
+            |key: Option<&[u8]>, value: &[u8]| emit(&pair_line(key, value, escapes, control));
+        ranges
+            .into_iter()
+            .try_for_each(|(index, it)| selection.export(&client, index, it, &mut take))
     }))
 }
 
@@ -70,7 +73,7 @@ impl Selection {
         client: &Client,
         partition: u64,
         mut offsets: Range<u64>,
-        emit: Emit,
+        take: &mut impl FnMut(Option<&[u8]>, &[u8]) -> io::Result<()>,
     ) -> io::Result<()> {
         let path = format!("/v1/topics/{}/partitions/{partition}/records", escape(&self.name));
         while !offsets.is_empty() {
@@ -84,7 +87,7 @@ impl Selection {
                 |it: &&Value| it["offset"].as_u64().is_some_and(|at| offsets.contains(&at));
             for record in page["records"].as_array().into_iter().flatten().filter(inside) {
                 let key = self.keys.then(|| bytes(&record["key"]));
-                emit(&pair_line(key.as_deref(), &bytes(&record["value"])))?;
+                take(key.as_deref(), &bytes(&record["value"]))?;
             }
             let next = page["next"].as_u64().filter(|next| *next > offsets.start);
             let stuck = || io::Error::other(format!("{target} returned no further offset"));

@@ -1,0 +1,103 @@
+//! Stores keys in a leaderless bucket, and notices what clients write to them meanwhile.
+//!
+//! Such a bucket has no conditional writes, and a client may write between the look for a key and
+//! its restore. So a key is stored with commands whose answers show what it held. A client's string
+//! is put back. A set or a hash keeps the client's elements beside the backup's, except for a field
+//! that both have. A write that the restore's node has not seen yet stays as a sibling.
+
+use super::file::{Key, STRING, VERSIONS};
+use super::keys;
+use base::Bytes;
+use client::{Client, Command, Error, Value};
+use kit::cli::report::Failed;
+use protocols::versions::Versions;
+use state::leaderless::Holds;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// Stores keys that did not exist a moment ago. Returns those to which clients have written.
+pub fn load(client: &mut Client, rows: Vec<Key>) -> Result<Vec<Bytes>, Failed> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let (mut saved, mut commands) = (Vec::new(), Vec::new());
+    for row in rows {
+        let holds = match (row.kind, Versions::decode(row.value.clone())) {
+            (STRING, _) => Holds::Texts(vec![(row.value.clone(), row.ends_at_ms)]),
+            (VERSIONS, Ok(versions)) => Holds::of(&versions, now.as_millis() as u64),
+            // The cluster or `store` says what is wrong with it.
+            _ => {
+                client.call(&keys::store(row)?).map_err(Failed::call)?;
+                continue;
+            }
+        };
+        let holds = match holds {
+            Holds::Number(sum, end) => Holds::Texts(vec![(sum.to_string().into(), end)]),
+            other => other,
+        };
+        if let Some(command) = first_write(&row.key, &holds) {
+            commands.push(command);
+            saved.push((row, holds));
+        }
+    }
+    let mut taken = Vec::new();
+    for ((row, holds), answer) in saved.into_iter().zip(client.pipeline(&commands)) {
+        let is_alone = match answer {
+            Err(Error::Refused { code, .. }) if code == "WRONGTYPE" => false,
+            answer => finish(client, &row, &holds, &answer.map_err(Failed::call)?)?,
+        };
+        taken.extend((!is_alone).then_some(row.key));
+    }
+    Ok(taken)
+}
+
+/// All of a set or a hash, or the oldest of a string's siblings.
+fn first_write(key: &Bytes, holds: &Holds) -> Option<Command> {
+    let command = |verb: &str| Command::repeatable([verb]).word(key);
+    Some(match holds {
+        Holds::Texts(all) => {
+            let (value, end) = all.first()?;
+            let expire = |set: Command, end: &u64| set.word("PXAT").word(end.to_string());
+            end.iter().fold(command("SET").word(value).word("GET"), expire)
+        }
+        Holds::Set(all) => all.iter().fold(command("SADD"), |add, member| add.word(member)),
+        Holds::Hash(all) => all.iter().fold(command("HSET"), |set, it| set.word(it.0).word(it.1)),
+        Holds::Nothing | Holds::Number(..) => return None,
+    })
+}
+
+/// Goes on after the answer to the first write. Returns whether the key has only the backup's data.
+fn finish(client: &mut Client, row: &Key, holds: &Holds, answer: &Value) -> Result<bool, Failed> {
+    let mut call = |command: Command| client.call(&command).map_err(Failed::call);
+    let (length, count) = match holds {
+        Holds::Set(all) => ("SCARD", all.len()),
+        Holds::Hash(all) => ("HLEN", all.len()),
+        Holds::Texts(all) => {
+            let (mut written, mut found) = (all[0].0.clone(), text(answer));
+            let is_alone = found.as_ref().is_none_or(|found| *found == written);
+            // Putting it back may in turn replace a newer write.
+            while let Some(theirs) = found.take().filter(|_| !is_alone) {
+                let set = Command::repeatable(["SET"]).word(&row.key).word(&theirs).word("GET");
+                found = text(&call(set)?).filter(|it| *it != written && *it != theirs);
+                written = theirs;
+            }
+            let siblings = if is_alone { &all[1..] } else { &[] };
+            if siblings.iter().any(|(_, end)| end.is_some()) {
+                // No other command gives a sibling a TTL.
+                return call(keys::store(row.clone())?).map(|_| true);
+            }
+            for (value, _) in siblings {
+                call(Command::repeatable(["UNDERPIN.PUT"]).word(&row.key).word(value).word(""))?;
+            }
+            return Ok(is_alone);
+        }
+        Holds::Nothing | Holds::Number(..) => return Ok(true),
+    };
+    let expected = Some(count as i64);
+    Ok(answer.integer() == expected
+        && match client.call(&Command::read([length]).word(&row.key)) {
+            Err(Error::Refused { .. }) => false,
+            found => found.map_err(Failed::call)?.integer() == expected,
+        })
+}
+
+fn text(answer: &Value) -> Option<Bytes> {
+    answer.bytes().map(Bytes::copy_from_slice)
+}
