@@ -309,6 +309,5 @@ def test_only_one_of_two_mounts_creates_an_empty_file_exclusively(root, other):
     first, second = (os.open(it / "lock", os.O_CREAT | os.O_EXCL) for it in [root, other])
     os.close(first)
     with pytest.raises(OSError) as raised:
-        os.fsync(second)
-    os.close(second)
+        os.close(second)
     assert raised.value.errno == errno.ESTALE

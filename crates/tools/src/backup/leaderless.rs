@@ -91,7 +91,8 @@ fn finish(client: &mut Client, row: &Key, holds: &Holds, answer: &Value) -> Resu
         Holds::Nothing | Holds::Number(..) => return Ok(true),
     };
     let expected = Some(count as i64);
-    Ok(answer.integer() == expected
+    // Only a field can replace a value of a client.
+    Ok((matches!(holds, Holds::Set(_)) || answer.integer() == expected)
         && match client.call(&Command::read([length]).word(&row.key)) {
             Err(Error::Refused { .. }) => false,
             found => found.map_err(Failed::call)?.integer() == expected,

@@ -206,7 +206,9 @@ impl Tree {
 
     /// Notes that a process has opened a file, or writes to it.
     pub fn note_user(&mut self, number: u64, process: u32) {
-        self.inodes.entry(number).and_modify(|inode| drop(inode.users.insert(process)));
+        if let Some(inode) = self.inodes.get_mut(&number) {
+            inode.users.insert(process);
+        }
     }
 
     pub fn read(&mut self, number: u64, handle: u64, offset: u64, length: u64) -> Result<Bytes> {
