@@ -85,7 +85,7 @@ fn programs_use_a_mounted_bucket() {
     if std::fs::File::open("/dev/fuse").is_err() {
         return println!("skipped: this machine has no FUSE");
     }
-    succeed(&mut FileServers::start(1, "").pytest("test_mount.py").arg("test_mount_locks.py"));
+    succeed(FileServers::start(1, "").pytest("test_mount.py").arg("test_mount_locks.py"));
 }
 
 #[test]
