@@ -12,6 +12,9 @@ use tools::redis::Import;
 pub fn run(args: &Import) -> Done {
     match args.from.starts_with("mysql://") {
         true => import_mysql(args),
+        false if args.check || !args.only.is_empty() || !args.except.is_empty() => {
+            Err(Failed::new(Exit::Usage, "--only, --except and --check are only for MySQL"))
+        }
         false => tools::redis::import(args),
     }
 }
@@ -31,6 +34,14 @@ fn import_mysql(args: &Import) -> Done {
         interrupted.get()
     };
     let ca_file = args.source_ca_file.as_deref().and_then(|file| file.to_str());
-    let import = sql::Import { url: &args.from, ca_file, follows: args.follow, is_interrupted };
+    let import = sql::Import {
+        url: &args.from,
+        ca_file,
+        follows: args.follow,
+        only_checks: args.check,
+        only: &args.only,
+        except: &args.except,
+        is_interrupted,
+    };
     import.run(&Remote::new(Some(args.connect.clone())))
 }

@@ -26,9 +26,10 @@ mod identity;
 pub mod replica;
 pub mod source;
 
+pub use binlog::json_edit::JsonEdit;
 pub use binlog::query::{Query, Setting};
 pub use binlog::statement::Statement;
-pub use binlog::table::RowChange;
+pub use binlog::table::{Gaps, RowChange, row_key};
 pub use gtid::{GtidSet, Uuid};
 pub use identity::Identity;
 

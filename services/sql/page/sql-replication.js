@@ -4,6 +4,7 @@
 import { h, table } from "./dom.js";
 
 const QUESTIONS = `SHOW REPLICA STATUS; SHOW BINARY LOG STATUS; SHOW PROCESSLIST; SHOW CHANGEFEEDS;
+  SHOW FORMER SOURCE;
   SELECT @@server_id AS id, @@read_only AS readOnly, @@replica_forward_writes AS forwards`;
 
 const objects = ({ columns, rows }) =>
@@ -13,12 +14,13 @@ const state = (text, error) => (error ? h("span", { class: "poor" }, `${text}: $
 
 /** `resultsOf` runs statements. */
 export async function replication(resultsOf) {
-  const [[replica], [binlog], processes, feeds, [own]] = (await resultsOf(QUESTIONS)).map(objects);
+  const [[replica], [binlog], processes, feeds, formers, [own]] = (await resultsOf(QUESTIONS)).map(objects);
   const dumps = processes.filter((process) => process.Info === "Binlog Dump");
   const mode = own.readOnly === "0" ? "writable"
     : own.forwards === "1" && replica ? "read-only, forwards writes" : "read-only";
   const rows = [
     ...(replica ? upstream(replica) : []),
+    ...formers.map(former),
     ["this cluster", `server ${own.id}`, place(binlog.File, binlog.Position), mode],
     ...dumps.map(follower),
     ...feeds.map((feed) => [
@@ -43,6 +45,13 @@ function upstream(status) {
     ["relay log →", "applier",
       place(status.Relay_Source_Log_File, status.Exec_Source_Log_Pos), state(applier, status.Last_SQL_Error)],
   ];
+}
+
+function former(server) {
+  const only = server.Unreplicated_Transactions;
+  const errors = [only !== "0" && `${only} transactions are only there`, server.Error, server.Command_Error];
+  return ["former source", { data: `${server.Host}:${server.Port}` },
+    place(server.Source_Log_File, server.Source_Log_Pos), state(server.State, errors.filter(Boolean).join("; "))];
 }
 
 function follower(process) {

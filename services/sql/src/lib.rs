@@ -86,7 +86,7 @@ pub use crate::cli::import::Import;
 
 use engine::Engine;
 use kit::{Context, Service, Setting, SettingKind, Started, StreamHandler, Tab};
-use settings::{BINLOG_RETENTION, MYSQL};
+use settings::{BINLOG_RETENTION, FENCE_COMMAND, MYSQL};
 use sql_store::Store;
 use std::sync::Arc;
 use std::time::Duration;
@@ -109,6 +109,16 @@ pub const SERVICE: Service = Service {
             dev: None,
             about: &[
                 "How long the binlog keeps a transaction for replicas and change-capture tools.",
+            ],
+        },
+        Setting {
+            key: FENCE_COMMAND,
+            kind: SettingKind::List(|_| Ok(())),
+            default: "",
+            dev: None,
+            about: &[
+                "A program and its arguments, which fence the former source after a promotion of the SQL",
+                "replica. {host} and {port} stand for that server. Use the same list on every node.",
             ],
         },
     ],

@@ -5,7 +5,12 @@ use kit::Listener;
 /// Clients choose their dialect by this text.
 pub const VERSION: &str = "8.4.0-Underpin";
 
+/// The state of the applier by which `underpin import` knows that it can resume.
+pub const IMPORTING: &str = "Waiting for an import to end";
+
 pub const BINLOG_RETENTION: &str = "binlog_retention_hours";
+
+pub const FENCE_COMMAND: &str = "fence_command";
 
 pub const MYSQL: Listener = Listener {
     name: "mysql",

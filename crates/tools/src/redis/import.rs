@@ -25,9 +25,11 @@ use std::time::Duration;
 /// it has caught up. With --follow it continues: stop the programs that write to the Redis, press
 /// Ctrl-C here, and start them again with the cluster's address.
 ///
-/// With mysql://user:password@host:port, the cluster copies all databases of a MySQL or MariaDB.
-/// With --follow it becomes a replica, and Ctrl-C compares the tables. --source-ca-file then names
-/// a file on the cluster's nodes, and turns TLS on.
+/// With mysql://user:password@host:port, the cluster copies all databases of a MySQL or MariaDB, or
+/// the one that the URL names. A table that cannot be created is named and left out, and the exit
+/// code is then 1. The same command resumes an import that was interrupted. With --follow the
+/// cluster becomes a replica, and Ctrl-C compares the tables. --source-ca-file then names a file on
+/// the cluster's nodes, and turns TLS on.
 #[derive(Debug, clap::Args)]
 pub struct Import {
     /// redis://[user:password@]host[:port][/database], rediss://… for TLS, a file, the directory
@@ -47,6 +49,15 @@ pub struct Import {
     /// For rediss://: a client certificate for the Redis; its key lies beside it as *.key
     #[arg(long, value_name = "FILE")]
     pub source_certificate: Option<PathBuf>,
+    /// For mysql://: copy only this database, or this table as DATABASE.TABLE; may be repeated
+    #[arg(long, value_name = "NAME")]
+    pub only: Vec<String>,
+    /// For mysql://: leave this database or table out; may be repeated
+    #[arg(long, value_name = "NAME")]
+    pub except: Vec<String>,
+    /// For mysql://: only report what would be left out, stop the replica or prevent a way back
+    #[arg(long)]
+    pub check: bool,
     /// How the cluster is reached.
     #[command(flatten)]
     pub connect: Connect,

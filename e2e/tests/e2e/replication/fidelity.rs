@@ -19,6 +19,28 @@ type Case = (&'static str, Expected);
 
 const ANY_SOURCE: &[Case] = &[
     (
+        "CREATE TABLE online (id INT PRIMARY KEY, a INT DEFAULT 7, t TEXT);
+        INSERT INTO online (id) VALUES (1);
+        ALTER TABLE online ADD b INT, ADD KEY (a), LOCK = NONE;
+        CREATE TRIGGER doubles BEFORE INSERT ON online FOR EACH ROW SET NEW.b = 2 * NEW.id;
+        INSERT INTO online (id) VALUES (2);\nDROP TRIGGER doubles;
+        XA START 'a';\nINSERT INTO online (id) VALUES (3);\nXA END 'a';\nXA PREPARE 'a';
+        XA COMMIT 'a';
+        XA START 'a';\nINSERT INTO online (id) VALUES (4);\nXA END 'a';\nXA PREPARE 'a';
+        XA ROLLBACK 'a';
+        SET binlog_row_image = MINIMAL;
+        INSERT INTO online (id, t) VALUES (5, 'new');\nUPDATE online SET a = 8 WHERE id > 2;
+        DELETE FROM online WHERE id = 1",
+        Same("SELECT * FROM online"),
+    ),
+    (
+        "CREATE TABLE heap (a INT, f FLOAT);\nINSERT INTO heap VALUES (1, 0.1), (1, 0.1), (2, NULL);
+        INSERT INTO heap SELECT x.a + y.a, x.f FROM heap x, heap y;
+        BEGIN;\nUPDATE heap SET a = a + 1;\nDELETE FROM heap WHERE a = 3 LIMIT 2;
+        UPDATE heap SET a = a * 2;\nCOMMIT",
+        Same("SELECT * FROM heap ORDER BY a, f"),
+    ),
+    (
         "CREATE TABLE zoned (id INT PRIMARY KEY, summer DATETIME, winter DATETIME);
         INSERT INTO zoned VALUES (1, '2024-07-01 01:00:00', '2024-01-01 01:00:00');
         ALTER TABLE zoned ADD c DATETIME DEFAULT CURRENT_TIMESTAMP;
@@ -165,6 +187,12 @@ const ANY_SOURCE: &[Case] = &[
 ];
 
 const MARIADB: &[Case] = &[
+    (
+        "SET GLOBAL log_bin_compress = ON, GLOBAL log_bin_compress_min_len = 10;
+        CREATE TABLE packed (a TEXT);\nINSERT INTO packed VALUES (REPEAT('a', 99)), ('b');
+        UPDATE packed SET a = CONCAT(a, a);\nSET GLOBAL log_bin_compress = OFF",
+        Same("SELECT * FROM packed"),
+    ),
     (
         "CREATE TABLE staged AS SELECT 1 AS a;
         BEGIN NOT ATOMIC CREATE TEMPORARY TABLE scratch (a INT); INSERT INTO scratch VALUES (2); \
@@ -328,6 +356,15 @@ const MARIADB: &[Case] = &[
 
 const MYSQL: &[Case] = &[
     (
+        r#"CREATE TABLE edited (id INT PRIMARY KEY, i JSON, j JSON);
+        INSERT INTO edited VALUES (1, '1', JSON_OBJECT('a b', JSON_ARRAY(1, 2, 3), 'c', REPEAT('x', 500)));
+        SET binlog_row_value_options = PARTIAL_JSON, binlog_transaction_compression = ON;
+        UPDATE edited SET j = JSON_SET(JSON_REMOVE(j, '$."a b"[0]'), '$."a b"[last]', 'z', '$.d', 1.5);
+        SET binlog_row_image = MINIMAL;
+        UPDATE edited SET j = JSON_SET(j, '$."a b"[7]', 4)"#,
+        Same("SELECT * FROM edited"),
+    ),
+    (
         "CREATE TABLE years (d DATE);\nINSERT INTO years VALUES ('2024-01-31');
         SET sql_mode = '';\nALTER TABLE years MODIFY d YEAR",
         Same("SELECT d FROM years"),
@@ -483,18 +520,18 @@ fn a_source_that_hides_tables_or_does_not_log_all_changes_is_reported() {
              SOURCE_USER = '{user}'"
         ));
         let kinds = replica.rows("CHECK REPLICATION SOURCE").into_iter();
-        Vec::from_iter(kinds.map(|row| String::from_utf8(row[0].clone().unwrap()).unwrap()))
+        let kinds = kinds.map(|row| String::from_utf8(row[0].clone().unwrap()).unwrap());
+        // Every MariaDB with the format MIXED has these.
+        Vec::from_iter(kinds.filter(|kind| kind != "STOP" && kind != "WAY BACK"))
     };
     assert!(obstacles("root").is_empty());
     assert_eq!(obstacles("reader"), ["PRIVILEGE"]);
-    source.run("CREATE DATABASE d;\nCREATE TABLE d.t (e ENUM('ok', '👍') CHARSET utf8mb4)");
+    source.run("CREATE DATABASE d;\nCREATE TABLE d.t (e CHAR(2) CHARSET utf8mb4 DEFAULT 'a?')");
     assert_eq!(obstacles("root"), ["COLUMN"]);
     source.run("DROP DATABASE d;\nCREATE DATABASE unlogged");
     assert_eq!(obstacles("root"), ["SETTING"]);
     source.run("DROP DATABASE unlogged");
-    source.run(&format!(
-        "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {port};\nSTART SLAVE SQL_THREAD"
-    ));
+    source.run(&format!("CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {port}"));
     assert_eq!(obstacles("root"), ["SETTING"]);
     replica.run("START REPLICA");
     wait_for(&mut replica, "Last_IO_Errno", "13117");

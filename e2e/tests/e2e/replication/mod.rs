@@ -1,8 +1,11 @@
 //! Replication between Underpin, MariaDB and MySQL. The source's own rows are what is expected.
 
 mod chain;
+mod changefeeds;
 mod fidelity;
+mod generated;
 mod logged;
+mod migration;
 mod restored;
 mod servers;
 mod standby;

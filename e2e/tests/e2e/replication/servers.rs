@@ -164,6 +164,6 @@ pub fn output(command: &mut Command) -> Vec<u8> {
     output.stdout
 }
 
-fn text(value: &Option<Vec<u8>>) -> String {
+pub fn text(value: &Option<Vec<u8>>) -> String {
     value.as_deref().map_or("NULL".into(), |bytes| String::from_utf8_lossy(bytes).into_owned())
 }

@@ -9,6 +9,7 @@ pub const QUERY: u8 = 2;
 pub const STOP: u8 = 3;
 pub const ROTATE: u8 = 4;
 pub const INTVAR: u8 = 5;
+pub const RAND: u8 = 13;
 pub const USER_VARIABLE: u8 = 14;
 pub const FORMAT_DESCRIPTION: u8 = 15;
 pub const XID: u8 = 16;
@@ -26,6 +27,7 @@ pub const GTID: u8 = 33;
 pub const ANONYMOUS_GTID: u8 = 34;
 pub const PREVIOUS_GTIDS: u8 = 35;
 pub const XA_PREPARE: u8 = 38;
+pub const PARTIAL_UPDATE_ROWS: u8 = 39;
 pub const TRANSACTION_PAYLOAD: u8 = 40;
 pub const HEARTBEAT_V2: u8 = 41;
 pub const TAGGED_GTID: u8 = 42;
@@ -33,6 +35,8 @@ pub const MARIADB_ANNOTATE_ROWS: u8 = 160;
 pub const MARIADB_CHECKPOINT: u8 = 161;
 pub const MARIADB_GTID: u8 = 162;
 pub const MARIADB_GTID_LIST: u8 = 163;
+pub const MARIADB_COMPRESSED_FIRST: u8 = 165;
+pub const MARIADB_COMPRESSED_LAST: u8 = 171;
 
 /// The event is not in any file.
 pub const ARTIFICIAL: u16 = 0x20;

@@ -9,7 +9,7 @@ use super::{Decoded, ReadExt};
 use base::codec::Reader;
 use bytes::Bytes;
 use sql_query::schema::Column;
-use sql_types::{Charset, Error, Kind, Result, Type, Value};
+use sql_types::{Charset, Error, Kind, Type, Value};
 use std::collections::BTreeMap;
 
 /// The tags of the optional fields.
@@ -26,6 +26,9 @@ pub const LABEL_COLLATIONS: u8 = 11;
 /// The optional fields of a table map, by their tags.
 pub type Fields = BTreeMap<u8, Reader>;
 
+/// By the positions of their columns in a table map.
+pub type Mismatches = BTreeMap<usize, Mismatch>;
+
 /// How the source's column differs from ours.
 #[derive(Debug)]
 pub enum Mismatch {
@@ -37,6 +40,12 @@ pub enum Mismatch {
     Position,
     /// The positions of our labels that the source does not have there.
     Labels(Vec<usize>),
+    /// One is CHAR and the other BINARY, which is padded with zeros.
+    Padding,
+    /// Ours is a FLOAT or DOUBLE that shows fewer digits.
+    Digits,
+    /// It matters for a new row that lacks the column.
+    Default,
 }
 
 /// Reads the rest of a table map, which follows the bitmap of nullable columns.
@@ -64,7 +73,7 @@ pub fn mismatches(
     mut fields: Fields,
     formats: &[Format],
     columns: &[&Column],
-) -> Decoded<BTreeMap<usize, Mismatch>> {
+) -> Decoded<Mismatches> {
     let text_count = formats.iter().filter(|format| has_collation(**format)).count();
     let mut collations = collations(&mut fields, text_count)?.into_iter();
     let (mut signs, mut found) = (signs(&mut fields), BTreeMap::new());
@@ -90,38 +99,49 @@ pub fn mismatches(
 }
 
 impl Mismatch {
-    /// Fails if the bytes that gave this value stand for another one on the source.
-    pub fn check(&self, Column { name, ty, .. }: &Column, value: &Value) -> Result<()> {
-        let (is_other, what) = match (self, value) {
-            (Mismatch::Sign, Value::Int(number)) => (*number < 0, "is UNSIGNED"),
-            (Mismatch::Sign, Value::UInt(number)) => {
-                (number >> (8 * ty.max_bytes() - 1) == 1, "is signed")
-            }
-            (Mismatch::Charset, Value::Text(text)) => {
-                (!text.is_ascii(), "has another character set")
-            }
-            (Mismatch::WideCharset, Value::Text(text)) => {
-                (!text.is_empty(), "has another character set")
-            }
-            (Mismatch::Position, _) => (true, "has another position"),
+    /// Whether the bytes that gave this value stand for another one on the source.
+    pub fn changes(&self, ty: &Type, value: &Value) -> bool {
+        let digits = usize::from(ty.scale);
+        match (self, value) {
+            (Mismatch::Sign, Value::Int(number)) => *number < 0,
+            (Mismatch::Sign, Value::UInt(number)) => number >> (8 * ty.max_bytes() - 1) == 1,
+            (Mismatch::Charset, Value::Text(text)) => !text.is_ascii(),
+            (Mismatch::WideCharset, Value::Text(text)) => !text.is_empty(),
+            (Mismatch::Position, _) => true,
             (Mismatch::Labels(positions), Value::Enum(number, _)) => {
-                let is_chosen = |at: &usize| match ty.kind {
+                positions.iter().any(|at| match ty.kind {
                     Kind::Enum => *number == *at as u64 + 1,
                     _ => number >> at & 1 == 1,
-                };
-                (positions.iter().any(is_chosen), "has other labels")
+                })
             }
-            _ => return Ok(()),
-        };
-        if !is_other {
-            return Ok(());
+            (Mismatch::Padding, Value::Binary(bytes)) => bytes.ends_with(&[0]),
+            (Mismatch::Padding, Value::Text(text)) => {
+                !text.is_ascii() || text.ends_with(b" ") || (text.len() as u64) < ty.max_bytes()
+            }
+            (Mismatch::Digits, Value::Float(it)) => format!("{it:.digits$}").parse() != Ok(*it),
+            (Mismatch::Digits, Value::Double(it)) => format!("{it:.digits$}").parse() != Ok(*it),
+            _ => false,
         }
+    }
+
+    pub fn error(&self, Column { name, ty, .. }: &Column) -> Error {
+        let what = match self {
+            Mismatch::Sign if ty.unsigned => "is signed",
+            Mismatch::Sign => "is UNSIGNED",
+            Mismatch::Charset | Mismatch::WideCharset => "has another character set",
+            Mismatch::Position => "has another position",
+            Mismatch::Labels(_) => "has other labels",
+            Mismatch::Padding if ty.is_text() => "is BINARY",
+            Mismatch::Padding => "is CHAR",
+            Mismatch::Digits => "has other digits",
+            Mismatch::Default => "has another default",
+        };
         let ty = ty.sql();
         let message = format!(
             "column '{name}' is {ty} here, but {what} on the source, so a value would change; define \
              it as the source does"
         );
-        Err(Error::new(1677, message))
+        Error::new(1677, message)
     }
 }
 
@@ -145,6 +165,9 @@ fn collations(fields: &mut Fields, count: usize) -> Decoded<Vec<u64>> {
 
 /// How the collation with this number writes text otherwise than our column does, if it does.
 fn other_encoding(id: u64, ours: &Type) -> Option<Mismatch> {
+    if ours.kind == Kind::Char && ours.is_text() == (id == 63) {
+        return Some(Mismatch::Padding);
+    }
     let charset = ours.collation.charset();
     let is_utf8 = matches!(charset, Charset::Utf8mb3 | Charset::Utf8mb4);
     // MariaDB's NO PAD collations have the numbers of the others plus 1,024.

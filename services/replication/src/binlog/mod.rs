@@ -10,11 +10,15 @@
 //! | `statement` | a statement that changes rows, with its context |
 //! | `value` | a value in a row image |
 //! | `decimal`, `json` | the two values with a format of their own |
+//! | `json_edit` | a change to a part of a JSON document |
+//! | `compression` | compressed transactions and events |
 
+pub mod compression;
 mod decimal;
 pub mod event;
 mod json;
-mod metadata;
+pub mod json_edit;
+pub mod metadata;
 pub mod query;
 pub mod shape;
 pub mod statement;

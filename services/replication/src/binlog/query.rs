@@ -274,7 +274,7 @@ impl Query {
 }
 
 /// A name without its quotes.
-fn unquote(word: &[u8]) -> String {
+pub(crate) fn unquote(word: &[u8]) -> String {
     match word {
         [quote @ (b'`' | b'"'), inner @ .., _] => {
             let quote = char::from(*quote).to_string();

@@ -4,18 +4,21 @@
 //! leaves out its own.
 
 use super::event::{self, Event};
-use super::metadata::{self, Fields, Mismatch, has_sign};
+use super::json_edit::JsonEdit;
+use super::metadata::{self, Fields, Mismatch, Mismatches, has_sign};
 use super::shape::Shape;
-use super::value::{self, BLOB, Format};
+use super::value::{self, BLOB, Format, JSON};
 use super::{Decoded, ReadExt, WriteExt, text};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
-use sql_query::schema::{Column, Table, TableName};
+use sql_query::schema::{Column, Index, IndexPart, IndexState, Table, TableName};
 use sql_types::{Error, Json, Kind, Result, Type, Value};
 use std::collections::BTreeMap;
 
 const STATEMENT_END: u16 = 1;
 const NO_FOREIGN_KEY_CHECKS: u16 = 2;
+/// An option of a new row: some of its JSON values are changes to the old ones.
+const PARTIAL_JSON: u64 = 1;
 
 /// The values of a row before and after a change. An insert has no `before`, a delete no `after`.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,6 +27,17 @@ pub struct RowChange {
     pub before: Option<Vec<Value>>,
     /// The same after the change.
     pub after: Option<Vec<Value>>,
+}
+
+/// What the rows of an event lack. They have NULL in those places.
+#[derive(Debug, Default)]
+pub struct Gaps {
+    /// The positions of the columns that the old rows lack.
+    pub before: Vec<usize>,
+    /// The same for the new rows.
+    pub after: Vec<usize>,
+    /// By the number of a row and the position of a column, the changes to the old document.
+    pub edits: BTreeMap<(usize, usize), Vec<JsonEdit>>,
 }
 
 /// What a table map tells about the source's table.
@@ -43,11 +57,36 @@ pub struct Rows {
     pub foreign_key_checks: bool,
     /// Whether the source's table has shown that its engine has no transactions.
     pub lacks_transactions: bool,
-    has_before: bool,
-    has_after: bool,
+    /// For the old and the new rows, if it has them, a bit for each column that they have.
+    present: [Option<Bytes>; 2],
+    /// Whether each new row begins with options.
+    has_options: bool,
     columns: u64,
-    has_all_columns: bool,
     images: Reader,
+}
+
+/// Reads the images of one event as rows of our table.
+struct ImageReader<'a> {
+    input: Reader,
+    map: &'a TableMap,
+    table: &'a Table,
+    mismatches: [&'a Mismatches; 2],
+    /// The number of the row.
+    number: usize,
+    gaps: Gaps,
+}
+
+/// The key that identifies rows: the primary key, or else the first unique key that could be one.
+/// InnoDB chooses its clustered index like this, and MySQL the key that a table map names.
+pub fn row_key(table: &Table) -> Option<&Index> {
+    let is_whole = |part: &IndexPart| {
+        let column = &table.columns[table.position(part.column)];
+        part.prefix.is_none() && !column.ty.nullable && !column.is_virtual()
+    };
+    let could_be_primary = |index: &&Index| {
+        index.unique && index.state == IndexState::Public && index.parts.iter().all(is_whole)
+    };
+    table.primary_key().or_else(|| table.indexes.iter().find(could_be_primary))
 }
 
 /// The table map of a table, with full metadata.
@@ -109,7 +148,7 @@ impl TableMap {
 
     /// Fails unless the source's columns have the same formats as ours. Returns those in which
     /// some values still mean something else.
-    fn check(&self, table: &Table) -> Result<BTreeMap<usize, Mismatch>> {
+    fn check(&self, table: &Table) -> Result<Mismatches> {
         let columns: Vec<&Column> = table.columns.iter().filter(|it| is_logged(it)).collect();
         let (theirs, ours) = (self.formats.len(), columns.len());
         if theirs != ours {
@@ -137,6 +176,7 @@ impl Rows {
     pub fn is_rows(kind: u8) -> bool {
         (event::WRITE_ROWS_V1..=event::DELETE_ROWS_V1).contains(&kind)
             || (event::WRITE_ROWS..=event::DELETE_ROWS).contains(&kind)
+            || kind == event::PARTIAL_UPDATE_ROWS
     }
 
     pub fn from_event(event: &Event) -> Decoded<Rows> {
@@ -149,46 +189,75 @@ impl Rows {
             let extra = input.u16()?.checked_sub(2).ok_or(DecodeError::Invalid("extra data"))?;
             input.raw(extra.into())?;
         }
-        let (has_before, has_after) = (kind != event::WRITE_ROWS, kind != event::DELETE_ROWS);
-        let (columns, mut has_all_columns) = (input.packed()?, true);
-        for _ in 0..usize::from(has_before) + usize::from(has_after) {
-            let present = input.raw(usize::try_from(columns.div_ceil(8)).unwrap_or(usize::MAX))?;
-            has_all_columns &= (0..columns as usize).all(|index| bit(&present, index));
+        let (columns, mut present) = (input.packed()?, [None, None]);
+        for (slot, lacking) in present.iter_mut().zip([event::WRITE_ROWS, event::DELETE_ROWS]) {
+            let bytes = usize::try_from(columns.div_ceil(8)).unwrap_or(usize::MAX);
+            *slot = (kind != lacking).then(|| input.raw(bytes)).transpose()?;
         }
-        let foreign_key_checks = flags & NO_FOREIGN_KEY_CHECKS == 0;
-        let images = input;
         Ok(Rows {
             table_id,
-            foreign_key_checks,
+            foreign_key_checks: flags & NO_FOREIGN_KEY_CHECKS == 0,
             lacks_transactions: event.flags & event::NO_TRANSACTIONS != 0,
-            has_before,
-            has_after,
+            present,
+            has_options: kind == event::PARTIAL_UPDATE_ROWS,
             columns,
-            has_all_columns,
-            images,
+            images: input,
         })
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.images.left() == 0
+    pub fn image_bytes(&self) -> usize {
+        self.images.left()
     }
 
-    /// The changes, as rows of our table.
-    pub fn decode(mut self, map: &TableMap, table: &Table) -> Result<Vec<RowChange>> {
-        let mismatches = map.check(table)?;
-        if !self.has_all_columns || self.columns != map.formats.len() as u64 {
-            let advice = "a row image lacks columns; set binlog_row_image=FULL on the source";
-            return Err(Error::new(1610, advice));
+    /// Whether it has no rows. Those without any column take no bytes, so there may be some.
+    pub fn is_empty(&self) -> bool {
+        self.images.left() == 0 && (self.columns == 0 || self.has_columns())
+    }
+
+    fn has_columns(&self) -> bool {
+        let has_any = |bits: &Bytes| (0..self.columns as usize).any(|index| bit(bits, index));
+        self.present.iter().flatten().any(has_any)
+    }
+
+    /// The changes, as rows of our table. `known` is how that differs from the source's.
+    pub fn decode(
+        self,
+        map: &TableMap,
+        table: &Table,
+        known: &Mismatches,
+    ) -> Result<(Vec<RowChange>, Gaps)> {
+        let shown = map.check(table)?;
+        if self.columns != map.formats.len() as u64 {
+            return Err(damaged(DecodeError::Invalid("number of columns")));
+        } else if !self.has_columns() {
+            return Err(Error::unsupported(
+                "rows without any column, since the event does not tell how many there are; set \
+                 binlog_row_image=FULL on the source",
+            ));
         }
-        let mut changes = Vec::new();
-        while !self.is_empty() {
-            let mut image = |has: bool| {
-                has.then(|| read_image(&mut self.images, map, table, &mismatches)).transpose()
-            };
-            changes
-                .push(RowChange { before: image(self.has_before)?, after: image(self.has_after)? });
+        let logged = Vec::from_iter(table.columns.iter().enumerate().filter(|it| is_logged(it.1)));
+        let [before, after] = self.present.each_ref().map(|bits| {
+            let is_absent = |index: &usize| bits.as_ref().is_some_and(|it| !bit(it, *index));
+            Vec::from_iter((0..logged.len()).filter(is_absent))
+        });
+        for index in after.iter().filter(|_| self.present[0].is_none()) {
+            if let Some(mismatch @ Mismatch::Default) = known.get(index) {
+                return Err(mismatch.error(logged[*index].1));
+            }
         }
-        Ok(changes)
+        let [before, after] =
+            [before, after].map(|all| all.into_iter().map(|index| logged[index].0).collect());
+        let (gaps, mismatches) = (Gaps { before, after, ..Gaps::default() }, [&shown, known]);
+        let mut reader =
+            ImageReader { input: self.images, map, table, mismatches, number: 0, gaps };
+        let (mut changes, [old, new]) = (Vec::new(), &self.present);
+        while reader.input.left() > 0 {
+            reader.number = changes.len();
+            let before = old.as_ref().map(|bits| reader.read(bits, false)).transpose()?;
+            let after = new.as_ref().map(|bits| reader.read(bits, self.has_options)).transpose()?;
+            changes.push(RowChange { before, after });
+        }
+        Ok((changes, reader.gaps))
     }
 
     /// The changes of an event that this cluster has written.
@@ -202,9 +271,10 @@ impl Rows {
             columns.iter().enumerate().map(value).collect::<Decoded<_>>()
         };
         let mut changes = Vec::new();
-        while !self.is_empty() {
+        while self.images.left() > 0 {
             let mut image = |has: bool| has.then(|| read(&mut self.images)).transpose();
-            let (before, after) = (image(self.has_before), image(self.has_after));
+            let (before, after) =
+                (image(self.present[0].is_some()), image(self.present[1].is_some()));
             changes.push(RowChange {
                 before: before.map_err(damaged)?,
                 after: after.map_err(damaged)?,
@@ -218,23 +288,45 @@ pub fn damaged(error: DecodeError) -> Error {
     Error::new(1610, format!("an event of the binlog is damaged: {error}"))
 }
 
-fn read_image(
-    input: &mut Reader,
-    map: &TableMap,
-    table: &Table,
-    mismatches: &BTreeMap<usize, Mismatch>,
-) -> Result<Vec<Value>> {
-    let nulls = input.raw(map.formats.len().div_ceil(8)).map_err(damaged)?;
-    let mut row = vec![Value::Null; table.columns.len()];
-    let logged = table.columns.iter().zip(&mut row).filter(|(column, _)| is_logged(column));
-    for (index, (column, slot)) in logged.enumerate().filter(|(index, _)| !bit(&nulls, *index)) {
-        *slot = match is_json_as_text(column, map.formats[index]) {
-            true => Json::parse(&text(&input.bytes().map_err(damaged)?))?.into(),
-            false => value::read(input, &column.ty).map_err(damaged)?,
-        };
-        mismatches.get(&index).map(|it| it.check(column, slot)).transpose()?;
+impl ImageReader<'_> {
+    fn read(&mut self, present: &[u8], has_options: bool) -> Result<Vec<Value>> {
+        let ImageReader { input, map, table, mismatches, number, gaps } = self;
+        // A bit for each JSON column of the table says whether its value is a list of changes.
+        let mut edited = Bytes::new();
+        if has_options && input.packed().map_err(damaged)? & PARTIAL_JSON != 0 {
+            let documents = map.formats.iter().filter(|format| format.code == JSON).count();
+            edited = input.raw(documents.div_ceil(8)).map_err(damaged)?;
+        }
+        let count = (0..map.formats.len()).filter(|index| bit(present, *index)).count();
+        let nulls = input.raw(count.div_ceil(8)).map_err(damaged)?;
+        let (mut row, mut values, mut documents) = (vec![Value::Null; table.columns.len()], 0, 0);
+        let logged = table.columns.iter().enumerate().filter(|(_, column)| is_logged(column));
+        for (index, (at, column)) in logged.enumerate() {
+            let (format, is_present) = (map.formats[index], bit(present, index));
+            let is_edited = format.code == JSON && !edited.is_empty() && bit(&edited, documents);
+            let has_value = is_present && !bit(&nulls, values);
+            values += usize::from(is_present);
+            documents += usize::from(format.code == JSON);
+            if !has_value {
+                continue;
+            } else if is_edited {
+                let edits = input.bytes().and_then(JsonEdit::read_all).map_err(damaged)?;
+                gaps.edits.insert((*number, at), edits);
+                continue;
+            }
+            let mut mismatches = mismatches.iter().filter_map(|all| all.get(&index));
+            row[at] = match is_json_as_text(column, format) {
+                true => Json::parse(&text(&input.bytes().map_err(damaged)?))?.into(),
+                false => value::read(input, &column.ty).map_err(|error| {
+                    mismatches.next().map_or_else(|| damaged(error), |it| it.error(column))
+                })?,
+            };
+            if let Some(mismatch) = mismatches.find(|it| it.changes(&column.ty, &row[at])) {
+                return Err(mismatch.error(column));
+            }
+        }
+        Ok(row)
     }
-    Ok(row)
 }
 
 /// MariaDB's JSON is LONGTEXT.
@@ -242,7 +334,8 @@ fn is_json_as_text(column: &Column, format: Format) -> bool {
     column.ty.kind == Kind::Json && format == Format { code: BLOB, parameters: [4, 0] }
 }
 
-fn is_logged(column: &Column) -> bool {
+/// Whether the binlog has a column.
+pub fn is_logged(column: &Column) -> bool {
     !column.name.starts_with("!hidden!")
 }
 
@@ -283,7 +376,7 @@ fn write_metadata(table: &Table, columns: &[&Column], out: &mut Writer) {
             }
         });
     }
-    let key = table.primary_key().map_or(&[][..], |index| &index.parts);
+    let key = row_key(table).map_or(&[][..], |index| &index.parts);
     let has_prefix = key.iter().any(|part| part.prefix.is_some());
     field(if has_prefix { 9 } else { 8 }, &|out| {
         for part in key {

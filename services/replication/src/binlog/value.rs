@@ -6,6 +6,7 @@ use bytes::Bytes;
 use sql_types::{Collation, DateTime, Error, Kind, Time, Type, Value};
 use std::sync::Arc;
 
+pub const JSON: u8 = 245;
 pub const BLOB: u8 = 252;
 pub const STRING: u8 = 254;
 const DATETIME_BIAS: u64 = 1 << 39;
@@ -37,7 +38,7 @@ impl Format {
             Kind::Timestamp => (17, [ty.scale, 0]),
             Kind::DateTime => (18, [ty.scale, 0]),
             Kind::Time => (19, [ty.scale, 0]),
-            Kind::Json => (245, [4, 0]),
+            Kind::Json => (JSON, [4, 0]),
             Kind::Decimal => (246, [ty.length as u8, ty.scale]),
             Kind::TinyText | Kind::Text | Kind::MediumText | Kind::LongText => {
                 (BLOB, [prefix_bytes(ty) as u8, 0])

@@ -53,6 +53,12 @@ impl Envelope<'_> {
         records
     }
 
+    /// The record of a row that a snapshot has read.
+    pub fn read(&self, row: &[Value], number: u64) -> Record {
+        let (key, value) = (self.key(row), Some(self.value("r", None, Some(row), number)));
+        Record { timestamp_ms: self.time_ms, key, value, ..Record::default() }
+    }
+
     /// The record that says that all rows of the table are gone. Its key names the table.
     pub fn truncation(&self) -> Record {
         let value = format!("{{{}}}", self.members("t", 0)).into();
@@ -100,7 +106,7 @@ impl Envelope<'_> {
             "connector": "mysql",
             "name": self.name,
             "ts_ms": self.time_ms,
-            "snapshot": "false",
+            "snapshot": if op == "r" { "true" } else { "false" },
             "db": self.shape.name.database,
             "table": self.shape.name.name,
             "server_id": self.identity.server_id,

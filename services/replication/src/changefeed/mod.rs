@@ -5,12 +5,16 @@
 //! | `envelope` | one change as records in Debezium's format |
 //! | `reader` | from the binlog to a numbered stream of records |
 //! | `publisher` | from that stream to the topic, exactly once |
+//! | `snapshot` | the rows that exist when a changefeed begins |
 //! | `restored` | notices that a restored topic is ahead of its tables |
 
 mod envelope;
 mod publisher;
 mod reader;
 mod restored;
+mod snapshot;
+
+pub use snapshot::Snapshot;
 
 use crate::duty::Duty;
 use crate::{Identity, database_error};
@@ -25,7 +29,7 @@ use sql_types::{Error, Result};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use topics::Topics;
+use topics::{Topic, Topics};
 
 /// Each changefeed is one row, under the name of its topic.
 pub const BUCKET: Bucket = Bucket::system("_sql_changefeeds");
@@ -78,11 +82,16 @@ impl Changefeed {
 
     /// Whether it publishes the changes of a table.
     pub fn includes(&self, name: &TableName) -> bool {
-        let matches = |(database, table): &(String, Option<String>)| {
-            *database == name.database && table.as_ref().is_none_or(|it| *it == name.name)
-        };
-        self.tables.is_empty() || self.tables.iter().any(matches)
+        includes(&self.tables, name)
     }
+}
+
+/// Whether a changefeed for these tables publishes the changes of one.
+pub fn includes(tables: &[(String, Option<String>)], name: &TableName) -> bool {
+    let matches = |(database, table): &(String, Option<String>)| {
+        *database == name.database && table.as_ref().is_none_or(|it| *it == name.name)
+    };
+    tables.is_empty() || tables.iter().any(matches)
 }
 
 impl Changefeeds {
@@ -136,26 +145,32 @@ impl Changefeeds {
                 return Err(Error::new(1236, message));
             }
         };
-        if self.list().await?.len() >= CHANGEFEEDS_MAX {
+        self.prepare_topic(topic).await?;
+        let progress = publisher::Progress::at(first);
+        let (id, restores) = (self.db.random(), Identity::load(&self.store).await?.restores());
+        let feed = Changefeed { topic: topic.into(), tables, error: None, id, progress, restores };
+        let row = Write::set(crate::encode(&feed));
+        match self.db.compare_and_set(&BUCKET, topic, Version::ABSENT, row).await {
+            Err(db::Error::Conflict) => return Err(exists(topic)),
+            result => result.map_err(database_error)?,
+        };
+        self.duty.announce().await;
+        Ok(())
+    }
+
+    /// Checks that there is room for a changefeed on a topic, and creates the topic if need be.
+    async fn prepare_topic(&self, topic: &str) -> Result<Arc<Topic>> {
+        let feeds = self.list().await?;
+        if feeds.iter().any(|feed| feed.topic == topic) {
+            return Err(exists(topic));
+        } else if feeds.len() >= CHANGEFEEDS_MAX {
             let message = format!("A cluster can have at most {CHANGEFEEDS_MAX} changefeeds");
             return Err(Error::new(1210, message));
         }
         // This replaces what the node has cached of a topic that was just deleted.
         drop(self.topics.catalog().get(topic).await);
         let created = self.topics.catalog().get_or_create(topic, 1, topics::Config::default());
-        created.await.map_err(topic_error)?;
-        let progress = publisher::Progress::at(first);
-        let (id, restores) = (self.db.random(), Identity::load(&self.store).await?.restores());
-        let feed = Changefeed { topic: topic.into(), tables, error: None, id, progress, restores };
-        let row = Write::set(crate::encode(&feed));
-        match self.db.compare_and_set(&BUCKET, topic, Version::ABSENT, row).await {
-            Err(db::Error::Conflict) => {
-                return Err(Error::new(1050, format!("Changefeed '{topic}' already exists")));
-            }
-            result => result.map_err(database_error)?,
-        };
-        self.duty.announce().await;
-        Ok(())
+        created.await.map_err(topic_error)
     }
 
     /// Removes a changefeed, and returns whether it existed. Its topic stays.
@@ -206,6 +221,10 @@ impl Changefeeds {
             self.broken.set(feeds.iter().filter(|it| it.error.is_some()).count() as u64);
         }
     }
+}
+
+fn exists(topic: &str) -> Error {
+    Error::new(1050, format!("Changefeed '{topic}' already exists"))
 }
 
 fn topic_error(error: topics::Error) -> Error {

@@ -21,7 +21,7 @@ use topics::records::{Batch, Compression, Producer};
 use topics::{Record, Topic};
 
 /// A round takes records up to this size, and at least one.
-const ROUND_BYTES: usize = 512 << 10;
+pub const ROUND_BYTES: usize = 512 << 10;
 /// Kafka's sequence numbers wrap around after this one.
 const SEQUENCE_MAX: u32 = i32::MAX as u32;
 
@@ -50,6 +50,12 @@ impl Progress {
     pub fn at(transaction: u64) -> Progress {
         let start = Place { transaction, record: 0 };
         Progress { done: start, until: start, ..Progress::default() }
+    }
+
+    /// Goes on as a producer that the topic does not know yet.
+    pub fn renew_producer(&mut self, feeds: &Changefeeds, topic: &Topic) {
+        self.producer = 1 << 62 | (feeds.db.random() >> 2) as i64;
+        (self.topic, self.sequences) = (describe(topic), BTreeMap::new());
     }
 }
 
@@ -88,10 +94,9 @@ impl Publisher<'_> {
         loop {
             let topic = feeds.topics.catalog().cached(&feed.topic).await.map_err(topic_error)?;
             let mut next = self.feed.progress.clone();
-            if !self.append(&topic, records, &mut next.sequences).await? {
+            if !append(feeds, &self.feed.progress, &topic, records, &mut next.sequences).await? {
                 // The topic was created again or restored, and has forgotten the producer.
-                next.producer = 1 << 62 | (feeds.db.random() >> 2) as i64;
-                (next.topic, next.sequences) = (describe(&topic), BTreeMap::new());
+                next.renew_producer(feeds, &topic);
                 return self.continue_with(next, identity).await;
             }
             records = reader.read_some(ROUND_BYTES, POLL).await?;
@@ -107,48 +112,6 @@ impl Publisher<'_> {
         Box::pin(self.publish(identity)).await
     }
 
-    /// Appends the stored round, and advances `sequences`. Returns false if that needs a new
-    /// producer. A publisher that was replaced gets false too, and then fails to store one.
-    async fn append(
-        &self,
-        topic: &Arc<Topic>,
-        records: Vec<Record>,
-        sequences: &mut BTreeMap<u32, u32>,
-    ) -> Result<bool> {
-        let Progress { producer, topic: (id, partitions), .. } = &self.feed.progress;
-        if *id != describe(topic).0 {
-            return Ok(false);
-        }
-        let (mut spread, mut batches) = (Topic::clone(topic), Batches::new());
-        spread.partitions = *partitions;
-        for mut record in records {
-            // It must lie between the earlier and the later changes of every key.
-            if is_truncation(&record) {
-                // Only a compacted topic needs a key.
-                record.key.take_if(|_| !topic.config.is_compacted());
-                (0..*partitions).for_each(|at| batches.entry(at).or_default().push(record.clone()));
-                continue;
-            }
-            // The records of tables without a key stay in order, in the first partition.
-            let partition = record.key.as_ref().map_or(0, |key| spread.partition_of(key));
-            batches.entry(partition).or_default().push(record);
-        }
-        let appends = batches.iter().map(|(index, records)| {
-            let next = sequences.entry(*index).or_default();
-            let producer = Producer { id: *producer, epoch: 0, sequence: *next as i32 };
-            *next = (*next + records.len() as u32) & SEQUENCE_MAX;
-            let batch = Batch::encode(records, Compression::None).produced_by(producer, false);
-            async move { self.feeds.topics.partition(topic, *index)?.append(batch, None).await }
-        });
-        for result in join_all(Vec::from_iter(appends)).await {
-            match result {
-                Err(topics::Error::Rejected(Rejection::OutOfSequence { .. })) => return Ok(false),
-                result => result.map_err(topic_error)?,
-            };
-        }
-        Ok(true)
-    }
-
     async fn store(&mut self, feed: Changefeed) -> Result<()> {
         if feed != self.feed {
             let (db, row) = (&self.feeds.db, Write::set(crate::encode(&feed)));
@@ -160,6 +123,49 @@ impl Publisher<'_> {
         }
         Ok(())
     }
+}
+
+/// Appends a round, and advances `sequences`. Returns false if that needs a new
+/// producer. A publisher that was replaced gets false too, and then fails to store one.
+pub async fn append(
+    feeds: &Changefeeds,
+    progress: &Progress,
+    topic: &Arc<Topic>,
+    records: Vec<Record>,
+    sequences: &mut BTreeMap<u32, u32>,
+) -> Result<bool> {
+    let Progress { producer, topic: (id, partitions), .. } = progress;
+    if *id != describe(topic).0 {
+        return Ok(false);
+    }
+    let (mut spread, mut batches) = (Topic::clone(topic), Batches::new());
+    spread.partitions = *partitions;
+    for mut record in records {
+        // It must lie between the earlier and the later changes of every key.
+        if is_truncation(&record) {
+            // Only a compacted topic needs a key.
+            record.key.take_if(|_| !topic.config.is_compacted());
+            (0..*partitions).for_each(|at| batches.entry(at).or_default().push(record.clone()));
+            continue;
+        }
+        // The records of tables without a key stay in order, in the first partition.
+        let partition = record.key.as_ref().map_or(0, |key| spread.partition_of(key));
+        batches.entry(partition).or_default().push(record);
+    }
+    let appends = batches.iter().map(|(index, records)| {
+        let next = sequences.entry(*index).or_default();
+        let producer = Producer { id: *producer, epoch: 0, sequence: *next as i32 };
+        *next = (*next + records.len() as u32) & SEQUENCE_MAX;
+        let batch = Batch::encode(records, Compression::None).produced_by(producer, false);
+        async move { feeds.topics.partition(topic, *index)?.append(batch, None).await }
+    });
+    for result in join_all(Vec::from_iter(appends)).await {
+        match result {
+            Err(topics::Error::Rejected(Rejection::OutOfSequence { .. })) => return Ok(false),
+            result => result.map_err(topic_error)?,
+        };
+    }
+    Ok(true)
 }
 
 fn describe(topic: &Topic) -> (String, u32) {

@@ -1,7 +1,9 @@
 //! Turns the events of a transaction into what the applier has to do.
 
 use super::facts::Facts;
+use super::filter::Filter;
 use super::relay::{Gtid, Relayed};
+use super::subject::Subject;
 use crate::binlog::event::{self, Event};
 use crate::binlog::query::{Query, Setting};
 use crate::binlog::statement::Statement;
@@ -24,6 +26,10 @@ pub enum Action<R> {
     Savepoint(Vec<u8>),
     /// An empty name stands for the start of the transaction.
     RollbackTo(Vec<u8>),
+    /// Keeps the events of the XA transaction with this id until its outcome is known.
+    Prepare(String, Vec<Event>),
+    /// Removes them.
+    Forget(String),
 }
 
 pub type Encoded = (Arc<TableMap>, Rows);
@@ -38,7 +44,7 @@ pub fn definition(relayed: &Relayed, event: &Event, facts: &Facts) -> Result<Opt
     if let Some(create) = query.text.strip_suffix(b" START TRANSACTION") {
         query.text = query.text.slice_ref(create);
     }
-    if control(&query.text).is_some() || changes_rows(&query) {
+    if control(&query.text).is_some() || changes_rows(&query) || query.text.starts_with(b"XA ") {
         return Ok(None);
     }
     facts.resolve_temporary(&mut query);
@@ -47,7 +53,12 @@ pub fn definition(relayed: &Relayed, event: &Event, facts: &Facts) -> Result<Opt
 }
 
 /// The actions of events that change no definition.
-pub fn read(relayed: &Relayed, events: &[Event], facts: &Facts) -> Result<Vec<Action<Encoded>>> {
+pub fn read(
+    relayed: &Relayed,
+    events: &[Event],
+    facts: &Facts,
+    filter: &Filter,
+) -> Result<Vec<Action<Encoded>>> {
     let (mut maps, mut actions, mut context) = (BTreeMap::new(), Vec::new(), Vec::new());
     for event in events {
         match event.kind {
@@ -60,7 +71,9 @@ pub fn read(relayed: &Relayed, events: &[Event], facts: &Facts) -> Result<Vec<Ac
                 if !rows.is_empty() {
                     let no_map = || Error::new(1610, "a row event has no table map");
                     let map = maps.get(&rows.table_id).ok_or_else(no_map)?;
-                    if !SYSTEM_DATABASES.contains(&map.name.database.as_str()) {
+                    if !SYSTEM_DATABASES.contains(&map.name.database.as_str())
+                        && filter.has_table(&map.name)
+                    {
                         actions.push(Action::Rows((Arc::clone(map), rows)));
                     }
                 }
@@ -74,8 +87,14 @@ pub fn read(relayed: &Relayed, events: &[Event], facts: &Facts) -> Result<Vec<Ac
                     }
                     actions.push(action);
                     continue;
+                } else if query.text.starts_with(b"XA START ") || query.text.starts_with(b"XA END ")
+                {
+                    continue;
                 } else if !changes_rows(&query) {
                     return Err(unsupported(event));
+                } else if is_filtered(&query, facts, filter)? {
+                    context.clear();
+                    continue;
                 }
                 facts.resolve_zone(&mut query)?;
                 facts.add_settings(&mut query);
@@ -86,6 +105,16 @@ pub fn read(relayed: &Relayed, events: &[Event], facts: &Facts) -> Result<Vec<Ac
         }
     }
     Ok(actions)
+}
+
+/// Whether a statement changes only a table that the filter leaves out.
+fn is_filtered(query: &Query, facts: &Facts, filter: &Filter) -> Result<bool> {
+    match (!filter.is_empty()).then(|| Subject::of(query)) {
+        Some(Subject::Rows(table)) if !filter.has_table(&table) => {
+            facts.check_confined(query, Some(&table)).map(|()| true)
+        }
+        _ => Ok(false),
+    }
 }
 
 /// Marks the statements after a savepoint.
@@ -131,13 +160,13 @@ fn control(statement: &[u8]) -> Option<Action<Encoded>> {
 fn unsupported(event: &Event) -> Error {
     let what = match event.kind {
         event::QUERY => "this statement inside a transaction; set binlog_format=ROW on the source",
-        13 => "statement events with RAND(); set binlog_format=ROW on the source",
+        event::RAND => "statement events with RAND(); set binlog_format=ROW on the source",
         17 | 18 => "LOAD DATA as a statement event; set binlog_format=ROW on the source",
         26 => "an incident event; the source has lost changes, so copy its data again",
-        event::XA_PREPARE => "replicated XA transactions",
-        39 => "partial JSON updates; set binlog_row_value_options='' on the source",
-        event::TRANSACTION_PAYLOAD | 165..=171 => {
-            "compressed events; turn compression off on the source"
+        event::TRANSACTION_PAYLOAD
+        | event::MARIADB_COMPRESSED_FIRST..=event::MARIADB_COMPRESSED_LAST => {
+            "compressed events that an earlier version has received; run STOP REPLICA, CHANGE \
+             REPLICATION SOURCE TO and START REPLICA to receive them again"
         }
         other => return Error::unsupported(format!("binlog events of type {other}")),
     };

@@ -9,14 +9,18 @@
 
 use super::actions::{self, Action};
 use super::facts::Facts;
+use super::filter::Filter;
 use super::relay::{self, Gtid, Relayed};
 use super::state::{Applied, Config};
+use super::subject::Subject;
 use super::triggers::Triggers;
-use super::{Replica, is_transient};
+use super::verifier::Verifier;
+use super::xa::{self, Phase};
+use super::{Replica, database_error, is_transient};
 use crate::binlog::event::Event;
 use crate::binlog::query::Query;
 use crate::binlog::statement::Statement;
-use crate::binlog::table::RowChange;
+use crate::binlog::table::{Gaps, RowChange};
 use crate::source::Origin;
 use futures_util::future::BoxFuture;
 use sql_query::schema::{Table, TableName};
@@ -31,6 +35,8 @@ use std::time::Duration;
 const BATCH_BYTES: usize = 256 << 10;
 /// How often the applier looks for segments that another node may have written.
 const POLL: Duration = Duration::from_secs(1);
+/// How often it looks whether a hold has ended.
+const HOLD_POLL: Duration = Duration::from_millis(20);
 /// The most segments that are read at once.
 const SEGMENTS_MAX: usize = 64;
 
@@ -69,6 +75,12 @@ pub trait Session: Send {
     /// transaction that gives it its effect.
     fn define<'a>(&'a mut self, query: &'a Query, claim: Claim) -> BoxFuture<'a, Result<()>>;
 
+    /// Fails if a table that passes the filter has a foreign key to one that does not.
+    fn check_filter<'a>(&'a mut self, filter: &'a Filter) -> BoxFuture<'a, Result<()>>;
+
+    /// Whether `read_only` is off.
+    fn is_writable(&mut self) -> BoxFuture<'_, Result<bool>>;
+
     /// Turns `read_only` off.
     fn make_writable(&mut self) -> BoxFuture<'_, Result<()>>;
 }
@@ -79,6 +91,8 @@ pub struct Changes {
     pub table: Arc<Table>,
     /// The changes, in order.
     pub rows: Vec<RowChange>,
+    /// What they lack.
+    pub gaps: Gaps,
     /// `foreign_key_checks`.
     pub foreign_key_checks: bool,
     /// Whether the source's table has an engine without transactions, such as MyISAM.
@@ -118,6 +132,9 @@ pub struct Applier<'a> {
     tables: BTreeMap<TableName, Arc<Table>>,
     /// As of the current batch.
     facts: Facts,
+    /// The XA transactions that the current batch prepares, or with `None` ends.
+    prepared: BTreeMap<String, Option<Vec<Event>>>,
+    verifier: Verifier,
 }
 
 /// Consecutive segments of the relay log.
@@ -149,7 +166,8 @@ impl Window {
 
 impl<'a> Applier<'a> {
     pub fn new(replica: &'a Replica, config: &'a Config, session: Box<dyn Session>) -> Applier<'a> {
-        Applier { replica, config, session, tables: BTreeMap::new(), facts: Facts::default() }
+        let (tables, facts, prepared, verifier) = Default::default();
+        Applier { replica, config, session, tables, facts, prepared, verifier }
     }
 
     /// Runs until something fails.
@@ -157,6 +175,7 @@ impl<'a> Applier<'a> {
         let (db, epoch) = (&self.replica.db, self.config.epoch);
         let (mut deleted_at, mut has_garbage, mut count) = (db.now(), true, 1);
         let mut applied = Applied::read(&self.begin(), View::Newest).await?.within(self.config);
+        self.session.check_filter(self.config.filter()).await?;
         loop {
             let number = applied.segment;
             if has_garbage && db.now() >= deleted_at + POLL {
@@ -185,17 +204,31 @@ impl<'a> Applier<'a> {
         // STOP REPLICA changes the configuration first, and then waits for this lock.
         let config = self.replica.config().await?;
         let config = config.filter(|config| config.applier.run == self.config.applier.run);
-        self.facts = config.ok_or_else(Error::deadlock)?.facts;
+        let Config { facts, mut hold, .. } = config.ok_or_else(Error::deadlock)?;
+        if hold.is_some() {
+            let now = self.replica.db.time().await.map_err(database_error)?;
+            hold.take_if(|it| it.has_expired(now));
+        }
+        self.facts = facts;
         self.tables.clear();
+        self.prepared.clear();
         let (mut applied, mut origin, mut bytes) = (stored.clone().within(self.config), None, 0);
         let (mut batch, mut is_first) = (Vec::new(), true);
         while let Some(segment) = window.segment(&applied).filter(|_| bytes < BATCH_BYTES) {
             let relayed = &segment[applied.transaction];
+            if hold.as_ref().is_some_and(|it| it.keeps_back(relayed)) {
+                if !is_first {
+                    break;
+                }
+                txn.rollback().await;
+                self.replica.db.sleep(HOLD_POLL).await;
+                return Ok(applied);
+            }
             let events = remaining_events(relayed, &mut applied);
             if !events.is_empty() {
                 let Some(joined) = join(origin, relayed) else { break };
                 let decoded = match actions::definition(relayed, &events[0], &self.facts) {
-                    Ok(None) => self.decode(&txn, relayed, events).await,
+                    Ok(None) => self.decode(&txn, (relayed, applied.segment), events).await,
                     Ok(Some(_)) if !is_first => break,
                     Ok(Some(query)) => {
                         txn.rollback().await;
@@ -204,7 +237,7 @@ impl<'a> Applier<'a> {
                             finish(&mut applied, segment);
                         }
                         let claim = Claim { before: stored, after: applied, origin: joined };
-                        return self.define(&query, claim).await.map_err(|it| explain(relayed, it));
+                        return self.define(query, claim).await.map_err(|it| explain(relayed, it));
                     }
                     Err(error) => Err(error),
                 };
@@ -224,14 +257,38 @@ impl<'a> Applier<'a> {
         txn.commit().await.map(|_| applied).map_err(store_error)
     }
 
+    /// `segment` is the number of the one that has the transaction.
     async fn decode(
         &mut self,
         txn: &Transaction,
-        relayed: &Relayed,
+        (relayed, segment): (&Relayed, u64),
         events: &[Event],
     ) -> Result<Vec<Action<Changes>>> {
-        let mut decoded = Vec::new();
-        for action in actions::read(relayed, events, &self.facts)? {
+        let (kept, mut decoded);
+        let events = match Phase::of(events)? {
+            Phase::Only(events) => {
+                decoded = Vec::new();
+                events
+            }
+            Phase::Prepare(id, events) => {
+                self.prepared.insert(id.clone(), Some(events.to_vec()));
+                return Ok(vec![Action::Prepare(id, events.to_vec())]);
+            }
+            Phase::Rollback(id) => {
+                self.prepared.insert(id.clone(), None);
+                return Ok(vec![Action::Forget(id)]);
+            }
+            Phase::Commit(id) => {
+                kept = match self.prepared.insert(id.clone(), None) {
+                    Some(events) => events,
+                    None => xa::load(txn, &id).await?,
+                };
+                let events = kept.as_deref().ok_or_else(|| xa::unknown(&id))?;
+                decoded = vec![Action::Forget(id)];
+                events
+            }
+        };
+        for action in actions::read(relayed, events, &self.facts, self.config.filter())? {
             decoded.push(match action {
                 Action::Rows((map, rows)) => {
                     let (name, foreign_key_checks) = (&map.name, rows.foreign_key_checks);
@@ -242,10 +299,14 @@ impl<'a> Applier<'a> {
                     let table = Arc::clone(&self.tables[name]);
                     let lacks_transactions = rows.lacks_transactions;
                     let is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
-                    let rows = rows.decode(&map, &table).map_err(|it| within(name, it))?;
+                    let place = (relayed, segment);
+                    let known = self.verifier.mismatches(self.replica, &table, place).await?;
+                    let (rows, gaps) =
+                        rows.decode(&map, &table, &known).map_err(|it| within(name, it))?;
                     Action::Rows(Changes {
                         table,
                         rows,
+                        gaps,
                         foreign_key_checks,
                         lacks_transactions,
                         is_mariadb,
@@ -254,6 +315,8 @@ impl<'a> Applier<'a> {
                 Action::Statement(statement) => Action::Statement(statement),
                 Action::Savepoint(name) => Action::Savepoint(name),
                 Action::RollbackTo(name) => Action::RollbackTo(name),
+                Action::Prepare(id, events) => Action::Prepare(id, events),
+                Action::Forget(id) => Action::Forget(id),
             });
         }
         Ok(decoded)
@@ -297,13 +360,39 @@ impl<'a> Applier<'a> {
                     let unknown = || Error::new(1305, "a savepoint does not exist");
                     txn.rollback_to(*savepoints.get(&name[..]).ok_or_else(unknown)?);
                 }
+                Action::Prepare(id, events) => xa::store(txn, id, events).await?,
+                Action::Forget(id) => xa::forget(txn, id).await?,
             }
         }
         Ok(())
     }
 
-    async fn define(&mut self, query: &Query, claim: Claim) -> Result<Applied> {
-        let result = self.session.define(query, claim.clone()).await;
+    /// Runs as much of a definition as concerns this cluster.
+    async fn run_definition(&mut self, query: Query, claim: Claim) -> Result<()> {
+        let (subject, filter) = (Subject::of(&query), self.config.filter());
+        let Some(query) = filter.narrow(query, &subject, &self.facts)? else { return Ok(()) };
+        if let Subject::Program(program) = &subject {
+            self.facts.check_program(program)?;
+            let (verb, kind, TableName { database, name }) =
+                (program.verb, program.kind, &program.name);
+            tracing::warn!(
+                "the SQL source has run {verb} {kind} {database}.{name}; its changes of rows are \
+                 replicated, but it does not exist here and will not run after a promotion"
+            );
+            return Ok(());
+        }
+        self.session.define(&query, claim).await?;
+        self.verifier.note(&subject);
+        Ok(())
+    }
+
+    async fn define(&mut self, query: Query, claim: Claim) -> Result<Applied> {
+        let after = self.claim_definition(query, claim).await?;
+        self.session.check_filter(self.config.filter()).await.map(|()| after)
+    }
+
+    async fn claim_definition(&mut self, query: Query, claim: Claim) -> Result<Applied> {
+        let result = self.run_definition(query, claim.clone()).await;
         let txn = self.begin();
         let stored = Applied::lock(&txn).await?;
         let next = match &result {

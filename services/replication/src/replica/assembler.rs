@@ -1,9 +1,10 @@
 //! Groups the events of a dump into transactions, and follows their positions.
 
 use super::relay::{Gtid, Relayed};
+use super::xa;
 use crate::binlog::event::{self, Event};
 use crate::binlog::query::Query;
-use crate::binlog::{Decoded, text};
+use crate::binlog::{Decoded, compression, text};
 use crate::gtid::{self, Uuid};
 use base::codec::{DecodeError, Reader};
 use bytes::Bytes;
@@ -51,6 +52,10 @@ impl Assembler {
         let mut input = Reader::new(bytes);
         let event = Event::read(&mut input, self.has_checksum)?;
         input.end()?;
+        self.take_event(event)
+    }
+
+    fn take_event(&mut self, event: Event) -> Decoded<Option<Relayed>> {
         let (mut body, end) = (event.reader(), u64::from(event.end));
         match event.kind {
             event::ROTATE => (self.offset, self.file) = (body.u64()?, text(&body.rest())),
@@ -78,6 +83,16 @@ impl Assembler {
                     open.is_irrevocable = flags & MARIADB_TRANSACTIONAL == 0;
                 }
             }
+            event::TRANSACTION_PAYLOAD => {
+                let mut inner = compression::unpack_transaction(&event)?.into_iter();
+                return inner.try_fold(None, |ended, event| match ended {
+                    Some(_) => Err(DecodeError::Invalid("payload: it has several transactions")),
+                    None => self.take_event(event),
+                });
+            }
+            event::MARIADB_COMPRESSED_FIRST..=event::MARIADB_COMPRESSED_LAST => {
+                return self.add(compression::unpack_event(event)?);
+            }
             _ if event.flags & event::IGNORABLE != 0 => {}
             _ => return self.add(event),
         }
@@ -98,9 +113,10 @@ impl Assembler {
         let (keeps, ends) = match (event.kind, query.as_ref().map(|(query, _)| &query.text[..])) {
             (_, Some(b"BEGIN")) => (false, false),
             (event::XID, _) | (_, Some(b"COMMIT")) => (false, true),
-            (event::XA_PREPARE | event::TRANSACTION_PAYLOAD, _) | (_, Some(b"ROLLBACK")) => {
-                (true, true)
-            }
+            (event::XA_PREPARE, _) | (_, Some(b"ROLLBACK")) => (true, true),
+            (_, Some(text)) if xa::outcome(text).is_some() => (true, true),
+            // MariaDB may give a definition the seeds of an earlier statement's RAND().
+            (event::RAND, _) if !open.has_begun => (false, false),
             (_, Some(text)) => (true, !open.has_begun && !text.starts_with(b"XA START")),
             _ => (true, false),
         };

@@ -1,7 +1,7 @@
 //! What the statements of replication do. They work on any node.
 
 use super::state::{self, Applied, BUCKET, CONFIG, Config, RECEIVED, Received};
-use super::{Coordinates, Failure, Replica, Role, Source, database_error, relay};
+use super::{Coordinates, Failure, Replica, Role, Source, database_error, progress, relay};
 use crate::{GtidSet, Identity, Uuid};
 use sql_query::store_error;
 use sql_store::{Isolation, Transaction, View};
@@ -41,6 +41,8 @@ pub struct Status {
     pub lag_seconds: u64,
     /// `sql_replica_skip_counter`.
     pub skip: u64,
+    /// Whether an import has begun, and the replica has been neither started nor reset since.
+    pub is_importing: bool,
 }
 
 impl Roles {
@@ -63,6 +65,7 @@ impl Replica {
         let is_drained = received.as_ref().is_none_or(|it| it.next_segment <= applied.segment);
         let oldest = relay::time_of(&self.db, config.epoch, applied.segment).await?;
         let now = self.db.time().await.map_err(database_error)?.as_secs();
+        let is_importing = progress::Import::read(&self.db).await?.is_some();
         let nothing = || Coordinates { gtids: GtidSet::default(), ..applied.coordinates.clone() };
         let Config { source, source_id, source_uuid, receiver, is_connected, applier, .. } = config;
         Ok(Some(Status {
@@ -77,6 +80,7 @@ impl Replica {
             is_drained,
             lag_seconds: oldest.map_or(0, |time| now.saturating_sub(time.into())),
             skip: applied.skip,
+            is_importing,
         }))
     }
 
@@ -174,6 +178,7 @@ impl Replica {
         let kept =
             Config { source, epoch: epoch + 1, start: (String::new(), 4), ..Config::default() };
         self.update(|config| stopped(config).map(|_| (!all).then(|| kept.clone()))).await?;
+        progress::forget(&self.db).await?;
         relay::delete_before(&self.db, epoch + 1, 0).await
     }
 
@@ -194,6 +199,19 @@ impl Replica {
             self.db.sleep(Duration::from_millis(20)).await;
         };
         self.stop(Roles::BOTH).await.map(|()| Status { received, applied, ..before })
+    }
+
+    /// Ends an import before the replica is started or promoted. It fails if tables lack rows.
+    pub async fn end_import(&self) -> Result<()> {
+        match progress::Import::read(&self.db).await? {
+            None => Ok(()),
+            Some(import) if import.is_complete => progress::forget(&self.db).await,
+            Some(_) => Err(Error::new(
+                1872,
+                "An import is incomplete. Run it again to resume it, or give it up with RESET \
+                 REPLICA ALL",
+            )),
+        }
     }
 
     /// Counts GTIDs of other servers as applied: `SET GLOBAL gtid_purged`.
@@ -254,7 +272,7 @@ impl Replica {
         updated.await
     }
 
-    async fn update(
+    pub(super) async fn update(
         &self,
         change: impl Fn(Option<Config>) -> Result<Option<Config>> + Sync,
     ) -> Result<()> {

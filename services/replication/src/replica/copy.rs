@@ -1,34 +1,40 @@
-//! Copies the source's databases as of one instant, and compares tables with the source's.
+//! Copies the source's tables as of one instant.
+//!
+//! A run that resumes an earlier one keeps the tables that are finished. It lets the replica bring
+//! only these to the instant of a new snapshot, and copies the others from that. If the replica
+//! cannot, for example because the binlog has expired, everything is copied again.
 
 use super::connection::Connection;
 use super::control::{no_source, stopped};
+use super::filter::Filter;
+use super::hold::{Hold, REPLICA_BROKEN};
+use super::inventory::{self, literal, path, quote};
 use super::literals::{Form, write_row};
+use super::plan::{Item, Plan};
+use super::progress::{Entry, Import};
 use super::state::Config;
-use super::{Mark, Replica, Source, coverage, dialect, documents, login};
+use super::{Mark, Replica, Roles, Source, columns, is_transient, snapshot};
 use crate::Identity;
+use crate::binlog::text;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use ring::digest::{Context, SHA256};
 use sql_query::schema::TableName;
-use sql_types::{Collation, Error, Result, SqlMode, Value};
+use sql_query::store_error;
+use sql_store::{Mode, Wait};
+use sql_types::{Error, Result, Value};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// An INSERT takes further rows until it has this size.
 const STATEMENT_BYTES: usize = 256 << 10;
-/// The source may be silent while it waits for its lock or sorts.
-const TIMEOUT: Duration = Duration::from_secs(600);
-/// How long a comparison may block the source's writers, and how often it tries.
-const LOCK_TIME: Duration = Duration::from_secs(1);
-const LOCK_ATTEMPTS: u32 = 5;
-const IS_USERS: &str = "NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')";
-const SNAPSHOT: [&str; 2] = [
-    "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
-    "START TRANSACTION WITH CONSISTENT SNAPSHOT",
-];
-/// Both sides read and write values under these settings.
-const SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', foreign_key_checks = 0, \
-    sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', group_concat_max_len = 1073741824, \
-    sql_select_limit = 18446744073709551615";
+/// How often a snapshot is taken if definitions change meanwhile.
+const ATTEMPTS: u32 = 5;
+/// The named lock of the one copy that may run, and how long another waits for it.
+const OWNER_LOCK: &[u8] = b"import\0";
+const OWNER_WAIT: Wait = Wait::For(Duration::from_secs(30 * 86_400));
+
+/// Takes a row as the text protocol has it.
+pub type RowVisitor<'a> = &'a mut (dyn FnMut(&[Option<Bytes>]) + Send);
 
 /// A session of this cluster.
 pub trait Target: Send {
@@ -42,321 +48,282 @@ pub trait Target: Send {
         statement: &'a [u8],
         parameters: &'a [Value],
     ) -> BoxFuture<'a, Result<()>>;
-    /// Runs a query, and digests its rows as the text protocol has them.
-    fn digest<'a>(&'a mut self, query: &'a str) -> BoxFuture<'a, Result<Digest>>;
+    /// Runs a query.
+    fn read<'a>(&'a mut self, query: &'a str, visit: RowVisitor<'a>) -> BoxFuture<'a, Result<()>>;
+    /// Checks a definition without running it. Returns the parents of its foreign keys.
+    fn inspect(&mut self, database: &str, definition: &[u8]) -> Result<Vec<TableName>>;
     /// Shows how far the work is.
     fn report(&self, progress: String);
 }
 
-/// A summary of rows that does not depend on their order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Digest {
-    /// How many there are.
-    pub rows: u64,
-    sum: u128,
-}
-
-/// One table on both sides.
-pub struct Comparison {
+/// What has become of a table.
+pub struct Copied {
     /// Its quoted name.
     pub table: String,
-    /// On the source.
-    pub theirs: Digest,
-    /// Here, or why it cannot be read.
-    pub ours: Result<Digest>,
+    /// The number of its rows, or why it is left out.
+    pub rows: std::result::Result<u64, String>,
 }
 
 /// A connection to the replica's source.
 pub struct Copier<'a> {
-    replica: &'a Replica,
-    source: Source,
-    connection: Connection,
+    pub(super) replica: &'a Replica,
+    pub(super) source: Source,
+    pub(super) connection: Connection,
 }
 
-/// A table or a view of the source.
-struct Object {
-    name: TableName,
-    is_view: bool,
-    /// Whether a snapshot covers its rows. It does not with an engine such as MyISAM.
-    has_snapshots: bool,
-    columns: Vec<Column>,
-}
-
-struct Column {
-    /// In quotes.
-    name: String,
-    ty: String,
-    is_virtual: bool,
-    is_ascii: bool,
-}
-
-impl Digest {
-    /// Adds a row.
-    pub fn add(&mut self, row: &[Option<Bytes>]) {
-        let mut hash = Context::new(&SHA256);
-        for value in row {
-            hash.update(&value.as_ref().map_or(u64::MAX, |it| it.len() as u64).to_le_bytes());
-            hash.update(value.as_deref().unwrap_or_default());
-        }
-        let first = *hash.finish().as_ref().first_chunk().expect("it has 32 bytes");
-        (self.rows, self.sum) = (self.rows + 1, self.sum.wrapping_add(u128::from_le_bytes(first)));
-    }
-}
+/// The tables that are finished, with the numbers of their rows.
+type Finished = BTreeMap<TableName, u64>;
 
 impl<'a> Copier<'a> {
     /// Connects to the source that has been configured.
     pub async fn connect(replica: &'a Replica) -> Result<Copier<'a>> {
-        let (source, connection) = connect(replica).await?;
-        Ok(Copier { replica, source, connection })
+        let source = replica.source().await?.ok_or_else(no_source)?;
+        Ok(Copier { replica, connection: inventory::connect(&source).await?, source })
     }
 
-    /// What the source has that a copy leaves out or may change, the privileges without which it
-    /// hides tables, and the settings that keep it from being followed. Each has a kind and a name.
-    pub async fn obstacles(&mut self) -> Result<Vec<Vec<String>>> {
-        let mut found = Vec::new();
-        for (kind, noun) in
-            [("'TRIGGER'", "TRIGGER"), ("ROUTINE_TYPE", "ROUTINE"), ("'EVENT'", "EVENT")]
-        {
-            let query = format!(
-                "SELECT {kind}, CONCAT({noun}_SCHEMA, '.', {noun}_NAME) \
-                 FROM information_schema.{noun}S WHERE {noun}_SCHEMA {IS_USERS}"
-            );
-            found.extend(self.connection.query(&query).await?);
+    /// Copies what passes the filter, and sets the replica's position to the instant of the copy.
+    /// What cannot be created here is left out, and added to the filter.
+    pub async fn copy(&mut self, target: &mut dyn Target, own: Identity) -> Result<Vec<Copied>> {
+        let (db, session) = (&self.replica.db, self.replica.store.session());
+        target.report("waiting for an earlier import to end".into());
+        let owner = session.lock_name(OWNER_LOCK, Mode::Exclusive, OWNER_WAIT).await;
+        let owner = owner.map_err(store_error)?;
+        if self.replica.config().await?.is_some_and(|config| config.import_filter.is_some()) {
+            self.replica.stop(Roles::BOTH).await?;
         }
-        for (name, needed) in [("log_bin", "1"), ("binlog_row_image", "FULL")] {
-            let [value] = self.connection.first_row(&format!("SELECT @@global.{name}")).await?;
-            if value != needed {
-                found.push(vec!["SETTING".into(), format!("{name} is {value}, not {needed}")]);
-            }
-        }
-        // With MIXED, the source logs rows for the statements that are not deterministic.
-        if self.connection.first_row("SELECT @@global.binlog_format").await? == ["STATEMENT"] {
-            let problem = "binlog_format is STATEMENT, not ROW or MIXED";
-            found.push(vec!["SETTING".into(), problem.into()]);
-        }
-        if coverage::has_unlogged_changes(&mut self.connection).await? {
-            found.push(vec!["SETTING".into(), coverage::UNLOGGED_CHANGES.into()]);
-        }
-        let databases = self.databases().await?;
-        for name in coverage::unlogged_databases(&mut self.connection, databases).await? {
-            let problem =
-                format!("binlog-do-db or binlog-ignore-db keeps {name} out of its binlog");
-            found.push(vec!["SETTING".into(), problem]);
-        }
-        let unsure = coverage::unsure_columns(&mut self.connection, IS_USERS).await?;
-        found.extend(unsure.into_iter().map(|name| vec!["COLUMN".into(), name]));
-        if coverage::may_hide_tables(&mut self.connection).await? {
-            found.push(vec!["PRIVILEGE".into(), "SELECT ON *.*".into()]);
-        }
-        Ok(found)
-    }
-
-    /// Copies all databases, none of which may exist here, and sets the replica's position to the
-    /// instant of the copy. Returns each table with the number of its rows.
-    pub async fn copy(
-        &mut self,
-        target: &mut dyn Target,
-        own: Identity,
-    ) -> Result<Vec<(String, u64)>> {
-        stopped(self.replica.config().await?)?;
-        let position = self.begin_snapshot().await?;
-        // Tables without snapshots are copied first, while the source's writers still wait.
-        let unversioned = format!(
-            "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA {IS_USERS} \
-             AND TABLE_TYPE <> 'VIEW' AND ENGINE <> 'InnoDB' LIMIT 1"
-        );
-        let mut is_locked = !self.connection.query(&unversioned).await?.is_empty();
-        if !is_locked {
-            self.connection.query("UNLOCK TABLES").await?;
-        }
-        let (mut views, mut tables): (Vec<_>, Vec<_>) =
-            self.objects().await?.into_iter().partition(|it| it.is_view);
-        tables.sort_by_key(|table| table.has_snapshots);
-        target.execute(SETTINGS.as_bytes()).await?;
-        for name in self.databases().await? {
-            let [_, create] = self
-                .connection
-                .first_row(&format!("SHOW CREATE DATABASE {}", quote(&name)))
-                .await?;
-            let create = self.spell_out(&create)?;
-            target.execute(&create).await.map_err(|error| within(&name, error))?;
-        }
-        // All definitions come first, so that one that is not supported shows early.
-        for table in &tables {
-            self.create(table, target).await?;
-        }
-        // A view can be created only after those that it uses.
-        while !views.is_empty() {
-            let (count, mut failure) = (views.len(), Ok(()));
-            for view in std::mem::take(&mut views) {
-                if let Err(error) = self.create(&view, target).await {
-                    failure = Err(error);
-                    views.push(view);
-                }
-            }
-            if views.len() == count {
-                failure?;
-            }
-        }
-        let mut counts = Vec::new();
-        for table in &tables {
-            if table.has_snapshots && std::mem::take(&mut is_locked) {
+        self.source = stopped(self.replica.config().await?)?.ok_or_else(no_source)?.source;
+        let mut import = self.earlier_import().await?;
+        let (mut plan, mut finished, mark) = self.begin(target, &mut import).await?;
+        self.continue_from(mark, own).await?;
+        self.create_all(target, &mut plan, &finished).await?;
+        for table in plan.tables() {
+            let name = &table.object.name;
+            if finished.contains_key(name) {
+                continue;
+            } else if table.object.has_snapshots {
                 self.connection.query("UNLOCK TABLES").await?;
             }
-            let count = self.copy_rows(table, target).await;
-            counts.push((table.path(), count.map_err(|error| within(&table.path(), error))?));
-        }
-        self.continue_from(position, own).await.map(|()| counts)
-    }
-
-    /// Compares each table of the source with ours. While the replica runs, both are read at
-    /// the same position of the binlog, so the source may be written meanwhile.
-    pub async fn compare(&mut self, target: &mut dyn Target) -> Result<Vec<Comparison>> {
-        target.execute(SETTINGS.as_bytes()).await?;
-        let is_running = |it: Config| it.receiver.run.is_some() && it.applier.run.is_some();
-        if self.replica.config().await?.is_some_and(is_running) {
-            self.begin_both_snapshots(target).await?;
-        }
-        let mut comparisons = Vec::new();
-        for table in self.objects().await?.iter().filter(|object| !object.is_view) {
-            target.report(format!("comparing {}", table.path()));
-            // The text of a document does not show the types of its values.
-            let has_json_table = !self.connection.server_version.starts_with("5.");
-            let documents = table.columns.iter().filter(|it| it.ty == "json" && has_json_table);
-            let types = documents.map(|it| documents::types_of(&it.name));
-            let query = table.select(table.columns.iter().map(Column::exact).chain(types));
-            let mut theirs = Digest::default();
-            self.connection.begin_query(&query).await?;
-            while let Some(row) = self.connection.next_row().await? {
-                theirs.add(&row);
+            let count =
+                self.copy_rows(table, target).await.map_err(|it| within(&path(name), it))?;
+            self.connection.query(snapshot::RELEASE_TABLES).await?;
+            if !owner.is_held().await.map_err(store_error)? {
+                return Err(Error::new(1213, "The import has lost its lock; run it again"));
             }
-            comparisons.push(Comparison {
-                table: table.path(),
-                theirs,
-                ours: target.digest(&query).await,
-            });
+            Entry::write(db, name, Some(count)).await?;
+            finished.insert(name.clone(), count);
         }
-        Ok(comparisons)
+        self.connection.query("UNLOCK TABLES").await?;
+        let copied = self.finish(plan, &finished).await?;
+        Import { is_complete: true, ..import }.write(db).await.map(|()| copied)
     }
 
-    /// Blocks the source's writers until the replica has caught up, which it nearly has by then.
-    async fn begin_both_snapshots(&mut self, target: &mut dyn Target) -> Result<()> {
-        let (replica, connection) = (self.replica, &mut self.connection);
-        for _ in 0..LOCK_ATTEMPTS {
-            target.report("waiting for the replica to catch up".into());
-            if !replica.reach(&Mark::read(connection).await?, TIMEOUT).await? {
+    /// The databases of a plan that exist here, and that the import has not created.
+    pub(super) async fn taken_databases(
+        target: &mut dyn Target,
+        plan: &Plan,
+        import: &Import,
+    ) -> Result<Vec<String>> {
+        let mut names = texts(target, &inventory::databases_query()).await?.concat();
+        names.retain(|name| {
+            !import.databases.contains(name) && plan.databases.iter().any(|it| it.0 == *name)
+        });
+        Ok(names)
+    }
+
+    async fn earlier_import(&mut self) -> Result<Import> {
+        let [id] = self.connection.first_row("SELECT @@server_id").await?;
+        let source = (self.source.host.clone(), self.source.port, id);
+        match Import::read(&self.replica.db).await? {
+            Some(import) if import.source == source => Ok(Import { is_complete: false, ..import }),
+            Some(Import { source: (host, port, _), is_complete: false, .. }) => {
+                let message = format!(
+                    "An import from another server, at {host}:{port}, is incomplete. Give it up \
+                     with RESET REPLICA ALL"
+                );
+                Err(Error::new(1872, message))
+            }
+            _ => {
+                super::progress::forget(&self.replica.db).await?;
+                Ok(Import { source, ..Import::default() })
+            }
+        }
+    }
+
+    /// Begins the snapshot, with the finished tables at its position. If a table without snapshots
+    /// is to be copied, the source's writers stay blocked.
+    async fn begin(
+        &mut self,
+        target: &mut dyn Target,
+        import: &mut Import,
+    ) -> Result<(Plan, Finished, Option<Mark>)> {
+        let (db, filter) = (&self.replica.db, &self.source.filter.clone());
+        let mut may_resume = self.connection.first_row("SELECT @@global.log_bin").await? == ["1"];
+        for _ in 0..ATTEMPTS {
+            let plan = Plan::make(&mut self.connection, target, filter).await?;
+            if let Some(name) = Copier::taken_databases(target, &plan, import).await?.first() {
+                return Err(within(name, Error::new(1007, "the database exists here already")));
+            }
+            import.databases.extend(plan.databases.iter().map(|it| it.0.clone()));
+            import.write(db).await?;
+            let finished = self.keep_finished(target, &plan, may_resume).await?;
+            let must_lock = plan
+                .tables()
+                .any(|it| !it.object.has_snapshots && !finished.contains_key(&it.object.name));
+            target.report("waiting for a snapshot of the source".into());
+            let begun = match finished.is_empty() {
+                true => snapshot::begin(db, &mut self.connection, must_lock).await,
+                false => self.bring_up_to_date(&finished, must_lock).await.map(Some),
+            };
+            match begun {
+                Ok(mark) if plan.is_current(&mut self.connection, filter).await? => {
+                    return Ok((plan, finished, mark));
+                }
+                Ok(_) => {}
+                Err(error) if error.code == REPLICA_BROKEN => {
+                    tracing::warn!("an import copies all tables again. {}", error.message);
+                    may_resume = false;
+                }
+                Err(error) => return Err(error),
+            }
+            self.connection.query("UNLOCK TABLES").await?;
+            self.connection.query("COMMIT").await?;
+        }
+        Err(Error::new(1412, "The source's definitions keep changing; try again later"))
+    }
+
+    /// Drops what an earlier run has created, except for finished tables whose parents are too.
+    async fn keep_finished(
+        &mut self,
+        target: &mut dyn Target,
+        plan: &Plan,
+        may_resume: bool,
+    ) -> Result<Finished> {
+        let db = &self.replica.db;
+        let here = texts(target, &inventory::objects_query()).await?;
+        let here = inventory::read_objects(here, &Filter::default()).into_iter();
+        let here = BTreeMap::from_iter(here.map(|it| (it.name, it.is_view)));
+        let entries = Entry::all(db).await?;
+        let done = entries.iter().filter(|it| may_resume && here.contains_key(&it.name));
+        let mut finished =
+            Finished::from_iter(done.filter_map(|it| Some((it.name.clone(), it.rows?))));
+        let parents = BTreeMap::from_iter(plan.tables().map(|it| (&it.object.name, &it.parents)));
+        loop {
+            let before = finished.clone();
+            finished.retain(|name, _| {
+                parents.get(name).is_some_and(|all| all.iter().all(|it| before.contains_key(it)))
+            });
+            if finished.len() == before.len() {
                 break;
             }
-            connection.query("FLUSH TABLES WITH READ LOCK").await?;
-            let is_level = replica.reach(&Mark::read(connection).await?, LOCK_TIME).await?;
-            for statement in SNAPSHOT.iter().filter(|_| is_level) {
-                connection.query(statement).await?;
-                target.execute(statement.as_bytes()).await?;
-            }
-            connection.query("UNLOCK TABLES").await?;
-            if is_level {
-                return Ok(());
-            }
         }
-        Err(Error::new(1205, "The replica is too far behind to be compared with its source"))
+        for Entry { name, .. } in entries.iter().filter(|it| !finished.contains_key(&it.name)) {
+            if let Some(is_view) = here.get(name) {
+                let kind = if *is_view { "VIEW" } else { "TABLE" };
+                target.execute(format!("DROP {kind} {}", path(name)).as_bytes()).await?;
+            }
+            Entry::delete(db, name).await?;
+        }
+        Ok(finished)
     }
 
-    /// Returns the snapshot's file, position and GTIDs, if the source has a binlog. It then leaves
-    /// the source's writers blocked.
-    async fn begin_snapshot(&mut self) -> Result<Option<[String; 3]>> {
+    async fn bring_up_to_date(&mut self, finished: &Finished, must_lock: bool) -> Result<Mark> {
+        let replica = self.replica;
+        let filter = Filter { tables: finished.keys().cloned().collect(), ..Filter::default() };
+        replica.change_source(self.source.clone(), None, None).await?;
+        let narrow = |it: Config| Config { import_filter: Some(filter.clone()), ..it };
+        replica.update(|config| Ok(config.map(narrow))).await?;
+        replica.start(Roles::BOTH).await?;
+        let held = Hold::at_snapshot(replica, &mut self.connection, must_lock).await;
+        replica.stop(Roles::BOTH).await?;
+        let (hold, mark) = held?;
+        hold.release(replica).await.map(|()| mark)
+    }
+
+    async fn continue_from(&mut self, mark: Option<Mark>, own: Identity) -> Result<()> {
+        let Some(Mark { file, offset, gtids }) = mark else { return Ok(()) };
         let connection = &mut self.connection;
-        let has_binlog = connection.first_row("SELECT @@global.log_bin").await? == ["1"];
-        if has_binlog {
-            connection.query("FLUSH TABLES WITH READ LOCK").await?;
-        }
-        for statement in SNAPSHOT {
-            connection.query(statement).await?;
-        }
-        if !has_binlog {
-            return Ok(None);
-        }
-        let Mark { file, offset, .. } = Mark::read(connection).await?;
-        let [gtids] = connection
-            .first_row(match connection.is_mariadb() {
-                true => "SELECT @@global.gtid_binlog_pos",
-                false => "SELECT IF(@@global.gtid_mode = 'ON', @@global.gtid_executed, '')",
-            })
-            .await?;
-        Ok(Some([file, offset.to_string(), gtids]))
-    }
-
-    async fn continue_from(&mut self, position: Option<[String; 3]>, own: Identity) -> Result<()> {
-        let Some([file, offset, gtids]) = position else { return Ok(()) };
-        let source = Source { auto_position: !gtids.is_empty(), ..self.source.clone() };
-        if gtids.is_empty() {
-            return self.replica.change_source(source, Some(file), offset.parse().ok()).await;
-        } else if self.connection.is_mariadb() {
-            self.replica.set_domains(&gtids).await?;
+        self.source.auto_position = if connection.is_mariadb() {
+            let question = format!("SELECT BINLOG_GTID_POS({}, {offset})", literal(&file));
+            let [domains] = connection.first_row(&question).await?;
+            self.replica.set_domains(&domains).await?;
+            !domains.is_empty()
         } else {
-            self.replica.add_gtids(gtids.parse()?, own).await?;
+            let has_gtids = connection.first_row("SELECT @@global.gtid_mode").await? == ["ON"];
+            let has_gtids = has_gtids && gtids != Default::default();
+            if has_gtids {
+                self.replica.add_gtids(gtids, own).await?;
+            }
+            has_gtids
+        };
+        let (file, offset) = (!self.source.auto_position).then_some((file, offset)).unzip();
+        self.replica.change_source(self.source.clone(), file, offset).await
+    }
+
+    async fn create_all(
+        &mut self,
+        target: &mut dyn Target,
+        plan: &mut Plan,
+        finished: &Finished,
+    ) -> Result<()> {
+        let db = &self.replica.db;
+        let here =
+            BTreeSet::from_iter(texts(target, &inventory::databases_query()).await?.concat());
+        for (name, definition) in &plan.databases {
+            let Ok(definition) = definition else { continue };
+            let verb: &[u8] = if here.contains(name) { b"ALTER" } else { b"CREATE" };
+            let statement = [verb, definition.strip_prefix(b"CREATE").unwrap_or_default()].concat();
+            target.execute(&statement).await.map_err(|error| within(name, error))?;
         }
-        self.replica.change_source(source, None, None).await
-    }
-
-    async fn databases(&mut self) -> Result<Vec<String>> {
-        let query = format!(
-            "SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME {IS_USERS}"
-        );
-        Ok(self.connection.query(&query).await?.concat())
-    }
-
-    async fn objects(&mut self) -> Result<Vec<Object>> {
-        let query = format!(
-            "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, ENGINE FROM information_schema.TABLES \
-             WHERE TABLE_SCHEMA {IS_USERS} ORDER BY 1, 2"
-        );
-        let mut objects = Vec::new();
-        let cells = self.connection.query(&query).await?.concat();
-        for [database, name, kind, engine] in cells.as_chunks().0.iter().cloned() {
-            let (is_view, has_snapshots) = (kind == "VIEW", engine == "InnoDB");
-            let name = TableName { database, name };
-            let mut object = Object { name, is_view, has_snapshots, columns: Vec::new() };
-            if !is_view {
-                let query = format!("SHOW FULL COLUMNS FROM {}", object.path());
-                let cells = self.connection.query(&query).await?.concat();
-                for [name, ty, collation, _, _, _, extra, _, _] in cells.as_chunks().0 {
-                    let is_virtual = extra.contains("VIRTUAL GENERATED");
-                    let (name, is_ascii) = (quote(name), collation.starts_with("ascii_"));
-                    object.columns.push(Column { name, ty: ty.clone(), is_virtual, is_ascii });
+        let is_new =
+            |it: &&mut Item| it.problem.is_none() && !finished.contains_key(&it.object.name);
+        let mut pending = Vec::from_iter(plan.items.iter_mut().filter(is_new));
+        pending.sort_by_key(|item| item.object.is_view);
+        let mut created = BTreeSet::new();
+        // A view can be created only after those that it uses.
+        loop {
+            let count = pending.len();
+            for item in std::mem::take(&mut pending) {
+                let name = &item.object.name;
+                Entry::write(db, name, None).await?;
+                target.execute(format!("USE {}", quote(&name.database)).as_bytes()).await?;
+                item.problem = match target.execute(&item.definition).await {
+                    Err(error) if error.code == 1050 => {
+                        Entry::delete(db, name).await?;
+                        return Err(within(&path(name), error));
+                    }
+                    Err(error) if is_transient(&error) || error.code == 1317 => return Err(error),
+                    result => result.err().map(|error| error.message),
+                };
+                match item.problem {
+                    None => drop(created.insert(name.clone())),
+                    Some(_) => pending.push(item),
                 }
             }
-            objects.push(object);
+            if pending.is_empty() || pending.len() == count {
+                break;
+            }
         }
-        Ok(objects)
+        drop(pending);
+        plan.leave_out_orphans(&self.source.filter);
+        for item in &plan.items {
+            if item.problem.is_some() && created.contains(&item.object.name) {
+                target
+                    .execute(format!("DROP TABLE {}", path(&item.object.name)).as_bytes())
+                    .await?;
+            }
+        }
+        Ok(())
     }
 
-    async fn create(&mut self, object: &Object, target: &mut dyn Target) -> Result<()> {
-        let [_, create] =
-            self.connection.first_row(&format!("SHOW CREATE TABLE {}", object.path())).await?;
-        target.execute(format!("USE {}", quote(&object.name.database)).as_bytes()).await?;
-        let create = if object.is_view { create.into() } else { self.spell_out(&create)? };
-        target.execute(&create).await.map_err(|error| within(&object.path(), error))
-    }
-
-    /// A server that shows utf8mb4 without a collation means the default before MySQL 8.
-    fn spell_out(&self, definition: &str) -> Result<Vec<u8>> {
-        let is_old =
-            self.connection.is_mariadb() || self.connection.server_version.starts_with("5.");
-        let default = if is_old { Collation::Utf8mb4GeneralCi } else { Collation::DEFAULT };
-        dialect::with_collations(definition.as_bytes(), SqlMode::default(), default.id())
-    }
-
-    async fn copy_rows(&mut self, table: &Object, target: &mut dyn Target) -> Result<u64> {
-        let columns = || table.stored_columns();
-        let names = Vec::from_iter(columns().map(|column| column.name.as_str()));
-        let start = format!("INSERT INTO {} ({}) VALUES ", table.path(), names.join(", "));
-        let forms = Vec::from_iter(columns().map(|column| Form::of(&column.ty)));
-        let has_json_table = !self.connection.server_version.starts_with("5.");
-        let types = columns().filter(|it| it.ty == "json").map(|it| match has_json_table {
-            true => documents::types_of(&it.name),
-            false => documents::UNKNOWN_TYPES.to_owned(),
-        });
-        let query = table.select(columns().map(Column::exact).chain(types));
+    async fn copy_rows(&mut self, table: &Item, target: &mut dyn Target) -> Result<u64> {
+        // A stored generated column is copied too, since its values may depend on the time zones
+        // of the sessions that wrote them.
+        let stored = Vec::from_iter(table.columns.iter().filter(|column| !column.is_virtual));
+        let (name, names) = (&table.object.name, stored.iter().map(|it| quote(&it.name)));
+        let start =
+            format!("INSERT INTO {} ({}) VALUES ", path(name), Vec::from_iter(names).join(", "));
+        let forms = Vec::from_iter(stored.iter().map(|column| Form::of(&column.ty)));
+        let query = columns::select(&self.connection, name, stored.iter().copied());
         let (mut statement, mut parameters, mut bytes, mut count) = (Vec::new(), Vec::new(), 0, 0);
         self.connection.begin_query(&query).await?;
         loop {
@@ -370,58 +337,45 @@ impl<'a> Copier<'a> {
             }
             let is_full = statement.len() + bytes >= STATEMENT_BYTES;
             if is_full || (row.is_none() && !statement.is_empty()) {
-                target.insert(&table.name, &statement, &parameters).await?;
+                target.insert(name, &statement, &parameters).await?;
                 (statement, parameters, bytes) = (Vec::new(), Vec::new(), 0);
-                target.report(format!("copying {}: {count} rows", table.path()));
+                target.report(format!("copying {}: {count} rows", path(name)));
             }
             if row.is_none() {
                 return Ok(count);
             }
         }
     }
-}
 
-impl Object {
-    fn path(&self) -> String {
-        format!("{}.{}", quote(&self.name.database), quote(&self.name.name))
-    }
-
-    /// The columns that hold values. A stored generated column is copied too, since its values
-    /// may depend on the time zones of the sessions that wrote them.
-    fn stored_columns(&self) -> impl Iterator<Item = &Column> {
-        self.columns.iter().filter(|column| !column.is_virtual)
-    }
-
-    fn select(&self, items: impl Iterator<Item = String>) -> String {
-        format!("SELECT {} FROM {} t", Vec::from_iter(items).join(", "), self.path())
-    }
-}
-
-impl Column {
-    /// A FLOAT is shown with six digits and a DOUBLE(M, D) with D, which is not all that they have.
-    /// A byte that is not ASCII in a column of that set is shown as `?`.
-    fn exact(&self) -> String {
-        if self.ty.starts_with("float") || self.ty.starts_with("double(") {
-            format!("CAST({} AS DOUBLE)", self.name)
-        } else if self.is_ascii {
-            format!("CAST({} AS BINARY)", self.name)
-        } else {
-            self.name.clone()
+    /// Adds what is left out to the filter.
+    async fn finish(&mut self, plan: Plan, finished: &Finished) -> Result<Vec<Copied>> {
+        let (mut source, mut copied) = (self.source.clone(), Vec::new());
+        for (name, definition) in plan.databases {
+            if let Err(error) = definition {
+                copied.push(Copied { table: quote(&name), rows: Err(error.message) });
+                source.filter.ignored_databases.insert(name);
+            }
         }
+        for Item { object, problem, .. } in plan.items {
+            let table = path(&object.name);
+            if let Some(problem) = problem {
+                copied.push(Copied { table, rows: Err(problem) });
+                source.filter.ignored_tables.insert(object.name);
+            } else if let Some(rows) = finished.get(&object.name) {
+                copied.push(Copied { table, rows: Ok(*rows) });
+            }
+        }
+        copied.sort_by(|a, b| a.table.cmp(&b.table));
+        self.replica.change_source(source, None, None).await.map(|()| copied)
     }
 }
 
-/// Opens a connection to the configured source for reading whole tables.
-pub(super) async fn connect(replica: &Replica) -> Result<(Source, Connection)> {
-    let source = replica.status().await?.ok_or_else(no_source)?.source;
-    let mut connection = login::connect(&source, 0).await?;
-    connection.timeout = TIMEOUT;
-    connection.query(&format!("{SETTINGS}, net_write_timeout = 3600")).await?;
-    Ok((source, connection))
-}
-
-pub(super) fn quote(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
+/// The rows of a query with a small result. NULL is an empty text.
+pub(super) async fn texts(target: &mut dyn Target, query: &str) -> Result<Vec<Vec<String>>> {
+    let mut rows = Vec::new();
+    let cell = |value: &Option<Bytes>| text(value.as_deref().unwrap_or_default());
+    target.read(query, &mut |row| rows.push(row.iter().map(cell).collect())).await?;
+    Ok(rows)
 }
 
 fn within(object: &str, error: Error) -> Error {

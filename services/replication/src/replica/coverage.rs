@@ -1,13 +1,14 @@
 //! Whether the source shows all of its tables, and logs all of their changes.
 
 use super::connection::Connection;
-use super::{Mark, Source, login, triggers};
+use super::{Mark, triggers};
 use sql_types::Result;
 
 /// Why a source cannot be followed if [`has_unlogged_changes`] holds.
-pub const UNLOGGED_CHANGES: &str = "it replicates another server without log_replica_updates \
-    (log_slave_updates), so its binlog lacks those changes; turn that on or follow the other \
-    server, and compare the tables";
+pub const UNLOGGED_CHANGES: &str = "it is set up to replicate another server without \
+    log_replica_updates (log_slave_updates), so its binlog lacks those changes; turn that on, \
+    follow the other server, or run RESET REPLICA ALL on the source; then compare the tables and \
+    run CHANGE REPLICATION SOURCE TO again";
 
 /// Whether the source would leave another server's changes out of its binlog.
 pub async fn logs_only_own_changes(connection: &mut Connection) -> Result<bool> {
@@ -19,34 +20,38 @@ pub async fn logs_only_own_changes(connection: &mut Connection) -> Result<bool> 
     Ok(!connection.query(question).await?.is_empty())
 }
 
-/// Asks [`has_unlogged_changes`] on a connection of its own. A failure counts as no.
-pub async fn has_begun_to_replicate(source: &Source) -> bool {
-    let Ok(mut connection) = login::connect(source, 0).await else { return false };
-    let has_begun = has_unlogged_changes(&mut connection).await;
-    connection.quit().await;
-    has_begun == Ok(true)
-}
-
-/// Whether the source applies another server's changes, and leaves them out of its binlog.
+/// Whether the source may apply another server's changes, and leave them out of its binlog.
 pub async fn has_unlogged_changes(connection: &mut Connection) -> Result<bool> {
     if !logs_only_own_changes(connection).await? {
         return Ok(false);
     }
-    if connection.is_mariadb() {
-        let question = "SHOW GLOBAL STATUS WHERE Variable_name = 'Slaves_running' AND Value > 0 \
-                        OR Variable_name = 'wsrep_cluster_size' AND Value > 1";
-        return Ok(!connection.query(question).await?.is_empty());
-    }
-    let channels = match connection.query("SHOW REPLICA STATUS").await {
+    // Any user may ask this.
+    let question = "SHOW GLOBAL STATUS WHERE Variable_name = 'Slaves_running' AND Value > 0 \
+                    OR Variable_name = 'wsrep_cluster_size' AND Value > 1";
+    Ok(connection.is_mariadb() && !connection.query(question).await?.is_empty()
+        || !channels(connection).await?.is_empty())
+}
+
+/// The rows of `SHOW REPLICA STATUS`, or none if the user may not ask.
+pub async fn channels(connection: &mut Connection) -> Result<Vec<Vec<String>>> {
+    let question =
+        if connection.is_mariadb() { "SHOW ALL SLAVES STATUS" } else { "SHOW REPLICA STATUS" };
+    let channels = match connection.query(question).await {
         Err(error) if error.code == 1064 => connection.query("SHOW SLAVE STATUS").await,
         result => result,
     };
     match channels {
-        // A user who may only read the binlog cannot ask.
-        Err(error) if error.code == 1227 => Ok(false),
-        // The twelfth column says whether the applier runs.
-        channels => Ok(channels?.iter().any(|row| row.get(11).is_some_and(|it| it == "Yes"))),
+        Err(error) if error.code == 1227 => Ok(Vec::new()),
+        channels => channels,
     }
+}
+
+/// How far a MariaDB has replicated other servers. It tells any user, unlike its channels.
+pub async fn replicated_position(connection: &mut Connection) -> Option<String> {
+    if !connection.is_mariadb() {
+        return None;
+    }
+    connection.first_row("SELECT @@global.gtid_slave_pos").await.ok().map(|[position]| position)
 }
 
 /// Whether the source may have tables that it hides from the replica's user.
@@ -69,16 +74,4 @@ pub async fn unlogged_databases(
         false => only.split(',').all(|it| it != name),
     };
     Ok(all.into_iter().filter(is_unlogged).collect())
-}
-
-/// The columns whose labels or default the source shows with a `?`, which it also does for a
-/// character of four bytes. MySQL 8 shows such a default in hexadecimal.
-pub async fn unsure_columns(connection: &mut Connection, is_users: &str) -> Result<Vec<String>> {
-    let is_old = connection.is_mariadb() || connection.server_version.starts_with("5.");
-    let shown = if is_old { "CONCAT_WS('', COLUMN_TYPE, COLUMN_DEFAULT)" } else { "COLUMN_TYPE" };
-    let question = format!(
-        "SELECT CONCAT_WS('.', TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME) FROM information_schema.COLUMNS \
-         WHERE TABLE_SCHEMA {is_users} AND CHARACTER_SET_NAME = 'utf8mb4' AND {shown} LIKE '%?%'"
-    );
-    Ok(connection.query(&question).await?.concat())
 }

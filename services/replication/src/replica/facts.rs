@@ -5,7 +5,9 @@
 //! precision of divisions or the default engine. The receiver asks the source about these.
 
 use super::connection::Connection;
+use super::inventory::IS_USERS;
 use super::relay::Relayed;
+use super::subject::{self, Program, Subject};
 use super::triggers::{self, Trigger, Triggers};
 use super::zone;
 use crate::binlog::event;
@@ -24,6 +26,13 @@ pub struct Facts {
     /// What the replica's user has the privilege TRIGGER on, unless that is everything.
     #[serde(default)]
     trigger_grants: Option<Vec<String>>,
+    /// The databases that a grant of it on everything leaves out.
+    #[serde(default)]
+    trigger_revokes: Option<Vec<String>>,
+    /// With a filter, the names in lower case of the source's views and stored functions. Through
+    /// these, a statement can change a table that it does not name.
+    #[serde(default)]
+    indirections: BTreeSet<String>,
     /// Whether the source may have logged statements about temporary tables in this epoch.
     #[serde(default)]
     pub logs_temporary_tables: bool,
@@ -60,7 +69,7 @@ enum SystemZone {
 }
 
 impl Facts {
-    pub async fn ask(connection: &mut Connection) -> Result<Facts> {
+    pub async fn ask(connection: &mut Connection, has_filter: bool) -> Result<Facts> {
         let question = "SELECT @@global.system_time_zone, @@global.binlog_format, \
                         @@global.div_precision_increment, @@global.default_storage_engine";
         let [name, format, digits, engine] = connection.first_row(question).await?;
@@ -72,10 +81,25 @@ impl Facts {
             }
         };
         connection.query("SET NAMES utf8mb4").await?;
+        let grants = triggers::grants(connection, "TRIGGER").await?;
+        let (trigger_grants, trigger_revokes) = grants.map(|it| (it.objects, it.revoked)).unzip();
+        let mut indirections = BTreeSet::new();
+        if has_filter {
+            for question in [
+                "SELECT TABLE_NAME FROM information_schema.VIEWS WHERE TABLE_SCHEMA",
+                "SELECT ROUTINE_NAME FROM information_schema.ROUTINES \
+                 WHERE ROUTINE_TYPE = 'FUNCTION' AND ROUTINE_SCHEMA",
+            ] {
+                let names = connection.query(&format!("{question} {IS_USERS}")).await?.concat();
+                indirections.extend(names.iter().map(|name| name.to_lowercase()));
+            }
+        }
         Ok(Facts {
             zone,
             triggers: triggers::list(connection).await?,
-            trigger_grants: triggers::grants(connection, "TRIGGER").await?,
+            trigger_grants,
+            trigger_revokes,
+            indirections,
             logs_temporary_tables: format != "ROW",
             division_digits: digits.parse().ok(),
             has_other_engine: engine != "InnoDB",
@@ -84,7 +108,82 @@ impl Facts {
     }
 
     pub fn triggers(&self) -> Triggers<'_> {
-        Triggers { known: &self.triggers, grants: self.trigger_grants.as_deref() }
+        let (grants, revoked) = (self.trigger_grants.as_deref(), self.trigger_revokes.as_deref());
+        Triggers { known: &self.triggers, grants, revoked }
+    }
+
+    /// Whether the source's system time zone is one that is known here.
+    pub fn knows_zone(&self) -> bool {
+        !matches!(self.zone, SystemZone::Unknown(_))
+    }
+
+    /// Whether [`Facts::note`] may learn something from a definition.
+    pub fn is_about(subject: &Subject, has_filter: bool) -> bool {
+        match subject {
+            Subject::Program(program) => program.verb == "CREATE",
+            Subject::Tables(tables) => tables.names.len() > 1 || tables.is_view && has_filter,
+            _ => false,
+        }
+    }
+
+    /// Learns from a definition what the source may no longer show when it is asked.
+    pub fn note(&mut self, subject: &Subject, has_filter: bool) {
+        let (mut triggers, mut indirect) = (Vec::new(), None);
+        match subject {
+            Subject::Program(program) => {
+                triggers.clone_from(&program.triggers);
+                indirect = (program.kind == "FUNCTION").then_some(&program.name);
+            }
+            Subject::Tables(tables) if tables.is_view => indirect = tables.names.first(),
+            Subject::Tables(tables) => {
+                for [old, new] in tables.names.as_chunks().0 {
+                    let moved = self.triggers.iter().chain(&triggers).filter(|it| it.table == *old);
+                    let moved = moved.map(|it| Trigger { table: new.clone(), ..it.clone() });
+                    triggers.extend(Vec::from_iter(moved));
+                    if self.indirections.contains(&old.name.to_lowercase()) {
+                        self.indirections.insert(new.name.to_lowercase());
+                    }
+                }
+            }
+            _ => {}
+        }
+        self.indirections.extend(indirect.filter(|_| has_filter).map(|it| it.name.to_lowercase()));
+        self.add_triggers(&triggers);
+    }
+
+    /// Fails at the end of a trigger that was never seen, since statements may have fired it.
+    pub fn check_program(&self, program: &Program) -> Result<()> {
+        let Program { verb, kind, name, if_exists, .. } = program;
+        let is_known = |it: &Trigger| it.table.database == name.database && it.name == name.name;
+        // Only a source that logs statements logs those about temporary tables.
+        if (*verb, *kind, *if_exists) == ("DROP", "TRIGGER", false)
+            && self.logs_temporary_tables
+            && self.triggers().are_shown(name)
+            && !self.triggers.iter().any(is_known)
+        {
+            return Err(Error::unsupported(format!(
+                "dropping the trigger {}.{}, which the source had dropped before it was asked, so \
+                 earlier statement events may lack its changes; skip this and COMPARE WITH \
+                 REPLICATION SOURCE",
+                name.database, name.name
+            )));
+        }
+        Ok(())
+    }
+
+    /// Fails if a statement on a table that the filter leaves out may change other tables.
+    pub fn check_confined(&self, query: &Query, written: Option<&TableName>) -> Result<()> {
+        let fires = written.is_some_and(|table| {
+            !self.triggers().are_shown(table) || self.triggers.iter().any(|it| it.table == *table)
+        });
+        let is_indirect = |name: &String| self.indirections.contains(&name.to_lowercase());
+        if fires || subject::names(query).iter().any(is_indirect) {
+            return Err(Error::unsupported(
+                "leaving out a statement event that may change other tables through a trigger, a \
+                 view or a stored function; set binlog_format=ROW on the source",
+            ));
+        }
+        Ok(())
     }
 
     /// The table of a definition whose effect depends on the table's engine: it adds a foreign key,
@@ -200,7 +299,13 @@ impl Facts {
         self.trigger_grants.clone_from(&newer.trigger_grants);
         self.zone.clone_from(&newer.zone);
         self.logs_temporary_tables |= newer.logs_temporary_tables;
-        for trigger in &newer.triggers {
+        self.trigger_revokes.clone_from(&newer.trigger_revokes);
+        self.indirections.extend(newer.indirections.iter().cloned());
+        self.add_triggers(&newer.triggers);
+    }
+
+    fn add_triggers(&mut self, triggers: &[Trigger]) {
+        for trigger in triggers {
             if !self.triggers.contains(trigger) {
                 self.triggers.push(trigger.clone());
             }

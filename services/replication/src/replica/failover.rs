@@ -5,7 +5,7 @@
 //! login, means that it is alive.
 
 use super::state::{self, CONFIG, Config};
-use super::{OpenSession, Replica, is_transient, login};
+use super::{OpenSession, Replica, fence, is_transient, login};
 use sql_types::Result;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -43,8 +43,7 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
 
 /// A source that has never answered is more likely misspelled than dead.
 fn is_watched(config: &Config) -> bool {
-    let is_running = config.receiver.run.is_some() && config.applier.run.is_some();
-    config.source.auto_promote_seconds > 0 && is_running && config.source_id != 0
+    config.source.auto_promote_seconds > 0 && config.is_running() && config.source_id != 0
 }
 
 async fn answers(replica: &Replica, config: &Config) -> bool {
@@ -63,7 +62,10 @@ async fn promote(replica: &Replica, config: &Config, open_session: &OpenSession)
     if !config.is_promoting && !replica.mark_promoting(config, true).await? {
         return Ok(());
     }
-    let applied = replica.drain().await?.applied;
+    let status = replica.drain().await?;
+    replica.watch_former_source(&status).await?;
+    fence::await_hook(replica).await?;
+    let applied = status.applied;
     open_session().await?.make_writable().await?;
     tracing::warn!(
         file = applied.file,

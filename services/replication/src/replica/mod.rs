@@ -3,7 +3,14 @@
 //! | module | what it is about |
 //! | --- | --- |
 //! | `control` | what the statements do: change the source, start, stop, reset, promote |
-//! | `copy` | copies the source's data before it is followed, and compares it afterwards |
+//! | `filter` | which of the source's tables are replicated |
+//! | `inventory`, `columns` | the tables and columns that another server has |
+//! | `obstacles`, `plan` | what an import would meet, and what it is going to create |
+//! | `copy`, `progress` | copies the source's data before it is followed, and resumes that |
+//! | `snapshot` | a snapshot of the source at a known position, without stalling its writers |
+//! | `hold` | keeps the applier at that position |
+//! | `compare`, `digest` | compares tables with the source's, and names the rows that differ |
+//! | `downstream` | brings a MySQL replica of this cluster to the position of a comparison |
 //! | `coverage` | whether the source shows all of its tables, and logs all of their changes |
 //! | `literals` | writes copied rows as SQL |
 //! | `documents` | copies JSON documents with the types of their values |
@@ -16,34 +23,61 @@
 //! | `dialect` | spells out what a definition means on another server |
 //! | `relay` | the relay log |
 //! | `applier`, `actions` | from the relay log to tables |
+//! | `subject` | what a statement of the source is about |
+//! | `verifier` | compares a table's definition with the source's before it gets rows |
+//! | `xa` | keeps prepared XA transactions until they end |
 //! | `failover` | automatic promotion |
+//! | `switchover` | makes the source read-only, and waits for its last transaction |
+//! | `fence`, `unreplicated` | keeps the former source read-only, and finds what only it has |
 //! | `upstream` | running clients' statements on the source |
 
 mod actions;
 mod applier;
 mod assembler;
+mod columns;
+mod compare;
 mod connection;
 mod control;
 mod copy;
 mod coverage;
 pub mod dialect;
+mod digest;
 mod documents;
+mod downstream;
 mod facts;
 mod failover;
+mod fence;
+mod filter;
+mod hold;
+mod inventory;
 mod literals;
 mod login;
+mod obstacles;
+mod plan;
 mod probe;
+mod progress;
 mod receiver;
 mod relay;
+mod snapshot;
 mod state;
+mod subject;
 mod supervisor;
+mod switchover;
 mod triggers;
+mod unreplicated;
 mod upstream;
+mod verifier;
+mod xa;
 mod zone;
 
 pub use applier::{Changes, Claim, Session};
+pub use compare::Comparison;
 pub use control::{Roles, Status};
-pub use copy::{Comparison, Copier, Digest, Target};
+pub use copy::{Copied, Copier, RowVisitor, Target};
+pub use downstream::compare_with_replica;
+pub use fence::{FormerSource, FormerState};
+pub use filter::Filter;
+pub use obstacles::Obstacle;
 pub use probe::Probe;
 pub use state::{BUCKET, Coordinates, Fault, Role, Source};
 pub use triggers::{Trigger, Triggers};
@@ -71,13 +105,16 @@ pub struct Replica {
     packets: AtomicU64,
     /// Wakes the applier.
     received: Notify,
+    /// The program and the arguments that fence a former source, if there are any.
+    fence_command: Vec<String>,
 }
 
 impl Replica {
     /// It sends no request until it is used.
-    pub fn new(context: &kit::Context, store: Store) -> Arc<Replica> {
+    pub fn new(context: &kit::Context, store: Store, fence_command: Vec<String>) -> Arc<Replica> {
         let (db, duty) = (store.database().clone(), Duty::new("sql-replica", context));
-        Arc::new(Replica { store, db, duty, packets: AtomicU64::new(0), received: Notify::new() })
+        let (packets, received) = Default::default();
+        Arc::new(Replica { store, db, duty, packets, received, fence_command })
     }
 
     /// Lets this node look for a source that a restore may have brought.

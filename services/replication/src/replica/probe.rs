@@ -4,7 +4,8 @@
 
 use super::Replica;
 use super::connection::Connection;
-use super::copy::{self, quote};
+use super::control::no_source;
+use super::inventory::{self, quote};
 use bytes::Bytes;
 use sql_query::schema::{Column, TableName};
 use sql_types::{Kind, Result};
@@ -18,8 +19,9 @@ pub struct Probe {
 impl Probe {
     /// Connects to the source that has been configured.
     pub async fn connect(replica: &Replica, table: &TableName) -> Result<Probe> {
-        let path = format!("{}.{}", quote(&table.database), quote(&table.name));
-        Ok(Probe { connection: copy::connect(replica).await?.1, path })
+        let path = inventory::path(table);
+        let source = replica.source().await?.ok_or_else(no_source)?;
+        Ok(Probe { connection: inventory::connect(&source).await?, path })
     }
 
     /// The text of SHOW CREATE TABLE.

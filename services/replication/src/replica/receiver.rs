@@ -5,6 +5,7 @@ use super::connection::{Connection, is_end, lost};
 use super::facts::{Engine, Facts};
 use super::relay::{self, Gtid, Relayed};
 use super::state::{self, Applied, Config, Coordinates, RECEIVED, Received};
+use super::subject::Subject;
 use super::{Replica, Source, coverage, failover, login};
 use crate::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
 use crate::{GtidSet, Identity, Uuid};
@@ -45,8 +46,12 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
     let mut connection = login::connect(source, 0).await?;
     let (source_id, source_uuid, has_checksum) =
         introduce(&mut connection, source, &identity).await?;
-    let facts = Facts::ask(&mut connection).await?;
+    let has_filter = !config.filter().is_empty();
+    let facts = Facts::ask(&mut connection, has_filter).await?;
     let may_become_unfit = coverage::logs_only_own_changes(&mut connection).await?;
+    if may_become_unfit {
+        check_coverage(replica, config, &mut connection).await?;
+    }
     let mut asked_at = replica.db.now();
     request_dump(&mut connection, source, &identity, &end.coordinates, &known).await?;
     connection.timeout = login::TIMEOUT.max(Duration::from_millis(3 * source.heartbeat_ms));
@@ -65,16 +70,26 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             connected.await?;
         }
         if may_become_unfit && replica.db.now() >= asked_at + ASK_AGAIN_AFTER {
-            if coverage::has_begun_to_replicate(source).await {
-                return Err(unlogged_changes());
+            // A source that takes no further connection is asked again later.
+            if let Ok(mut second) = login::connect(source, 0).await {
+                check_coverage(replica, config, &mut second).await?;
+                second.quit().await;
             }
             asked_at = replica.db.now();
         }
         if segment.iter().any(Facts::may_change_with) {
             let mut second = login::connect(source, 0).await?;
-            let facts = Facts::ask(&mut second).await?;
+            let facts = Facts::ask(&mut second, has_filter).await?;
             second.quit().await;
             replica.report(config.receiver.run, |config| config.facts.update(&facts)).await?;
+        }
+        let subjects = segment.iter().filter_map(Subject::of_definition);
+        let subjects = Vec::from_iter(subjects.filter(|it| Facts::is_about(it, has_filter)));
+        if !subjects.is_empty() {
+            let noted = replica.report(config.receiver.run, |config| {
+                subjects.iter().for_each(|subject| config.facts.note(subject, has_filter));
+            });
+            noted.await?;
         }
         let tables = Vec::from_iter(segment.iter().filter_map(Facts::needs_engine_of));
         if !tables.is_empty() && !connection.server_version.contains("Underpin") {
@@ -114,11 +129,24 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
     }
 }
 
-fn unlogged_changes() -> Error {
-    Error::new(
-        SOURCE_UNFIT,
-        format!("The source cannot be followed: {}", coverage::UNLOGGED_CHANGES),
-    )
+/// Fails if a source that logs only its own changes may have applied others.
+async fn check_coverage(
+    replica: &Replica,
+    config: &Config,
+    connection: &mut Connection,
+) -> Result<()> {
+    let position = coverage::replicated_position(connection).await;
+    let first = replica.config().await?.and_then(|config| config.unlogged_position);
+    if first.is_none() && position.is_some() {
+        let run = config.receiver.run;
+        replica.report(run, |config| config.unlogged_position.clone_from(&position)).await?;
+    }
+    let has_moved = first.zip(position).is_some_and(|(first, now)| first != now);
+    if has_moved || coverage::has_unlogged_changes(connection).await? {
+        let message = format!("The source cannot be followed: {}", coverage::UNLOGGED_CHANGES);
+        return Err(Error::new(SOURCE_UNFIT, message));
+    }
+    Ok(())
 }
 
 /// Waits for an event, and returns the transactions that end with it or have arrived behind it.
@@ -178,8 +206,6 @@ async fn introduce(
         return Err(unfit("The source is this cluster, or a copy of it with the same identity"));
     } else if source.auto_position && gtid_mode != "ON" {
         return Err(unfit("SOURCE_AUTO_POSITION = 1 needs a source with GTID_MODE = ON"));
-    } else if coverage::has_unlogged_changes(connection).await? {
-        return Err(unlogged_changes());
     }
     let mut out = Writer::new();
     out.u32(identity.server_id);

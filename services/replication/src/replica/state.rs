@@ -7,6 +7,8 @@
 
 use super::database_error;
 use super::facts::Facts;
+use super::filter::Filter;
+use super::hold::Hold;
 use crate::{GtidSet, Uuid};
 use bytes::Bytes;
 use handle::db::{Bucket, Database};
@@ -50,6 +52,8 @@ pub struct Source {
     pub heartbeat_ms: u64,
     /// How long the source may be unreachable before the replica is promoted, or 0 for ever.
     pub auto_promote_seconds: u64,
+    /// Which of its tables are replicated.
+    pub filter: Filter,
 }
 
 /// A place in the source's binlog.
@@ -103,6 +107,14 @@ pub struct Config {
     /// The receiver stores these before the events that they explain.
     #[serde(default)]
     pub facts: Facts,
+    #[serde(default)]
+    pub hold: Option<Hold>,
+    /// Replaces the source's filter while an import brings its finished tables up to date.
+    #[serde(default)]
+    pub import_filter: Option<Filter>,
+    /// How far a source that does not log other servers' changes had replicated any at first.
+    #[serde(default)]
+    pub unlogged_position: Option<String>,
 }
 
 /// The end of the relay log.
@@ -143,8 +155,24 @@ impl Default for Source {
             connect_retry_seconds: 60,
             heartbeat_ms: 10_000,
             auto_promote_seconds: 0,
+            filter: Filter::default(),
         }
     }
+}
+
+impl Config {
+    pub fn filter(&self) -> &Filter {
+        self.import_filter.as_ref().unwrap_or(&self.source.filter)
+    }
+
+    pub fn is_running(&self) -> bool {
+        self.receiver.run.is_some() && self.applier.run.is_some()
+    }
+}
+
+/// A place in a binlog, in a form that sorts. The numbers of files may gain a digit.
+pub fn place(file: &str, offset: u64) -> (usize, &str, u64) {
+    (file.len(), file, offset)
 }
 
 impl Coordinates {

@@ -5,8 +5,8 @@
 
 use super::applier::Applier;
 use super::state::{self, BUCKET, CONFIG, Config, Fault};
-use super::{OpenSession, Replica, failover, is_transient, receiver};
-use futures_util::future::{join4, select};
+use super::{OpenSession, Replica, failover, fence, is_transient, receiver};
+use futures_util::future::{join5, select};
 use kit::metrics::Gauge;
 use sql_types::Error;
 use std::pin::pin;
@@ -21,6 +21,7 @@ pub struct Supervisor {
     open_session: OpenSession,
     lag: Gauge,
     broken: Gauge,
+    former: fence::Gauges,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -37,15 +38,26 @@ impl Supervisor {
             "The age of the oldest transaction that was received and is not applied yet",
         );
         let broken = gauge("underpin_sql_replica_broken", "Whether the replica has an error");
-        Supervisor { replica, open_session, lag, broken }
+        Supervisor { replica, open_session, lag, broken, former: fence::Gauges::new(context) }
     }
 
     pub async fn run(self) {
-        let has_source = || async { Ok(self.replica.db.get(&BUCKET, CONFIG).await?.is_some()) };
+        let db = &self.replica.db;
+        let has_source = || async {
+            Ok(db.get(&BUCKET, CONFIG).await?.is_some() || fence::is_watched(db).await?)
+        };
         let roles = || async {
             let _cleared = crate::ClearOnDrop([&self.lag, &self.broken]);
             let watch = failover::watch(&self.replica, &self.open_session);
-            join4(self.keep(Kind::Receiver), self.keep(Kind::Applier), self.measure(), watch).await;
+            let fence = fence::watch(&self.replica, &self.open_session, &self.former);
+            join5(
+                self.keep(Kind::Receiver),
+                self.keep(Kind::Applier),
+                self.measure(),
+                watch,
+                fence,
+            )
+            .await;
         };
         self.replica.duty.run(has_source, roles).await;
     }

@@ -18,6 +18,9 @@ pub struct Trigger {
     pub table: TableName,
     /// `INSERT`, `UPDATE` or `DELETE`.
     pub event: String,
+    /// Its name, which earlier versions have not stored.
+    #[serde(default)]
+    pub name: String,
 }
 
 /// What is known of the source's triggers.
@@ -27,6 +30,16 @@ pub struct Triggers<'a> {
     pub known: &'a [Trigger],
     /// What the replica's user has the privilege TRIGGER on, unless that is everything.
     pub(super) grants: Option<&'a [String]>,
+    /// The databases that a grant on `*.*` leaves out, if they are known.
+    pub(super) revoked: Option<&'a [String]>,
+}
+
+/// Where a user has a privilege that it does not have everywhere.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Grants {
+    pub objects: Vec<String>,
+    /// The databases that `partial_revokes` takes out of a grant on `*.*`.
+    pub revoked: Vec<String>,
 }
 
 impl Triggers<'_> {
@@ -38,6 +51,7 @@ impl Triggers<'_> {
                 let pattern = &pattern.as_bytes()[1..];
                 Collation::Binary.like(database.as_bytes(), pattern, Some('\\')) == Ok(true)
             }
+            None if grant == "*.*" => self.revoked.is_some_and(|all| !all.contains(&database)),
             None => *grant == format!("`{database}`.`{name}`"),
         };
         self.grants.is_none_or(|grants| grants.iter().any(covers))
@@ -45,20 +59,21 @@ impl Triggers<'_> {
 }
 
 pub async fn list(connection: &mut Connection) -> Result<Vec<Trigger>> {
-    let question = "SELECT EVENT_OBJECT_SCHEMA, EVENT_OBJECT_TABLE, EVENT_MANIPULATION \
+    let question = "SELECT EVENT_OBJECT_SCHEMA, EVENT_OBJECT_TABLE, EVENT_MANIPULATION, TRIGGER_NAME \
                     FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA <> 'sys'";
     let usual = std::mem::replace(&mut connection.timeout, LISTING_TIMEOUT);
     let cells = connection.query(question).await?.concat();
     connection.timeout = usual;
-    let trigger = |[database, name, event]: [String; 3]| Trigger {
-        table: TableName { database, name },
+    let trigger = |[database, table, event, name]: [String; 4]| Trigger {
+        table: TableName { database, name: table },
         event,
+        name,
     };
     Ok(cells.as_chunks().0.iter().cloned().map(trigger).collect())
 }
 
 /// The objects on which the user has a privilege, or `None` if it has it on all.
-pub async fn grants(connection: &mut Connection, privilege: &str) -> Result<Option<Vec<String>>> {
+pub async fn grants(connection: &mut Connection, privilege: &str) -> Result<Option<Grants>> {
     if connection.server_version.contains("Underpin") {
         return Ok(None);
     }
@@ -68,7 +83,7 @@ pub async fn grants(connection: &mut Connection, privilege: &str) -> Result<Opti
     }
 }
 
-fn granted_objects(lines: &[String], privilege: &str) -> Option<Vec<String>> {
+fn granted_objects(lines: &[String], privilege: &str) -> Option<Grants> {
     let includes =
         |list: &str| list.split(", ").any(|it| it == privilege || it == "ALL PRIVILEGES");
     let object = |line: &String| {
@@ -77,15 +92,15 @@ fn granted_objects(lines: &[String], privilege: &str) -> Option<Vec<String>> {
         includes(privileges).then_some(rest.split_once(" TO ")?.0.replace('"', "`"))
     };
     let objects = Vec::from_iter(lines.iter().filter_map(object));
-    // With `partial_revokes`, a grant on everything can leave databases out.
-    let revokes = |line: &String| {
-        let parts = line.strip_prefix("REVOKE ").and_then(|it| it.split_once(" ON "));
-        parts.is_some_and(|(privileges, rest)| {
-            let database = rest.split('.').next().unwrap_or_default().trim_matches(['`', '"']);
-            includes(privileges) && !matches!(database, "mysql" | "sys")
-        })
+    let revoked = |line: &String| {
+        let (privileges, rest) = line.strip_prefix("REVOKE ")?.split_once(" ON ")?;
+        let quoted = rest.rsplit_once(".* FROM ")?.0;
+        let database = quoted.get(1..quoted.len().checked_sub(1)?)?;
+        (includes(privileges) && !matches!(database, "mysql" | "sys")).then(|| database.to_owned())
     };
-    (objects.iter().all(|it| it != "*.*") || lines.iter().any(revokes)).then_some(objects)
+    let revoked = Vec::from_iter(lines.iter().filter_map(revoked));
+    let is_partial = objects.iter().all(|it| it != "*.*") || !revoked.is_empty();
+    is_partial.then_some(Grants { objects, revoked })
 }
 
 #[cfg(test)]
@@ -96,12 +111,16 @@ fn triggers_are_shown_where_a_grant_has_the_privilege() {
         r"GRANT INSERT, TRIGGER ON `shop\_%`.* TO `reader`@`%`",
         "GRANT ALL PRIVILEGES ON `blog`.`posts` TO `reader`@`%`",
     ];
-    let grants = granted_objects(&lines.map(String::from), "TRIGGER");
-    let triggers = Triggers { known: &[], grants: grants.as_deref() };
+    let grants = granted_objects(&lines.map(String::from), "TRIGGER").unwrap();
+    let triggers = Triggers { known: &[], grants: Some(&grants.objects), revoked: None };
     let tables = [("shop_1", "t"), ("shop1", "t"), ("blog", "posts"), ("blog", "t")];
     let tables = tables.map(|it| TableName { database: it.0.into(), name: it.1.into() });
-    assert_eq!(tables.map(|it| triggers.are_shown(&it)), [true, false, true, false]);
+    assert_eq!(tables.each_ref().map(|it| triggers.are_shown(it)), [true, false, true, false]);
     assert_eq!(granted_objects(&["GRANT TRIGGER ON *.* TO `reader`@`%`".into()], "TRIGGER"), None);
+    let lines = ["GRANT TRIGGER ON *.* TO `r`@`%`", "REVOKE TRIGGER ON `blog`.* FROM `r`@`%`"];
+    let Grants { objects, revoked } = granted_objects(&lines.map(String::from), "TRIGGER").unwrap();
+    let triggers = Triggers { known: &[], grants: Some(&objects), revoked: Some(&revoked) };
+    assert_eq!(tables.map(|it| triggers.are_shown(&it)), [true, true, false, false]);
     for (database, hides) in [("pay", true), ("mysql", false)] {
         let revoke = format!("REVOKE SELECT ON `{database}`.* FROM `reader`@`%`");
         let lines = ["GRANT SELECT ON *.* TO `reader`@`%`".into(), revoke];

@@ -1,6 +1,7 @@
 //! A connection over which a session of the replica runs statements on the source.
 
 use super::connection::{Connection, malformed};
+use super::state::place;
 use super::{Coordinates, Replica, Source, login};
 use crate::GtidSet;
 use crate::binlog::{ReadExt, text};
@@ -35,7 +36,7 @@ pub struct Mark {
     pub(super) file: String,
     pub(super) offset: u64,
     /// Empty for MariaDB, and for MySQL without GTIDs.
-    gtids: GtidSet,
+    pub(super) gtids: GtidSet,
 }
 
 impl Upstream {
@@ -110,8 +111,7 @@ impl Mark {
     }
 
     /// Either test is enough: a replica that began at a file's position lacks the earlier GTIDs.
-    fn is_reached(&self, applied: &Coordinates) -> bool {
-        let place = |file: &str, offset| (file.len(), file.to_owned(), offset);
+    pub(super) fn is_reached(&self, applied: &Coordinates) -> bool {
         (self.gtids != GtidSet::default() && applied.gtids.includes(&self.gtids))
             || place(&applied.file, applied.offset) >= place(&self.file, self.offset)
     }

@@ -1,14 +1,14 @@
 //! What bulk loads, schema changes, replication and checks need of a table.
 
 use bytes::Bytes;
-use sql_store::{Direction, KeyRange, Locked, Mode, View, Wait};
+use sql_store::{Direction, Locked, Mode, View, Wait};
 use sql_types::{Context, Error, Json, Result, Value};
 
 use super::editor::{Change, Editor, Image, duplicate_entry};
 use super::ids::Ids;
 use super::insert::Inserter;
 use super::values::Place;
-use super::{BATCH_ROWS, OWN, OnDuplicate, StoredRow, TableWriter, foreign};
+use super::{BATCH_ROWS, OWN, OnDuplicate, RowFinder, StoredRow, TableWriter, foreign};
 use crate::errors::store_error;
 use crate::exec::Run;
 use crate::layout::{PRIMARY, index_range, row_id_counter};
@@ -51,13 +51,14 @@ impl TableWriter {
         environment: Environment<'_>,
         before: Option<&[Value]>,
         after: Option<&[Value]>,
+        finder: &mut RowFinder,
     ) -> Result<()> {
         let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
         let mut editor = Editor::new(self);
         let mut old = None;
         if let Some(before) = before {
             let before = self.whole_row(before, run)?;
-            if let Some(key) = self.find(&before, run).await? {
+            if let Some(key) = self.find(&before, finder, run).await? {
                 old = editor.load(OWN, &key, run).await?;
             }
             let message = || format!("Can't find record in '{}'", target.table().name.name);
@@ -87,6 +88,9 @@ impl TableWriter {
             new = Some(Image::of_values(target, self.whole_row(after, run)?, &key, run)?);
         }
         editor.commit_row(Change { old: old.as_ref(), new: new.as_ref() }, false, run).await?;
+        if let Some(new) = &new {
+            finder.offer(target.table(), &new.row.key, &new.row.values, run.cx);
+        }
         if let (Some(mut ids), Some(new)) = (Ids::new(target.table()), &new)
             && old.is_none_or(|old| old.row.values[ids.column] != new.row.values[ids.column])
         {
@@ -141,35 +145,9 @@ impl TableWriter {
     }
 
     /// The first stored column in which two rows differ.
-    fn difference(&self, a: &[Value], b: &[Value], run: &Run<'_>) -> Option<usize> {
+    pub(super) fn difference(&self, a: &[Value], b: &[Value], run: &Run<'_>) -> Option<usize> {
         let columns = &self.own().table().columns;
         (0..columns.len()).find(|&at| !columns[at].is_virtual() && differ(&a[at], &b[at], run.cx))
-    }
-
-    async fn find(&self, row: &[Value], run: &mut Run<'_>) -> Result<Option<Bytes>> {
-        let (target, layout) = (self.own(), &self.own().layout);
-        if !layout.has_row_ids() {
-            return Ok(Some(layout.parts_key(PRIMARY, row).into()));
-        }
-        let readable = (1..layout.indexes.len()).filter(|&at| layout.indexes[at].is_readable);
-        let index = readable.min_by_key(|&at| !layout.indexes[at].unique).unwrap_or(PRIMARY);
-        let range = KeyRange::of_prefix(&layout.parts_key(index, &target.indexed(row, run)?));
-        let transaction = run.transaction;
-        let mut scan = transaction.scan(range, Direction::Forward, View::Newest);
-        while let Some((mut key, mut data)) = scan.next().await.map_err(store_error)? {
-            if index != PRIMARY {
-                key = layout.decode_entry(&data)?.0;
-                let stored = transaction.get(&key, View::Newest).await.map_err(store_error)?;
-                let Some(stored) = stored else { continue };
-                data = stored;
-            }
-            let found = target.decode(key.clone(), &data, run)?.values;
-            if self.difference(&found, row, run).is_none() {
-                return Ok(Some(key));
-            }
-            run.pause().await?;
-        }
-        Ok(None)
     }
 
     /// Returns up to `limit` rows after the key `after`, in the order of their keys, and fewer only

@@ -8,6 +8,7 @@
 
 mod change;
 mod editor;
+mod finder;
 mod foreign;
 mod ids;
 mod insert;
@@ -30,6 +31,7 @@ use crate::session::Session;
 use foreign::{Child, Parent};
 
 pub(crate) use change::{ChangePlan, ChangeTarget};
+pub use finder::RowFinder;
 pub(crate) use insert::{InsertPlan, NewRows, Upsert};
 pub(crate) use views::ViewCheck;
 

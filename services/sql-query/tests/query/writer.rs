@@ -70,8 +70,14 @@ async fn a_replica_changes_one_of_two_equal_rows() {
     for (before, after, code) in [(1, Some(2), 0), (3, None, 1032)] {
         let (before, after) = ([Value::Int(before)], after.map(|after| [Value::Int(after)]));
         let environment = Environment { session, transaction, context };
-        let result =
-            writer.apply_row(environment, Some(&before), after.as_ref().map(|row| &row[..])).await;
+        let result = writer
+            .apply_row(
+                environment,
+                Some(&before),
+                after.as_ref().map(|row| &row[..]),
+                &mut Default::default(),
+            )
+            .await;
         assert_eq!(result.err().map_or(0, |error| error.code), code);
     }
     transaction.commit().await.unwrap();

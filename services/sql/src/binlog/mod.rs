@@ -74,7 +74,7 @@ pub async fn definition(
     let settings = &session.variables.settings;
     let text = hide_extensions(&comments::settle(text, cx.mode)?, cx.mode)?;
     let query = Query {
-        text: name_innodb(&text, cx.mode)?.into(),
+        text: replace_options(&text, cx.mode)?.into(),
         database,
         mode: cx.mode,
         foreign_key_checks: settings.foreign_key_checks,
@@ -112,27 +112,36 @@ fn hide_extensions(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
     Ok(hidden)
 }
 
-/// Replaces the engine of a table with InnoDB, which is how it behaves here. With MyISAM, a replica
-/// would not run the cascades of foreign keys, and with MEMORY it would lose the rows at a restart.
-fn name_innodb(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
+/// Replaces the values of options that would mean something else on a replica.
+///
+/// A table behaves as InnoDB here. With MyISAM, a replica would not run the cascades of foreign
+/// keys, and with MEMORY it would lose the rows at a restart. And a replica may need another
+/// algorithm or lock for a change than this cluster.
+fn replace_options(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
     let (tokens, mut named, mut copied) = (tokenize(text, mode)?, Vec::new(), 0);
-    let start = Cursor::new(text, &tokens);
-    let is_table = start.sees("CREATE TABLE") || start.sees("ALTER TABLE");
+    let verbs =
+        ["CREATE TABLE", "ALTER TABLE", "CREATE INDEX", "CREATE UNIQUE INDEX", "DROP INDEX"];
+    let is_table = Cursor::new(text, &tokens).take_any(&verbs).is_some();
     for at in (1..tokens.len()).filter(|_| is_table) {
-        // A column may be called `engine`, in an expression or where it gets a new name.
         let mut before = Cursor::new(text, &tokens[at - 1..]);
         let mut cursor = Cursor::new(text, &tokens[at..]);
-        if !cursor.take("ENGINE") || before.take_any(&["CHANGE", "COLUMN"]).is_some() {
+        let Some(option) = cursor.take_any(&["ENGINE", "ALGORITHM", "LOCK"]) else { continue };
+        // A column may be called `engine`, in an expression or where it gets a new name.
+        if before.take_any(&["CHANGE", "COLUMN"]).is_some() {
             continue;
         }
         let count = |token: Token| tokens[..at].iter().filter(|it| it.token == token).count();
         let value = at + 1 + usize::from(cursor.take_token(&Token::Eq));
-        let engine = cursor.word_or_string().unwrap_or_default().to_lowercase();
-        if matches!(&*engine, "myisam" | "memory" | "heap")
-            && count(Token::LParen) == count(Token::RParen)
-        {
+        let replacement: &[u8] =
+            match (option, &*cursor.word_or_string().unwrap_or_default().to_lowercase()) {
+                ("ENGINE", "myisam" | "memory" | "heap") => b" InnoDB ",
+                ("ALGORITHM", "instant" | "inplace")
+                | ("LOCK", "none" | "shared" | "exclusive") => b" DEFAULT ",
+                _ => continue,
+            };
+        if count(Token::LParen) == count(Token::RParen) {
             let place = byte_range(&tokens[value]);
-            named.extend([&text[copied..place.start], b" InnoDB "].concat());
+            named.extend([&text[copied..place.start], replacement].concat());
             copied = place.end;
         }
     }

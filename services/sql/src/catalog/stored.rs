@@ -49,6 +49,9 @@ pub struct StoredTable {
     /// Set while its rows are repeated in the binlog. The definition does not change meanwhile.
     #[serde(default)]
     pub repeats_rows: bool,
+    /// The new columns whose values the repeated rows bring, and whose defaults follow them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unlogged_defaults: Vec<ColumnId>,
 }
 
 /// The statement whose indexes are being built.

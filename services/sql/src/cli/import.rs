@@ -1,6 +1,7 @@
 //! `underpin import mysql://…`. The cluster does the work, and this shows how far it is.
 
-use crate::text::quote_string;
+use crate::settings::IMPORTING;
+use crate::text::{quote_name, quote_string};
 use kit::cli::report::{self, Exit, Failed};
 use kit::cli::{Remote, Session};
 use serde_json::json;
@@ -11,18 +12,29 @@ use std::time::Duration;
 const POLL: Duration = Duration::from_millis(200);
 const POLLS_BETWEEN_REPORTS: u32 = 10;
 /// How long one of its statements may take.
-const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30 * 86_400);
+pub(super) const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30 * 86_400);
+
+const RESUME: &str = "run the command again to resume the import, or give it up with: underpin sql \
+    'STOP REPLICA; RESET REPLICA ALL'";
+const NO_FILTER: &str = "REPLICATE_DO_DB = (), REPLICATE_DO_TABLE = (), REPLICATE_IGNORE_DB = (), \
+    REPLICATE_IGNORE_TABLE = ()";
 
 type Row = BTreeMap<String, String>;
 
 /// An import from MySQL or MariaDB.
 pub struct Import<'a> {
-    /// `mysql://user:password@host:port`.
+    /// `mysql://user:password@host:port`, with a database or without.
     pub url: &'a str,
     /// A file on the cluster's nodes, if the source is reached with TLS.
     pub ca_file: Option<&'a str>,
     /// Whether the cluster is to follow the source after the copy.
     pub follows: bool,
+    /// Whether it only reports what an import would meet.
+    pub only_checks: bool,
+    /// The databases and the tables, as `database.table`, to copy. Without any, all are copied.
+    pub only: &'a [String],
+    /// Those to leave out.
+    pub except: &'a [String],
     /// Whether the user has pressed Ctrl-C.
     pub is_interrupted: &'a dyn Fn() -> bool,
 }
@@ -32,76 +44,89 @@ struct Cluster(Arc<dyn Session>);
 impl Import<'_> {
     /// Copies, and with `follows` shows the lag until it is interrupted. Then it compares.
     pub fn run(&self, remote: &dyn Remote) -> Result<(), Failed> {
-        let (options, cluster) = (self.options()?, Cluster(remote.session()?));
-        if !cluster.rows("SHOW REPLICA STATUS")?.is_empty() {
+        let ((source, filter), cluster) = (self.options()?, Cluster(remote.session()?));
+        if cluster.is_importing()? && !self.only_checks {
+            report::say("resuming an earlier import");
+            cluster.rows("STOP REPLICA")?;
+        } else if !cluster.rows("SHOW REPLICA STATUS")?.is_empty() {
             return Err(Failed::new(
                 Exit::Conflict,
                 "the cluster has a replication source already",
             )
             .help("remove it with: underpin sql 'STOP REPLICA; RESET REPLICA ALL'"));
         }
-        cluster.rows(&format!("CHANGE REPLICATION SOURCE TO {options}"))?;
-        let copied = self.copy(&cluster);
-        if copied.is_err() || !self.follows {
+        cluster.rows(&format!("CHANGE REPLICATION SOURCE TO {source}"))?;
+        let copied = self.check_and_copy(&cluster, filter.as_deref());
+        if copied.is_err() && cluster.is_importing().unwrap_or(true) {
+            return copied.map(drop).map_err(|failed| failed.help(RESUME));
+        } else if copied.is_err() || !self.follows || self.only_checks {
             // This also removes the password from the cluster.
             let reset = cluster.rows("RESET REPLICA ALL");
-            return copied.and(reset.map(drop));
+            return copied.and_then(|left_out| reset.and(conclude(&left_out)));
         }
         cluster.rows("START REPLICA")?;
         report::say("following; press Ctrl-C to compare the tables");
         self.follow(&cluster)?;
-        let tables = self.watch(&cluster, "COMPARE WITH REPLICATION SOURCE", &|| false)?;
+        self.compare(&cluster)?;
+        conclude(&copied?)
+    }
+
+    /// Returns the tables that are left out.
+    fn check_and_copy(&self, cluster: &Cluster, filter: Option<&str>) -> Result<Vec<Row>, Failed> {
+        // An import that is resumed may have had another filter.
+        if filter.is_some() || cluster.is_importing()? {
+            cluster.rows(&format!("CHANGE REPLICATION FILTER {}", filter.unwrap_or(NO_FILTER)))?;
+        }
+        self.check(cluster)?;
+        if self.only_checks {
+            return report::put("all tables can be copied and followed").map(|()| Vec::new());
+        }
+        let tables = self.watch(cluster, "COPY FROM REPLICATION SOURCE", self.is_interrupted)?;
+        let (left_out, tables): (Vec<_>, Vec<_>) =
+            tables.into_iter().partition(|it| it.get("Error").is_some_and(|it| !it.is_empty()));
+        let rows: u64 = tables.iter().filter_map(|table| table["Rows"].parse::<u64>().ok()).sum();
+        report::put(&format!("copied {} tables with {rows} rows", tables.len()))?;
+        if self.follows
+            && let Err(failed) = conclude(&left_out)
+        {
+            report::print(&failed);
+        }
+        Ok(left_out)
+    }
+
+    /// Reports all obstacles, and then fails if one of them rules the import out.
+    fn check(&self, cluster: &Cluster) -> Result<(), Failed> {
+        let (mut fatal, follows) = (Vec::new(), self.follows || self.only_checks);
+        for obstacle in cluster.rows("CHECK REPLICATION SOURCE")? {
+            // An older node names no effect.
+            let (kind, name) = (&obstacle["Kind"], &obstacle["Name"]);
+            let effect =
+                obstacle.get("Effect").cloned().unwrap_or_else(|| format!("{kind} {name}"));
+            match kind.as_str() {
+                "SETTING" | "STOP" | "WAY BACK" if !follows => {}
+                "SETTING" | "DATABASE" | "FILTER" => fatal.push(effect),
+                "TABLE" if self.only_checks => fatal.push(effect),
+                _ => report::say(&format!("warning: {effect}")),
+            }
+        }
+        let mut fatal = fatal.into_iter();
+        let Some(first) = fatal.next() else { return Ok(()) };
+        Err(fatal.fold(Failed::new(Exit::No, first), |failed, more| failed.line("also", more)))
+    }
+
+    fn compare(&self, cluster: &Cluster) -> Result<(), Failed> {
+        let tables = self.watch(cluster, "COMPARE WITH REPLICATION SOURCE", &|| false)?;
         let different: Vec<&Row> = tables.iter().filter(|row| row["Result"] != "same").collect();
         if different.is_empty() {
-            report::say(
-                "the cluster still follows; to switch to it, stop the source's writers and run: \
-                 underpin sql promote",
-            );
+            report::say("the cluster still follows; to switch to it, run: underpin sql switchover");
             return report::put(&format!("all {} tables are the same", tables.len()));
         }
         let failed = Failed::new(Exit::No, format!("{} tables are not the same", different.len()));
-        let failed = different.iter().fold(failed, |it, row| {
-            it.line("table", format!("{}: {}", row["Table"], row["Result"]))
+        let failed = different.iter().fold(failed, |failed, row| {
+            let what = row.get("Differences").filter(|it| !it.is_empty()).unwrap_or(&row["Result"]);
+            failed.line("table", format!("{}: {what}", row["Table"]))
         });
         Err(failed.help("drop the databases, reset the replica, and import them again"))
-    }
-
-    fn copy(&self, cluster: &Cluster) -> Result<(), Failed> {
-        for obstacle in cluster.rows("CHECK REPLICATION SOURCE")? {
-            let (kind, name) = (obstacle["Kind"].to_lowercase(), &obstacle["Name"]);
-            if kind == "privilege" {
-                report::say(&format!(
-                    "warning: the user lacks {name}, so tables that it cannot see are neither \
-                     copied nor compared"
-                ));
-            } else if kind == "column" {
-                report::say(&format!(
-                    "warning: the source shows a ? in the labels or the default of {name}; if \
-                     that stands for an emoji, correct the column here with ALTER TABLE, for which a \
-                     replica needs SET GLOBAL super_read_only = OFF"
-                ));
-            } else if kind != "setting" {
-                report::say(&format!(
-                    "warning: the {kind} {name} is not copied, because Underpin has no {kind}s"
-                ));
-                if kind == "trigger" && self.follows {
-                    report::say(
-                        "warning: a table with triggers needs binlog_format=ROW on the source",
-                    );
-                }
-            } else if self.follows {
-                return Err(Failed::new(
-                    Exit::No,
-                    format!("the source cannot be followed: {name}"),
-                ));
-            }
-        }
-        let tables = self.watch(cluster, "COPY FROM REPLICATION SOURCE", self.is_interrupted);
-        let tables = tables.map_err(|it| {
-            it.help("drop the databases that were copied in part before you try again")
-        })?;
-        let rows: u64 = tables.iter().filter_map(|table| table["Rows"].parse::<u64>().ok()).sum();
-        report::put(&format!("copied {} tables with {rows} rows", tables.len()))
     }
 
     /// Shows each new position until it is interrupted.
@@ -154,16 +179,18 @@ impl Import<'_> {
         })
     }
 
-    fn options(&self) -> Result<String, Failed> {
+    /// The options of the source, and the rules of the filter if there are any.
+    fn options(&self) -> Result<(String, Option<String>), Failed> {
         let usage = |why: &str| {
             Failed::new(Exit::Usage, why).help("name the source by mysql://user:password@host:port")
         };
         let rest = self.url.strip_prefix("mysql://").unwrap_or(self.url);
         let (login, place) = rest.rsplit_once('@').unwrap_or(("root", rest));
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
-        let place = place.trim_end_matches('/');
-        if place.contains(['/', '?']) {
-            return Err(usage("an import copies all databases; use mysqldump for a single one"));
+        let (place, database) = place.split_once('/').unwrap_or((place, ""));
+        let database = database.trim_end_matches('/');
+        if place.contains('?') || database.contains(['/', '?']) {
+            return Err(usage("the source's URL may have a database, and no parameters"));
         }
         let (host, port) =
             place.rsplit_once(':').filter(|_| !place.ends_with(']')).unwrap_or((place, "3306"));
@@ -173,14 +200,47 @@ impl Import<'_> {
         let security = self.ca_file.map_or("GET_SOURCE_PUBLIC_KEY = 1".into(), |file| {
             format!("SOURCE_SSL = 1, SOURCE_SSL_CA = {}", quote_string(file))
         });
-        Ok(format!(
+        let source = format!(
             "SOURCE_HOST = {host}, SOURCE_PORT = {port}, SOURCE_USER = {user}, \
              SOURCE_PASSWORD = {password}, {security}"
-        ))
+        );
+        let database = Some(crate::access::unescape(database)).filter(|it| !it.is_empty());
+        let has_filter = database.is_some() || !self.only.is_empty() || !self.except.is_empty();
+        let [only, except] =
+            [rules("DO", database.as_deref(), self.only), rules("IGNORE", None, self.except)];
+        Ok((source, has_filter.then(|| format!("{only}, {except}"))))
     }
 }
 
+/// The two rules of a filter that let these databases and tables pass, or ignore them.
+fn rules(verb: &str, database: Option<&str>, names: &[String]) -> String {
+    let (mut databases, mut tables) = (Vec::from_iter(database.map(quote_name)), Vec::new());
+    for name in names {
+        match name.split_once('.') {
+            None => databases.push(quote_name(name)),
+            Some((database, "*")) => databases.push(quote_name(database)),
+            Some((database, table)) => tables.push([database, table].map(quote_name).join(".")),
+        }
+    }
+    let (databases, tables) = (databases.join(", "), tables.join(", "));
+    format!("REPLICATE_{verb}_DB = ({databases}), REPLICATE_{verb}_TABLE = ({tables})")
+}
+
+/// Fails if tables are left out.
+fn conclude(left_out: &[Row]) -> Result<(), Failed> {
+    let failed = Failed::new(Exit::No, format!("{} tables were left out", left_out.len()));
+    let name = |failed: Failed, row: &Row| {
+        failed.line("table", format!("{}: {}", row["Table"], row["Error"]))
+    };
+    if left_out.is_empty() { Ok(()) } else { Err(left_out.iter().fold(failed, name)) }
+}
+
 impl Cluster {
+    fn is_importing(&self) -> Result<bool, Failed> {
+        let status = self.rows("SHOW REPLICA STATUS")?;
+        Ok(status.iter().any(|row| row["Replica_SQL_Running_State"] == IMPORTING))
+    }
+
     fn rows(&self, statement: &str) -> Result<Vec<Row>, Failed> {
         // The mode decides how the strings of the statement are read.
         let body = json!({"sql": format!("SET sql_mode = ''; {statement}")});

@@ -41,7 +41,8 @@ pub const SQL: Command = Command { grammar: Sql::command, connects: true, run };
 #[command(name = "sql")]
 struct Sql {
     /// The statements, separated by semicolons. Without them, they are read from standard input.
-    /// The word `promote` makes a replica independent of its source, and writable
+    /// The word `promote` makes a replica independent of its source, and writable. The word
+    /// `switchover` first compares the tables and makes the source read-only
     statements: Option<String>,
     /// The default database
     #[arg(long, short = 'D')]
@@ -71,6 +72,16 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
     let database = database.into();
     let mut shell = Shell { remote, json, extra_time, database, session, quoting, is_uncommitted };
     if let Some(statements) = statements {
+        if statements == "switchover" {
+            let body = json!({"sql": statements});
+            let answer = remote.session()?.json(
+                "POST",
+                "/v1/sql",
+                Some(&body),
+                import::STATEMENT_TIMEOUT,
+            )?;
+            return shell.show(&answer.json()?);
+        }
         let statements = if statements == "promote" { "PROMOTE REPLICA" } else { &statements };
         let body = json!({"sql": statements, "database": shell.database});
         return shell.show(&remote.http("POST", "/v1/sql", Some(&body))?.json()?);

@@ -13,7 +13,8 @@
 use super::operation::Operation;
 use super::retry::OWNER_WAIT;
 use super::{
-    build, changefeeds, conversion, copy, create, numbering, operation, references, repeat,
+    build, changefeeds, conversion, copy, create, defaults, numbering, operation, references,
+    repeat,
 };
 use crate::binlog::generated;
 use crate::catalog::stored::{Key, Record};
@@ -65,14 +66,24 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     // A copy computes stored generated columns again, and MySQL may choose another algorithm.
     let is_stale = (algorithm == Algorithm::Copy || mysql_may_copy(&old.table, table, changes))
         && generated::stale_column(op.session, op.cx, &old.table, table).await?.is_some();
-    if is_stale && algorithm == Algorithm::InPlace {
+    // A changefeed needs all rows again if they get a key, which an index build does not record.
+    if algorithm == Algorithm::InPlace
+        && (is_stale
+            || changefeeds::changes_key(&old.table, table)
+                && changefeeds::is_published(op, &name).await?)
+    {
         algorithm = Algorithm::Copy;
     }
     // The applier leaves it to its source to repeat the rows.
-    new.repeats_rows = op.session.variables.logs_changes
+    let may_repeat = op.session.variables.logs_changes
         && op.session.replication.origin.is_none()
-        && !table.temporary
+        && !table.temporary;
+    if may_repeat {
+        new.unlogged_defaults = defaults::added(&old.table, table);
+    }
+    new.repeats_rows = may_repeat
         && (is_stale
+            || !new.unlogged_defaults.is_empty()
             || numbering::may_differ(op, &old.table, table)
             || !conversion::uncertain(&old.table, table, false).is_empty()
             || table
@@ -109,7 +120,7 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
             || is_stale && algorithm == Algorithm::Copy
             || changefeeds::changes_values(old, table, op.cx.warning_count() > warnings)
             // Repeated rows bring the keys of a table that had none.
-            || changefeeds::changes_key(old, table) && (old.primary_key().is_some() || !new.repeats_rows);
+            || changefeeds::changes_key(old, table) && (replication::row_key(old).is_some() || !new.repeats_rows);
         if is_refilled {
             changefeeds::emptied(op, &old.name)?;
             changefeeds::filled(op, table).await?;
@@ -374,8 +385,12 @@ async fn replace(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTable
     if old_id != new_id || !new.table.indexes.iter().all(|index| is_kept(&old.table, index)) {
         new.complete_since = edit.catalog().generation;
     }
+    let text = match new.unlogged_defaults.is_empty() {
+        true => op.text.to_vec(),
+        false => defaults::remove(op.text, op.cx.mode)?,
+    };
     references::store(&mut edit, Some(&old.table), new)?;
-    op.publish_text(edit, &[op.text, if repeats { repeat::ROWS_FOLLOW } else { b"" }].concat())
+    op.publish_text(edit, &[&text[..], if repeats { repeat::ROWS_FOLLOW } else { b"" }].concat())
         .await?;
     if old_id != new_id {
         op.session.discarded.retain(|id| *id != new_id);

@@ -24,8 +24,7 @@ pub async fn filled(op: &mut Operation<'_>, table: &Arc<Table>) -> Result<()> {
     if !op.session.variables.logs_changes {
         return Ok(());
     }
-    let feeds = op.session.engine.replication.changefeeds.list().await?;
-    let is_published = feeds.iter().any(|feed| feed.includes(&table.name));
+    let is_published = is_published(op, &table.name).await?;
     let (start, mut bytes) = (op.txn.savepoint(), 0);
     let mut batches = Batches::new(op, table, "recording rows for changefeeds")?;
     while let Some((_, rows)) = batches.next(op).await? {
@@ -39,6 +38,12 @@ pub async fn filled(op: &mut Operation<'_>, table: &Arc<Table>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Whether a changefeed has a table.
+pub async fn is_published(op: &Operation<'_>, name: &TableName) -> Result<bool> {
+    let feeds = op.session.engine.replication.changefeeds.list().await?;
+    Ok(feeds.iter().any(|feed| feed.includes(name)))
 }
 
 /// Whether a column may have other values under its name than were published. `has_warned` says
@@ -58,7 +63,7 @@ pub fn changes_values(old: &Table, new: &Table, has_warned: bool) -> bool {
 /// Whether records get other keys.
 pub fn changes_key(old: &Table, new: &Table) -> bool {
     let names = |table: &Table| {
-        let parts = table.primary_key().into_iter().flat_map(|key| &key.parts);
+        let parts = replication::row_key(table).into_iter().flat_map(|key| &key.parts);
         Vec::from_iter(parts.map(|part| table.columns[table.position(part.column)].name.clone()))
     };
     names(old) != names(new)

@@ -16,16 +16,18 @@
 //! | `batch_size` | chooses how many rows a copy or a build handles at a time |
 //! | `numbering` | gives the rows of a table the ids of a new AUTO_INCREMENT column |
 //! | `repeat` | logs the rows of an altered table, where a replica could compute others |
+//! | `defaults` | logs a new column whose default has another value each time |
 //! | `changefeeds` | tells changefeeds what a statement does to rows |
 //! | `conversion` | the values that are in doubt in changed and added columns |
 
 pub mod alter;
-mod batch_size;
+pub mod batch_size;
 mod build;
 mod changefeeds;
 pub mod conversion;
 mod copy;
 mod create;
+mod defaults;
 mod drop;
 pub mod numbering;
 mod operation;

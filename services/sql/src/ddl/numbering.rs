@@ -6,9 +6,8 @@
 
 use super::operation;
 use super::operation::Operation;
-use crate::schema::indexes;
 use crate::syntax::change::Change;
-use sql_query::schema::{AutoIncrement, Column, Index, IndexId, IndexPart, Table};
+use sql_query::schema::{AutoIncrement, Column, IndexId, Table};
 use sql_query::{layout, store_error};
 use sql_types::Result;
 
@@ -21,12 +20,7 @@ pub fn column<'a>(old: &Table, new: &'a Table) -> Option<&'a Column> {
 
 /// InnoDB's clustered index: the primary key, or else the first unique key that could be one.
 pub fn order(table: &Table) -> Option<IndexId> {
-    let is_whole = |part: &IndexPart| {
-        let column = indexes::column_of(table, part);
-        part.prefix.is_none() && !column.ty.nullable && !column.is_virtual()
-    };
-    let could_be_primary = |index: &&Index| index.unique && index.parts.iter().all(is_whole);
-    table.primary_key().or_else(|| table.indexes.iter().find(could_be_primary)).map(|it| it.id)
+    replication::row_key(table).map(|index| index.id)
 }
 
 /// Lets the ids begin at the number of the AUTO_INCREMENT option.

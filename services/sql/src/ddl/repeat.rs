@@ -8,10 +8,10 @@
 //! begins again if the mark is still there when it gets it. Logging a row twice does no harm.
 
 use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
-use super::operation::amend;
+use super::defaults;
 use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
 use crate::binlog;
-use crate::catalog::{Catalog, metadata_lock};
+use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::engine::Engine;
 use crate::session::Session;
 use crate::util::locked;
@@ -20,7 +20,7 @@ use kit::resources::tasks::supervise;
 use sql_query::schema::Table;
 use sql_query::{Environment, StoredRow, TableWriter, store_error};
 use sql_store::{Isolation, Mode, Wait};
-use sql_types::Result;
+use sql_types::{Result, SqlMode};
 use std::sync::Arc;
 
 /// The end of a statement in the binlog after which its table's rows are repeated.
@@ -50,7 +50,25 @@ pub(super) async fn run(session: &mut Session, table: &Table) -> Result<()> {
             Err(error) => return Err(error),
         }
     }
-    amend(session, table, |stored| stored.repeats_rows = false).await
+    unmark(session, table).await
+}
+
+/// Takes the mark off, and logs the defaults that the statement was logged without.
+async fn unmark(session: &mut Session, table: &Table) -> Result<()> {
+    let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
+    let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
+    let found = edit.catalog().table(&table.name).filter(|it| it.table.id == table.id);
+    let Some(mut stored) = found.map(|it| StoredTable::clone(it)) else { return Ok(()) };
+    if !std::mem::take(&mut stored.unlogged_defaults).is_empty() {
+        let (mut cx, text) = (session.new_context(), defaults::restore(&stored.table));
+        // The text is written for the default syntax, and its defaults have been checked already.
+        cx.mode = SqlMode::ALLOW_INVALID_DATES;
+        let database = Some(table.name.database.clone());
+        binlog::definition(session, &cx, &txn, (database, text.as_bytes())).await?;
+    }
+    edit.put_table(StoredTable { repeats_rows: false, ..stored })?;
+    edit.commit().await?;
+    session.refresh().await
 }
 
 /// Has the rows of the marked tables in a catalog logged if their statements fail to.
@@ -106,13 +124,18 @@ async fn batch(
     session.catch_up(txn.catalog_version()).await?;
     let current = session.catalog.table(&table.name).filter(|it| it.table.id == table.id);
     // Another session has finished the work, and the table has been changed since.
-    let Some(table) = current.map(|it| Arc::clone(&it.table)) else { return Ok(Vec::new()) };
+    let Some(stored) = current.cloned() else { return Ok(Vec::new()) };
+    let table = Arc::clone(&stored.table);
     let context = &mut session.new_context();
     let reader = TableWriter::new(Arc::clone(&table), session, context)?;
     let environment = Environment { session, transaction: &txn, context };
     let rows = reader.read_rows(environment, after.map(|it| &it[..]), size, true).await?;
     for StoredRow { values, .. } in &rows {
-        binlog::row_changed(session, &txn, &table, (Some(values), Some(values)))?;
+        let mut before = values.clone();
+        for at in stored.unlogged_defaults.iter().map(|id| table.position(*id)) {
+            before[at] = table.columns[at].absent_value.clone();
+        }
+        binlog::row_changed(session, &txn, &table, (Some(&before), Some(values)))?;
     }
     txn.commit().await.map(|_| rows).map_err(store_error)
 }

@@ -1,5 +1,6 @@
 //! The parts of replication that a node's sessions share.
 
+use crate::settings::FENCE_COMMAND;
 use replication::Identity;
 use replication::changefeed::Changefeeds;
 use replication::replica::Replica;
@@ -17,7 +18,11 @@ pub struct Replication {
 impl Replication {
     pub fn new(context: &kit::Context, store: &Store) -> Replication {
         Replication {
-            replica: Replica::new(context, store.clone()),
+            replica: Replica::new(
+                context,
+                store.clone(),
+                context.settings().list(FENCE_COMMAND).to_vec(),
+            ),
             changefeeds: Changefeeds::new(context, store.clone()),
             identity: OnceCell::new(),
         }

@@ -74,7 +74,7 @@ fn run_rare<'a>(
             Statement::Xa(statement) => return xa::run(session, statement, sink).await,
             // It needs the client's file, so `execution::execute` begins it. It cannot be prepared.
             Statement::Load(_) => return Err(Load::disabled()),
-            Statement::Transfer(step) => return transfer::run(session, *step, sink).await,
+            Statement::Transfer(step) => return transfer::run(session, cx, step, sink).await,
             Statement::Maintain(kind, names) => {
                 return maintenance::run(session, cx, *kind, names, sink).await;
             }

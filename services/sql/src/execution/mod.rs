@@ -22,7 +22,7 @@ use crate::process::TEXT_MAX;
 use crate::redaction;
 use crate::results::{Collected, Done, ResultSink};
 use crate::session::{Prepared, Session};
-use crate::syntax::replication::Command;
+use crate::syntax::replication::{Command, Transfer};
 use crate::syntax::set::Assignment;
 use crate::syntax::xa::Xa;
 use crate::syntax::{self, Control, Statement};
@@ -155,7 +155,7 @@ fn shown<'a>(statement: &Statement, text: &'a [u8]) -> Cow<'a, [u8]> {
         Statement::Replication(Command::ChangeSource(_)) => {
             return b"CHANGE REPLICATION SOURCE TO ...".into();
         }
-        Statement::Prepare { .. } => true,
+        Statement::Prepare { .. } | Statement::Transfer(Transfer::CompareReplica(_)) => true,
         Statement::Set(all) => all.iter().any(|it| matches!(it, Assignment::User(..))),
         Statement::Query(query) => query.assigns_variables(),
         _ => false,

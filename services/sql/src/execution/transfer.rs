@@ -1,4 +1,4 @@
-//! The steps of an import: check the source, copy its data, and compare both sides.
+//! The steps of a move: check the source, copy its data, compare both sides, and switch over.
 //!
 //! The `replication` library reads the source. It writes and reads here through a session of its own.
 
@@ -7,13 +7,19 @@ use crate::listing::{Listing, row};
 use crate::process::Process;
 use crate::results::{Collected, Done, Presentation, ResultSink};
 use crate::session::Session;
+use crate::statements::promotion::{self, Manner};
+use crate::statements::replication::set_options;
+use crate::syntax::definition::Definition;
 use crate::syntax::replication::Transfer;
-use crate::{access, execution};
+use crate::syntax::{self, Statement};
+use crate::{access, execution, schema};
 use futures_util::future::BoxFuture;
-use replication::replica::{Comparison, Copier, Digest, Target};
+use replication::replica::{
+    Comparison, Copied, Copier, RowVisitor, Source, Target, compare_with_replica,
+};
 use sql_query::schema::{Table, TableName};
 use sql_query::{ResultColumn, RowSink};
-use sql_types::{Error, Level, Result, Value};
+use sql_types::{Collation, Context, Error, Level, Result, Value};
 use std::sync::Arc;
 
 struct Worker {
@@ -22,51 +28,72 @@ struct Worker {
     process: Arc<Process>,
 }
 
-#[derive(Default)]
-struct Digester {
+/// Hands rows on as the text protocol has them.
+struct Relay<'a> {
     columns: Vec<ResultColumn>,
     presentation: Presentation,
-    digest: Digest,
+    visit: RowVisitor<'a>,
 }
 
-pub async fn run(session: &mut Session, step: Transfer, sink: &mut dyn ResultSink) -> Result<Done> {
+pub async fn run(
+    session: &mut Session,
+    cx: &Context,
+    step: &Transfer,
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
     session.access.require_on_server(&access::ADMIN)?;
     session.transactions.commit().await?;
-    let listing = session.process.interruptible(perform(session, step)).await??;
+    let process = Arc::clone(&session.process);
+    let listing = process.interruptible(Box::pin(perform(session, cx, step))).await??;
     listing.send(session, sink).await
 }
 
-async fn perform(session: &Session, transfer: Transfer) -> Result<Listing> {
-    let (engine, process) = (&session.engine, Arc::clone(&session.process));
-    let mut copier = Copier::connect(&engine.replication.replica).await?;
-    let mut worker = Worker { session: Session::internal(Arc::clone(engine)).await?, process };
+async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Result<Listing> {
+    let (engine, process) = (Arc::clone(&session.engine), Arc::clone(&session.process));
+    let replica = &*engine.replication.replica;
+    let worker = &mut Worker { session: Session::internal(Arc::clone(&engine)).await?, process };
     worker.session.replication.copies_rows = true;
     Ok(match transfer {
         Transfer::Check => {
-            let rows = copier.obstacles().await?.into_iter();
-            Listing::with("Kind,Name:text", rows.map(|it| row![&*it[0], &*it[1]]).collect())
+            let found = Copier::connect(replica).await?.obstacles(worker).await?.into_iter();
+            let rows = found.map(|it| row![it.kind, it.name, it.effect]);
+            Listing::with("Kind,Name:text,Effect:text", rows.collect())
         }
         Transfer::Copy => {
-            let counts = copier.copy(&mut worker, engine.identity().await?).await?.into_iter();
-            Listing::with(
-                "Table,Rows:uint",
-                counts.map(|(table, count)| row![table, count]).collect(),
-            )
+            let own = engine.identity().await?;
+            let tables = Copier::connect(replica).await?.copy(worker, own).await?.into_iter();
+            let row = |Copied { table, rows }| {
+                row![table, rows.clone().ok(), rows.err().unwrap_or_default()]
+            };
+            Listing::with("Table,Rows:uint,Error:text", tables.map(row).collect())
         }
         Transfer::Compare => {
-            let row = |Comparison { table, theirs, ours }| match ours {
-                Ok(ours) => row![
-                    table,
-                    theirs.rows,
-                    ours.rows,
-                    if ours == theirs { "same" } else { "different" }
-                ],
-                Err(error) => row![table, theirs.rows, Value::Null, error.message],
-            };
-            let rows = copier.compare(&mut worker).await?.into_iter().map(row).collect();
-            Listing::with("Table,Source_Rows:uint,Rows:uint,Result:text", rows)
+            verdicts("Source", Copier::connect(replica).await?.compare(worker).await?)
+        }
+        Transfer::CompareReplica(options) => {
+            let mut server = Source::default();
+            set_options(&mut server, options, cx)?;
+            verdicts("Replica", compare_with_replica(replica, &server, worker).await?)
+        }
+        Transfer::Switchover => {
+            Copier::connect(replica).await?.hand_over(worker).await?;
+            promotion::promote(session, Manner::Switchover).await?
         }
     })
+}
+
+fn verdicts(other: &str, comparisons: Vec<Comparison>) -> Listing {
+    let row = |it: &Comparison| {
+        row![
+            &*it.table,
+            it.theirs,
+            it.ours,
+            it.result(),
+            it.differences.as_deref().unwrap_or_default()
+        ]
+    };
+    let headings = format!("Table,{other}_Rows:uint,Rows:uint,Result:text,Differences:text");
+    Listing::with(&headings, comparisons.iter().map(row).collect())
 }
 
 impl Target for Worker {
@@ -107,13 +134,26 @@ impl Target for Worker {
         })
     }
 
-    fn digest<'a>(&'a mut self, query: &'a str) -> BoxFuture<'a, Result<Digest>> {
+    fn read<'a>(&'a mut self, query: &'a str, visit: RowVisitor<'a>) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let mut digester = Digester::default();
-            execution::execute(&mut self.session, Request::Text(query.as_bytes()), &mut digester)
-                .await?;
-            Ok(digester.digest)
+            let mut relay =
+                Relay { columns: Vec::new(), presentation: Presentation::default(), visit };
+            let request = Request::Text(query.as_bytes());
+            execution::execute(&mut self.session, request, &mut relay).await.map(drop)
         })
+    }
+
+    fn inspect(&mut self, database: &str, definition: &[u8]) -> Result<Vec<TableName>> {
+        let cx = self.session.new_context();
+        let Statement::Definition(Definition::CreateTable(table)) =
+            syntax::parse(definition, cx.mode)?
+        else {
+            return Ok(Vec::new());
+        };
+        let name = TableName { database: database.into(), name: table.name.name };
+        let empty = schema::draft::empty(name, Collation::DEFAULT, false, &cx);
+        let stored = schema::apply(&empty, &cx, &table.changes)?;
+        Ok(stored.table.foreign_keys.iter().map(|key| key.parent.clone()).collect())
     }
 
     fn report(&self, progress: String) {
@@ -130,19 +170,19 @@ async fn run_with(session: &mut Session, statement: &[u8], parameters: &[Value])
     execution::execute(session, Request::Prepared(&mut prepared, parameters), sink).await.map(drop)
 }
 
-impl ResultSink for Digester {
+impl ResultSink for Relay<'_> {
     fn begin(&mut self, columns: &[ResultColumn], presentation: Presentation) {
         (self.columns, self.presentation) = (columns.to_vec(), presentation);
     }
 }
 
-impl RowSink for Digester {
+impl RowSink for Relay<'_> {
     fn push(&mut self, row: &[Value]) -> Result<bool> {
         let texts = row
             .iter()
             .zip(&self.columns)
             .map(|(value, it)| value.display(&it.ty, &self.presentation.cx));
-        self.digest.add(&Vec::from_iter(texts));
+        (self.visit)(&Vec::from_iter(texts));
         Ok(false)
     }
 

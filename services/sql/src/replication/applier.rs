@@ -1,13 +1,14 @@
 //! The session in which the replica's applier runs.
 
 use super::{
-    collations, computed, definitions, determinism, engines, mariadb, row_order, settings,
+    collations, computed, definitions, determinism, engines, gaps, mariadb, row_order, settings,
 };
 use crate::catalog::metadata_lock;
 use crate::engine::Engine;
 use crate::results::Collected;
 use crate::session::Session;
 use crate::statements::replication::set_read_only;
+use crate::syntax::change::{Change, Requirement};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::definition::Definition;
 use crate::syntax::{self, Statement};
@@ -15,11 +16,11 @@ use crate::text::quote_string;
 use crate::{ddl, execution};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use replication::replica::{self, Changes, Claim, Triggers};
+use replication::replica::{self, Changes, Claim, Filter, Triggers};
 use replication::{Query, RowChange, Setting};
 use sql_query::layout::{auto_increment_counter, table_range};
 use sql_query::schema::{AutoIncrement, Table, TableId, TableName};
-use sql_query::{Call, Environment, TableWriter, store_error};
+use sql_query::{Call, Environment, RowFinder, TableWriter, store_error};
 use sql_store::{Mode, Transaction, Wait};
 use sql_types::{Charset, Collation, Context, Error, Result, SqlMode};
 use std::borrow::Cow;
@@ -52,6 +53,8 @@ struct Applier {
     /// For the catalog's version and for `foreign_key_checks`.
     writers: BTreeMap<(TableId, bool), Arc<TableWriter>>,
     writers_version: u64,
+    /// For the current batch.
+    finders: BTreeMap<TableId, RowFinder>,
     /// The last SET that the session has run.
     settings: String,
 }
@@ -60,8 +63,8 @@ pub fn open(engine: Arc<Engine>) -> BoxFuture<'static, Result<Box<dyn replica::S
     Box::pin(async move {
         let mut session = Session::internal(engine).await?;
         session.replication.copies_rows = true;
-        let (writers, writers_version, settings) = Default::default();
-        let applier = Applier { session, writers, writers_version, settings };
+        let (writers, writers_version, finders, settings) = Default::default();
+        let applier = Applier { session, writers, writers_version, finders, settings };
         Ok(Box::new(applier) as Box<dyn replica::Session>)
     })
 }
@@ -87,13 +90,21 @@ impl replica::Session for Applier {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let (cx, mut keys, mut ids) = (self.row_context(), Vec::new(), BTreeMap::new());
+            self.finders.clear();
             for changes in all {
                 let (writer, table) = (self.writer(changes, &cx)?, &changes.table);
                 let mut columns = table.columns.iter();
                 let id =
                     columns.position(|it| it.auto_increment == Some(AutoIncrement::Sequential));
+                let finder = self.finders.entry(table.id).or_default();
+                let is_whole = gaps::has_whole_rows(changes);
                 for RowChange { before, after } in &changes.rows {
-                    before.iter().chain(after).for_each(|row| writer.keys_read(row, &mut keys));
+                    let new =
+                        after.iter().filter(|_| before.is_none() || changes.gaps.after.is_empty());
+                    before.iter().chain(new).for_each(|row| writer.keys_read(row, &mut keys));
+                    if let Some(row) = before.as_ref().filter(|_| is_whole) {
+                        finder.expect(table, row, &cx);
+                    }
                     if let (None, Some(row), Some(at)) = (before, after, id) {
                         let last: &mut i64 = ids.entry(table.id).or_default();
                         *last = row[at].to_i64(&cx).unwrap_or(0).max(*last);
@@ -119,13 +130,19 @@ impl replica::Session for Applier {
             if changes.lacks_transactions {
                 engines::note_other(session, &changes.table).await?;
             }
-            let uncertain = computed::uncertain_virtuals(changes, &cx)?;
-            for RowChange { before, after } in &changes.rows {
+            let mut uncertain = computed::uncertain_virtuals(changes, &cx)?;
+            // An update leaves out the columns that it has not changed.
+            let is_update = changes.rows.first().is_some_and(|it| it.before.is_some());
+            uncertain.retain(|(at, _)| !(is_update && changes.gaps.after.contains(at)));
+            let finder = self.finders.entry(changes.table.id).or_default();
+            for number in 0..changes.rows.len() {
+                let change = gaps::fill((session, txn, &mut cx), &writer, changes, number).await?;
+                let RowChange { before, after } = &*change;
                 if let Some(row) = after {
                     computed::check_row(session, txn, &changes.table, row, &uncertain)?;
                 }
                 let environment = Environment { session, transaction: txn, context: &mut cx };
-                writer.apply_row(environment, before.as_deref(), after.as_deref()).await?;
+                writer.apply_row(environment, before.as_deref(), after.as_deref(), finder).await?;
             }
             Ok(())
         })
@@ -153,6 +170,34 @@ impl replica::Session for Applier {
             let result = self.change_definition(query, &text).await;
             (self.session.replication.claim, self.session.replication.origin) = (None, None);
             result.map_err(|error| within(&text, error))
+        })
+    }
+
+    fn check_filter<'a>(&'a mut self, filter: &'a Filter) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if filter.is_empty() {
+                return Ok(());
+            }
+            self.session.refresh().await?;
+            let tables = self.session.catalog.objects.values().filter_map(|it| it.as_table());
+            for Table { name, foreign_keys, .. } in tables.map(|it| &*it.table) {
+                let cut = foreign_keys.iter().find(|key| !filter.has_table(&key.parent));
+                if let Some(key) = cut.filter(|_| filter.has_table(name)) {
+                    return Err(Error::unsupported(format!(
+                        "the foreign key {} of {}.{}, whose parent the filter leaves out; let both \
+                         tables pass or neither",
+                        key.name, name.database, name.name
+                    )));
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn is_writable(&mut self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            self.session.refresh().await?;
+            Ok(self.session.catalog.globals.get("read_only") != Some(&true.into()))
         })
     }
 
@@ -354,6 +399,12 @@ impl Applier {
         {
             let number = query.server_collation;
             return Err(Error::unsupported(format!("the source's collation number {number}")));
+        }
+        // The source has met these, and they say nothing about the result.
+        if let Definition::AlterTable(_, changes) = &mut definition {
+            changes.retain(|it| {
+                !matches!(it, Change::Requires(Requirement::Instant | Requirement::NoLock))
+            });
         }
         engines::add_default(query, &mut definition);
         let mut cx = self.adopt(query).await?;

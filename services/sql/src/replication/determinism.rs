@@ -3,37 +3,13 @@
 //! This errs on the side of refusing. A source with `binlog_format=MIXED` logs rows for the
 //! statements that are refused here.
 
-use crate::syntax::cursor::bare_word;
+pub use crate::syntax::varying::{is_word, varying_part};
 use replication::Statement;
 use replication::replica::{Trigger, Triggers};
 use sql_query::schema::{ColumnDefault, Table};
 use sql_query::syntax::tokenize;
 use sql_types::{Error, Result, SqlMode};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
-
-/// The functions whose results depend on the server, the session or chance.
-const FUNCTIONS: &[&str] = &[
-    "CONNECTION_ID",
-    "CURRENT_ROLE",
-    "FOUND_ROWS",
-    "GET_LOCK",
-    "IS_FREE_LOCK",
-    "IS_USED_LOCK",
-    "LOAD_FILE",
-    "RAND",
-    "RANDOM_BYTES",
-    "RELEASE_ALL_LOCKS",
-    "RELEASE_LOCK",
-    "ROW_COUNT",
-    "SESSION_USER",
-    "SLEEP",
-    "SYSDATE",
-    "SYSTEM_USER",
-    "USER",
-    "UUID",
-    "UUID_SHORT",
-    "VERSION",
-];
+use sqlparser::tokenizer::TokenWithSpan;
 
 const ORDER: &str = "the order of a query's rows";
 
@@ -72,12 +48,12 @@ pub fn check_triggers(
             name.database, name.name
         )));
     }
-    let fires = |Trigger { table, event }: &&Trigger| {
+    let fires = |Trigger { table, event, .. }: &&Trigger| {
         let is_replaced = is_word(&tokens[0], "REPLACE") && event != "UPDATE";
         written.iter().any(|it| it.name == *table)
             && (is_replaced || tokens.iter().any(|it| is_word(it, event)))
     };
-    refuse(triggers.known.iter().find(fires).map(|Trigger { table, event }| {
+    refuse(triggers.known.iter().find(fires).map(|Trigger { table, event, .. }| {
         format!("the source's {event} trigger on {}.{}", table.database, table.name)
     }))
 }
@@ -96,25 +72,4 @@ pub fn refuse(reason: Option<String>) -> Result<()> {
     Err(Error::unsupported(format!(
         "statement events that depend on {reason}; set binlog_format=ROW on the source"
     )))
-}
-
-/// What in a text may have another value each time.
-pub fn varying_part(tokens: &[TokenWithSpan]) -> Option<String> {
-    tokens.iter().enumerate().find_map(|(at, token)| {
-        let is_call = tokens.get(at + 1).is_some_and(|next| next.token == Token::LParen);
-        match &token.token {
-            Token::Word(word) if word.quote_style == Some('$') => Some("a system variable".into()),
-            Token::Assignment => Some("the order of assignments to a user variable".into()),
-            _ if is_word(token, "LIMIT") => Some("the rows that LIMIT chooses".into()),
-            _ if is_word(token, "CURRENT_USER") => Some("CURRENT_USER".into()),
-            _ if is_call => {
-                FUNCTIONS.iter().find(|it| is_word(token, it)).map(|it| format!("{it}()"))
-            }
-            _ => None,
-        }
-    })
-}
-
-pub fn is_word(token: &TokenWithSpan, word: &str) -> bool {
-    bare_word(&token.token).is_some_and(|it| it.eq_ignore_ascii_case(word))
 }

@@ -4,6 +4,7 @@
 //! | module | what it does |
 //! | --- | --- |
 //! | `applier` | executes the events of the relay log |
+//! | `gaps` | completes rows of which an event has only a part |
 //! | `determinism` | refuses statements whose result may differ from run to run |
 //! | `row_order` | refuses queries whose result depends on the order of their rows |
 //! | `mariadb` | lists the calls that give the same result on MariaDB |
@@ -19,6 +20,7 @@ mod computed;
 mod definitions;
 mod determinism;
 mod engines;
+mod gaps;
 mod mariadb;
 mod row_order;
 mod settings;

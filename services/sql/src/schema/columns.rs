@@ -122,6 +122,12 @@ fn define(draft: &mut Draft, spec: &ColumnSpec, old: Option<Column>) -> Result<C
     let name = &spec.name;
     check_name(name, 1166, "column")?;
     let ty = Type::declare(name, spec.ty.declaration(draft.collation()?)?)?;
+    // MySQL keeps such a space, and the type here would lose it.
+    if ty.collation == Collation::Binary && spec.ty.labels.iter().any(|it| it.ends_with(' ')) {
+        return Err(Error::unsupported(format!(
+            "a binary label that ends with a space, in '{name}'"
+        )));
+    }
     if let Some(digits) = spec.on_update_now
         && !accepts_now(&ty, digits)
     {

@@ -42,6 +42,7 @@ pub fn empty(name: TableName, collation: Collation, temporary: bool, cx: &Contex
         statistics: None,
         has_other_engine: false,
         repeats_rows: false,
+        unlogged_defaults: Vec::new(),
     }
 }
 

@@ -1,17 +1,21 @@
 //! CREATE CHANGEFEED, DROP CHANGEFEED and SHOW CHANGEFEEDS.
 
 use crate::access;
+use crate::ddl::batch_size::{BATCH_ROWS_FIRST, next_batch};
 use crate::listing::{Listing, row};
 use crate::session::Session;
 use crate::syntax::replication::ChangefeedCommand;
 use crate::text::quote_name;
-use replication::changefeed::Changefeed;
-use sql_query::store_error;
-use sql_types::{Error, Result};
+use bytes::Bytes;
+use replication::changefeed::{Changefeed, Snapshot, includes};
+use sql_query::{Environment, TableWriter, store_error};
+use sql_store::{Isolation, Mode, Wait};
+use sql_types::{Context, Error, Result};
+use std::sync::Arc;
 use topics::permissions::{self, MANAGE, WRITE};
 
-pub async fn change(session: &Session, change: &ChangefeedCommand) -> Result<()> {
-    let feeds = &session.engine.replication.changefeeds;
+pub async fn change(session: &mut Session, change: &ChangefeedCommand) -> Result<()> {
+    let feeds = Arc::clone(&session.engine.replication.changefeeds);
     match change {
         ChangefeedCommand::Create { topic, tables, start } => {
             session.access.require_on_server(&access::REPLICATE)?;
@@ -24,7 +28,15 @@ pub async fn change(session: &Session, change: &ChangefeedCommand) -> Result<()>
                     return Err(Error::new(1227, message));
                 }
             }
-            feeds.create(topic, tables.clone(), *start).await
+            // Two snapshots must not be mixed in one topic.
+            let (name, wait) =
+                (format!("changefeed\0{topic}"), Wait::For(session.variables.metadata_lock_wait()));
+            let locked = session.store.lock_name(name.as_bytes(), Mode::Exclusive, wait).await;
+            let _creator = locked.map_err(store_error)?;
+            match start {
+                Some(start) => feeds.create(topic, tables.clone(), *start).await,
+                None => create_with_snapshot(session, topic, tables).await,
+            }
         }
         ChangefeedCommand::Drop { topic, if_exists } => {
             match feeds.remove(topic).await? || *if_exists {
@@ -33,6 +45,41 @@ pub async fn change(session: &Session, change: &ChangefeedCommand) -> Result<()>
             }
         }
     }
+}
+
+async fn create_with_snapshot(
+    session: &mut Session,
+    topic: &str,
+    tables: &[(String, Option<String>)],
+) -> Result<()> {
+    let engine = Arc::clone(&session.engine);
+    // The definitions must be those of the snapshot.
+    let (transaction, at) = loop {
+        let txn = session.store.begin(Isolation::RepeatableRead);
+        let at = txn.snapshot().await.map_err(store_error)?;
+        session.catch_up(at.catalog_version).await?;
+        if session.catalog.version == at.catalog_version {
+            break (txn, at);
+        }
+    };
+    let (catalog, context) = (Arc::clone(&session.catalog), &mut Context::new(0, 0));
+    let mut snapshot = Snapshot::begin(&engine.replication.changefeeds, topic, at).await?;
+    let all = catalog.objects.values().filter_map(|object| object.as_table());
+    for table in all.map(|it| &it.table).filter(|it| includes(tables, &it.name)) {
+        let reader = TableWriter::new(Arc::clone(table), session, context)?;
+        let (mut after, mut size) = (None::<Bytes>, BATCH_ROWS_FIRST);
+        loop {
+            session
+                .process
+                .set_state(format!("publishing a snapshot: {} rows done", snapshot.count()));
+            let environment = Environment { session, transaction: &transaction, context };
+            let rows = reader.read_rows(environment, after.as_deref(), size, false).await?;
+            snapshot.add(table, &rows, after.is_none()).await?;
+            let Some(last) = rows.last() else { break };
+            (after, size) = (Some(last.key.clone()), next_batch(&rows));
+        }
+    }
+    snapshot.finish(tables.to_vec()).await
 }
 
 pub async fn listing(session: &Session) -> Result<Listing> {

@@ -1,14 +1,18 @@
 //! SHOW REPLICA STATUS, with the columns of MySQL 8.4 in their order.
 
 use crate::listing::Listing;
+use crate::settings::IMPORTING;
 use replication::GtidSet;
 use replication::replica::{Role, Status};
+use sql_query::schema::TableName;
 use sql_types::{DateTime, Value};
+use std::collections::BTreeSet;
 
 const HEADINGS: &str = "Replica_IO_State,Source_Host,Source_User,Source_Port:uint,\
     Connect_Retry:uint,Source_Log_File,Read_Source_Log_Pos:uint,Relay_Log_File,Relay_Log_Pos:uint,\
-    Relay_Source_Log_File,Replica_IO_Running,Replica_SQL_Running,Replicate_Do_DB,\
-    Replicate_Ignore_DB,Replicate_Do_Table,Replicate_Ignore_Table,Replicate_Wild_Do_Table,\
+    Relay_Source_Log_File,Replica_IO_Running,Replica_SQL_Running,\
+    Replicate_Do_DB:text,Replicate_Ignore_DB:text,Replicate_Do_Table:text,\
+    Replicate_Ignore_Table:text,Replicate_Wild_Do_Table,\
     Replicate_Wild_Ignore_Table,Last_Errno:uint,Last_Error:text,Skip_Counter:uint,\
     Exec_Source_Log_Pos:uint,Relay_Log_Space:uint,Until_Condition,Until_Log_File,\
     Until_Log_Pos:uint,Source_SSL_Allowed,Source_SSL_CA_File,Source_SSL_CA_Path,Source_SSL_Cert,\
@@ -36,7 +40,16 @@ fn value(heading: &str, status: &Status, executed: &GtidSet) -> Value {
     let (receives, applies) = (receiver.run.is_some(), applier.run.is_some());
     let fault = |role: &Role| role.fault.clone();
     let role = if name.contains("_IO_") { receiver } else { applier };
+    let databases = |all: &BTreeSet<String>| Vec::from_iter(all.iter().cloned()).join(",").into();
+    let tables = |all: &BTreeSet<TableName>| {
+        Vec::from_iter(all.iter().map(|it| format!("{}.{}", it.database, it.name))).join(",").into()
+    };
     match name {
+        "Replicate_Do_DB" => databases(&source.filter.databases),
+        "Replicate_Ignore_DB" => databases(&source.filter.ignored_databases),
+        "Replicate_Do_Table" => tables(&source.filter.tables),
+        "Replicate_Ignore_Table" => tables(&source.filter.ignored_tables),
+        "Replica_SQL_Running_State" if status.is_importing => IMPORTING.into(),
         "Replica_IO_State" if *is_connected => "Waiting for source to send event".into(),
         "Replica_IO_State" if receives => "Connecting to source".into(),
         "Replica_IO_Running" if receives && !is_connected => "Connecting".into(),

@@ -1,13 +1,14 @@
 //! Runs the statements of replication.
 
+use super::promotion::{self, Manner};
 use super::{changefeeds, replica_status};
 use crate::access;
 use crate::listing::{Listing, row};
 use crate::results::{Done, ResultSink};
 use crate::session::Session;
 use crate::statements::set;
-use crate::syntax::replication::Command;
-use replication::replica::{Replica, Source, Status};
+use crate::syntax::replication::{Command, Rule};
+use replication::replica::{Replica, Source};
 use replication::source::{self, Position};
 use sql_query::{Outcome, store_error};
 use sql_store::Isolation;
@@ -21,7 +22,8 @@ pub async fn run(
     sink: &mut dyn ResultSink,
 ) -> Result<Done> {
     if let Command::ShowReplica { .. }
-    | Command::ShowPosition
+    | Command::ShowPosition { .. }
+    | Command::ShowFormerSource
     | Command::ShowFiles
     | Command::ShowChangefeeds = command
     {
@@ -50,21 +52,31 @@ async fn execute(
     let (replica, store) = (&engine.replication.replica, &engine.store);
     match command {
         Command::ChangeSource(options) => change_source(replica, options, cx).await?,
+        Command::ChangeFilter(rules) => change_filter(replica, rules).await?,
         Command::Start(roles) => {
             if replica.status().await?.is_some() {
+                replica.end_import().await?;
+                replica.forget_former_source().await?;
                 set_read_only(session, true).await?;
             }
             replica.start(*roles).await?;
         }
         Command::Stop(roles) => replica.stop(*roles).await?,
-        Command::Reset { all } => replica.reset(*all).await?,
+        Command::Reset { all } => {
+            replica.reset(*all).await?;
+            if *all {
+                replica.forget_former_source().await?;
+            }
+        }
         Command::Purge(name) => source::purge(store, name).await?,
         Command::Changefeed(change) => changefeeds::change(session, change).await?,
         Command::ShowChangefeeds => return changefeeds::listing(session).await.map(Some),
-        Command::Promote => {
-            let status = replica.drain().await?;
-            set_read_only(session, false).await?;
-            return replica.reset(true).await.map(|()| Some(promotion(&status)));
+        Command::Promote { fences } => {
+            let manner = if *fences { Manner::Fenced } else { Manner::Unfenced };
+            return promotion::promote(session, manner).await.map(Some);
+        }
+        Command::ShowFormerSource => {
+            return Ok(Some(promotion::former_source(replica.former_source().await?)));
         }
         Command::ShowReplica { old_names } => {
             let executed = Replica::executed(
@@ -78,9 +90,10 @@ async fn execute(
                 *old_names,
             )));
         }
-        Command::ShowPosition => {
-            let (identity, txn) =
-                (engine.identity().await?, store.begin(Isolation::RepeatableRead));
+        Command::ShowPosition { of_snapshot } => {
+            let identity = engine.identity().await?;
+            let open = session.transactions.open().filter(|_| *of_snapshot);
+            let txn = open.unwrap_or_else(|| store.begin(Isolation::RepeatableRead));
             let end = Position::of(txn.snapshot().await.map_err(store_error)?.feed_bytes);
             let gtids = Replica::executed(&txn, &identity).await?.gtids.to_string();
             let headings =
@@ -100,7 +113,30 @@ async fn execute(
 }
 
 async fn change_source(replica: &Replica, options: &[(String, Value)], cx: &Context) -> Result<()> {
-    let mut source = replica.status().await?.map_or_else(Source::default, |status| status.source);
+    let mut source = replica.source().await?.unwrap_or_default();
+    let (file, offset) = set_options(&mut source, options, cx)?;
+    replica.change_source(source, file, offset).await
+}
+
+async fn change_filter(replica: &Replica, rules: &[Rule]) -> Result<()> {
+    let mut source = replica.source().await?.unwrap_or_default();
+    for rule in rules {
+        match rule {
+            Rule::Databases(names) => source.filter.databases.clone_from(names),
+            Rule::IgnoredDatabases(names) => source.filter.ignored_databases.clone_from(names),
+            Rule::Tables(names) => source.filter.tables.clone_from(names),
+            Rule::IgnoredTables(names) => source.filter.ignored_tables.clone_from(names),
+        }
+    }
+    replica.change_source(source, None, None).await
+}
+
+/// Returns the file and the position among the options.
+pub fn set_options(
+    source: &mut Source,
+    options: &[(String, Value)],
+    cx: &Context,
+) -> Result<(Option<String>, Option<u64>)> {
     let (mut file, mut offset) = (None, None);
     for (name, value) in options {
         let wrong = || Error::wrong_arguments(&format!("the option {name}"));
@@ -143,26 +179,10 @@ async fn change_source(replica: &Replica, options: &[(String, Value)], cx: &Cont
             }
         }
     }
-    replica.change_source(source, file, offset).await
+    Ok((file, offset))
 }
 
 pub async fn set_read_only(session: &mut Session, is_on: bool) -> Result<()> {
     let values = ["read_only", "super_read_only"].map(|name| (name, Value::from(is_on)));
     set::store_globals(session, values.into()).await
-}
-
-fn promotion(Status { applied, is_connected, .. }: &Status) -> Listing {
-    let warning = match is_connected {
-        true => {
-            "The source was still reachable. What it committed after this position is not here. \
-                 Make sure that nothing writes to it any more."
-        }
-        false => {
-            "The source was not reachable. What it committed after this position is lost, \
-                  unless you recover it from its binlog."
-        }
-    };
-    let gtids = [applied.gtids.to_string(), applied.domains_text()].concat();
-    let row = row![&*applied.file, applied.offset, gtids, warning];
-    Listing::with("Source_Log_File,Source_Log_Pos:uint,Source_Gtids:text,Warning:text", vec![row])
 }

@@ -15,6 +15,7 @@ pub mod script;
 pub mod set;
 pub mod show;
 pub mod table;
+pub mod varying;
 pub mod xa;
 
 use account::Account;

@@ -4,39 +4,59 @@ use super::Statement;
 use super::cursor::Cursor;
 use replication::changefeed::Start;
 use replication::replica::Roles;
+use sql_query::schema::TableName;
 use sql_types::{Error, Result, Value};
 use sqlparser::tokenizer::Token;
+use std::collections::BTreeSet;
 
 pub enum Command {
     /// The names of the options lack their `SOURCE_` or `MASTER_`.
     ChangeSource(Vec<(String, Value)>),
+    /// Each rule replaces the earlier one of its kind.
+    ChangeFilter(Vec<Rule>),
     Start(Roles),
     Stop(Roles),
     Reset {
         all: bool,
     },
-    Promote,
+    Promote {
+        fences: bool,
+    },
     Purge(String),
     ShowReplica {
         old_names: bool,
     },
-    ShowPosition,
+    ShowPosition {
+        /// Whether it is that of the open transaction's snapshot.
+        of_snapshot: bool,
+    },
+    ShowFormerSource,
     ShowFiles,
     Changefeed(ChangefeedCommand),
     ShowChangefeeds,
 }
 
-/// The steps of an import.
-#[derive(Clone, Copy)]
+/// A rule of CHANGE REPLICATION FILTER.
+pub enum Rule {
+    Databases(BTreeSet<String>),
+    IgnoredDatabases(BTreeSet<String>),
+    Tables(BTreeSet<TableName>),
+    IgnoredTables(BTreeSet<TableName>),
+}
+
+/// The statements that read another server's tables.
 pub enum Transfer {
     Check,
     Copy,
     Compare,
+    /// With the options that say how the replica is reached.
+    CompareReplica(Vec<(String, Value)>),
+    Switchover,
 }
 
 /// Reads a statement if it is one of these.
 pub fn parse(cursor: &mut Cursor) -> Result<Option<Statement>> {
-    let statement = match transfer(cursor) {
+    let statement = match transfer(cursor)? {
         Some(transfer) => Statement::Transfer(transfer),
         None => match command(cursor)? {
             Some(command) => Statement::Replication(command),
@@ -51,19 +71,25 @@ pub fn parse(cursor: &mut Cursor) -> Result<Option<Statement>> {
     Ok(Some(statement))
 }
 
-fn transfer(cursor: &mut Cursor) -> Option<Transfer> {
+fn transfer(cursor: &mut Cursor) -> Result<Option<Transfer>> {
+    if cursor.take("COMPARE WITH REPLICA") {
+        return Ok(Some(Transfer::CompareReplica(cursor.list(option)?)));
+    }
     let steps = [
         ("CHECK REPLICATION SOURCE", Transfer::Check),
         ("COPY FROM REPLICATION SOURCE", Transfer::Copy),
         ("COMPARE WITH REPLICATION SOURCE", Transfer::Compare),
+        ("SWITCHOVER", Transfer::Switchover),
     ];
-    steps.into_iter().find_map(|(words, step)| cursor.take(words).then_some(step))
+    Ok(steps.into_iter().find_map(|(words, step)| cursor.take(words).then_some(step)))
 }
 
 fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
     let mut sees = |alternatives: &[&'static str]| cursor.take_any(alternatives).is_some();
     let command = if sees(&["CHANGE REPLICATION SOURCE TO", "CHANGE MASTER TO"]) {
         Command::ChangeSource(cursor.list(option)?)
+    } else if sees(&["CHANGE REPLICATION FILTER"]) {
+        Command::ChangeFilter(cursor.list(rule)?)
     } else if sees(&["START REPLICA", "START SLAVE"]) {
         Command::Start(roles(cursor))
     } else if sees(&["STOP REPLICA", "STOP SLAVE"]) {
@@ -71,7 +97,9 @@ fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
     } else if sees(&["RESET REPLICA", "RESET SLAVE"]) {
         Command::Reset { all: cursor.take("ALL") }
     } else if sees(&["PROMOTE REPLICA"]) {
-        Command::Promote
+        Command::Promote { fences: !cursor.take("WITHOUT FENCING") }
+    } else if sees(&["SHOW FORMER SOURCE"]) {
+        Command::ShowFormerSource
     } else if sees(&["PURGE BINARY LOGS TO", "PURGE MASTER LOGS TO"]) {
         Command::Purge(cursor.string()?)
     } else if sees(&["SHOW REPLICA STATUS"]) {
@@ -79,7 +107,7 @@ fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
     } else if sees(&["SHOW SLAVE STATUS"]) {
         Command::ShowReplica { old_names: true }
     } else if sees(&["SHOW BINARY LOG STATUS", "SHOW MASTER STATUS"]) {
-        Command::ShowPosition
+        Command::ShowPosition { of_snapshot: cursor.take("FOR SNAPSHOT") }
     } else if sees(&["SHOW BINARY LOGS", "SHOW MASTER LOGS"]) {
         Command::ShowFiles
     } else if sees(&["CREATE CHANGEFEED"]) {
@@ -105,6 +133,32 @@ fn option(cursor: &mut Cursor) -> Result<(String, Value)> {
     Ok((name, value))
 }
 
+fn rule(cursor: &mut Cursor) -> Result<Rule> {
+    let table = |cursor: &mut Cursor| {
+        let database = cursor.identifier()?;
+        cursor.expect_token(&Token::Period)?;
+        Ok(TableName { database, name: cursor.word()? })
+    };
+    Ok(match &*cursor.word()?.to_uppercase() {
+        "REPLICATE_DO_DB" => Rule::Databases(names(cursor, Cursor::identifier)?),
+        "REPLICATE_IGNORE_DB" => Rule::IgnoredDatabases(names(cursor, Cursor::identifier)?),
+        "REPLICATE_DO_TABLE" => Rule::Tables(names(cursor, table)?),
+        "REPLICATE_IGNORE_TABLE" => Rule::IgnoredTables(names(cursor, table)?),
+        other => return Err(Error::unsupported(format!("the filter {other}"))),
+    })
+}
+
+/// Reads `= (…)`, which may be empty.
+fn names<'a, T: Ord>(
+    cursor: &mut Cursor<'a>,
+    name: impl FnMut(&mut Cursor<'a>) -> Result<T>,
+) -> Result<BTreeSet<T>> {
+    cursor.expect_token(&Token::Eq)?;
+    cursor.expect_token(&Token::LParen)?;
+    let names = if cursor.peek() == &Token::RParen { Vec::new() } else { cursor.list(name)? };
+    cursor.expect_token(&Token::RParen).map(|()| names.into_iter().collect())
+}
+
 fn roles(cursor: &mut Cursor) -> Roles {
     let mut named = Vec::new();
     while let Some(role) = cursor.take_any(&["IO_THREAD", "RELAY_THREAD", "SQL_THREAD"]) {
@@ -119,11 +173,20 @@ fn roles(cursor: &mut Cursor) -> Roles {
 
 /// A statement that creates or drops a changefeed.
 pub enum ChangefeedCommand {
-    Create { topic: String, tables: Vec<(String, Option<String>)>, start: Start },
-    Drop { topic: String, if_exists: bool },
+    /// Without a start, it begins with a snapshot.
+    Create {
+        topic: String,
+        tables: Vec<(String, Option<String>)>,
+        start: Option<Start>,
+    },
+    Drop {
+        topic: String,
+        if_exists: bool,
+    },
 }
 
-/// `CREATE CHANGEFEED topic [FOR db.table, db.*] [FROM START | FROM number]`, after its first words.
+/// `CREATE CHANGEFEED topic [FOR db.table, db.*] [FROM START | FROM number | WITH SNAPSHOT]`, after
+/// its first words.
 fn create_changefeed(cursor: &mut Cursor) -> Result<ChangefeedCommand> {
     let table = |cursor: &mut Cursor| {
         let database = cursor.identifier()?;
@@ -133,10 +196,11 @@ fn create_changefeed(cursor: &mut Cursor) -> Result<ChangefeedCommand> {
     };
     let topic = cursor.word_or_string()?;
     let tables = if cursor.take("FOR") { cursor.list(table)? } else { Vec::new() };
-    let start = match cursor.take_any(&["FROM START", "FROM"]) {
-        None => Start::Now,
-        Some("FROM") => Start::At(cursor.number()?),
-        Some(_) => Start::Oldest,
+    let start = match cursor.take_any(&["FROM START", "FROM", "WITH SNAPSHOT"]) {
+        None => Some(Start::Now),
+        Some("FROM START") => Some(Start::Oldest),
+        Some("FROM") => Some(Start::At(cursor.number()?)),
+        Some(_) => None,
     };
     Ok(ChangefeedCommand::Create { topic, tables, start })
 }

@@ -1,0 +1,55 @@
+//! Generated scripts of definitions, writes and settings. None may leave a replica different from
+//! its source without an error. `UNDERPIN_SCRIPTS` says how many run, and `UNDERPIN_SEED` which.
+
+use super::servers::{Client, MySql, Underpin};
+use std::net::SocketAddr;
+use underpin_e2e::place;
+
+/// Prints how many scripts stop the replica, and why.
+fn run(underpin: &Underpin, ends: [SocketAddr; 2], scripts: u64, stops_percent_max: u32) {
+    for server in ends {
+        let mut client = Client::connect(server);
+        if !client.value("SELECT VERSION()").contains("Underpin") {
+            client.run("SET GLOBAL sync_binlog = 0, GLOBAL innodb_flush_log_at_trx_commit = 0");
+        }
+    }
+    let mut command = underpin.nodes.client(place::python());
+    command.arg("../replication_scripts/main.py").args(ends.map(|it| it.port().to_string()));
+    command.arg(format!("--scripts={scripts}"));
+    command.arg(format!("--seed={}", place::number("UNDERPIN_SEED", 1)));
+    command.arg(format!("--stops-percent-max={stops_percent_max}"));
+    assert!(command.status().unwrap().success());
+}
+
+fn many() -> u64 {
+    place::number("UNDERPIN_SCRIPTS", 2000)
+}
+
+#[test]
+fn a_few_generated_scripts_from_mariadb() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    run(&underpin, [maria.address, underpin.addresses[0]], 12, 50);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_generated_scripts_from_mysql() {
+    let (mysql, underpin) = (MySql::start_in_zone(1, "Europe/Berlin"), Underpin::start(1));
+    Client::connect(mysql.address).run("SET GLOBAL binlog_row_metadata = MINIMAL");
+    run(&underpin, [mysql.address, underpin.addresses[0]], many(), 5);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_generated_scripts_from_mariadb() {
+    let compressed = ["--log-bin-compress", "--log-bin-compress-min-len=200"];
+    let (maria, underpin) = (MySql::start_mariadb_with(1, &compressed), Underpin::start(1));
+    run(&underpin, [maria.address, underpin.addresses[0]], many(), 30);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_generated_scripts_to_mysql() {
+    let (underpin, mysql) = (Underpin::start(1), MySql::start_in_zone(1, "Asia/Tokyo"));
+    run(&underpin, [underpin.addresses[0], mysql.address], many(), 15);
+}

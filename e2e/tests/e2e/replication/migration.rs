@@ -1,0 +1,237 @@
+//! A move from another server: the report, filters, resuming, the comparison, the switchover, and
+//! the fencing of the former source.
+
+use super::servers::{Client, MySql, PATIENCE, Underpin, text};
+use super::{BY_GTID, LEDGER, mariadb, wait_for};
+use mysql::prelude::Queryable;
+use std::net::SocketAddr;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use underpin_e2e::cluster::Cluster;
+use underpin_e2e::place::{self, Folder};
+use underpin_e2e::sql::SqlServers;
+use underpin_e2e::wait;
+
+const SCHEMA: &str = "USE shop;
+CREATE TABLE searched (id INT PRIMARY KEY, t TEXT, FULLTEXT (t));
+CREATE TABLE hits (id INT, FOREIGN KEY (id) REFERENCES searched (id) ON DELETE CASCADE);
+CREATE TABLE logs (a INT);
+CREATE TABLE moods (id INT PRIMARY KEY, e ENUM('ok', '👍', '?'), s SET('a', '😀'));
+INSERT INTO moods VALUES (1, 'ok', 'a'), (2, 'ok', 'a');
+CREATE TABLE zeros (n INT PRIMARY KEY);
+INSERT INTO zeros WITH RECURSIVE s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s WHERE n < 99)
+    SELECT a.n * 100 + b.n FROM s a, s b;
+CREATE DATABASE other;
+CREATE TABLE other.t (a INT)";
+
+/// Returns whether the command succeeds, and all that it prints.
+fn command(underpin: &Underpin, words: &[&str]) -> (bool, String) {
+    let mut command = Command::new(place::underpin());
+    command.args(words).args(["--endpoint", &underpin.nodes.servers.address(0).to_string()]);
+    let output = command.output().unwrap();
+    (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+fn source_options(address: SocketAddr) -> String {
+    format!("SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {}, SOURCE_USER = 'root'", address.port())
+}
+
+/// The tables that a comparison does not find the same, with what differs.
+fn differences(client: &mut Client, statement: &str) -> Vec<String> {
+    let rows = client.rows(statement).into_iter().filter(|row| text(&row[3]) != "same");
+    rows.map(|row| format!("{}: {}", text(&row[0]), text(&row[4]))).collect()
+}
+
+/// Runs `work` while the server is written, and while a query on a written table is running.
+fn while_busy<T>(server: SocketAddr, work: impl FnOnce() -> T) -> T {
+    let (is_done, mut holder) = (AtomicBool::new(false), Client::connect(server));
+    holder.run("DO GET_LOCK('long', 0)");
+    std::thread::scope(|scope| {
+        scope.spawn(|| Client::connect(server).run("SELECT GET_LOCK('long', 600) FROM shop.total"));
+        scope.spawn(|| {
+            let mut writer = Client::connect(server);
+            while !is_done.load(SeqCst) {
+                writer.book(1);
+                std::thread::sleep(std::time::Duration::from_millis(20));
+            }
+        });
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+            let result = work();
+            // A server that had been told to flush its tables would make this wait for the query.
+            holder.run("SET lock_wait_timeout = 60");
+            holder.book(1);
+            result
+        }));
+        is_done.store(true, SeqCst);
+        drop(holder);
+        result.unwrap()
+    })
+}
+
+fn moves_from(address: SocketAddr) {
+    let (mut underpin, mut source) = (Underpin::start(1), Client::connect(address));
+    source.run(&format!("{LEDGER};\n{SCHEMA}"));
+    let url = format!("mysql://root@{address}");
+    let (passed, said) = command(&underpin, &["import", &url, "--only", "other"]);
+    assert!(passed && said.contains("copied 1 tables"), "{said}");
+    underpin.client(0).run("DROP DATABASE other");
+    let (passed, report) = command(&underpin, &["import", &url, "--check"]);
+    for line in ["shop.searched is not copied: ", "shop.hits is not copied: it has a foreign key"] {
+        assert!(!passed && report.contains(line), "{report}");
+    }
+
+    // The node is killed in the last table. The others are kept, and get what they have missed.
+    let mut replica = underpin.client(0);
+    let filter = "CHANGE REPLICATION FILTER REPLICATE_DO_DB = (shop), \
+                  REPLICATE_IGNORE_TABLE = (shop.logs)";
+    replica.run(&format!("CHANGE REPLICATION SOURCE TO {};\n{filter}", source_options(address)));
+    let mut copier = underpin.client(0);
+    std::thread::scope(|scope| {
+        scope.spawn(|| copier.0.query_drop("COPY FROM REPLICATION SOURCE"));
+        wait::until("the first rows of the last table", PATIENCE, || {
+            let state = "SELECT 1 FROM information_schema.processlist WHERE state LIKE '%zeros%'";
+            let is_copying = !replica.rows(state).is_empty();
+            let row = replica.0.query_first::<u32, _>("SELECT n FROM shop.zeros LIMIT 1");
+            (is_copying || row.is_ok_and(|it| it.is_some())).then_some(())
+        });
+        underpin.nodes.servers.kill(0);
+    });
+    source.run(
+        "INSERT INTO moods VALUES (3, '👍', '😀');\nALTER TABLE moods ADD n INT;
+        INSERT INTO logs VALUES (1);\nDELETE FROM zeros WHERE n = 5;
+        SET sql_log_bin = 0;\nINSERT INTO moods (id) VALUES (4);\nSET sql_log_bin = 1",
+    );
+    underpin.nodes.servers.start(0);
+    wait::until("the node", PATIENCE, || underpin.nodes.try_query(0, "SELECT 1").ok());
+    let mut replica = underpin.client(0);
+    let compare = "COMPARE WITH REPLICATION SOURCE";
+    replica.run(filter);
+    while_busy(address, || {
+        let tables = replica.rows("COPY FROM REPLICATION SOURCE");
+        let left_out = tables.iter().filter(|row| row[1].is_none()).map(|row| text(&row[0]));
+        assert_eq!(Vec::from_iter(left_out), ["`shop`.`hits`", "`shop`.`searched`"]);
+        replica.run("START REPLICA");
+        source.run(
+            "INSERT INTO searched VALUES (1, 'a');\nINSERT INTO other.t VALUES (1);
+            DROP TABLE logs, other.t;\nUPDATE moods SET e = '?' WHERE id = 1;
+            SET sql_log_bin = 0;\nUPDATE moods SET s = '' WHERE id = 2;\nSET sql_log_bin = 1",
+        );
+        let expected = "`shop`.`moods`: (id=2) differs in s; (id=4) only on the source";
+        assert_eq!(differences(&mut replica, compare), [expected]);
+    });
+    assert_eq!(replica.value("SELECT CONCAT(e, s) FROM shop.moods WHERE id = 3"), "👍😀");
+
+    // A switchover refuses tables that differ. This filter leaves only single tables out.
+    source.run("DROP DATABASE IF EXISTS other");
+    replica.run("STOP REPLICA;\nCHANGE REPLICATION FILTER REPLICATE_DO_DB = ();\nSTART REPLICA");
+    assert_eq!(replica.error("SWITCHOVER"), 1032);
+    source.run("SET sql_log_bin = 0;\nDELETE FROM moods WHERE id = 4;\nUPDATE moods SET s = 'a' WHERE id = 2");
+    source.run("SET sql_log_bin = 1");
+    source.book(1);
+    let (passed, said) = command(&underpin, &["sql", "switchover"]);
+    assert!(passed && said.contains("only on the source: shop.hits"), "{said}");
+    assert_eq!(source.value("SELECT @@global.read_only"), "1");
+    let total = "SELECT amount FROM shop.total";
+    assert_eq!(replica.value(total), source.value(total));
+    replica.book(1);
+}
+
+#[test]
+fn an_import_from_mariadb_reports_filters_resumes_compares_and_switches_over() {
+    let maria = MySql::start_mariadb(1);
+    moves_from(maria.address);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_import_from_mysql_reports_filters_resumes_compares_and_switches_over() {
+    let mysql = MySql::start(1);
+    Client::connect(mysql.address).run("SET GLOBAL binlog_row_metadata = MINIMAL");
+    moves_from(mysql.address);
+}
+
+#[test]
+fn a_former_source_that_comes_back_is_made_read_only_and_its_own_transactions_are_reported() {
+    let (mut maria, folder) = (mariadb(), Folder::new("fence"));
+    let setting = format!("[sql]\nfence_command = [\"touch\", {:?}]", folder.join("{port}"));
+    let underpin = Underpin::of(SqlServers::start_with(1, &setting));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(LEDGER);
+    replica.follow(maria.address, BY_GTID);
+    replica.catch_up(&mut source);
+    replica.run("STOP REPLICA");
+    source.book(3);
+    replica.run("PROMOTE REPLICA");
+    for _ in 0..2 {
+        let mut source = Client::connect(maria.address);
+        wait::until("the fence", PATIENCE, || {
+            let former = replica.rows("SHOW FORMER SOURCE").concat();
+            let is_reported = [text(&former[2]), text(&former[3])] == ["read-only", "3"];
+            (is_reported && source.value("SELECT @@global.read_only") == "1").then_some(())
+        });
+        maria.kill_and_restart();
+    }
+    assert!(folder.join(&maria.address.port().to_string()).exists());
+    replica.run("RESET REPLICA ALL");
+    assert!(replica.rows("SHOW FORMER SOURCE").is_empty());
+}
+
+#[test]
+fn a_table_that_was_defined_by_hand_stops_the_replica_before_a_value_changes() {
+    let (maria, underpin) = (mariadb(), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    let cases = [
+        ("a DOUBLE", "a DOUBLE(8, 2)", "1.234", "has other digits"),
+        ("a CHAR(4) CHARSET latin1", "a BINARY(4)", "'ab'", "is CHAR"),
+        ("a ENUM('x', 'y')", "a ENUM('y', 'x')", "'x'", "has other labels"),
+        ("a INT, b INT", "b INT, a INT", "1, 2", "has another position"),
+    ];
+    source.run(LEDGER);
+    replica.follow(maria.address, BY_GTID);
+    replica.catch_up(&mut source);
+    for (number, (theirs, ours, values, error)) in cases.into_iter().enumerate() {
+        let table = format!("shop.t{number}");
+        replica.run(&format!("SET GLOBAL super_read_only = OFF;\nCREATE TABLE {table} ({ours})"));
+        source.run(&format!(
+            "SET sql_log_bin = 0;\nCREATE TABLE {table} ({theirs});\nSET sql_log_bin = 1;
+            INSERT INTO {table} VALUES ({values})"
+        ));
+        wait_for(&mut replica, "Last_SQL_Errno", "1677");
+        assert!(replica.status()["Last_SQL_Error"].contains(error), "{:#?}", replica.status());
+        replica.run("SET GLOBAL sql_replica_skip_counter = 1;\nSTART REPLICA");
+    }
+    // A table that the source has altered since the event does not count as different.
+    replica.run("STOP REPLICA");
+    source.run(
+        "INSERT INTO shop.total VALUES (-1);\nDELETE FROM shop.total WHERE amount < 0;
+        ALTER TABLE shop.total MODIFY amount INT UNSIGNED",
+    );
+    source.book(1);
+    replica.run("START REPLICA");
+    replica.await_total(&mut source);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_mysql_replica_follows_all_definitions_and_is_compared_while_the_cluster_is_written() {
+    let (underpin, mysql) = (Underpin::start(1), MySql::start(1));
+    let (mut source, mut replica) = (underpin.client(0), Client::connect(mysql.address));
+    source.run(LEDGER);
+    source.book(3);
+    source.run(
+        "USE shop;\nCREATE TABLE keyless (a INT);\nINSERT INTO keyless VALUES (1), (1);
+        ALTER TABLE keyless ADD u CHAR(36) NOT NULL DEFAULT (UUID());
+        ALTER TABLE ledger ADD r DOUBLE DEFAULT (RAND()), ADD KEY (r);
+        ALTER TABLE keyless ADD KEY (a), ALGORITHM = INPLACE, LOCK = NONE;
+        CREATE TABLE empty_one (a INT);\nALTER TABLE empty_one ADD KEY (a), ALGORITHM = INSTANT",
+    );
+    source.book(1);
+    replica.follow(underpin.addresses[0], BY_GTID);
+    replica.catch_up(&mut source);
+    assert!(text(&replica.rows("SHOW CREATE TABLE shop.keyless")[0][1]).contains("(uuid())"));
+    replica.run("DELETE FROM shop.ledger WHERE id = 2");
+    let compare = format!("COMPARE WITH REPLICA {}", source_options(mysql.address));
+    let found = while_busy(underpin.addresses[0], || differences(&mut source, &compare));
+    assert_eq!(found, ["`shop`.`ledger`: (id=2) only here"]);
+    replica.await_total(&mut source);
+}

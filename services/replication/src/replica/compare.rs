@@ -1,0 +1,144 @@
+//! Compares the tables of another server with ours.
+
+use super::connection::Connection;
+use super::copy::{Copier, RowVisitor, Target, texts};
+use super::digest::{Digest, Layout, Suspects};
+use super::filter::Filter;
+use super::hold::Hold;
+use super::inventory::{self, Object, SETTINGS, answered, path};
+use super::{columns, is_transient, snapshot};
+use sql_query::schema::{TableName, same_name};
+use sql_types::Result;
+use std::collections::BTreeSet;
+
+/// One table on both sides.
+#[derive(Default)]
+pub struct Comparison {
+    /// Its quoted name.
+    pub table: String,
+    /// The number of its rows on the other server.
+    pub theirs: Option<u64>,
+    /// The same here.
+    pub ours: Option<u64>,
+    /// Why it could not be compared.
+    pub error: Option<String>,
+    /// What differs, if anything does.
+    pub differences: Option<String>,
+}
+
+/// Two snapshots of the same state.
+pub struct Sides<'a> {
+    pub connection: &'a mut Connection,
+    pub target: &'a mut dyn Target,
+    /// What the other server is called.
+    pub other: &'static str,
+}
+
+impl Comparison {
+    /// `same`, `different`, or the error.
+    pub fn result(&self) -> &str {
+        let verdict = if self.differences.is_some() { "different" } else { "same" };
+        self.error.as_deref().unwrap_or(verdict)
+    }
+}
+
+impl Copier<'_> {
+    /// Compares the tables of the source's databases with ours. While the replica runs, both are
+    /// read at the same position of the binlog, so the source may be written meanwhile.
+    pub async fn compare(&mut self, target: &mut dyn Target) -> Result<Vec<Comparison>> {
+        let (replica, connection) = (self.replica, &mut self.connection);
+        target.execute(SETTINGS.as_bytes()).await?;
+        if replica.config().await?.is_some_and(|config| config.is_running()) {
+            target.report("waiting for the replica to catch up".into());
+            let (hold, _) = Hold::at_snapshot(replica, connection, false).await?;
+            begin_snapshot(target).await?;
+            hold.release(replica).await?;
+        } else {
+            snapshot::start(connection).await?;
+            begin_snapshot(target).await?;
+        }
+        let databases = inventory::databases(connection, &self.source.filter).await?;
+        Sides { connection, target, other: "source" }.compare(&self.source.filter, &databases).await
+    }
+}
+
+pub async fn begin_snapshot(target: &mut dyn Target) -> Result<()> {
+    for statement in snapshot::BEGIN {
+        target.execute(statement.as_bytes()).await?;
+    }
+    Ok(())
+}
+
+impl Sides<'_> {
+    /// Compares the tables of some databases that pass a filter, and ends both snapshots.
+    pub async fn compare(
+        mut self,
+        filter: &Filter,
+        databases: &[String],
+    ) -> Result<Vec<Comparison>> {
+        let databases = BTreeSet::from_iter(databases);
+        let is_wanted = |it: &Object| !it.is_view && databases.contains(&it.name.database);
+        let ours =
+            inventory::read_objects(texts(self.target, &inventory::objects_query()).await?, filter);
+        let mut ours = BTreeSet::from_iter(ours.into_iter().filter(is_wanted).map(|it| it.name));
+        let mut comparisons = Vec::new();
+        for table in
+            inventory::objects(self.connection, filter).await?.into_iter().filter(is_wanted)
+        {
+            ours.remove(&table.name);
+            let mut comparison = Comparison { table: path(&table.name), ..Comparison::default() };
+            self.target.report(format!("comparing {}", comparison.table));
+            if let Err(error) = answered(self.compare_table(&table.name, &mut comparison).await)? {
+                if is_transient(&error) || error.code == 1317 {
+                    return Err(error);
+                }
+                comparison.error = Some(error.message);
+            }
+            if let Some(text) = comparison.differences.as_mut().filter(|_| !table.has_snapshots) {
+                *text += "; its engine has no snapshots, so stop its writers to be sure";
+            }
+            self.connection.query(snapshot::RELEASE_TABLES).await?;
+            comparisons.push(comparison);
+        }
+        comparisons.extend(ours.iter().map(|name| Comparison {
+            table: path(name),
+            differences: Some("the table is only here".into()),
+            ..Comparison::default()
+        }));
+        self.connection.query("COMMIT").await?;
+        self.target.execute(b"COMMIT").await.map(|()| comparisons)
+    }
+
+    async fn compare_table(&mut self, table: &TableName, found: &mut Comparison) -> Result<()> {
+        let columns = columns::list(self.connection, table).await?;
+        let query = columns::select(self.connection, table, columns.iter());
+        let documents = columns.iter().filter(|it| it.ty == "json");
+        let names = columns.iter().chain(documents).map(|it| it.name.clone()).collect();
+        let has_key = columns.iter().any(|it| it.is_key);
+        let key = (0..columns.len()).filter(|at| columns[*at].is_key || !has_key).collect();
+        let (layout, [mut theirs, mut ours]) = (Layout { names, key }, <[Digest; 2]>::default());
+        self.read_theirs(&query, &mut |row| theirs.add(&layout, row)).await?;
+        found.theirs = Some(theirs.rows());
+        self.target.read(&query, &mut |row| ours.add(&layout, row)).await?;
+        found.ours = Some(ours.rows());
+        let own = texts(self.target, &columns::query(table)).await?;
+        let is_shared = |name: &&String| columns.iter().any(|it| same_name(&it.name, name));
+        if let Some(name) = own.iter().filter_map(|row| row.first()).find(|it| !is_shared(it)) {
+            found.differences = Some(format!("the column {name} is only here"));
+        } else if theirs != ours {
+            let mut suspects = Suspects::between(&theirs, &ours, &layout);
+            self.read_theirs(&query, &mut |row| suspects.add(&layout, false, row)).await?;
+            self.target.read(&query, &mut |row| suspects.add(&layout, true, row)).await?;
+            found.differences = Some(suspects.describe(&layout, self.other));
+        }
+        Ok(())
+    }
+
+    async fn read_theirs(&mut self, query: &str, visit: RowVisitor<'_>) -> Result<()> {
+        self.connection.begin_query(query).await?;
+        while let Some(row) = self.connection.next_row().await? {
+            visit(&row);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,236 @@
+//! Finds what would make an import differ from its source, stop it, or prevent a way back.
+
+use super::connection::Connection;
+use super::copy::{Copier, Target};
+use super::coverage;
+use super::facts::Facts;
+use super::filter::Filter;
+use super::inventory::{IS_USERS, answered};
+use super::plan::Plan;
+use super::progress::Import;
+use crate::GtidSet;
+use sql_query::schema::TableName;
+use sql_types::Result;
+use std::collections::BTreeMap;
+
+const DAY_SECONDS: f64 = 86_400.0;
+const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', \
+    'gtid_mode', 'binlog_expire_logs_seconds', 'lower_case_table_names', \
+    'explicit_defaults_for_timestamp', 'system_time_zone')";
+
+/// A row of `CHECK REPLICATION SOURCE`.
+pub struct Obstacle {
+    /// Such as `TABLE` or `SETTING`. The guide lists them.
+    pub kind: String,
+    /// What it is about.
+    pub name: String,
+    /// What would happen, and what to do.
+    pub effect: String,
+}
+
+#[derive(Default)]
+struct Report(Vec<Obstacle>);
+
+impl Copier<'_> {
+    /// Changes nothing on either side.
+    pub async fn obstacles(&mut self, target: &mut dyn Target) -> Result<Vec<Obstacle>> {
+        let filter = &self.source.filter.clone();
+        let (mut report, plan) =
+            (Report::default(), Plan::make(&mut self.connection, target, filter).await?);
+        let import = Import::read(&self.replica.db).await?.unwrap_or_default();
+        for name in Copier::taken_databases(target, &plan, &import).await? {
+            report.add("DATABASE", &name, format!("the database {name} exists here already"));
+        }
+        let connection = &mut self.connection;
+        report.add_objects(&plan, filter, connection);
+        report.add_programs(connection, filter).await?;
+        let rows = connection.query(VARIABLES).await?;
+        let pairs = rows.iter().filter_map(|row| row.first_chunk().cloned());
+        let variables = BTreeMap::from_iter(pairs.map(|[name, value]| (name, value)));
+        let value = |name: &str| variables.get(name).map_or("", String::as_str);
+        report.add_settings(connection, &plan, &value).await?;
+        report.add_stops(connection, &plan, &value).await?;
+        if coverage::may_hide_tables(connection).await? {
+            let effect = "the user lacks SELECT ON *.*, so tables that it cannot see are neither \
+                          copied nor compared";
+            report.add("PRIVILEGE", "SELECT ON *.*", effect);
+        }
+        if connection.is_mariadb() {
+            let effect = "MariaDB is not known to follow this cluster, so the way back is a dump";
+            report.add("WAY BACK", "MariaDB", effect);
+        } else if value("gtid_mode") != "ON" {
+            let effect = "the source can follow this cluster only with gtid_mode=ON, so there is \
+                          no way back until you turn that on";
+            report.add("WAY BACK", "gtid_mode", effect);
+        }
+        Ok(report.0)
+    }
+}
+
+impl Report {
+    fn add(&mut self, kind: &str, name: &str, effect: impl Into<String>) {
+        self.0.push(Obstacle { kind: kind.into(), name: name.into(), effect: effect.into() });
+    }
+
+    fn add_objects(&mut self, plan: &Plan, filter: &Filter, connection: &Connection) {
+        for (name, error) in
+            plan.databases.iter().filter_map(|it| Some((&it.0, it.1.as_ref().err()?)))
+        {
+            self.add(
+                "TABLE",
+                name,
+                format!("the database {name} is not copied: {}", error.message),
+            );
+        }
+        let has_database = |name: &&String| plan.databases.iter().any(|it| it.0 == **name);
+        let has_table = |name: &&TableName| plan.items.iter().any(|it| it.object.name == **name);
+        let databases = filter.databases.iter().filter(|it| !has_database(it)).cloned();
+        for name in databases.chain(filter.tables.iter().filter(|it| !has_table(it)).map(dotted)) {
+            self.add(
+                "FILTER",
+                &name,
+                format!("the filter names {name}, which the source does not show"),
+            );
+        }
+        // MySQL 8 shows such a default in hexadecimal.
+        let masks_defaults = connection.is_mariadb() || connection.server_version.starts_with("5.");
+        for item in &plan.items {
+            let name = dotted(&item.object.name);
+            if let Some(problem) = &item.problem {
+                let kind = if item.object.is_view { "view" } else { "table" };
+                self.add("TABLE", &name, format!("the {kind} {name} is not copied: {problem}"));
+                continue;
+            } else if !item.object.is_view && !item.object.has_snapshots {
+                let effect = format!(
+                    "{name} is not InnoDB, so all writers of the source wait while it is copied"
+                );
+                self.add("ENGINE", &name, effect);
+            }
+            for column in item.columns.iter().filter(|_| masks_defaults) {
+                if column.charset == "utf8mb4" && column.default.contains('?') {
+                    let name = format!("{name}.{}", column.name);
+                    let effect = format!(
+                        "the source shows a ? in the default of {name}; if that stands for an \
+                         emoji, correct it here with ALTER TABLE, for which a replica needs SET \
+                         GLOBAL super_read_only = OFF"
+                    );
+                    self.add("COLUMN", &name, effect);
+                }
+            }
+        }
+    }
+
+    async fn add_programs(&mut self, connection: &mut Connection, filter: &Filter) -> Result<()> {
+        for (kind, noun) in
+            [("'TRIGGER'", "TRIGGER"), ("ROUTINE_TYPE", "ROUTINE"), ("'EVENT'", "EVENT")]
+        {
+            let query = format!(
+                "SELECT {kind}, {noun}_SCHEMA, {noun}_NAME FROM information_schema.{noun}S \
+                 WHERE {noun}_SCHEMA {IS_USERS}"
+            );
+            let cells = connection.query(&query).await?.concat();
+            for [kind, database, name] in cells.as_chunks().0 {
+                let (word, name) = (kind.to_lowercase(), format!("{database}.{name}"));
+                let effect =
+                    format!("the {word} {name} is not copied, because Underpin has no {word}s");
+                if filter.has_database(database) {
+                    self.add(kind, &name, effect);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The settings with which the source cannot be followed.
+    async fn add_settings<'a>(
+        &mut self,
+        connection: &mut Connection,
+        plan: &Plan,
+        value: &(impl Fn(&str) -> &'a str + Sync),
+    ) -> Result<()> {
+        let mut problems = Vec::new();
+        problems.extend((value("log_bin") != "ON").then(|| "log_bin is 0, not 1".to_owned()));
+        // With MIXED, the source logs rows for the statements that are not deterministic.
+        if value("binlog_format") == "STATEMENT" {
+            problems.push("binlog_format is STATEMENT, not ROW or MIXED".into());
+        }
+        if coverage::has_unlogged_changes(connection).await? {
+            problems.push(coverage::UNLOGGED_CHANGES.into());
+        }
+        let databases = plan.databases.iter().map(|it| it.0.clone()).collect();
+        for name in coverage::unlogged_databases(connection, databases).await? {
+            problems
+                .push(format!("binlog-do-db or binlog-ignore-db keeps {name} out of its binlog"));
+        }
+        if !connection.is_mariadb() {
+            let [gtids] = connection.first_row("SELECT @@global.gtid_executed").await?;
+            problems.extend(gtids.parse::<GtidSet>().err().map(|_| "it has tagged GTIDs".into()));
+        }
+        for problem in problems {
+            self.add("SETTING", &problem, format!("the source cannot be followed: {problem}"));
+        }
+        Ok(())
+    }
+
+    /// What may stop the replica later.
+    async fn add_stops<'a>(
+        &mut self,
+        connection: &mut Connection,
+        plan: &Plan,
+        value: &(impl Fn(&str) -> &'a str + Sync),
+    ) -> Result<()> {
+        let facts = Facts::ask(connection, false).await?;
+        // Asking has changed the session's time zone.
+        connection.query(super::inventory::SETTINGS).await?;
+        let mut add =
+            |name: &str, what: &str| self.add("STOP", name, format!("the replica stops {what}"));
+        if value("binlog_format") == "MIXED" {
+            let advice = "set binlog_format=ROW on the source";
+            add(
+                "binlog_format",
+                &format!("at statements whose results could differ here; {advice}"),
+            );
+            let triggers = facts.triggers();
+            if plan.tables().any(|it| !triggers.are_shown(&it.object.name)) {
+                let what = "at statements on tables whose triggers the source hides; grant TRIGGER";
+                add("TRIGGER", &format!("{what} to the user, or {advice}"));
+            }
+            for name in plan.tables().map(|it| &it.object.name) {
+                if triggers.known.iter().any(|it| it.table == *name) {
+                    let name = dotted(name);
+                    add(&name, &format!("at statements that fire a trigger of {name}; {advice}"));
+                }
+            }
+        }
+        if !facts.knows_zone() {
+            let zone = value("system_time_zone");
+            let what =
+                format!("at statements in the system time zone {zone}, which is not known here");
+            add("system_time_zone", &format!("{what}; set time_zone on the source"));
+        }
+        if value("explicit_defaults_for_timestamp") == "OFF" {
+            let what = "at new TIMESTAMP columns; turn explicit_defaults_for_timestamp on";
+            add("explicit_defaults_for_timestamp", what);
+        }
+        if !matches!(value("lower_case_table_names"), "0" | "") {
+            let what =
+                "at a statement that writes a table's name in another case than it is stored";
+            add("lower_case_table_names", what);
+        }
+        let seconds = value("binlog_expire_logs_seconds");
+        if seconds.parse().is_ok_and(|it: f64| it > 0.0 && it < DAY_SECONDS) {
+            let what = format!(
+                "if the copy outlasts the {seconds} s for which the source keeps its binlog"
+            );
+            add("binlog_expire_logs_seconds", &what);
+        }
+        if answered(connection.query("XA RECOVER").await)?.is_ok_and(|rows| !rows.is_empty()) {
+            add("XA", "at the commit of an XA transaction that was prepared before the copy began");
+        }
+        Ok(())
+    }
+}
+
+fn dotted(table: &TableName) -> String {
+    format!("{}.{}", table.database, table.name)
+}

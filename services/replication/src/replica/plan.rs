@@ -1,0 +1,168 @@
+//! What an import is going to create, and what it must leave out.
+
+use super::columns::{self, Column};
+use super::connection::Connection;
+use super::copy::Target;
+use super::dialect;
+use super::filter::Filter;
+use super::inventory::{self, Object, SETTINGS, answered, path, quote};
+use sql_query::schema::TableName;
+use sql_types::{Collation, Error, Result, SqlMode};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub struct Plan {
+    /// Each with its definition, or with the reason why it is left out.
+    pub databases: Vec<(String, Result<Vec<u8>>)>,
+    /// Tables without snapshots come first, and parents before their children.
+    pub items: Vec<Item>,
+    /// What the source has shown.
+    shown: Vec<(Object, Result<String>)>,
+}
+
+/// A table or a view.
+pub struct Item {
+    pub object: Object,
+    pub definition: Vec<u8>,
+    pub columns: Vec<Column>,
+    /// The tables that its foreign keys refer to.
+    pub parents: Vec<TableName>,
+    /// Why it is left out.
+    pub problem: Option<String>,
+}
+
+impl Plan {
+    pub async fn make(
+        connection: &mut Connection,
+        target: &mut dyn Target,
+        filter: &Filter,
+    ) -> Result<Plan> {
+        target.execute(SETTINGS.as_bytes()).await?;
+        target.report("reading the source's definitions".into());
+        let mut databases = Vec::new();
+        for name in inventory::databases(connection, filter).await? {
+            let question = format!("SHOW CREATE DATABASE {}", quote(&name));
+            let [_, shown] = connection.first_row(&question).await?;
+            let definition = spell_out(connection, &shown);
+            let definition = definition.and_then(|it| target.inspect(&name, &it).map(|_| it));
+            databases.push((name, definition));
+        }
+        let (shown, mut items) = (definitions(connection, filter).await?, Vec::new());
+        for (object, text) in &shown {
+            let (definition, columns, parents, problem) = Default::default();
+            let mut item = Item { object: object.clone(), definition, columns, parents, problem };
+            let home = databases.iter().find(|(name, _)| *name == object.name.database);
+            let text = home.map_or(Ok(()), |it| it.1.clone().map(drop)).and(text.clone());
+            let examined = async { item.examine(connection, target, text?).await }.await;
+            item.problem = answered(examined)?.err().map(|error| error.message);
+            items.push(item);
+        }
+        let mut plan = Plan { databases, items: parents_first(items), shown };
+        plan.items.sort_by_key(|item| item.object.has_snapshots);
+        plan.leave_out_orphans(filter);
+        Ok(plan)
+    }
+
+    /// Whether the source still has the same tables and views.
+    pub async fn is_current(&self, connection: &mut Connection, filter: &Filter) -> Result<bool> {
+        let plain = |(object, text): &(Object, Result<String>)| {
+            let words = text.as_deref().unwrap_or_default().split(' ');
+            (
+                object.clone(),
+                String::from_iter(words.filter(|it| !it.starts_with("AUTO_INCREMENT="))),
+            )
+        };
+        let names = inventory::databases(connection, filter).await?;
+        let now = definitions(connection, filter).await?;
+        Ok(names.iter().eq(self.databases.iter().map(|it| &it.0))
+            && now.iter().map(plain).eq(self.shown.iter().map(plain)))
+    }
+
+    /// The tables that are to be copied.
+    pub fn tables(&self) -> impl Iterator<Item = &Item> {
+        self.items.iter().filter(|item| item.problem.is_none() && !item.object.is_view)
+    }
+
+    /// Leaves out the tables whose parents are missing. The binlog lacks what their foreign keys
+    /// do to them when a parent changes.
+    pub fn leave_out_orphans(&mut self, filter: &Filter) {
+        loop {
+            let left_out = self.items.iter().filter(|item| item.problem.is_some());
+            let left_out = BTreeSet::from_iter(left_out.map(|item| item.object.name.clone()));
+            let is_missing = |it: &&TableName| left_out.contains(*it) || !filter.has_table(it);
+            let mut has_changed = false;
+            for item in self.items.iter_mut().filter(|item| item.problem.is_none()) {
+                item.problem = item.parents.iter().find(is_missing).map(|parent| {
+                    format!("it has a foreign key to {}, which is not copied", path(parent))
+                });
+                has_changed |= item.problem.is_some();
+            }
+            if !has_changed {
+                return;
+            }
+        }
+    }
+}
+
+impl Item {
+    async fn examine(
+        &mut self,
+        connection: &mut Connection,
+        target: &mut dyn Target,
+        mut text: String,
+    ) -> Result<()> {
+        let name = &self.object.name;
+        if !self.object.is_view {
+            self.columns = columns::list(connection, name).await?;
+        }
+        for column in self.columns.iter_mut().filter(|it| !it.unsure_labels.is_empty()) {
+            column.reveal_labels(connection, name).await?;
+            let quoted = quote(&column.name);
+            let shown = format!("{quoted} {}", column.ty);
+            if !column.unsure_labels.is_empty() || !text.contains(&shown) {
+                let message = format!(
+                    "the source shows a ? in a label of {quoted}, as it does for an emoji; grant \
+                     CREATE TEMPORARY TABLES to the user, so that the label can be read"
+                );
+                return Err(Error::new(1235, message));
+            }
+            text = text.replacen(&shown, &format!("{quoted} {}", column.revealed_type()), 1);
+        }
+        self.definition =
+            if self.object.is_view { text.into() } else { spell_out(connection, &text)? };
+        self.parents = target.inspect(&name.database, &self.definition)?;
+        Ok(())
+    }
+}
+
+async fn definitions(
+    connection: &mut Connection,
+    filter: &Filter,
+) -> Result<Vec<(Object, Result<String>)>> {
+    let mut all = Vec::new();
+    for object in inventory::objects(connection, filter).await? {
+        let shown =
+            connection.first_row(&format!("SHOW CREATE TABLE {}", path(&object.name))).await;
+        all.push((object, answered(shown)?.map(|[_, text]| text)));
+    }
+    Ok(all)
+}
+
+/// A server that shows utf8mb4 without a collation means the default before MySQL 8.
+fn spell_out(connection: &Connection, definition: &str) -> Result<Vec<u8>> {
+    let is_old = connection.is_mariadb() || connection.server_version.starts_with("5.");
+    let default = if is_old { Collation::Utf8mb4GeneralCi } else { Collation::DEFAULT };
+    dialect::with_collations(definition.as_bytes(), SqlMode::default(), default.id())
+}
+
+/// A depth-first walk. It leaves a cycle of foreign keys in any order.
+fn parents_first(items: Vec<Item>) -> Vec<Item> {
+    let mut unseen = BTreeMap::from_iter(items.into_iter().map(|it| (it.object.name.clone(), it)));
+    let (mut ordered, mut open) = (Vec::new(), Vec::new());
+    while let Some(item) = open.pop().or_else(|| Some(unseen.pop_first()?.1)) {
+        match item.parents.iter().find_map(|parent| unseen.remove(parent)) {
+            Some(parent) => open.extend([item, parent]),
+            None => ordered.push(item),
+        }
+    }
+    ordered
+}

@@ -1,0 +1,113 @@
+//! The source's XA transactions.
+//!
+//! A source logs the events of one when it is prepared, and its outcome as a later transaction.
+//! The applier stores the events beside its position, and applies them at the commit. The source
+//! has kept the rows locked until then, so no other transaction has changed them in between.
+
+use super::Replica;
+use crate::binlog::event::{self, Event};
+use crate::binlog::query::Query;
+use crate::binlog::table::damaged;
+use crate::binlog::text;
+use base::codec::{DecodeError, Reader};
+use bytes::Bytes;
+use sql_query::store_error;
+use sql_store::{Direction, Isolation, KeyRange, Transaction, View};
+use sql_types::{Error, Result};
+
+/// An id, a slash and the number of a chunk follow.
+const PREFIX: &str = "r/xa/";
+const CHUNK_BYTES: usize = 256 << 10;
+
+/// What a transaction of the binlog is. An id is written as `XA COMMIT` takes it.
+pub enum Phase<'a> {
+    /// An ordinary transaction, or one that commits in one phase.
+    Only(&'a [Event]),
+    Prepare(String, &'a [Event]),
+    Commit(String),
+    Rollback(String),
+}
+
+impl Phase<'_> {
+    pub fn of(events: &[Event]) -> Result<Phase<'_>> {
+        let statement = |event: &Event| {
+            let query = (event.kind == event::QUERY).then(|| Query::from_event(event, false));
+            Ok::<_, Error>(query.transpose().map_err(damaged)?.map(|(query, _)| query.text))
+        };
+        match events {
+            [changes @ .., end, last] if last.kind == event::XA_PREPARE => {
+                let end = statement(end)?.unwrap_or_default();
+                let no_end = || damaged(DecodeError::Invalid("XA transaction: it has no end"));
+                let id = id(end.strip_prefix(b"XA END ").ok_or_else(no_end)?);
+                let is_one_phase = last.body.first() == Some(&1);
+                Ok(if is_one_phase { Phase::Only(changes) } else { Phase::Prepare(id, changes) })
+            }
+            [only] => {
+                Ok(statement(only)?.and_then(|it| outcome(&it)).unwrap_or(Phase::Only(events)))
+            }
+            _ => Ok(Phase::Only(events)),
+        }
+    }
+}
+
+/// What a statement says about the end of a prepared transaction, if anything.
+pub fn outcome(statement: &[u8]) -> Option<Phase<'static>> {
+    let commit = statement.strip_prefix(b"XA COMMIT ").map(|it| Phase::Commit(id(it)));
+    commit.or_else(|| statement.strip_prefix(b"XA ROLLBACK ").map(|it| Phase::Rollback(id(it))))
+}
+
+pub async fn store(txn: &Transaction, id: &str, events: &[Event]) -> Result<()> {
+    // The outcome of an earlier one with this id may have been skipped.
+    forget(txn, id).await?;
+    let mut bytes = vec![crate::FORMAT];
+    events.iter().for_each(|event| bytes.extend(&event.encode()));
+    for (number, chunk) in bytes.chunks(CHUNK_BYTES).enumerate() {
+        let key = format!("{PREFIX}{id}/{number:06}");
+        txn.put(key.into(), Bytes::copy_from_slice(chunk)).map_err(store_error)?;
+    }
+    Ok(())
+}
+
+pub async fn load(txn: &Transaction, id: &str) -> Result<Option<Vec<Event>>> {
+    let chunks = scan(txn, &format!("{PREFIX}{id}/")).await?;
+    let bytes = Bytes::from_iter(chunks.into_iter().flat_map(|(_, chunk)| chunk));
+    let (mut input, mut events) = (Reader::new(bytes), Vec::new());
+    if input.u8() != Ok(crate::FORMAT) {
+        return Ok(None);
+    }
+    while input.left() > 0 {
+        events.push(Event::read(&mut input, true).map_err(damaged)?);
+    }
+    Ok(Some(events))
+}
+
+pub async fn forget(txn: &Transaction, id: &str) -> Result<()> {
+    let chunks = scan(txn, &format!("{PREFIX}{id}/")).await?;
+    chunks.into_iter().try_for_each(|(key, _)| txn.delete(key).map_err(store_error))
+}
+
+pub fn unknown(id: &str) -> Error {
+    let message = format!(
+        "the XA transaction {id} was prepared before the position at which the replica began; \
+         make its changes here, skip it and COMPARE WITH REPLICATION SOURCE"
+    );
+    Error::new(1397, message)
+}
+
+impl Replica {
+    /// The ids of the source's XA transactions that are prepared and have not ended.
+    pub async fn prepared_transactions(&self) -> Result<Vec<String>> {
+        let chunks = scan(&self.store.begin(Isolation::ReadCommitted), PREFIX).await?;
+        let id = |(key, _): (Bytes, Bytes)| key[PREFIX.len()..].strip_suffix(b"/000000").map(text);
+        Ok(chunks.into_iter().filter_map(id).collect())
+    }
+}
+
+fn id(written: &[u8]) -> String {
+    text(written.trim_ascii()).to_uppercase()
+}
+
+async fn scan(txn: &Transaction, prefix: &str) -> Result<Vec<(Bytes, Bytes)>> {
+    let range = KeyRange::of_prefix(prefix.as_bytes());
+    txn.scan(range, Direction::Forward, View::Newest).collect().await.map_err(store_error)
+}

@@ -1,0 +1,96 @@
+//! PROMOTE REPLICA, and SHOW FORMER SOURCE.
+
+use super::replication::set_read_only;
+use crate::listing::{Listing, row};
+use crate::session::Session;
+use replication::GtidSet;
+use replication::replica::{Coordinates, FormerSource, FormerState, Replica, Status};
+use sql_store::Isolation;
+use sql_types::Result;
+use std::sync::Arc;
+
+/// How the cluster parts from its source.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Manner {
+    Fenced,
+    Unfenced,
+    /// The source is read-only, and its last transaction is here.
+    Switchover,
+}
+
+pub async fn promote(session: &mut Session, manner: Manner) -> Result<Listing> {
+    let engine = Arc::clone(&session.engine);
+    let replica = &engine.replication.replica;
+    replica.end_import().await?;
+    let status = replica.drain().await?;
+    let prepared = replica.prepared_transactions().await?;
+    // The former source must skip these, because they only repeat what it has.
+    let (identity, mut own) = (engine.identity().await?, GtidSet::default());
+    let executed =
+        Replica::executed(&engine.store.begin(Isolation::RepeatableRead), &identity).await?;
+    own.add(identity.uuid, 1, executed.gtids.last(identity.uuid));
+    set_read_only(session, false).await?;
+    if manner != Manner::Unfenced {
+        replica.watch_former_source(&status).await?;
+    }
+    replica.reset(true).await?;
+    let (applied, warning) = (&status.applied, warning(&status, manner, &prepared));
+    let row = row![&*applied.file, applied.offset, gtids(applied), warning, own.to_string()];
+    let headings =
+        "Source_Log_File,Source_Log_Pos:uint,Source_Gtids:text,Warning:text,Own_Gtids:text";
+    Ok(Listing::with(headings, vec![row]))
+}
+
+pub fn former_source(former: Option<FormerSource>) -> Listing {
+    let row = |FormerSource { source, state, error, hook, unreplicated, .. }| {
+        let state = match state {
+            FormerState::Unreachable => "unreachable",
+            FormerState::Writable => "writable",
+            FormerState::ReadOnly => "read-only",
+            FormerState::Replaced => "replaced",
+            FormerState::Following => "following",
+            FormerState::Shared => "shared",
+        };
+        row![
+            source.host,
+            u64::from(source.port),
+            state,
+            unreplicated.count,
+            gtids(&unreplicated.found),
+            unreplicated.after.file,
+            unreplicated.after.offset,
+            error.unwrap_or_default(),
+            hook.and_then(|result| result.err()).unwrap_or_default(),
+        ]
+    };
+    let headings = "Host,Port:uint,State,Unreplicated_Transactions:uint,Unreplicated_Gtids:text,\
+                    Source_Log_File,Source_Log_Pos:uint,Error:text,Command_Error:text";
+    Listing::with(headings, former.map(row).into_iter().collect())
+}
+
+fn gtids(coordinates: &Coordinates) -> String {
+    [coordinates.gtids.to_string(), coordinates.domains_text()].concat()
+}
+
+fn warning(status: &Status, manner: Manner, prepared: &[String]) -> String {
+    let mut sentences = vec![String::from(match (manner, status.is_connected) {
+        (Manner::Switchover, _) => "",
+        (_, true) => {
+            "The source was still reachable. What it committed after this position is not here. \
+             Make sure that nothing writes to it any more."
+        }
+        (_, false) => {
+            "The source was not reachable. What it committed after this position is lost, unless \
+             you recover it from its binlog."
+        }
+    })];
+    let ignored = status.source.filter.ignored_tables.iter();
+    let ignored = Vec::from_iter(ignored.map(|it| format!("{}.{}", it.database, it.name)));
+    for (what, names) in [("tables", &ignored[..]), ("prepared XA transactions", prepared)] {
+        if !names.is_empty() {
+            sentences
+                .push(format!("These {what} are only on the source: {:.1000}.", names.join(" ")));
+        }
+    }
+    sentences.join(" ").trim_start().to_owned()
+}
