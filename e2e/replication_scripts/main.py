@@ -80,7 +80,7 @@ class Server:
 
 
 def exact(column: str, ty: bytes) -> str:
-    """A FLOAT is shown with six digits, and a text in another character set than it is stored in."""
+    """A FLOAT is shown with six digits, and a text in the character set of the connection."""
     if ty.startswith(b"float"):
         return f"CAST({column} AS DOUBLE)"
     return f"CAST({column} AS BINARY)" if b"char" in ty or b"text" in ty else column
@@ -105,7 +105,9 @@ def catch_up(source: Server, replica: Server, ends: list[tuple[str, int]]) -> di
 
 def reason(error: str) -> str:
     """An error without what is particular to its script."""
-    error = re.sub(r"^Could not apply .*? ends at \S+: |, in '.*| on query\. .*", "", error, flags=re.S)
+    error = re.sub(
+        r"^Could not apply .*? ends at \S+: |, in '.*| on query\. .*", "", error, flags=re.S
+    )
     return re.sub(r"\d+", "N", error.split(";")[0 if "Could not execute" not in error else 1])[:150]
 
 

@@ -172,7 +172,9 @@ class Script:
             self.send(f"XA START {name}")
             self.write()
             self.send(f"XA END {name}")
-            end = self.random.choice(["COMMIT {}", "COMMIT {}", "ROLLBACK {}", "COMMIT {} ONE PHASE"])
+            end = self.random.choice(
+                ["COMMIT {}", "COMMIT {}", "ROLLBACK {}", "COMMIT {} ONE PHASE"]
+            )
             if "ONE" not in end:
                 self.send(f"XA PREPARE {name}")
             self.send(f"XA {end.format(name)}")

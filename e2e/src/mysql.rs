@@ -55,7 +55,8 @@ impl MySql {
         let (folder, port) = (Folder::new("mariadb"), place::ports(1));
         let command = |program| {
             let mut command = Command::new(program);
-            command.args(["--no-defaults", "--user=root"]);
+            // A MariaDB that starts deletes the temporary tables of others in the same directory.
+            command.args(["--no-defaults", "--user=root"]).env("TMPDIR", folder.path());
             command.arg(format!("--datadir={}", folder.join("data").display()));
             command
         };

@@ -158,6 +158,20 @@ groups:
         annotations:
           summary: "The SQL replica cannot reach its source or apply its changes"
           description: "SHOW REPLICA STATUS has the error."
+      - alert: UnderpinFormerSourceWritable
+        expr: max(underpin_sql_former_source_writable) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The former source of the SQL replica still takes writes"
+          description: "SHOW FORMER SOURCE has the error."
+      - alert: UnderpinFormerSourceDiverged
+        expr: max(underpin_sql_former_source_transactions) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The former source of the SQL replica has {{ $value }} transactions that the cluster lacks"
+          description: "SHOW FORMER SOURCE says where they begin in its binlog."
       - alert: UnderpinChangefeedBroken
         expr: max(underpin_sql_changefeeds_broken) > 0
         for: 1m
