@@ -8,7 +8,7 @@ use sql_query::describe_expression;
 use sql_query::schema::{
     AutoIncrement, Column, ColumnDefault, ColumnId, Generated, Table, same_name,
 };
-use sql_types::{Collation, Context, Declaration, Error, Kind, Result, Type, Value};
+use sql_types::{Charset, Collation, Context, Declaration, Error, Kind, Result, Type, Value};
 
 /// InnoDB's limits, which programs may rely on when their data goes back to MySQL.
 const COLUMNS_MAX: usize = 1017;
@@ -121,7 +121,9 @@ pub fn finish(draft: &mut Draft) -> Result<()> {
 fn define(draft: &mut Draft, spec: &ColumnSpec, old: Option<Column>) -> Result<Column> {
     let name = &spec.name;
     check_name(name, 1166, "column")?;
-    let ty = Type::declare(name, spec.ty.declaration(draft.collation()?)?)?;
+    let mut declaration = spec.ty.declaration(draft.collation()?)?;
+    declaration.labels = storable(&declaration.labels, declaration.collation.charset());
+    let ty = Type::declare(name, declaration)?;
     // MySQL keeps such a space, and the type here would lose it.
     if ty.collation == Collation::Binary && spec.ty.labels.iter().any(|it| it.ends_with(' ')) {
         return Err(Error::unsupported(format!(
@@ -157,6 +159,22 @@ fn define(draft: &mut Draft, spec: &ColumnSpec, old: Option<Column>) -> Result<C
         comment: spec.comment.clone(),
         ..base
     })
+}
+
+/// As in MySQL, a label gets a `?` for each character that its character set lacks.
+fn storable(labels: &[String], charset: Charset) -> Vec<String> {
+    let fits = |character: char| match charset {
+        Charset::Ascii => character.is_ascii(),
+        Charset::Utf8mb3 => character.len_utf8() < 4,
+        Charset::Latin1 => {
+            let text = character.to_string();
+            *charset.decode(&charset.encode(text.as_bytes())) == *text.as_bytes()
+        }
+        _ => true,
+    };
+    let replace =
+        |label: &String| label.chars().map(|it| if fits(it) { it } else { '?' }).collect();
+    labels.iter().map(replace).collect()
 }
 
 /// Making a column virtual would discard its values.
@@ -239,7 +257,7 @@ fn convert(draft: &mut Draft) -> Result<()> {
             kind => kind,
         };
         let length = matches!(kind, Kind::Char | Kind::VarChar).then_some(old.length.into());
-        let labels = old.labels.as_deref().cloned().unwrap_or_default();
+        let labels = storable(old.labels(), collation.charset());
         let declaration = Declaration { kind, length, collation, labels, ..Declaration::default() };
         column.ty = Type::declare(&column.name, declaration)?.with_nullable(old.nullable);
     }
