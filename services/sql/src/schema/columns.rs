@@ -257,6 +257,15 @@ fn convert(draft: &mut Draft) -> Result<()> {
             kind => kind,
         };
         let length = matches!(kind, Kind::Char | Kind::VarChar).then_some(old.length.into());
+        // MySQL keeps the bytes of such a label, which then stand for other characters.
+        let is_latin1 = |it: Collation| it.charset() == Charset::Latin1;
+        if is_latin1(old.collation) != is_latin1(collation) && !old.labels().concat().is_ascii() {
+            return Err(Error::unsupported(format!(
+                "CONVERT TO CHARACTER SET from or to latin1 with labels that are not ASCII; first \
+                 change the column '{}' with MODIFY",
+                column.name
+            )));
+        }
         let labels = storable(old.labels(), collation.charset());
         let declaration = Declaration { kind, length, collation, labels, ..Declaration::default() };
         column.ty = Type::declare(&column.name, declaration)?.with_nullable(old.nullable);
