@@ -153,3 +153,23 @@ def test_a_mount_that_stalls_loses_its_locks_and_its_writes(s3, bucket, mounts, 
         (path / "after").touch()
     assert stored(s3, bucket) == {"in/after": b"", "in/data": b""}
     assert [it.read_bytes() for it in tmp_path.glob("underpin-conflict-*")] == [b"late"]
+
+
+def test_a_lock_does_not_splice_two_objects_in_a_file_that_is_being_read(s3, bucket, mounts):
+    s3.put_object(Bucket=bucket, Key="in/list", Body=b"old1old2")
+    with open(mounts[0] / "list", "rb", buffering=0) as reader:
+        assert reader.read(4) == b"old1"
+        s3.put_object(Bucket=bucket, Key="in/list", Body=b"new1new2")
+        with open(mounts[0] / "unrelated", "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+        with contextlib.suppress(OSError):
+            assert reader.read(4) == b"old2"
+
+
+def test_deleting_a_lock_file_stores_what_its_holder_has_written(s3, bucket, mounts):
+    s3.put_object(Bucket=bucket, Key="in/data", Body=b"0")
+    with open(mounts[0] / "data", "r+b", buffering=0) as data, open(mounts[0] / "l", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        data.write(b"1")
+        os.unlink(mounts[0] / "l")
+        assert stored(s3, bucket) == {"in/data": b"1"}

@@ -82,7 +82,7 @@ impl Files {
     /// Renames or deletes a file.
     fn change_names(&self, change: impl FnOnce(&mut Tree) -> Result<()>) -> Result<()> {
         let State { tree, locks } = &mut *self.state();
-        change(tree).map(|()| locks.follow_names(tree))
+        change(tree).and_then(|()| locks.follow_names(tree))
     }
 }
 

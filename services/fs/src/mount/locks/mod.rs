@@ -98,11 +98,12 @@ impl Locks {
     }
 
     /// Moves the leases of the files that this mount has renamed, and ends those of deleted ones.
-    pub fn follow_names(&mut self, tree: &Tree) {
-        let mut moved: Vec<(u64, Url, Mode)> = Vec::new();
+    pub fn follow_names(&mut self, tree: &mut Tree) -> Result<()> {
+        let (mut moved, mut stored): (Vec<(u64, Url, Mode)>, _) = (Vec::new(), Ok(()));
         for (&inode, file) in &mut self.files {
             let url = tree.last_url(inode);
             if file.leased.is_some() && self.leases.url(inode) != url {
+                stored = stored.and(tree.store_changes(inode, &file.processes));
                 self.leases.release(inode);
                 file.leased = file.leased.filter(|_| url.is_some());
                 moved.extend(url.zip(file.leased).map(|(url, mode)| (inode, url, mode)));
@@ -113,6 +114,7 @@ impl Locks {
                 self.leases.lose(inode, &url);
             }
         }
+        stored
     }
 
     /// Does all that must precede a lock.

@@ -23,13 +23,14 @@ impl Tree {
     }
 
     /// Catches up with the cluster after `processes` have got a lock. The locked file, and others
-    /// that they have open, show the current object from now on. Any other open file that has
+    /// that they have open for writing, show the current object from now on. Any other open file that has
     /// changed becomes stale, because its reader would get a mixture of two objects.
     pub fn refresh(&mut self, locked: u64, processes: &Processes) -> Result<Vec<Outdated>> {
         let (mut outdated, mut open) = (Vec::new(), Vec::new());
         for (&number, inode) in self.inodes.iter_mut().filter(|(number, _)| **number != ROOT) {
             if inode.opens > 0 {
-                open.push((number, number == locked || !inode.users.is_disjoint(processes)));
+                let is_own = !inode.writers.is_empty() && !inode.users.is_disjoint(processes);
+                open.push((number, number == locked || is_own));
             } else if inode.shown.is_some_and(|shown| shown.elapsed() < 2 * TTL) {
                 inode.is_suspect = true;
                 outdated.push(Outdated::Attributes(number));
