@@ -72,6 +72,8 @@ pub enum Setting {
     SimultaneousAssignment,
     /// MariaDB's `check_constraint_checks` is off.
     NoChecks,
+    /// `time_zone` was `SYSTEM`, and has been replaced by the name of that zone.
+    SystemZone,
     /// The source's global `div_precision_increment`, which no event has.
     DivisionDigits(u8),
     /// The source's global `default_storage_engine`, which no event has, is not InnoDB.

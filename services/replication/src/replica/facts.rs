@@ -319,7 +319,10 @@ impl Facts {
         };
         match &self.zone {
             SystemZone::Utc => {}
-            SystemZone::Known(zone) => used.clone_from(zone),
+            SystemZone::Known(zone) => {
+                used.clone_from(zone);
+                query.settings.push(Setting::SystemZone);
+            }
             SystemZone::Unknown(name) => {
                 return Err(Error::unsupported(format!(
                     "statements in the source's system time zone {name}, which matches no zone \

@@ -3,6 +3,8 @@
 use super::{DAY, DateTime, HOUR, MINUTE, SECOND};
 use crate::{Error, Result, number};
 use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// A value of `time_zone`. The default, `SYSTEM`, is UTC on every node.
 #[derive(Clone, Debug, Default)]
@@ -13,7 +15,8 @@ enum Rule {
     #[default]
     System,
     OffsetMicros(i64),
-    Named(jiff::tz::TimeZone),
+    /// With whether it or a clone has met a local time that occurs twice.
+    Named(jiff::tz::TimeZone, Arc<AtomicBool>),
 }
 
 impl TimeZone {
@@ -24,7 +27,8 @@ impl TimeZone {
         } else if let Some(offset) = parse_offset(text.as_bytes()) {
             Some(Rule::OffsetMicros(offset))
         } else {
-            jiff::tz::TimeZone::get(text).ok().filter(|zone| !zone.is_unknown()).map(Rule::Named)
+            let known = jiff::tz::TimeZone::get(text).ok().filter(|zone| !zone.is_unknown());
+            known.map(|zone| Rule::Named(zone, Arc::default()))
         };
         let unknown = || Error::new(1298, format!("Unknown or incorrect time zone: '{text:.64}'"));
         rule.map(TimeZone).ok_or_else(unknown)
@@ -40,7 +44,7 @@ impl TimeZone {
         match &self.0 {
             Rule::System => true,
             Rule::OffsetMicros(offset) => *offset == 0,
-            Rule::Named(zone) => matches!(zone.iana_name(), Some("UTC" | "Etc/UTC" | "GMT")),
+            Rule::Named(zone, _) => matches!(zone.iana_name(), Some("UTC" | "Etc/UTC" | "GMT")),
         }
     }
 
@@ -53,8 +57,14 @@ impl TimeZone {
     /// clocks skip means the end of the gap.
     pub fn to_utc(&self, local: DateTime) -> DateTime {
         let (before, after) = (self.offset_at(&local, -DAY), self.offset_at(&local, DAY));
-        if let Some(offset) = [before, after].into_iter().find(|&o| self.offset_at(&local, -o) == o)
-        {
+        let fits = |offset: &i64| self.offset_at(&local, -offset) == *offset;
+        if let Some(offset) = [before, after].into_iter().find(fits) {
+            if let Rule::Named(_, is_ambiguous) = &self.0
+                && offset != after
+                && fits(&after)
+            {
+                is_ambiguous.store(true, Relaxed);
+            }
             return shift(local, -offset);
         }
         let (mut low, mut high) = (-after / SECOND, -before / SECOND);
@@ -64,6 +74,11 @@ impl TimeZone {
                 middle;
         }
         shift(local, high * SECOND)
+    }
+
+    /// Whether it has converted a local time that occurs twice since this was last called.
+    pub fn take_ambiguity(&self) -> bool {
+        matches!(&self.0, Rule::Named(_, is_ambiguous) if is_ambiguous.swap(false, Relaxed))
     }
 
     /// Whether the offset changes within a day of `local`.
@@ -76,7 +91,7 @@ impl TimeZone {
         match &self.0 {
             Rule::System => 0,
             Rule::OffsetMicros(offset) => *offset,
-            Rule::Named(zone) => {
+            Rule::Named(zone, _) => {
                 let second = (utc.unix_micros() + later_micros).div_euclid(SECOND);
                 let instant = jiff::Timestamp::from_second(second);
                 instant.map_or(0, |instant| i64::from(zone.to_offset(instant).seconds()) * SECOND)
@@ -110,7 +125,7 @@ impl fmt::Display for TimeZone {
                 let (sign, minutes) = (if *offset < 0 { '-' } else { '+' }, offset.abs() / MINUTE);
                 write!(f, "{sign}{:02}:{:02}", minutes / 60, minutes % 60)
             }
-            Rule::Named(zone) => f.write_str(zone.iana_name().unwrap_or("UTC")),
+            Rule::Named(zone, _) => f.write_str(zone.iana_name().unwrap_or("UTC")),
         }
     }
 }

@@ -267,6 +267,7 @@ impl Applier {
         session.database.clone_from(&query.database);
         let mut cx = session.new_context();
         cx.now_micros = query.now_micros;
+        cx.zone.take_ambiguity();
         for setting in &query.settings {
             if let Setting::DivisionDigits(digits) = setting {
                 cx.div_precision_increment = *digits;
@@ -333,6 +334,7 @@ impl Applier {
         if trials.into_iter().any(|changes| changes != Some(txn.events_since(start))) {
             return determinism::refuse(Some("div_precision_increment".into()));
         }
+        settings::check_local_times(&statement.query, &cx)?;
         settings::check_warnings(&statement.query, &written, &cx.take_warnings())
     }
 
@@ -409,6 +411,7 @@ impl Applier {
         engines::add_default(query, &mut definition);
         let mut cx = self.adopt(query).await?;
         definitions::check(&mut self.session, query, &definition, &tokens).await?;
+        settings::check_local_times(query, &cx)?;
         definitions::adopt_types(&mut self.session, query, &mut definition).await?;
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }

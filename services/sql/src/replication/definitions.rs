@@ -253,6 +253,21 @@ async fn check_conversions(
     old: &Table,
     new: &Table,
 ) -> Result<()> {
+    let becomes_timestamp = |from: &&Column| {
+        let to = new.columns.iter().find(|it| it.id == from.id);
+        from.ty.kind != Kind::Timestamp && to.is_some_and(|to| to.ty.kind == Kind::Timestamp)
+    };
+    if query.settings.contains(&Setting::SystemZone) {
+        for column in old.columns.iter().filter(becomes_timestamp) {
+            // This lets `settings::check_local_times` see all its values.
+            count_to_two(
+                session,
+                old,
+                &format!("UNIX_TIMESTAMP({}) < 0", quote_name(&column.name)),
+            )
+            .await?;
+        }
+    }
     for (column, condition) in conversion::uncertain(old, new, query.is_mariadb) {
         if count_to_two(session, old, &condition).await? > 0 {
             return Err(Error::unsupported(format!(

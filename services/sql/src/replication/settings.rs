@@ -164,6 +164,15 @@ pub fn check_warnings(query: &Query, written: &[&Table], warnings: &[Warning]) -
     refuse(differs.then(|| "what NULL means for a TIMESTAMP that is NOT NULL".into()))
 }
 
+/// Checks the times that have been converted. In the hour that the clocks repeat, a named zone gives
+/// the first instant on every server, but the system's zone may give the second.
+pub fn check_local_times(query: &Query, cx: &Context) -> Result<()> {
+    let differs = cx.zone.take_ambiguity() && query.settings.contains(&Setting::SystemZone);
+    refuse(
+        differs.then(|| "a local time that occurs twice in the source's system time zone".into()),
+    )
+}
+
 pub fn has_empty_string(tokens: &[TokenWithSpan]) -> bool {
     tokens.iter().any(|it| string_bytes(&it.token).is_some_and(|bytes| bytes.is_empty()))
 }
