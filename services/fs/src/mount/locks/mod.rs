@@ -152,7 +152,10 @@ impl Locks {
         let Some(file) = self.files.get_mut(&inode) else { return Ok(()) };
         let (needed, mut stored) = (file.ranges.mode(), Ok(()));
         if needed < file.leased {
-            stored = tree.store_changes(inode, &file.processes);
+            // A shared lock guards no writes, so the holders' other files may stay unfinished.
+            let (nobody, is_exclusive) = (Processes::new(), file.leased == Some(Mode::Exclusive));
+            stored =
+                tree.store_changes(inode, if is_exclusive { &file.processes } else { &nobody });
             if needed.is_none() && self.leases.check().is_err() {
                 // Nothing would stop these uploads once the lease is gone.
                 tree.abandon_changes();
