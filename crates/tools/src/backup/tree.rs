@@ -226,7 +226,7 @@ impl Copy {
 
 /// How many children a node ever had, which is what a numbered one is called by. Its stat counts them when
 /// they come and when they go.
-fn number(stat: &client::tree::Stat) -> i32 {
+pub(super) fn number(stat: &client::tree::Stat) -> i32 {
     ((i64::from(stat.cversion) + i64::from(stat.num_children)) / 2) as i32
 }
 

@@ -5,7 +5,7 @@
 //! tree, so a repeated restore has it too, and nobody who lacks the backup does.
 
 use super::file::Node;
-use super::tree::failed;
+use super::tree::{failed, number};
 use client::tree::{Acl, Lifetime, TreeClient, TreeError, code};
 use kit::cli::report::{Failed, say};
 use sha1_smol::Sha1;
@@ -48,10 +48,12 @@ pub fn restore(
     others.iter().try_for_each(|node| restore.make(node))?;
     // The children that were made count too.
     for node in others.iter().filter(|node| node.number > 0 && !is_internal(node)) {
-        match number_from(&mut restore.client, &node.path, node.number) {
-            // An earlier try has finished this node, or `make` has reported it.
-            Err(TreeError::Refused(code::NO_AUTH)) if replaces => {}
-            result => restore.tolerate(node, result)?,
+        let result = number_from(&mut restore.client, &node.path, node.number);
+        // An earlier try may have finished this node.
+        let is_done = result == Err(TreeError::Refused(code::NO_AUTH))
+            && matches!(restore.client.exists(&node.path), Ok(Some(it)) if number(&it) >= node.number);
+        if !is_done {
+            restore.tolerate(node, result)?;
         }
     }
     quotas.iter().try_for_each(|node| restore.make(node))?;
