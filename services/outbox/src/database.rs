@@ -93,7 +93,11 @@ fn open_postgres(url: &str, tls: &Tls) -> Result<postgres::Client> {
     match config.connect(MakeRustlsConnect::new(tls.postgres_config().map_err(malformed)?)) {
         Err(error) if tls.mode == Mode::Prefer => match error.code() {
             // The handshake has failed.
-            None => Ok(unencrypted.connect(postgres::NoTls)?),
+            None => unencrypted.connect(postgres::NoTls).map_err(|second| match second.code() {
+                // pg_hba.conf admits this user only with TLS, so the first error is the cause.
+                Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION) => error.into(),
+                _ => second.into(),
+            }),
             // pg_hba.conf may admit this user only without TLS.
             Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION) => {
                 unencrypted.connect(postgres::NoTls).map_err(|_| error.into())
