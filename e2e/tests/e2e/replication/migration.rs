@@ -174,8 +174,70 @@ fn a_former_source_that_comes_back_is_made_read_only_and_its_own_transactions_ar
         maria.kill_and_restart();
     }
     assert!(folder.join(&maria.address.port().to_string()).exists());
+    command(&underpin, &["import", &format!("mysql://root@{}", maria.address), "--check"]);
+    assert_eq!(replica.rows("SHOW FORMER SOURCE").len(), 1);
     replica.run("RESET REPLICA ALL");
     assert!(replica.rows("SHOW FORMER SOURCE").is_empty());
+}
+
+#[test]
+fn names_that_are_swapped_during_an_import_are_not_swapped_twice() {
+    let (maria, underpin) = (mariadb(), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(&format!(
+        "{LEDGER};\nCREATE TABLE shop.a (n INT);\nCREATE TABLE shop.y (n INT);
+        CREATE TABLE shop.z (n INT);\nINSERT INTO shop.y VALUES (1);\nINSERT INTO shop.z VALUES (2);
+        LOCK TABLES shop.a WRITE"
+    ));
+    replica.run(&format!("CHANGE REPLICATION SOURCE TO {}", source_options(maria.address)));
+    let mut renamer = Client::connect(maria.address);
+    std::thread::scope(|scope| {
+        let copy = scope.spawn(|| replica.error("COPY FROM REPLICATION SOURCE"));
+        wait::until("the copy of the first table", PATIENCE, || {
+            let waits = "SELECT 1 FROM information_schema.processlist WHERE state LIKE '%lock'";
+            renamer.rows(waits).pop()
+        });
+        renamer.run("USE shop;\nRENAME TABLE y TO x, z TO y, x TO z");
+        source.run("UNLOCK TABLES");
+        assert_eq!(copy.join().unwrap(), 1412);
+    });
+    replica.run("COPY FROM REPLICATION SOURCE;\nSTART REPLICA");
+    replica.catch_up(&mut source);
+    assert_eq!(replica.value("SELECT n FROM shop.y"), "2");
+}
+
+#[test]
+fn prepared_xa_transactions_stop_a_switchover_and_are_never_applied_with_other_rows() {
+    let (maria, underpin) = (mariadb(), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    let prepare = |source: &mut Client, statement: &str| {
+        source.run(&format!("XA START 'a';\n{statement};\nXA END 'a';\nXA PREPARE 'a'"));
+    };
+    let follow = format!(
+        "CHANGE REPLICATION SOURCE TO {};\nCOPY FROM REPLICATION SOURCE;\nSTART REPLICA",
+        source_options(maria.address)
+    );
+    source.run(&format!("{LEDGER};\nCREATE TABLE shop.t (n INT PRIMARY KEY)"));
+    replica.run(&follow);
+    prepare(&mut source, "INSERT INTO shop.t VALUES (1)");
+    let mut writer = Client::connect(maria.address);
+    writer.book(1);
+    replica.await_total(&mut writer);
+    replica
+        .run("STOP REPLICA;\nRESET REPLICA ALL;\nSET GLOBAL read_only = OFF;\nDROP DATABASE shop");
+    source.run("XA ROLLBACK 'a'");
+    prepare(&mut source, "INSERT INTO shop.t VALUES (2)");
+    replica.run(&follow);
+    assert_eq!(replica.error("SWITCHOVER"), 1399);
+    source.run("XA COMMIT 'a'");
+    wait_for(&mut replica, "Last_SQL_Errno", "1397");
+
+    replica.run("SET GLOBAL sql_replica_skip_counter = 1;\nSTART REPLICA");
+    source.run("SET binlog_format = STATEMENT");
+    prepare(&mut source, "INSERT INTO shop.t SELECT n + 1 FROM shop.t");
+    source.run("XA COMMIT 'a'");
+    wait_for(&mut replica, "Last_SQL_Errno", "1235");
+    assert!(replica.rows("SELECT n FROM shop.t").is_empty());
 }
 
 #[test]

@@ -288,6 +288,7 @@ impl<'a> Applier<'a> {
                 events
             }
         };
+        let was_prepared = !decoded.is_empty();
         for action in actions::read(relayed, events, &self.facts, self.config.filter())? {
             decoded.push(match action {
                 Action::Rows((map, rows)) => {
@@ -312,7 +313,12 @@ impl<'a> Applier<'a> {
                         is_mariadb,
                     })
                 }
-                Action::Statement(statement) => Action::Statement(statement),
+                Action::Statement(statement) => {
+                    if was_prepared {
+                        xa::check_statement(&statement.query)?;
+                    }
+                    Action::Statement(statement)
+                }
                 Action::Savepoint(name) => Action::Savepoint(name),
                 Action::RollbackTo(name) => Action::RollbackTo(name),
                 Action::Prepare(id, events) => Action::Prepare(id, events),

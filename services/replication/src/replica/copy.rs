@@ -12,6 +12,7 @@ use super::inventory::{self, literal, path, quote};
 use super::literals::{Form, write_row};
 use super::plan::{Item, Plan};
 use super::progress::{Entry, Import};
+use super::renames::Renames;
 use super::state::Config;
 use super::{Mark, Replica, Roles, Source, columns, is_transient, snapshot};
 use crate::Identity;
@@ -94,6 +95,10 @@ impl<'a> Copier<'a> {
         self.source = stopped(self.replica.config().await?)?.ok_or_else(no_source)?.source;
         let mut import = self.earlier_import().await?;
         let (mut plan, mut finished, mark) = self.begin(target, &mut import).await?;
+        if finished.is_empty() {
+            self.replica.forget_prepared().await?;
+        }
+        let mut renames = Renames::since(mark.clone());
         self.continue_from(mark, own).await?;
         self.create_all(target, &mut plan, &finished).await?;
         for table in plan.tables() {
@@ -105,6 +110,8 @@ impl<'a> Copier<'a> {
             }
             let count =
                 self.copy_rows(table, target).await.map_err(|it| within(&path(name), it))?;
+            let checked = renames.check((&self.source, &mut self.connection), name).await;
+            checked.map_err(|it| within(&path(name), it))?;
             self.connection.query(snapshot::RELEASE_TABLES).await?;
             if !owner.is_held().await.map_err(store_error)? {
                 return Err(Error::new(1213, "The import has lost its lock; run it again"));

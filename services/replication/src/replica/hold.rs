@@ -10,6 +10,7 @@ use super::inventory::TIMEOUT;
 use super::relay::{Gtid, Relayed};
 use super::state::{Applied, Config, place};
 use super::{Mark, Replica, database_error, snapshot};
+use crate::Identity;
 use serde::{Deserialize, Serialize};
 use sql_store::Isolation;
 use sql_types::{Error, Result};
@@ -102,8 +103,11 @@ impl Hold {
 
 /// Waits until the replica has reached a mark, as long as it makes progress.
 pub async fn catch_up(replica: &Replica, mark: &Mark, hold: Option<&Hold>) -> Result<()> {
+    // A source that has followed this cluster has its GTIDs, which are never applied here.
+    let mut mark = mark.clone();
+    mark.gtids.remove_server(Identity::load(&replica.store).await?.uuid);
     let (mut last, mut moved_at) = (None, replica.db.now());
-    while !replica.reach(mark, POLL).await? {
+    while !replica.reach(&mark, POLL).await? {
         let status = replica.status().await?.ok_or_else(no_source)?;
         if let Some(role) =
             [status.applier, status.receiver].into_iter().find(|it| it.run.is_none())

@@ -29,6 +29,7 @@
 //! | `failover` | automatic promotion |
 //! | `switchover` | makes the source read-only, and waits for its last transaction |
 //! | `fence`, `unreplicated` | keeps the former source read-only, and finds what only it has |
+//! | `tail`, `renames` | reads the end of a binlog, and finds what is renamed during a copy |
 //! | `upstream` | running clients' statements on the source |
 
 mod actions;
@@ -58,11 +59,13 @@ mod probe;
 mod progress;
 mod receiver;
 mod relay;
+mod renames;
 mod snapshot;
 mod state;
 mod subject;
 mod supervisor;
 mod switchover;
+mod tail;
 mod triggers;
 mod unreplicated;
 mod upstream;

@@ -19,6 +19,8 @@ impl Copier<'_> {
                  writers of these tables, COMPARE WITH REPLICATION SOURCE and PROMOTE REPLICA",
             ));
         }
+        // A missing privilege shows before the long comparison.
+        self.has_prepared_transactions().await?;
         let comparisons = self.compare(target).await?;
         let mut different = comparisons.iter().filter(|it| it.result() != "same");
         if let Some(first) = different.next() {
@@ -41,9 +43,23 @@ impl Copier<'_> {
     }
 
     async fn apply_the_rest(&mut self) -> Result<()> {
+        // A read-only server prepares no more, but it still commits those that are prepared.
+        if self.has_prepared_transactions().await? {
+            return Err(Error::new(
+                1399,
+                "An XA transaction is prepared on the source; end it first",
+            ));
+        }
         hold::catch_up(self.replica, &Mark::read(&mut self.connection).await?, None).await?;
-        let Some(id) = self.replica.prepared_transactions().await?.pop() else { return Ok(()) };
-        let message = format!("The XA transaction {id} is prepared on the source; end it first");
-        Err(Error::new(1399, message))
+        self.replica.forget_prepared().await
+    }
+
+    async fn has_prepared_transactions(&mut self) -> Result<bool> {
+        let explain = |error: Error| {
+            let advice = "on MySQL, grant XA_RECOVER_ADMIN to the user";
+            let message = format!("XA RECOVER fails on the source; {advice}. {}", error.message);
+            Error::new(error.code, message)
+        };
+        Ok(!self.connection.query("XA RECOVER").await.map_err(explain)?.is_empty())
     }
 }

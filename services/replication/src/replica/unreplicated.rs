@@ -1,20 +1,12 @@
 //! Finds the transactions that a former source has and this cluster lacks, by reading its binlog.
 
-use super::Mark;
-use super::assembler::Assembler;
-use super::connection::{Connection, is_end, malformed};
+use super::connection::Connection;
 use super::relay::{Gtid, Relayed};
 use super::state::{Coordinates, place};
+use super::{Mark, tail};
 use crate::Identity;
-use crate::source::COM_BINLOG_DUMP;
-use base::codec::Writer;
 use serde::{Deserialize, Serialize};
 use sql_types::Result;
-
-/// The dump ends at the end of the binlog.
-const NON_BLOCKING: u16 = 1;
-/// One search ends with the first transaction after so many bytes.
-const BYTES_AT_ONCE: usize = 64 << 20;
 
 /// What a former source has committed after the promotion's position.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,51 +40,24 @@ impl Unreplicated {
             connection.quit().await;
             return Ok(());
         }
-        let settings = "SET @master_binlog_checksum = @@global.binlog_checksum, \
-            @source_binlog_checksum = @@global.binlog_checksum, @mariadb_slave_capability = 4";
-        connection.query(settings).await?;
-        let has_checksum =
-            connection.first_row("SELECT @master_binlog_checksum").await? != ["NONE"];
-        let mut request = Writer::new();
-        request.u32(self.found.offset.max(4) as u32);
-        request.u16(NON_BLOCKING);
-        request.u32(0);
-        request.raw(self.found.file.as_bytes());
-        connection.command(COM_BINLOG_DUMP, request.buffer()).await?;
-        let mut assembler =
-            Assembler::new(has_checksum, self.found.file.clone(), self.found.offset);
-        let mut bytes = 0;
-        loop {
-            let packet = connection.read().await?;
-            if is_end(&packet) {
-                (self.found.file, self.found.offset) = (assembler.file, assembler.offset);
-                return Ok(());
+        let Unreplicated { after, count, found } = self;
+        let read = tail::read(connection, found, |relayed, found| {
+            if is_missing(relayed, after, own) {
+                *count += 1;
+                relayed.advance(found);
             }
-            bytes += packet.len();
-            let Some(relayed) = assembler.take(packet.slice(1..)).map_err(malformed)? else {
-                continue;
-            };
-            if self.is_missing(&relayed, own) {
-                self.count += 1;
-                relayed.advance(&mut self.found);
-            }
-            (self.found.file, self.found.offset) = (relayed.file, relayed.offset);
-            if bytes > BYTES_AT_ONCE {
-                return Ok(());
-            }
-        }
+        });
+        read.await.map(drop)
     }
+}
 
-    fn is_missing(&self, relayed: &Relayed, own: &Identity) -> bool {
-        let (gtid, is_applied) = match relayed.gtid {
-            Gtid::None => (None, false),
-            Gtid::MySql(uuid, number) => {
-                (Some((uuid, number)), self.after.gtids.contains(uuid, number))
-            }
-            Gtid::MariaDb { domain, number } => {
-                (None, self.after.domains.get(&domain).is_some_and(|(_, last)| number <= *last))
-            }
-        };
-        !(is_applied || relayed.events.is_empty() || own.has_made(relayed.server_id, gtid))
-    }
+fn is_missing(relayed: &Relayed, after: &Coordinates, own: &Identity) -> bool {
+    let (gtid, is_applied) = match relayed.gtid {
+        Gtid::None => (None, false),
+        Gtid::MySql(uuid, number) => (Some((uuid, number)), after.gtids.contains(uuid, number)),
+        Gtid::MariaDb { domain, number } => {
+            (None, after.domains.get(&domain).is_some_and(|(_, last)| number <= *last))
+        }
+    };
+    !(is_applied || relayed.events.is_empty() || own.has_made(relayed.server_id, gtid))
 }

@@ -2,9 +2,10 @@
 //!
 //! A source logs the events of one when it is prepared, and its outcome as a later transaction.
 //! The applier stores the events beside its position, and applies them at the commit. The source
-//! has kept the rows locked until then, so no other transaction has changed them in between.
+//! has kept the changed rows locked until then. It may have released those that were only read, so a
+//! statement that reads rows cannot be repeated at the commit.
 
-use super::Replica;
+use super::{Replica, subject};
 use crate::binlog::event::{self, Event};
 use crate::binlog::query::Query;
 use crate::binlog::table::damaged;
@@ -86,6 +87,20 @@ pub async fn forget(txn: &Transaction, id: &str) -> Result<()> {
     chunks.into_iter().try_for_each(|(key, _)| txn.delete(key).map_err(store_error))
 }
 
+/// Fails unless a statement of a prepared transaction has the same effect at the commit.
+pub fn check_statement(query: &Query) -> Result<()> {
+    let words = subject::names(query);
+    let has = |word: &&str| words.iter().any(|it| it.eq_ignore_ascii_case(word));
+    let inserts = words.first().is_some_and(|it| it.eq_ignore_ascii_case("INSERT"));
+    if inserts && !["SELECT", "TABLE", "IGNORE", "DUPLICATE"].iter().any(has) {
+        return Ok(());
+    }
+    Err(Error::unsupported(
+        "a statement that reads rows in a prepared XA transaction; set binlog_format to ROW on \
+         the source",
+    ))
+}
+
 pub fn unknown(id: &str) -> Error {
     let message = format!(
         "the XA transaction {id} was prepared before the position at which the replica began; \
@@ -100,6 +115,15 @@ impl Replica {
         let chunks = scan(&self.store.begin(Isolation::ReadCommitted), PREFIX).await?;
         let id = |(key, _): (Bytes, Bytes)| key[PREFIX.len()..].strip_suffix(b"/000000").map(text);
         Ok(chunks.into_iter().filter_map(id).collect())
+    }
+
+    /// Discards their events, since the replica will not see how they end.
+    pub(super) async fn forget_prepared(&self) -> Result<()> {
+        let txn = self.store.begin(Isolation::ReadCommitted);
+        for (key, _) in scan(&txn, PREFIX).await? {
+            txn.delete(key).map_err(store_error)?;
+        }
+        txn.commit().await.map(drop).map_err(store_error)
     }
 }
 

@@ -63,8 +63,10 @@ async fn execute(
         }
         Command::Stop(roles) => replica.stop(*roles).await?,
         Command::Reset { all } => {
+            // An import from another server ends with this statement too.
+            let had_source = replica.source().await?.is_some();
             replica.reset(*all).await?;
-            if *all {
+            if *all && !had_source {
                 replica.forget_former_source().await?;
             }
         }
