@@ -125,15 +125,17 @@ def a_key_that_is_rewritten_after_its_expiry_has_expired_once() -> None:
         assert heard.count("expired") == 1, (words, heard)
 
 
-def a_script_that_catches_its_limit_keeps_nothing() -> None:
+def a_script_that_writes_after_its_limit_keeps_nothing() -> None:
     if "underpin" not in str(near.info()).lower():
         return
     writer.set("wide", "a" * 1_000_000)
     script = "redis.call('SET', 'kept', 1) for _ = 1, 70 do redis.pcall('GET', 'wide') end"
     try:
-        raise AssertionError(writer.eval(script, 0))
+        raise AssertionError(writer.eval(script + " redis.pcall('DEL', 'other')", 0))
     except redis.ResponseError:
         assert not writer.exists("kept")
+    writer.eval(script, 0)
+    assert writer.exists("kept")
 
 
 def blocked_clients_are_unblocked() -> None:
@@ -160,5 +162,5 @@ invalidations_pass_a_blocked_read("ON", "BCAST")
 undeclared_keys_are_invalidated()
 large_requests_send_every_event()
 a_key_that_is_rewritten_after_its_expiry_has_expired_once()
-a_script_that_catches_its_limit_keeps_nothing()
+a_script_that_writes_after_its_limit_keeps_nothing()
 blocked_clients_are_unblocked()

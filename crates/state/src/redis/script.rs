@@ -69,15 +69,6 @@ impl<'c, 'a, 't> World<'c, 'a, 't> {
     }
 }
 
-impl Drop for World<'_, '_, '_> {
-    /// A script that has caught such an error fails too: it may have taken it for a value.
-    fn drop(&mut self) {
-        if let Some(error) = self.exhaustion.take() {
-            self.on.executor.abort(error);
-        }
-    }
-}
-
 impl Host for World<'_, '_, '_> {
     fn call(&mut self, args: &[Bytes], mode: Mode) -> Result<Value, Abort> {
         let refused = |text: &str| Ok(Value::error(text));
@@ -120,6 +111,10 @@ impl Host for World<'_, '_, '_> {
             let declared = keys_and_args(self.on.args).map_or(&[][..], |(keys, _)| keys);
             let others = spec.keys_of(args).filter(|key| !declared.contains(key));
             others.for_each(|key| undeclared.note(key));
+        }
+        // A script may catch such an error and end. If it writes on, it may take it for a value.
+        if let Some(error) = self.exhaustion.as_ref().filter(|_| spec.has(WRITE)) {
+            self.on.executor.abort(error.clone());
         }
         let answer = self.on.call(args);
         if self.on.executor.is_exhausted {

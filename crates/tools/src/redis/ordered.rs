@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// Carries out its arguments, of which the first is a SELECT. A command may fail for what those before it have
-/// cost, so only the first one's failure counts; another one ends the script. Answers how many arguments are done,
+/// cost, so only the first one's failure counts. A failure ends the script. Answers how many arguments are done,
 /// the database that is selected, and that failure.
 const SCRIPT: &str = "\
 local at, database, failed = 1
@@ -29,6 +29,7 @@ while at <= #ARGV do
   end
   if ARGV[at + 1] == 'SELECT' then database = ARGV[at + 2] end
   at = at + count + 1
+  if failed and at > 4 then break end
 end
 return {at - 1, database, failed}";
 
