@@ -61,3 +61,12 @@ INSERT INTO l (id, big) SELECT DISTINCT 6, DATE(d) FROM l WHERE id = 1;
 SELECT big FROM l WHERE id = 6;
 SELECT IF(id, st, 'x') IN (1, 2) AS a, IF(id, st, 0) IN (1, 2, 3, 4, 5, 6, 7, 8, 9) AS b, IF(id, st, 'x') IN ('20', '1') AS c FROM l WHERE id = 1;
 SELECT bits AS a FROM l WHERE id = 1 UNION ALL SELECT CAST('1' AS JSON);
+# They do so as conditions and as integer arguments too.
+CREATE TABLE w (id INT PRIMARY KEY, e ENUM('20', '0', 'new'), f BIT(1));
+INSERT INTO w VALUES (1, '20', 1), (2, '0', 0), (3, 'new', 1);
+SELECT id FROM w WHERE IF(id, e, 'x');
+SELECT id FROM w WHERE IF(id, f, 'x') AND id;
+SELECT x.id FROM w x JOIN w y ON IF(x.id = y.id, x.e, '0') ORDER BY 1;
+SELECT NOT IF(id, e, 'x') AS a, IF(id, e, 'x') IS TRUE AS b, IF(id, f, 'x') OR 0 AS c, IF(id, e, 'x') XOR 1 AS d, IF(IF(id, e, 'x'), 1, 2) AS g FROM w;
+SELECT REPEAT('a', IF(id, e, 'x')) AS a, LEFT('abcd', IF(id, e, 'x')) AS b, SUBSTRING('abcd', IF(id, e, 'x'), IF(id, e, 'x')) AS c, ELT(IF(id, e, 'x'), 'p', 'q', 'r') AS d, LPAD('a', IF(id, e, 'x'), IF(id, e, 'x')) AS g FROM w;
+SELECT SUBSTRING_INDEX('a.b.c.d', '.', IF(id, e, 'x')) AS a, LOCATE('a', 'aaaa', IF(id, e, 'x')) AS b, LENGTH(SPACE(IF(id, e, 'x'))) AS c, MAKE_SET(IF(id, e, 'x'), 'p', 'q') AS d, BIT_COUNT(IF(id, e, 'x')) AS g, HEX(CHAR(IF(id, e, 'x'))) AS h, MAKEDATE(2020, IF(id, e, 'x')) AS i FROM w;

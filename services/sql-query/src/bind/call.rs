@@ -7,7 +7,7 @@ use sqlparser::ast;
 
 use super::Binder;
 use super::charsets::{require_text, unmix};
-use super::dates::{date_for_number, dates_for_call};
+use super::dates::{case_for_number, date_for_number, dates_for_call};
 use super::expression::{column_path, without_json};
 use super::operands::known_value;
 use super::variables::read_for_call;
@@ -27,8 +27,10 @@ impl<'a> Binder<'a> {
         }
         let text = |expr| as_text(expr).unwrap_or_default();
         match (name, &args[..]) {
-            ("and", _) => Ok(Expr::logical(Op::And, self.expressions(&args)?)),
-            ("or", _) => Ok(Expr::logical(Op::Or, self.expressions(&args)?)),
+            ("and" | "or", _) => {
+                let operands = self.expressions(&args)?.into_iter().map(case_for_number);
+                Ok(Expr::logical(if name == "and" { Op::And } else { Op::Or }, operands.collect()))
+            }
             ("=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>", [left, right]) => {
                 let (left, right) = (self.row(left)?, self.row(right)?);
                 self.compare(name, left, right)

@@ -4,6 +4,8 @@
 //! still gives the number of the date, such as 20200331, and not the 2020 that its text begins with.
 //! `IF` and `CASE` pass on the number of an ENUM, a SET or a BIT value in the same way.
 
+use std::ops::Range;
+
 use sql_types::{Context, Function, Kind, Type};
 
 use crate::expr::{Expr, Op};
@@ -18,7 +20,29 @@ pub(super) fn dates_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<
         || name == "in" && args[1..].iter().all(|arg| arg.ty.is_numeric())
         || NUMERIC.contains(&name)
         || COMPARING.contains(&name) && args.iter().any(|arg| arg.ty.is_numeric());
-    if takes_numbers { args.into_iter().map(date_for_number).collect() } else { args }
+    let read = |(at, arg)| match () {
+        () if takes_numbers => date_for_number(arg),
+        () if number_arguments(name).contains(&at) => case_for_number(arg),
+        () => arg,
+    };
+    args.into_iter().enumerate().map(read).collect()
+}
+
+/// The positions of the arguments that another function reads as integers or as truth values.
+fn number_arguments(name: &str) -> Range<usize> {
+    match name {
+        "not" | "xor" | "istrue" | "isfalse" | "char" | "makedate" => 0..usize::MAX,
+        "elt" | "make_set" | "export_set" | "space" | "from_days" | "bit_count" => 0..1,
+        "left" | "right" | "repeat" | "lpad" | "rpad" => 1..2,
+        "substring" | "substr" | "mid" | "insert" => 1..3,
+        "locate" | "substring_index" => 2..3,
+        _ => 0..0,
+    }
+}
+
+/// Makes IF or CASE deliver the number of its chosen branch, for a condition or an integer.
+pub(super) fn case_for_number(operand: Expr) -> Expr {
+    if matches!(operand.op, Op::Case) { date_for_number(operand) } else { operand }
 }
 
 /// The same for one operand. Its consumer must already be bound, and read any value as a number.

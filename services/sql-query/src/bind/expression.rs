@@ -6,6 +6,7 @@ use sql_types::work::spend;
 use sql_types::{Cast, Collation, Context, Error, Function, Kind, Result, Type};
 use sqlparser::ast::{self, CaseWhen, SetExpr};
 
+use super::dates::case_for_number;
 use super::{Binder, with_stack};
 use crate::expr::{CacheId, Expr, Op, Subquery};
 use crate::syntax::tree::{USER_VARIABLE, parts_of};
@@ -186,7 +187,7 @@ impl Binder<'_> {
             _ if is_result(at) => self.alternative(arg, &ty, types.len()).map(convert),
             // Unlike other conditions, these read a JSON value as a number.
             Kind::Json => Ok(arg.converted(&Type::double())),
-            _ => Ok(arg),
+            _ => Ok(case_for_number(arg)),
         });
         Ok(Expr::new(Op::Case, args.collect::<Result<_>>()?, ty))
     }

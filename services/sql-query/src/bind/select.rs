@@ -7,6 +7,7 @@ use sqlparser::ast::{
 };
 
 use super::Binder;
+use super::dates::case_for_number;
 use super::expression::column_path;
 use super::scope::{Clause, Field, Scope};
 use super::view::star_of;
@@ -53,6 +54,7 @@ impl<'a> Binder<'a> {
         let rollup = self.group_by(&select.group_by)?;
         self.scope().clause = Clause::Having;
         let having = select.having.as_ref().map(|having| self.expression(having)).transpose()?;
+        let having = having.map(case_for_number);
         let distinct = match select.distinct {
             None | Some(Distinct::All) => false,
             Some(Distinct::Distinct) => true,
@@ -97,7 +99,7 @@ impl<'a> Binder<'a> {
         self.scope().clause = Clause::Where;
         if let Some(condition) = condition {
             let mut conditions = Vec::new();
-            self.expression(condition)?.split_into(&mut conditions);
+            case_for_number(self.expression(condition)?).split_into(&mut conditions);
             for condition in conditions {
                 from.conditions.push(self.find_zero_dates(condition)?);
             }
