@@ -129,6 +129,12 @@ fn moves_from(address: SocketAddr) {
     source.run("SET sql_log_bin = 0;\nDELETE FROM moods WHERE id = 4;\nUPDATE moods SET s = 'a' WHERE id = 2");
     source.run("SET sql_log_bin = 1");
     source.book(1);
+    let mut branch = Client::connect(address);
+    if !branch.value("SELECT VERSION()").contains("MariaDB") {
+        branch.run("XA START 'a';\nINSERT INTO shop.zeros VALUES (-1)");
+        assert_eq!(replica.error("SWITCHOVER"), 1399);
+        branch.run("XA END 'a';\nXA PREPARE 'a';\nXA COMMIT 'a'");
+    }
     let (passed, said) = command(&underpin, &["sql", "switchover"]);
     assert!(passed && said.contains("only on the source: shop.hits"), "{said}");
     assert_eq!(source.value("SELECT @@global.read_only"), "1");

@@ -70,7 +70,7 @@ async fn promote(replica: &Replica, config: &Config, open_session: &OpenSession)
     tracing::warn!(
         file = applied.file,
         offset = applied.offset,
-        gtids = [applied.gtids.to_string(), applied.domains_text()].concat(),
+        gtids = applied.gtids_text(),
         "the SQL replica was promoted, because its source is unreachable; what the source \
          committed after this position is not here"
     );

@@ -4,7 +4,7 @@
 //! succeeds, and the applier would swap them a second time.
 
 use super::connection::Connection;
-use super::inventory::{self, answered};
+use super::inventory;
 use super::relay::Relayed;
 use super::state::{Coordinates, place};
 use super::subject::{self, Subject};
@@ -13,8 +13,6 @@ use crate::binlog::query::Query;
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;
-
-const VERBS: [&str; 3] = ["RENAME", "CHANGE", "EXCHANGE"];
 
 pub struct Renames {
     /// How far the binlog has been read, if it can be.
@@ -34,10 +32,13 @@ impl Renames {
         (source, snapshot): (&Source, &mut Connection),
         table: &TableName,
     ) -> Result<()> {
-        // No replica can follow a binlog that the user may not read, or that has expired.
-        if let Err(error) = answered(self.read(source, snapshot).await)? {
-            tracing::warn!("an import cannot look for renamed tables: {}", error.message);
-            self.position = None;
+        match self.read(source, snapshot).await {
+            // No replica can follow a binlog that the user may not read, or that has expired.
+            Err(error) if matches!(error.code, 1045 | 1227 | 1236) => {
+                tracing::warn!("an import cannot look for renamed tables: {}", error.message);
+                self.position = None;
+            }
+            result => result?,
         }
         if self.tables.contains(table) {
             let message = "the source has renamed it or a column; run the import again";
@@ -61,8 +62,12 @@ impl Renames {
 
 fn renamed(relayed: &Relayed) -> Vec<TableName> {
     let Some(Subject::Tables(tables)) = Subject::of_definition(relayed) else { return Vec::new() };
-    let is_verb = |word: &String| VERBS.iter().any(|it| it.eq_ignore_ascii_case(word));
+    let is_verb = |words: &[String]| match &*words[0].to_uppercase() {
+        "RENAME" | "CHANGE" => true,
+        "EXCHANGE" => words[1].eq_ignore_ascii_case("PARTITION"),
+        _ => false,
+    };
     let query = Query::from_event(&relayed.events[0], false);
-    let renames = query.is_ok_and(|(query, _)| subject::names(&query).iter().any(is_verb));
+    let renames = query.is_ok_and(|(query, _)| subject::names(&query).windows(2).any(is_verb));
     if renames { tables.names } else { Vec::new() }
 }

@@ -176,6 +176,11 @@ pub fn place(file: &str, offset: u64) -> (usize, &str, u64) {
 }
 
 impl Coordinates {
+    /// The GTIDs of both kinds, as one list.
+    pub fn gtids_text(&self) -> String {
+        format!("{},{}", self.gtids, self.domains_text()).trim_matches(',').into()
+    }
+
     /// MariaDB's GTIDs, as `gtid_slave_pos` shows them.
     pub fn domains_text(&self) -> String {
         let each = |(domain, (server, number))| format!("{domain}-{server}-{number}");

@@ -3,6 +3,13 @@
 use super::copy::{Copier, Target};
 use super::{Mark, fence, hold};
 use sql_types::{Error, Result};
+use std::time::Duration;
+
+const WRITERS: &str = "SELECT 1 FROM information_schema.innodb_trx WHERE trx_rows_modified > 0";
+/// InnoDB refreshes that table only if nobody has read it for 100 ms.
+const POLL: Duration = Duration::from_millis(150);
+/// How long the source's transactions get to end.
+const PATIENCE: Duration = Duration::from_secs(3);
 
 impl Copier<'_> {
     /// Compares the tables, makes the source read-only, and applies its last transaction. If that
@@ -20,7 +27,7 @@ impl Copier<'_> {
             ));
         }
         // A missing privilege shows before the long comparison.
-        self.has_prepared_transactions().await?;
+        self.unfinished_transaction().await?;
         let comparisons = self.compare(target).await?;
         let mut different = comparisons.iter().filter(|it| it.result() != "same");
         if let Some(first) = different.next() {
@@ -43,23 +50,36 @@ impl Copier<'_> {
     }
 
     async fn apply_the_rest(&mut self) -> Result<()> {
-        // A read-only server prepares no more, but it still commits those that are prepared.
-        if self.has_prepared_transactions().await? {
-            return Err(Error::new(
-                1399,
-                "An XA transaction is prepared on the source; end it first",
-            ));
+        // A read-only MySQL still prepares and commits an XA transaction that has written before.
+        let (db, began) = (&self.replica.db, self.replica.db.now());
+        loop {
+            db.sleep(POLL).await;
+            let Some(what) = self.unfinished_transaction().await? else { break };
+            if db.now() > began + PATIENCE {
+                return Err(Error::new(1399, format!("The source has {what}; end it first")));
+            }
         }
         hold::catch_up(self.replica, &Mark::read(&mut self.connection).await?, None).await?;
         self.replica.forget_prepared().await
     }
 
-    async fn has_prepared_transactions(&mut self) -> Result<bool> {
+    /// What the source may still commit when it is read-only.
+    async fn unfinished_transaction(&mut self) -> Result<Option<&'static str>> {
         let explain = |error: Error| {
-            let advice = "on MySQL, grant XA_RECOVER_ADMIN to the user";
-            let message = format!("XA RECOVER fails on the source; {advice}. {}", error.message);
+            let message = format!(
+                "The source does not show its transactions; on MySQL, grant PROCESS and \
+                 XA_RECOVER_ADMIN to the user. {}",
+                error.message
+            );
             Error::new(error.code, message)
         };
-        Ok(!self.connection.query("XA RECOVER").await.map_err(explain)?.is_empty())
+        let connection = &mut self.connection;
+        let is_mysql = !connection.is_mariadb() && !connection.server_version.contains("Underpin");
+        // An open transaction may be prepared between the two questions, so it is asked for first.
+        let has_writer = is_mysql && !connection.query(WRITERS).await.map_err(explain)?.is_empty();
+        if !connection.query("XA RECOVER").await.map_err(explain)?.is_empty() {
+            return Ok(Some("a prepared XA transaction"));
+        }
+        Ok(has_writer.then_some("an open transaction that has changed rows"))
     }
 }

@@ -118,7 +118,7 @@ impl Replica {
     }
 
     /// Discards their events, since the replica will not see how they end.
-    pub(super) async fn forget_prepared(&self) -> Result<()> {
+    pub async fn forget_prepared(&self) -> Result<()> {
         let txn = self.store.begin(Isolation::ReadCommitted);
         for (key, _) in scan(&txn, PREFIX).await? {
             txn.delete(key).map_err(store_error)?;

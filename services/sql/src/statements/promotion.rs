@@ -4,7 +4,7 @@ use super::replication::set_read_only;
 use crate::listing::{Listing, row};
 use crate::session::Session;
 use replication::GtidSet;
-use replication::replica::{Coordinates, FormerSource, FormerState, Replica, Status};
+use replication::replica::{FormerSource, FormerState, Replica, Status};
 use sql_store::Isolation;
 use sql_types::Result;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub async fn promote(session: &mut Session, manner: Manner) -> Result<Listing> {
     }
     replica.reset(true).await?;
     let (applied, warning) = (&status.applied, warning(&status, manner, &prepared));
-    let row = row![&*applied.file, applied.offset, gtids(applied), warning, own.to_string()];
+    let row = row![&*applied.file, applied.offset, applied.gtids_text(), warning, own.to_string()];
     let headings =
         "Source_Log_File,Source_Log_Pos:uint,Source_Gtids:text,Warning:text,Own_Gtids:text";
     Ok(Listing::with(headings, vec![row]))
@@ -56,7 +56,7 @@ pub fn former_source(former: Option<FormerSource>) -> Listing {
             u64::from(source.port),
             state,
             unreplicated.count,
-            gtids(&unreplicated.found),
+            unreplicated.found.gtids_text(),
             unreplicated.after.file,
             unreplicated.after.offset,
             error.unwrap_or_default(),
@@ -66,10 +66,6 @@ pub fn former_source(former: Option<FormerSource>) -> Listing {
     let headings = "Host,Port:uint,State,Unreplicated_Transactions:uint,Unreplicated_Gtids:text,\
                     Source_Log_File,Source_Log_Pos:uint,Error:text,Command_Error:text";
     Listing::with(headings, former.map(row).into_iter().collect())
-}
-
-fn gtids(coordinates: &Coordinates) -> String {
-    [coordinates.gtids.to_string(), coordinates.domains_text()].concat()
 }
 
 fn warning(status: &Status, manner: Manner, prepared: &[String]) -> String {

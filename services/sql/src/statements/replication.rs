@@ -117,7 +117,9 @@ async fn execute(
 async fn change_source(replica: &Replica, options: &[(String, Value)], cx: &Context) -> Result<()> {
     let mut source = replica.source().await?.unwrap_or_default();
     let (file, offset) = set_options(&mut source, options, cx)?;
-    replica.change_source(source, file, offset).await
+    let is_moved = file.is_some() || offset.is_some();
+    replica.change_source(source, file, offset).await?;
+    if is_moved { replica.forget_prepared().await } else { Ok(()) }
 }
 
 async fn change_filter(replica: &Replica, rules: &[Rule]) -> Result<()> {
