@@ -188,7 +188,7 @@ fn a_former_source_that_comes_back_is_made_read_only_and_its_own_transactions_ar
 
 #[test]
 fn names_that_are_swapped_during_an_import_are_not_swapped_twice() {
-    let (maria, underpin) = (mariadb(), Underpin::start(1));
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     source.run(&format!(
         "{LEDGER};\nCREATE TABLE shop.a (n INT);\nCREATE TABLE shop.y (n INT);
@@ -214,7 +214,7 @@ fn names_that_are_swapped_during_an_import_are_not_swapped_twice() {
 
 #[test]
 fn prepared_xa_transactions_stop_a_switchover_and_are_never_applied_with_other_rows() {
-    let (maria, underpin) = (mariadb(), Underpin::start(1));
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     let prepare = |source: &mut Client, statement: &str| {
         source.run(&format!("XA START 'a';\n{statement};\nXA END 'a';\nXA PREPARE 'a'"));
