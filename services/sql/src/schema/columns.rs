@@ -3,7 +3,7 @@
 use super::draft::{Draft, cannot_drop, check_name};
 use super::expression;
 use crate::syntax::change::{Change, ColumnPosition};
-use crate::syntax::column::{ColumnSpec, DefaultSpec};
+use crate::syntax::column::{ColumnSpec, DefaultSpec, TypeSpec};
 use crate::text::quote_name;
 use sql_query::describe_expression;
 use sql_query::schema::{
@@ -46,11 +46,12 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
             _ => {}
         }
     }
+    let converts = changes.iter().any(|change| matches!(change, Change::Convert(_)));
     let mut defined = Vec::new();
     for change in changes {
         match change {
             Change::AddColumn(spec, place) => {
-                let column = define(draft, spec, None)?;
+                let column = define(draft, spec, None, converts)?;
                 defined.push((column.id, spec));
                 let end = draft.table.columns.len();
                 insert(draft, column, place.as_ref(), end)?;
@@ -60,7 +61,7 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
                 let old = draft.table.columns.remove(position);
                 defined.push((old.id, spec));
                 check_storage(&old, spec)?;
-                let column = define(draft, spec, Some(old))?;
+                let column = define(draft, spec, Some(old), converts)?;
                 insert(draft, column, place.as_ref(), position)?;
             }
             Change::RenameColumn(old, new) => {
@@ -119,10 +120,20 @@ pub fn finish(draft: &mut Draft) -> Result<()> {
     (0..table.columns.len()).try_for_each(|position| check_expressions(draft, position))
 }
 
-fn define(draft: &mut Draft, spec: &ColumnSpec, old: Option<Column>) -> Result<Column> {
+/// With `converts`, the statement has CONVERT TO, which overrides the character set of a text.
+fn define(
+    draft: &mut Draft,
+    spec: &ColumnSpec,
+    old: Option<Column>,
+    converts: bool,
+) -> Result<Column> {
     let name = &spec.name;
     check_name(name, 1166, "column")?;
     let mut declaration = spec.ty.declaration(draft.collation()?)?;
+    if converts && declaration.collation != Collation::Binary {
+        let plain = TypeSpec { text: <_>::default(), labels: spec.ty.labels.clone(), ..spec.ty };
+        declaration = plain.declaration(draft.collation()?)?;
+    }
     declaration.labels = storable(&declaration.labels, declaration.collation.charset());
     let ty = Type::declare(name, declaration)?;
     // MySQL keeps such a space, and the type here would lose it.
