@@ -3,7 +3,7 @@
 use super::draft::{Draft, cannot_drop, check_name};
 use super::expression;
 use crate::syntax::change::{Change, ColumnPosition};
-use crate::syntax::column::{ColumnSpec, DefaultSpec, TypeSpec};
+use crate::syntax::column::{ColumnSpec, DefaultSpec};
 use crate::text::quote_name;
 use sql_query::describe_expression;
 use sql_query::schema::{
@@ -130,9 +130,8 @@ fn define(
     let name = &spec.name;
     check_name(name, 1166, "column")?;
     let mut declaration = spec.ty.declaration(draft.collation()?)?;
-    if converts && declaration.collation != Collation::Binary {
-        let plain = TypeSpec { text: <_>::default(), labels: spec.ty.labels.clone(), ..spec.ty };
-        declaration = plain.declaration(draft.collation()?)?;
+    if converts && spec.ty.text.resolve()?.is_some_and(|it| it != Collation::Binary) {
+        declaration.collation = draft.collation()?;
     }
     declaration.labels = storable(&declaration.labels, declaration.collation.charset());
     let ty = Type::declare(name, declaration)?;
