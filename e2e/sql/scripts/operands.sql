@@ -70,3 +70,10 @@ SELECT x.id FROM w x JOIN w y ON IF(x.id = y.id, x.e, '0') ORDER BY 1;
 SELECT NOT IF(id, e, 'x') AS a, IF(id, e, 'x') IS TRUE AS b, IF(id, f, 'x') OR 0 AS c, IF(id, e, 'x') XOR 1 AS d, IF(IF(id, e, 'x'), 1, 2) AS g FROM w;
 SELECT REPEAT('a', IF(id, e, 'x')) AS a, LEFT('abcd', IF(id, e, 'x')) AS b, SUBSTRING('abcd', IF(id, e, 'x'), IF(id, e, 'x')) AS c, ELT(IF(id, e, 'x'), 'p', 'q', 'r') AS d, LPAD('a', IF(id, e, 'x'), IF(id, e, 'x')) AS g FROM w;
 SELECT SUBSTRING_INDEX('a.b.c.d', '.', IF(id, e, 'x')) AS a, LOCATE('a', 'aaaa', IF(id, e, 'x')) AS b, LENGTH(SPACE(IF(id, e, 'x'))) AS c, MAKE_SET(IF(id, e, 'x'), 'p', 'q') AS d, BIT_COUNT(IF(id, e, 'x')) AS g, HEX(CHAR(IF(id, e, 'x'))) AS h, MAKEDATE(2020, IF(id, e, 'x')) AS i FROM w;
+SELECT BIT_COUNT(IF(id = 1, e, f)) AS a FROM w;
+# GROUP BY and DISTINCT keep only the text.
+SELECT IF(id, e, 'x') AS a, COUNT(*) AS n FROM w GROUP BY a HAVING a ORDER BY a;
+SELECT IF(id, e, 'x') AS a FROM w GROUP BY a HAVING a = 20 OR a = 'new' ORDER BY a + 0, a;
+SELECT DISTINCT IF(id, e, 'x') AS a FROM w ORDER BY NOT a, a;
+SELECT DISTINCT IF(id, e, 'x') AS a FROM w ORDER BY a DESC;
+SELECT IF(id, e, 'x') AS a, COUNT(*) AS n FROM w GROUP BY a WITH ROLLUP HAVING GROUPING(a) = 0 ORDER BY a;

@@ -7,7 +7,7 @@ use sqlparser::ast;
 
 use super::Binder;
 use super::charsets::{require_text, unmix};
-use super::dates::{case_for_number, date_for_number, dates_for_call};
+use super::dates::{as_key, case_for_number, date_for_number, dates_for_call};
 use super::expression::{column_path, without_json};
 use super::operands::known_value;
 use super::variables::read_for_call;
@@ -87,7 +87,8 @@ impl<'a> Binder<'a> {
                 Ok(super::expression::without_labels(Expr::new(Op::AnyValue, vec![value], ty)))
             }
             ("grouping", [_, ..]) if self.scope().clause.allows_aggregates() => {
-                Ok(Expr::new(Op::Grouping, self.expressions(&args)?, Type::bigint().not_null()))
+                let keys = self.expressions(&args)?.into_iter().map(as_key);
+                Ok(Expr::new(Op::Grouping, keys.collect(), Type::bigint().not_null()))
             }
             ("grouping", [_, ..]) => Err(Error::new(1111, "Invalid use of group function")),
             ("ifnull" | "any_value" | "adddate" | "subdate" | "uuid_short", _) => {

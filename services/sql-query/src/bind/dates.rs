@@ -20,8 +20,10 @@ pub(super) fn dates_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<
         || name == "in" && args[1..].iter().all(|arg| arg.ty.is_numeric())
         || NUMERIC.contains(&name)
         || COMPARING.contains(&name) && args.iter().any(|arg| arg.ty.is_numeric());
-    let read = |(at, arg)| match () {
+    let read = |(at, arg): (usize, Expr)| match () {
         () if takes_numbers => date_for_number(arg),
+        // It counts the bits of a binary string as they are.
+        () if name == "bit_count" && arg.ty.is_text() => case_for_number(arg),
         () if number_arguments(name).contains(&at) => case_for_number(arg),
         () => arg,
     };
@@ -32,7 +34,7 @@ pub(super) fn dates_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<
 fn number_arguments(name: &str) -> Range<usize> {
     match name {
         "not" | "xor" | "istrue" | "isfalse" | "char" | "makedate" => 0..usize::MAX,
-        "elt" | "make_set" | "export_set" | "space" | "from_days" | "bit_count" => 0..1,
+        "elt" | "make_set" | "export_set" | "space" | "from_days" => 0..1,
         "left" | "right" | "repeat" | "lpad" | "rpad" => 1..2,
         "substring" | "substr" | "mid" | "insert" => 1..3,
         "locate" | "substring_index" => 2..3,
@@ -45,7 +47,22 @@ pub(super) fn case_for_number(operand: Expr) -> Expr {
     if matches!(operand.op, Op::Case) { date_for_number(operand) } else { operand }
 }
 
-/// The same for one operand. Its consumer must already be bound, and read any value as a number.
+/// IF or CASE as a key of GROUP BY or DISTINCT, which keeps only its text.
+pub(super) fn as_kept_text(key: Expr) -> Expr {
+    if case_for_number(key.clone()).is_same(&key) {
+        return key;
+    }
+    let ty = key.ty.clone();
+    Expr::new(Op::Convert, vec![key], ty)
+}
+
+/// The reverse of [`as_kept_text`].
+pub(super) fn as_key(text: Expr) -> Expr {
+    let is_kept = matches!(text.op, Op::Convert) && matches!(text.args[0].op, Op::Case);
+    if is_kept { text.args[0].clone() } else { text }
+}
+
+/// Makes one operand deliver a date instead of its text. Its consumer must already be bound, and read any value as a number.
 pub(super) fn date_for_number(operand: Expr) -> Expr {
     if !operand.ty.is_string() || !operand.ty.is_text() && !matches!(operand.op, Op::Case) {
         return operand;

@@ -7,6 +7,7 @@ use sqlparser::ast::{Ident, NamedWindowDefinition};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
+use super::dates::as_kept_text;
 use crate::expr::{Expr, Slot};
 use crate::plan::logical::Item;
 use crate::plan::{AggregateCall, WindowCalls};
@@ -92,6 +93,7 @@ pub(super) struct Scope<'a> {
     /// While a view is expanded: the places of the items in its text, by position.
     pub item_spans: BTreeMap<usize, Span>,
     pub group_keys: Vec<Expr>,
+    pub is_distinct: bool,
     pub aggregates: Vec<AggregateCall>,
     pub in_aggregate: bool,
     /// How often a name has resolved to this scope.
@@ -113,6 +115,7 @@ impl Scope<'_> {
             items: Vec::new(),
             item_spans: BTreeMap::new(),
             group_keys: Vec::new(),
+            is_distinct: false,
             aggregates: Vec::new(),
             in_aggregate: false,
             references: 0,
@@ -255,7 +258,16 @@ impl<'a> Binder<'a> {
             let early = scope.clause == Clause::Group || scope.in_aggregate;
             if early { &mut scope.early } else { &mut scope.late }.push((slot, expr));
         }
-        Ok(scope.items[at].clone())
+        let item = scope.items[at].clone();
+        let is_kept = match scope.clause {
+            _ if scope.in_aggregate => false,
+            Clause::Order if scope.is_distinct => true,
+            Clause::Having | Clause::Order => {
+                scope.group_keys.iter().any(|key| key.is_same(&item.expr))
+            }
+            _ => false,
+        };
+        Ok(if is_kept { Item { expr: as_kept_text(item.expr.clone()), ..item } } else { item })
     }
 }
 

@@ -60,6 +60,7 @@ impl<'a> Binder<'a> {
             Some(Distinct::Distinct) => true,
             Some(Distinct::On(_)) => return Err(Error::syntax("MySQL has no DISTINCT ON")),
         };
+        self.scope().is_distinct = distinct;
         self.finish(Block { from, having, distinct, ..Block::default() }, rollup, tail)
     }
 
