@@ -1,12 +1,12 @@
 //! The steps of a planned switchover that come before the promotion.
 
+use super::connection::Connection;
 use super::copy::{Copier, Target};
 use super::{Mark, fence, hold};
 use sql_types::{Error, Result};
 use std::time::Duration;
 
-const WRITERS: &str = "SELECT 1 FROM information_schema.innodb_trx WHERE trx_rows_modified > 0";
-/// InnoDB refreshes that table only if nobody has read it for 100 ms.
+/// InnoDB refreshes `innodb_trx` only if nobody has read it for 100 ms.
 const POLL: Duration = Duration::from_millis(150);
 /// How long the source's transactions get to end.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -76,10 +76,29 @@ impl Copier<'_> {
         let connection = &mut self.connection;
         let is_mysql = !connection.is_mariadb() && !connection.server_version.contains("Underpin");
         // An open transaction may be prepared between the two questions, so it is asked for first.
-        let has_writer = is_mysql && !connection.query(WRITERS).await.map_err(explain)?.is_empty();
+        let open = match is_mysql {
+            true => open_writer(connection, self.replica.db.random()).await.map_err(explain)?,
+            false => None,
+        };
         if !connection.query("XA RECOVER").await.map_err(explain)?.is_empty() {
             return Ok(Some("a prepared XA transaction"));
         }
-        Ok(has_writer.then_some("an open transaction that has changed rows"))
+        Ok(open)
     }
+}
+
+/// MySQL's list of transactions is current only if it shows this very query, which has the marker.
+async fn open_writer(connection: &mut Connection, marker: u64) -> Result<Option<&'static str>> {
+    let question = format!(
+        "SELECT trx_rows_modified > 0 FROM information_schema.innodb_trx \
+         WHERE trx_rows_modified > 0 OR trx_query LIKE '%{marker}%'"
+    );
+    connection.query("START TRANSACTION WITH CONSISTENT SNAPSHOT").await?;
+    let writes = connection.query(&question).await?.concat();
+    connection.query("COMMIT").await?;
+    Ok(if writes.iter().any(|it| it == "1") {
+        Some("an open transaction that has changed rows")
+    } else {
+        writes.is_empty().then_some("a client that reads innodb_trx too often for it to be current")
+    })
 }
