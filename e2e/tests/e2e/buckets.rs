@@ -48,7 +48,7 @@ fn a_bucket_that_was_made_is_there_at_once_at_every_node() {
 }
 
 #[test]
-fn a_copy_from_a_bucket_reaches_its_database_and_replaces_an_expired_key_audibly() {
+fn a_copy_from_a_bucket_reaches_its_database_and_sends_the_expired_event() {
     let servers = Servers::start(1);
     servers.tell(0, &["bucket", "create", "accounts", "--shards", "2"]);
     let open = || Conn::open(servers.address(0), Duration::from_secs(60)).unwrap();

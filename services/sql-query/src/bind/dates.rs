@@ -62,7 +62,8 @@ pub(super) fn as_key(text: Expr) -> Expr {
     if is_kept { text.args[0].clone() } else { text }
 }
 
-/// Makes one operand deliver a date instead of its text. Its consumer must already be bound, and read any value as a number.
+/// Makes one operand deliver a date instead of its text. Its consumer must already be bound, and
+/// read any value as a number.
 pub(super) fn date_for_number(operand: Expr) -> Expr {
     if !operand.ty.is_string() || !operand.ty.is_text() && !matches!(operand.op, Op::Case) {
         return operand;

@@ -5,7 +5,8 @@
 //!
 //! The statement marks the table in the catalog, and the mark is taken off after the last row.
 //! Whoever logs the rows holds a named lock. Each node that sees the mark waits for that lock, and
-//! begins again if the mark is still there when it gets it. Logging a row twice does no harm.
+//! begins again if the mark is still there when it gets it. Logging a row twice does no harm,
+//! unless the update brings the value of a new default: a replica then stops at the second one.
 
 use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
 use super::defaults;
