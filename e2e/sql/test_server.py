@@ -424,8 +424,11 @@ def test_a_missing_collation_of_the_handshake_decides_no_result():
         "SELECT COUNT(DISTINCT IF(id = 1, 'i', 'I')) FROM turkish.t",
     ]:
         assert error_of(rows, client, dependent) == 1235
+    rows(client, "SET @saved = @@collation_connection")
     rows(client, "SET NAMES utf8mb4")
     assert rows(client, "SELECT 'i' = 'I'") == [(1,)]
+    rows(client, "SET collation_connection = @saved")
+    assert error_of(rows, client, "SELECT 'i' = 'I'") == 1235
 
 
 def test_conversions_that_depend_on_mysqls_plan_are_refused():

@@ -73,7 +73,7 @@ SELECT SUBSTRING_INDEX('a.b.c.d', '.', IF(id, e, 'x')) AS a, LOCATE('a', 'aaaa',
 SELECT BIT_COUNT(IF(id = 1, e, f)) AS a FROM w;
 # GROUP BY and DISTINCT keep only the text.
 SELECT IF(id, e, 'x') AS a, COUNT(*) AS n FROM w GROUP BY a HAVING a ORDER BY a;
-SELECT IF(id, e, 'x') AS a FROM w GROUP BY a HAVING a = 20 OR a = 'new' ORDER BY a;
-SELECT DISTINCT IF(id, e, 'x') AS a FROM w WHERE id = 1 ORDER BY NOT a;
+SELECT IF(id, e, 'x') AS a FROM w GROUP BY a HAVING a = 20 OR a = 'new' ORDER BY a + 0, a;
+SELECT DISTINCT IF(id, e, 'x') AS a FROM w ORDER BY NOT a, a;
 SELECT DISTINCT IF(id, e, 'x') AS a FROM w ORDER BY a DESC;
 SELECT IF(id, e, 'x') AS a, COUNT(*) AS n FROM w GROUP BY a WITH ROLLUP HAVING GROUPING(a) = 0 ORDER BY a;

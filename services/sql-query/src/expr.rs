@@ -259,6 +259,10 @@ impl Expr {
         Expr::new(Op::Convert, vec![self.read_as(ty)], ty.clone())
     }
 
+    fn unconverted(&self) -> &Expr {
+        if let Op::Convert = self.op { self.args[0].unconverted() } else { self }
+    }
+
     pub fn as_slot(&self) -> Option<Slot> {
         if let Op::Slot(slot) = self.op { Some(slot) } else { None }
     }
@@ -318,7 +322,13 @@ impl Expr {
             (Op::InList(a), Op::InList(b)) => all_same(&a.items, &b.items),
             (Op::Convert, Op::Convert) | (Op::Retype, Op::Retype) => same_type(),
             (Op::ValidText, Op::ValidText) | (Op::ValidIn(..), Op::ValidIn(..)) => true,
-            (Op::And, Op::And) | (Op::Or, Op::Or) | (Op::Case, Op::Case) => true,
+            (Op::And, Op::And) | (Op::Or, Op::Or) => true,
+            // Whether a branch is converted depends on what reads the result.
+            (Op::Case, Op::Case) => {
+                let mut pairs = self.args.iter().zip(&other.args);
+                return self.args.len() == other.args.len()
+                    && pairs.all(|(a, b)| a.unconverted().is_same(b.unconverted()));
+            }
             (Op::Coalesce, Op::Coalesce) | (Op::Grouping, Op::Grouping) => true,
             _ => false,
         };

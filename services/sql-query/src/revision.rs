@@ -13,7 +13,7 @@ use crate::syntax::tokenize;
 
 /// The revision of this evaluator. Raise it in a release that changes the result of an expression,
 /// and check [`STABLE_WORDS`].
-pub const REVISION: u32 = 5;
+pub const REVISION: u32 = 6;
 
 /// The functions and keywords that give the same results for text and JSON in every revision.
 const STABLE_WORDS: &[&str] =

@@ -27,11 +27,32 @@ pub fn store(value: Value, to: &Type, column: &str, row: u64, cx: &Context) -> R
         Kind::Year => target.year(&value),
         Kind::Date | Kind::DateTime | Kind::Timestamp => target.datetime(&value),
         Kind::Time => target.time(&value),
-        Kind::Enum => target.label(&value),
-        Kind::Set => target.set(&value),
+        Kind::Enum => target.label(&labelled(value, cx)),
+        Kind::Set => target.set(&labelled(value, cx)),
         Kind::Json => target.json(value),
         Kind::Char | Kind::VarChar => target.string(&value),
         Kind::TinyText | Kind::Text | Kind::MediumText | Kind::LongText => target.string(&value),
+    }
+}
+
+/// For BIT and YEAR, a double loses its fraction instead of being rounded.
+fn truncated(value: &Value) -> Value {
+    match value {
+        Value::Float(float) => Value::Float(float.trunc()),
+        Value::Double(double) => Value::Double(double.trunc()),
+        other => other.clone(),
+    }
+}
+
+/// For ENUM and SET, dates, times and JSON are labels, and not numbers.
+fn labelled(value: Value, cx: &Context) -> Value {
+    match value {
+        Value::Date(_)
+        | Value::DateTime(_)
+        | Value::Timestamp(_)
+        | Value::Time(_)
+        | Value::Json(_) => value.to_text(cx).into(),
+        other => other,
     }
 }
 
@@ -130,7 +151,7 @@ impl Target<'_> {
             Some(bytes) => {
                 bytes.iter().fold(0, |n: i128, &b| (n << 8 | i128::from(b)).min(1 << 64))
             }
-            None => match value.to_i128(self.cx)? {
+            None => match truncated(value).to_i128(self.cx)? {
                 negative @ ..0 => (negative as u64).into(),
                 number => number,
             },
@@ -147,7 +168,7 @@ impl Target<'_> {
             Value::Date(_) | Value::DateTime(_) | Value::Timestamp(_) | Value::Time(_) => {
                 value.to_datetime(self.cx)?.map_or(0, |date| date.year.into())
             }
-            _ => self.rounded(value, 0, 2155)?,
+            _ => self.rounded(&truncated(value), 0, 2155)?,
         };
         // The number 0 is the zero year, but the strings '0' and '00' mean 2000.
         let is_short = |text: &[u8]| text.len() != 4 && !number::scan(text).is_empty();

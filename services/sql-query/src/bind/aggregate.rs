@@ -95,8 +95,11 @@ impl<'a> Binder<'a> {
         }
         let aggregate = Aggregate::resolve(&name, &types, self.cx)?;
         self.bindings.calls.extend(super::call::dependent_call(&name, &args));
-        let args = args.into_iter().map(|arg| arg.read_as(&aggregate.ty)).collect();
-        let args = super::dates::dates_for_call(&name, &aggregate.ty, args);
+        let mut args = args.into_iter().map(|arg| arg.read_as(&aggregate.ty)).collect();
+        // For DISTINCT and for a window, MySQL first stores the argument in a temporary table.
+        if !distinct && call.over.is_none() {
+            args = super::branches::branches_for_call(&name, &aggregate.ty, args);
+        }
         Ok(AggregateCall { name, aggregate, args, distinct, order, slot: 0 })
     }
 }

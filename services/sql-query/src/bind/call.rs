@@ -6,10 +6,11 @@ use sql_types::{
 use sqlparser::ast;
 
 use super::Binder;
+use super::branches::{as_key, branches_for_call, deliver, for_condition};
 use super::charsets::{require_text, unmix};
-use super::dates::{as_key, case_for_number, date_for_number, dates_for_call};
 use super::expression::{column_path, without_json};
 use super::operands::known_value;
+use super::readings::cast_reading;
 use super::variables::read_for_call;
 use crate::expr::{Expr, Op};
 use crate::schema::ColumnDefault;
@@ -28,7 +29,7 @@ impl<'a> Binder<'a> {
         let text = |expr| as_text(expr).unwrap_or_default();
         match (name, &args[..]) {
             ("and" | "or", _) => {
-                let operands = self.expressions(&args)?.into_iter().map(case_for_number);
+                let operands = self.expressions(&args)?.into_iter().map(for_condition);
                 Ok(Expr::logical(if name == "and" { Op::And } else { Op::Or }, operands.collect()))
             }
             ("=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>", [left, right]) => {
@@ -131,7 +132,7 @@ impl<'a> Binder<'a> {
         // RAND(seed) keeps its generator in the function, so each run needs a new one.
         self.bindings.reads_variables |= volatile && !args.is_empty();
         let args = read_for_call(name, &ty, require_text(name, &ty, args));
-        let args = dates_for_call(name, &ty, args);
+        let args = branches_for_call(name, &ty, args);
         let call = Expr::with_volatility(Op::Call(name.to_owned(), function), args, ty, volatile);
         self.without_invalid_matches(call)
     }
@@ -219,9 +220,8 @@ impl<'a> Binder<'a> {
         }
         let ty = self.as_of_connection(function.ty.clone());
         self.record_conversion("cast", &value, &ty);
-        // A cast to an integer reads the text of IF and CASE.
-        let reads_number = ty.is_numeric() && !(ty.is_integer() && matches!(value.op, Op::Case));
-        let value = if reads_number { date_for_number(value) } else { value };
+        let reading = cast_reading(&value, &ty);
+        let value = deliver(value, reading);
         Ok(Expr::new(Op::Call("cast".into(), function), vec![value.read_as(&ty)], ty))
     }
 

@@ -6,10 +6,11 @@ use sql_types::{Comparator, Error, Kind, Result, Type};
 use sqlparser::ast;
 
 use super::Binder;
+use super::branches::deliver;
 use super::charsets::{are_mixed, unmix};
-use super::dates::date_for_number;
 use super::expression::wrong_width;
 use super::operands::adapts;
+use super::readings::Reading;
 use crate::expr::{CacheId, Comparison, Expr, InList, Op};
 use crate::plan::Limit;
 use crate::plan::logical::{Block, Item, SourceKind};
@@ -89,7 +90,7 @@ impl<'a> Binder<'a> {
             values = left.split_off(1);
         }
         if left.len() == 1 && values.iter().all(|value| value.ty.is_numeric()) {
-            left = left.into_iter().map(date_for_number).collect();
+            left = left.into_iter().map(|value| deliver(value, Reading::Number)).collect();
         }
         let nullable = left.iter().chain(&values).any(|operand| operand.ty.nullable);
         let list = Arc::new(InList { id: CacheId::new(), items: values, comparators, spelled_out });
@@ -141,6 +142,9 @@ impl<'a> Binder<'a> {
             let sides = unmix(operator, vec![value.clone(), item.expr.clone()])?;
             let mut sides = self.convertible(operator, sides)?;
             (*value, item.expr) = (sides.remove(0), sides.remove(0));
+            if value.ty.is_numeric() && !block.distinct {
+                item.expr = deliver(item.expr.clone(), Reading::Operand);
+            }
         }
         let pairs = left.iter().zip(&block.items).map(|(a, b)| (&a.ty, &b.expr.ty));
         let nullable = pairs.clone().any(|(a, b)| a.nullable || b.nullable);

@@ -6,7 +6,8 @@ use sql_types::work::spend;
 use sql_types::{Cast, Collation, Context, Error, Function, Kind, Result, Type};
 use sqlparser::ast::{self, CaseWhen, SetExpr};
 
-use super::dates::case_for_number;
+use super::branches::{deliver, for_condition};
+use super::readings::Reading;
 use super::{Binder, with_stack};
 use crate::expr::{CacheId, Expr, Op, Subquery};
 use crate::syntax::tree::{USER_VARIABLE, parts_of};
@@ -187,7 +188,7 @@ impl Binder<'_> {
             _ if is_result(at) => self.alternative(arg, &ty, types.len()).map(convert),
             // Unlike other conditions, these read a JSON value as a number.
             Kind::Json => Ok(arg.converted(&Type::double())),
-            _ => Ok(case_for_number(arg)),
+            _ => Ok(for_condition(arg)),
         });
         Ok(Expr::new(Op::Case, args.collect::<Result<_>>()?, ty))
     }
@@ -201,8 +202,9 @@ impl Binder<'_> {
     }
 }
 
-/// A number that becomes text keeps the zeros that its column shows.
+/// A number that becomes text keeps the digits that its column shows.
 fn shown(arg: Expr, to: &Type) -> Expr {
+    let arg = if to.is_string() { deliver(arg, Reading::Text) } else { arg };
     let cast = || Function::cast(&arg.ty, Cast::Char(None, None), &Context::default()).ok();
     let Some(function) = (to.is_string() && arg.ty.pads_numbers()).then(cast).flatten() else {
         return arg;

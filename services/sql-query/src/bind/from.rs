@@ -3,7 +3,7 @@
 use sql_types::{Error, Result, Type};
 use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableFactor};
 
-use super::dates::case_for_number;
+use super::branches::for_condition;
 use super::scope::{Clause, Field, ambiguous};
 use super::view::place_of;
 use super::{Binder, with_stack};
@@ -98,7 +98,7 @@ impl<'a> Binder<'a> {
             JoinConstraint::On(condition) => {
                 let scope = self.scope();
                 (scope.first_visible, scope.clause) = (start, Clause::On);
-                case_for_number(self.expression(condition)?).split_into(&mut conditions);
+                for_condition(self.expression(condition)?).split_into(&mut conditions);
                 let scope = self.scope();
                 (scope.first_visible, scope.clause) = (0, Clause::From);
                 None

@@ -5,13 +5,13 @@
 //! that uses them, so that its conditions can use their indexes.
 
 mod aggregate;
+mod branches;
 mod call;
 mod calls_seen;
 mod charsets;
 mod compare;
 mod convertible;
 mod cte;
-mod dates;
 mod expression;
 mod from;
 mod grouping;
@@ -21,6 +21,7 @@ mod literal;
 mod operands;
 mod privileges;
 mod query;
+mod readings;
 pub(crate) mod row;
 mod scope;
 mod select;

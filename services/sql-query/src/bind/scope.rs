@@ -7,7 +7,7 @@ use sqlparser::ast::{Ident, NamedWindowDefinition};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
-use super::dates::as_kept_text;
+use super::branches::as_kept_text;
 use crate::expr::{Expr, Slot};
 use crate::plan::logical::Item;
 use crate::plan::{AggregateCall, WindowCalls};
@@ -93,7 +93,6 @@ pub(super) struct Scope<'a> {
     /// While a view is expanded: the places of the items in its text, by position.
     pub item_spans: BTreeMap<usize, Span>,
     pub group_keys: Vec<Expr>,
-    pub is_distinct: bool,
     pub aggregates: Vec<AggregateCall>,
     pub in_aggregate: bool,
     /// How often a name has resolved to this scope.
@@ -115,7 +114,6 @@ impl Scope<'_> {
             items: Vec::new(),
             item_spans: BTreeMap::new(),
             group_keys: Vec::new(),
-            is_distinct: false,
             aggregates: Vec::new(),
             in_aggregate: false,
             references: 0,
@@ -259,14 +257,9 @@ impl<'a> Binder<'a> {
             if early { &mut scope.early } else { &mut scope.late }.push((slot, expr));
         }
         let item = scope.items[at].clone();
-        let is_kept = match scope.clause {
-            _ if scope.in_aggregate => false,
-            Clause::Order if scope.is_distinct => true,
-            Clause::Having | Clause::Order => {
-                scope.group_keys.iter().any(|key| key.is_same(&item.expr))
-            }
-            _ => false,
-        };
+        let is_kept = scope.clause == Clause::Having
+            && !scope.in_aggregate
+            && scope.group_keys.iter().any(|key| key.is_same(&item.expr));
         Ok(if is_kept { Item { expr: as_kept_text(item.expr.clone()), ..item } } else { item })
     }
 }

@@ -7,7 +7,7 @@ use sqlparser::ast::{
 };
 
 use super::Binder;
-use super::dates::case_for_number;
+use super::branches::for_condition;
 use super::expression::column_path;
 use super::scope::{Clause, Field, Scope};
 use super::view::star_of;
@@ -54,13 +54,12 @@ impl<'a> Binder<'a> {
         let rollup = self.group_by(&select.group_by)?;
         self.scope().clause = Clause::Having;
         let having = select.having.as_ref().map(|having| self.expression(having)).transpose()?;
-        let having = having.map(case_for_number);
+        let having = having.map(for_condition);
         let distinct = match select.distinct {
             None | Some(Distinct::All) => false,
             Some(Distinct::Distinct) => true,
             Some(Distinct::On(_)) => return Err(Error::syntax("MySQL has no DISTINCT ON")),
         };
-        self.scope().is_distinct = distinct;
         self.finish(Block { from, having, distinct, ..Block::default() }, rollup, tail)
     }
 
@@ -100,7 +99,7 @@ impl<'a> Binder<'a> {
         self.scope().clause = Clause::Where;
         if let Some(condition) = condition {
             let mut conditions = Vec::new();
-            case_for_number(self.expression(condition)?).split_into(&mut conditions);
+            for_condition(self.expression(condition)?).split_into(&mut conditions);
             for condition in conditions {
                 from.conditions.push(self.find_zero_dates(condition)?);
             }

@@ -5,11 +5,11 @@
 //! type in which it computes. So after `SET @s = 0`, the sum in `@s := @s + amount` keeps its
 //! cents, while a bare `@s` is an integer.
 
-use std::ops::Range;
-
 use sql_types::{Coercibility, Collation, Context, Kind, Result, Type, Value, convert};
 
 use super::Binder;
+use super::expression::without_labels;
+use super::readings::text_arguments;
 use crate::expr::{Expr, Op};
 
 /// The scale of the type of every variable that holds a decimal.
@@ -77,7 +77,7 @@ impl Binder<'_> {
                 let ty = variable_type(ty).with_nullable(ty.nullable);
                 value.converted(&ty)
             }
-            _ => value,
+            _ => without_labels(value),
         };
         let (name, ty) = (name.to_lowercase(), value.ty.clone());
         self.bindings.assigned.insert(name.clone(), ty.clone());
@@ -108,22 +108,6 @@ pub(super) fn read_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<E
         _ => return args,
     };
     args.into_iter().map(|arg| arg.read_as(&domain)).collect()
-}
-
-/// Returns the positions of the arguments that a function reads as text.
-fn text_arguments(name: &str) -> Option<Range<usize>> {
-    Some(match name {
-        "concat" | "concat_ws" | "replace" | "instr" | "find_in_set" | "strcmp" | "like"
-        | "length" | "octet_length" | "bit_length" | "char_length" | "character_length"
-        | "upper" | "ucase" | "lower" | "lcase" | "reverse" | "trim" | "ltrim" | "rtrim"
-        | "ascii" | "ord" | "quote" | "soundex" | "to_base64" | "from_base64" | "unhex" | "md5"
-        | "sha" | "sha1" | "crc32" => 0..usize::MAX,
-        "locate" | "position" | "substring_index" | "regexp" | "rlike" | "regexp_like"
-        | "regexp_instr" | "regexp_substr" | "regexp_replace" => 0..2,
-        "left" | "right" | "substring" | "substr" | "mid" | "repeat" | "lpad" | "rpad"
-        | "insert" | "sha2" => 0..1,
-        _ => return None,
-    })
 }
 
 /// Returns whether `expr` is a numeric variable that may change while the statement runs.

@@ -181,7 +181,7 @@ fn year(c: &Call) -> Result<Value> {
     if c.site.types[0].is_temporal() {
         return Ok(c[0].to_datetime(c.cx)?.map(|date| u64::from(date.year)).into());
     }
-    let is_string = c.site.types[0].is_string();
+    let is_string = matches!(c[0], Value::Text(_) | Value::Binary(_));
     let is_number = !is_string || !crate::number::scan(&c.bytes(0)).is_empty();
     match c[0].to_i128(c.cx)? {
         0 if !is_string => Ok(Value::UInt(0)),

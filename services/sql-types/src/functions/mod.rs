@@ -147,10 +147,26 @@ impl Function {
         if self.null_on_error { cast::or_null(call) } else { (self.site.body)(call) }
     }
 
+    /// The same call of ELT without the conversion of its result to text.
+    pub fn unconverted_elt(&self) -> Function {
+        let body: Body = |c| match usize::try_from(c.integer(0)?) {
+            Ok(at @ 1..) if at < c.count() => Ok(c[at].clone()),
+            _ => Ok(Value::Null),
+        };
+        let (types, comparators) = (self.site.types.clone(), Vec::new());
+        let site = Site { body, types, comparators, memory: Mutex::default(), ..*self.site };
+        Function { site: Arc::new(site), ..self.clone() }
+    }
+
     /// Whether it is one of the date and time functions, which may read any argument as a date.
     pub fn works_on_dates(&self) -> bool {
+        Function::is_about_dates(self.site.name)
+    }
+
+    /// The same for a function's name in lower case.
+    pub fn is_about_dates(name: &str) -> bool {
         let definitions = dates::FUNCTIONS.iter().chain(date_arithmetic::FUNCTIONS);
-        definitions.flat_map(|it| it.names.split(',')).any(|name| name == self.site.name)
+        definitions.flat_map(|it| it.names.split(',')).any(|known| known == name)
     }
 
     fn bind(

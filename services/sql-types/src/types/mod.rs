@@ -384,7 +384,7 @@ impl Type {
     }
 
     /// The most characters of the text form.
-    pub(crate) fn characters(&self) -> u64 {
+    pub fn characters(&self) -> u64 {
         let (length, point) = (u64::from(self.length), u64::from(self.scale > 0));
         match self.kind {
             Kind::Decimal => length + point + u64::from(!self.unsigned),

@@ -120,7 +120,20 @@ pub fn finish(draft: &mut Draft) -> Result<()> {
     (0..table.columns.len()).try_for_each(|position| check_expressions(draft, position))
 }
 
-/// With `converts`, the statement has CONVERT TO, which overrides the character set of a text.
+const SHORTER_TEXTS: [Kind; 3] = [Kind::TinyText, Kind::Text, Kind::MediumText];
+
+/// The smallest kind of TEXT for the characters of a column that CONVERT TO has converted.
+fn holding(old: &Type, collation: Collation) -> Kind {
+    if old.is_text() && old.is_blob() {
+        return old.kind;
+    }
+    let bytes = old.characters() * u64::from(collation.charset().max_bytes());
+    let holds = |kind: &Kind| Type { collation, ..Type::new(*kind) }.max_bytes() >= bytes;
+    SHORTER_TEXTS.into_iter().find(holds).unwrap_or(Kind::LongText)
+}
+
+/// With `converts`, the statement has CONVERT TO, which overrides the character set of a text. As in
+/// MySQL, a modified TEXT that is no LONGTEXT and has no length then takes its size from the old column.
 fn define(
     draft: &mut Draft,
     spec: &ColumnSpec,
@@ -132,6 +145,12 @@ fn define(
     let mut declaration = spec.ty.declaration(draft.collation()?)?;
     if converts && spec.ty.text.resolve()?.is_some_and(|it| it != Collation::Binary) {
         declaration.collation = draft.collation()?;
+    }
+    let is_text =
+        declaration.collation != Collation::Binary && SHORTER_TEXTS.contains(&declaration.kind);
+    if let Some(old) = old.as_ref().filter(|_| converts && is_text && declaration.length.is_none())
+    {
+        declaration.kind = holding(&old.ty, declaration.collation);
     }
     declaration.labels = storable(&declaration.labels, declaration.collation.charset());
     let ty = Type::declare(name, declaration)?;

@@ -15,6 +15,8 @@ use sql_types::{Charset, Collation, Context, Error, Level, Result, Value};
 
 pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment]) -> Result<()> {
     let (mut users, mut system) = (Vec::new(), Vec::new());
+    // A dump saves the connection's collation in a variable, and puts it back at its end.
+    let mut is_restored = false;
     for assignment in all {
         let mut set = |name, value: &str| system.push((Scope::Session, name, Value::from(value)));
         match assignment {
@@ -49,13 +51,22 @@ pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment])
                     let message = "max_join_size has no effect; use max_execution_time instead";
                     cx.record(Level::Warning, Error::new(1235, message));
                 }
+                is_restored |= definition.name == "collation_connection"
+                    && *scope == Scope::Session
+                    && matches!(source, Source::Expression(_))
+                    && session
+                        .variables
+                        .stand_in
+                        .is_some_and(|it| value.as_str() == Some(it.name()));
                 system.push((*scope, definition.name, value));
             }
         }
     }
     session.plan_epoch += 1;
     session.user_variables.extend(users);
-    apply(session, system).await
+    apply(session, system).await?;
+    session.variables.lacks_collation |= is_restored;
+    Ok(())
 }
 
 async fn apply(session: &mut Session, values: Vec<(Scope, &'static str, Value)>) -> Result<()> {

@@ -1,0 +1,30 @@
+# IF, CASE and ELT pass on their branch in the form that its reader needs.
+CREATE TABLE w (id INT PRIMARY KEY, n DECIMAL(6, 2), fl FLOAT, e ENUM('20', 'new', '1.6'), b BIT(8), d DATE, t TIME, j JSON);
+INSERT INTO w VALUES (1, 2.50, 1.1, '20', 65, '2020-03-31', '00:00:02', '2'), (2, 0.40, 0.6, 'new', 2, '2001-01-02', '00:00:03', '1');
+CREATE VIEW v AS SELECT id, IF(id, n, 'x') AS n, IF(id, fl, 'x') AS fl, IF(id, e, 'x') AS e, IF(id, b, 'x') AS b, IF(id, d, 'x') AS d, IF(id, t, 'x') AS t, IF(id, 0x02, 'x') AS h, IF(id, n, 1e0) AS nd, IF(id, fl, 1e0) AS fd FROM w;
+SELECT fl + 0 AS fl, h + 0 AS h, -h AS m, h DIV 1 AS q, n & 255 AS n, 1 << h AS s, BIT_COUNT(n) AS c, nd | 0 AS nd, HEX(nd) AS x FROM v;
+SELECT LEFT('abcdef', n) AS n, RIGHT('abcdef', nd) AS nd, SUBSTRING('abcdef', h) AS h, LENGTH(LPAD('a', b, 'b')) AS b, ELT(b, 'a', 'b') AS c FROM v;
+SELECT ROUND(1.23456, e) AS r, FORMAT(e, 1) AS f, FORMAT(1.23456, t) AS t, CONV(77, 10, b) AS c, INET_NTOA(d) AS i, REGEXP_INSTR('aaaa', 'a', e) AS x FROM v;
+SELECT e IN (1, 'new') AS a, 2 IN (e, 7) AS b, 1 IN (e, 'q') AS c, NULLIF(e, 1) AS n, FIELD(e, 1, 2) AS f, INTERVAL(b, 1, 2, 66) AS i, h = 2 AS h, NOT h AS o FROM v;
+SELECT 1 IN (SELECT IF(id, e, 'x') FROM w) AS a;
+SELECT '2020-01-01' + INTERVAL e DAY AS a, TIMESTAMPADD(DAY, n, '2020-01-01') AS b, SEC_TO_TIME(b) AS c, MAKETIME(e, 1, t) AS m, PERIOD_ADD(202001, e) AS p, TIME(d) AS t FROM v;
+SELECT CAST(e AS SIGNED) AS a, CAST(nd AS SIGNED) AS b, CAST(h AS DECIMAL) AS c, CAST(d AS TIME) AS t, CAST(e AS YEAR) AS y FROM v;
+SELECT CONCAT(fd, ' ', nd) AS a, CAST(fd AS CHAR) AS b, IF(id, fd, 'x') AS c, COALESCE(nd, 'x') AS e, LEAST(fd, '5') AS l FROM v;
+SELECT ELT(id, e, d) + 0 AS a, IF(id, IF(id, e, 'x'), 'a longer text') + 0 AS b, (@v := e) + 0 AS c, CAST(e AS YEAR) AS y FROM w;
+SELECT BIT_OR(e) AS a, SUM(h) AS b, SUM(DISTINCT e) AS c FROM v;
+SELECT SUM(IF(id, e, 'x')) OVER () AS a FROM w;
+# It is still the same key of GROUP BY.
+SELECT CONCAT(fd) AS a, COUNT(*) AS c FROM v GROUP BY fd ORDER BY fd;
+SELECT LEFT('abcdef', nd) AS a FROM v WHERE id = 2 GROUP BY nd;
+# A column compared with it can use its index.
+CREATE TABLE k (i INT PRIMARY KEY, s VARCHAR(9), KEY (s));
+INSERT INTO k VALUES (1, '1'), (2, '2.50'), (20, '20'), (65, 'A');
+SELECT i FROM k WHERE i = IF(1, 2, 'x') OR i IN (IF(1, 20.0, 'x'), 7) ORDER BY i;
+SELECT v.id, k.i FROM v JOIN k ON k.s = v.n ORDER BY 1;
+# A time or JSON is a label for an ENUM, and a float loses its fraction in a BIT or a YEAR.
+CREATE TABLE o (e ENUM('a', 'b'), s SET('a', 'b'), b BIT(8), y YEAR);
+INSERT INTO o (e) SELECT t FROM w;
+INSERT INTO o (s) SELECT j FROM w;
+INSERT INTO o (b, y) SELECT fl, fl FROM w;
+INSERT INTO o (b, y) VALUES (1.6e0, 1.6e0), (1.6, 1.6);
+SELECT b + 0 AS b, y FROM o;

@@ -1,0 +1,125 @@
+//! Lets IF, CASE and ELT deliver the branch that they choose, before it is converted.
+//!
+//! `IF(c, d, 'none')` is a string. But MySQL does not convert the date `d` until it is known what is
+//! needed: `+ 0` gets 20200331, and not the 2020 that its text begins with. In the same way, an ENUM
+//! gives its index, a BIT or `0x41` its number, and the DECIMAL 2.5 the integer 3. LEAST, GREATEST
+//! and NULLIF pass on a date. The consumer must already be bound, and accept values of any type.
+
+use sql_types::{Context, Function, Kind, Type};
+
+use super::readings::{Reading, reading};
+use crate::expr::{Expr, Op};
+
+/// Makes the arguments of a call deliver what it reads.
+pub(super) fn branches_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<Expr> {
+    if !args.iter().any(has_branches) {
+        return args;
+    }
+    let read = |(at, arg): (usize, &Expr)| deliver(arg.clone(), reading(name, at, result, &args));
+    args.iter().enumerate().map(read).collect()
+}
+
+pub(super) fn for_condition(operand: Expr) -> Expr {
+    deliver(operand, Reading::Operand)
+}
+
+fn has_branches(operand: &Expr) -> bool {
+    matches!(operand.op, Op::Case | Op::ValidText)
+        || matches!(operand.as_call(), Some(("elt" | "greatest" | "least" | "nullif", _)))
+}
+
+pub(super) fn deliver(operand: Expr, reading: Reading) -> Expr {
+    let is_affected = match reading {
+        Reading::Converted => false,
+        Reading::Number | Reading::Operand => operand.ty.is_string(),
+        Reading::Integer | Reading::Date => operand.ty.is_string() || is_floating(&operand.ty),
+        Reading::Text => is_floating(&operand.ty),
+    };
+    if !is_affected {
+        return operand;
+    }
+    let last = operand.args.len().saturating_sub(1);
+    let branches = |is_result: &dyn Fn(usize) -> bool| {
+        let args = operand.args.iter().enumerate();
+        args.map(|(at, arg)| if is_result(at) { unconverted(arg, reading) } else { arg.clone() })
+            .collect()
+    };
+    match &operand.op {
+        Op::Case => {
+            Expr::new(Op::Case, branches(&|at| at % 2 == 1 || at == last), operand.ty.clone())
+        }
+        // The count of LPAD, for example, never becomes text.
+        Op::ValidText if reading == Reading::Integer => deliver(operand.args[0].clone(), reading),
+        Op::Call(name, function) if name == "elt" => {
+            let call = Op::Call(name.clone(), function.unconverted_elt());
+            Expr::new(call, branches(&|at| at > 0), operand.ty.clone())
+        }
+        _ if matches!(reading, Reading::Number | Reading::Integer) && operand.ty.is_text() => {
+            as_date(operand)
+        }
+        _ => operand,
+    }
+}
+
+fn is_floating(ty: &Type) -> bool {
+    matches!(ty.kind, Kind::Float | Kind::Double)
+}
+
+fn unconverted(branch: &Expr, reading: Reading) -> Expr {
+    let is_unwrapped = |own: &Expr| match reading {
+        // The text of a BIT is its bytes.
+        Reading::Text => own.ty.is_numeric(),
+        // An ENUM has lost its index if it comes from a subquery or from ANY_VALUE.
+        _ if own.ty.labels.is_some() => !matches!(own.op, Op::Scalar(..) | Op::AnyValue),
+        _ => !own.ty.is_string() || own.as_constant().is_some() || has_branches(own),
+    };
+    let own = match (&branch.op, &branch.args[..]) {
+        (Op::Convert, [own]) if own.ty.kind != Kind::Json && is_unwrapped(own) => own,
+        _ => branch,
+    };
+    deliver(own.clone(), reading)
+}
+
+/// A key of GROUP BY that HAVING names by its alias. MySQL has kept only its text by then.
+pub(super) fn as_kept_text(key: Expr) -> Expr {
+    if !matches!(key.op, Op::Case) || !key.ty.is_string() {
+        return key;
+    }
+    let ty = key.ty.clone();
+    Expr::new(Op::Retype, vec![key], ty)
+}
+
+/// The reverse of [`as_kept_text`].
+pub(super) fn as_key(alias: Expr) -> Expr {
+    match (&alias.op, &alias.args[..]) {
+        (Op::Retype, [key]) if key.ty == alias.ty => key.clone(),
+        _ => alias,
+    }
+}
+
+/// Makes LEAST, GREATEST or NULLIF deliver a date instead of its text.
+fn as_date(operand: Expr) -> Expr {
+    let dated = match operand.as_call() {
+        Some(("greatest" | "least", args)) => args,
+        Some(("nullif", args)) => &args[..1],
+        _ => return operand,
+    };
+    let kinds = dated.iter().filter(|arg| arg.ty.has_date()).map(|arg| arg.ty.kind);
+    let ty = match kinds.map(|kind| kind != Kind::Date).max() {
+        Some(true) => Type::datetime(6),
+        Some(false) => Type::new(Kind::Date),
+        None => return extreme_number(&operand).unwrap_or(operand),
+    };
+    Expr::new(Op::Convert, vec![operand], ty)
+}
+
+/// With a TIME among them, LEAST and GREATEST compare their arguments as the numbers that they are.
+fn extreme_number(call: &Expr) -> Option<Expr> {
+    let (name @ ("greatest" | "least"), args) = call.as_call()? else { return None };
+    args.iter().find(|arg| arg.ty.kind == Kind::Time)?;
+    let ty = Type::double().with_nullable(call.ty.nullable);
+    let function =
+        Function::resolve(name, &vec![ty.clone().into(); args.len()], &Context::default()).ok()?;
+    let args = args.iter().map(|arg| arg.clone().converted(&ty)).collect();
+    Some(Expr::new(Op::Call(name.to_owned(), function), args, ty))
+}

@@ -1,0 +1,122 @@
+//! What each function reads its arguments as.
+//!
+//! MySQL asks an argument for an integer, a number, a date or a text, and some expressions answer
+//! these with values that are not conversions of each other.
+
+use std::ops::Range;
+
+use sql_types::{Function, Kind, Type};
+
+use crate::expr::Expr;
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Reading {
+    /// The value in the argument's own type.
+    Converted,
+    /// A double or a decimal.
+    Number,
+    /// What a comparison or a condition needs.
+    Operand,
+    Integer,
+    /// A date or a time.
+    Date,
+    Text,
+}
+
+const ALL: Range<usize> = 0..usize::MAX;
+const BITWISE: [&str; 10] =
+    ["&", "|", "^", "~", "<<", ">>", "bit_count", "bit_and", "bit_or", "bit_xor"];
+const COMPARING: [&str; 8] = ["=", "<>", "<", "<=", ">", ">=", "<=>", "between"];
+
+/// How the call `name(args)` of the type `result` reads the argument `at`.
+pub(super) fn reading(name: &str, at: usize, result: &Type, args: &[Expr]) -> Reading {
+    let any = |test: fn(&Type) -> bool| args.iter().any(|arg| test(&arg.ty));
+    let compares = COMPARING.contains(&name) || matches!(name, "in" | "nullif" | "field");
+    match name {
+        _ if integer_arguments(name).contains(&at) => Reading::Integer,
+        "export_set" if at == 0 || at == 4 => Reading::Integer,
+        // These work on the bytes of a binary string.
+        "bit_count" if args[0].ty.is_string() && !args[0].ty.is_text() => Reading::Converted,
+        "<<" | ">>" if at == 1 => Reading::Integer,
+        _ if BITWISE.contains(&name) && result.is_string() => Reading::Converted,
+        _ if BITWISE.contains(&name) => Reading::Integer,
+        "div" | "sign" | "format" | "interval" | "from_unixtime" | "sec_to_time" | "maketime"
+            if !is_format(name, at) =>
+        {
+            Reading::Number
+        }
+        "not" | "xor" | "istrue" | "isfalse" => Reading::Operand,
+        "date_add" | "date_sub" if at == 1 => interval_reading(&args[2]),
+        "timestampadd" if at == 1 => interval_reading(&args[0]),
+        "in" if args[1..].iter().all(|arg| arg.ty.is_numeric()) => Reading::Number,
+        _ if compares && any(|ty| ty.kind == Kind::Json) => Reading::Converted,
+        _ if COMPARING.contains(&name) && any(Type::is_numeric) => Reading::Number,
+        _ if compares && any(Type::is_numeric) => Reading::Operand,
+        _ if result.kind == Kind::Double => Reading::Number,
+        _ if text_arguments(name).is_some_and(|texts| texts.contains(&at)) => Reading::Text,
+        "elt" | "make_set" | "export_set" => Reading::Text,
+        "least" | "greatest" if result.is_string() && !any(Type::is_temporal) => Reading::Text,
+        "hex" if !args[0].ty.is_string() => Reading::Integer,
+        _ if Function::is_about_dates(name) => Reading::Date,
+        _ => Reading::Converted,
+    }
+}
+
+/// How a cast to the type `to` reads `value`.
+pub(super) fn cast_reading(value: &Expr, to: &Type) -> Reading {
+    let is_whole = to.is_integer() || to.kind == Kind::Year;
+    match () {
+        // It parses the text of a string itself.
+        () if is_whole && value.ty.is_string() && value.as_call().is_none() => Reading::Converted,
+        () if is_whole => Reading::Integer,
+        () if to.is_numeric() => Reading::Number,
+        () if to.is_temporal() => Reading::Date,
+        () if to.is_string() => Reading::Text,
+        () => Reading::Converted,
+    }
+}
+
+fn is_format(name: &str, at: usize) -> bool {
+    matches!((name, at), ("format", 2) | ("from_unixtime", 1))
+}
+
+/// A unit with several parts, such as MINUTE_SECOND, takes a text.
+fn interval_reading(unit: &Expr) -> Reading {
+    match unit.as_constant().and_then(|unit| unit.as_str()) {
+        Some(unit) if unit.contains('_') => Reading::Text,
+        Some(unit) if unit.eq_ignore_ascii_case("second") => Reading::Number,
+        _ => Reading::Integer,
+    }
+}
+
+fn integer_arguments(name: &str) -> Range<usize> {
+    match name {
+        "char" | "makedate" | "period_add" | "period_diff" | "rand" | "inet_ntoa" => ALL,
+        "elt" | "make_set" | "space" | "from_days" => 0..1,
+        "maketime" => 0..2,
+        "left" | "right" | "repeat" | "lpad" | "rpad" | "round" | "truncate" | "format"
+        | "sha2" | "week" | "yearweek" => 1..2,
+        "substring" | "substr" | "mid" | "insert" | "conv" => 1..3,
+        "locate" | "substring_index" => 2..3,
+        "regexp_substr" => 2..4,
+        "regexp_instr" => 2..5,
+        "regexp_replace" => 3..5,
+        _ => 0..0,
+    }
+}
+
+/// Returns the positions of the arguments that a function reads as text.
+pub(super) fn text_arguments(name: &str) -> Option<Range<usize>> {
+    Some(match name {
+        "concat" | "concat_ws" | "replace" | "instr" | "find_in_set" | "strcmp" | "like"
+        | "length" | "octet_length" | "bit_length" | "char_length" | "character_length"
+        | "upper" | "ucase" | "lower" | "lcase" | "reverse" | "trim" | "ltrim" | "rtrim"
+        | "ascii" | "ord" | "quote" | "soundex" | "to_base64" | "from_base64" | "unhex" | "md5"
+        | "sha" | "sha1" | "crc32" => ALL,
+        "locate" | "position" | "substring_index" | "regexp" | "rlike" | "regexp_like"
+        | "regexp_instr" | "regexp_substr" | "regexp_replace" => 0..2,
+        "left" | "right" | "substring" | "substr" | "mid" | "repeat" | "lpad" | "rpad"
+        | "insert" | "sha2" => 0..1,
+        _ => return None,
+    })
+}
