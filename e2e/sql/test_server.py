@@ -429,6 +429,10 @@ def test_a_missing_collation_of_the_handshake_decides_no_result():
     assert rows(client, "SELECT 'i' = 'I'") == [(1,)]
     rows(client, "SET collation_connection = @saved")
     assert error_of(rows, client, "SELECT 'i' = 'I'") == 1235
+    rows(client, "SET NAMES utf8mb4 COLLATE utf8mb4_unicode_ci")
+    rows(client, "SET @saved = @@collation_connection")
+    rows(client, "SET collation_connection = @saved")
+    assert rows(client, "SELECT 'i' = 'I'") == [(1,)]
 
 
 def test_conversions_that_depend_on_mysqls_plan_are_refused():

@@ -13,6 +13,9 @@ use crate::plan::{Node, Rows};
 
 const VISIT_WORK: usize = 5;
 
+/// The name of the implicit cast that gives a number the zeros that its column shows.
+pub(crate) const PADDED: &str = "padded";
+
 /// An index into the values of a running statement.
 pub(crate) type Slot = usize;
 
@@ -259,8 +262,18 @@ impl Expr {
         Expr::new(Op::Convert, vec![self.read_as(ty)], ty.clone())
     }
 
+    /// Returns whether it is IF, CASE or ELT.
+    pub fn chooses(&self) -> bool {
+        matches!(self.op, Op::Case) || matches!(self.as_call(), Some(("elt", _)))
+    }
+
+    pub fn is_padded(&self) -> bool {
+        matches!(self.as_call(), Some((PADDED, _)))
+    }
+
     fn unconverted(&self) -> &Expr {
-        if let Op::Convert = self.op { self.args[0].unconverted() } else { self }
+        let converts = matches!(self.op, Op::Convert) || self.is_padded();
+        if converts { self.args[0].unconverted() } else { self }
     }
 
     pub fn as_slot(&self) -> Option<Slot> {
@@ -312,6 +325,13 @@ impl Expr {
         if Arc::ptr_eq(&self.0, &other.0) {
             return true;
         }
+        // Whether a branch is converted depends on what reads the result.
+        if self.chooses() && other.chooses() {
+            let mut pairs = self.args.iter().zip(&other.args);
+            return (self.as_call().is_some(), self.args.len())
+                == (other.as_call().is_some(), other.args.len())
+                && pairs.all(|(a, b)| a.unconverted().is_same(b.unconverted()));
+        }
         let same_type = || self.ty == other.ty.clone().with_nullable(self.ty.nullable);
         let same_op = match (&self.op, &other.op) {
             (Op::Constant(a), Op::Constant(b)) => a == b,
@@ -323,12 +343,6 @@ impl Expr {
             (Op::Convert, Op::Convert) | (Op::Retype, Op::Retype) => same_type(),
             (Op::ValidText, Op::ValidText) | (Op::ValidIn(..), Op::ValidIn(..)) => true,
             (Op::And, Op::And) | (Op::Or, Op::Or) => true,
-            // Whether a branch is converted depends on what reads the result.
-            (Op::Case, Op::Case) => {
-                let mut pairs = self.args.iter().zip(&other.args);
-                return self.args.len() == other.args.len()
-                    && pairs.all(|(a, b)| a.unconverted().is_same(b.unconverted()));
-            }
             (Op::Coalesce, Op::Coalesce) | (Op::Grouping, Op::Grouping) => true,
             _ => false,
         };

@@ -35,15 +35,6 @@ pub fn store(value: Value, to: &Type, column: &str, row: u64, cx: &Context) -> R
     }
 }
 
-/// For BIT and YEAR, a double loses its fraction instead of being rounded.
-fn truncated(value: &Value) -> Value {
-    match value {
-        Value::Float(float) => Value::Float(float.trunc()),
-        Value::Double(double) => Value::Double(double.trunc()),
-        other => other.clone(),
-    }
-}
-
 /// For ENUM and SET, dates, times and JSON are labels, and not numbers.
 fn labelled(value: Value, cx: &Context) -> Value {
     match value {
@@ -151,7 +142,7 @@ impl Target<'_> {
             Some(bytes) => {
                 bytes.iter().fold(0, |n: i128, &b| (n << 8 | i128::from(b)).min(1 << 64))
             }
-            None => match truncated(value).to_i128(self.cx)? {
+            None => match self.truncated_double(value)? {
                 negative @ ..0 => (negative as u64).into(),
                 number => number,
             },
@@ -163,12 +154,24 @@ impl Target<'_> {
         Ok(bits(number.min(high) as u64, self.ty))
     }
 
+    /// The value as an integer. Only a double loses its fraction instead of being rounded.
+    fn truncated_double(&self, value: &Value) -> Result<i128> {
+        match value {
+            Value::Float(_) | Value::Double(_) => Ok(value.to_f64(self.cx)? as i128),
+            _ => value.to_i128(self.cx),
+        }
+    }
+
     fn year(&self, value: &Value) -> Result<Value> {
         let year = match value {
             Value::Date(_) | Value::DateTime(_) | Value::Timestamp(_) | Value::Time(_) => {
                 value.to_datetime(self.cx)?.map_or(0, |date| date.year.into())
             }
-            _ => self.rounded(&truncated(value), 0, 2155)?,
+            Value::Float(_) | Value::Double(_) => match value.to_f64(self.cx)? {
+                year @ 0.0..=2155.0 => year as i128,
+                _ => -1,
+            },
+            _ => self.rounded(value, 0, 2155)?,
         };
         // The number 0 is the zero year, but the strings '0' and '00' mean 2000.
         let is_short = |text: &[u8]| text.len() != 4 && !number::scan(text).is_empty();

@@ -5,10 +5,10 @@
 //! gives its index, a BIT or `0x41` its number, and the DECIMAL 2.5 the integer 3. LEAST, GREATEST
 //! and NULLIF pass on a date. The consumer must already be bound, and accept values of any type.
 
-use sql_types::{Context, Function, Kind, Type};
+use sql_types::{Cast, Coercibility, Context, Function, Kind, Type};
 
 use super::readings::{Reading, reading};
-use crate::expr::{Expr, Op};
+use crate::expr::{Expr, Op, PADDED};
 
 /// Makes the arguments of a call deliver what it reads.
 pub(super) fn branches_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<Expr> {
@@ -24,16 +24,17 @@ pub(super) fn for_condition(operand: Expr) -> Expr {
 }
 
 fn has_branches(operand: &Expr) -> bool {
-    matches!(operand.op, Op::Case | Op::ValidText)
-        || matches!(operand.as_call(), Some(("elt" | "greatest" | "least" | "nullif", _)))
+    operand.chooses()
+        || matches!(operand.op, Op::ValidText)
+        || matches!(operand.as_call(), Some(("greatest" | "least" | "nullif", _)))
 }
 
 pub(super) fn deliver(operand: Expr, reading: Reading) -> Expr {
     let is_affected = match reading {
         Reading::Converted => false,
-        Reading::Number | Reading::Operand => operand.ty.is_string(),
-        Reading::Integer | Reading::Date => operand.ty.is_string() || is_floating(&operand.ty),
-        Reading::Text => is_floating(&operand.ty),
+        Reading::Double | Reading::Operand => operand.ty.is_string(),
+        Reading::Integer | Reading::Decimal | Reading::Date => may_differ(&operand.ty),
+        Reading::Text => may_differ(&operand.ty) && !operand.ty.is_string(),
     };
     if !is_affected {
         return operand;
@@ -44,29 +45,36 @@ pub(super) fn deliver(operand: Expr, reading: Reading) -> Expr {
         args.map(|(at, arg)| if is_result(at) { unconverted(arg, reading) } else { arg.clone() })
             .collect()
     };
+    let is_number = matches!(reading, Reading::Double | Reading::Decimal | Reading::Integer);
     match &operand.op {
         Op::Case => {
             Expr::new(Op::Case, branches(&|at| at % 2 == 1 || at == last), operand.ty.clone())
         }
         // The count of LPAD, for example, never becomes text.
         Op::ValidText if reading == Reading::Integer => deliver(operand.args[0].clone(), reading),
-        Op::Call(name, function) if name == "elt" => {
+        // For a decimal or a date, ELT parses its text.
+        Op::Call(name, function)
+            if name == "elt" && !matches!(reading, Reading::Decimal | Reading::Date) =>
+        {
             let call = Op::Call(name.clone(), function.unconverted_elt());
             Expr::new(call, branches(&|at| at > 0), operand.ty.clone())
         }
-        _ if matches!(reading, Reading::Number | Reading::Integer) && operand.ty.is_text() => {
-            as_date(operand)
-        }
+        _ if is_number && operand.ty.is_text() => as_date(operand),
         _ => operand,
     }
 }
 
-fn is_floating(ty: &Type) -> bool {
-    matches!(ty.kind, Kind::Float | Kind::Double)
+/// Whether converting a branch to this type can change what is read from it.
+fn may_differ(ty: &Type) -> bool {
+    ty.is_string() || matches!(ty.kind, Kind::Float | Kind::Double)
 }
 
 fn unconverted(branch: &Expr, reading: Reading) -> Expr {
     let is_unwrapped = |own: &Expr| match reading {
+        // A computed FLOAT shows the digits of a DOUBLE.
+        Reading::Text if own.ty.kind == Kind::Float && own.as_call().is_none() => {
+            own.as_slot().is_some() && own.ty.coercibility == Coercibility::Implicit
+        }
         // The text of a BIT is its bytes.
         Reading::Text => own.ty.is_numeric(),
         // An ENUM has lost its index if it comes from a subquery or from ANY_VALUE.
@@ -74,22 +82,35 @@ fn unconverted(branch: &Expr, reading: Reading) -> Expr {
         _ => !own.ty.is_string() || own.as_constant().is_some() || has_branches(own),
     };
     let own = match (&branch.op, &branch.args[..]) {
+        (Op::Convert, [own]) if own.is_padded() => own,
         (Op::Convert, [own]) if own.ty.kind != Kind::Json && is_unwrapped(own) => own,
         _ => branch,
     };
-    deliver(own.clone(), reading)
+    match reading {
+        Reading::Text if !matches!(own.op, Op::Convert) => as_text(own.clone()),
+        _ => deliver(if own.is_padded() { own.args[0].clone() } else { own.clone() }, reading),
+    }
 }
 
-/// A key of GROUP BY that HAVING names by its alias. MySQL has kept only its text by then.
-pub(super) fn as_kept_text(key: Expr) -> Expr {
-    if !matches!(key.op, Op::Case) || !key.ty.is_string() {
+/// Prepares a value that becomes text. A number keeps the digits that its column shows.
+pub(super) fn as_text(value: Expr) -> Expr {
+    let value = deliver(value, Reading::Text);
+    let cast = || Function::cast(&value.ty, Cast::Char(None, None), &Context::default()).ok();
+    let Some(function) = value.ty.pads_numbers().then(cast).flatten() else { return value };
+    let ty = function.ty.clone();
+    Expr::new(Op::Call(PADDED.into(), function), vec![value], ty)
+}
+
+/// A key of GROUP BY that a later clause reads from MySQL's temporary table, where it is converted.
+pub(super) fn as_kept(key: Expr) -> Expr {
+    if !key.chooses() || !may_differ(&key.ty) {
         return key;
     }
     let ty = key.ty.clone();
     Expr::new(Op::Retype, vec![key], ty)
 }
 
-/// The reverse of [`as_kept_text`].
+/// The reverse of [`as_kept`].
 pub(super) fn as_key(alias: Expr) -> Expr {
     match (&alias.op, &alias.args[..]) {
         (Op::Retype, [key]) if key.ty == alias.ty => key.clone(),

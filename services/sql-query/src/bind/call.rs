@@ -9,7 +9,7 @@ use super::Binder;
 use super::branches::{as_key, branches_for_call, deliver, for_condition};
 use super::charsets::{require_text, unmix};
 use super::expression::{column_path, without_json};
-use super::operands::known_value;
+use super::operands::{known_value, lenient_dates};
 use super::readings::cast_reading;
 use super::variables::read_for_call;
 use crate::expr::{Expr, Op};
@@ -115,7 +115,7 @@ impl<'a> Binder<'a> {
     pub(super) fn function(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
         sql_types::work::spend(100 * args.len())?;
         self.record(name, &args);
-        let args = self.convertible(name, unmix(name, args)?)?;
+        let args = lenient_dates(name, self.convertible(name, unmix(name, args)?)?);
         let arguments = args
             .iter()
             .map(|arg| Argument { ty: arg.ty.clone(), constant: known_value(name, arg, self.cx) });

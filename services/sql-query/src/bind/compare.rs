@@ -90,7 +90,7 @@ impl<'a> Binder<'a> {
             values = left.split_off(1);
         }
         if left.len() == 1 && values.iter().all(|value| value.ty.is_numeric()) {
-            left = left.into_iter().map(|value| deliver(value, Reading::Number)).collect();
+            left = left.into_iter().map(|value| deliver(value, Reading::Double)).collect();
         }
         let nullable = left.iter().chain(&values).any(|operand| operand.ty.nullable);
         let list = Arc::new(InList { id: CacheId::new(), items: values, comparators, spelled_out });
@@ -142,9 +142,6 @@ impl<'a> Binder<'a> {
             let sides = unmix(operator, vec![value.clone(), item.expr.clone()])?;
             let mut sides = self.convertible(operator, sides)?;
             (*value, item.expr) = (sides.remove(0), sides.remove(0));
-            if value.ty.is_numeric() && !block.distinct {
-                item.expr = deliver(item.expr.clone(), Reading::Operand);
-            }
         }
         let pairs = left.iter().zip(&block.items).map(|(a, b)| (&a.ty, &b.expr.ty));
         let nullable = pairs.clone().any(|(a, b)| a.nullable || b.nullable);

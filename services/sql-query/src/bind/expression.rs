@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use sql_types::work::spend;
-use sql_types::{Cast, Collation, Context, Error, Function, Kind, Result, Type};
+use sql_types::{Collation, Error, Kind, Result, Type};
 use sqlparser::ast::{self, CaseWhen, SetExpr};
 
-use super::branches::{deliver, for_condition};
-use super::readings::Reading;
+use super::branches::{as_text, for_condition};
 use super::{Binder, with_stack};
 use crate::expr::{CacheId, Expr, Op, Subquery};
 use crate::syntax::tree::{USER_VARIABLE, parts_of};
@@ -202,13 +201,7 @@ impl Binder<'_> {
     }
 }
 
-/// A number that becomes text keeps the digits that its column shows.
-fn shown(arg: Expr, to: &Type) -> Expr {
-    let arg = if to.is_string() { deliver(arg, Reading::Text) } else { arg };
-    let cast = || Function::cast(&arg.ty, Cast::Char(None, None), &Context::default()).ok();
-    let Some(function) = (to.is_string() && arg.ty.pads_numbers()).then(cast).flatten() else {
-        return arg;
-    };
-    let ty = function.ty.clone();
-    Expr::new(Op::Call("cast".into(), function), vec![arg], ty)
+/// Prepares one of the values that have the common type `to`.
+pub(super) fn shown(arg: Expr, to: &Type) -> Expr {
+    if to.is_string() { as_text(arg) } else { arg }
 }

@@ -54,6 +54,25 @@ pub(super) fn adapts(value: &Expr, column: &Expr, cx: &Context) -> bool {
         }
 }
 
+/// A constant string that is compared with a date must be one. A computed string, such as
+/// `COALESCE(d, '')`, is read as leniently as a column.
+pub(super) fn lenient_dates(name: &str, operands: Vec<Expr>) -> Vec<Expr> {
+    if !super::readings::compares(name) || !operands.iter().any(|it| it.ty.has_date()) {
+        return operands;
+    }
+    let lenient = |operand: Expr| {
+        if operand.ty.coercibility != Coercibility::Literal
+            || !operand.ty.is_string()
+            || operand.is_fixed() && !operand.waits
+        {
+            return operand;
+        }
+        let ty = Type { coercibility: Coercibility::Implicit, ..operand.ty.clone() };
+        Expr::new(Op::Retype, vec![operand], ty)
+    };
+    operands.into_iter().map(lenient).collect()
+}
+
 /// These are compared as dates in any case, and can be looked up in an index.
 fn is_date_literal(number: &Expr, cx: &Context) -> bool {
     match &number.op {

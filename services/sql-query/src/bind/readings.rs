@@ -13,8 +13,8 @@ use crate::expr::Expr;
 pub(super) enum Reading {
     /// The value in the argument's own type.
     Converted,
-    /// A double or a decimal.
-    Number,
+    Double,
+    Decimal,
     /// What a comparison or a condition needs.
     Operand,
     Integer,
@@ -28,10 +28,15 @@ const BITWISE: [&str; 10] =
     ["&", "|", "^", "~", "<<", ">>", "bit_count", "bit_and", "bit_or", "bit_xor"];
 const COMPARING: [&str; 8] = ["=", "<>", "<", "<=", ">", ">=", "<=>", "between"];
 
+/// Whether the function compares its first argument with each of the others.
+pub(super) fn compares(name: &str) -> bool {
+    COMPARING.contains(&name) || matches!(name, "in" | "nullif" | "field")
+}
+
 /// How the call `name(args)` of the type `result` reads the argument `at`.
 pub(super) fn reading(name: &str, at: usize, result: &Type, args: &[Expr]) -> Reading {
     let any = |test: fn(&Type) -> bool| args.iter().any(|arg| test(&arg.ty));
-    let compares = COMPARING.contains(&name) || matches!(name, "in" | "nullif" | "field");
+    let compares = compares(name);
     match name {
         _ if integer_arguments(name).contains(&at) => Reading::Integer,
         "export_set" if at == 0 || at == 4 => Reading::Integer,
@@ -40,19 +45,18 @@ pub(super) fn reading(name: &str, at: usize, result: &Type, args: &[Expr]) -> Re
         "<<" | ">>" if at == 1 => Reading::Integer,
         _ if BITWISE.contains(&name) && result.is_string() => Reading::Converted,
         _ if BITWISE.contains(&name) => Reading::Integer,
-        "div" | "sign" | "format" | "interval" | "from_unixtime" | "sec_to_time" | "maketime"
-            if !is_format(name, at) =>
-        {
-            Reading::Number
-        }
+        "sign" | "interval" => Reading::Double,
+        "format" if at == 0 => Reading::Double,
+        "from_unixtime" if at == 0 => Reading::Decimal,
+        "div" | "sec_to_time" | "maketime" => Reading::Decimal,
         "not" | "xor" | "istrue" | "isfalse" => Reading::Operand,
         "date_add" | "date_sub" if at == 1 => interval_reading(&args[2]),
         "timestampadd" if at == 1 => interval_reading(&args[0]),
-        "in" if args[1..].iter().all(|arg| arg.ty.is_numeric()) => Reading::Number,
+        "in" if args[1..].iter().all(|arg| arg.ty.is_numeric()) => Reading::Double,
         _ if compares && any(|ty| ty.kind == Kind::Json) => Reading::Converted,
-        _ if COMPARING.contains(&name) && any(Type::is_numeric) => Reading::Number,
+        _ if COMPARING.contains(&name) && any(Type::is_numeric) => Reading::Double,
         _ if compares && any(Type::is_numeric) => Reading::Operand,
-        _ if result.kind == Kind::Double => Reading::Number,
+        _ if result.kind == Kind::Double => Reading::Double,
         _ if text_arguments(name).is_some_and(|texts| texts.contains(&at)) => Reading::Text,
         "elt" | "make_set" | "export_set" => Reading::Text,
         "least" | "greatest" if result.is_string() && !any(Type::is_temporal) => Reading::Text,
@@ -67,24 +71,21 @@ pub(super) fn cast_reading(value: &Expr, to: &Type) -> Reading {
     let is_whole = to.is_integer() || to.kind == Kind::Year;
     match () {
         // It parses the text of a string itself.
-        () if is_whole && value.ty.is_string() && value.as_call().is_none() => Reading::Converted,
+        () if is_whole && value.ty.is_string() && value.chooses() => Reading::Converted,
         () if is_whole => Reading::Integer,
-        () if to.is_numeric() => Reading::Number,
+        () if to.kind == Kind::Decimal => Reading::Decimal,
+        () if to.is_numeric() => Reading::Double,
         () if to.is_temporal() => Reading::Date,
         () if to.is_string() => Reading::Text,
         () => Reading::Converted,
     }
 }
 
-fn is_format(name: &str, at: usize) -> bool {
-    matches!((name, at), ("format", 2) | ("from_unixtime", 1))
-}
-
 /// A unit with several parts, such as MINUTE_SECOND, takes a text.
 fn interval_reading(unit: &Expr) -> Reading {
     match unit.as_constant().and_then(|unit| unit.as_str()) {
         Some(unit) if unit.contains('_') => Reading::Text,
-        Some(unit) if unit.eq_ignore_ascii_case("second") => Reading::Number,
+        Some(unit) if unit.eq_ignore_ascii_case("second") => Reading::Decimal,
         _ => Reading::Integer,
     }
 }

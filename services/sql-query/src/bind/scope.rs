@@ -7,7 +7,7 @@ use sqlparser::ast::{Ident, NamedWindowDefinition};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
-use super::branches::as_kept_text;
+use super::branches::as_kept;
 use crate::expr::{Expr, Slot};
 use crate::plan::logical::Item;
 use crate::plan::{AggregateCall, WindowCalls};
@@ -257,10 +257,11 @@ impl<'a> Binder<'a> {
             if early { &mut scope.early } else { &mut scope.late }.push((slot, expr));
         }
         let item = scope.items[at].clone();
-        let is_kept = scope.clause == Clause::Having
+        let is_sorted_late = scope.clause == Clause::Order && !scope.aggregates.is_empty();
+        let is_kept = (scope.clause == Clause::Having || is_sorted_late)
             && !scope.in_aggregate
             && scope.group_keys.iter().any(|key| key.is_same(&item.expr));
-        Ok(if is_kept { Item { expr: as_kept_text(item.expr.clone()), ..item } } else { item })
+        Ok(if is_kept { Item { expr: as_kept(item.expr.clone()), ..item } } else { item })
     }
 }
 

@@ -165,7 +165,10 @@ impl<'a> Binder<'a> {
                 let default = args.get(2).cloned().unwrap_or_else(Expr::null);
                 let nullable = args[0].ty.nullable || default.ty.nullable;
                 let ty = Type::unify(&[value, default.ty.clone()], name)?.with_nullable(nullable);
-                let result = |value| self.alternative(value, &ty, 2).map(|it| it.converted(&ty));
+                let result = |value| {
+                    let value = self.alternative(value, &ty, 2)?;
+                    Ok::<_, Error>(super::expression::shown(value, &ty).converted(&ty))
+                };
                 args = vec![result(args[0].clone())?, distance, result(default)?];
                 (if name == "lag" { WindowFunction::Lag } else { WindowFunction::Lead }, ty)
             }

@@ -90,6 +90,7 @@ fn date_result(c: &Call, date: DateTime, has_time: bool) -> Value {
 pub(super) fn with_date(c: &Call, at: usize) -> Option<DateTime> {
     let parsed = match &c[at] {
         Value::Time(_) => None,
+        Value::Date(date) => return Some(*date),
         Value::Text(text) | Value::Binary(text) => parse::full_datetime(text, &c.cx.zone),
         value => value.read_datetime(c.cx).filter(|p| p.has_time || c.site.types[at].has_date()),
     };

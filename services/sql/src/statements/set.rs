@@ -22,6 +22,11 @@ pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment])
         match assignment {
             Assignment::User(name, text) => {
                 let (value, ty) = query::evaluate(session, cx, text).await?;
+                let variables = &mut session.variables;
+                if value.as_str() == Some(variables.collation.name()) {
+                    variables.saved_stand_in =
+                        variables.lacks_collation.then_some(variables.collation);
+                }
                 let before = session.user_variables.get(name).map(|(_, ty)| ty);
                 users.push((name.clone(), sql_query::variable_content(value, &ty, before, cx)?));
             }
@@ -56,7 +61,7 @@ pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment])
                     && matches!(source, Source::Expression(_))
                     && session
                         .variables
-                        .stand_in
+                        .saved_stand_in
                         .is_some_and(|it| value.as_str() == Some(it.name()));
                 system.push((*scope, definition.name, value));
             }

@@ -31,8 +31,8 @@ pub struct Variables {
     pub collation: Collation,
     /// See [`Context::lacks_collation`]. It ends when the client sets another.
     pub lacks_collation: bool,
-    /// The collation that stands in for the missing one of the client's handshake.
-    pub stand_in: Option<Collation>,
+    /// The collation, if it only stood in for a missing one when a user variable last got its name.
+    pub saved_stand_in: Option<Collation>,
     /// A collation of the client's character set.
     client: Collation,
     pub settings: Settings,

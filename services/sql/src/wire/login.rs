@@ -66,7 +66,6 @@ pub async fn open_session(
     let (collation, is_stand_in) = client_collation(login.collation_id)?;
     session.variables.set_names(collation);
     session.variables.lacks_collation = is_stand_in;
-    session.variables.stand_in = is_stand_in.then_some(collation);
     if !login.database.is_empty() {
         session.use_database(&session.variables.decode_name(&login.database)).await?;
     }
