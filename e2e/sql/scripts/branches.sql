@@ -23,6 +23,15 @@ SELECT LAG(f2, 1, '-') OVER (ORDER BY id DESC) AS a, LEAD(d2, 1, '-') OVER (ORDE
 SELECT id FROM p WHERE COALESCE(at, '') < NOW() AND IFNULL(at, 0) < DATE'2030-01-01' ORDER BY id;
 SELECT p.id FROM p JOIN w ON IF(p.id = 1, '2020-03-31', '') = w.d;
 SELECT id FROM p WHERE at < CONCAT('no', ' date');
+SELECT id, COALESCE(at, '') IN (SELECT d FROM w) AS a, COALESCE(at, '') IN (DATE'2020-01-01', DATE'2020-01-02', DATE'2020-01-03', DATE'2020-01-04', DATE'2020-01-05', DATE'2020-01-06', DATE'2020-01-07', DATE'2020-01-08', DATE'2020-01-09') AS b FROM p;
+SELECT id FROM w WHERE d > DATE_FORMAT(NOW(), '%Y-02-31');
+# An operator compares a string and a DATE as days, unless one of them is constant.
+CREATE TABLE q (d DATE, s VARCHAR(30), hm INT(4) ZEROFILL, KEY (d));
+INSERT INTO q VALUES ('2020-03-31', '2020-03-31 10:11:12', 930), ('2020-03-31', 'x', 1);
+SELECT s = d AS a, d < s AS b, s <=> DATE(d) AS c, s BETWEEN d AND d AS e, s = DATE'2020-03-31' AS f, d = '2020-03-31 10:11:12' AS g, (s, 1) = (d, 1) AS h FROM q ORDER BY s;
+SELECT COUNT(*) AS n FROM q a JOIN q b ON a.s = b.d;
+SELECT COUNT(*) AS n FROM q WHERE s IN (SELECT d FROM q);
+SELECT STR_TO_DATE(IF(hm, hm, ''), '%H%i') AS a, NULLIF(IF(hm, hm, ''), 0) AS b, LAG(hm, 1, '') OVER (ORDER BY s) AS c, TIMEDIFF(IF(hm, d, 'x'), TIMESTAMP'2020-01-01 01:02:03') AS e FROM q ORDER BY s;
 # After aggregation, only the converted value is left.
 SELECT IF(id = 1, d2, 0) AS a FROM p GROUP BY a HAVING a LIKE '0.00';
 SELECT IF(id = 1, d, '3000') AS a, COUNT(*) AS c FROM w GROUP BY a ORDER BY a + 0;

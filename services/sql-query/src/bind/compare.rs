@@ -9,7 +9,7 @@ use super::Binder;
 use super::branches::deliver;
 use super::charsets::{are_mixed, unmix};
 use super::expression::wrong_width;
-use super::operands::adapts;
+use super::operands::{adapts, lenient_dates};
 use super::readings::Reading;
 use crate::expr::{CacheId, Comparison, Expr, InList, Op};
 use crate::plan::Limit;
@@ -32,7 +32,8 @@ impl<'a> Binder<'a> {
         if left.len() != right.len() {
             return Err(wrong_width(left.len()));
         }
-        let pairs: Vec<Vec<Expr>> = left.into_iter().zip(right).map(|(a, b)| vec![a, b]).collect();
+        let pairs = left.into_iter().zip(right).map(|(a, b)| self.without_time(vec![a, b]));
+        let pairs: Vec<Vec<Expr>> = pairs.collect::<Result<_>>()?;
         if matches!(name, "=" | "<=>" | "<>") || pairs.len() == 1 {
             let each = pairs.into_iter().map(|pair| self.comparison(name, pair));
             let mut each = each.collect::<Result<Vec<Expr>>>()?;
@@ -69,6 +70,10 @@ impl<'a> Binder<'a> {
         }
         if left.len() == 1 && are_mixed(left.iter().chain(&values)) {
             left = unmix("in", [left, values].concat())?;
+            values = left.split_off(1);
+        }
+        if left.len() == 1 && values.iter().any(|value| value.ty.has_date()) {
+            left = lenient_dates("in", [left, values].concat());
             values = left.split_off(1);
         }
         let is_mixed = |at: usize| are_mixed([&left[at], &values[at]].into_iter());
@@ -140,7 +145,8 @@ impl<'a> Binder<'a> {
         for (value, item) in left.iter_mut().zip(&mut block.items) {
             self.record("in", [&*value, &item.expr]);
             let sides = unmix(operator, vec![value.clone(), item.expr.clone()])?;
-            let mut sides = self.convertible(operator, sides)?;
+            let sides = self.convertible(operator, sides)?;
+            let mut sides = lenient_dates(operator, self.without_time(sides)?);
             (*value, item.expr) = (sides.remove(0), sides.remove(0));
         }
         let pairs = left.iter().zip(&block.items).map(|(a, b)| (&a.ty, &b.expr.ty));

@@ -26,6 +26,21 @@ impl Binder<'_> {
         self.function(name, operands)
     }
 
+    /// For an operator such as `=`, a string beside a DATE loses its time, unless one is constant.
+    pub(super) fn without_time(&mut self, mut pair: Vec<Expr>) -> Result<Vec<Expr>> {
+        let varies = |operand: &Expr| !operand.is_fixed() && !has_parameter(operand);
+        for (text, date) in [(0, 1), (1, 0)] {
+            if pair[text].ty.is_string()
+                && pair[date].ty.kind == Kind::Date
+                && pair.iter().all(varies)
+            {
+                let sample = Expr::constant(pair[date].ty.zero(), Type::new(Kind::Date).not_null());
+                pair[text] = self.function("as operand", vec![pair[text].clone(), sample])?;
+            }
+        }
+        Ok(pair)
+    }
+
     fn adapted(&mut self, value: &Expr, column: &Expr) -> Result<Expr> {
         if !adapts(value, column, self.cx) {
             return Ok(value.clone());
@@ -63,7 +78,8 @@ pub(super) fn lenient_dates(name: &str, operands: Vec<Expr>) -> Vec<Expr> {
     let lenient = |operand: Expr| {
         if operand.ty.coercibility != Coercibility::Literal
             || !operand.ty.is_string()
-            || operand.is_fixed() && !operand.waits
+            || operand.is_fixed() && !operand.waits && !reads_clock(&operand)
+            || has_parameter(&operand)
         {
             return operand;
         }
@@ -71,6 +87,22 @@ pub(super) fn lenient_dates(name: &str, operands: Vec<Expr>) -> Vec<Expr> {
         Expr::new(Op::Retype, vec![operand], ty)
     };
     operands.into_iter().map(lenient).collect()
+}
+
+/// MySQL gives a parameter among dates their type, so that a string which is no date becomes NULL.
+fn has_parameter(operand: &Expr) -> bool {
+    match operand.op {
+        Op::Parameter(_) => true,
+        Op::Case | Op::Coalesce | Op::Convert | Op::ValidIn(..) => {
+            operand.args.iter().any(|arg| arg.ty.is_string() && has_parameter(arg))
+        }
+        _ => false,
+    }
+}
+
+fn reads_clock(operand: &Expr) -> bool {
+    matches!(&operand.op, Op::Call(_, function) if !function.deterministic)
+        || operand.args.iter().any(reads_clock)
 }
 
 /// These are compared as dates in any case, and can be looked up in an index.

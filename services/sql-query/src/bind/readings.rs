@@ -45,6 +45,10 @@ pub(super) fn reading(name: &str, at: usize, result: &Type, args: &[Expr]) -> Re
         "<<" | ">>" if at == 1 => Reading::Integer,
         _ if BITWISE.contains(&name) && result.is_string() => Reading::Converted,
         _ if BITWISE.contains(&name) => Reading::Integer,
+        "str_to_date" => Reading::Text,
+        "date_format" | "time_format" if at == 1 => Reading::Text,
+        // Its result is the text of this argument.
+        "nullif" if at == 0 && has_padded_branch(&args[0]) => Reading::Converted,
         "sign" | "interval" => Reading::Double,
         "format" if at == 0 => Reading::Double,
         "from_unixtime" if at == 0 => Reading::Decimal,
@@ -79,6 +83,10 @@ pub(super) fn cast_reading(value: &Expr, to: &Type) -> Reading {
         () if to.is_string() => Reading::Text,
         () => Reading::Converted,
     }
+}
+
+fn has_padded_branch(value: &Expr) -> bool {
+    value.is_padded() || value.ty.is_string() && value.args.iter().any(has_padded_branch)
 }
 
 /// A unit with several parts, such as MINUTE_SECOND, takes a text.

@@ -167,7 +167,10 @@ impl<'a> Binder<'a> {
                 let ty = Type::unify(&[value, default.ty.clone()], name)?.with_nullable(nullable);
                 let result = |value| {
                     let value = self.alternative(value, &ty, 2)?;
-                    Ok::<_, Error>(super::expression::shown(value, &ty).converted(&ty))
+                    let is_padded = value.ty.is_fixed_float() && !value.chooses();
+                    let value =
+                        if is_padded { super::expression::shown(value, &ty) } else { value };
+                    Ok::<_, Error>(value.converted(&ty))
                 };
                 args = vec![result(args[0].clone())?, distance, result(default)?];
                 (if name == "lag" { WindowFunction::Lag } else { WindowFunction::Lead }, ty)

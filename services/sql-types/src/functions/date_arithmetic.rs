@@ -140,7 +140,7 @@ fn time_difference(c: &Call) -> Result<Value> {
         _ => date.total_micros(),
     };
     let micros = match (with_date(c, 0), with_date(c, 1)) {
-        _ if c.site.types.iter().any(|ty| ty.kind == Kind::Date) => {
+        _ if c.arguments.iter().any(|value| matches!(value, Value::Date(_))) => {
             day(0).zip(day(1)).map(|(a, b)| total(a) - total(b))
         }
         (Some(a), Some(b)) => Some(total(a) - total(b)),

@@ -1,4 +1,4 @@
-//! Constants and parameters that take on the type of the column with which they are compared.
+//! Values that take on the type of the column with which they are compared.
 
 use super::call::{Binding, Call};
 use super::{Definition, define};
@@ -12,6 +12,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[define("as operand", (2, 2), opera
 fn operand_type(b: &mut Binding) -> Result<Type> {
     Ok(match b.ty(1) {
         ty if ty.kind == Kind::Time => Type::time(6),
+        ty if ty.kind == Kind::Date && b.ty(0).is_string() => Type::new(Kind::Date).not_null(),
         ty if ty.kind == Kind::Year || ty.has_date() => Type::decimal(65, 30).not_null(),
         _ => Type::double().not_null(),
     })
@@ -21,6 +22,9 @@ fn operand(c: &Call) -> Result<Value> {
     match c.site.types[1].kind {
         Kind::Time => Ok(c[0].to_time(c.cx)?.map(|t| Value::Time(Time { digits: 6, ..t })).into()),
         Kind::Year => year(c),
+        Kind::Date if c.ty.kind == Kind::Date => {
+            Ok(Value::Date(c[0].to_datetime(c.cx)?.unwrap_or_default().midnight()))
+        }
         Kind::Date | Kind::DateTime | Kind::Timestamp => date(c),
         _ => float(c),
     }
