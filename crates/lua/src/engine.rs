@@ -109,7 +109,9 @@ impl Engine {
         }
         let mode = Mode { read_only: read_only || no_writes == Some(true), resp3: false };
         let call = Call { sandbox, limits: &self.limits, keys, argv, mode };
-        call.run(&mut self.random, &script.function, &script.name, host)
+        let answer = call.run(&mut self.random, &script.function, &script.name, host)?;
+        let is_in_vain = sandbox.control.has_changed_json() && crate::json::only_sets(source);
+        Ok(if is_in_vain { Value::error(crate::json::NOT_KEPT) } else { answer })
     }
 
     /// Loads a library: compiles it and lets it register its functions. The error is Redis' text.

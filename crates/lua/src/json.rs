@@ -8,7 +8,7 @@ use crate::item::{Arguments, BYTES, Fault, Item, Items, VALUES};
 use crate::number;
 
 /// What a script may set. Each run starts with Redis' own settings.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
     /// Lists with too many gaps become objects instead of failures.
     sparse_convert: bool,
@@ -47,6 +47,23 @@ impl Default for Settings {
             keep_buffer: true,
         }
     }
+}
+
+impl Settings {
+    /// Whether they could make `encode` or `decode` give another result than the defaults do.
+    pub fn are_changed(&self) -> bool {
+        *self != Settings { keep_buffer: self.keep_buffer, ..Settings::default() }
+    }
+}
+
+/// The error for a script that changes the settings for the sake of other scripts.
+pub const NOT_KEPT: &str = "ERR This script only changes cjson's settings, which last for one run. \
+                            Change them in each script that needs them.";
+
+/// Whether a script neither converts JSON nor calls a command.
+pub fn only_sets(source: &[u8]) -> bool {
+    let mut words = source.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
+    !words.any(|word| matches!(word, b"encode" | b"decode" | b"call" | b"pcall"))
 }
 
 // Settings: each function takes new values where there are any, and answers the present ones.

@@ -35,7 +35,8 @@
 //! - [`Limits`] end a script that takes too many steps, too much time, memory or stack, where Redis
 //!   answers `BUSY`, goes on taking memory, or crashes. `error({})` and others that crash Redis
 //!   7.0.15 are ordinary failures.
-//! - What a script sets in `cjson` ends with its run. In Redis it changes other scripts.
+//! - What a script sets in `cjson` ends with its run. In Redis it changes other scripts, so a
+//!   script that does nothing else is refused.
 //! - Compiled code (`string.dump`) can't be loaded; the message for it is ours.
 //! - `collectgarbage` does nothing but count.
 //! - An answer may hold tables 200 levels deep, not 7995.

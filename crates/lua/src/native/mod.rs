@@ -206,6 +206,12 @@ impl Control {
         unsafe { (*self.session.get()).random.clone() }
     }
 
+    /// Whether the last run has changed `cjson`'s settings.
+    pub fn has_changed_json(&self) -> bool {
+        // SAFETY: as above.
+        unsafe { (*self.session.get()).json.are_changed() }
+    }
+
     /// Has the next run go on from this place.
     pub fn set_random(&self, random: Random) {
         // SAFETY: as above.

@@ -267,8 +267,10 @@ fn scripts_leave_nothing_behind() {
     ] {
         failure(&mut engine, script);
     }
-    let script =
-        "KEYS[1] = 5 ARGV.x = 1 cjson.encode_max_depth(1) collectgarbage('stop') redis.setresp(3)";
+    let refused = run(&mut engine, "cjson.encode_number_precision(3)");
+    assert!(matches!(refused, Ok(Value::Error(text)) if text.starts_with(b"ERR This script only")));
+    let script = "KEYS[1] = 5 ARGV.x = 1 cjson.encode_max_depth(1) cjson.encode(1) \
+                  collectgarbage('stop') redis.setresp(3)";
     assert_eq!(run(&mut engine, script), Ok(Value::Nil));
     let script =
         "return {#KEYS, ARGV.x or 0, cjson.encode({{('x'):upper()}}), true, redis.call('ECHO', 1)}";
