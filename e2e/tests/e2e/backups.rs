@@ -132,7 +132,7 @@ fn each_backup_of_a_cluster_at_work_is_of_one_moment() {
     conn.accepted(&["SELECT", "carts"]);
     conn.accepted(&["SADD", "basket", "milk", "eggs"]);
     conn.accepted(&["UNDERPIN.PUT", "title", "Draft", ""]);
-    conn.accepted(&["UNDERPIN.PUT", "title", "Final", ""]);
+    conn.accepted(&["UNDERPIN.PUT", "title", "Final", "", "PXAT", "4000000000000"]);
     conn.accepted(&["INCRBY", "visits", "7"]);
     conn.accepted(&["SELECT", "seats"]);
     conn.accepted(&["SET", "12A", "ann", "PXAT", "4000000000000"]);
@@ -208,6 +208,7 @@ fn has_everything(restored: &Servers) {
     );
     let versions = ask("carts", "UNDERPIN.VERSIONS title");
     assert!(versions.contains("Draft\nFinal"), "{versions}");
+    assert_eq!(ask("carts", "PEXPIRETIME title"), "4000000000000");
     assert_eq!(ask("seats", "GET 12A"), "ann");
     assert_eq!(ask("seats", "PEXPIRETIME 12A"), "4000000000000");
     assert_eq!(ask("seats", "LRANGE queue 0 -1"), "bob\ncy");

@@ -291,10 +291,18 @@ fn write_command(args: &[Bytes], holds: Holds, versions: &mut Versions, dot: Dot
     let rest = &args[2..];
     match *name {
         "underpin.put" => {
-            let [value, context] = rest else { return Err(arity(name)) };
+            let (value, context, end) = match rest {
+                [value, context] => (value, context, None),
+                [value, context, option, at] if is(option, "pxat") => {
+                    let at = crate::redis::args::integer(at)?;
+                    let end = u64::try_from(at).ok().filter(|end| *end > 0);
+                    (value, context, Some(end.ok_or_else(|| invalid_expire(name))?))
+                }
+                _ => return Err(arity(name)),
+            };
             let seen = read_context(context)?;
             versions.has_seen(&seen);
-            versions.write(dot, Part::Whole(value.clone(), None).encode(), |_, _| false);
+            versions.write(dot, Part::Whole(value.clone(), end).encode(), |_, _| false);
             // What stands beside it the client has not seen, and its next write must not replace.
             let alone = versions.values().count() == 1;
             Ok(Answer::Bytes(write_context(if alone { versions.clock() } else { &seen })))

@@ -102,7 +102,7 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(Underpin, "underpin.users", -1, READ | ADMIN | NO_SCRIPT, NO_KEYS, "0.2.0", Data(users::all), "Returns all users in their stored form."),
     // What Redis does not have
     row(Underpin, "underpin.cas", -4, WRITE | DENY_OOM | FAST, KEY, "0.1.0", Plain(plain::compare_and_set), "Stores or deletes if the key's version is this one."),
-    row(Underpin, "underpin.put", 4, WRITE | DENY_OOM | FAST, KEY, "0.2.0", Data(keys::leaderless), "Replaces the versions that a context covers, in a leaderless bucket."),
+    row(Underpin, "underpin.put", -4, WRITE | DENY_OOM | FAST, KEY, "0.2.0", Data(keys::leaderless), "Replaces the versions that a context covers, in a leaderless bucket."),
     row(Underpin, "underpin.remove", 3, WRITE | FAST, KEY, "0.2.0", Data(keys::leaderless), "Deletes the versions that a context covers, in a leaderless bucket."),
     row(Underpin, "underpin.renew", 3, WRITE | DENY_OOM, KEY, "0.2.0", Data(keys::leaderless), "Restores a key's versions from a backup, in a leaderless bucket."),
     row(Underpin, "underpin.versions", 2, READ | FAST, KEY, "0.2.0", Data(keys::leaderless), "Returns a key's concurrent versions (siblings), in a leaderless bucket."),

@@ -54,8 +54,7 @@ fn first_write(key: &Bytes, holds: &Holds) -> Option<Command> {
     Some(match holds {
         Holds::Texts(all) => {
             let (value, end) = all.first()?;
-            let expire = |set: Command, end: &u64| set.word("PXAT").word(end.to_string());
-            end.iter().fold(command("SET").word(value).word("GET"), expire)
+            expiring(command("SET").word(value).word("GET"), *end)
         }
         Holds::Set(all) => all.iter().fold(command("SADD"), |add, member| add.word(member)),
         Holds::Hash(all) => all.iter().fold(command("HSET"), |set, it| set.word(it.0).word(it.1)),
@@ -79,12 +78,9 @@ fn finish(client: &mut Client, row: &Key, holds: &Holds, answer: &Value) -> Resu
                 written = theirs;
             }
             let siblings = if is_alone { &all[1..] } else { &[] };
-            if siblings.iter().any(|(_, end)| end.is_some()) {
-                // No other command gives a sibling a TTL.
-                return call(keys::store(row.clone())?).map(|_| true);
-            }
-            for (value, _) in siblings {
-                call(Command::repeatable(["UNDERPIN.PUT"]).word(&row.key).word(value).word(""))?;
+            for (value, end) in siblings {
+                let put = Command::repeatable(["UNDERPIN.PUT"]).word(&row.key).word(value);
+                call(expiring(put.word(""), *end))?;
             }
             return Ok(is_alone);
         }
@@ -97,6 +93,10 @@ fn finish(client: &mut Client, row: &Key, holds: &Holds, answer: &Value) -> Resu
             Err(Error::Refused { .. }) => false,
             found => found.map_err(Failed::call)?.integer() == expected,
         })
+}
+
+fn expiring(write: Command, end: Option<u64>) -> Command {
+    end.iter().fold(write, |write, end| write.word("PXAT").word(end.to_string()))
 }
 
 fn text(answer: &Value) -> Option<Bytes> {
