@@ -35,6 +35,7 @@ pub mod http;
 pub mod metrics;
 pub mod quota;
 pub mod restore;
+mod scram;
 mod service;
 pub mod testing;
 mod users;
@@ -45,12 +46,13 @@ pub use audit::{AuditEntry, Claim, LoginAttempt, LoginKind};
 pub use caller::{Caller, Connection, Credentials, Denied};
 pub use context::{Context, Host, Settings};
 pub use resources;
+pub use scram::{SCRAM_ITERATIONS, Scram, ScramCredential};
 pub use service::{
     Action, Drain, GRPC, Listener, Preamble, Service, Setting, SettingKind, Started, Stream,
     StreamHandler, Tab,
 };
-pub use users::{AccessKey, User, UserChange, UserError, Users};
-pub use verifier::{SCRAM_ITERATIONS, Scram, Verifier, Verifiers};
+pub use users::{AccessKey, ScramChange, User, UserChange, UserError, Users};
+pub use verifier::{Verifier, Verifiers};
 
 /// The typed database and calls between nodes, and the RESP client for [`Context::redis`].
 pub mod handle {

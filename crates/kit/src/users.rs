@@ -1,7 +1,7 @@
 //! The cluster's users, for services that check proofs themselves or manage accounts.
 
 use crate::quota::{Exceeded, Seat};
-use crate::{Caller, Connection, Denied, Verifiers};
+use crate::{Caller, Connection, Denied, Scram, ScramCredential, Verifiers};
 use base::Bytes;
 use handle::Later;
 use std::fmt;
@@ -87,6 +87,21 @@ pub struct User {
     pub administrator: bool,
     /// The patterns of its `%S~` rules, such as `sql:select:shop.*`.
     pub grants: Vec<String>,
+    /// Whether it has a password or a SCRAM credential, or needs none.
+    pub has_login: bool,
+    /// The SCRAM mechanisms with which it can log in, each with its iteration count.
+    pub scram: Vec<(Scram, u32)>,
+    /// Its quota of bytes a second on each node. 0 means no limit.
+    pub max_bytes_per_s: u64,
+}
+
+/// A change of how a user logs in with one SCRAM mechanism.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ScramChange {
+    /// This credential replaces all others, except one that was set so for the other mechanism.
+    Set(ScramCredential),
+    /// Removes every password and credential that serves this mechanism.
+    Remove(Scram),
 }
 
 /// A change of a user. All of it takes effect at once, in the order of the fields.
@@ -96,10 +111,14 @@ pub struct UserChange {
     pub enabled: Option<bool>,
     /// Replaces all its passwords. An empty one means that it needs none.
     pub password: Option<Bytes>,
+    /// Sets or removes a SCRAM credential.
+    pub scram: Option<ScramChange>,
     /// Gives it `+@all ~*`, or takes away all its commands and keys.
     pub administrator: Option<bool>,
     /// Its quota of connections on each node. 0 means no limit.
     pub max_connections: Option<u64>,
+    /// Its quota of bytes a second on each node. 0 means no limit.
+    pub max_bytes_per_s: Option<u64>,
     /// Patterns of `%S~` rules to remove.
     pub revoke: Vec<String>,
     /// Patterns of `%S~` rules to add. They are globs for the parts of `SERVICE:ACTION:RESOURCE`,

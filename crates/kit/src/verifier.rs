@@ -1,27 +1,15 @@
 //! Password verifiers, for protocols in which the client never sends its password.
 //!
-//! They are derived when a password is set. SCRAM is RFC 5802 and RFC 7677; like Kafka, we take the
-//! password's bytes as they are, without SASLprep.
+//! They are derived when a password is set.
 
+use crate::scram::{SCRAM_ITERATIONS, Scram, ScramCredential};
 use base::base64;
-use ring::{digest, hmac, pbkdf2};
+use ring::digest;
 use std::fmt;
-use std::num::NonZeroU32;
 
-/// The iteration count of SCRAM: Kafka's default and minimum. Clients pay it on every connection.
-pub const SCRAM_ITERATIONS: u32 = 4096;
 const SALT_BYTES: usize = 16;
 /// Begins the text form. A new set of verifiers gets a new tag.
 const TAG: &str = "v1=";
-
-/// The hash function of a SCRAM mechanism.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scram {
-    /// `SCRAM-SHA-256`.
-    Sha256,
-    /// `SCRAM-SHA-512`.
-    Sha512,
-}
 
 /// The verifiers of one password.
 #[derive(Clone, PartialEq, Eq)]
@@ -42,10 +30,12 @@ pub struct Verifier {
 /// reveal who exists.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verifiers {
-    /// The salt to send in SCRAM's first server message, with [`SCRAM_ITERATIONS`].
+    /// The salt of its passwords.
     pub salt: [u8; SALT_BYTES],
     /// One for each password.
     pub passwords: Vec<Verifier>,
+    /// Those that were set without a password. Each replaces the passwords in its mechanism.
+    pub credentials: Vec<ScramCredential>,
     /// Whether the user needs no password on this connection. Skip the proof then, if the protocol
     /// allows that. MySQL's checks accept anything; SCRAM cannot, as the server must sign too.
     pub open: bool,
@@ -58,18 +48,26 @@ pub struct Verifiers {
 }
 
 impl Verifiers {
+    /// The salt and the iteration count to send in SCRAM's first server message.
+    pub fn scram_parameters(&self, scram: Scram) -> (&[u8], u32) {
+        match self.credentials.iter().rfind(|own| own.scram == scram) {
+            Some(own) => (&own.salt, own.iterations),
+            None => (&self.salt, SCRAM_ITERATIONS),
+        }
+    }
+
     /// Checks SCRAM's ClientProof over the AuthMessage, and returns the ServerSignature.
     pub fn check_scram(&self, scram: Scram, auth_message: &[u8], proof: &[u8]) -> Option<Vec<u8>> {
-        let algorithm = scram.hmac();
+        if let Some(own) = self.credentials.iter().rfind(|own| own.scram == scram) {
+            return own.check(auth_message, proof);
+        }
         self.passwords.iter().find_map(|password| {
-            let keys: &[u8] = match scram {
-                Scram::Sha256 => &password.scram_sha256,
-                Scram::Sha512 => &password.scram_sha512,
+            let keys = match scram {
+                Scram::Sha256 => password.scram_sha256.to_vec(),
+                Scram::Sha512 => password.scram_sha512.to_vec(),
             };
-            let (stored_key, server_key) = keys.split_at(keys.len() / 2);
-            let mask = sign(algorithm, stored_key, auth_message);
-            unmasks_to(algorithm.digest_algorithm(), proof, mask.as_ref(), stored_key)
-                .then(|| sign(algorithm, server_key, auth_message).as_ref().to_vec())
+            let (salt, iterations) = (password.salt.to_vec(), SCRAM_ITERATIONS);
+            ScramCredential { scram, salt, iterations, keys }.check(auth_message, proof)
         })
     }
 
@@ -98,10 +96,12 @@ impl Verifier {
     /// SCRAM sends it before the client has shown which password it knows.
     pub fn new(password: &[u8], salt: [u8; SALT_BYTES]) -> Verifier {
         let twice = |hash| digest::digest(hash, digest::digest(hash, password).as_ref());
+        let keys =
+            |scram: Scram| scram.keys(&scram.salt_password(password, &salt, SCRAM_ITERATIONS));
         Verifier {
             salt,
-            scram_sha256: fixed(&Scram::Sha256.keys(password, &salt)),
-            scram_sha512: fixed(&Scram::Sha512.keys(password, &salt)),
+            scram_sha256: fixed(&keys(Scram::Sha256)),
+            scram_sha512: fixed(&keys(Scram::Sha512)),
             mysql_native: fixed(twice(&digest::SHA1_FOR_LEGACY_USE_ONLY).as_ref()),
             mysql_sha2: fixed(twice(&digest::SHA256).as_ref()),
         }
@@ -137,34 +137,13 @@ impl fmt::Debug for Verifier {
     }
 }
 
-impl Scram {
-    fn hmac(self) -> hmac::Algorithm {
-        match self {
-            Scram::Sha256 => hmac::HMAC_SHA256,
-            Scram::Sha512 => hmac::HMAC_SHA512,
-        }
-    }
-
-    fn keys(self, password: &[u8], salt: &[u8]) -> Vec<u8> {
-        let derivation = match self {
-            Scram::Sha256 => pbkdf2::PBKDF2_HMAC_SHA256,
-            Scram::Sha512 => pbkdf2::PBKDF2_HMAC_SHA512,
-        };
-        let (algorithm, hash) = (self.hmac(), self.hmac().digest_algorithm());
-        let iterations = NonZeroU32::new(SCRAM_ITERATIONS).expect("the count is not zero");
-        let mut salted = vec![0; hash.output_len()];
-        pbkdf2::derive(derivation, iterations, salt, password, &mut salted);
-        let stored_key = digest::digest(hash, sign(algorithm, &salted, b"Client Key").as_ref());
-        [stored_key.as_ref(), sign(algorithm, &salted, b"Server Key").as_ref()].concat()
-    }
-}
-
-fn sign(algorithm: hmac::Algorithm, key: &[u8], message: &[u8]) -> hmac::Tag {
-    hmac::sign(&hmac::Key::new(algorithm, key), message)
-}
-
 /// Whether HASH(proof XOR mask) is `stored`, which is the last step of all three protocols.
-fn unmasks_to(hash: &'static digest::Algorithm, proof: &[u8], mask: &[u8], stored: &[u8]) -> bool {
+pub(crate) fn unmasks_to(
+    hash: &'static digest::Algorithm,
+    proof: &[u8],
+    mask: &[u8],
+    stored: &[u8],
+) -> bool {
     let key: Vec<u8> = proof.iter().zip(mask).map(|(proof, mask)| proof ^ mask).collect();
     let found = digest::digest(hash, &key);
     let difference = found.as_ref().iter().zip(stored).fold(0, |sum, (a, b)| sum | (a ^ b));
@@ -187,7 +166,14 @@ mod tests {
         let salt = fixed(&bytes("W22ZaJ0SNY7soEsUEjb6gQ=="));
         let stored = |it: &&str| Verifier::decode(&Verifier::new(it.as_bytes(), salt).encode());
         let passwords = passwords.iter().filter_map(stored).collect();
-        Verifiers { salt, passwords, open: false, incomplete: false, incarnation: 0 }
+        Verifiers {
+            salt,
+            passwords,
+            credentials: Vec::new(),
+            open: false,
+            incomplete: false,
+            incarnation: 0,
+        }
     }
 
     #[test]
@@ -200,7 +186,14 @@ mod tests {
         let proof = bytes("dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=");
         let check = |of, proof| verifiers(of).check_scram(Scram::Sha256, message.as_bytes(), proof);
         let signature = bytes("6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
-        assert_eq!(check(&["pen", "pencil"], &proof), Some(signature));
+        assert_eq!(check(&["pen", "pencil"], &proof), Some(signature.clone()));
+        let (scram, salt) = (Scram::Sha256, verifiers(&[]).salt);
+        let salted = scram.salt_password(b"pencil", &salt, 4096);
+        assert_eq!(scram.prove(&salted, message.as_bytes()), (proof.clone(), signature.clone()));
+        let stored = ScramCredential::new(scram, &salt, 4096, &salted).encode();
+        let credential = ScramCredential::decode(&stored).unwrap();
+        assert_eq!(credential.check(message.as_bytes(), &proof), Some(signature));
+        assert!(credential.is_of(b"pencil") && !credential.is_of(b"pen"));
         assert_eq!(check(&["pen"], &proof), None);
         assert_eq!(check(&["pencil"], &[&proof[..], &[0]].concat()), None);
     }

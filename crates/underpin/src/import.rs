@@ -1,22 +1,62 @@
-//! `underpin import`: a MySQL is copied by the SQL service, and everything else by `tools`.
+//! `underpin import`: a MySQL is copied by the SQL service, a Kafka by its own, and everything else by `tools`.
 
 use crate::cli::Done;
 use crate::report::{Exit, Failed};
 use crate::signals::{self, Hangups};
 use cmdline::remote::Remote;
 use std::cell::Cell;
+use std::io::Write;
+use std::sync::Mutex;
 use std::sync::mpsc::channel;
 use tools::redis::Import;
 
 /// Runs the command.
 pub fn run(args: &Import) -> Done {
-    match args.from.starts_with("mysql://") {
-        true => import_mysql(args),
-        false if args.check || !args.only.is_empty() || !args.except.is_empty() => {
-            Err(Failed::new(Exit::Usage, "--only, --except and --check are only for MySQL"))
+    let for_kafka = [&args.topics, &args.source_registry, &args.source_mechanism];
+    let has_kafka_flags = for_kafka.iter().any(|flag| flag.is_some());
+    let has_mysql_flags = args.check || !args.only.is_empty() || !args.except.is_empty();
+    let misplaced = |why| Err(Failed::new(Exit::Usage, why));
+    match args.from.split_once("://").map(|(scheme, _)| scheme) {
+        Some("kafka" | "kafkas") if !has_mysql_flags => import_kafka(args),
+        Some("mysql") if !has_kafka_flags => import_mysql(args),
+        scheme if has_mysql_flags && scheme != Some("mysql") => {
+            misplaced("--only, --except and --check are only for MySQL")
         }
-        false => tools::redis::import(args),
+        _ if has_kafka_flags => {
+            misplaced("--topics, --source-registry and --source-mechanism are only for Kafka")
+        }
+        _ => tools::redis::import(args),
     }
+}
+
+fn import_kafka(args: &Import) -> Done {
+    if args.merge {
+        return Err(Failed::new(Exit::Usage, "--merge is only for Redis"));
+    }
+    let options = args.connect.options(0)?;
+    let (ca_file, identity) = (args.source_authorities(&options), args.source_identity());
+    let (sender, receiver) = channel::<()>();
+    signals::watch(sender, Hangups::StopUnlessIgnored, || ())?;
+    let received = Mutex::new((receiver, 0));
+    let import = kafka::Import {
+        url: &args.from,
+        mechanism: args.source_mechanism.as_deref(),
+        topics: args.topics.as_deref(),
+        registry: args.source_registry.as_deref(),
+        ca_file: ca_file.as_deref(),
+        follows: args.follow,
+        secure: &|socket, host| {
+            let mut stream = client::secure(socket, host, ca_file.as_deref(), identity.as_ref())?;
+            stream.flush().map_err(|error| error.to_string())?;
+            Ok(Box::new(stream))
+        },
+        signals: &|| {
+            let (receiver, count) = &mut *received.lock().expect("nobody panics with it");
+            *count += receiver.try_iter().count();
+            *count
+        },
+    };
+    import.run(&Remote::with_options(options))
 }
 
 fn import_mysql(args: &Import) -> Done {

@@ -80,6 +80,54 @@ fn clients_log_in_with_sasl_and_tls_and_obey_the_rules_for_topics() {
 }
 
 #[test]
+fn confluent_kafka_administers_users_and_changes_a_groups_protocol() {
+    succeed(&mut Brokers::start(1).python("administration.py"));
+}
+
+#[test]
+fn a_listener_that_is_open_to_anyone_gives_them_one_users_rights() {
+    let mut brokers = Brokers::start(1);
+    for (user, password) in [("apps", "resetpass"), ("shop", ">secret")] {
+        let words = ["ACL", "SETUSER", user, "on", password, &format!("%S~topics:*:{user}-*")];
+        assert_eq!(resp::ask_patiently(brokers.servers.address(0), &words).text(), "OK");
+    }
+    brokers.servers.kill(0);
+    brokers.servers =
+        brokers.servers.set("kafka.open_to_anyone_as=plain=apps").set("auth.login=required");
+    Cluster::start(&mut brokers.servers, 0);
+    succeed(&mut brokers.python("anonymous.py"));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_the_java_client_produces_consumes_administers_and_converts() {
+    let libraries = place::target().join("e2e-kafka-java");
+    let classes = ["Clients", "Administration", "Converters"];
+    succeed(Brokers::start(3).python("java/run.py").arg(libraries).args(classes));
+}
+
+#[test]
+fn an_import_under_load_resumes_after_a_kill_and_a_group_switches_over() {
+    import(1, "");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_import_follows_three_brokers_that_compact_a_topic() {
+    import(3, "wait");
+}
+
+fn import(nodes: u16, compaction: &str) {
+    let (old, new) = (Brokers::start(nodes), Brokers::start(1));
+    let rules = ["%S~topics:read:*", "%S~kafka:group-describe:*"];
+    let words = ["ACL", "SETUSER", "mover", "on", ">p@ss", rules[0], rules[1]];
+    assert_eq!(resp::ask_patiently(old.servers.address(0), &words).text(), "OK");
+    let http = format!("http://{}", new.servers.http(0));
+    let arguments = [new.servers.address(0).to_string(), new.addresses.clone(), http];
+    succeed(old.python("importing.py").args(arguments).env("UNDERPIN_COMPACTION", compaction));
+}
+
+#[test]
 fn a_backup_restores_records_at_their_offsets_and_the_groups() {
     let (old, new) = (Brokers::start(1), Brokers::start(1));
     let file = old.servers.home(0).join("topics.backup");

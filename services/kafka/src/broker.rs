@@ -1,13 +1,14 @@
 //! What all connections of a node share.
 
 use crate::brokers::Outages;
-use crate::groups::Coordinator;
+use crate::groups::{Coordinator, Roster};
 use crate::metrics::Metrics;
 use crate::settings::Options;
 use crate::stored::{self, KAFKA};
 use crate::transactions::Transactions;
 use handle::db::Database;
 use kit::Context;
+use std::sync::Arc;
 use tokio::sync::{Notify, OnceCell};
 use topics::Topics;
 use topics::queue::Queues;
@@ -21,6 +22,7 @@ pub struct Broker {
     pub topics: Topics,
     pub queues: Queues,
     pub groups: Coordinator,
+    pub share_members: Arc<Roster>,
     pub transactions: Transactions,
     pub outages: Outages,
     pub metrics: Metrics,
@@ -38,6 +40,7 @@ impl Broker {
             queues: Queues::new(&topics),
             groups: Coordinator::new(topics.clone(), context.peers(), options.session_timeout),
             transactions: Transactions::new(topics.clone(), metrics.transactions.clone()),
+            share_members: Arc::default(),
             outages: Outages::default(),
             first_client: Notify::new(),
             cluster_id: OnceCell::new(),

@@ -2,6 +2,7 @@
 
 use crate::wire::Code;
 use handle::db::{self, log::Rejection};
+use kit::UserError;
 use topics::Error;
 use topics::records::BatchError;
 
@@ -15,6 +16,10 @@ pub struct Refusal {
 impl Refusal {
     pub fn new(error: Code, message: impl ToString) -> Refusal {
         Refusal { error, message: Some(message.to_string()) }
+    }
+
+    pub fn invalid(message: impl ToString) -> Refusal {
+        Refusal::new(Code::INVALID_REQUEST, message)
     }
 
     /// The code for an API that reads partitions. Not every client retries a timeout there.
@@ -43,6 +48,17 @@ impl From<Error> for Refusal {
     }
 }
 
+impl From<UserError> for Refusal {
+    fn from(error: UserError) -> Refusal {
+        let code = match error {
+            UserError::Denied => Code::CLUSTER_AUTHORIZATION_FAILED,
+            UserError::Refused(_) => Code::INVALID_REQUEST,
+            UserError::Unavailable(_) => Code::REQUEST_TIMED_OUT,
+        };
+        Refusal::new(code, error)
+    }
+}
+
 /// The code of a failure in an API that changes topics.
 fn code(error: &Error) -> Code {
     match error {
@@ -56,7 +72,9 @@ fn code(error: &Error) -> Code {
         Error::Batch(BatchError::Corrupt(_) | BatchError::Interrupted(_)) => Code::CORRUPT_MESSAGE,
         Error::Batch(BatchError::Invalid(_)) => Code::INVALID_RECORD,
         Error::Batch(BatchError::Timestamp(_)) => Code::INVALID_TIMESTAMP,
-        Error::OnlyCompacted(_) | Error::QuotaExceeded { .. } => Code::POLICY_VIOLATION,
+        Error::OnlyCompacted(_) | Error::BeingImported(_) | Error::QuotaExceeded { .. } => {
+            Code::POLICY_VIOLATION
+        }
         Error::Denied(_) => Code::TOPIC_AUTHORIZATION_FAILED,
         Error::FilterInUse(_) => Code::INVALID_REQUEST,
         Error::Rejected(rejection) => match rejection {

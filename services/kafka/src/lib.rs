@@ -9,11 +9,13 @@
 //! | `frames`, `connection` | one client's requests, and the order of their answers |
 //! | `sasl` | logins with PLAIN and SCRAM |
 //! | `api` | what each request means, and which permission it needs |
+//! | `permissions` | which of a user's rules allow which operation |
 //! | `errors` | which code a failure gets |
 //! | `groups` | the group coordinator, for the classic protocol and that of KIP-848 |
 //! | `transactions` | the transaction coordinator |
 //! | `sweeper` | timeouts and expiry |
 //! | `broker`, `brokers` | what a node's connections share, and which nodes are brokers |
+//! | `import` | `underpin import kafka://…`, which is a client of another cluster |
 
 mod api;
 mod broker;
@@ -22,7 +24,9 @@ mod connection;
 mod errors;
 mod frames;
 mod groups;
+mod import;
 mod metrics;
+mod permissions;
 mod sasl;
 mod settings;
 #[cfg(test)]
@@ -33,6 +37,8 @@ mod sweeper;
 mod tests;
 mod transactions;
 mod wire;
+
+pub use import::{Import, Socket};
 
 use broker::Broker;
 use kit::resources::tasks::supervise;

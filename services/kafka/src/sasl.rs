@@ -1,14 +1,15 @@
 //! Logins: SASL PLAIN (RFC 4616) and SCRAM (RFC 5802), with the cluster's users.
 
 use crate::connection::{Answer, Close};
+use crate::settings;
 use crate::wire::*;
 use base::base64;
 use bytes::Bytes;
-use kit::{Caller, Connection, Context, Credentials, Denied, SCRAM_ITERATIONS, Scram, Verifiers};
+use kit::{Caller, Connection, Context, Credentials, Denied, Scram, Verifiers};
 use ring::rand::{SecureRandom, SystemRandom};
 
 const LOGIN: kit::LoginKind = kit::LoginKind::Session("kafka");
-const MECHANISMS: [(&str, Option<Scram>); 3] = [
+pub const MECHANISMS: [(&str, Option<Scram>); 3] = [
     ("PLAIN", None),
     ("SCRAM-SHA-256", Some(Scram::Sha256)),
     ("SCRAM-SHA-512", Some(Scram::Sha512)),
@@ -64,12 +65,25 @@ impl Login {
         self.is_bare && matches!(self.step, Step::Plain | Step::ScramFirst(_) | Step::ScramFinal(_))
     }
 
-    /// Logs in the user of the client's certificate, or `default` if that needs no password.
+    /// Logs in the user of the client's certificate, the one to whom the listener is open, or else
+    /// `default` if that needs no password.
     pub async fn try_without_credentials(&mut self, context: &Context, connection: &Connection) {
-        if matches!(self.step, Step::Start)
-            && context.users().login_required(connection).await == Ok(false)
-            && let Ok(caller) = context.login(connection, Credentials::None).await
-        {
+        if !matches!(self.step, Step::Start) {
+            return;
+        }
+        let Ok(is_required) = context.users().login_required(connection).await else { return };
+        let anonymous = settings::anonymous_user(context.settings(), connection.tls);
+        let caller = match anonymous.filter(|_| connection.certified_user.is_none()) {
+            // A user that is missing or disabled must not count as the client's failed login.
+            Some(user)
+                if context.users().finish_login(connection, user.as_bytes(), true).is_ok() =>
+            {
+                context.finish_login(LOGIN, connection, user.as_bytes(), true).await
+            }
+            None if !is_required => context.login(connection, Credentials::None).await,
+            Some(_) | None => return,
+        };
+        if let Ok(caller) = caller {
             self.step = Step::Done(caller);
         }
     }
@@ -144,7 +158,8 @@ impl Login {
                 let user = challenge.user.as_bytes();
                 let caller =
                     context.finish_login(LOGIN, connection, user, signature.is_some()).await;
-                let is_incomplete = signature.is_none() && challenge.verifiers.incomplete;
+                let Verifiers { incomplete, credentials, .. } = &challenge.verifiers;
+                let is_incomplete = signature.is_none() && *incomplete && credentials.is_empty();
                 self.step =
                     Step::Done(if is_incomplete { Err(Denied::NoVerifier) } else { caller }?);
                 if self
@@ -193,8 +208,8 @@ impl ClientFirst<'_> {
         let mut random = [0; 18];
         SystemRandom::new().fill(&mut random).map_err(|_| Denied::Unavailable)?;
         let nonce = format!("{}{}", self.nonce, base64::encode(&random));
-        let answer =
-            format!("r={nonce},s={},i={SCRAM_ITERATIONS}", base64::encode(&verifiers.salt));
+        let (salt, iterations) = verifiers.scram_parameters(scram);
+        let answer = format!("r={nonce},s={},i={iterations}", base64::encode(salt));
         let challenge = Challenge {
             binding: format!("c={},r=", base64::encode(self.header.as_bytes())),
             transcript: format!("{},{answer}", self.bare),

@@ -53,7 +53,33 @@ pub const SETTINGS: &[Setting] = &[
             "A group is deleted with its offsets after this long without members and commits.",
         ],
     },
+    Setting {
+        key: "share_auto_offset_reset",
+        kind: SettingKind::Choice(&["earliest", "latest"]),
+        default: "earliest",
+        dev: None,
+        about: &["Where a share group begins in a topic, unless the group has its own setting."],
+    },
+    Setting {
+        key: "open_to_anyone_as",
+        kind: SettingKind::List(|item| match item.split_once('=') {
+            Some(("plain" | "tls", user)) if !user.is_empty() => Ok(()),
+            _ => Err("expected plain=USER or tls=USER".into()),
+        }),
+        default: "",
+        dev: None,
+        about: &[
+            "With \"plain=USER\", anyone who reaches `listen.kafka` acts as that user without a login,",
+            "whatever [auth] says. \"tls=USER\" does the same for `tls.kafka`.",
+        ],
+    },
 ];
+
+/// The user as whom anyone may act on the listener with or without TLS.
+pub fn anonymous_user(settings: &Settings, tls: bool) -> Option<&str> {
+    let prefix = if tls { "tls=" } else { "plain=" };
+    settings.list("open_to_anyone_as").iter().find_map(|item| item.strip_prefix(prefix))
+}
 
 /// The values of the [settings](SETTINGS).
 #[derive(Clone, Copy, Debug)]
@@ -64,6 +90,7 @@ pub struct Options {
     pub heartbeat_interval: Duration,
     pub session_timeout: Duration,
     pub offsets_retention_ms: u64,
+    pub shares_begin_at_end: bool,
 }
 
 impl Options {
@@ -76,6 +103,7 @@ impl Options {
             heartbeat_interval: time("heartbeat_interval_ms"),
             session_timeout: time("session_timeout_ms"),
             offsets_retention_ms: settings.number("offsets_retention_ms"),
+            shares_begin_at_end: settings.choice("share_auto_offset_reset") == "latest",
         }
     }
 }

@@ -38,7 +38,22 @@ pub fn encode<T: Field>(mut value: T) -> Bytes {
 }
 
 pub fn decode<T: Field>(row: Bytes) -> topics::Result<T> {
+    Ok(decode_extended::<T, bool>(row)?.0)
+}
+
+/// A row with a later addition, which earlier versions ignore and drop.
+pub fn encode_extended<T: Field, U: Field + PartialEq>(value: T, mut addition: U) -> Bytes {
+    let mut out = Codec::writer(FORMAT.into(), true);
+    if addition != U::default() {
+        out.write(&mut addition);
+    }
+    [&encode(value)[..], &out.finish()].concat().into()
+}
+
+/// Reads such a row. A missing addition has its default.
+pub fn decode_extended<T: Field, U: Field>(row: Bytes) -> topics::Result<(T, U)> {
     let mut input = Codec::stored_reader(row, FORMAT.into());
     let value = (input.read() == Ok(FORMAT)).then(|| input.read().ok()).flatten();
-    value.ok_or_else(|| topics::Error::Unreadable("the state of a group or transaction".into()))
+    let unreadable = || topics::Error::Unreadable("the state of a group or transaction".into());
+    Ok((value.ok_or_else(unreadable)?, input.read().unwrap_or_default()))
 }

@@ -5,6 +5,9 @@
 //! | `name/NAME` | the topic |
 //! | `id/ID` | its name |
 //! | `deleted/ID` | when a topic was deleted, until its logs and offsets are certainly gone |
+//! | `former/NAME` | nothing; for a week after a deletion, it shows that the name has been in use |
+//! | `sequence/ID…` | where [an older producer](crate::sequences) has begun in a topic |
+//! | `changed` | a random number that every change of a topic replaces, to empty the nodes' caches |
 //!
 //! A topic's row is written first and its logs follow. The row says *pending* until they match it,
 //! so any node can finish what a crashed one began. Each change raises the version of the topic's
@@ -24,13 +27,20 @@ pub(crate) const TOPICS: Bucket = Bucket::system("_topics");
 const FORMAT: u8 = 1;
 /// How long a node goes on using a topic's row without reading it again.
 const CACHE_LASTS: Duration = Duration::from_secs(2);
+/// How often a node that uses its cache looks whether any topic has changed.
+pub(crate) const CHANGES_NOTICED: Duration = Duration::from_millis(150);
+const CHANGED: &str = "changed";
+/// How long the name of a deleted topic is remembered. Logs remember idle producers as long.
+const FORMER_NAME_LASTS: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// How long a deletion is tried before it looks at the reason for its failure.
 const FIRST_TRY: Duration = Duration::from_secs(2);
 /// The longest name, as in Kafka.
 const NAME_BYTES_MAX: usize = 249;
-/// Three fields of a topic are stored like its configuration, which earlier versions carry along.
+/// Some fields of a topic are stored like its configuration, which earlier versions carry along.
 const ACTIVE_SEGMENT_KEY: &str = "underpin.active.segment";
 const AHEAD_KEY: &str = "underpin.ahead.ms";
+const RECREATED_KEY: &str = "underpin.recreated";
+const LIMITS_AHEAD_KEY: &str = "underpin.limits.ahead";
 const CONFIG_VERSION_KEY: &str = "underpin.config.version";
 /// How many logs of a topic are asked at once.
 pub(crate) const FAN_OUT: usize = 32;
@@ -55,6 +65,10 @@ pub struct Topic {
     pub(crate) ahead_ms: u64,
     /// Orders the settings that its logs are sent.
     pub(crate) config_version: u64,
+    /// Whether it has the name of a topic that was deleted shortly before.
+    pub is_recreated: bool,
+    /// Whether it has Kafka's default limit on timestamps. A topic of an earlier version has none.
+    pub(crate) limits_ahead: bool,
 }
 
 /// The topics of a cluster. It is cheap to clone.
@@ -67,7 +81,11 @@ pub struct Catalog {
 /// What was read, each with the time at which it was.
 #[derive(Debug, Default)]
 struct Cache {
-    by_name: BTreeMap<String, (Duration, Arc<Topic>)>,
+    /// The row `changed`, and when it was last asked for.
+    changed: Option<Bytes>,
+    checked_at: Option<Duration>,
+    /// Each with the row `changed` as it was known before the topic was read.
+    by_name: BTreeMap<String, (Duration, Option<Bytes>, Arc<Topic>)>,
     names: BTreeMap<u128, String>,
     all: Option<(Duration, Arc<[Arc<Topic>]>)>,
 }
@@ -92,6 +110,12 @@ impl Topic {
         let why = || format!("got {count} partitions, expected 1 to {PARTITIONS_MAX}");
         let valid = u32::try_from(count).ok().filter(|count| (1..=PARTITIONS_MAX).contains(count));
         valid.ok_or_else(|| Error::InvalidPartitions(why()))
+    }
+
+    /// The value of a key, or its default for this topic.
+    pub fn setting(&self, key: &str) -> &str {
+        let own = crate::timestamps::default_limit(self, key);
+        self.config.explicit(key).or(own).unwrap_or_else(|| self.config.get(key))
     }
 
     /// The log of a partition.
@@ -134,6 +158,8 @@ impl Topic {
             (ACTIVE_SEGMENT_KEY, self.has_active_segment.into()),
             (AHEAD_KEY, self.ahead_ms),
             (CONFIG_VERSION_KEY, self.config_version),
+            (RECREATED_KEY, self.is_recreated.into()),
+            (LIMITS_AHEAD_KEY, self.limits_ahead.into()),
         ];
         let own = own.into_iter().filter(|(_, number)| *number > 0);
         let mut entries = self.config.entries().clone();
@@ -158,8 +184,10 @@ impl Topic {
             while row.left() > 0 {
                 config.0.insert(text(row)?, text(row)?);
             }
-            config.cap_replicas_min();
-            let has_active_segment = config.0.remove(ACTIVE_SEGMENT_KEY).is_some();
+            config.cap();
+            let [has_active_segment, is_recreated, limits_ahead] =
+                [ACTIVE_SEGMENT_KEY, RECREATED_KEY, LIMITS_AHEAD_KEY]
+                    .map(|key| config.0.remove(key).is_some());
             let [ahead_ms, config_version] = [AHEAD_KEY, CONFIG_VERSION_KEY]
                 .map(|key| config.0.remove(key).and_then(|it| it.parse().ok()).unwrap_or(0));
             Ok(Topic {
@@ -171,6 +199,8 @@ impl Topic {
                 has_active_segment,
                 ahead_ms,
                 config_version,
+                is_recreated,
+                limits_ahead,
             })
         })
     }
@@ -184,19 +214,37 @@ impl Catalog {
     /// A topic as it is now.
     pub async fn get(&self, name: &str) -> Result<Arc<Topic>> {
         Topic::check_name(name).map_err(|_| Error::NoSuchTopic(name.into()))?;
+        let changed = self.cache().changed.clone();
         let row = self.db.get(&TOPICS, name_key(name)).await?;
         let topic = row.map(|row| Topic::decode(row.value).map(Arc::new)).transpose()?;
-        self.remember(name, topic.clone());
+        self.remember(name, changed, topic.clone());
         topic.ok_or_else(|| Error::NoSuchTopic(name.into()))
     }
 
-    /// A topic as it was at most two seconds ago. Use it for each message.
+    /// A topic with every change that [`Topics::update`](crate::Topics::update) has finished. A
+    /// deletion may take two seconds to show. Use it for each message.
     pub async fn cached(&self, name: &str) -> Result<Arc<Topic>> {
+        let changed = self.last_change().await?;
         let known = self.cache().by_name.get(name).cloned();
         match known {
-            Some((read_at, topic)) if self.db.now() < read_at + CACHE_LASTS => Ok(topic),
+            Some((at, after, topic)) if after == changed && self.db.now() < at + CACHE_LASTS => {
+                Ok(topic)
+            }
             _ => self.get(name).await,
         }
+    }
+
+    /// The row `changed`, as it was at most [`CHANGES_NOTICED`] ago.
+    async fn last_change(&self) -> Result<Option<Bytes>> {
+        let now = self.db.now();
+        if self.cache().checked_at.is_none_or(|at| now >= at + CHANGES_NOTICED) {
+            let row = self.db.get(&TOPICS, CHANGED).await?;
+            let mut cache = self.cache();
+            if cache.checked_at < Some(now) {
+                (cache.changed, cache.checked_at) = (row.map(|row| row.value), Some(now));
+            }
+        }
+        Ok(self.cache().changed.clone())
     }
 
     /// The topic with an id, as it was at most two seconds ago.
@@ -235,6 +283,7 @@ impl Catalog {
     pub async fn create(&self, name: &str, partitions: u32, config: Config) -> Result<Arc<Topic>> {
         Topic::check_name(name)?;
         Topic::check_partitions(partitions.into())?;
+        config.check(&Config::default())?;
         // The time keeps ids apart even if two nodes should draw the same numbers.
         let time_ns = self.db.time().await?.as_nanos() as u64;
         let id = u128::from(self.db.random()) << 64 | u128::from(self.db.random() ^ time_ns);
@@ -247,12 +296,15 @@ impl Catalog {
             has_active_segment: true,
             ahead_ms: 0,
             config_version: 0,
+            is_recreated: false,
+            limits_ahead: true,
         };
         let create = |txn: db::Transaction| async move {
             if txn.get(&TOPICS, name_key(name)).await?.is_some() {
                 return Err(Error::TopicExists(name.into()));
             }
-            txn.set(&TOPICS, name_key(name), topic.encode());
+            let is_recreated = txn.get(&TOPICS, former_key(name)).await?.is_some();
+            txn.set(&TOPICS, name_key(name), Topic { is_recreated, ..topic.clone() }.encode());
             txn.set(&TOPICS, id_key("id", id), encode_row(|row| row.blob(name.as_bytes())));
             Ok(())
         };
@@ -287,6 +339,7 @@ impl Catalog {
             let mut after = before.clone();
             change(&mut after)?;
             let Topic { partitions, config, ahead_ms, .. } = after;
+            config.check(&before.config)?;
             if Topic::check_partitions(partitions.into())? < before.partitions {
                 let why =
                     format!("{name:?} has {} partitions and cannot lose any", before.partitions);
@@ -298,6 +351,7 @@ impl Catalog {
                 || is_changed("segment.bytes");
             let after = Topic { partitions, config, has_active_segment, ahead_ms, ..before };
             txn.set(&TOPICS, name_key(name), after.following(before.config_version).encode());
+            txn.set(&TOPICS, CHANGED, encode_row(|row| row.u64(self.db.random())));
             Ok(())
         };
         self.db.transact(update).await?;
@@ -315,6 +369,8 @@ impl Catalog {
             txn.delete(&TOPICS, name_key(name));
             txn.delete(&TOPICS, id_key("id", topic.id));
             txn.set(&TOPICS, id_key("deleted", topic.id), encode_row(|row| row.u64(now_ms)));
+            let former = Write::set_with_ttl(encode_row(|_| {}), FORMER_NAME_LASTS);
+            txn.write(&TOPICS, former_key(name), former);
             Ok(topic)
         };
         let topic = match self.db.with_timeout(FIRST_TRY).transact(delete).await {
@@ -327,7 +383,7 @@ impl Catalog {
             }
             result => result?,
         };
-        self.remember(name, None);
+        self.remember(name, None, None);
         self.cache().all = None;
         self.db.delete_logs(topic.id).await?;
         Ok(topic)
@@ -417,17 +473,18 @@ impl Catalog {
     /// again, and then forgets the topic.
     pub(crate) async fn purge(&self, id: u128) -> Result<()> {
         self.db.delete_logs(id).await?;
+        self.db.delete_range(&TOPICS, &Range::prefix(id_key("sequence", id))).await?;
         Ok(self.db.delete(&TOPICS, id_key("deleted", id)).await?)
     }
 
-    fn remember(&self, name: &str, topic: Option<Arc<Topic>>) {
+    fn remember(&self, name: &str, changed: Option<Bytes>, topic: Option<Arc<Topic>>) {
         let mut cache = self.cache();
-        if let Some((_, old)) = cache.by_name.remove(name) {
+        if let Some((_, _, old)) = cache.by_name.remove(name) {
             cache.names.remove(&old.id);
         }
         if let Some(topic) = topic {
             cache.names.insert(topic.id, name.into());
-            cache.by_name.insert(name.into(), (self.db.now(), topic));
+            cache.by_name.insert(name.into(), (self.db.now(), changed, topic));
         }
     }
 
@@ -446,7 +503,11 @@ fn name_key(name: &str) -> String {
     format!("name/{name}")
 }
 
-fn id_key(kind: &str, id: u128) -> Vec<u8> {
+fn former_key(name: &str) -> String {
+    format!("former/{name}")
+}
+
+pub(crate) fn id_key(kind: &str, id: u128) -> Vec<u8> {
     [kind.as_bytes(), b"/", &id.to_be_bytes()].concat()
 }
 

@@ -32,6 +32,8 @@ pub enum ConfigKind {
     Choice(&'static [&'static str]),
     /// Some of these words, separated by commas.
     List(&'static [&'static str]),
+    /// Any text.
+    Text,
 }
 
 /// The kind of messages that RocketMQ's clients may send to a topic.
@@ -47,12 +49,17 @@ pub enum TopicType {
     Transaction,
 }
 
-use ConfigKind::{Choice, List, Number, Ratio};
+use ConfigKind::{Choice, List, Number, Ratio, Text};
 
 const BOOLEAN: ConfigKind = Choice(&["true", "false"]);
 const FOREVER: &str = "9223372036854775807";
 const CODECS: &[&str] = &["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
 const QUOTA: &str = "quota.bytes";
+const BATCH_BYTES: &str = "max.message.bytes";
+/// The topic from which this one was imported.
+pub const IMPORT_SOURCE: &str = "import.source";
+/// The sum of the partitions' end offsets when the import ended.
+pub const IMPORT_ENDED: &str = "import.ended.at";
 const MIN_INSYNC: &str = "min.insync.replicas";
 /// How many replicas a partition has in a cluster of at least as many nodes.
 pub const REPLICAS: u64 = 3;
@@ -63,7 +70,7 @@ const MAJORITY: u64 = REPLICAS / 2 + 1;
 pub const CONFIG_KEYS: &[ConfigKey] = &[
     key("cleanup.policy", List(&["delete", "compact"]), "delete", "How old records are removed."),
     key("retention.ms", Number(-1), "604800000", "How long records are kept. -1 is for ever."),
-    key("retention.bytes", Number(-1), "-1", "How many bytes a partition keeps. -1 is all."),
+    key("retention.bytes", Number(i64::MIN), "-1", "How many bytes a partition keeps. -1 is all."),
     key(QUOTA, Number(-1), "-1", "The size at which the topic refuses records. -1 is no limit."),
     key("segment.bytes", Number(14), "67108864", "The size of segment files, from 1 MiB to 1 GiB."),
     key("segment.ms", Number(1), "604800000", "How long compaction may spare the newest records."),
@@ -76,7 +83,7 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
         FOREVER,
         "How long new records may wait for compaction.",
     ),
-    key("max.message.bytes", Number(0), "4325376", "The largest batch, up to the default."),
+    key(BATCH_BYTES, Number(0), "4325376", "The largest batch, up to the default."),
     key(
         "message.timestamp.type",
         Choice(&["CreateTime", "LogAppendTime"]),
@@ -120,13 +127,26 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
         "false",
         "Whether values need a schema of TOPIC-value.",
     ),
+    key(IMPORT_SOURCE, Text, "", "The origin of an import. Producers are refused until that ends."),
+    key(IMPORT_ENDED, Number(-1), "-1", "The sum of the end offsets when the import ended."),
+    ignored("compression.gzip.level", Number(-1), "-1"),
+    ignored("compression.lz4.level", Number(1), "9"),
+    ignored("compression.zstd.level", Number(-131_072), "3"),
     ignored("compression.type", Choice(CODECS), "producer"),
     ignored("file.delete.delay.ms", Number(0), "60000"),
     ignored("flush.messages", Number(1), "1"),
     ignored("flush.ms", Number(0), "0"),
+    ignored("follower.replication.throttled.replicas", Text, ""),
     ignored("index.interval.bytes", Number(0), "4096"),
+    ignored("leader.replication.throttled.replicas", Text, ""),
+    ignored("local.retention.bytes", Number(-2), "-2"),
+    ignored("local.retention.ms", Number(-2), "-2"),
     ignored("message.downconversion.enable", BOOLEAN, "false"),
+    ignored("message.format.version", Text, "3.0-IV1"),
     ignored("preallocate", BOOLEAN, "false"),
+    ignored("remote.log.copy.disable", BOOLEAN, "false"),
+    ignored("remote.log.delete.on.disable", BOOLEAN, "false"),
+    ignored("remote.storage.enable", BOOLEAN, "false"),
     ignored("segment.index.bytes", Number(4), "10485760"),
     ignored("segment.jitter.ms", Number(0), "0"),
     ignored("unclean.leader.election.enable", BOOLEAN, "false"),
@@ -197,8 +217,30 @@ impl Config {
         self.explicit(MIN_INSYNC).and_then(|it| it.parse().ok()).unwrap_or(1)
     }
 
-    /// Lowers a `min.insync.replicas` that an earlier version has accepted to what is guaranteed.
-    pub(crate) fn cap_replicas_min(&mut self) {
+    /// Checks the keys that depend on each other, unless they are as they were `before`.
+    pub fn check(&self, before: &Config) -> Result<()> {
+        let lags =
+            |of: &Config| ["min", "max"].map(|it| of.number(&format!("{it}.compaction.lag.ms")));
+        match lags(self) {
+            [Some(min), Some(max)] if min > max && lags(self) != lags(before) => {
+                Err(Error::InvalidConfig(format!(
+                    "min.compaction.lag.ms is {min}, expected at most max.compaction.lag.ms, {max}"
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether an import is filling the topic, which needs all its offsets.
+    pub fn is_being_imported(&self) -> bool {
+        self.explicit(IMPORT_SOURCE).is_some() && self.explicit(IMPORT_ENDED).is_none()
+    }
+
+    /// Lowers the values that an earlier version has accepted to what is guaranteed.
+    pub(crate) fn cap(&mut self) {
+        if self.number(BATCH_BYTES) > Some(log::BODY_BYTES_MAX as u64) {
+            self.0.insert(BATCH_BYTES.into(), log::BODY_BYTES_MAX.to_string());
+        }
         if self.replicas_min() > MAJORITY {
             self.0.insert(MIN_INSYNC.into(), MAJORITY.to_string());
         }
@@ -221,7 +263,7 @@ impl Config {
 
     /// The largest batch.
     pub fn batch_bytes_max(&self) -> usize {
-        self.number("max.message.bytes").unwrap_or(0).min(log::BODY_BYTES_MAX as u64) as usize
+        self.number(BATCH_BYTES).unwrap_or(0) as usize
     }
 }
 
@@ -242,6 +284,16 @@ impl ConfigKey {
                 let why = format!("a batch waits for {MAJORITY} of {REPLICAS} replicas");
                 (number.map(|number| number.to_string()), format!("1 or 2, because {why}"))
             }
+            Number(_) if self.name == BATCH_BYTES => {
+                let number = value.trim().parse().ok().filter(|it| *it <= log::BODY_BYTES_MAX);
+                let expected = format!("0 to {}, the largest batch of a log", log::BODY_BYTES_MAX);
+                (number.map(|number: usize| number.to_string()), expected)
+            }
+            Number(i64::MIN) => {
+                (value.trim().parse().ok().map(|it: i64| it.to_string()), "a whole number".into())
+            }
+            Text => (Some(value.trim().into()), String::new()),
+            List(_) if value.trim().is_empty() => (Some(String::new()), String::new()),
             Number(least) => {
                 let number = value.trim().parse::<i64>().ok().filter(|number| *number >= least);
                 (number.map(|number| number.to_string()), format!("a whole number from {least}"))

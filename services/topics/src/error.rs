@@ -40,6 +40,8 @@ pub enum Error {
     Batch(BatchError),
     /// This topic's `cleanup.policy` lacks `delete`, so its records cannot be deleted by offset.
     OnlyCompacted(String),
+    /// An import is filling this topic, so it takes no other records.
+    BeingImported(String),
     /// The partition's log has rejected the request.
     Rejected(Rejection),
     /// There is no group with this name.
@@ -79,6 +81,11 @@ impl fmt::Display for Error {
             Error::OnlyCompacted(name) => write!(
                 f,
                 "the cleanup.policy of {name:?} is compact; add delete to it to delete records"
+            ),
+            Error::BeingImported(name) => write!(
+                f,
+                "the topic {name:?} is being imported; let `underpin import` end, or give it up by \
+                 deleting the topic's configuration import.source"
             ),
             Error::Rejected(rejection) => rejection.fmt(f),
             Error::NoSuchGroup(name) => write!(f, "there is no group {name:?}"),

@@ -6,6 +6,7 @@
 //! | `offset/` length, name, topic's id, partition | a committed offset |
 //! | `staged/` length, name, topic's id, partition | the producers whose staged offsets are newer |
 //! | `start/NAME` | where a share group [begins](crate::queue) |
+//! | `settings/NAME` | its other settings, by Kafka's keys |
 //!
 //! A protocol's coordinator keeps its own state in the group's row, and uses the row's version as a
 //! fence. Offsets belong to a topic's id, so a topic that is created again starts without any.
@@ -77,13 +78,13 @@ pub struct Groups {
 }
 
 impl Group {
-    /// Checks that a group could have this name.
+    /// Checks that a group could have this name. As in Kafka, offsets may belong to the empty one.
     pub fn check_name(name: &str) -> Result<()> {
-        if (1..=NAME_BYTES_MAX).contains(&name.len()) {
+        if name.len() <= NAME_BYTES_MAX {
             return Ok(());
         }
         let why =
-            format!("a group's name has {} bytes, expected 1 to {NAME_BYTES_MAX}", name.len());
+            format!("a group's name has {} bytes, expected at most {NAME_BYTES_MAX}", name.len());
         Err(Error::InvalidName(why))
     }
 
@@ -253,6 +254,41 @@ impl Groups {
         self.db.transact(reset).await
     }
 
+    /// Stores offsets from another cluster. Returns `false` instead if a consumer has joined the
+    /// group here or committed for it, since its offsets could then go back.
+    pub(crate) async fn import(&self, name: &str, offsets: &Offsets) -> Result<bool> {
+        let import = |txn: Transaction| async move {
+            let group = txn.get(&GROUPS, group_key(name)?).await?.map(Group::decode).transpose()?;
+            if group.is_some_and(|group| group.owner.is_some() || !group.kind.is_empty()) {
+                return Ok(false);
+            }
+            Groups::commit_in(&txn, name, offsets).await.map(|()| true)
+        };
+        self.db.transact(import).await
+    }
+
+    /// The settings that a group was given. They outlast the group, as in Kafka.
+    pub async fn settings(&self, name: &str) -> Result<BTreeMap<String, String>> {
+        decode_settings(self.db.get(&GROUPS, settings_key(name)?).await?.map(|row| row.value))
+    }
+
+    /// Sets some of a group's settings, or with `None` removes them.
+    pub async fn configure(&self, name: &str, changes: &[(String, Option<String>)]) -> Result<()> {
+        let configure = |txn: Transaction| async move {
+            let key = settings_key(name)?;
+            let mut all = decode_settings(txn.get(&GROUPS, &key).await?)?;
+            for (key, value) in changes {
+                all.remove(key);
+                all.extend(value.clone().map(|value| (key.clone(), value)));
+            }
+            let texts = all.iter().flat_map(|(key, value)| [key, value]);
+            let row = encode_row(|row| texts.for_each(|text| row.blob(text.as_bytes())));
+            txn.write(&GROUPS, key, if all.is_empty() { Write::Delete } else { Write::set(row) });
+            Ok(())
+        };
+        self.db.transact(configure).await
+    }
+
     /// Deletes a group that has no members, with its offsets. With a `version`, only if its row
     /// still has that.
     pub async fn delete(&self, name: &str, version: Option<Version>) -> Result<()> {
@@ -329,6 +365,21 @@ async fn unused(txn: &Transaction, name: &str) -> Result<Option<Group>> {
         Some(group) if group.members > 0 => Err(Error::GroupInUse(name.into())),
         group => Ok(group),
     }
+}
+
+fn decode_settings(row: Option<Bytes>) -> Result<BTreeMap<String, String>> {
+    let Some(row) = row else { return Ok(BTreeMap::new()) };
+    decode_row("a group's settings", row, |row| {
+        let mut all = BTreeMap::new();
+        while row.left() > 0 {
+            all.insert(text(row)?, text(row)?);
+        }
+        Ok(all)
+    })
+}
+
+fn settings_key(name: &str) -> Result<String> {
+    Group::check_name(name).map(|()| format!("settings/{name}"))
 }
 
 fn group_key(name: &str) -> Result<String> {

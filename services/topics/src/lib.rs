@@ -9,6 +9,7 @@
 //! | `config` | a topic's configuration |
 //! | [`records`] | records, batches and their compression |
 //! | `partition` | producing to a partition and reading it |
+//! | `sequences` | producers that outlive the deletion of their topic |
 //! | `groups` | consumer groups and their offsets |
 //! | [`held`] | delayed messages and half messages |
 //! | [`queue`] | consuming single messages: invisibility, retries and dead letters |
@@ -39,6 +40,7 @@ pub mod queue;
 mod quota;
 pub mod records;
 mod restore;
+mod sequences;
 #[cfg(test)]
 mod tests;
 mod timestamps;
@@ -46,7 +48,9 @@ mod topics;
 mod validation;
 
 pub use catalog::{Catalog, Topic};
-pub use config::{CONFIG_KEYS, Config, ConfigKey, ConfigKind, REPLICAS, TopicType};
+pub use config::{
+    CONFIG_KEYS, Config, ConfigKey, ConfigKind, IMPORT_ENDED, IMPORT_SOURCE, REPLICAS, TopicType,
+};
 pub use error::{Error, Result};
 pub use groups::{Group, Groups, Offset, Offsets, Owner};
 pub use partition::{Fetched, Partition};

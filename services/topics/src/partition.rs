@@ -2,7 +2,7 @@
 
 use crate::quota::{self, Stored};
 use crate::records::{Batch, BatchError, Compression, DECOMPRESSED_BYTES_MAX, Record};
-use crate::{Error, Result, Topic, Topics, timestamps, validation};
+use crate::{Error, Result, Topic, Topics, sequences, timestamps, validation};
 use handle::db::log::{
     self, Aborted, Appended, Bounds, Content, Log, LogError, LogId, Read, Rejection,
 };
@@ -76,7 +76,9 @@ impl Partition {
     /// Appends a record whatever the quota says, because the cluster would lose it otherwise.
     pub(crate) async fn produce_beyond_quota(&self, record: Record) -> Result<Appended> {
         let batch = Batch::encode(&[record], Compression::None);
-        self.admit(&batch).await?;
+        // The record may come from a topic that takes any timestamp.
+        let topic = Arc::new(Topic { limits_ahead: false, ..Topic::clone(&self.topic) });
+        Partition { topic, ..self.clone() }.admit(&batch).await?;
         self.append_checked(batch, None).await
     }
 
@@ -96,12 +98,19 @@ impl Partition {
             sequence: producer.sequence as u32,
             transaction,
         });
-        let append = &log::Append {
+        let append = log::Append {
             body: batch.bytes().clone(),
             count: batch.record_count(),
             time: Some(batch.max_timestamp_ms()),
             producer,
         };
+        match producer.filter(|by| self.topic.is_recreated && by.transaction.is_none()) {
+            Some(by) => Box::pin(sequences::append(&self.topics, self, by, append)).await,
+            None => self.send(&append).await,
+        }
+    }
+
+    pub(crate) async fn send(&self, append: &log::Append) -> Result<Appended> {
         self.ask(|| self.log.append(append.clone())).await
     }
 
@@ -166,7 +175,7 @@ impl Partition {
     pub async fn delete_before(&self, offset: u64) -> Result<Bounds> {
         // The cached configuration may be from before the policy was changed.
         let topic = self.topics.catalog().get(&self.topic.name).await?;
-        if !topic.config.deletes() {
+        if topic.config.is_compacted() && !topic.config.deletes() {
             return Err(Error::OnlyCompacted(topic.name.clone()));
         }
         self.ask(|| self.log.delete_before(offset)).await
@@ -205,6 +214,9 @@ impl Partition {
 
     /// Does all that must precede the acknowledgement of a batch. Returns its largest timestamp.
     pub(crate) async fn admit(&self, batch: &Batch) -> Result<i64> {
+        if self.topic.config.is_being_imported() {
+            return Err(Error::BeingImported(self.topic.name.clone()));
+        }
         let now_ms = self.topics.now_ms().await? as i64;
         let latest_ms = self.check(batch, now_ms)?;
         validation::check(&self.topics.0.decoder, &self.topic, batch).await?;
@@ -227,7 +239,7 @@ impl Partition {
             return invalid("its producer has a negative epoch or sequence number");
         }
         let (needs_key, mut latest_ms) = (self.topic.config.is_compacted(), i64::MIN);
-        let allowed = timestamps::Allowed::new(&self.topic.config, now_ms);
+        let allowed = timestamps::Allowed::new(&self.topic, now_ms);
         for (offset, record) in (0..).zip(batch.records(0)?) {
             let record = record?;
             if record.offset != offset {

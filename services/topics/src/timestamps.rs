@@ -23,9 +23,13 @@ const AHEAD_MS_DEFAULT: i64 = 3_600_000;
 pub struct Allowed(RangeInclusive<i64>);
 
 impl Allowed {
-    pub fn new(config: &Config, now_ms: i64) -> Allowed {
-        let limit = |key| limit(config, key).filter(|_| !config.uses_append_time());
-        let earliest_ms = limit(BEFORE).map_or(i64::MIN, |ms| now_ms.saturating_sub(ms));
+    pub fn new(topic: &Topic, now_ms: i64) -> Allowed {
+        let limit = |key| {
+            topic.setting(key).parse::<i64>().ok().filter(|_| !topic.config.uses_append_time())
+        };
+        let earliest_ms = limit(BEFORE)
+            .filter(|ms| *ms < i64::MAX)
+            .map_or(i64::MIN, |ms| now_ms.saturating_sub(ms));
         Allowed(earliest_ms..=limit(AFTER).map_or(i64::MAX, |ms| now_ms.saturating_add(ms)))
     }
 
@@ -66,6 +70,16 @@ pub async fn retain(topics: &Topics, topic: &Topic, timestamp_ms: i64, now_ms: i
         catalog.update(&topic.name, &extend).await?;
     }
     Ok(())
+}
+
+/// The value of a topic's limit on timestamps that is not set, unless it has none.
+pub fn default_limit<'a>(topic: &'a Topic, key: &str) -> Option<&'a str> {
+    let difference = topic.config.explicit(DIFFERENCE);
+    match key {
+        BEFORE => difference,
+        AFTER => difference.or(topic.limits_ahead.then_some("3600000")),
+        _ => None,
+    }
 }
 
 fn limit(config: &Config, key: &str) -> Option<i64> {

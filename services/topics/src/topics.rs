@@ -1,7 +1,9 @@
 //! The entry to the library.
 
+use crate::catalog::CHANGES_NOTICED;
 use crate::queue::Queues;
 use crate::quota::Meters;
+use crate::sequences::Beginnings;
 use crate::{Catalog, Groups, Partition, Result, Topic, TopicType};
 use handle::db::Database;
 use std::sync::Arc;
@@ -17,6 +19,7 @@ pub(crate) struct Shared {
     groups: Groups,
     pub decoder: schemas::Decoder,
     pub meters: Meters,
+    pub beginnings: Beginnings,
     /// Held while a partition creates or configures its topic's logs, so that the other partitions
     /// don't all do the same.
     pub provisioning: tokio::sync::Mutex<()>,
@@ -27,8 +30,16 @@ impl Topics {
     pub fn new(db: &Database) -> Topics {
         let (catalog, groups) = (Catalog::new(db.clone()), Groups::new(db.clone()));
         let decoder = schemas::Decoder::new(db.clone());
-        let (meters, provisioning) = Default::default();
-        Topics(Arc::new(Shared { db: db.clone(), catalog, groups, decoder, meters, provisioning }))
+        let (meters, beginnings, provisioning) = Default::default();
+        Topics(Arc::new(Shared {
+            db: db.clone(),
+            catalog,
+            groups,
+            decoder,
+            meters,
+            beginnings,
+            provisioning,
+        }))
     }
 
     /// The database.
@@ -46,14 +57,17 @@ impl Topics {
         &self.0.groups
     }
 
-    /// Changes a topic's configuration, or adds partitions. `change` may run several times.
+    /// Changes a topic's configuration, or adds partitions, and returns when the change holds on
+    /// all nodes. `change` may run several times.
     pub async fn update(
         &self,
         name: &str,
         change: &(dyn Fn(&mut Topic) -> Result<()> + Sync),
     ) -> Result<Arc<Topic>> {
         self.check_update(name, change).await?;
-        self.0.catalog.update(name, change).await
+        let topic = self.0.catalog.update(name, change).await?;
+        self.0.db.sleep(CHANGES_NOTICED).await;
+        Ok(topic)
     }
 
     /// Checks that a topic could be changed so.
@@ -65,6 +79,7 @@ impl Topics {
         let before = self.0.catalog.get(name).await?;
         let mut after = Topic::clone(&before);
         change(&mut after)?;
+        after.config.check(&before.config)?;
         if after.partitions > before.partitions && after.config.topic_type() == TopicType::Fifo {
             Queues::new(self).check_drained(&before).await?;
         }

@@ -127,6 +127,7 @@ impl Users for TestUsers {
         Box::pin(ready(Ok(Verifiers {
             salt: SALT,
             passwords,
+            credentials: Vec::new(),
             open,
             incomplete: false,
             incarnation,

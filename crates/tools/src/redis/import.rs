@@ -15,7 +15,7 @@ use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-/// Copy a running Redis or Valkey, or its RDB or append-only files, into the cluster
+/// Copy a running Redis or Valkey or its files, a MySQL, or a Kafka into the cluster
 ///
 /// Copies all databases, or the one that the URL names, with expiry times and functions. Users and
 /// cached scripts are not copied. Of a Redis Cluster, all primaries are copied. A key of a type that
@@ -30,6 +30,10 @@ use std::time::Duration;
 /// code is then 1. The same command resumes an import that was interrupted. With --follow the
 /// cluster becomes a replica, and Ctrl-C compares the tables. --source-ca-file then names a file on
 /// the cluster's nodes, and turns TLS on.
+///
+/// With kafka://[user:password@]host:port, or kafkas://… for TLS, it copies topics with their
+/// settings, every committed record at its offset, and the groups' offsets. Run it again to resume.
+/// With --follow it says when clients can switch; press Ctrl-C then.
 #[derive(Debug, clap::Args)]
 pub struct Import {
     /// redis://[user:password@]host[:port][/database], rediss://… for TLS, a file, the directory
@@ -42,11 +46,11 @@ pub struct Import {
     /// Import even if the cluster has keys, and overwrite those with the same name
     #[arg(long)]
     pub merge: bool,
-    /// For rediss://: the certificate authority of the Redis [default: --ca-file if the cluster is
+    /// For TLS: the certificate authority of the source [default: --ca-file if the cluster is
     /// reached without TLS, or the system's authorities]
     #[arg(long, value_name = "FILE")]
     pub source_ca_file: Option<PathBuf>,
-    /// For rediss://: a client certificate for the Redis; its key lies beside it as *.key
+    /// For TLS: a client certificate for the source; its key lies beside it as *.key
     #[arg(long, value_name = "FILE")]
     pub source_certificate: Option<PathBuf>,
     /// For mysql://: copy only this database, or this table as DATABASE.TABLE; may be repeated
@@ -58,9 +62,33 @@ pub struct Import {
     /// For mysql://: only report what would be left out, stop the replica or prevent a way back
     #[arg(long)]
     pub check: bool,
+    /// For kafka://: copy only the topics whose whole name matches this regular expression
+    #[arg(long, value_name = "REGEX")]
+    pub topics: Option<String>,
+    /// For kafka://: also copy this schema registry with its ids, such as http://user:password@host:8081
+    #[arg(long, value_name = "URL")]
+    pub source_registry: Option<String>,
+    /// For kafka://: the SASL mechanism with which the URL's user logs in [default: SCRAM-SHA-512]
+    #[arg(long, value_name = "NAME", value_parser = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])]
+    pub source_mechanism: Option<String>,
     /// How the cluster is reached.
     #[command(flatten)]
     pub connect: Connect,
+}
+
+impl Import {
+    /// The authorities that vouch for the source.
+    pub fn source_authorities(&self, cluster: &Options) -> Option<PathBuf> {
+        let uses_tls = cluster.endpoints.iter().any(|endpoint| endpoint.starts_with("rediss://"));
+        let ca_file = self.source_ca_file.clone();
+        let ca_file = ca_file.or_else(|| cluster.ca_file.clone().filter(|_| !uses_tls));
+        ca_file.or_else(|| openssl_probe::probe().cert_file)
+    }
+
+    /// The client certificate for the source, and its key.
+    pub fn source_identity(&self) -> Option<(PathBuf, PathBuf)> {
+        self.source_certificate.as_ref().map(|path| (path.clone(), path.with_extension("key")))
+    }
 }
 
 /// What all parts of an import share.
@@ -125,15 +153,10 @@ pub fn run(args: &Import) -> Done {
 }
 
 fn source(args: &Import, cluster: &Options) -> Result<Source, Failed> {
-    let address = Address::parse(&args.from)?;
-    let uses_tls = cluster.endpoints.iter().any(|endpoint| endpoint.starts_with("rediss://"));
-    let ca_file = args.source_ca_file.clone();
-    let ca_file = ca_file.or_else(|| cluster.ca_file.clone().filter(|_| !uses_tls));
-    let with_key = |path: &PathBuf| (path.clone(), path.with_extension("key"));
     Ok(Source {
-        address,
-        ca_file: ca_file.or_else(|| openssl_probe::probe().cert_file),
-        certificate: args.source_certificate.as_ref().map(with_key),
+        address: Address::parse(&args.from)?,
+        ca_file: args.source_authorities(cluster),
+        certificate: args.source_identity(),
     })
 }
 

@@ -6,7 +6,8 @@ use base::Bytes;
 use handle::Later;
 use kit::quota::{Exceeded, Seat};
 use kit::{
-    AccessKey, Caller, Connection, Denied, User, UserChange, UserError, Verifier, Verifiers,
+    AccessKey, Caller, Connection, Denied, SCRAM_ITERATIONS, Scram, ScramChange, User, UserChange,
+    UserError, Verifier, Verifiers,
 };
 use resp_client::{Command, Value};
 use ring::hmac;
@@ -104,6 +105,7 @@ impl Shared {
         Verifiers {
             salt,
             passwords,
+            credentials: seals.iter().filter_map(|it| seal::credential(it)).collect(),
             open,
             incomplete,
             incarnation: user.map_or(0, |user| user.incarnation),
@@ -187,13 +189,18 @@ impl kit::Users for NodeUsers {
             enabled: user.on,
             administrator: user.is_administrator(),
             grants: user.service_patterns().map(text).collect(),
+            has_login: user.open || !user.seals.is_empty(),
+            scram: mechanisms(&user.seals),
+            max_bytes_per_s: user.quota.bytes_per_s,
         };
         users.iter().map(describe).collect()
     }
 
     fn change(&self, by: &Caller, user: &str, change: UserChange) -> Later<Result<(), UserError>> {
         let head = ["ACL", "SETUSER", user].map(|word| Bytes::from(word.to_owned()));
-        let run = self.clone().run(by.clone(), head.into_iter().chain(rules(change)).collect());
+        let known = self.0.accounts.locked().user(user.as_bytes());
+        let rules = rules(change, known.as_ref().map_or(&[], |user| &user.seals));
+        let run = self.clone().run(by.clone(), head.into_iter().chain(rules).collect());
         Box::pin(async move { run.await.map(drop) })
     }
 
@@ -204,7 +211,34 @@ impl kit::Users for NodeUsers {
     }
 }
 
-fn rules(change: UserChange) -> Vec<Bytes> {
+/// The SCRAM mechanisms that these seals serve, each with its iteration count.
+fn mechanisms(seals: &[Bytes]) -> Vec<(Scram, u32)> {
+    let has_password = seals.iter().any(|it| seal::verifier(it).is_some());
+    let describe = |scram: Scram| {
+        let own = seals.iter().filter_map(|it| seal::credential(it)).rfind(|it| it.scram == scram);
+        Some((scram, own.map(|it| it.iterations).or(has_password.then_some(SCRAM_ITERATIONS))?))
+    };
+    [Scram::Sha256, Scram::Sha512].into_iter().filter_map(describe).collect()
+}
+
+/// Passwords serve both mechanisms, so they go with either. Otherwise a password that was replaced
+/// or revoked through Kafka would go on working.
+fn scram_rules(change: ScramChange, seals: &[Bytes]) -> Vec<Bytes> {
+    let (scram, new) = match change {
+        ScramChange::Set(credential) => (credential.scram, Some(seal::of_credential(&credential))),
+        ScramChange::Remove(scram) => (scram, None),
+    };
+    let stays = |seal: &&Bytes| seal::credential(seal).is_some_and(|it| it.scram != scram);
+    let rule = |sign: &[u8], seal: &Bytes| Bytes::from([sign, seal].concat());
+    let kept = Vec::from_iter(seals.iter().filter(stays));
+    // Removing them first fails if this node's view is outdated, so none is brought back.
+    let checks = kept.iter().map(|seal| rule(b"!", seal));
+    let added = kept.iter().copied().chain(&new).map(|seal| rule(b"#", seal));
+    checks.chain(["resetpass".into()]).chain(added).collect()
+}
+
+/// The rules that make a change, for a user who has these seals.
+fn rules(change: UserChange, seals: &[Bytes]) -> Vec<Bytes> {
     let mut rules: Vec<Bytes> = Vec::new();
     rules.extend(change.enabled.map(|on| if on { "on".into() } else { "off".into() }));
     match change.password {
@@ -212,6 +246,7 @@ fn rules(change: UserChange) -> Vec<Bytes> {
         Some(password) => rules.extend(["resetpass".into(), [b">", &password[..]].concat().into()]),
         None => {}
     }
+    rules.extend(change.scram.into_iter().flat_map(|change| scram_rules(change, seals)));
     let words: &[&'static str] = match change.administrator {
         Some(true) => &["allcommands", "allkeys", "allbuckets"],
         Some(false) => &["nocommands", "resetkeys"],
@@ -219,6 +254,7 @@ fn rules(change: UserChange) -> Vec<Bytes> {
     };
     rules.extend(words.iter().map(|word| Bytes::from(*word)));
     rules.extend(change.max_connections.map(|most| Bytes::from(format!("maxconnections:{most}"))));
+    rules.extend(change.max_bytes_per_s.map(|most| Bytes::from(format!("maxbytes:{most}"))));
     rules.extend(change.revoke.iter().map(|pattern| Bytes::from(format!("%S!{pattern}"))));
     rules.extend(change.grant.iter().map(|pattern| Bytes::from(format!("%S~{pattern}"))));
     rules

@@ -6,9 +6,12 @@
 //!
 //! What is hashed is the password's SHA-256 in hexadecimal, since that is all that Redis' `#hash` tells of
 //! one. The verifiers for SCRAM and MySQL need the password itself, so such a seal has none.
+//!
+//! A SCRAM credential that Kafka's admin clients set takes the place of the verifiers. The password is
+//! unknown then, so the hash before it is random.
 
 use base::{Bytes, base64};
-use kit::Verifier;
+use kit::{ScramCredential, Verifier};
 use ring::{digest, pbkdf2, rand};
 use state::users::split_verifiers;
 use std::num::NonZeroU32;
@@ -40,8 +43,25 @@ fn seal(digest: &[u8]) -> Bytes {
     format!("pbkdf2:{ROUNDS}:{}:{}", base64::encode(&salt), base64::encode(&hash)).into()
 }
 
+/// The seal of a SCRAM credential.
+pub fn of_credential(credential: &ScramCredential) -> Bytes {
+    let (salt, hash) = (base64::encode(&random::<16>()), base64::encode(&random::<32>()));
+    format!("pbkdf2:{ROUNDS}:{salt}:{hash}:{}", credential.encode()).into()
+}
+
+/// The SCRAM credential, if the seal is one.
+pub fn credential(seal: &[u8]) -> Option<ScramCredential> {
+    ScramCredential::decode(str::from_utf8(split_verifiers(seal).1).ok()?)
+}
+
+/// The seal that this password has.
+pub fn prove(seals: &[Bytes], password: &[u8]) -> Option<Bytes> {
+    let is_its_own = |seal: &&Bytes| credential(seal).is_some_and(|it| it.is_of(password));
+    find(seals, &digest(password)).or_else(|| seals.iter().find(is_its_own).cloned())
+}
+
 /// The seal that this digest has. It takes a hash's time even if there is none.
-pub fn find(seals: &[Bytes], digest: &[u8]) -> Option<Bytes> {
+fn find(seals: &[Bytes], digest: &[u8]) -> Option<Bytes> {
     if seals.is_empty() {
         pbkdf2::derive(ALGORITHM, ROUNDS, &[0; 16], digest, &mut [0; 32]);
     }

@@ -130,7 +130,7 @@ fn hash(book: &Book) {
     while let Some((conn, task)) = book.next_task() {
         match task {
             Task::Prove { password, seals } => {
-                let found = seal::find(&seals, &seal::digest(&password));
+                let found = seal::prove(&seals, &password);
                 book.finish(conn, Done::Proven(found), &password);
             }
             Task::Seal { words, seals } => {

@@ -1,21 +1,35 @@
 //! Creating and deleting topics, and adding partitions.
 
 use super::configs::{config_of, source_of};
-use super::{Call, all};
+use super::{Call, all, repeated};
 use crate::errors::Refusal;
+use crate::permissions::{ALTER, CLUSTER, CREATE, CREATE_ANY, DELETE, Permission};
 use crate::wire::*;
 use futures_util::FutureExt;
-use topics::permissions::{self, MANAGE};
+use std::collections::BTreeMap;
+use topics::permissions;
 use topics::{CONFIG_KEYS, ConfigKey, Error, REPLICAS, Topic};
 
 /// The most topics that one request creates. Each is answered with its whole configuration.
 const TOPICS_MAX: usize = 1_000;
 
 pub async fn create_topics(call: &Call, request: CreateTopicsRequest) -> CreateTopicsResponse {
+    let names = || request.topics.iter().map(|new| &new.name);
+    let (twice, existing) =
+        (&repeated(names()), call.broker.topics.catalog().list_cached().await.unwrap_or_default());
+    let mut spellings = BTreeMap::new();
+    for name in existing.iter().map(|topic| &topic.name).chain(names()) {
+        spellings.entry(name.replace('.', "_")).or_insert(name.clone());
+    }
+    let spellings = &spellings;
     let work = request.topics.iter().enumerate().map(|(position, new)| {
         let create = async move {
             let result = match position {
-                ..TOPICS_MAX => create(call, new, request.validate_only).await,
+                _ if twice.contains(&new.name) => Err(named_twice()),
+                ..TOPICS_MAX => {
+                    let namesake = &spellings[&new.name.replace('.', "_")];
+                    create(call, new, namesake, request.validate_only).await
+                }
                 _ => Err(Refusal::new(
                     Code::INVALID_REQUEST,
                     format!("a request creates at most {TOPICS_MAX} topics"),
@@ -35,10 +49,32 @@ pub async fn create_topics(call: &Call, request: CreateTopicsRequest) -> CreateT
 }
 
 /// The cluster places and counts replicas itself, so the replication factor is only checked, and of
-/// an assignment only the lengths count.
-async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<CreatedTopic, Refusal> {
-    call.authorize(&MANAGE, &new.name)?;
+/// an assignment only the lengths count. The `namesake` is the first topic whose name differs at most in
+/// dots and underscores.
+async fn create(
+    call: &Call,
+    new: &NewTopic,
+    namesake: &str,
+    validate_only: bool,
+) -> Result<CreatedTopic, Refusal> {
+    match !call.may(&CREATE, &new.name) && call.may(&CREATE_ANY, CLUSTER) {
+        true => call.broker.context.audit(kit::AuditEntry::of(
+            &call.caller,
+            permissions::MANAGE.name,
+            &[&new.name],
+        )),
+        false => call.authorize(&CREATE, &new.name)?,
+    }
     Topic::check_name(&new.name)?;
+    let catalog = call.broker.topics.catalog();
+    if namesake != new.name && catalog.get(&new.name).await.is_err() {
+        let why = "another topic's name differs only in dots and underscores; choose another name";
+        return Err(Refusal::new(Code::INVALID_TOPIC, why));
+    } else if !new.assignments.is_empty() && (new.partitions, new.replication_factor) != (-1, -1) {
+        return Err(Refusal::invalid(
+            "with an assignment, the partitions and the replication factor must be -1",
+        ));
+    }
     let partitions = Topic::check_partitions(match (new.partitions, new.assignments.len()) {
         (-1, 0) => call.broker.options.partitions.into(),
         (-1, assigned) => assigned as i64,
@@ -46,11 +82,13 @@ async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<Crea
     })?;
     let assigned = new.assignments.iter().map(|one| one.brokers.len() as i64).max();
     let factor = assigned.unwrap_or(new.replication_factor.into());
-    if factor != -1 && !(1..=REPLICAS as i64).contains(&factor) {
-        let why = format!("got the replication factor {factor}, expected -1 or 1 to {REPLICAS}");
+    let replicas = replicas(call).await;
+    if factor != -1 && !(1..=i64::from(replicas)).contains(&factor) {
+        let why = format!("got the replication factor {factor}, expected -1 or 1 to {replicas}");
         return Err(Refusal::new(Code::INVALID_REPLICATION_FACTOR, why));
     }
-    let (config, catalog) = (config_of(&new.configs)?, call.broker.topics.catalog());
+    let config = config_of(&new.configs)?;
+    config.check(&default())?;
     permissions::check_new_quota(&call.broker.context, &call.caller, &config)?;
     let describe = |key: &ConfigKey| CreatedConfig {
         name: key.name.into(),
@@ -61,16 +99,33 @@ async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<Crea
     let configs = Some(CONFIG_KEYS.iter().map(describe).collect());
     let mut created = CreatedTopic { partitions: partitions as i32, configs, ..default() };
     if validate_only {
+        created.replication_factor = replicas;
         return match catalog.get(&new.name).await {
             Ok(_) => Err(Error::TopicExists(new.name.clone()).into()),
             Err(Error::NoSuchTopic(_)) => Ok(created),
             Err(error) => Err(error.into()),
         };
     }
-    created.id = catalog.create(&new.name, partitions, config).await?.id;
+    let topic = catalog.create(&new.name, partitions, config).await?;
+    created.id = topic.id;
+    created
+        .configs
+        .iter_mut()
+        .flatten()
+        .for_each(|one| one.value = topic.setting(&one.name).into());
     let placements = call.broker.db.list_logs(Some(created.id)).await.unwrap_or_default();
-    created.replication_factor = placements.first().map_or(-1, |first| first.nodes.len() as i16);
+    created.replication_factor =
+        placements.first().map_or(replicas, |first| first.nodes.len() as i16);
     Ok(created)
+}
+
+/// How many replicas each partition has.
+pub(super) async fn replicas(call: &Call) -> i16 {
+    call.broker.context.nodes().await.len().min(REPLICAS as usize) as i16
+}
+
+pub(super) fn named_twice() -> Refusal {
+    Refusal::invalid("the request names this twice")
 }
 
 pub async fn delete_topics(call: &Call, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
@@ -86,7 +141,7 @@ pub async fn delete_topics(call: &Call, request: DeleteTopicsRequest) -> DeleteT
 }
 
 async fn delete(call: &Call, name: &str, id: u128) -> Result<Topic, Refusal> {
-    let topic = call.topic(name, id, Some(&MANAGE)).await?;
+    let topic = call.topic(name, id, Some(&DELETE)).await?;
     Ok(call.broker.topics.catalog().delete(&topic.name, Some(id).filter(|id| *id != 0)).await?)
 }
 
@@ -94,34 +149,42 @@ pub async fn create_partitions(
     call: &Call,
     request: CreatePartitionsRequest,
 ) -> CreatePartitionsResponse {
-    let mut topics = Vec::new();
-    for NewPartitions { name, count, .. } in request.topics {
-        let grow = |topic: &mut Topic| {
-            if i64::from(count) <= i64::from(topic.partitions) {
-                let why = format!(
-                    "the topic has {} partitions; ask for more than that",
-                    topic.partitions
-                );
-                return Err(Error::InvalidPartitions(why));
-            }
-            topic.partitions = Topic::check_partitions(count.into())?;
-            Ok(())
+    let twice = &repeated(request.topics.iter().map(|new| &new.name));
+    let work = request.topics.iter().map(|new| {
+        let grow = async move {
+            let Refusal { error, message } = match twice.contains(&new.name) {
+                true => named_twice(),
+                false => Refusal::of(grow(call, new, request.validate_only).await),
+            };
+            GrownTopic { name: new.name.clone(), error, message }
         };
-        let Refusal { error, message } =
-            Refusal::of(update(call, &name, request.validate_only, &grow).await);
-        topics.push(GrownTopic { name, error, message });
-    }
-    CreatePartitionsResponse { topics, throttle_ms: 0 }
+        grow.boxed()
+    });
+    CreatePartitionsResponse { topics: all(work).await, throttle_ms: 0 }
+}
+
+async fn grow(call: &Call, new: &NewPartitions, validate_only: bool) -> Result<(), Refusal> {
+    let grow = |topic: &mut Topic| {
+        if i64::from(new.count) <= i64::from(topic.partitions) {
+            let why =
+                format!("the topic has {} partitions; ask for more than that", topic.partitions);
+            return Err(Error::InvalidPartitions(why));
+        }
+        topic.partitions = Topic::check_partitions(new.count.into())?;
+        Ok(())
+    };
+    update(call, &ALTER, &new.name, validate_only, &grow).await
 }
 
 /// Changes a topic, or only checks that it could be changed.
 pub(super) async fn update(
     call: &Call,
+    permission: &Permission,
     name: &str,
     validate_only: bool,
     change: &(dyn Fn(&mut Topic) -> topics::Result<()> + Sync),
 ) -> Result<(), Refusal> {
-    call.authorize(&MANAGE, name)?;
+    call.authorize(permission, name)?;
     let change = &permissions::guard_quota(&call.broker.context, &call.caller, change);
     match validate_only {
         true => call.broker.topics.check_update(name, change).await?,

@@ -7,13 +7,16 @@ use super::{Call, all};
 use crate::brokers;
 use crate::connection::Close;
 use crate::errors::Refusal;
+use crate::permissions::{
+    CLUSTER, CREATE, CREATE_ANY, Resource, SEE, SEE_GROUP, SEE_TRANSACTION, WRITE,
+};
 use crate::wire::*;
 use futures_util::FutureExt;
 use handle::db::log::{LogId, Placement};
 use kit::Node;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use topics::permissions::{self, GROUP, MANAGE, TRANSACT, WRITE};
+use topics::permissions::MANAGE;
 use topics::{Config, Topic};
 
 /// With more topics than this, one list of all logs is cheaper than a list for each topic.
@@ -39,9 +42,7 @@ pub async fn metadata(call: &Call, request: MetadataRequest) -> Result<MetadataR
     match request.topics.filter(|topics| call.version() > 0 || !topics.is_empty()) {
         None => {
             let listed = broker.topics.catalog().list().await.map_err(|_| Close::Quietly)?;
-            let is_visible = |topic: &&Arc<Topic>| {
-                permissions::may_see(&broker.context, &call.caller, &topic.name)
-            };
+            let is_visible = |topic: &&Arc<Topic>| call.may(&SEE, &topic.name);
             found.extend(listed.iter().filter(is_visible).cloned());
         }
         Some(asked) => {
@@ -73,13 +74,17 @@ pub async fn metadata(call: &Call, request: MetadataRequest) -> Result<MetadataR
     let nodes = broker.context.nodes().await;
     let brokers = brokers::reachable(&nodes, call.tls);
     let placements = placements(call, &found).await;
-    topics.extend(found.iter().map(|topic| describe_topic(topic, &placements, &nodes, &brokers)));
+    topics.extend(found.iter().map(|topic| TopicMetadata {
+        operations: call.operations(request.with_topic_operations, Resource::Topic, &topic.name),
+        ..describe_topic(topic, &placements, &nodes, &brokers)
+    }));
     let down = broker.outages.recent(&nodes, broker.db.now(), call.tls);
     Ok(MetadataResponse {
         controller: controller(call, &brokers),
         brokers: [brokers, down].concat(),
         cluster_id,
         topics,
+        operations: call.operations(request.with_cluster_operations, Resource::Cluster, CLUSTER),
         ..default()
     })
 }
@@ -103,6 +108,7 @@ pub async fn describe(
         cluster_id: call.broker.cluster_id().await.map_err(|_| Close::Quietly)?,
         controller: controller(call, &brokers),
         brokers: brokers.into_iter().map(describe).collect(),
+        operations: call.operations(request.with_operations, Resource::Cluster, CLUSTER),
         ..default()
     })
 }
@@ -114,7 +120,8 @@ pub async fn find_coordinator(
     let nodes = call.broker.context.nodes().await;
     let brokers = brokers::reachable(&nodes, call.tls);
     let locate = |key: &str| {
-        let action = [GROUP, TRANSACT].get(request.kind as usize).ok_or(Code::INVALID_REQUEST)?;
+        let action =
+            [SEE_GROUP, SEE_TRANSACTION].get(request.kind as usize).ok_or(Code::INVALID_REQUEST)?;
         call.authorize(action, key)?;
         let node = brokers::coordinator(&nodes, key).map(|node| node as i32);
         let broker = brokers.iter().find(|broker| Some(broker.id) == node);
@@ -152,7 +159,7 @@ async fn find(
     Topic::check_name(name)?;
     let may_create = may_create
         && options.auto_create_topics
-        && (call.may(&WRITE, name) || call.may(&MANAGE, name));
+        && (call.may(&WRITE, name) || call.may(&CREATE, name) || call.may(&CREATE_ANY, CLUSTER));
     match catalog.get(name).await {
         Err(topics::Error::NoSuchTopic(_)) if may_create => {
             call.broker.context.audit(kit::AuditEntry::of(&call.caller, MANAGE.name, &[name]));
@@ -195,6 +202,8 @@ fn describe_topic(
         if replicas.is_empty() {
             replicas.extend(leader);
         }
+        // Tools take the first replica for the preferred leader.
+        replicas.sort_by_key(|node| Some(*node) != leader);
         let (in_sync, offline) = replicas.iter().partition(|node| is_alive(node));
         PartitionMetadata {
             error: Code::of(leader.ok_or(Code::LEADER_NOT_AVAILABLE)),

@@ -5,13 +5,13 @@ use super::{Call, flat, nest};
 use crate::connection::Close;
 use crate::errors::Refusal;
 use crate::groups::{Claim, Committer, Group};
+use crate::permissions::{DELETE_GROUP, GROUP, READ, SEE, SEE_GROUP};
 use crate::transactions::{Failure, channel, staged};
 use crate::wire::*;
 use handle::db::log::LogId;
 use handle::db::{self, Version};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
-use topics::permissions::{GROUP, READ};
 use topics::{Groups, Offset, Offsets, Partition};
 
 /// The longest text that is stored with an offset, as in Kafka.
@@ -27,7 +27,11 @@ pub async fn commit(call: &Call, request: OffsetCommitRequest) -> OffsetCommitRe
         let (group, offsets) = (&group, &offsets?);
         if offsets.is_empty() {
             call.authorize(&GROUP, group)?;
-            return call.broker.groups.step(group, |step| step.group.check_commit(&by)).await;
+            return call
+                .broker
+                .groups
+                .step(group, |step| step.group.check_commit(step.version, &by))
+                .await;
         }
         for _ in 0..TRIES {
             let version = timely(call, check(call, group, &by).await?).await?;
@@ -125,7 +129,7 @@ pub async fn delete(call: &Call, request: OffsetDeleteRequest) -> OffsetDeleteRe
         if version == Version::ABSENT { Err(Code::GROUP_ID_NOT_FOUND) } else { Ok(verdicts) }
     };
     let delete = async {
-        call.authorize(&GROUP, group)?;
+        call.authorize(&DELETE_GROUP, group)?;
         for _ in 0..TRIES {
             let (verdicts, claim) = call.broker.groups.claim(group, judge).await?;
             let version = timely(call, claim).await?;
@@ -190,7 +194,7 @@ fn results(
 /// Checks the committer. That holds for the claim's version of the group's row.
 async fn check(call: &Call, group: &str, by: &Committer) -> Result<Claim, Code> {
     call.authorize(&GROUP, group)?;
-    Ok(call.broker.groups.claim(group, |group, _| group.check_commit(by)).await?.1)
+    Ok(call.broker.groups.claim(group, |group, version| group.check_commit(version, by)).await?.1)
 }
 
 /// The claim's version, unless the request may have waited while another node had the group. A live
@@ -220,7 +224,7 @@ async fn committed(
     asked: Option<&[ByTopic<i32>]>,
     require_stable: bool,
 ) -> Result<Vec<ByTopic<CommittedOffset>>, Code> {
-    call.authorize(&GROUP, group)?;
+    call.authorize(&SEE_GROUP, group)?;
     topics::Group::check_name(group)?;
     // In this order, an offset whose transaction ends meanwhile is seen by one read or the other.
     let pending =
@@ -253,7 +257,7 @@ async fn committed(
             .list()
             .await?
             .iter()
-            .filter(|topic| call.may(&READ, &topic.name))
+            .filter(|topic| call.may(&SEE, &topic.name))
         {
             topics.extend(
                 by_topic

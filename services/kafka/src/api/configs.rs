@@ -1,13 +1,16 @@
-//! Reading and changing configurations. Those of topics and share groups can be changed, and a
-//! broker's only read.
+//! Reading and changing configurations. Those of topics and groups can be changed, and a broker's
+//! only read.
 
-use super::Call;
-use super::admin::update;
-use super::shares::check_group;
+use super::admin::{named_twice, replicas, update};
+use super::membership::SESSION_TIMEOUTS_MS;
+use super::{Call, all, group_settings, repeated};
 use crate::errors::Refusal;
+use crate::permissions::{CONFIGURE, SEE_CONFIGS};
+use crate::transactions::TIMEOUT_MS_MAX;
 use crate::wire::*;
+use futures_util::FutureExt;
 use std::collections::BTreeSet;
-use topics::queue::Queues;
+use std::time::Duration;
 use topics::{CONFIG_KEYS, Config, ConfigKey, ConfigKind, Error, Topic};
 
 // Kinds of resources.
@@ -21,11 +24,10 @@ const SET_FOR_BROKER: i8 = 4;
 const DEFAULT: i8 = 5;
 const SET_FOR_GROUP: i8 = 8;
 
-/// The only key of a group.
-const START: &str = "share.auto.offset.reset";
-
 // Types of values.
+const BOOLEAN: i8 = 1;
 const STRING: i8 = 2;
+const INT: i8 = 3;
 const LONG: i8 = 5;
 const DOUBLE: i8 = 6;
 const LIST: i8 = 7;
@@ -46,7 +48,7 @@ pub async fn describe(call: &Call, request: DescribeConfigsRequest) -> DescribeC
         let mut found = match kind {
             TOPIC => topic_configs(call, &name, request.with_documentation).await,
             GROUP => group_configs(call, &name).await,
-            BROKER if is_own(&name) => Ok(broker_configs(call)),
+            BROKER if is_own(&name) => Ok(broker_configs(call).await),
             _ => Err(Refusal::new(
                 Code::INVALID_REQUEST,
                 "only topics, groups and brokers have configurations",
@@ -56,6 +58,10 @@ pub async fn describe(call: &Call, request: DescribeConfigsRequest) -> DescribeC
         configs.retain(|config| {
             keys.as_ref().is_none_or(|keys| keys.is_empty() || keys.contains(&config.name))
         });
+        for config in configs.iter_mut().filter(|_| request.with_synonyms) {
+            let (name, value) = (config.name.clone(), config.value.clone());
+            config.synonyms = vec![ConfigSynonym { name, value, source: config.source }];
+        }
         let Refusal { error, message } = Refusal::of(found);
         resources.push(DescribedResource { error, message, kind, name, configs });
     }
@@ -64,34 +70,24 @@ pub async fn describe(call: &Call, request: DescribeConfigsRequest) -> DescribeC
 
 /// AlterConfigs, which returns the keys that it does not name to their defaults.
 pub async fn replace(call: &Call, request: AlterConfigsRequest) -> AlterConfigsResponse {
-    let mut resources = Vec::new();
-    for ResourceConfigs { kind, name, configs } in request.resources {
-        let replace = |topic: &mut Topic| config_of(&configs).map(|config| topic.config = config);
-        resources.push(alter(call, kind, name, request.validate_only, &replace).await);
-    }
-    AlterConfigsResponse { resources, throttle_ms: 0 }
+    let set = |ConfigValue { name, value }| ConfigChange { name, operation: SET, value };
+    let resources = request.resources.into_iter().map(|ResourceConfigs { kind, name, configs }| {
+        ResourceChanges { kind, name, changes: configs.into_iter().map(set).collect() }
+    });
+    alter_all(call, &Vec::from_iter(resources), true, request.validate_only).await
 }
 
 /// IncrementalAlterConfigs.
 pub async fn change(call: &Call, request: IncrementalAlterConfigsRequest) -> AlterConfigsResponse {
-    let mut resources = Vec::new();
-    for ResourceChanges { kind, name, changes } in request.resources {
-        if kind == GROUP {
-            let changed = change_group(call, &name, &changes, request.validate_only).await;
-            let Refusal { error, message } = Refusal::of(changed);
-            resources.push(AlteredResource { error, message, kind, name });
-            continue;
-        }
-        let change =
-            |topic: &mut Topic| changes.iter().try_for_each(|one| apply(&mut topic.config, one));
-        resources.push(alter(call, kind, name, request.validate_only, &change).await);
-    }
-    AlterConfigsResponse { resources, throttle_ms: 0 }
+    alter_all(call, &request.resources, false, request.validate_only).await
 }
 
 pub(super) fn config_of(values: &[ConfigValue]) -> topics::Result<Config> {
     let mut config = Config::default();
-    values.iter().try_for_each(|one| config.set(&one.name, one.value.as_deref()))?;
+    for ConfigValue { name, value } in values {
+        let null = || Error::InvalidConfig(format!("{name} is null, expected a value"));
+        config.set(name, Some(value.as_deref().ok_or_else(null)?))?;
+    }
     Ok(config)
 }
 
@@ -99,57 +95,71 @@ pub(super) fn source_of(config: &Config, key: &ConfigKey) -> i8 {
     if config.explicit(key.name).is_some() { SET_FOR_TOPIC } else { DEFAULT }
 }
 
-async fn alter(
+async fn alter_all(
     call: &Call,
-    kind: i8,
-    name: String,
+    resources: &[ResourceChanges],
+    replaces: bool,
     validate_only: bool,
-    change: &(dyn Fn(&mut Topic) -> topics::Result<()> + Sync),
-) -> AlteredResource {
-    let Refusal { error, message } = match kind {
-        TOPIC => Refusal::of(update(call, &name, validate_only, change).await),
-        _ => Refusal::new(
-            Code::INVALID_REQUEST,
-            "only topics can be configured here; use the section [kafka] of the configuration file",
-        ),
-    };
-    AlteredResource { error, message, kind, name }
+) -> AlterConfigsResponse {
+    let twice = &repeated(resources.iter().map(|one| (one.kind, &one.name)));
+    let work = resources.iter().map(|one| {
+        let alter = async move {
+            let Refusal { error, message } = match twice.contains(&(one.kind, &one.name)) {
+                true => named_twice(),
+                false => Refusal::of(alter(call, one, replaces, validate_only).await),
+            };
+            AlteredResource { error, message, kind: one.kind, name: one.name.clone() }
+        };
+        alter.boxed()
+    });
+    AlterConfigsResponse { resources: all(work).await, throttle_ms: 0 }
 }
 
-async fn change_group(
+async fn alter(
     call: &Call,
-    group: &str,
-    changes: &[ConfigChange],
+    ResourceChanges { kind, name, changes }: &ResourceChanges,
+    replaces: bool,
     validate_only: bool,
 ) -> Result<(), Refusal> {
-    check_group(call, group)?;
-    let mut last = None;
-    for ConfigChange { name, operation, value } in changes {
-        last = Some(match (name.as_str(), *operation, value) {
-            (START, SET, Some(value)) => Queues::check_start(value).map(|()| Some(&value[..]))?,
-            (START, DELETE, _) => None,
-            _ => {
-                let why = format!("of a group's configuration, only {START} can be set or deleted");
-                return Err(Refusal::new(Code::INVALID_CONFIG, why));
-            }
-        });
+    if let Some(null) = changes.iter().find(|one| one.operation != DELETE && one.value.is_none()) {
+        return Err(Refusal::invalid(format!("{} is null, expected a value", null.name)));
     }
-    match last.filter(|_| !validate_only) {
-        Some(start) => Ok(call.broker.queues.set_start(group, start).await?),
-        None => Ok(()),
+    match *kind {
+        TOPIC => {
+            let change = |topic: &mut Topic| {
+                if replaces {
+                    topic.config = Config::default();
+                }
+                changes.iter().try_for_each(|one| apply(&mut topic.config, one))
+            };
+            update(call, &CONFIGURE, name, validate_only, &change).await
+        }
+        GROUP => {
+            let plain = |one: &ConfigChange| match one.operation {
+                SET => Ok((one.name.clone(), one.value.clone())),
+                DELETE => Ok((one.name.clone(), None)),
+                _ => Err(Refusal::new(Code::INVALID_CONFIG, "no setting of a group is a list")),
+            };
+            let named = changes.iter().map(plain).collect::<Result<Vec<_>, _>>()?;
+            let others = group_settings::names().filter(|_| replaces).map(|key| (key.into(), None));
+            group_settings::change(call, name, others.chain(named).collect(), validate_only).await
+        }
+        _ => Err(Refusal::invalid(
+            "only topics and groups can be configured here; use the section [kafka] of the \
+             configuration file",
+        )),
     }
 }
 
 async fn group_configs(call: &Call, group: &str) -> Result<Vec<DescribedConfig>, Refusal> {
-    check_group(call, group)?;
-    let start = call.broker.queues.start(group).await?;
-    Ok(vec![DescribedConfig {
-        name: START.into(),
-        source: if start.is_some() { SET_FOR_GROUP } else { DEFAULT },
-        value: start.unwrap_or_else(|| "earliest".into()),
-        kind: STRING,
+    let describe = |(name, value, is_set): (&str, String, bool)| DescribedConfig {
+        name: name.into(),
+        source: if is_set { SET_FOR_GROUP } else { DEFAULT },
+        kind: if value.parse::<u32>().is_ok() { INT } else { STRING },
+        value,
         ..default()
-    }])
+    };
+    Ok(group_settings::describe(call, group).await?.into_iter().map(describe).collect())
 }
 
 fn apply(
@@ -162,7 +172,8 @@ fn apply(
         (DELETE, _) => config.set(name, None),
         (APPEND | SUBTRACT, Some(value)) if is_list => {
             let named = Vec::from_iter(value.split(',').map(str::trim));
-            let others = config.get(name).split(',').filter(|item| !named.contains(item));
+            let others =
+                config.get(name).split(',').filter(|it| !it.is_empty() && !named.contains(it));
             let added = named.iter().copied().filter(|_| *operation == APPEND);
             let list = Vec::from_iter(others.chain(added)).join(",");
             config.set(name, Some(&list))
@@ -178,16 +189,17 @@ async fn topic_configs(
     name: &str,
     with_documentation: bool,
 ) -> Result<Vec<DescribedConfig>, Refusal> {
-    call.see(name)?;
-    let config = &call.broker.topics.catalog().get(name).await?.config;
+    call.authorize(&SEE_CONFIGS, name)?;
+    let topic = call.broker.topics.catalog().get(name).await?;
     let describe = |key: &ConfigKey| DescribedConfig {
         name: key.name.into(),
-        value: config.get(key.name).into(),
-        source: source_of(config, key),
+        value: topic.setting(key.name).into(),
+        source: source_of(&topic.config, key),
         kind: match key.kind {
             ConfigKind::Number(_) => LONG,
             ConfigKind::Ratio => DOUBLE,
-            ConfigKind::Choice(_) => STRING,
+            ConfigKind::Choice(["true", "false"]) => BOOLEAN,
+            ConfigKind::Choice(_) | ConfigKind::Text => STRING,
             ConfigKind::List(_) => LIST,
         },
         documentation: with_documentation.then(|| key.about.into()),
@@ -197,16 +209,35 @@ async fn topic_configs(
 }
 
 /// What tools and stream frameworks ask a broker.
-fn broker_configs(call: &Call) -> Vec<DescribedConfig> {
+async fn broker_configs(call: &Call) -> Vec<DescribedConfig> {
     let (options, defaults) = (&call.broker.options, Config::default());
+    let (of_topics, ms) =
+        (|key| defaults.get(key).to_owned(), |it: Duration| it.as_millis().to_string());
+    let replicas = replicas(call).await.to_string();
     let configs = [
         ("auto.create.topics.enable", options.auto_create_topics.to_string()),
+        ("compression.type", of_topics("compression.type")),
+        ("default.replication.factor", replicas.clone()),
         ("delete.topic.enable", "true".into()),
-        ("log.cleanup.policy", defaults.get("cleanup.policy").into()),
-        ("log.retention.ms", defaults.get("retention.ms").into()),
-        ("message.max.bytes", defaults.get("max.message.bytes").into()),
+        ("group.consumer.heartbeat.interval.ms", ms(options.heartbeat_interval)),
+        ("group.consumer.session.timeout.ms", ms(options.session_timeout)),
+        ("group.initial.rebalance.delay.ms", ms(options.initial_rebalance_delay)),
+        ("group.max.session.timeout.ms", SESSION_TIMEOUTS_MS.end().to_string()),
+        ("group.min.session.timeout.ms", SESSION_TIMEOUTS_MS.start().to_string()),
+        ("log.cleaner.delete.retention.ms", of_topics("delete.retention.ms")),
+        ("log.cleanup.policy", of_topics("cleanup.policy")),
+        ("log.message.timestamp.type", of_topics("message.timestamp.type")),
+        ("log.retention.bytes", of_topics("retention.bytes")),
+        ("log.retention.ms", of_topics("retention.ms")),
+        ("log.segment.bytes", of_topics("segment.bytes")),
+        ("message.max.bytes", of_topics("max.message.bytes")),
+        ("min.insync.replicas", of_topics("min.insync.replicas")),
         ("num.partitions", options.partitions.to_string()),
         ("offsets.retention.minutes", (options.offsets_retention_ms / 60_000).to_string()),
+        ("offsets.topic.replication.factor", replicas.clone()),
+        ("transaction.max.timeout.ms", TIMEOUT_MS_MAX.to_string()),
+        ("transaction.state.log.replication.factor", replicas),
+        ("unclean.leader.election.enable", "false".into()),
     ];
     let describe = |(name, value): (&str, String)| DescribedConfig {
         name: name.into(),

@@ -7,6 +7,7 @@
 
 use super::Call;
 use crate::errors::Refusal;
+use crate::permissions::READ;
 use crate::wire::*;
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -17,7 +18,6 @@ use std::collections::BTreeMap;
 use std::task::Poll::{Pending, Ready};
 use std::time::Duration;
 use topics::Partition;
-use topics::permissions::READ;
 use topics::records::Batch;
 
 /// The most bytes of batches in one answer, unless its first batch is larger.

@@ -1,36 +1,52 @@
 //! Listing, describing and deleting groups.
 
 use super::commits::timely;
-use super::{Call, distinct};
+use super::{Call, distinct, shares};
 use crate::brokers;
 use crate::groups::{Group, Step};
+use crate::permissions::{DELETE_GROUP, Resource, SEE_GROUP};
 use crate::wire::*;
 use handle::db::Version;
-use topics::permissions::GROUP;
 
 /// Clients ask every broker and add the lists up, so each lists the groups that it coordinates.
 pub async fn list(call: &Call, request: ListGroupsRequest) -> ListGroupsResponse {
-    let (context, rows) = (&call.broker.context, call.broker.topics.groups().list().await);
-    let rows = match rows {
-        Ok(rows) => rows,
+    let (context, groups) = (&call.broker.context, everybody(call).await);
+    let mut groups = match groups {
+        Ok(groups) => groups,
         Err(error) => return ListGroupsResponse { error: error.into(), ..default() },
     };
     let nodes = context.nodes().await;
     let passes = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|one| one.eq_ignore_ascii_case(value))
     };
-    let listed = |(group, row): (String, topics::Group)| {
-        let kind = if row.kind.is_empty() { "classic" } else { &row.kind };
-        let is_listed = brokers::coordinator(&nodes, &group) == Some(context.node())
-            && matches!(kind, "classic" | "consumer")
-            && passes(&request.states, row.state())
+    groups.retain(|ListedGroup { group, state, kind, .. }| {
+        brokers::coordinator(&nodes, group) == Some(context.node())
+            && passes(&request.states, state)
             && passes(&request.kinds, kind)
-            && call.may(&GROUP, &group);
-        let (protocol_type, state, kind) =
-            (row.protocol_type.clone(), row.state().into(), kind.into());
-        is_listed.then_some(ListedGroup { group, protocol_type, state, kind })
-    };
-    ListGroupsResponse { groups: rows.into_iter().filter_map(listed).collect(), ..default() }
+            && call.may(&SEE_GROUP, group)
+    });
+    ListGroupsResponse { groups, ..default() }
+}
+
+async fn everybody(call: &Call) -> topics::Result<Vec<ListedGroup>> {
+    let mut groups = Vec::new();
+    for (group, row) in call.broker.topics.groups().list().await? {
+        let kind = if row.kind.is_empty() { "classic" } else { &row.kind };
+        if matches!(kind, "classic" | "consumer") {
+            let (protocol_type, state) = (row.protocol_type.clone(), row.state().into());
+            groups.push(ListedGroup { group, protocol_type, state, kind: kind.into() });
+        }
+    }
+    for group in shares::admin::groups(call).await?.into_keys() {
+        let state = shares::admin::state(call, &group).into();
+        groups.push(ListedGroup {
+            group,
+            protocol_type: "share".into(),
+            state,
+            kind: "share".into(),
+        });
+    }
+    Ok(groups)
 }
 
 pub async fn describe_classic(
@@ -43,7 +59,10 @@ pub async fn describe_classic(
             if let Group::Classic(group) = group { Some(group.describe()) } else { None }
         };
         groups.push(match inspect(call, &group, describe).await {
-            Ok(description) => ClassicDescription { group, ..description },
+            Ok(description) => {
+                let operations = call.operations(request.with_operations, Resource::Group, &group);
+                ClassicDescription { group, operations, ..description }
+            }
             Err(Code::GROUP_ID_NOT_FOUND) if call.version() < 6 => {
                 ClassicDescription { group, state: "Dead".into(), ..default() }
             }
@@ -63,7 +82,10 @@ pub async fn describe_consumer(
             if let Group::Consumer(group) = group { Some(group.describe()) } else { None }
         };
         groups.push(match inspect(call, &group, describe).await {
-            Ok(description) => ConsumerDescription { group, ..description },
+            Ok(description) => {
+                let operations = call.operations(request.with_operations, Resource::Group, &group);
+                ConsumerDescription { group, operations, ..description }
+            }
             Err(error) => ConsumerDescription { group, error, ..default() },
         });
     }
@@ -71,10 +93,10 @@ pub async fn describe_consumer(
 }
 
 pub async fn delete(call: &Call, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
-    let mut groups = Vec::new();
+    let (mut groups, shared) = (Vec::new(), shares::admin::groups(call).await.map_err(Code::from));
     for group in distinct(request.groups) {
         let delete = async {
-            call.authorize(&GROUP, &group)?;
+            call.authorize(&DELETE_GROUP, &group)?;
             call.broker.context.audit(kit::AuditEntry::of(&call.caller, "delete-group", &[&group]));
             // The row does not list members that are still in their first rebalance.
             let check = |group: &Group, version| match group.member_count() {
@@ -82,7 +104,19 @@ pub async fn delete(call: &Call, request: DeleteGroupsRequest) -> DeleteGroupsRe
                 0 => Ok(()),
                 _ => Err(Code::NON_EMPTY_GROUP),
             };
-            let version = timely(call, call.broker.groups.claim(&group, check).await?.1).await?;
+            let claim = match call.broker.groups.claim(&group, check).await {
+                Err(Code::GROUP_ID_NOT_FOUND) => {
+                    let read = shared.as_ref().map_err(|code| *code)?.get(&group);
+                    return shares::admin::delete(
+                        call,
+                        &group,
+                        read.ok_or(Code::GROUP_ID_NOT_FOUND)?,
+                    )
+                    .await;
+                }
+                claimed => claimed?.1,
+            };
+            let version = timely(call, claim).await?;
             Ok(call.broker.topics.groups().delete(&group, Some(version)).await?)
         };
         groups.push(DeletedGroup { error: Code::of(delete.await), group });
@@ -92,7 +126,7 @@ pub async fn delete(call: &Call, request: DeleteGroupsRequest) -> DeleteGroupsRe
 
 /// Looks at a group that exists.
 async fn inspect<T>(call: &Call, name: &str, look: fn(&Group) -> Option<T>) -> Result<T, Code> {
-    call.authorize(&GROUP, name)?;
+    call.authorize(&SEE_GROUP, name)?;
     let look = |Step { group, version, .. }: Step| {
         let exists = version != Version::ABSENT || group.member_count() > 0;
         look(group).filter(|_| exists).ok_or(Code::GROUP_ID_NOT_FOUND)

@@ -1,28 +1,35 @@
 //! What each request means. A handler checks permissions, acts, and builds the response.
 
+mod acls;
 mod admin;
 pub mod cluster;
 mod commits;
 mod configs;
+mod credentials;
 mod fetch;
 mod group_admin;
+mod group_settings;
 mod membership;
 mod positions;
 pub mod produce;
+mod producers;
+mod quotas;
+mod replicas;
 mod shares;
 mod transactions;
 
 use crate::broker::Broker;
 use crate::connection::{Answer, Close};
 use crate::errors::Refusal;
+use crate::permissions::{self, Permission, Resource, SEE};
 use crate::transactions::channel::Origin;
-use crate::wire::{Api, ByTopic, Code, Header, Request};
+use crate::wire::{self, Api, ByTopic, Code, Header, Request};
 use futures_util::future::{BoxFuture, FutureExt};
 use futures_util::{StreamExt, stream};
-use kit::{Action, Caller};
+use kit::Caller;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use topics::permissions::{self, GROUP};
 use topics::{Partition, Topic};
 
 /// How many parts of one request are worked on at once.
@@ -45,6 +52,7 @@ pub struct Call {
 pub struct Reading {
     polls: fetch::Polls,
     shares: shares::Shares,
+    settings: group_settings::Cache,
 }
 
 /// Answers any request of a client that has logged in, except Produce.
@@ -65,8 +73,8 @@ pub async fn answer(call: &Call, mut request: Request, reading: &mut Reading) ->
         Api::DescribeCluster => run!(or close: cluster::describe),
         Api::FindCoordinator => run!(cluster::find_coordinator),
         Api::Fetch => run!(fetch::fetch, &mut reading.polls),
-        Api::ShareGroupHeartbeat => run!(shares::heartbeat, &mut reading.shares),
-        Api::ShareFetch => run!(shares::fetch, &mut reading.shares),
+        Api::ShareGroupHeartbeat => run!(shares::heartbeat, reading),
+        Api::ShareFetch => run!(shares::fetch, reading),
         Api::ShareAcknowledge => run!(shares::acknowledge, &mut reading.shares),
         Api::ListOffsets => run!(positions::list_offsets),
         Api::OffsetForLeaderEpoch => run!(positions::epoch_ends),
@@ -75,7 +83,7 @@ pub async fn answer(call: &Call, mut request: Request, reading: &mut Reading) ->
         Api::SyncGroup => run!(membership::sync),
         Api::Heartbeat => run!(membership::heartbeat),
         Api::LeaveGroup => run!(membership::leave),
-        Api::ConsumerGroupHeartbeat => run!(membership::consumer_heartbeat),
+        Api::ConsumerGroupHeartbeat => run!(membership::consumer_heartbeat, &mut reading.settings),
         Api::OffsetCommit => run!(commits::commit),
         Api::TxnOffsetCommit => run!(or close: commits::stage),
         Api::OffsetFetch => run!(commits::fetch),
@@ -96,6 +104,26 @@ pub async fn answer(call: &Call, mut request: Request, reading: &mut Reading) ->
         Api::DescribeConfigs => run!(configs::describe),
         Api::AlterConfigs => run!(configs::replace),
         Api::IncrementalAlterConfigs => run!(configs::change),
+        Api::ShareGroupDescribe => run!(shares::admin::describe),
+        Api::DescribeShareGroupOffsets => run!(shares::admin::describe_offsets),
+        Api::AlterShareGroupOffsets => run!(shares::admin::alter_offsets),
+        Api::DeleteShareGroupOffsets => run!(shares::admin::delete_offsets),
+        Api::DescribeProducers => run!(producers::describe),
+        Api::DescribeLogDirs => run!(replicas::log_dirs),
+        Api::ElectLeaders => run!(replicas::elect),
+        Api::AlterPartitionReassignments => run!(replicas::reassign),
+        Api::ListPartitionReassignments => {
+            request.body::<wire::ListPartitionReassignmentsRequest>()?;
+            // The cluster moves replicas by itself, and no client's reassignment is ever under way.
+            Ok(call.header.answer(wire::ListPartitionReassignmentsResponse::default()))
+        }
+        Api::DescribeAcls => run!(acls::describe),
+        Api::CreateAcls => run!(acls::create),
+        Api::DeleteAcls => run!(acls::delete),
+        Api::DescribeUserScramCredentials => run!(credentials::describe),
+        Api::AlterUserScramCredentials => run!(credentials::alter),
+        Api::DescribeClientQuotas => run!(quotas::describe),
+        Api::AlterClientQuotas => run!(quotas::alter),
         // The connection handles these itself.
         Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => {
             Err(Close::Quietly)
@@ -108,26 +136,32 @@ impl Call {
         self.header.version
     }
 
-    /// Checks a permission on a topic, a group or a transactional id.
-    fn authorize(&self, action: &Action, resource: &str) -> Result<(), Refusal> {
-        let code = match *action {
-            GROUP => Code::GROUP_AUTHORIZATION_FAILED,
-            permissions::TRANSACT => Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-            _ => Code::TOPIC_AUTHORIZATION_FAILED,
+    /// Checks a permission on a topic, a group, a transactional id or the cluster.
+    fn authorize(&self, permission: &Permission, name: &str) -> Result<(), Refusal> {
+        let code = match permission.0 {
+            Resource::Topic => Code::TOPIC_AUTHORIZATION_FAILED,
+            Resource::Group => Code::GROUP_AUTHORIZATION_FAILED,
+            Resource::Cluster => Code::CLUSTER_AUTHORIZATION_FAILED,
+            Resource::TransactionalId => Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
         };
-        let allowed = self.broker.context.authorize(&self.caller, action, resource);
+        let allowed = permissions::authorize(&self.broker.context, &self.caller, permission, name);
         allowed.map_err(|denied| Refusal::new(code, denied))
     }
 
-    fn may(&self, action: &Action, resource: &str) -> bool {
-        self.broker.context.may(&self.caller, action, resource)
+    fn may(&self, permission: &Permission, name: &str) -> bool {
+        permissions::may(&self.broker.context, &self.caller, permission, name)
     }
 
     /// Checks that the caller may know of a topic.
     fn see(&self, topic: &str) -> Result<(), Refusal> {
-        match permissions::may_see(&self.broker.context, &self.caller, topic) {
-            true => Ok(()),
-            false => self.authorize(&permissions::READ, topic),
+        self.authorize(&SEE, topic)
+    }
+
+    /// The authorized operations of a resource, if the request has asked for them.
+    fn operations(&self, is_asked: bool, resource: Resource, name: &str) -> i32 {
+        match is_asked {
+            true => permissions::operations(&self.broker.context, &self.caller, resource, name),
+            false => i32::MIN,
         }
     }
 
@@ -137,7 +171,7 @@ impl Call {
         &self,
         name: &str,
         id: u128,
-        action: Option<&Action>,
+        action: Option<&Permission>,
     ) -> Result<Arc<Topic>, Refusal> {
         let check = |name| action.map_or_else(|| self.see(name), |one| self.authorize(one, name));
         let catalog = self.broker.topics.catalog();
@@ -173,7 +207,7 @@ impl Call {
         &self,
         topics: &[ByTopic<P>],
         index: fn(&P) -> i32,
-        action: Option<&Action>,
+        action: Option<&Permission>,
     ) -> Vec<Result<Partition, Refusal>> {
         let mut found = Vec::new();
         for asked in topics {
@@ -208,7 +242,21 @@ fn flat<P>(asked: &[ByTopic<P>]) -> Vec<&P> {
 
 /// Names in their order, each once. A repeated name must not multiply a large answer.
 fn distinct(mut names: Vec<String>) -> Vec<String> {
-    let mut seen = std::collections::BTreeSet::new();
+    let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(name.clone()));
     names
+}
+
+/// What occurs more than once. Kafka refuses to change such a resource.
+fn repeated<T: Ord + Clone>(items: impl Iterator<Item = T>) -> BTreeSet<T> {
+    let mut seen = BTreeSet::new();
+    items.filter(|item| !seen.insert(item.clone())).collect()
+}
+
+/// A regular expression that must match a whole name. An empty one is none.
+fn whole_names(pattern: &str) -> Result<Option<regex::Regex>, Code> {
+    let compile =
+        |pattern| regex::RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(1 << 18).build();
+    let pattern = Some(pattern).filter(|pattern| !pattern.is_empty()).map(compile).transpose();
+    pattern.map_err(|_| Code::INVALID_REGULAR_EXPRESSION)
 }

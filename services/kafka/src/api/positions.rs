@@ -2,10 +2,10 @@
 
 use super::{Call, all, flat, nest};
 use crate::errors::Refusal;
+use crate::permissions::DELETE;
 use crate::wire::*;
 use futures_util::FutureExt;
 use topics::Partition;
-use topics::permissions::MANAGE;
 
 // What ListOffsets takes in place of a time.
 const LATEST: i64 = -1;
@@ -75,7 +75,7 @@ pub async fn epoch_ends(
 }
 
 pub async fn delete_records(call: &Call, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
-    let partitions = call.partitions(&request.topics, |asked| asked.index, Some(&MANAGE)).await;
+    let partitions = call.partitions(&request.topics, |asked| asked.index, Some(&DELETE)).await;
     let work = flat(&request.topics).into_iter().zip(partitions).map(
         |(&DeleteBefore { index, offset }, partition)| {
             delete_before(partition, offset)

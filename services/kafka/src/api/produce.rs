@@ -3,15 +3,15 @@
 use super::{Call, all};
 use crate::connection::{Answer, Close};
 use crate::errors::Refusal;
+use crate::permissions::{TRANSACT, WRITE};
 use crate::transactions::state::{Identity, Phase, State};
 use crate::wire::*;
 use futures_util::FutureExt;
-use handle::db::log::LogId;
+use handle::db::log::{LogId, Rejection};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{OnceCell, oneshot};
 use topics::held::Held;
-use topics::permissions::{TRANSACT, WRITE};
 use topics::records::Batch;
 use topics::{Topic, TopicType};
 
@@ -76,7 +76,7 @@ impl Producing<'_> {
         let context = &self.call.broker.context;
         if context.audits_writes() && topics.iter().any(Result::is_ok) {
             let names: Vec<&str> = topics.iter().flatten().map(|topic| &*topic.name).collect();
-            context.audit_write(&self.call.caller, &WRITE, &names);
+            context.audit_write(&self.call.caller, &topics::permissions::WRITE, &names);
         }
         let work = (self.request.topics.iter().zip(&topics))
             .flat_map(|(asked, topic)| asked.partitions.iter().map(move |it| (topic, it)))
@@ -149,7 +149,17 @@ impl Producing<'_> {
             true => Some(self.transaction_of(&batch, partition.id()).await?),
             false => None,
         };
-        let appended = partition.append(batch, transaction).await?;
+        let appended = match partition.append(batch, transaction).await {
+            // A transaction cannot go on in a topic that has replaced its own. With this answer its
+            // producer aborts, and counts from 0 again.
+            Err(topics::Error::Rejected(Rejection::OutOfSequence { expected: 0 }))
+                if transaction.is_some() && partition.topic().is_recreated =>
+            {
+                let (index, error) = (asked.index, Code::UNKNOWN_PRODUCER_ID);
+                return Ok(ProducedPartition { index, error, start_offset: 0, ..default() });
+            }
+            result => result?,
+        };
         count_it();
         Ok(ProducedPartition {
             index: asked.index,

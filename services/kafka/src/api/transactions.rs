@@ -1,11 +1,11 @@
 //! The requests of idempotent and transactional producers, and of those who inspect them.
 
-use super::{Call, distinct, flat, nest};
+use super::{Call, distinct, flat, nest, whole_names};
 use crate::connection::Close;
+use crate::permissions::{GROUP, SEE_TRANSACTION, TRANSACT, WRITE};
 use crate::transactions::state::{Identity, Phase};
 use crate::transactions::{Failure, Sender};
 use crate::wire::*;
-use topics::permissions::{GROUP, TRANSACT, WRITE};
 
 pub async fn init(call: &Call, request: InitProducerIdRequest) -> InitProducerIdResponse {
     let transactions = &call.broker.transactions;
@@ -71,6 +71,7 @@ pub async fn end(call: &Call, request: EndTxnRequest) -> Result<TxnResponse, Clo
 pub async fn list(call: &Call, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let (broker, name) = (&call.broker, |phase: Phase| format!("{phase:?}"));
     let list = async {
+        let pattern = whole_names(request.pattern.as_deref().unwrap_or_default())?;
         let (now_ms, mut transactions) = (broker.topics.now_ms().await?, Vec::new());
         for (id, state) in broker.transactions.list().await? {
             let age_ms = now_ms.saturating_sub(state.started_ms) as i64;
@@ -78,7 +79,8 @@ pub async fn list(call: &Call, request: ListTransactionsRequest) -> ListTransact
                 && (request.producer_ids.is_empty()
                     || request.producer_ids.contains(&state.producer.id))
                 && age_ms > request.older_than_ms
-                && call.may(&TRANSACT, &id)
+                && pattern.as_ref().is_none_or(|pattern| pattern.is_match(&id))
+                && call.may(&SEE_TRANSACTION, &id)
                 && broker.groups.coordinates(&id).await
             {
                 transactions.push(ListedTransaction {
@@ -113,7 +115,7 @@ pub async fn describe(
 }
 
 async fn describe_one(call: &Call, id: &str) -> Result<DescribedTransaction, Code> {
-    call.authorize(&TRANSACT, id)?;
+    call.authorize(&SEE_TRANSACTION, id)?;
     let state = call.broker.transactions.get(id).await?;
     if state.producer.id < 0 {
         return Err(Code::TRANSACTIONAL_ID_NOT_FOUND);

@@ -506,7 +506,7 @@ impl ClassicGroup {
 }
 
 /// The most assignment strategies that a member may offer.
-const PROTOCOLS_MAX: usize = 32;
+pub(super) const PROTOCOLS_MAX: usize = 32;
 
 impl Member {
     fn new(id: String, request: JoinGroupRequest, client: Client) -> Member {
@@ -535,7 +535,7 @@ impl Member {
 }
 
 impl StoredMember {
-    fn metadata(&self, protocol: &str) -> Option<Bytes> {
+    pub(super) fn metadata(&self, protocol: &str) -> Option<Bytes> {
         Some(self.protocols.iter().find(|one| one.name == protocol)?.metadata.clone())
     }
 

@@ -5,10 +5,13 @@
 //! must lose. It then gets the group's epoch, and each new partition as soon as nobody else holds
 //! it. So no partition has two owners, and members whose partitions stay never pause.
 
+pub mod migration;
+
 use super::assignor::{self, Partitions, Subscriber};
 use super::{Client, Effects, MEMBERS_MAX};
 use crate::wire::codec::message;
 use crate::wire::*;
+use migration::ClassicMember;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -32,6 +35,10 @@ struct Member {
     revoke_by: Duration,
     /// Whether it has reported owning exactly its assignment.
     acknowledged: bool,
+    /// What else is known of a member that speaks the classic protocol.
+    classic: Option<ClassicMember>,
+    /// When such a member is removed unless it has joined again, as it was told to.
+    rejoin_by: Option<Duration>,
 }
 
 message! {
@@ -79,7 +86,7 @@ impl ConsumerGroup {
         let restore = |stored: StoredMember| {
             let (expires, revoke_by) =
                 (now + session_timeout, now + millis(stored.rebalance_timeout_ms));
-            (stored.id.clone(), Member { stored, expires, revoke_by, acknowledged: false })
+            (stored.id.clone(), Member { stored, expires, revoke_by, ..default() })
         };
         ConsumerGroup {
             epoch: stored.epoch,
@@ -141,7 +148,10 @@ impl ConsumerGroup {
             |old: &StoredMember| old.topics == next.topics && old.assignor == next.assignor;
         let needs_target = !before.as_ref().is_some_and(is_same);
         let expires = now + session_timeout;
-        self.members.insert(id.clone(), Member { stored: next, expires, revoke_by, acknowledged });
+        self.members.insert(
+            id.clone(),
+            Member { stored: next, expires, revoke_by, acknowledged, ..default() },
+        );
         if needs_target {
             self.retarget(effects);
         }
@@ -199,6 +209,7 @@ impl ConsumerGroup {
             pattern: Some(member.pattern.clone()).filter(|pattern| !pattern.is_empty()),
             assignment: named(&member.assigned),
             target: named(&member.target),
+            member_type: (!self.is_classic(&member.id)).into(),
             ..default()
         };
         ConsumerDescription {
@@ -241,7 +252,9 @@ impl ConsumerGroup {
         client: Client,
     ) -> Result<StoredMember, Code> {
         let holder = self.id_of(&request.instance).map(|id| &self.members[&id].stored);
-        if holder.is_some_and(|holder| !holder.paused && holder.id != request.member) {
+        // A static member of the classic protocol stops without a word.
+        let is_running = |holder: &StoredMember| !holder.paused && !self.is_classic(&holder.id);
+        if holder.is_some_and(|holder| is_running(holder) && holder.id != request.member) {
             return Err(Code::UNRELEASED_INSTANCE_ID);
         }
         let before = holder.or(self.members.get(&request.member).map(|member| &member.stored));
@@ -334,11 +347,8 @@ impl ConsumerGroup {
 
 impl Member {
     fn deadline(&self) -> Duration {
-        if self.stored.revoking.0.is_empty() {
-            self.expires
-        } else {
-            self.expires.min(self.revoke_by)
-        }
+        let revoke_by = (!self.stored.revoking.0.is_empty()).then_some(self.revoke_by);
+        revoke_by.into_iter().chain(self.rejoin_by).fold(self.expires, Duration::min)
     }
 }
 

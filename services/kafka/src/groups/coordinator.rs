@@ -232,7 +232,13 @@ impl Coordinator {
     }
 
     /// Stores the group if it has changed, and then sends the answers.
-    async fn settle(&self, name: &str, loaded: &mut Loaded, effects: Effects) -> Result<(), Code> {
+    async fn settle(
+        &self,
+        name: &str,
+        loaded: &mut Loaded,
+        mut effects: Effects,
+    ) -> Result<(), Code> {
+        loaded.group.settle(self.db().now(), &mut effects);
         if effects.store {
             let owner = Some(self.successor(name, loaded.owner).await?);
             let changed_ms = self.topics.now_ms().await?;

@@ -6,6 +6,7 @@
 //! | `consumer` | the protocol of KIP-848, in which the coordinator does |
 //! | `assignor` | how it does that |
 //! | `coordinator` | keeps groups in memory, runs their timers, and stores their changes |
+//! | `roster` | the members of share groups |
 //!
 //! The protocols are pure: they take the time and a request, and return [`Effects`].
 
@@ -14,13 +15,17 @@ pub mod classic;
 pub mod consumer;
 mod coordinator;
 mod presence;
+mod roster;
 
 pub use coordinator::{Claim, Coordinator, Step};
+pub use roster::{Place, Roster};
 
 use crate::stored;
 use crate::wire::{Code, JoinGroupResponse, SyncGroupResponse};
 use classic::ClassicGroup;
 use consumer::ConsumerGroup;
+use consumer::migration::Upgrade;
+use handle::db::Version;
 use std::time::Duration;
 
 /// The most members of a group.
@@ -28,7 +33,8 @@ const MEMBERS_MAX: usize = 2_000;
 /// The most bytes of all members' metadata. With the assignments it must fit in one value.
 const GROUP_BYTES_MAX: usize = 2 << 20;
 
-/// A group of either protocol. It can change the protocol while it is empty.
+/// A group of either protocol. It changes the protocol while it is empty, or by a
+/// [migration](consumer::migration).
 #[derive(Debug)]
 pub enum Group {
     Classic(ClassicGroup),
@@ -73,7 +79,7 @@ pub struct Committer {
 }
 
 impl Effects {
-    fn reply(&mut self, ticket: Ticket, reply: Reply) {
+    pub fn reply(&mut self, ticket: Ticket, reply: Reply) {
         self.replies.push((ticket, reply));
     }
 }
@@ -89,11 +95,12 @@ impl Group {
         Ok(match row.kind.as_str() {
             "" => Group::Classic(ClassicGroup::default()),
             "classic" => Group::Classic(ClassicGroup::restore(stored::decode(details)?, now)),
-            "consumer" => Group::Consumer(ConsumerGroup::restore(
-                stored::decode(details)?,
-                now,
-                session_timeout,
-            )),
+            "consumer" => {
+                let (stored, classic) = stored::decode_extended(details)?;
+                Group::Consumer(
+                    ConsumerGroup::restore(stored, now, session_timeout).with_classic(classic, now),
+                )
+            }
             _ => return Err(Code::GROUP_ID_NOT_FOUND),
         })
     }
@@ -105,7 +112,8 @@ impl Group {
                 ("classic", group.protocol_type(), group.state(), stored::encode(group.stored()))
             }
             Group::Consumer(group) => {
-                ("consumer", "consumer", group.state(), stored::encode(group.stored()))
+                let details = stored::encode_extended(group.stored(), group.stored_classic());
+                ("consumer", "consumer", group.state(), details)
             }
         };
         let (kind, protocol_type, state) = (kind.into(), protocol_type.into(), state.into());
@@ -127,7 +135,7 @@ impl Group {
         }
     }
 
-    /// The group for a member of the classic protocol, unless others use it.
+    /// The group for a member of the classic protocol, unless it has members of the other one.
     pub fn classic(&mut self) -> Option<&mut ClassicGroup> {
         if self.member_count() == 0 && !matches!(self, Group::Classic(_)) {
             *self = Group::Classic(ClassicGroup::default());
@@ -135,12 +143,20 @@ impl Group {
         if let Group::Classic(group) = self { Some(group) } else { None }
     }
 
-    /// The group for a member of the consumer protocol, unless others use it.
-    pub fn consumer(&mut self) -> Option<&mut ConsumerGroup> {
-        if self.member_count() == 0 && !matches!(self, Group::Consumer(_)) {
-            *self = Group::Consumer(ConsumerGroup::default());
+    /// The group for a member of the consumer protocol. One that is `joining` converts a classic group.
+    pub fn consumer(
+        &mut self,
+        joining: Option<Upgrade>,
+        effects: &mut Effects,
+    ) -> Result<&mut ConsumerGroup, Code> {
+        if let Group::Classic(group) = self {
+            *self = Group::Consumer(match joining {
+                _ if group.member_count() == 0 => ConsumerGroup::default(),
+                Some(upgrade) => upgrade.convert(group, effects)?,
+                None => return Err(Code::UNKNOWN_MEMBER_ID),
+            });
         }
-        if let Group::Consumer(group) = self { Some(group) } else { None }
+        if let Group::Consumer(group) = self { Ok(group) } else { Err(Code::GROUP_ID_NOT_FOUND) }
     }
 
     pub fn is_subscribed(&self, topic: &str) -> bool {
@@ -152,20 +168,34 @@ impl Group {
 
     /// Whether offsets may be committed. A consumer outside the group may while it is empty, and a
     /// transactional producer that names no member always may.
-    pub fn check_commit(&self, by: &Committer) -> Result<(), Code> {
+    pub fn check_commit(&self, version: Version, by: &Committer) -> Result<(), Code> {
         let Committer { member, instance, generation, transactional } = by;
         let is_anonymous = *transactional && member.is_empty() && instance.is_none();
         if *generation < 0 && (self.member_count() == 0 || is_anonymous) {
             return Ok(());
+        } else if version == Version::ABSENT && self.member_count() == 0 {
+            return Err(Code::ILLEGAL_GENERATION);
         }
         match self {
             Group::Classic(group) => {
                 group.check_commit(member, instance, *generation, *transactional)
             }
             Group::Consumer(group) => match group.check_commit(member, *generation) {
-                Err(Code::STALE_MEMBER_EPOCH) if *transactional => Err(Code::ILLEGAL_GENERATION),
+                Err(Code::STALE_MEMBER_EPOCH) if *transactional || group.is_classic(member) => {
+                    Err(Code::ILLEGAL_GENERATION)
+                }
                 result => result,
             },
+        }
+    }
+
+    /// Returns a group to the classic protocol if only such members are left.
+    fn settle(&mut self, now: Duration, effects: &mut Effects) {
+        if let Group::Consumer(group) = self
+            && let Some(classic) = group.downgrade(now)
+        {
+            *self = Group::Classic(classic);
+            effects.store = true;
         }
     }
 

@@ -35,9 +35,9 @@ async fn bad_batches_get_their_codes() {
     let (mut client, good) = (brokers.connect(1).await, batch("a").bytes().clone());
     let bomb = Record { value: Some(vec![0; 33 << 20].into()), ..default() };
     for (records, code) in [
-        (good.slice(..good.len() - 1), Code::CORRUPT_MESSAGE),
+        (good.slice(..good.len() - 1), Code::INVALID_RECORD),
         ([&good[..good.len() - 1], b"?"].concat().into(), Code::CORRUPT_MESSAGE),
-        (Bytes::new(), Code::CORRUPT_MESSAGE),
+        (Bytes::new(), Code::INVALID_RECORD),
         (good.repeat(2).into(), Code::INVALID_RECORD),
         (Batch::empty(1).bytes().clone(), Code::INVALID_RECORD),
         (Batch::marker(1, 0, true, 0).bytes().clone(), Code::INVALID_RECORD),

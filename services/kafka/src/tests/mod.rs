@@ -3,8 +3,10 @@
 //! These tests use our codec on both sides. That it is Kafka's is shown by the real clients in
 //! `e2e`.
 
+mod encoding;
 mod groups;
 mod input;
+mod migration;
 mod records;
 mod transactions;
 
@@ -86,21 +88,8 @@ impl Brokers {
     }
 }
 
-fn is_flexible(api: Api, version: i16) -> bool {
-    APIS.iter().any(|known| known.0 == api && version >= known.3)
-}
-
-fn frame(api: Api, version: i16, mut request: impl Field) -> Vec<u8> {
-    let mut out = Codec::writer(version, false);
-    out.write(&mut 0_i32);
-    out.write(&mut (api as i16));
-    out.write(&mut { version });
-    out.write(&mut 7_i32);
-    out.write(&mut "test".to_owned());
-    out.flexible = is_flexible(api, version);
-    out.tagged_fields().unwrap();
-    out.write(&mut request);
-    framed(out)
+fn frame(api: Api, version: i16, request: impl Field) -> Vec<u8> {
+    api.request(version, 7, "test", request)
 }
 
 impl Client {
@@ -116,7 +105,7 @@ impl Client {
     }
 
     async fn receive<T: Field>(&mut self, api: Api, version: i16) -> Option<T> {
-        let mut input = Codec::reader(self.next_frame().await?, version, is_flexible(api, version));
+        let mut input = Codec::reader(self.next_frame().await?, version, api.is_flexible(version));
         assert_eq!(input.read(), Ok(7_i32));
         if api != Api::ApiVersions {
             input.tagged_fields().unwrap();

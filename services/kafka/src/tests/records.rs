@@ -91,3 +91,29 @@ async fn a_fetch_crosses_offsets_that_hold_nothing() {
     let served = Batch::parse(response.topics[0].partitions[0].records.clone()).unwrap();
     assert!(served.is_control() && served.bytes().starts_with(&49_u64.to_be_bytes()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_producer_goes_on_counting_only_in_a_topic_that_was_created_again() {
+    let brokers = Brokers::start().await;
+    let (mut first, mut second) = (brokers.connect(1).await, brokers.connect(2).await);
+    let from = |sequence| batch("a").produced_by(Producer { id: 5, epoch: 0, sequence }, false);
+    assert_eq!(first.produce(None, &from(7)).await.0, Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
+    brokers.topics.catalog().delete(TOPIC, None).await.unwrap();
+    brokers.topics.catalog().create(TOPIC, 1, Config::default()).await.unwrap();
+    pass(3).await;
+    assert_eq!(first.produce(None, &from(7)).await, (Code::NONE, 0));
+    assert_eq!(second.produce(None, &from(0)).await.0, Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
+    assert_eq!(second.produce(None, &from(8)).await, (Code::NONE, 1));
+    assert_eq!(brokers.connect(3).await.produce(None, &from(7)).await, (Code::NONE, 0));
+    assert_eq!(first.produce(None, &from(10)).await.0, Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_changed_setting_holds_on_every_node_when_the_change_returns() {
+    let brokers = Brokers::start().await;
+    let mut client = brokers.connect(2).await;
+    assert_eq!(client.produce(None, &batch("a")).await.0, Code::NONE);
+    let shrink = |topic: &mut topics::Topic| topic.config.set("max.message.bytes", Some("10"));
+    brokers.topics.update(TOPIC, &shrink).await.unwrap();
+    assert_eq!(client.produce(None, &batch("a")).await.0, Code::MESSAGE_TOO_LARGE);
+}

@@ -238,6 +238,23 @@ async fn another_node_aborts_a_transaction_at_its_timeout_and_the_producer_recov
     assert_eq!(brokers.committed_values().await.0, ["again"]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn after_a_timeout_only_the_producers_own_abort_lets_it_go_on() {
+    let brokers = Brokers::start().await;
+    let mut writer = Writer::init(&brokers).await;
+    assert_eq!(writer.end(false).await, Some(Code::INVALID_TXN_STATE));
+    writer.send("slow").await;
+    let mut late = brokers.connect(2).await;
+    pass(25).await;
+    assert_eq!(end(&mut late, writer.end_request(false)).await, None);
+    assert_eq!(writer.append("refused").await, Code::INVALID_PRODUCER_EPOCH);
+    assert_eq!(writer.end(true).await, Some(Code::PRODUCER_FENCED));
+    assert_eq!(writer.end(false).await, OK);
+    writer.send("again").await;
+    assert_eq!(writer.end(true).await, OK);
+    assert_eq!(brokers.committed_values().await.0, ["again"]);
+}
+
 /// Changes the stored state as no request can.
 async fn edit(brokers: &Brokers, change: impl FnOnce(&mut State)) {
     let (db, key) = (brokers.topics.database(), format!("transaction/{ID}"));

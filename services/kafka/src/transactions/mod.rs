@@ -30,7 +30,7 @@ use std::time::Duration;
 use topics::{Groups, Offsets, Topics};
 
 /// The longest timeout of a transaction, as in Kafka.
-const TIMEOUT_MS_MAX: i32 = 15 * 60_000;
+pub const TIMEOUT_MS_MAX: i32 = 15 * 60_000;
 /// The longest transactional id.
 const ID_BYTES_MAX: usize = 1_000;
 /// A transactional id is forgotten when it has had no transaction for this long, as in Kafka.
@@ -88,6 +88,10 @@ impl Transactions {
             let before = read(&txn, id).await?;
             let mut state = State { timeout_ms, ..before.clone() };
             let is_repeat = was.id >= 0 && *was == state.predecessor;
+            if is_repeat && state.timed_out {
+                (state.timed_out, state.channels) = (false, Vec::new());
+                self.write(&txn, id, &before, &state).await?;
+            }
             if state.phase.is_decided() || is_repeat && !state.needs_id() {
                 return Ok((state, is_repeat));
             }
@@ -120,7 +124,12 @@ impl Transactions {
         group: Option<&str>,
     ) -> Result<(), Failure> {
         let now_ms = self.topics.now_ms().await?;
-        let add = |state: &mut State| state.add(now_ms, logs, group);
+        let add = |state: &mut State| match state.timed_out {
+            // An error here would be fatal to the producer. It can recover from that of its batch.
+            true if group.is_none() => Ok(()),
+            true => Err(Code::PRODUCER_FENCED),
+            false => state.add(now_ms, logs, group),
+        };
         match self.change(by, &add).await {
             Err(Failure::Refused(Code::CONCURRENT_TRANSACTIONS)) => {
                 self.finish(by.transactional_id, &self.get(by.transactional_id).await?).await?;
@@ -147,7 +156,9 @@ impl Transactions {
             let Some((before, state)) = self.enter(&txn, by, Some(group)).await? else {
                 return Ok(Err(Failure::Challenged));
             };
-            if state.phase != Phase::Ongoing || !state.has_group(group) {
+            if state.timed_out {
+                return Err(Code::PRODUCER_FENCED);
+            } else if state.phase != Phase::Ongoing || !state.has_group(group) {
                 return Err(Code::INVALID_TXN_STATE);
             }
             staged::add(&txn, group, state.producer.id, offsets).await?;
@@ -159,7 +170,15 @@ impl Transactions {
 
     /// Commits or aborts a producer's transaction.
     pub async fn end(&self, by: &Sender<'_>, commit: bool) -> Result<(), Failure> {
-        let (before, state) = self.change(by, &|state| state.end(commit)).await?;
+        let end = |state: &mut State| {
+            match state.timed_out {
+                true if commit => return Err(Code::PRODUCER_FENCED),
+                true => state.forgive(),
+                false => {}
+            }
+            state.end(commit)
+        };
+        let (before, state) = self.change(by, &end).await?;
         if before.phase == Phase::Ongoing {
             if commit { &self.counters.committed } else { &self.counters.aborted }.add(1);
         }
@@ -173,13 +192,13 @@ impl Transactions {
     /// The state of a transactional id. It has no producer if the id is unknown.
     pub async fn get(&self, id: &str) -> Result<State, Code> {
         let row = self.db().get(&KAFKA, row_key(id)?).await?;
-        Ok(row.map(|row| stored::decode(row.value)).transpose()?.unwrap_or_default())
+        Ok(row.map(|row| State::decode(row.value)).transpose()?.unwrap_or_default())
     }
 
     /// All transactional ids with their states.
     pub async fn list(&self) -> Result<Vec<(String, State)>, Code> {
         let rows = self.db().range(&KAFKA, &Range::prefix("transaction/")).await?;
-        rows.into_iter().map(|(key, row)| Ok((id_in(&key), stored::decode(row)?))).collect()
+        rows.into_iter().map(|(key, row)| Ok((id_in(&key), State::decode(row)?))).collect()
     }
 
     /// Aborts the transactions whose time is over, and completes those that a dead node decided.
@@ -205,7 +224,7 @@ impl Transactions {
             let is_over =
                 state.deadline_ms(now_ms).is_some_and(|deadline_ms| deadline_ms <= now_ms);
             if is_over {
-                state.raise_epoch(before.producer.clone());
+                state.time_out();
                 self.write(&txn, id, &before, &state).await?;
             }
             Ok::<_, Code>((state, is_over))
@@ -232,8 +251,8 @@ impl Transactions {
         self.db().transact(change).await?.ok_or(Failure::Challenged)
     }
 
-    /// Reads the row and checks the sender. Returns the state before and after its connection was
-    /// accepted, or `None` if it was challenged.
+    /// Reads the row and checks the sender, whose transaction may have timed out. Returns the state
+    /// before and after its connection was accepted, or `None` if it was challenged.
     async fn enter(
         &self,
         txn: &db::Transaction,
@@ -241,7 +260,9 @@ impl Transactions {
         group: Option<&str>,
     ) -> Result<Option<(State, State)>, Code> {
         let before = read(txn, by.transactional_id).await?;
-        before.check(&by.producer)?;
+        if !before.has_timed_out(&by.producer) {
+            before.check(&by.producer)?;
+        }
         let mut state = before.clone();
         if by.origin.enter(&mut state.channels, group) {
             return Ok(Some((before, state)));
@@ -263,7 +284,7 @@ impl Transactions {
             return Ok(());
         }
         let now_ms = self.topics.now_ms().await?;
-        let (row, deadline_ms) = (stored::encode(state.clone()), state.deadline_ms(now_ms));
+        let (row, deadline_ms) = (state.encode(), state.deadline_ms(now_ms));
         let ttl = deadline_ms.is_none().then_some(IDLE_ID_LASTS);
         txn.write(&KAFKA, row_key(id)?, Write::Set { value: row, ttl });
         if state.phase != before.phase {
@@ -312,7 +333,7 @@ impl Transactions {
 }
 
 async fn read(txn: &db::Transaction, id: &str) -> Result<State, Code> {
-    Ok(txn.get(&KAFKA, row_key(id)?).await?.map(stored::decode).transpose()?.unwrap_or_default())
+    Ok(txn.get(&KAFKA, row_key(id)?).await?.map(State::decode).transpose()?.unwrap_or_default())
 }
 
 fn row_key(id: &str) -> Result<String, Code> {

@@ -1,8 +1,10 @@
 //! The state of one transactional id, and its transitions. They are pure.
 
 use super::channel::Channel;
+use crate::stored;
 use crate::wire::Code;
 use crate::wire::codec::{Codec, Field, Malformed, message};
+use bytes::Bytes;
 use handle::db::log::{LogId, Marker};
 use std::collections::BTreeSet;
 
@@ -37,6 +39,9 @@ message! {
         partitions: Vec<Participant>,
         groups: Vec<String>,
         channels: Vec<Channel>,
+        // The predecessor's transaction has timed out, and it has not noticed yet. This is stored as
+        // an addition to the row.
+        timed_out: bool [2..],
     }
     /// A producer in one epoch. The default is nobody.
     Identity { id: i64 = -1, epoch: i16 = -1 }
@@ -71,6 +76,15 @@ impl Participant {
 }
 
 impl State {
+    pub fn encode(&self) -> Bytes {
+        stored::encode_extended(self.clone(), self.timed_out)
+    }
+
+    pub fn decode(row: Bytes) -> topics::Result<State> {
+        let (state, timed_out) = stored::decode_extended(row)?;
+        Ok(State { timed_out, ..state })
+    }
+
     /// Whether a request comes from the current producer.
     pub fn check(&self, producer: &Identity) -> Result<(), Code> {
         if self.producer.id < 0 || producer.id != self.producer.id {
@@ -89,7 +103,26 @@ impl State {
         self.producer.epoch = self.producer.epoch.saturating_add(1);
         self.predecessor = predecessor;
         self.channels.clear();
+        self.timed_out = false;
         self.phase = if self.phase == Phase::Ongoing { Phase::PrepareAbort } else { Phase::Empty };
+    }
+
+    /// Aborts the transaction at its timeout. Its producer is fenced until it aborts too, or asks for
+    /// the next epoch. Its channels stay, since a late abort must not be taken for that.
+    pub fn time_out(&mut self) {
+        let channels = std::mem::take(&mut self.channels);
+        self.raise_epoch(self.producer.clone());
+        (self.channels, self.timed_out) = (channels, true);
+    }
+
+    /// Whether this producer is fenced only because its transaction has timed out.
+    pub fn has_timed_out(&self, producer: &Identity) -> bool {
+        self.timed_out && self.predecessor == *producer
+    }
+
+    /// Gives that producer its epoch back. The partitions have never seen a higher one.
+    pub fn forgive(&mut self) {
+        (self.producer, self.timed_out) = (std::mem::take(&mut self.predecessor), false);
     }
 
     /// Adds partitions and a group to the transaction, which begins if there is none.
@@ -121,7 +154,7 @@ impl State {
             (Phase::Ongoing, true) => Phase::PrepareCommit,
             (Phase::Ongoing, false) => Phase::PrepareAbort,
             (Phase::PrepareCommit | Phase::CompleteCommit, true)
-            | (Phase::PrepareAbort | Phase::CompleteAbort | Phase::Empty, false) => self.phase,
+            | (Phase::PrepareAbort | Phase::CompleteAbort, false) => self.phase,
             _ => return Err(Code::INVALID_TXN_STATE),
         };
         Ok(())
@@ -131,7 +164,7 @@ impl State {
     pub fn marker(&self) -> Marker {
         Marker {
             producer: self.producer.id as u64,
-            epoch: self.producer.epoch as u16,
+            epoch: if self.timed_out { self.predecessor.epoch } else { self.producer.epoch } as u16,
             transaction: self.number,
             commit: self.phase == Phase::PrepareCommit,
         }

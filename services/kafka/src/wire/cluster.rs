@@ -5,6 +5,8 @@ use super::codec::message;
 use bytes::Bytes;
 
 message! {
+    /// Only its first versions, since we need nothing of the later ones.
+    ApiVersionsRequest {}
     ApiVersionsResponse { error: Code, apis: Vec<ApiRange>, throttle_ms: i32 [1..] }
     ApiRange { key: i16, min: i16, max: i16 }
 

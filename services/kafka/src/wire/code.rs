@@ -17,6 +17,7 @@ impl Code {
     pub const REQUEST_TIMED_OUT: Code = Code(7);
     pub const MESSAGE_TOO_LARGE: Code = Code(10);
     pub const OFFSET_METADATA_TOO_LARGE: Code = Code(12);
+    pub const COORDINATOR_LOAD_IN_PROGRESS: Code = Code(14);
     pub const COORDINATOR_NOT_AVAILABLE: Code = Code(15);
     pub const NOT_COORDINATOR: Code = Code(16);
     pub const INVALID_TOPIC: Code = Code(17);
@@ -30,6 +31,7 @@ impl Code {
     pub const REBALANCE_IN_PROGRESS: Code = Code(27);
     pub const TOPIC_AUTHORIZATION_FAILED: Code = Code(29);
     pub const GROUP_AUTHORIZATION_FAILED: Code = Code(30);
+    pub const CLUSTER_AUTHORIZATION_FAILED: Code = Code(31);
     pub const INVALID_TIMESTAMP: Code = Code(32);
     pub const UNSUPPORTED_SASL_MECHANISM: Code = Code(33);
     pub const ILLEGAL_SASL_STATE: Code = Code(34);
@@ -37,6 +39,7 @@ impl Code {
     pub const TOPIC_ALREADY_EXISTS: Code = Code(36);
     pub const INVALID_PARTITIONS: Code = Code(37);
     pub const INVALID_REPLICATION_FACTOR: Code = Code(38);
+    pub const INVALID_REPLICA_ASSIGNMENT: Code = Code(39);
     pub const INVALID_CONFIG: Code = Code(40);
     pub const INVALID_REQUEST: Code = Code(42);
     pub const POLICY_VIOLATION: Code = Code(44);
@@ -50,16 +53,22 @@ impl Code {
     pub const OPERATION_NOT_ATTEMPTED: Code = Code(55);
     pub const KAFKA_STORAGE_ERROR: Code = Code(56);
     pub const SASL_AUTHENTICATION_FAILED: Code = Code(58);
+    pub const UNKNOWN_PRODUCER_ID: Code = Code(59);
     pub const NON_EMPTY_GROUP: Code = Code(68);
     pub const GROUP_ID_NOT_FOUND: Code = Code(69);
     pub const FETCH_SESSION_ID_NOT_FOUND: Code = Code(70);
     pub const MEMBER_ID_REQUIRED: Code = Code(79);
     pub const GROUP_MAX_SIZE_REACHED: Code = Code(81);
     pub const FENCED_INSTANCE_ID: Code = Code(82);
+    pub const ELECTION_NOT_NEEDED: Code = Code(84);
+    pub const NO_REASSIGNMENT_IN_PROGRESS: Code = Code(85);
     pub const GROUP_SUBSCRIBED_TO_TOPIC: Code = Code(86);
     pub const INVALID_RECORD: Code = Code(87);
     pub const UNSTABLE_OFFSET_COMMIT: Code = Code(88);
     pub const PRODUCER_FENCED: Code = Code(90);
+    pub const RESOURCE_NOT_FOUND: Code = Code(91);
+    pub const DUPLICATE_RESOURCE: Code = Code(92);
+    pub const UNACCEPTABLE_CREDENTIAL: Code = Code(93);
     pub const UNKNOWN_TOPIC_ID: Code = Code(100);
     pub const TRANSACTIONAL_ID_NOT_FOUND: Code = Code(105);
     pub const FENCED_MEMBER_EPOCH: Code = Code(110);

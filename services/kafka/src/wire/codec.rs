@@ -246,7 +246,7 @@ impl Codec {
     }
 }
 
-macro_rules! integers {
+macro_rules! numbers {
     ($($kind:ty),*) => {$(
         impl Field for $kind {
             fn code(&mut self, codec: &mut Codec) -> Result<(), Malformed> {
@@ -258,7 +258,7 @@ macro_rules! integers {
         }
     )*};
 }
-integers!(i8, i16, i32, i64, u64, u128);
+numbers!(i8, i16, i32, i64, u64, u128, f64);
 
 impl Field for bool {
     fn code(&mut self, codec: &mut Codec) -> Result<(), Malformed> {

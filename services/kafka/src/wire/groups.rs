@@ -186,6 +186,10 @@ message! {
 
     /// How the metadata of a classic member of the type `consumer` begins, in every version.
     Subscription { version: i16, topics: Vec<String> }
+    /// What follows it, by its version.
+    SubscriptionRest { user_data: Bytes, owned: Vec<ByTopic<i32>> [1..] }
+    /// How the assignment of such a member begins, in every version.
+    ClassicAssignment { version: i16, topics: Vec<ByTopic<i32>>, user_data: Bytes }
 }
 
 impl Field for Option<Assignment> {

@@ -6,8 +6,10 @@ mod code;
 pub mod codec;
 mod groups;
 mod records;
+mod replicas;
 mod shares;
 mod transactions;
+mod users;
 
 pub use admin::*;
 pub use cluster::*;
@@ -15,8 +17,10 @@ pub use code::Code;
 pub use codec::ByTopic;
 pub use groups::*;
 pub use records::*;
+pub use replicas::*;
 pub use shares::*;
 pub use transactions::*;
+pub use users::*;
 
 use bytes::Bytes;
 use codec::{Codec, Field, Malformed};
@@ -67,21 +71,37 @@ apis! {
     // Version 5 of these two belongs to the second transaction protocol, which we don't offer.
     EndTxn = 26, 0..=4, 3;
     TxnOffsetCommit = 28, 0..=4, 3;
+    DescribeAcls = 29, 1..=3, 2;
+    CreateAcls = 30, 1..=3, 2;
+    DeleteAcls = 31, 1..=3, 2;
     DescribeConfigs = 32, 1..=4, 4;
     AlterConfigs = 33, 0..=2, 2;
+    DescribeLogDirs = 35, 1..=4, 2;
     SaslAuthenticate = 36, 0..=2, 2;
     CreatePartitions = 37, 0..=3, 2;
     DeleteGroups = 42, 0..=2, 2;
+    ElectLeaders = 43, 0..=2, 2;
     IncrementalAlterConfigs = 44, 0..=1, 1;
+    AlterPartitionReassignments = 45, 0..=1, 0;
+    ListPartitionReassignments = 46, 0..=0, 0;
     OffsetDelete = 47, 0..=0, NEVER;
+    DescribeClientQuotas = 48, 0..=1, 1;
+    AlterClientQuotas = 49, 0..=1, 1;
+    DescribeUserScramCredentials = 50, 0..=0, 0;
+    AlterUserScramCredentials = 51, 0..=0, 0;
     DescribeCluster = 60, 0..=2, 0;
+    DescribeProducers = 61, 0..=0, 0;
     DescribeTransactions = 65, 0..=0, 0;
-    ListTransactions = 66, 0..=1, 0;
+    ListTransactions = 66, 0..=2, 0;
     ConsumerGroupHeartbeat = 68, 0..=1, 0;
     ConsumerGroupDescribe = 69, 0..=1, 0;
     ShareGroupHeartbeat = 76, 1..=1, 0;
+    ShareGroupDescribe = 77, 1..=1, 0;
     ShareFetch = 78, 1..=1, 0;
     ShareAcknowledge = 79, 1..=1, 0;
+    DescribeShareGroupOffsets = 90, 0..=1, 0;
+    AlterShareGroupOffsets = 91, 0..=0, 0;
+    DeleteShareGroupOffsets = 92, 0..=0, 0;
 }
 
 /// A request whose header has been read.
@@ -161,8 +181,34 @@ impl Header {
     }
 }
 
+impl Api {
+    pub fn is_flexible(self, version: i16) -> bool {
+        APIS.iter().any(|&(api, _, _, flexible)| api == self && version >= flexible)
+    }
+
+    /// The frame of a request, with its length.
+    pub fn request(
+        self,
+        version: i16,
+        correlation: i32,
+        client: &str,
+        mut body: impl Field,
+    ) -> Vec<u8> {
+        let mut out = Codec::writer(version, false);
+        out.write(&mut 0_i32);
+        out.write(&mut (self as i16));
+        out.write(&mut { version });
+        out.write(&mut { correlation });
+        out.write(&mut client.to_owned());
+        out.flexible = self.is_flexible(version);
+        out.tagged_fields().expect("writing does not fail");
+        out.write(&mut body);
+        framed(out)
+    }
+}
+
 /// What was written, with its length in the first four bytes.
-pub fn framed(out: Codec) -> Vec<u8> {
+fn framed(out: Codec) -> Vec<u8> {
     let mut frame = out.finish();
     let length = frame.len() as u32 - 4;
     frame[..4].copy_from_slice(&length.to_be_bytes());

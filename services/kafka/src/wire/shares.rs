@@ -1,8 +1,8 @@
 //! The messages of share groups.
 
-use super::Code;
 use super::codec::message;
-use super::groups::TopicPartitions;
+use super::groups::{NamedAssignment, TopicPartitions};
+use super::{ByTopic, Code, PartitionOutcome};
 use bytes::Bytes;
 
 message! {
@@ -67,4 +67,66 @@ message! {
     }
     AcknowledgedTopic { id: u128, partitions: Vec<AcknowledgedPartition> }
     AcknowledgedPartition { index: i32, error: Code, message: Option<String>, leader: Leader }
+
+    ShareGroupDescribeRequest { groups: Vec<String>, with_operations: bool }
+    ShareGroupDescribeResponse { throttle_ms: i32, groups: Vec<ShareDescription> }
+    ShareDescription {
+        error: Code,
+        message: Option<String>,
+        group: String,
+        state: String,
+        epoch: i32,
+        assignment_epoch: i32,
+        assignor: String,
+        members: Vec<ShareMemberDescription>,
+        operations: i32 = i32::MIN,
+    }
+    ShareMemberDescription {
+        member: String,
+        rack: Option<String>,
+        epoch: i32,
+        client_id: String,
+        client_host: String,
+        topics: Vec<String>,
+        assignment: NamedAssignment,
+    }
+
+    DescribeShareGroupOffsetsRequest { groups: Vec<ShareOffsetsQuery> }
+    ShareOffsetsQuery { group: String, topics: Option<Vec<ByTopic<i32>>> }
+    DescribeShareGroupOffsetsResponse { throttle_ms: i32, groups: Vec<ShareOffsets> }
+    ShareOffsets {
+        group: String,
+        topics: Vec<ShareTopicOffsets>,
+        error: Code,
+        message: Option<String>,
+    }
+    ShareTopicOffsets { name: String, id: u128, partitions: Vec<ShareOffset> }
+    ShareOffset {
+        index: i32,
+        start_offset: i64 = -1,
+        leader_epoch: i32 = -1,
+        lag: i64 [1..] = -1,
+        error: Code,
+        message: Option<String>,
+    }
+
+    AlterShareGroupOffsetsRequest { group: String, topics: Vec<ByTopic<ShareStart>> }
+    ShareStart { index: i32, offset: i64 }
+    AlterShareGroupOffsetsResponse {
+        throttle_ms: i32,
+        error: Code,
+        message: Option<String>,
+        topics: Vec<AlteredShareTopic>,
+    }
+    AlteredShareTopic { name: String, id: u128, partitions: Vec<PartitionOutcome> }
+
+    DeleteShareGroupOffsetsRequest { group: String, topics: Vec<Named> }
+    Named { name: String }
+    DeleteShareGroupOffsetsResponse {
+        throttle_ms: i32,
+        error: Code,
+        message: Option<String>,
+        topics: Vec<DeletedShareTopic>,
+    }
+    DeletedShareTopic { name: String, id: u128, error: Code, message: Option<String> }
 }

@@ -40,6 +40,7 @@ message! {
         states: Vec<String>,
         producer_ids: Vec<i64>,
         older_than_ms: i64 [1..] = -1,
+        pattern: Option<String> [2..],
     }
     ListTransactionsResponse {
         throttle_ms: i32,
@@ -48,6 +49,23 @@ message! {
         transactions: Vec<ListedTransaction>,
     }
     ListedTransaction { transactional_id: String, producer_id: i64, state: String }
+
+    DescribeProducersRequest { topics: Vec<ByTopic<i32>> }
+    DescribeProducersResponse { throttle_ms: i32, topics: Vec<ByTopic<PartitionProducers>> }
+    PartitionProducers {
+        index: i32,
+        error: Code,
+        message: Option<String>,
+        producers: Vec<ActiveProducer>,
+    }
+    ActiveProducer {
+        id: i64,
+        epoch: i32,
+        last_sequence: i32 = -1,
+        last_timestamp_ms: i64 = -1,
+        coordinator_epoch: i32,
+        transaction_offset: i64 = -1,
+    }
 
     DescribeTransactionsRequest { transactional_ids: Vec<String> }
     DescribeTransactionsResponse { throttle_ms: i32, transactions: Vec<DescribedTransaction> }

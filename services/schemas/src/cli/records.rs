@@ -119,7 +119,8 @@ fn fetch(remote: &dyn Remote, target: &str) -> Result<(Schema, Option<u32>), Fai
     let (found, mut imports) = (remote.http("GET", target, None)?.json()?, Vec::new());
     fetch_imports(remote, &found, &mut BTreeSet::new(), &mut imports)?;
     let format = serde_json::from_value(found["schemaType"].clone()).unwrap_or_default();
-    let schema = Schema::parse(format, &string(&found["schema"]), &imports).map_err(usage)?;
+    let (text, size) = (string(&found["schema"]), &mut Default::default());
+    let schema = Schema::parse_within(format, &text, &imports, size).map_err(usage)?;
     Ok((schema, found["id"].as_u64().and_then(|id| id.try_into().ok())))
 }
 

@@ -56,10 +56,20 @@ pub enum Schema {
 impl Schema {
     /// Parses a schema. Each import must come after those that it needs itself.
     pub fn parse(format: Format, text: &str, imports: &[Import]) -> Result<Schema, String> {
-        Schema::parse_within(format, text, imports, &mut Footprint::default())
+        let schema = Schema::parse_within(format, text, imports, &mut Footprint::default())?;
+        schema.check_new()?;
+        Ok(schema)
     }
 
-    /// The same for a caller that keeps the schema, and accounts for its memory.
+    /// Fails for a flaw that is tolerated only in imported schemas.
+    pub fn check_new(&self) -> Result<(), String> {
+        match self {
+            Schema::Avro(avro::Schema { wrong_default: Some(why), .. }) => Err(why.clone()),
+            Schema::Avro(_) | Schema::Protobuf(_) | Schema::Json(_) => Ok(()),
+        }
+    }
+
+    /// Parses a schema that may have been imported, and accounts for its memory.
     pub fn parse_within(
         format: Format,
         text: &str,

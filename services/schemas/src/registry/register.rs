@@ -33,6 +33,13 @@ struct Candidate {
     _size: Footprint,
 }
 
+impl Candidate {
+    fn check_new(&self) -> Result<()> {
+        let invalid = |why| Code::InvalidSchema.because(format!("Invalid schema: {why}"));
+        self.schema.check_new().map_err(invalid)
+    }
+}
+
 impl Registry {
     /// Adds a version, unless the subject has this schema already. Also returns whether it is new.
     pub async fn register(&self, subject: &str, draft: &Draft) -> Result<(Version, bool)> {
@@ -88,6 +95,7 @@ impl Registry {
             None => {}
         }
         let candidate = self.prepare(draft).await?;
+        candidate.check_new()?;
         self.problems(&candidate.schema, &subject, self.effective(name).await?).await
     }
 
@@ -133,6 +141,7 @@ impl Registry {
         }
         let number = next_version(&subject, draft.version, importing)?;
         if !importing {
+            candidate.check_new()?;
             let level = settings::effective(txn, &name).await?;
             let problems = self.problems(&candidate.schema, &subject, level).await?;
             if !problems.is_empty() {

@@ -1,4 +1,4 @@
-//! Consumer groups: their lag, resetting their offsets, and deleting them.
+//! Consumer groups: their lag, resetting and importing their offsets, and deleting them.
 
 use super::{Answer, Session, parse};
 use crate::lag::{Position, Survey};
@@ -26,6 +26,22 @@ enum Target {
     Latest,
     Offset(u64),
     TimeMs(i64),
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Imported {
+    offsets: Vec<ImportedOffset>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ImportedOffset {
+    topic: String,
+    partition: u32,
+    offset: i64,
+    #[serde(default)]
+    metadata: String,
 }
 
 pub(super) async fn list(session: Session) -> Answer {
@@ -82,6 +98,26 @@ pub(super) async fn reset(session: Session, Path(name): Path<String>, body: Body
     }
     topics.groups().reset(&name, &offsets).await?;
     show(session, Path(name)).await
+}
+
+/// Stores the offsets that a group has in another cluster, unless its consumers have switched to this
+/// one. The answer says in how many partitions the group here is behind those offsets.
+pub(super) async fn import(session: Session, Path(name): Path<String>, body: Body) -> Answer {
+    session.authorize(&GROUP, &name)?;
+    let (imported, topics): (Imported, _) = (parse(body).await?, &session.topics);
+    let (mut offsets, committed_ms) = (Offsets::new(), topics.now_ms().await?);
+    for ImportedOffset { topic, partition, offset, metadata } in imported.offsets {
+        session.authorize(&READ, &topic)?;
+        let log = topics.catalog().cached(&topic).await?.log(partition)?;
+        offsets.insert(log, Offset { offset, metadata, committed_ms, leader_epoch: None });
+    }
+    session.context.audit(kit::AuditEntry::of(&session.caller, "import-group", &[&name]));
+    if topics.groups().import(&name, &offsets).await? {
+        return Ok(Json(json!({"switched": false, "behind": 0})));
+    }
+    let own = topics.groups().offsets(&name).await?;
+    offsets.retain(|log, it| own.get(log).is_none_or(|own| own.offset < it.offset));
+    Ok(Json(json!({"switched": true, "behind": offsets.len()})))
 }
 
 pub(super) async fn delete(session: Session, Path(name): Path<String>) -> Answer {

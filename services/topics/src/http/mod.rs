@@ -6,7 +6,7 @@
 //! | `records` | producing and reading records as JSON |
 //! | `outbox` | the messages of the outbox relay |
 //! | `batches` | a partition's batches with their offsets, for backups |
-//! | `groups` | `/v1/consumer-groups`: lag, resetting offsets, deleting |
+//! | `groups` | `/v1/consumer-groups`: lag, resetting and importing offsets, deleting |
 
 mod batches;
 mod catalog;
@@ -70,6 +70,7 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
         .route("/v1/consumer-groups", get(groups::list))
         .route("/v1/consumer-groups/{group}", get(groups::show).delete(groups::delete))
         .route("/v1/consumer-groups/{group}/offsets", post(groups::reset))
+        .route("/v1/consumer-groups/{group}/imported-offsets", post(groups::import))
         .with_state(Node { context: context.clone(), topics: topics.clone() })
 }
 
@@ -127,6 +128,7 @@ impl<E: Into<Error>> From<E> for Failure {
             Error::TopicExists(_)
             | Error::GroupInUse(_)
             | Error::FilterInUse(_)
+            | Error::BeingImported(_)
             | Error::OnlyCompacted(_) => StatusCode::CONFLICT,
             Error::InvalidName(_)
             | Error::InvalidPartitions(_)

@@ -16,6 +16,7 @@
 //! | --- | --- |
 //! | `rows` | the layout of the bucket `_queues` |
 //! | `start` | where a group begins |
+//! | `standing` | how far a group is in a partition, and moving it |
 //! | `receive` | hands out messages that are due again, and new ones |
 //! | `tail` | follows the ends of a topic's partitions, to wake waiting consumers |
 //! | `filter` | keeps a group's consumers to one filter |
@@ -25,6 +26,7 @@ mod dead;
 mod filter;
 mod receive;
 mod rows;
+mod standing;
 mod start;
 mod tail;
 #[cfg(test)]
@@ -32,6 +34,7 @@ mod tests;
 
 pub use dead::{DeadLetter, ORIGIN_HEADER};
 pub use receive::{Delivery, Request};
+pub use standing::Standing;
 
 use crate::catalog::decode_row;
 use crate::{Error, Result, Topic, Topics, lag};
@@ -62,6 +65,8 @@ pub struct Queue {
     keys: Keys,
     /// The partitions that it receives from, if not all.
     partitions: Option<Arc<BTreeSet<u32>>>,
+    /// Where it begins if its group has no start.
+    default_start: start::Start,
 }
 
 /// Where a message lies in its topic.
@@ -131,6 +136,7 @@ impl Queues {
             group: group.into(),
             keys,
             partitions: None,
+            default_start: start::Start::Earliest,
         })
     }
 
@@ -232,7 +238,7 @@ impl Queue {
     /// Forgets the group's progress and its dead letters, so that it begins again with the oldest
     /// message. Its consumers must be stopped.
     pub async fn reset(&self) -> Result<()> {
-        self.db().delete_range(&BUCKET, &self.keys.all()).await?;
+        self.forget().await?;
         self.begin_with_oldest().await
     }
 

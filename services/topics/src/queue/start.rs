@@ -15,7 +15,7 @@ use handle::db::Transaction;
 
 /// A value of Kafka's `share.auto.offset.reset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Start {
+pub(super) enum Start {
     Earliest,
     Latest,
     /// The first message that is at most this many milliseconds old.
@@ -60,10 +60,16 @@ impl Queues {
 }
 
 impl Queue {
+    /// The same queue, which begins at the end unless its group has a start.
+    #[must_use]
+    pub fn latest_by_default(self) -> Queue {
+        Queue { default_start: Start::Latest, ..self }
+    }
+
     /// Stores the first cursors as the group's start says, unless another consumer has done so.
     pub(super) async fn begin(&self) -> Result<()> {
         let start = self.queues.start(&self.group).await?;
-        let start = start.map_or(Ok(Start::Earliest), |value| Start::parse(&value))?;
+        let start = start.map_or(Ok(self.default_start), |value| Start::parse(&value))?;
         let offsets = stream::iter(0..self.topic.partitions).map(|it| self.first_offset(it, start));
         let offsets: &Vec<u64> = &offsets.buffered(FAN_OUT).try_collect().await?;
         let store = |txn: Transaction| async move {

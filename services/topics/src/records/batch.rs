@@ -51,14 +51,14 @@ impl Batch {
         }
         let (batch, size) = (Batch(bytes.clone()), bytes.len());
         if size < RECORDS {
-            return Err(BatchError::Corrupt(format!("{size} bytes are less than its header")));
+            return Err(BatchError::Invalid(format!("{size} bytes are less than its header")));
         }
         let declared = i64::from(i32::from_be_bytes(batch.field(LENGTH))) + LEADER_EPOCH as i64;
         if declared != size as i64 {
             let why =
                 format!("it declares {declared} bytes and has {size}; send exactly one batch");
-            let is_followed = (RECORDS as i64..size as i64).contains(&declared);
-            return Err(if is_followed {
+            let is_possible = declared >= RECORDS as i64;
+            return Err(if is_possible {
                 BatchError::Invalid(why)
             } else {
                 BatchError::Corrupt(why)
@@ -77,18 +77,32 @@ impl Batch {
 
     /// A batch of these records, which must not be empty. Their offsets are ignored.
     pub fn encode(records: &[Record], compression: Compression) -> Batch {
+        Batch::encode_at(records, |index| index as u64, compression)
+    }
+
+    /// A batch that begins at the offset of the first record, and in which all keep their offsets.
+    /// These must ascend, and span less than 2³¹.
+    pub fn spanning(records: &[Record], compression: Compression) -> Batch {
+        Batch::encode_at(records, |index| records[index].offset - records[0].offset, compression)
+    }
+
+    fn encode_at(
+        records: &[Record],
+        delta: impl Fn(usize) -> u64,
+        compression: Compression,
+    ) -> Batch {
         let base_timestamp_ms = records.first().expect("a batch has a record").timestamp_ms;
         let max_timestamp_ms = records.iter().map(|record| record.timestamp_ms).max();
         let mut body = Vec::new();
-        for (delta, record) in records.iter().enumerate() {
-            record.encode(delta as u64, base_timestamp_ms, &mut body);
+        for (index, record) in records.iter().enumerate() {
+            record.encode(delta(index), base_timestamp_ms, &mut body);
         }
         let mut bytes = vec![0; LEADER_EPOCH];
         bytes.put_i32(-1);
         bytes.put_u8(2);
         bytes.put_u32(0);
         bytes.put_u16(compression as u16);
-        bytes.put_u32(records.len() as u32 - 1);
+        bytes.put_u32(delta(records.len() - 1) as u32);
         bytes.put_i64(base_timestamp_ms);
         bytes.put_i64(max_timestamp_ms.unwrap_or(base_timestamp_ms));
         bytes.put_bytes(0xff, RECORD_COUNT - PRODUCER_ID);
@@ -182,13 +196,12 @@ impl Batch {
     /// Decompresses the records, and charges the current request while any of them is kept. Their
     /// offsets count from `base_offset`.
     pub fn records(&self, base_offset: u64) -> Result<Records, BatchError> {
-        let is_append_time = self.attributes() & LOG_APPEND_TIME != 0;
         Ok(Records {
             body: self.compression().decompress(self.0.slice(RECORDS..))?,
             left: self.record_count(),
             base_offset,
             base_timestamp_ms: self.base_timestamp_ms(),
-            append_time_ms: is_append_time.then(|| self.max_timestamp_ms()),
+            append_time_ms: self.has_append_time().then(|| self.max_timestamp_ms()),
         })
     }
 
@@ -233,6 +246,11 @@ impl Batch {
     /// How its records are compressed.
     pub fn compression(&self) -> Compression {
         Compression::ALL[usize::from(self.attributes() & CODEC)]
+    }
+
+    /// Whether its records have the time at which a broker appended it.
+    pub fn has_append_time(&self) -> bool {
+        self.attributes() & LOG_APPEND_TIME != 0
     }
 
     /// Whether it is part of a transaction.

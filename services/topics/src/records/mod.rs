@@ -36,9 +36,9 @@ pub struct Record {
 /// Why bytes are not an acceptable batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BatchError {
-    /// The length or the checksum is wrong, so the bytes were damaged on their way.
+    /// The length is impossible or the checksum is wrong, so the bytes were damaged on their way.
     Corrupt(String),
-    /// The batch arrived whole, but its content breaks a rule of the format.
+    /// The batch is cut short, or its content breaks a rule of the format.
     Invalid(String),
     /// A record's timestamp is further from the cluster's time than its topic allows.
     Timestamp(String),

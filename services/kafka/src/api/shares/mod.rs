@@ -4,14 +4,21 @@
 //! need not know of each other. What we know of a member therefore lives in its connection. After a
 //! reconnect it is unknown, and joins again.
 
+pub mod admin;
 mod session;
 
-use super::Call;
+use super::group_settings::{LOCK, SHARE_HEARTBEAT, SHARE_SESSION};
+use super::{Call, Reading, membership};
 use crate::errors::Refusal;
+use crate::groups::Place;
+use crate::permissions::{GROUP, Permission, READ};
 use crate::wire::*;
 use session::Session;
 use std::collections::{BTreeMap, BTreeSet};
-use topics::permissions::{GROUP, READ};
+use std::sync::Arc;
+use std::time::Duration;
+use topics::Topic;
+use topics::queue::Queue;
 
 /// The epoch with which a member joins, or a session is opened.
 const OPENING: i32 = 0;
@@ -25,71 +32,101 @@ pub struct Shares {
     session: Option<Session>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Member {
     id: String,
     epoch: i32,
     topics: BTreeSet<String>,
-    assignment: Assignment,
+    assignment: NamedAssignment,
+    place: Place,
 }
 
 pub async fn heartbeat(
     call: &Call,
     request: ShareGroupHeartbeatRequest,
-    shares: &mut Shares,
+    reading: &mut Reading,
 ) -> GroupHeartbeatResponse {
-    let (member, interval_ms) =
-        (Some(request.member.clone()), call.broker.options.heartbeat_interval.as_millis() as i32);
-    match beat(call, request, &mut shares.member).await {
-        Ok((epoch, assignment)) => {
-            GroupHeartbeatResponse { member, epoch, interval_ms, assignment, ..default() }
-        }
-        Err(refusal) => GroupHeartbeatResponse {
-            message: refusal.message.clone(),
-            error: refusal.into(),
-            ..default()
-        },
-    }
+    beat(call, request, reading).await.unwrap_or_else(|refusal| GroupHeartbeatResponse {
+        message: refusal.message.clone(),
+        error: refusal.into(),
+        ..default()
+    })
 }
 
-/// Returns the member's epoch, and its assignment if that has changed.
 async fn beat(
     call: &Call,
     request: ShareGroupHeartbeatRequest,
-    known: &mut Option<Member>,
-) -> Result<(i32, Option<Assignment>), Refusal> {
-    check_group(call, &request.group)?;
-    match request.epoch {
-        CLOSING => return Ok((CLOSING, None)),
-        OPENING => *known = Some(Member { id: request.member.clone(), ..default() }),
-        _ => {}
+    reading: &mut Reading,
+) -> Result<GroupHeartbeatResponse, Refusal> {
+    let (broker, known) = (&call.broker, &mut reading.shares.member);
+    let ShareGroupHeartbeatRequest { group, member: id, epoch, topics, .. } = request;
+    check_group(call, &GROUP, &group)?;
+    if epoch == CLOSING {
+        *known = None;
+        return Ok(GroupHeartbeatResponse { member: Some(id), epoch, ..default() });
+    } else if !broker.groups.coordinates(&group).await {
+        // Administrators would not find the member here.
+        *known = None;
+        return Err(Code::NOT_COORDINATOR.into());
+    } else if epoch == OPENING {
+        let place = Place::new(&broker.share_members, &group, broker.db.random());
+        *known =
+            Some(Member { id: id.clone(), epoch, topics: default(), assignment: default(), place });
     }
-    let member = known
-        .as_mut()
-        .filter(|member| member.id == request.member)
-        .ok_or(Code::UNKNOWN_MEMBER_ID)?;
-    if let Some(topics) = request.topics {
+    let member = known.as_mut().filter(|member| member.id == id).ok_or(Code::UNKNOWN_MEMBER_ID)?;
+    if let Some(topics) = topics {
         topics.iter().try_for_each(|topic| call.authorize(&READ, topic))?;
         member.topics = topics.into_iter().collect();
     }
-    let all = call.broker.topics.catalog().list_cached().await?;
+    let (all, settings) =
+        (broker.topics.catalog().list_cached().await?, reading.settings.get(call, &group).await?);
     let read = all.iter().filter(|topic| member.topics.contains(&topic.name));
-    let topics = read.map(|topic| TopicPartitions {
+    let topics = read.map(|topic| NamedPartitions {
         id: topic.id,
+        name: topic.name.clone(),
         partitions: (0..topic.partitions as i32).collect(),
     });
-    let assignment = Assignment { topics: topics.collect() };
+    let assignment = NamedAssignment { topics: topics.collect() };
     if member.epoch == OPENING || assignment != member.assignment {
         (member.epoch, member.assignment) = (member.epoch + 1, assignment);
     }
-    Ok((member.epoch, (request.epoch != member.epoch).then(|| member.assignment.clone())))
+    member.place.renew(
+        member.describe(call),
+        broker.db.now() + Duration::from_millis(settings.get(&SHARE_SESSION)),
+    );
+    let by_id =
+        |it: &NamedPartitions| TopicPartitions { id: it.id, partitions: it.partitions.clone() };
+    let assignment = || Assignment { topics: member.assignment.topics.iter().map(by_id).collect() };
+    Ok(GroupHeartbeatResponse {
+        member: Some(id),
+        epoch: member.epoch,
+        interval_ms: settings.get(&SHARE_HEARTBEAT) as i32,
+        assignment: (epoch != member.epoch).then(assignment),
+        ..default()
+    })
+}
+
+impl Member {
+    fn describe(&self, call: &Call) -> ShareMemberDescription {
+        let client = membership::client(call);
+        ShareMemberDescription {
+            member: self.id.clone(),
+            rack: None,
+            epoch: self.epoch,
+            client_id: client.id,
+            client_host: client.host,
+            topics: self.topics.iter().cloned().collect(),
+            assignment: self.assignment.clone(),
+        }
+    }
 }
 
 pub async fn fetch(
     call: &Call,
     request: ShareFetchRequest,
-    shares: &mut Shares,
+    reading: &mut Reading,
 ) -> ShareFetchResponse {
+    let shares = &mut reading.shares;
     if request.session_epoch == OPENING {
         shares.session = Some(Session::new(call, &request.group, &request.member));
     }
@@ -100,6 +137,14 @@ pub async fn fetch(
             return ShareFetchResponse { error, message, ..default() };
         }
     };
+    let settings = match reading.settings.get(call, &request.group).await {
+        Ok(settings) => settings,
+        Err(_) => {
+            // The client opens a new session.
+            shares.session = None;
+            return ShareFetchResponse { error: Code::SHARE_SESSION_NOT_FOUND, ..default() };
+        }
+    };
     let mut answers = BTreeMap::new();
     for (key, acknowledge_error) in session.acknowledge(call, &request.topics).await {
         answers.insert(key, SharedPartition { index: key.1, acknowledge_error, ..default() });
@@ -108,10 +153,14 @@ pub async fn fetch(
         shares.session = None;
     } else {
         session.subscribe(&request.topics, &request.forgotten);
-        session.receive(call, &request, &mut answers).await;
+        session.receive(call, &request, &settings, &mut answers).await;
     }
     let topics = by_topic(answers).map(|(id, partitions)| SharedTopic { id, partitions });
-    ShareFetchResponse { lock_ms: session::LOCK_MS as i32, topics: topics.collect(), ..default() }
+    ShareFetchResponse {
+        lock_ms: settings.get(&LOCK) as i32,
+        topics: topics.collect(),
+        ..default()
+    }
 }
 
 pub async fn acknowledge(
@@ -146,7 +195,7 @@ fn enter<'a>(
     member: &str,
     epoch: i32,
 ) -> Result<&'a mut Session, Refusal> {
-    check_group(call, group)?;
+    check_group(call, &GROUP, group)?;
     let session = shares.session.as_mut().filter(|session| session.is_of(group, member));
     let session = session.ok_or(Code::SHARE_SESSION_NOT_FOUND)?;
     if epoch != CLOSING && epoch != session.epoch {
@@ -156,9 +205,15 @@ fn enter<'a>(
     Ok(session)
 }
 
-pub(super) fn check_group(call: &Call, group: &str) -> Result<(), Refusal> {
-    call.authorize(&GROUP, group)?;
+fn check_group(call: &Call, permission: &Permission, group: &str) -> Result<(), Refusal> {
+    call.authorize(permission, group)?;
     topics::queue::check_group(group).map_err(|why| Refusal::new(Code::INVALID_GROUP_ID, why))
+}
+
+/// A group's queue, which begins where the broker's setting says unless the group has its own.
+fn queue(call: &Call, topic: &Arc<Topic>, group: &str) -> topics::Result<Queue> {
+    let queue = call.broker.queues.queue(topic, group)?;
+    Ok(if call.broker.options.shares_begin_at_end { queue.latest_by_default() } else { queue })
 }
 
 fn by_topic<T>(answers: BTreeMap<(u128, i32), T>) -> impl Iterator<Item = (u128, Vec<T>)> {

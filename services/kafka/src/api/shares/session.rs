@@ -1,19 +1,17 @@
 //! A share session: the partitions that a consumer reads at this broker, and the records it holds.
 
+use crate::api::group_settings::{DELIVERIES, LOCK, Settings};
 use crate::api::{Call, all};
 use crate::errors::Refusal;
+use crate::permissions::READ;
 use crate::wire::*;
 use futures_util::FutureExt;
 use handle::db::Database;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use topics::permissions::READ;
 use topics::queue::{self, Delivery, Position, Queue, Receipt, Settlement};
 use topics::records::{Batch, Compression};
 
-/// How long a consumer holds a record. It is Kafka's default, like the number of deliveries.
-pub const LOCK_MS: u64 = 30_000;
-const DELIVERIES_MAX: u32 = 5;
 /// The most records in one answer.
 const RECORDS_MAX: usize = 500;
 /// The most partitions of a session.
@@ -98,6 +96,7 @@ impl Session {
         &mut self,
         call: &Call,
         request: &ShareFetchRequest,
+        settings: &Settings,
         answers: &mut BTreeMap<Key, SharedPartition>,
     ) {
         let (now, mut by_topic) = (self.db.now(), BTreeMap::<u128, BTreeSet<u32>>::new());
@@ -115,14 +114,16 @@ impl Session {
             let time_left = deadline.saturating_sub(self.db.now());
             let wait = if by_topic.len() == 1 { time_left } else { time_left.min(TURN) };
             let work = by_topic.iter().map(|(id, partitions)| {
-                take(call, &self.group, *id, partitions, count, wait).boxed()
+                take(call, &self.group, settings, *id, partitions, count, wait).boxed()
             });
             let results = all(work).await;
             is_done = wait == time_left;
             for ((id, partitions), result) in by_topic.iter().zip(results) {
                 is_done |= !result.as_ref().is_ok_and(|(_, deliveries)| deliveries.is_empty());
                 match result {
-                    Ok((queue, deliveries)) => self.hand_out(*id, queue, deliveries, answers),
+                    Ok((queue, deliveries)) => {
+                        self.hand_out(*id, queue, deliveries, settings, answers)
+                    }
                     Err(refusal) => {
                         let error = refusal.for_reader();
                         partitions
@@ -139,9 +140,10 @@ impl Session {
         id: u128,
         queue: Queue,
         mut deliveries: Vec<Delivery>,
+        settings: &Settings,
         answers: &mut BTreeMap<Key, SharedPartition>,
     ) {
-        let until = self.db.now() + Duration::from_millis(LOCK_MS);
+        let until = self.db.now() + Duration::from_millis(settings.get(&LOCK));
         let held = self.held.entry(id).or_insert(Held { queue, records: default() });
         held.records.extend(
             deliveries.iter().map(|one| (one.receipt.position, (one.receipt.token, until))),
@@ -229,17 +231,18 @@ impl Held {
 async fn take(
     call: &Call,
     group: &str,
+    settings: &Settings,
     id: u128,
     partitions: &BTreeSet<u32>,
     count: usize,
     wait: Duration,
 ) -> Result<(Queue, Vec<Delivery>), Refusal> {
-    let queue = call.broker.queues.queue(&call.topic("", id, Some(&READ)).await?, group)?;
+    let queue = super::queue(call, &call.topic("", id, Some(&READ)).await?, group)?;
     let request = queue::Request {
         count,
         wait,
-        invisible_ms: LOCK_MS,
-        attempts_max: DELIVERIES_MAX,
+        invisible_ms: settings.get(&LOCK),
+        attempts_max: settings.get(&DELIVERIES) as u32,
         filter: &|_| true,
     };
     let own = queue.only(partitions.clone());

@@ -18,6 +18,8 @@ pub struct Schema {
     /// The normal form: no white space, attributes in a fixed order, no redundant namespace. Unlike
     /// the specification's Parsing Canonical Form, it keeps defaults, docs and other attributes.
     pub text: String,
+    /// Why a default does not fit its field, if one does not. Such a field counts as having none.
+    pub wrong_default: Option<String>,
     root: Type,
     /// The named types, including those of the imports.
     named: Vec<Named>,

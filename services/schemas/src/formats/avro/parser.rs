@@ -9,12 +9,32 @@ use std::collections::{BTreeMap, BTreeSet};
 type Object = Map<String, Value>;
 
 impl Schema {
+    /// Avro's libraries did not check defaults before release 1.9, so registries hold schemas with
+    /// wrong ones. These are parsed, and have a [`Schema::wrong_default`].
     pub fn parse(text: &str, imports: &[Import], size: &mut Footprint) -> Result<Schema, String> {
-        let schema = Schema { text: String::new(), root: Type::Null, named: Vec::new() };
-        let mut parser = Parser { schema, indexes: BTreeMap::new(), budget: codec::BUDGET, size };
+        match Schema::read(text, imports, size, true) {
+            Err(why) if size.interrupt.is_none() => {
+                let lenient = Schema::read(text, imports, size, false);
+                lenient.map(|schema| Schema { wrong_default: Some(why), ..schema })
+            }
+            result => result,
+        }
+    }
+
+    fn read(
+        text: &str,
+        imports: &[Import],
+        size: &mut Footprint,
+        is_strict: bool,
+    ) -> Result<Schema, String> {
+        let (root, named) = (Type::Null, Vec::new());
+        let schema = Schema { text: String::new(), wrong_default: None, root, named };
+        let (indexes, budget) = (BTreeMap::new(), codec::BUDGET);
+        let mut parser = Parser { schema, indexes, budget, is_strict: false, size };
         for import in imports {
             parser.document(&import.text).map_err(|why| format!("{}: {why}", import.name))?;
         }
+        parser.is_strict = is_strict;
         parser.document(text)?;
         Ok(parser.schema)
     }
@@ -26,6 +46,8 @@ struct Parser<'a> {
     indexes: BTreeMap<String, usize>,
     /// The work that is left for checking defaults.
     budget: usize,
+    /// Whether a wrong default is an error.
+    is_strict: bool,
     size: &'a mut Footprint,
 }
 
@@ -170,14 +192,15 @@ impl Parser<'_> {
         self.put(&format!("{{\"name\":\"{name}\",\"type\":"));
         let kind = self.kind(required(object, "type")?, namespace);
         let kind = kind.map_err(|fault| fault.inside("type"))?;
-        let default = object.get("default").cloned();
-        if let Some(default) = &default {
-            codec::check_default(&self.schema, &kind, default, &mut self.budget).map_err(
-                |why| {
-                    Fault::from(format!("the default of {name} is wrong: {}", why.what))
-                        .inside("default")
-                },
-            )?;
+        let mut default = object.get("default").cloned();
+        if let Some(value) = &default
+            && let Err(why) = codec::check_default(&self.schema, &kind, value, &mut self.budget)
+        {
+            if self.is_strict {
+                let what = format!("the default of {name} is wrong: {}", why.what);
+                return Err(Fault::from(what).inside("default"));
+            }
+            default = None;
         }
         self.finish(object, &["name", "type"]);
         Ok(Field { name: name.to_owned(), aliases: texts(object, "aliases")?, kind, default })

@@ -11,10 +11,13 @@ use prost::Message;
 use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto};
 use prost_reflect::{DescriptorPool, DynamicMessage, FileDescriptor, MessageDescriptor, Value};
 use protox::file::{File, FileResolver, GoogleFileResolver};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// The name of the schema's own file. Confluent's registry uses the same.
 const ROOT: &str = "default";
+/// The file that defines Confluent's options.
+const META: &str = "confluent/meta.proto";
 const BUILTIN: &str = include_str!("builtin.txt");
 /// The parser of option values recurses without a limit of its own.
 const BRACKETS_MAX: usize = 48;
@@ -29,11 +32,31 @@ pub struct Schema {
 }
 
 impl Schema {
+    /// Kafka Connect uses Confluent's options without importing them. The import is added only to a
+    /// schema that needs it, so that the canonical text of all others stays.
     pub fn parse(text: &str, imports: &[Import], size: &mut Footprint) -> Result<Schema, String> {
+        let mut texts = imports.iter().map(|import| import.text.as_str()).chain([text]);
+        match Schema::compile(text, imports, size, |text| text.into()) {
+            Err(_) if size.interrupt.is_none() && texts.any(lacks_meta_import) => {
+                Schema::compile(text, imports, size, |text| match lacks_meta_import(text) {
+                    true => format!("{text}\nimport \"{META}\";").into(),
+                    false => text.into(),
+                })
+            }
+            result => result,
+        }
+    }
+
+    fn compile(
+        text: &str,
+        imports: &[Import],
+        size: &mut Footprint,
+        amend: fn(&str) -> Cow<'_, str>,
+    ) -> Result<Schema, String> {
         let texts = imports.iter().map(|import| (import.name.as_str(), import.text.as_str()));
         let mut files = BTreeMap::new();
         for (name, text) in texts.chain([(ROOT, text)]) {
-            let file = open(name, text)?;
+            let file = open(name, &amend(text))?;
             size.grow(file_bytes(file.file_descriptor_proto()))?;
             files.insert(name.to_owned(), file);
         }
@@ -70,6 +93,10 @@ impl Schema {
         }
         all
     }
+}
+
+fn lacks_meta_import(text: &str) -> bool {
+    (text.contains("(confluent.") || text.contains("(.confluent.")) && !text.contains(META)
 }
 
 /// Estimates the memory of a compiled file. Every definition repeats the names around it.
