@@ -42,7 +42,7 @@ class Clients extends Support {
             var again = List.of(new NewTopic(orders, 1, (short) 3));
             isRefused(TopicExistsException.class, () -> ADMIN.createTopics(again).all().get());
             plain.send(new ProducerRecord<>(orders, "plain")).get();
-            same(true, transact(transactional, orders, "new") || transact(transactional, orders, "new"));
+            until("a transaction that commits", () -> transact(transactional, orders, "new"));
         }
         same(List.of("plain", "new"), committed(orders));
     }
@@ -112,13 +112,18 @@ class Clients extends Support {
                             producer.send(new ProducerRecord<>(orders, sent.size() % 6, null, sent.get(sent.size() - 1)));
                             return members.stream().allMatch(member -> member.check() == 6 / members.size());
                         });
+                        // The group is classic only while all its members are.
+                        var expected = restart == 0 && members.size() == 2 ? GroupType.CONSUMER : type;
+                        until("a stable group of the type " + expected, () -> {
+                            var described = ADMIN.describeConsumerGroups(List.of(group)).all().get().get(group);
+                            return described.type() == expected && described.groupState() == GroupState.STABLE;
+                        });
                     }
-                    until("the type " + type, () -> ADMIN.describeConsumerGroups(List.of(group)).all().get().get(group).type() == type);
                 }
             }
             until("all records", () -> seen.containsAll(sent));
-            for (Member member : members) member.close();
             same(sent.size(), seen.size());
+            for (Member member : members) member.close();
         }
     }
 
@@ -204,7 +209,14 @@ class Clients extends Support {
         Member(String topic, Queue<String> seen, Consumer<String, String> consumer) {
             task = new FutureTask<>(() -> {
                 try (consumer) {
-                    consumer.subscribe(List.of(topic));
+                    consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
+                        public void onPartitionsAssigned(Collection<TopicPartition> assigned) {}
+
+                        // Automatic commits leave out what a cooperative member reads during a rebalance.
+                        public void onPartitionsRevoked(Collection<TopicPartition> revoked) {
+                            consumer.commitSync();
+                        }
+                    });
                     while (!isStopping) {
                         consumer.poll(POLL).forEach(record -> seen.add(record.value()));
                         partitions = consumer.assignment().size();
