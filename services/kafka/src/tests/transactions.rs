@@ -231,6 +231,8 @@ async fn another_node_aborts_a_transaction_at_its_timeout_and_the_producer_recov
     assert_eq!(brokers.committed_values().await, (vec![], 0));
     pass(4).await;
     assert_eq!(brokers.committed_values().await, (vec![], 2));
+    assert_eq!(writer.end(true).await, None, "it has changed its connection");
+    writer.link = brokers.connect(2).await;
     assert_eq!(writer.end(true).await, Some(Code::PRODUCER_FENCED));
     assert_eq!(writer.raise_epoch().await, Code::NONE);
     writer.send("again").await;
