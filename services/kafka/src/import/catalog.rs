@@ -163,7 +163,8 @@ fn open(job: &Job, name: &str, partitions: usize, settings: Settings) -> Result<
     let (config, sum) = (&before["config"], ends(&before).iter().sum::<u64>());
     let is_ours = config[IMPORT_SOURCE] == settings[IMPORT_SOURCE];
     let is_guarded = is_ours && config[IMPORT_ENDED].is_null();
-    let is_untouched = sum == 0 || is_ours && config[IMPORT_ENDED] == sum.to_string();
+    let ended_at = config[IMPORT_ENDED].as_str().and_then(|sum| sum.parse().ok());
+    let is_untouched = sum == 0 || is_ours && ended_at == Some(sum);
     if !(is_guarded || is_untouched) || ends(&before).len() > partitions {
         return Err(in_use(name));
     }
