@@ -4,7 +4,19 @@ import os
 import subprocess
 
 import confluent_kafka as ck
-from common import consumer, error_of, main, name, read_all, send, settings, topic, until, values
+from common import (
+    DEADLINE,
+    consumer,
+    error_of,
+    main,
+    name,
+    read_all,
+    send,
+    settings,
+    topic,
+    until,
+    values,
+)
 from confluent_kafka import KafkaError
 from confluent_kafka.admin import (
     AclBinding,
@@ -67,6 +79,20 @@ def test_an_idempotent_producer_outlives_its_topic():
     one(ADMIN.create_topics([NewTopic(orders, 1)]))
     for value in (b"a", b"b"):
         assert send(producer, orders, [value])[0][0] is None
+    assert values(read_all(orders)) == [b"a", b"b"]
+
+
+def test_a_transactional_producer_outlives_its_topic():
+    orders = topic()
+    producer = ck.Producer(settings(transactional_id=name("txn"), allow_auto_create_topics=False))
+    producer.init_transactions(DEADLINE)
+    for value in (b"old", b"a", b"b"):
+        producer.begin_transaction()
+        assert send(producer, orders, [value])[0][0] is None
+        producer.commit_transaction(DEADLINE)
+        if value == b"old":
+            one(ADMIN.delete_topics([orders]))
+            one(ADMIN.create_topics([NewTopic(orders, 1)]))
     assert values(read_all(orders)) == [b"a", b"b"]
 
 

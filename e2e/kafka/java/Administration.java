@@ -41,7 +41,6 @@ class Administration extends Support {
         String name = name("a.b");
         var partition = new TopicPartition(name, 0);
         same(3, ADMIN.createTopics(List.of(new NewTopic(name, Optional.of(1), Optional.empty()))).replicationFactor(name).get());
-        fails(InvalidTopicException.class, () -> create(new NewTopic(name.replace('.', '_'), 1, (short) 1)));
         fails(InvalidReplicationFactorException.class, () -> create(new NewTopic("four", 1, (short) 4)));
         var unset = Collections.singletonMap("retention.ms", (String) null);
         fails(InvalidConfigurationException.class, () -> create(new NewTopic("null", 1, (short) 1).configs(unset)));

@@ -42,7 +42,7 @@ class Clients extends Support {
             var again = List.of(new NewTopic(orders, 1, (short) 3));
             isRefused(TopicExistsException.class, () -> ADMIN.createTopics(again).all().get());
             plain.send(new ProducerRecord<>(orders, "plain")).get();
-            until("a transaction that commits", () -> transact(transactional, orders, "new"));
+            same(true, transact(transactional, orders, "new"));
         }
         same(List.of("plain", "new"), committed(orders));
     }

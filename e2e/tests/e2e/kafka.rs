@@ -61,6 +61,19 @@ fn operators_have_schemas_commands_and_a_tab() {
 
 #[test]
 fn clients_log_in_with_sasl_and_tls_and_obey_the_rules_for_topics() {
+    let (brokers, listener_and_authority) = with_tls();
+    succeed(brokers.python("logins.py").args(listener_and_authority));
+}
+
+#[test]
+fn an_import_logs_in_over_tls_and_refuses_a_source_with_another_history() {
+    let ((old, listener_and_authority), new) = (with_tls(), Brokers::start(1));
+    let cluster = [new.servers.address(0).to_string(), new.addresses.clone()];
+    succeed(old.python("import_faults.py").args(listener_and_authority).args(cluster));
+}
+
+/// A broker with the user `shop`, its listener with TLS, and the file of its authority.
+fn with_tls() -> (Brokers, [String; 2]) {
     let (mut brokers, port) = (Brokers::formatted(1), place::ports(1));
     brokers.servers.tell(0, &["cert", "create", "localhost"]);
     for setting in [
@@ -76,7 +89,7 @@ fn clients_log_in_with_sasl_and_tls_and_obey_the_rules_for_topics() {
     let words = ["ACL", "SETUSER", "shop", "on", ">secret", &rules[0], &rules[1], &rules[2]];
     assert_eq!(resp::ask_patiently(brokers.servers.address(0), &words).text(), "OK");
     let authority = brokers.servers.home(0).join("certs/ca.pem");
-    succeed(brokers.python("logins.py").arg(format!("localhost:{port}")).arg(authority));
+    (brokers, [format!("localhost:{port}"), authority.display().to_string()])
 }
 
 #[test]

@@ -6,6 +6,10 @@ use kit::UserError;
 use topics::Error;
 use topics::records::BatchError;
 
+/// A longer text loses its middle. It may quote a name from the request, and an answer repeats it for
+/// each partition.
+const MESSAGE_BYTES_MAX: usize = 400;
+
 /// An error code with a text, for the APIs that have room for one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Refusal {
@@ -15,7 +19,16 @@ pub struct Refusal {
 
 impl Refusal {
     pub fn new(error: Code, message: impl ToString) -> Refusal {
-        Refusal { error, message: Some(message.to_string()) }
+        let text = message.to_string();
+        let message = match text.len() {
+            ..=MESSAGE_BYTES_MAX => text,
+            length => {
+                let head = text.floor_char_boundary(MESSAGE_BYTES_MAX / 2);
+                let tail = text.ceil_char_boundary(length - MESSAGE_BYTES_MAX / 2);
+                [&text[..head], "…", &text[tail..]].concat()
+            }
+        };
+        Refusal { error, message: Some(message) }
     }
 
     pub fn invalid(message: impl ToString) -> Refusal {

@@ -7,7 +7,7 @@
 //! | `deleted/ID` | when a topic was deleted, until its logs and offsets are certainly gone |
 //! | `former/NAME` | nothing; for a week after a deletion, it shows that the name has been in use |
 //! | `sequence/ID…` | where [an older producer](crate::sequences) has begun in a topic |
-//! | `changed` | a random number that every change of a topic replaces, to empty the nodes' caches |
+//! | `changed` | a random number that each change or deletion replaces, to empty the nodes' caches |
 //!
 //! A topic's row is written first and its logs follow. The row says *pending* until they match it,
 //! so any node can finish what a crashed one began. Each change raises the version of the topic's
@@ -67,7 +67,7 @@ pub struct Topic {
     pub(crate) config_version: u64,
     /// Whether it has the name of a topic that was deleted shortly before.
     pub is_recreated: bool,
-    /// Whether it has Kafka's default limit on timestamps. A topic of an earlier version has none.
+    /// Whether it has a default limit on timestamps. A topic of an earlier version has none.
     pub(crate) limits_ahead: bool,
 }
 
@@ -222,7 +222,7 @@ impl Catalog {
     }
 
     /// A topic with every change that [`Topics::update`](crate::Topics::update) has finished. A
-    /// deletion may take two seconds to show. Use it for each message.
+    /// deletion may take a moment to show. Use it for each message.
     pub async fn cached(&self, name: &str) -> Result<Arc<Topic>> {
         let changed = self.last_change().await?;
         let known = self.cache().by_name.get(name).cloned();
@@ -306,9 +306,12 @@ impl Catalog {
             let is_recreated = txn.get(&TOPICS, former_key(name)).await?.is_some();
             txn.set(&TOPICS, name_key(name), Topic { is_recreated, ..topic.clone() }.encode());
             txn.set(&TOPICS, id_key("id", id), encode_row(|row| row.blob(name.as_bytes())));
-            Ok(())
+            Ok(is_recreated)
         };
-        self.db.transact(create).await?;
+        if self.db.transact(create).await? {
+            // No node may still have the deleted topic in its cache.
+            self.db.sleep(CHANGES_NOTICED).await;
+        }
         self.provision(name).await
     }
 
@@ -371,6 +374,7 @@ impl Catalog {
             txn.set(&TOPICS, id_key("deleted", topic.id), encode_row(|row| row.u64(now_ms)));
             let former = Write::set_with_ttl(encode_row(|_| {}), FORMER_NAME_LASTS);
             txn.write(&TOPICS, former_key(name), former);
+            txn.set(&TOPICS, CHANGED, encode_row(|row| row.u64(self.db.random())));
             Ok(topic)
         };
         let topic = match self.db.with_timeout(FIRST_TRY).transact(delete).await {

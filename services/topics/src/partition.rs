@@ -104,7 +104,7 @@ impl Partition {
             time: Some(batch.max_timestamp_ms()),
             producer,
         };
-        match producer.filter(|by| self.topic.is_recreated && by.transaction.is_none()) {
+        match producer.filter(|_| self.topic.is_recreated) {
             Some(by) => Box::pin(sequences::append(&self.topics, self, by, append)).await,
             None => self.send(&append).await,
         }

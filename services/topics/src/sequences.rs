@@ -1,16 +1,20 @@
-//! Idempotent producers that outlive the deletion of their topic.
+//! Producers that outlive the deletion of their topic.
 //!
 //! A log takes only 0 as a new producer's first sequence number, which shows a lost first batch. But
 //! a producer goes on counting when its topic is deleted and created again, and Kafka lets it. So in
-//! a topic whose name was in use before, such a producer writes under an alias, with sequence numbers
-//! that count from where it has begun. That beginning is a row, and never changes.
+//! a topic whose name was in use before, the log gets sequence numbers that count from where the
+//! producer has begun. That beginning is a row, and never changes.
 //!
-//! The log never gets to know the producer's own id. A node that has not read the row yet therefore
-//! has the batch refused, and then finds the row.
+//! A node must not send such a batch with its own numbers because it has not seen the row yet:
+//!
+//! - An idempotent producer then writes under an alias, and the log never gets to know its own id. A
+//!   batch with that id is refused, and its node finds the row.
+//! - A transactional producer needs its id for the markers. So each has a row before its first batch,
+//!   even if it begins with 0.
 
 use crate::catalog::{TOPICS, decode_row, encode_row, id_key};
 use crate::{Error, Partition, Result, Topics};
-use base::codec::Reader;
+use base::Bytes;
 use handle::db::Transaction;
 use handle::db::log::{Append, Appended, Producer, Rejection};
 use std::collections::BTreeMap;
@@ -20,61 +24,149 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 const ALIAS: u64 = 1 << 63;
 /// The cache is emptied at this size.
 const CACHED_MAX: usize = 10_000;
+/// What a log answers an unknown producer that does not begin with 0.
+const UNKNOWN: Rejection = Rejection::OutOfSequence { expected: 0 };
 
-/// The rows that this node has read, by key.
+/// Where a producer has begun in a partition.
+#[derive(Clone, Copy, Debug)]
+struct Beginning {
+    epoch: u16,
+    sequence: u32,
+    /// None of the batches that count from here lies before this offset.
+    offset: u64,
+}
+
+/// The rows that this node has read, by key. `None` says that the log knows the producer's own id.
 #[derive(Debug, Default)]
-pub(crate) struct Beginnings(Mutex<BTreeMap<Vec<u8>, u32>>);
+pub(crate) struct Beginnings(Mutex<BTreeMap<Vec<u8>, Option<Beginning>>>);
 
-/// Appends the batch of a producer without transactions to a topic that was created again.
+/// Appends a producer's batch to a topic that was created again.
 pub(crate) async fn append(
     topics: &Topics,
     partition: &Partition,
     by: Producer,
     append: Append,
 ) -> Result<Appended> {
-    let (db, cache) = (topics.database(), &topics.0.beginnings);
-    let parts =
-        [&partition.index().to_be_bytes()[..], &by.id.to_be_bytes(), &by.epoch.to_be_bytes()];
-    let key = &[id_key("sequence", partition.topic().id), parts.concat()].concat();
-    let known = cache.locked().get(key).copied();
-    let first = match known {
+    let place = [&partition.index().to_be_bytes()[..], &by.id.to_be_bytes()].concat();
+    let mut key = [id_key("sequence", partition.topic().id), place].concat();
+    if by.transaction.is_some() {
+        return append_transactional(topics, partition, &key, by, append).await;
+    }
+    key.extend(by.epoch.to_be_bytes());
+    let first = match find(topics, &key).await? {
         Some(first) => first,
-        None => {
-            if by.sequence != 0 || db.get(&TOPICS, key.clone()).await?.is_none() {
-                match partition.send(&append).await {
-                    Err(Error::Rejected(Rejection::OutOfSequence { expected: 0 })) => {}
-                    result => return result,
-                }
-            }
-            let first = db.transact(|txn| begin(txn, key, by.sequence)).await?;
-            cache.insert(key.clone(), first);
-            first
-        }
+        None => match partition.send(&append).await {
+            Err(Error::Rejected(UNKNOWN)) => begin(topics, &key, by, 0).await?,
+            result => return result.inspect(|_| topics.0.beginnings.insert(&key, None)),
+        },
     };
-    let sequence = by.sequence.wrapping_sub(first) & i32::MAX as u32;
-    let producer = Some(Producer { id: by.id | ALIAS, sequence, ..by });
+    let producer = Some(Producer { id: by.id | ALIAS, ..first.shift(by) });
     partition.send(&Append { producer, ..append }).await
 }
 
-/// Where a producer has begun, which is at `sequence` if it has no row yet.
-async fn begin(txn: Transaction, key: &[u8], sequence: u32) -> Result<u32> {
-    if let Some(row) = txn.get(&TOPICS, key.to_vec()).await? {
-        return decode_row("a producer's first sequence number", row, Reader::u32);
+async fn append_transactional(
+    topics: &Topics,
+    partition: &Partition,
+    key: &[u8],
+    by: Producer,
+    append: Append,
+) -> Result<Appended> {
+    let first = match find(topics, key).await? {
+        Some(first) => first,
+        None => begin(topics, key, by, partition.bounds().await?.end).await?,
+    };
+    let shifted = first.shift(by);
+    let appended = partition.send(&Append { producer: Some(shifted), ..append }).await?;
+    // A node of an earlier version writes no row. The log has taken this for a repeat of its batch.
+    if shifted.sequence != by.sequence && appended.offset < first.offset {
+        return Err(Error::Rejected(UNKNOWN));
     }
-    txn.set(&TOPICS, key.to_vec(), encode_row(|row| row.u32(sequence)));
-    Ok(sequence)
+    Ok(appended)
+}
+
+async fn find(topics: &Topics, key: &[u8]) -> Result<Option<Beginning>> {
+    if let Some(known) = topics.0.beginnings.get(key) {
+        return Ok(known);
+    }
+    let row = topics.database().get(&TOPICS, key.to_vec()).await?;
+    let first = row.map(|row| Beginning::decode(row.value)).transpose()?;
+    Ok(first.inspect(|first| topics.0.beginnings.insert(key, Some(*first))))
+}
+
+/// Where a producer has begun, which is with this batch if it has no row yet.
+async fn begin(topics: &Topics, key: &[u8], by: Producer, offset: u64) -> Result<Beginning> {
+    let new = Beginning { epoch: by.epoch, sequence: by.sequence, offset };
+    let store = |txn: Transaction| async move {
+        if let Some(row) = txn.get(&TOPICS, key.to_vec()).await? {
+            return Beginning::decode(row);
+        }
+        txn.set(&TOPICS, key.to_vec(), new.encode());
+        Ok(new)
+    };
+    let first = topics.database().transact(store).await?;
+    topics.0.beginnings.insert(key, Some(first));
+    Ok(first)
+}
+
+impl Beginning {
+    /// The producer as the log sees it. A later epoch begins with 0 by itself.
+    fn shift(self, by: Producer) -> Producer {
+        let first = if by.epoch == self.epoch { self.sequence } else { 0 };
+        Producer { sequence: by.sequence.wrapping_sub(first) & i32::MAX as u32, ..by }
+    }
+
+    fn encode(self) -> Bytes {
+        encode_row(|row| {
+            row.u32(self.epoch.into());
+            row.u32(self.sequence);
+            row.u64(self.offset);
+        })
+    }
+
+    fn decode(row: Bytes) -> Result<Beginning> {
+        decode_row("a producer's first sequence number", row, |row| {
+            Ok(Beginning { epoch: row.u32()? as u16, sequence: row.u32()?, offset: row.u64()? })
+        })
+    }
 }
 
 impl Beginnings {
-    fn insert(&self, key: Vec<u8>, first: u32) {
+    fn get(&self, key: &[u8]) -> Option<Option<Beginning>> {
+        self.locked().get(key).copied()
+    }
+
+    fn insert(&self, key: &[u8], first: Option<Beginning>) {
         let mut all = self.locked();
         if all.len() >= CACHED_MAX {
             all.clear();
         }
-        all.insert(key, first);
+        all.insert(key.to_vec(), first);
     }
 
-    fn locked(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, u32>> {
+    fn locked(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Option<Beginning>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Topic;
+    use crate::records::{self, Batch, Compression};
+    use crate::tests::{partition, record};
+    use std::sync::Arc;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_batch_is_not_taken_for_one_that_an_earlier_version_has_appended() {
+        let (topics, earlier) = partition(&[]).await;
+        let topic = Arc::new(Topic { is_recreated: true, ..Topic::clone(earlier.topic()) });
+        let from = |epoch, sequence| {
+            let by = records::Producer { id: 5, epoch, sequence };
+            Batch::encode(&[record("k", "v", 0)], Compression::None).produced_by(by, true)
+        };
+        earlier.append(from(0, 0), Some(1)).await.unwrap();
+        let current = topics.partition(&topic, 0).unwrap();
+        assert_eq!(current.append(from(0, 1), Some(1)).await, Err(Error::Rejected(UNKNOWN)));
+        assert_eq!(current.append(from(1, 0), Some(1)).await.unwrap().offset, 1);
     }
 }

@@ -18,6 +18,8 @@ const NONE: i64 = -1;
 const SKEW_MS: i64 = 1_000;
 /// By default, Kafka refuses a record that is further ahead.
 const AHEAD_MS_DEFAULT: i64 = 3_600_000;
+/// Our default only refuses what is no time in milliseconds, such as one in microseconds.
+const CENTURY_MS: &str = "3153600000000";
 
 /// The timestamps that a topic takes at one time.
 pub struct Allowed(RangeInclusive<i64>);
@@ -77,7 +79,7 @@ pub fn default_limit<'a>(topic: &'a Topic, key: &str) -> Option<&'a str> {
     let difference = topic.config.explicit(DIFFERENCE);
     match key {
         BEFORE => difference,
-        AFTER => difference.or(topic.limits_ahead.then_some("3600000")),
+        AFTER => difference.or(topic.limits_ahead.then_some(CENTURY_MS)),
         _ => None,
     }
 }
@@ -89,7 +91,21 @@ fn limit(config: &Config, key: &str) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use crate::tests::{offsets, partition, record};
+    use crate::{Error, Topic, records::BatchError};
+    use std::sync::Arc;
     use std::time::Duration;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_new_topic_refuses_microseconds_and_it_takes_next_year() {
+        let (topics, new) = partition(&[]).await;
+        let microseconds = [record("a", "1", 1_800_000_000_000_000)];
+        let refused = new.produce(&microseconds).await;
+        assert!(matches!(refused, Err(Error::Batch(BatchError::Timestamp(_)))), "{refused:?}");
+        let next_year_ms = topics.now_ms().await.unwrap() as i64 + 365 * 86_400_000;
+        new.produce(&[record("a", "1", next_year_ms)]).await.unwrap();
+        let old = Arc::new(Topic { limits_ahead: false, ..Topic::clone(new.topic()) });
+        topics.partition(&old, 0).unwrap().produce(&microseconds).await.unwrap();
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_record_from_the_future_is_kept_until_the_retention_after_its_timestamp() {

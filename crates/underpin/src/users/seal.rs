@@ -104,8 +104,9 @@ pub fn rules(words: Vec<Bytes>, mut seals: Vec<Bytes>) -> Vec<Bytes> {
             rules.push(rule(b'!', known.as_deref().unwrap_or(if is_sealed { rest } else { b"" })));
             continue;
         }
+        let has_secrets = verifier(rest).is_some() || credential(rest).is_some();
         let mut wanted = match &known {
-            _ if is_sealed && (known.is_none() || verifier(rest).is_some()) => word.slice(1..),
+            _ if is_sealed && (known.is_none() || has_secrets) => word.slice(1..),
             Some(known) => known.clone(),
             None => seal(&digest),
         };
@@ -150,6 +151,20 @@ mod tests {
             set(&mut user, &[&rule(b'!', &shown), b"<other"]);
             assert!(user.seals.is_empty());
         }
+    }
+
+    #[test]
+    fn a_scram_credential_proves_its_password_and_is_not_shown() {
+        let salted = kit::Scram::Sha512.salt_password(b"pw", b"salt", 4096);
+        let seal = of_credential(&ScramCredential::new(kit::Scram::Sha512, b"salt", 4096, &salted));
+        let user =
+            state::users::User { seals: vec![seal.clone()], ..state::users::User::new(b"x") };
+        assert_eq!(prove(&user.seals, b"pw").as_ref(), Some(&seal));
+        assert_eq!(prove(&user.seals, b"px"), None);
+        let shown = user.without_secrets().seals;
+        assert_eq!((credential(&shown[0]), prove(&shown, b"pw")), (None, None));
+        let restored = rules(vec![rule(b'#', &seal)], shown);
+        assert_eq!(restored.last(), Some(&rule(b'#', &seal)));
     }
 
     #[test]

@@ -1,39 +1,27 @@
 //! Creating and deleting topics, and adding partitions.
 
-use super::configs::{config_of, source_of};
+use super::configs::{config_of, shown_keys, source_of};
 use super::{Call, all, repeated};
 use crate::errors::Refusal;
 use crate::permissions::{ALTER, CLUSTER, CREATE, CREATE_ANY, DELETE, Permission};
 use crate::wire::*;
 use futures_util::FutureExt;
-use std::collections::BTreeMap;
 use topics::permissions;
-use topics::{CONFIG_KEYS, ConfigKey, Error, REPLICAS, Topic};
+use topics::{ConfigKey, Error, REPLICAS, Topic};
 
 /// The most topics that one request creates. Each is answered with its whole configuration.
 const TOPICS_MAX: usize = 1_000;
 
 pub async fn create_topics(call: &Call, request: CreateTopicsRequest) -> CreateTopicsResponse {
-    let names = || request.topics.iter().map(|new| &new.name);
-    let (twice, existing) =
-        (&repeated(names()), call.broker.topics.catalog().list_cached().await.unwrap_or_default());
-    let mut spellings = BTreeMap::new();
-    for name in existing.iter().map(|topic| &topic.name).chain(names()) {
-        spellings.entry(name.replace('.', "_")).or_insert(name.clone());
-    }
-    let spellings = &spellings;
+    let twice = &repeated(request.topics.iter().map(|new| &new.name));
     let work = request.topics.iter().enumerate().map(|(position, new)| {
         let create = async move {
             let result = match position {
                 _ if twice.contains(&new.name) => Err(named_twice()),
-                ..TOPICS_MAX => {
-                    let namesake = &spellings[&new.name.replace('.', "_")];
-                    create(call, new, namesake, request.validate_only).await
+                ..TOPICS_MAX => create(call, new, request.validate_only).await,
+                _ => {
+                    Err(Refusal::invalid(format!("a request creates at most {TOPICS_MAX} topics")))
                 }
-                _ => Err(Refusal::new(
-                    Code::INVALID_REQUEST,
-                    format!("a request creates at most {TOPICS_MAX} topics"),
-                )),
             };
             let name = new.name.clone();
             match result {
@@ -49,14 +37,8 @@ pub async fn create_topics(call: &Call, request: CreateTopicsRequest) -> CreateT
 }
 
 /// The cluster places and counts replicas itself, so the replication factor is only checked, and of
-/// an assignment only the lengths count. The `namesake` is the first topic whose name differs at most in
-/// dots and underscores.
-async fn create(
-    call: &Call,
-    new: &NewTopic,
-    namesake: &str,
-    validate_only: bool,
-) -> Result<CreatedTopic, Refusal> {
+/// an assignment only the lengths count.
+async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<CreatedTopic, Refusal> {
     match !call.may(&CREATE, &new.name) && call.may(&CREATE_ANY, CLUSTER) {
         true => call.broker.context.audit(kit::AuditEntry::of(
             &call.caller,
@@ -67,14 +49,6 @@ async fn create(
     }
     Topic::check_name(&new.name)?;
     let catalog = call.broker.topics.catalog();
-    if namesake != new.name && catalog.get(&new.name).await.is_err() {
-        let why = "another topic's name differs only in dots and underscores; choose another name";
-        return Err(Refusal::new(Code::INVALID_TOPIC, why));
-    } else if !new.assignments.is_empty() && (new.partitions, new.replication_factor) != (-1, -1) {
-        return Err(Refusal::invalid(
-            "with an assignment, the partitions and the replication factor must be -1",
-        ));
-    }
     let partitions = Topic::check_partitions(match (new.partitions, new.assignments.len()) {
         (-1, 0) => call.broker.options.partitions.into(),
         (-1, assigned) => assigned as i64,
@@ -96,7 +70,7 @@ async fn create(
         source: source_of(&config, key),
         ..default()
     };
-    let configs = Some(CONFIG_KEYS.iter().map(describe).collect());
+    let configs = Some(shown_keys().map(describe).collect());
     let mut created = CreatedTopic { partitions: partitions as i32, configs, ..default() };
     if validate_only {
         created.replication_factor = replicas;

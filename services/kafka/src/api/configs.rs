@@ -1,9 +1,9 @@
 //! Reading and changing configurations. Those of topics and groups can be changed, and a broker's
 //! only read.
 
-use super::admin::{named_twice, replicas, update};
+use super::admin::{replicas, update};
 use super::membership::SESSION_TIMEOUTS_MS;
-use super::{Call, all, group_settings, repeated};
+use super::{Call, all, group_settings, in_order, repeated};
 use crate::errors::Refusal;
 use crate::permissions::{CONFIGURE, SEE_CONFIGS};
 use crate::transactions::TIMEOUT_MS_MAX;
@@ -11,7 +11,9 @@ use crate::wire::*;
 use futures_util::FutureExt;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use topics::{CONFIG_KEYS, Config, ConfigKey, ConfigKind, Error, Topic};
+use topics::{
+    CONFIG_KEYS, Config, ConfigKey, ConfigKind, Error, IMPORT_ENDED, IMPORT_SOURCE, Topic,
+};
 
 // Kinds of resources.
 const TOPIC: i8 = 2;
@@ -91,6 +93,11 @@ pub(super) fn config_of(values: &[ConfigValue]) -> topics::Result<Config> {
     Ok(config)
 }
 
+/// The keys of a topic, without the state of an import. Tools would copy that to other clusters.
+pub(super) fn shown_keys() -> impl Iterator<Item = &'static ConfigKey> {
+    CONFIG_KEYS.iter().filter(|key| ![IMPORT_SOURCE, IMPORT_ENDED].contains(&key.name))
+}
+
 pub(super) fn source_of(config: &Config, key: &ConfigKey) -> i8 {
     if config.explicit(key.name).is_some() { SET_FOR_TOPIC } else { DEFAULT }
 }
@@ -101,18 +108,20 @@ async fn alter_all(
     replaces: bool,
     validate_only: bool,
 ) -> AlterConfigsResponse {
-    let twice = &repeated(resources.iter().map(|one| (one.kind, &one.name)));
     let work = resources.iter().map(|one| {
         let alter = async move {
-            let Refusal { error, message } = match twice.contains(&(one.kind, &one.name)) {
-                true => named_twice(),
-                false => Refusal::of(alter(call, one, replaces, validate_only).await),
-            };
+            let Refusal { error, message } =
+                Refusal::of(alter(call, one, replaces, validate_only).await);
             AlteredResource { error, message, kind: one.kind, name: one.name.clone() }
         };
         alter.boxed()
     });
-    AlterConfigsResponse { resources: all(work).await, throttle_ms: 0 }
+    // The changes of one resource take effect in their order.
+    let resources = match repeated(resources.iter().map(|one| (one.kind, &one.name))).is_empty() {
+        true => all(work).await,
+        false => in_order(work).await,
+    };
+    AlterConfigsResponse { resources, throttle_ms: 0 }
 }
 
 async fn alter(
@@ -128,7 +137,7 @@ async fn alter(
         TOPIC => {
             let change = |topic: &mut Topic| {
                 if replaces {
-                    topic.config = Config::default();
+                    shown_keys().try_for_each(|key| topic.config.set(key.name, None))?;
                 }
                 changes.iter().try_for_each(|one| apply(&mut topic.config, one))
             };
@@ -205,7 +214,7 @@ async fn topic_configs(
         documentation: with_documentation.then(|| key.about.into()),
         ..default()
     };
-    Ok(CONFIG_KEYS.iter().map(describe).collect())
+    Ok(shown_keys().map(describe).collect())
 }
 
 /// What tools and stream frameworks ask a broker.

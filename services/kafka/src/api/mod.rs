@@ -228,6 +228,13 @@ fn all<'a, T: Send + 'a>(
     stream::iter(work).buffered(FAN_OUT).collect().boxed()
 }
 
+/// The same, one at a time.
+fn in_order<'a, T: Send + 'a>(
+    work: impl Iterator<Item = BoxFuture<'a, T>> + Send + 'a,
+) -> BoxFuture<'a, Vec<T>> {
+    stream::iter(work).buffered(1).collect().boxed()
+}
+
 /// Nests one answer for each partition of a request as the request does.
 fn nest<P, Q>(asked: &[ByTopic<P>], answers: Vec<Q>) -> Vec<ByTopic<Q>> {
     let mut answers = answers.into_iter();
@@ -247,7 +254,7 @@ fn distinct(mut names: Vec<String>) -> Vec<String> {
     names
 }
 
-/// What occurs more than once. Kafka refuses to change such a resource.
+/// What occurs more than once.
 fn repeated<T: Ord + Clone>(items: impl Iterator<Item = T>) -> BTreeSet<T> {
     let mut seen = BTreeSet::new();
     items.filter(|item| !seen.insert(item.clone())).collect()

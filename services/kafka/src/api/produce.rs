@@ -102,7 +102,6 @@ impl Producing<'_> {
         }
         self.append(topic, asked).await.unwrap_or_else(|Refusal { error, message }| {
             self.call.broker.metrics.refused_batches.add(1);
-            let message = message.map(|text| text[..text.floor_char_boundary(512)].into());
             ProducedPartition { index: asked.index, error, message, ..default() }
         })
     }
@@ -150,8 +149,8 @@ impl Producing<'_> {
             false => None,
         };
         let appended = match partition.append(batch, transaction).await {
-            // A transaction cannot go on in a topic that has replaced its own. With this answer its
-            // producer aborts, and counts from 0 again.
+            // The producer has begun at a node of an earlier version, or before a restore. With this
+            // answer it aborts, and counts from 0 again.
             Err(topics::Error::Rejected(Rejection::OutOfSequence { expected: 0 }))
                 if transaction.is_some() && partition.topic().is_recreated =>
             {

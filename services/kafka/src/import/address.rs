@@ -54,3 +54,21 @@ fn broker(text: &str) -> Option<(String, u16)> {
     let host = host.trim_start_matches('[').trim_end_matches(']');
     (!host.is_empty() && !host.contains(['/', '?'])).then(|| (host.into(), port))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_has_brokers_and_a_login_that_no_error_repeats() {
+        let address = Address::parse("kafkas://ann:p%40s:s@a:1,[::1],b/", None).unwrap();
+        assert_eq!(address.brokers, [("a".into(), 1), ("::1".into(), 9092), ("b".into(), 9092)]);
+        let Login { user, password, mechanism } = address.login.unwrap();
+        assert_eq!((&*user, &*password, mechanism.0), ("ann", "p@s:s", "SCRAM-SHA-512"));
+        assert!(address.tls);
+        for url in ["kafka://ann:secret@a:x", "kafka://secret@a", "kafka://ann:secret@a/topic"] {
+            let failed = Address::parse(url, None).err().unwrap();
+            assert!(failed.exit == Exit::Usage && !failed.what.contains("secret"), "{url}");
+        }
+    }
+}

@@ -206,5 +206,5 @@ pub fn in_use(topic: &str) -> Failed {
     let what = format!(
         "this cluster has a topic {topic:?} with records or partitions that the source's lacks"
     );
-    Failed::new(Exit::Conflict, what).help("delete it here, or leave it out with --topics")
+    Failed::new(Exit::Conflict, what).help("the source may have lost records, or created the topic again; delete it here, or leave it out with --topics")
 }

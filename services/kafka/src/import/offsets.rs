@@ -9,9 +9,12 @@ use kit::cli::escape;
 use kit::cli::report::Failed;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 /// The most offsets in one request to this cluster.
 const OFFSETS_AT_ONCE: usize = 1_000;
+/// How often unchanged offsets are sent again, since this cluster deletes those of idle groups.
+const RENEW_EVERY: Duration = Duration::from_secs(600);
 
 /// A group of the source, with its offsets in the imported topics.
 pub struct Committed {
@@ -20,9 +23,16 @@ pub struct Committed {
     offsets: Vec<(String, CommittedOffset)>,
 }
 
-/// For each group, the offsets that were sent last, and whether it had switched too early for them.
+/// What was sent last for each group.
 #[derive(Default)]
-pub struct Groups(BTreeMap<String, (Vec<Value>, bool)>);
+pub struct Groups(BTreeMap<String, Sent>);
+
+struct Sent {
+    offsets: Vec<Value>,
+    /// Whether the group had switched too early for them.
+    is_behind: bool,
+    at: Instant,
+}
 
 /// The groups that have offsets in the imported topics.
 pub fn read(
@@ -115,10 +125,12 @@ impl Groups {
                     ready.push(json!({"topic": topic, "partition": index, "offset": offset, "metadata": metadata}));
                 }
             }
-            let known = self.0.get(&group).filter(|(sent, _)| *sent == ready);
-            let is_behind = match known {
-                Some((_, is_behind)) if !(is_thorough && *is_behind) => *is_behind,
-                _ => send(job, &group, &ready)?,
+            let known = self.0.get(&group).filter(|sent| sent.offsets == ready);
+            let is_due =
+                |sent: &Sent| is_thorough && (sent.is_behind || sent.at.elapsed() >= RENEW_EVERY);
+            let (is_behind, at) = match known {
+                Some(sent) if !is_due(sent) => (sent.is_behind, sent.at),
+                _ => (send(job, &group, &ready)?, Instant::now()),
             };
             let why = match () {
                 () if is_behind => Some("was used here before it had the source's last offsets"),
@@ -126,7 +138,7 @@ impl Groups {
                 () => is_waiting.then_some("waits for a transaction at the source"),
             };
             let obstacle = why.map(|why| format!("the group {group:?} {why}"));
-            Ok((group, (ready, is_behind), obstacle))
+            Ok((group, Sent { offsets: ready, is_behind, at }, obstacle))
         };
         let mut obstacles = Vec::new();
         for (group, sent, obstacle) in job.in_parallel(groups, store)? {

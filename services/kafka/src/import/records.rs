@@ -22,6 +22,8 @@ const FETCH_BYTES: i32 = 2 << 20;
 /// A smaller batch is merged with its neighbors, until their records take this much memory.
 const SMALL_BYTES: usize = 32 << 10;
 const MERGED_BYTES: usize = 256 << 10;
+/// In how many of a copy's last offsets a record is looked for, since some hold markers.
+const LOOK_BACK: u64 = 8;
 /// The bytes of a batch's offset and length.
 const PREFIX_BYTES: usize = 12;
 // What ListOffsets takes in place of a time.
@@ -150,24 +152,14 @@ pub fn copy(job: &Job, partition: &Partition) -> Result<(), Failed> {
             until - 1
         ));
     }
+    compare_last(job, partition)?;
     while partition.position() < partition.stable {
         job.check_interrupt()?;
         let from = partition.position().max(partition.start);
         let page = match from < partition.stable {
-            true => Page::read(from, fetch(job, partition, from)?).map_err(|why| {
-                Failed::new(
-                    Exit::No,
-                    format!("cannot copy {} from offset {from} on: {why}", partition.name()),
-                )
-            })?,
+            true => read(job, partition, from, FETCH_BYTES)?,
             false => Page { next: from, ..default() },
         };
-        if page.next == from && from < partition.stable {
-            return Err(Failed::new(
-                Exit::Unavailable,
-                format!("the source sends nothing for {}", partition.name()),
-            ));
-        }
         store(job, partition, &page)?;
         partition.copy.positions[partition.index as usize].store(page.next, Relaxed);
         job.count(page.batches.iter().map(|(_, batch)| u64::from(batch.record_count())).sum());
@@ -175,24 +167,50 @@ pub fn copy(job: &Job, partition: &Partition) -> Result<(), Failed> {
     Ok(())
 }
 
-fn fetch(job: &Job, partition: &Partition, offset: u64) -> Result<FetchedPartition, Failed> {
-    let asked = FetchPartition {
-        index: partition.index,
-        offset: offset as i64,
-        bytes_max: FETCH_BYTES,
-        ..default()
-    };
+/// Fails unless the copy has the source's last record before its end. A source that has lost records,
+/// or whose topic was created again, may have grown beyond that end with other ones.
+fn compare_last(job: &Job, partition: &Partition) -> Result<(), Failed> {
+    let (end, mut last) = (partition.position(), None);
+    let mut from = end.saturating_sub(LOOK_BACK).max(partition.start);
+    while from < end {
+        let page = read(job, partition, from, SMALL_BYTES as i32)?;
+        last = page.last_before(end).map_err(|why| unreadable(partition, from, &why))?.or(last);
+        from = page.next;
+    }
+    match last.filter(|(_, batch)| batch.bytes().len() <= BODY_BYTES_MAX) {
+        // This cluster compares a batch whose offsets are taken.
+        Some(last) => store(job, partition, &Page { batches: vec![last], next: end, ..default() }),
+        None => Ok(()),
+    }
+}
+
+/// A page that begins at an offset before the last stable one, and ends behind it.
+fn read(job: &Job, partition: &Partition, from: u64, bytes_max: i32) -> Result<Page, Failed> {
+    let fetched = fetch(job, partition, from, bytes_max)?;
+    let page = Page::read(from, fetched).map_err(|why| unreadable(partition, from, &why))?;
+    let nothing = || format!("the source sends nothing for {}", partition.name());
+    if page.next > from { Ok(page) } else { Err(Failed::new(Exit::Unavailable, nothing())) }
+}
+
+fn unreadable(partition: &Partition, from: u64, why: &BatchError) -> Failed {
+    Failed::new(Exit::No, format!("cannot copy {} from offset {from} on: {why}", partition.name()))
+}
+
+fn fetch(
+    job: &Job,
+    partition: &Partition,
+    offset: u64,
+    bytes_max: i32,
+) -> Result<FetchedPartition, Failed> {
+    let asked =
+        FetchPartition { index: partition.index, offset: offset as i64, bytes_max, ..default() };
     let topic = FetchTopic {
         name: partition.topic.into(),
         id: partition.topic_id,
         partitions: vec![asked],
     };
-    let request = FetchRequest {
-        bytes_max: FETCH_BYTES,
-        isolation: READ_COMMITTED,
-        topics: vec![topic],
-        ..default()
-    };
+    let request =
+        FetchRequest { bytes_max, isolation: READ_COMMITTED, topics: vec![topic], ..default() };
     // By its id, a topic cannot be mistaken for one that has replaced it.
     let versions = 4..=if partition.topic_id == 0 { 12 } else { 13 };
     let answer: FetchResponse =
@@ -289,6 +307,18 @@ impl Page {
         Ok(())
     }
 
+    /// Its last record before an offset, as a batch of its own.
+    fn last_before(&self, end: u64) -> Result<Option<(u64, Batch)>, BatchError> {
+        let mut last = None;
+        for (offset, batch) in self.batches.iter().filter(|(offset, _)| *offset < end) {
+            for record in batch.records(*offset)? {
+                let record = Some(record?).filter(|record| record.offset < end);
+                last = record.map(|record| (record, batch.compression())).or(last);
+            }
+        }
+        Ok(last.map(|(record, codec)| (record.offset, Batch::encode(&[record], codec))))
+    }
+
     /// Makes a batch of the waiting records, and returns whether there were any.
     fn merge(&mut self) -> bool {
         let (records, compression) = (std::mem::take(&mut self.small), self.compression.take());
@@ -340,5 +370,7 @@ mod tests {
         let [(offset, batch)] = &page.batches[..] else { panic!("{page:?}") };
         let offsets = Vec::from_iter(batch.records(*offset).unwrap().map(|it| it.unwrap().offset));
         assert_eq!((offsets, page.next, batch.producer()), (vec![11, 12, 16], 18, None));
+        let last = [11, 16, 17].map(|end| page.last_before(end).unwrap().map(|it| it.0));
+        assert_eq!(last, [None, Some(12), Some(16)]);
     }
 }

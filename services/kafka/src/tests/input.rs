@@ -104,7 +104,7 @@ fn seed(api: Api, version: i16) -> Vec<u8> {
             let topics = vec![NewTopic { name: "new".into(), configs, ..default() }];
             frame(api, version, CreateTopicsRequest { topics, ..default() })
         }
-        _ => frame(api, version, false),
+        _ => admin::seed(api, version),
     };
     bytes.extend([0; 48]);
     bytes

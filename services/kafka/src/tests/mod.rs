@@ -3,6 +3,7 @@
 //! These tests use our codec on both sides. That it is Kafka's is shown by the real clients in
 //! `e2e`.
 
+mod admin;
 mod encoding;
 mod groups;
 mod input;

@@ -100,7 +100,6 @@ async fn a_producer_goes_on_counting_only_in_a_topic_that_was_created_again() {
     assert_eq!(first.produce(None, &from(7)).await.0, Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
     brokers.topics.catalog().delete(TOPIC, None).await.unwrap();
     brokers.topics.catalog().create(TOPIC, 1, Config::default()).await.unwrap();
-    pass(3).await;
     assert_eq!(first.produce(None, &from(7)).await, (Code::NONE, 0));
     assert_eq!(second.produce(None, &from(0)).await.0, Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
     assert_eq!(second.produce(None, &from(8)).await, (Code::NONE, 1));

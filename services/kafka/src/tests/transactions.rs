@@ -257,6 +257,27 @@ async fn after_a_timeout_only_the_producers_own_abort_lets_it_go_on() {
     assert_eq!(brokers.committed_values().await.0, ["again"]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_producer_goes_on_at_once_in_a_topic_that_was_created_again() {
+    let brokers = Brokers::start().await;
+    let mut writer = Writer::init(&brokers).await;
+    writer.send("old").await;
+    assert_eq!(writer.end(true).await, OK);
+    brokers.topics.catalog().delete(TOPIC, None).await.unwrap();
+    brokers.topics.catalog().create(TOPIC, 1, Config::default()).await.unwrap();
+    writer.send("first").await;
+    let repeat = Producer { id: writer.id, epoch: writer.epoch, sequence: 1 };
+    let repeat = batch("first").produced_by(repeat, true);
+    assert_eq!(brokers.connect(2).await.produce(Some(ID), &repeat).await, (Code::NONE, 0));
+    assert_eq!(writer.end(true).await, OK);
+    writer.send("aborted").await;
+    assert_eq!(writer.end(false).await, OK);
+    assert_eq!(writer.raise_epoch().await, Code::NONE);
+    writer.send("last").await;
+    assert_eq!(writer.end(true).await, OK);
+    assert_eq!(brokers.committed_values().await.0, ["first", "last"]);
+}
+
 /// Changes the stored state as no request can.
 async fn edit(brokers: &Brokers, change: impl FnOnce(&mut State)) {
     let (db, key) = (brokers.topics.database(), format!("transaction/{ID}"));

@@ -177,3 +177,19 @@ async fn a_start_applies_once_and_neither_to_new_partitions_nor_after_a_reset() 
     topics.partition(&grown, 1).unwrap().produce(&[record("k", "added", 0)]).await.unwrap();
     receive(&queue.queues.queue(&grown, "workers").unwrap(), "added").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_group_stands_at_its_oldest_unacknowledged_message_and_can_be_moved() {
+    let ([queue, _], to) = queues("normal", "k=1 k=2 k=3").await;
+    assert_eq!(queue.has_begun().await, Ok(false));
+    let receipts = receive(&queue, "1 2 3").await;
+    queue.settle(&[receipts[0], receipts[2]], Settlement::Acknowledge).await.unwrap();
+    assert_eq!(queue.standing(0).await, Ok(Standing { start: 1, lag: 1 }));
+    let listed = queue.queues.groups().await.unwrap();
+    assert_eq!(Vec::from_iter(listed), [("workers".into(), vec![to.topic().id])]);
+    queue.seek(Position { partition: 0, offset: 2 }).await.unwrap();
+    pass(&queue, 11).await;
+    receive(&queue, "3").await;
+    queue.forget().await.unwrap();
+    assert!(queue.queues.groups().await.unwrap().is_empty());
+}
