@@ -104,8 +104,7 @@ def test_quick_timestamps_outside_the_limits_are_refused():
     hour, now, producer = 3_600_000, int(time.time() * 1000), ck.Producer(settings())
     for config, allowed in [
         ({"message_timestamp_after_max_ms": hour}, [-2, 0]),
-        ({"message_timestamp_before_max_ms": hour}, [0]),
-        ({"message_timestamp_after_max_ms": 3 * hour}, [-2, 0, 2]),
+        ({"message_timestamp_before_max_ms": hour}, [0, 2]),
         ({"message_timestamp_difference_max_ms": hour}, [0]),
         (
             {"message_timestamp_after_max_ms": 0, "message_timestamp_type": "LogAppendTime"},

@@ -91,6 +91,13 @@ class Clients extends Support {
             ADMIN.fenceProducers(List.of(id)).all().get();
             fails(ProducerFencedException.class, producer::commitTransaction);
         }
+        try (var producer = producer("transactional.id", id)) {
+            producer.initTransactions();
+            producer.beginTransaction();
+            producer.send(new ProducerRecord<>(orders, "terminated")).get();
+            ADMIN.forceTerminateTransaction(id).result().get();
+            fails(ProducerFencedException.class, producer::commitTransaction);
+        }
         same(List.of("plain", "kept"), committed(orders));
     }
 
