@@ -188,7 +188,8 @@ async fn tools_neither_see_nor_end_an_import() {
 /// The codec charges 400 bytes for each element of a request.
 #[tokio::test(start_paused = true)]
 async fn an_answer_does_not_repeat_a_long_name_for_each_partition() {
-    let mut client = Brokers::start().await.connect(1).await;
+    let brokers = Brokers::start().await;
+    let mut client = brokers.connect(1).await;
     let topics = vec![ByTopic { name: "x".repeat(30_000), partitions: vec![0; 1_000] }];
     client.send(Api::DescribeProducers, 0, DescribeProducersRequest { topics }).await;
     assert!(client.next_frame().await.unwrap().len() < 500_000);
