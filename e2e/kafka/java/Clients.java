@@ -221,7 +221,12 @@ class Clients extends Support {
 
                         // Automatic commits leave out what a cooperative member reads during a rebalance.
                         public void onPartitionsRevoked(Collection<TopicPartition> revoked) {
-                            consumer.commitSync();
+                            try {
+                                consumer.commitSync();
+                            } catch (RebalanceInProgressException failure) {
+                                // The last member may stop in the rebalance after the other has left.
+                                if (!isStopping) throw failure;
+                            }
                         }
                     });
                     while (!isStopping) {
