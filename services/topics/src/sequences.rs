@@ -1,0 +1,172 @@
+//! Producers that outlive the deletion of their topic.
+//!
+//! A log takes only 0 as a new producer's first sequence number, which shows a lost first batch. But
+//! a producer goes on counting when its topic is deleted and created again, and Kafka lets it. So in
+//! a topic whose name was in use before, the log gets sequence numbers that count from where the
+//! producer has begun. That beginning is a row, and never changes.
+//!
+//! A node must not send such a batch with its own numbers because it has not seen the row yet:
+//!
+//! - An idempotent producer then writes under an alias, and the log never gets to know its own id. A
+//!   batch with that id is refused, and its node finds the row.
+//! - A transactional producer needs its id for the markers. So each has a row before its first batch,
+//!   even if it begins with 0.
+
+use crate::catalog::{TOPICS, decode_row, encode_row, id_key};
+use crate::{Error, Partition, Result, Topics};
+use base::Bytes;
+use handle::db::Transaction;
+use handle::db::log::{Append, Appended, Producer, Rejection};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Makes an alias of an id. Kafka's ids are not negative, so none has this bit.
+const ALIAS: u64 = 1 << 63;
+/// The cache is emptied at this size.
+const CACHED_MAX: usize = 10_000;
+/// What a log answers an unknown producer that does not begin with 0.
+const UNKNOWN: Rejection = Rejection::OutOfSequence { expected: 0 };
+
+/// Where a producer has begun in a partition.
+#[derive(Clone, Copy, Debug)]
+struct Beginning {
+    epoch: u16,
+    sequence: u32,
+    /// None of the batches that count from here lies before this offset.
+    offset: u64,
+}
+
+/// The rows that this node has read, by key. `None` says that the log knows the producer's own id.
+#[derive(Debug, Default)]
+pub(crate) struct Beginnings(Mutex<BTreeMap<Vec<u8>, Option<Beginning>>>);
+
+/// Appends a producer's batch to a topic that was created again.
+pub(crate) async fn append(
+    topics: &Topics,
+    partition: &Partition,
+    by: Producer,
+    append: Append,
+) -> Result<Appended> {
+    let place = [&partition.index().to_be_bytes()[..], &by.id.to_be_bytes()].concat();
+    let mut key = [id_key("sequence", partition.topic().id), place].concat();
+    if by.transaction.is_some() {
+        return append_transactional(topics, partition, &key, by, append).await;
+    }
+    key.extend(by.epoch.to_be_bytes());
+    let first = match find(topics, &key).await? {
+        Some(first) => first,
+        None => match partition.send(&append).await {
+            Err(Error::Rejected(UNKNOWN)) => begin(topics, &key, by, 0).await?,
+            result => return result.inspect(|_| topics.0.beginnings.insert(&key, None)),
+        },
+    };
+    let producer = Some(Producer { id: by.id | ALIAS, ..first.shift(by) });
+    partition.send(&Append { producer, ..append }).await
+}
+
+async fn append_transactional(
+    topics: &Topics,
+    partition: &Partition,
+    key: &[u8],
+    by: Producer,
+    append: Append,
+) -> Result<Appended> {
+    let first = match find(topics, key).await? {
+        Some(first) => first,
+        None => begin(topics, key, by, partition.bounds().await?.end).await?,
+    };
+    let shifted = first.shift(by);
+    let appended = partition.send(&Append { producer: Some(shifted), ..append }).await?;
+    // A node of an earlier version writes no row. The log has taken this for a repeat of its batch.
+    if shifted.sequence != by.sequence && appended.offset < first.offset {
+        return Err(Error::Rejected(UNKNOWN));
+    }
+    Ok(appended)
+}
+
+async fn find(topics: &Topics, key: &[u8]) -> Result<Option<Beginning>> {
+    if let Some(known) = topics.0.beginnings.get(key) {
+        return Ok(known);
+    }
+    let row = topics.database().get(&TOPICS, key.to_vec()).await?;
+    let first = row.map(|row| Beginning::decode(row.value)).transpose()?;
+    Ok(first.inspect(|first| topics.0.beginnings.insert(key, Some(*first))))
+}
+
+/// Where a producer has begun, which is with this batch if it has no row yet.
+async fn begin(topics: &Topics, key: &[u8], by: Producer, offset: u64) -> Result<Beginning> {
+    let new = Beginning { epoch: by.epoch, sequence: by.sequence, offset };
+    let store = |txn: Transaction| async move {
+        if let Some(row) = txn.get(&TOPICS, key.to_vec()).await? {
+            return Beginning::decode(row);
+        }
+        txn.set(&TOPICS, key.to_vec(), new.encode());
+        Ok(new)
+    };
+    let first = topics.database().transact(store).await?;
+    topics.0.beginnings.insert(key, Some(first));
+    Ok(first)
+}
+
+impl Beginning {
+    /// The producer as the log sees it. A later epoch begins with 0 by itself.
+    fn shift(self, by: Producer) -> Producer {
+        let first = if by.epoch == self.epoch { self.sequence } else { 0 };
+        Producer { sequence: by.sequence.wrapping_sub(first) & i32::MAX as u32, ..by }
+    }
+
+    fn encode(self) -> Bytes {
+        encode_row(|row| {
+            row.u32(self.epoch.into());
+            row.u32(self.sequence);
+            row.u64(self.offset);
+        })
+    }
+
+    fn decode(row: Bytes) -> Result<Beginning> {
+        decode_row("a producer's first sequence number", row, |row| {
+            Ok(Beginning { epoch: row.u32()? as u16, sequence: row.u32()?, offset: row.u64()? })
+        })
+    }
+}
+
+impl Beginnings {
+    fn get(&self, key: &[u8]) -> Option<Option<Beginning>> {
+        self.locked().get(key).copied()
+    }
+
+    fn insert(&self, key: &[u8], first: Option<Beginning>) {
+        let mut all = self.locked();
+        if all.len() >= CACHED_MAX {
+            all.clear();
+        }
+        all.insert(key.to_vec(), first);
+    }
+
+    fn locked(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Option<Beginning>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Topic;
+    use crate::records::{self, Batch, Compression};
+    use crate::tests::{partition, record};
+    use std::sync::Arc;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_batch_is_not_taken_for_one_that_an_earlier_version_has_appended() {
+        let (topics, earlier) = partition(&[]).await;
+        let topic = Arc::new(Topic { is_recreated: true, ..Topic::clone(earlier.topic()) });
+        let from = |epoch, sequence| {
+            let by = records::Producer { id: 5, epoch, sequence };
+            Batch::encode(&[record("k", "v", 0)], Compression::None).produced_by(by, true)
+        };
+        earlier.append(from(0, 0), Some(1)).await.unwrap();
+        let current = topics.partition(&topic, 0).unwrap();
+        assert_eq!(current.append(from(0, 1), Some(1)).await, Err(Error::Rejected(UNKNOWN)));
+        assert_eq!(current.append(from(1, 0), Some(1)).await.unwrap().offset, 1);
+    }
+}
