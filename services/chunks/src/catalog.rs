@@ -7,6 +7,7 @@
 //! | `r` random | blobs that have each lost a reference, which the collector has yet to count |
 //! | `h` number | a hold: nothing is collected while one exists |
 //! | `m` | the marker, which is written before the first blob |
+//! | `i` | a random name of the cluster, for the labels of disks |
 //!
 //! A blob has at most one of its two rows.
 
@@ -24,6 +25,7 @@ pub const UNREFERENCED: u8 = b'u';
 pub const RELEASED: u8 = b'r';
 pub const HOLD: u8 = b'h';
 pub const MARKER: &[u8] = b"m";
+const IDENTITY: &[u8] = b"i";
 const FORMAT: u8 = 1;
 /// How many rows one request reads.
 pub const BATCH: usize = 500;
@@ -76,6 +78,11 @@ impl Row {
 
     pub fn chunks(&self) -> u32 {
         self.size.div_ceil(self.redundancy.chunk_bytes() as u64) as u32
+    }
+
+    /// About how many bytes one node stores of it.
+    pub fn slot_bytes(&self) -> u64 {
+        self.size.div_ceil(self.redundancy.data() as u64)
     }
 
     /// The slot whose fragments `node` must keep.
@@ -135,6 +142,19 @@ pub fn encode_released(blobs: &[BlobId]) -> Bytes {
 pub fn decode_released(value: Bytes) -> Result<Vec<BlobId>, DecodeError> {
     let mut from = begin(value)?;
     (0..from.left().div_ceil(16)).map(|_| from.u128().map(BlobId)).collect()
+}
+
+/// The name of the cluster. The first call draws it.
+pub async fn identity(db: &Database) -> Result<String, Error> {
+    let find = |txn: Transaction| async move {
+        if let Some(name) = txn.get(&CHUNKS, IDENTITY).await? {
+            return Ok(String::from_utf8_lossy(&name).into_owned());
+        }
+        let name = format!("{:016x}", db.random());
+        txn.set(&CHUNKS, IDENTITY, name.clone());
+        Ok(name)
+    };
+    db.transact(find).await
 }
 
 /// The row of each blob, referenced or not. Both keys of a blob are read as of one instant.

@@ -1,4 +1,4 @@
-//! The files of one node's chunk store.
+//! The files of one disk.
 
 use rustix::buffer::spare_capacity;
 use rustix::io::{pread, retry_on_intr};
@@ -49,7 +49,9 @@ impl Disk for Directory {
             let entry = entry?;
             Ok((entry.file_name().to_string_lossy().into_owned(), entry.metadata()?.len()))
         };
-        entries.map(describe).collect()
+        // An index file may be replaced meanwhile.
+        let is_gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
+        entries.map(describe).filter(|file| !file.as_ref().is_err_and(is_gone)).collect()
     }
 
     fn append_to(&self, name: &str) -> io::Result<Arc<dyn Appender>> {

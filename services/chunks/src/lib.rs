@@ -25,9 +25,11 @@
 //! | `placement` | chooses nodes by zone and free space |
 //! | `locations` | which nodes store a range of bytes |
 //! | `store`, `message`, `cluster` | one node's store, and the calls between nodes |
-//! | `volumes`, `volume`, `disk` | one node's fragments, their file format, and the files |
+//! | `disks`, `label` | one node's disks: which work, and which takes a fragment |
+//! | `volumes`, `volume`, `disk` | one disk's fragments, their file format, and the files |
 //! | `maintenance` | the background tasks, which start at the first use |
-//! | `collector`, `repair` | the two tasks that one node runs for the whole cluster |
+//! | `collector`, `repair`, `rebalance` | the tasks that one node runs for the whole cluster |
+//! | `condition` | whether given blobs are degraded or lost |
 //! | `backup` | holds, and blobs in pieces for backups and restores |
 //! | [`testing`] | a cluster in memory whose disks lose, tear and corrupt writes |
 
@@ -36,13 +38,17 @@ mod blob;
 mod catalog;
 mod cluster;
 mod collector;
+mod condition;
 mod disk;
+mod disks;
 mod erasure;
+mod label;
 mod locations;
 mod maintenance;
 mod message;
 mod placement;
 mod reader;
+mod rebalance;
 mod repair;
 mod store;
 pub mod testing;
@@ -55,9 +61,12 @@ mod writer;
 pub use blob::{BlobId, Extent, FRAGMENT_BYTES, Redundancy};
 pub use catalog::{BlobInfo, CHUNKS};
 pub use cluster::{Cluster, Member};
+pub use condition::{Condition, conditions};
 pub use disk::{Directory, Disk};
+pub use disks::DiskOptions;
+pub use label::LABEL_FILE;
 pub use locations::bytes_by_node;
-pub use message::{Health, NodeStatus};
+pub use message::{DiskStatus, Health, NodeStatus};
 pub use reader::{READ_AHEAD, Reader};
 pub use store::{Options, Store};
 pub use writer::{Writer, Written};

@@ -1,26 +1,29 @@
 //! The background tasks of a node's store.
 //!
-//! Every node polls the others, sweeps, compacts and scrubs. The reachable node with the lowest
-//! number also collects and repairs. That needs no election: if two nodes do it for a moment, they
-//! only duplicate work.
+//! Every node polls the others, looks after its disks, and scrubs. The reachable node with the
+//! lowest number also collects, repairs and rebalances. That needs no election: if two nodes do it
+//! for a moment, they only duplicate work.
 
 use crate::blob::BlobId;
 use crate::catalog::{self, BATCH};
+use crate::disks::Disks;
 use crate::message::Health;
 use crate::placement::{self, Node};
+use crate::rebalance::{self, Rebalancer};
 use crate::repair::Pass;
 use crate::store::Store;
 use crate::volumes::Volumes;
 use crate::{Error, collector, locked};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 /// How often all blobs are swept and checked although nothing has asked for it.
 const FULL_PASS_INTERVAL: Duration = Duration::from_secs(3_600);
 
-/// How often a node looks whether its volume files are still there.
+/// How often a node looks whether its disks work, and its volume files are still there.
 const PRESENCE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Starts all tasks.
@@ -28,6 +31,7 @@ pub fn spawn(store: &Store) {
     keep_running(store, "files-polling", poll);
     keep_running(store, "files-collection", collect);
     keep_running(store, "files-repair", repair);
+    keep_running(store, "files-rebalancing", rebalance);
     keep_running(store, "files-reclaiming", reclaim);
     keep_running(store, "files-scrubbing", scrub);
 }
@@ -102,31 +106,105 @@ async fn repair(store: Store) {
     }
 }
 
-/// Forgets the fragments that rows no longer assign to this node, and returns their space.
-async fn reclaim(store: Store) {
-    let (mut next_full_sweep, mut was_failing) = (Duration::ZERO, false);
-    let mut next_presence_check = Duration::ZERO;
-    while tick(&store).await {
-        let Ok(volumes) = store.volumes().await else { continue };
-        let now = store.0.db.now();
-        if now >= next_presence_check && store.on_volumes(Volumes::forget_vanished).await.is_ok() {
-            next_presence_check = now + PRESENCE_INTERVAL;
+/// Moves slots while the nodes are unevenly full, all of them answer, and repair is idle.
+async fn rebalance(store: Store) {
+    let (db, options) = (&store.0.db, &store.0.options);
+    let (mut rebalancer, mut retry_after) = (Rebalancer::default(), options.tick);
+    // The situation in which no slot could move, and when to look again all the same.
+    let mut stuck: Option<(u64, Duration)> = None;
+    let mut goes_on = false;
+    while options.rebalance_bytes_per_second > 0 && (goes_on || tick(&store).await) {
+        let nodes = store.nodes().await;
+        let hash = placement::situation(&nodes);
+        let is_due = leads(&store, &nodes)
+            && nodes.iter().all(|node| node.status.is_some())
+            && rebalance::is_unbalanced(&nodes)
+            && stuck.is_none_or(|(known, until)| known != hash || db.now() >= until);
+        store.0.is_moving_slots.store(is_due, SeqCst);
+        let health = *locked(&store.0.health);
+        let is_repaired = health.is_some_and(|(it, checked)| !it.checking && checked == hash);
+        goes_on = false;
+        if !is_due || !is_repaired {
+            continue;
         }
-        if now >= next_full_sweep && sweep_all(&store, volumes).await.is_ok() {
-            next_full_sweep = now + FULL_PASS_INTERVAL;
-        }
-        let requested = Vec::from_iter(std::mem::take(&mut *locked(&store.0.to_sweep)));
-        for blobs in requested.chunks(BATCH) {
-            if sweep(&store, volumes, blobs).await.is_err() {
-                locked(&store.0.to_sweep).extend(blobs);
+        let moved = store.moved_bytes();
+        match rebalancer.step(&store, nodes).await {
+            Ok(true) => goes_on = !store.0.stopped.load(SeqCst),
+            Ok(false) => {
+                retry_after = (retry_after * 4).min(FULL_PASS_INTERVAL);
+                stuck = Some((hash, db.now() + retry_after));
+            }
+            Err(error) => {
+                tracing::debug!(%error, "a slot was not moved");
+                // Repair finishes the move.
+                store.0.repair_token.fetch_add(1, SeqCst);
             }
         }
-        let result = compact(&store).await;
+        if store.moved_bytes() > moved {
+            retry_after = options.tick;
+        }
+    }
+}
+
+/// Inspects this node's disks, forgets the fragments that rows no longer assign to it, returns
+/// their space, and moves fragments between the disks. None of these may run beside another.
+async fn reclaim(store: Store) {
+    let (mut next_full_sweep, mut was_failing) = (Duration::ZERO, false);
+    let (mut next_inspection, mut next_move) = (Duration::ZERO, Duration::ZERO);
+    while tick(&store).await {
+        let Ok(disks) = store.disks().await else { continue };
+        let now = store.0.db.now();
+        if now >= next_inspection {
+            let inspect = |disks: &Disks| {
+                let has_changed = disks.inspect();
+                disks.deduplicate();
+                Ok(has_changed)
+            };
+            if store.on_disks(inspect).await.unwrap_or(true) {
+                next_full_sweep = now;
+            }
+            next_inspection = now + PRESENCE_INTERVAL;
+        }
+        let requested = Vec::from_iter(std::mem::take(&mut *locked(&store.0.to_sweep)));
+        let mut is_swept = now >= next_full_sweep;
+        for (_, volumes) in disks.working() {
+            is_swept = is_swept && sweep_all(&store, &volumes).await.is_ok();
+            for blobs in requested.chunks(BATCH) {
+                if sweep(&store, &volumes, blobs).await.is_err() {
+                    locked(&store.0.to_sweep).extend(blobs);
+                }
+            }
+        }
+        if is_swept {
+            next_full_sweep = now + FULL_PASS_INTERVAL;
+        }
+        let mut result = compact(&store).await;
+        if store.0.db.now() >= next_move {
+            let began = store.0.db.now();
+            result = result.and(move_fragments(&store).await.map(|time| next_move = began + time));
+        }
         if let (Err(error), false) = (&result, was_failing) {
-            tracing::warn!(%error, "volumes cannot be compacted");
+            tracing::warn!(%error, "volumes cannot be compacted or moved");
         }
         was_failing = result.is_err();
     }
+}
+
+/// Does a tick's share of moving between disks. When nothing moves in the whole cluster, it returns
+/// the space that moves have left instead. Returns how long that should take at the limited rate.
+async fn move_fragments(store: &Store) -> io::Result<Duration> {
+    let (rate, tick) = (store.0.options.rebalance_bytes_per_second, store.0.options.tick);
+    if rate == 0 {
+        return Ok(Duration::ZERO);
+    }
+    let budget = (rate as f64 * tick.as_secs_f64()) as u64;
+    let moved = store.on_disks(move |disks| disks.rebalance(budget.max(1))).await;
+    store.0.is_moving_fragments.store(matches!(moved, Ok(1..)), SeqCst);
+    let mut spent = moved?;
+    if spent == 0 && !store.statuses().values().any(|status| status.is_rebalancing) {
+        spent = store.on_disks(Disks::compact_leftovers).await?;
+    }
+    Ok(Duration::from_secs_f64(spent as f64 / rate as f64))
 }
 
 async fn sweep_all(store: &Store, volumes: &Volumes) -> Result<(), Error> {
@@ -147,14 +225,18 @@ async fn sweep(store: &Store, volumes: &Volumes, blobs: &[BlobId]) -> Result<(),
         return Ok(());
     };
     let node = store.0.cluster.node();
+    let has_moved = rows.iter().flatten().any(|row| row.slot_of(node).is_none());
     let slots = rows.into_iter().map(|row| row?.slot_of(node));
     let skipped = volumes.finish_sweep(blobs.iter().copied().zip(slots).collect());
     locked(&store.0.to_sweep).extend(skipped);
+    if has_moved && let Ok(disks) = store.disks().await {
+        disks.note_leftovers();
+    }
     Ok(())
 }
 
 async fn compact(store: &Store) -> io::Result<()> {
-    while store.on_volumes(Volumes::compact).await? {}
+    while store.on_disks(Disks::compact).await? {}
     Ok(())
 }
 
@@ -162,19 +244,23 @@ async fn compact(store: &Store) -> io::Result<()> {
 async fn scrub(store: Store) {
     let (db, options) = (&store.0.db, &store.0.options);
     while tick(&store).await {
-        let mut ids = match store.volumes().await {
-            Ok(volumes) => volumes.ids(),
-            Err(error) => {
-                tracing::error!(%error, "the directory of volumes cannot be read");
-                Vec::new()
-            }
+        let Ok(disks) = store.disks().await else { continue };
+        let of_disk = |(_, volumes): (usize, Arc<Volumes>)| {
+            volumes.ids().into_iter().map(move |id| (Arc::clone(&volumes), id))
         };
+        let mut ids = Vec::from_iter(disks.working().into_iter().flat_map(of_disk));
         let first = db.random() as usize % ids.len().max(1);
         ids.rotate_left(first);
-        for id in ids {
-            let records = store.on_volumes(move |volumes| Ok(volumes.records_in(id))).await;
+        for (volumes, id) in ids {
+            let own = Arc::clone(&volumes);
+            let records = store.blocking(move || Ok(own.records_in(id))).await;
             for (fragment, at) in records.unwrap_or_default() {
-                if let Err(error) = store.on_volumes(move |volumes| volumes.get(fragment)).await {
+                // A disk that has failed or was opened again is no longer read through these.
+                if !disks.working().iter().any(|(_, current)| Arc::ptr_eq(current, &volumes)) {
+                    break;
+                }
+                let own = Arc::clone(&volumes);
+                if let Err(error) = store.blocking(move || own.get(fragment)).await {
                     tracing::warn!(file = id.file(), %error, "a volume cannot be scrubbed");
                     break;
                 }

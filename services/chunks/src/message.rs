@@ -20,6 +20,10 @@ pub enum Request {
     Check(Vec<FragmentId>),
     /// Fetch some of the fragments that you lack. Answered by `Done`, `More`, `Full` or `Failed`.
     Rebuild(BlobId, u8),
+    /// Answered by `Disks`.
+    Disks,
+    /// For each chunk before this one: can you read that slot of it? Answered by `Flags`.
+    Present(FragmentId),
 }
 
 #[derive(Clone, Debug)]
@@ -32,12 +36,19 @@ pub enum Response {
     Fragment(Fragment),
     Flags(Vec<bool>),
     Status(NodeStatus),
+    Disks(Vec<DiskStatus>),
 }
 
-/// What a node reports about its store.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct NodeStatus {
-    /// Free bytes of its file system, less the reserve.
+/// What a node reports about one of its disks. The sizes of one that has a fault are zero.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DiskStatus {
+    /// Its directory.
+    pub name: String,
+    /// Why it cannot be used.
+    pub fault: Option<String>,
+    /// Whether its fragments are to move to the other disks.
+    pub is_draining: bool,
+    /// How many more bytes it takes.
     pub free_bytes: u64,
     /// The size of its file system.
     pub disk_bytes: u64,
@@ -45,7 +56,23 @@ pub struct NodeStatus {
     pub volume_bytes: u64,
     /// How much of that is not garbage.
     pub live_bytes: u64,
-    /// Changes when the node restarts, finds damage, or has written a blob incompletely.
+}
+
+/// What a node reports about its store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct NodeStatus {
+    /// Free bytes of its working disks, less the reserves.
+    pub free_bytes: u64,
+    /// The size of those disks.
+    pub disk_bytes: u64,
+    /// The size of its volume files.
+    pub volume_bytes: u64,
+    /// How much of that is not garbage.
+    pub live_bytes: u64,
+    /// Whether it is moving fragments between its disks, or slots between nodes.
+    pub is_rebalancing: bool,
+    /// Changes when the node restarts, finds damage, loses or gains a disk,
+    /// or has written a blob incompletely.
     pub repair_token: u64,
     /// The state of all blobs, if this node is the one that repairs.
     pub health: Option<Health>,
@@ -96,6 +123,11 @@ impl Request {
                 out.u128(blob.0);
                 out.u8(*slot);
             }
+            Request::Disks => out.u8(8),
+            Request::Present(end) => {
+                out.u8(9);
+                end.encode(&mut out);
+            }
         }
         out.finish()
     }
@@ -111,6 +143,8 @@ impl Request {
             5 => Request::Sweep(list(from, blob)?),
             6 => Request::Check(list(from, FragmentId::decode)?),
             7 => Request::Rebuild(blob(from)?, from.u8()?),
+            8 => Request::Disks,
+            9 => Request::Present(FragmentId::decode(from)?),
             other => return Err(DecodeError::unknown("request", other)),
         })
     }
@@ -141,6 +175,11 @@ impl Response {
                 out.u8(8);
                 encode_status(&mut out, status);
             }
+            Response::Disks(disks) => {
+                out.u8(9);
+                out.u32(disks.len() as u32);
+                disks.iter().for_each(|disk| encode_disk(&mut out, disk));
+            }
         }
         out.finish()
     }
@@ -156,6 +195,7 @@ impl Response {
             6 => Response::Fragment(decode_fragment(from)?),
             7 => Response::Flags(list(from, Reader::bool)?),
             8 => Response::Status(decode_status(from)?),
+            9 => Response::Disks(list(from, decode_disk)?),
             other => return Err(DecodeError::unknown("response", other)),
         })
     }
@@ -187,6 +227,7 @@ fn encode_status(out: &mut Writer, status: &NodeStatus) {
         out.u64(health.unavailable);
         out.u64(health.draining);
     });
+    out.bool(status.is_rebalancing);
 }
 
 fn decode_status(from: &mut Reader) -> Result<NodeStatus, DecodeError> {
@@ -202,6 +243,30 @@ fn decode_status(from: &mut Reader) -> Result<NodeStatus, DecodeError> {
             let (checking, degraded) = (from.bool()?, from.u64()?);
             Ok(Health { checking, degraded, unavailable: from.u64()?, draining: from.u64()? })
         })?,
+        // Earlier versions neither send nor read this.
+        is_rebalancing: from.left() > 0 && from.bool()?,
+    })
+}
+
+fn encode_disk(out: &mut Writer, disk: &DiskStatus) {
+    out.blob(disk.name.as_bytes());
+    out.option(disk.fault.as_ref(), |out, fault| out.blob(fault.as_bytes()));
+    out.bool(disk.is_draining);
+    for bytes in [disk.free_bytes, disk.disk_bytes, disk.volume_bytes, disk.live_bytes] {
+        out.u64(bytes);
+    }
+}
+
+fn decode_disk(from: &mut Reader) -> Result<DiskStatus, DecodeError> {
+    let text = |from: &mut Reader| Ok(String::from_utf8_lossy(&from.blob()?).into_owned());
+    Ok(DiskStatus {
+        name: text(from)?,
+        fault: from.option(text)?,
+        is_draining: from.bool()?,
+        free_bytes: from.u64()?,
+        disk_bytes: from.u64()?,
+        volume_bytes: from.u64()?,
+        live_bytes: from.u64()?,
     })
 }
 

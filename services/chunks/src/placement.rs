@@ -1,9 +1,10 @@
 //! Chooses the nodes of a blob's slots.
 
 use crate::cluster::Member;
-use crate::message::NodeStatus;
+use crate::message::{DiskStatus, NodeStatus};
 use base::Random;
 use base::codec::Writer;
+use std::cmp::Ordering;
 
 /// A member with its last status. It has none if it is dead or did not answer.
 #[derive(Clone, Debug)]
@@ -16,6 +17,53 @@ impl Node {
     /// How many bytes it can take.
     pub fn room(&self) -> u64 {
         self.status.map_or(0, |status| status.free_bytes)
+    }
+}
+
+/// How full a node or a disk is: the share of its space for files that live fragments take.
+#[derive(Clone, Copy, Debug)]
+pub struct Load {
+    live: u64,
+    /// Zero for one that should be empty.
+    capacity: u64,
+}
+
+impl Load {
+    pub fn of(disk: &DiskStatus) -> Load {
+        let capacity = if disk.is_draining { 0 } else { disk.volume_bytes + disk.free_bytes };
+        Load { live: disk.live_bytes, capacity }
+    }
+
+    pub fn of_node(node: &NodeStatus) -> Load {
+        Load { live: node.live_bytes, capacity: node.volume_bytes + node.free_bytes }
+    }
+
+    pub fn compare(self, other: Load) -> Ordering {
+        let must_empty = |load: Load| load.capacity == 0;
+        let by_share = self.weight(other).cmp(&other.weight(self));
+        must_empty(self).cmp(&must_empty(other)).then(by_share)
+    }
+
+    /// Whether it is fuller by more than a tenth. Smaller differences are not worth a move.
+    pub fn exceeds(self, other: Load) -> bool {
+        self.weight(other) / 11 * 10 > other.weight(self)
+    }
+
+    /// Passes bytes on, unless the other would be the fuller one then, and returns whether it did.
+    /// Because of that condition, moves come to an end.
+    pub fn give(&mut self, other: &mut Load, bytes: u64) -> bool {
+        let giver = Load { live: self.live.saturating_sub(bytes), ..*self };
+        let taker = Load { live: other.live + bytes, ..*other };
+        let improves = other.capacity > 0 && giver.compare(taker).is_ge();
+        if improves {
+            (*self, *other) = (giver, taker);
+        }
+        improves
+    }
+
+    /// Its share, on a denominator that it has in common with another.
+    fn weight(self, other: Load) -> u128 {
+        u128::from(self.live) * u128::from(other.capacity)
     }
 }
 

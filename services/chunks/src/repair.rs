@@ -5,13 +5,14 @@
 //! steps: the row records the move, the new node fetches the fragments, and the row names the new
 //! node. The old node keeps its fragments until then, so a move never lowers redundancy.
 
-use crate::blob::{BlobId, Fragment, FragmentId};
+use crate::blob::{BlobId, FRAGMENT_BYTES, Fragment, FragmentId};
 use crate::catalog::{self, BATCH, CHUNKS, Row};
 use crate::message::{Health, Request, Response};
 use crate::placement::{self, Node};
 use crate::store::Store;
 use crate::{Error, collector, reader};
 use base::Random;
+use bytes::Bytes;
 use futures_util::stream::{self, StreamExt};
 use handle::db::{Range, Transaction};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,13 +44,27 @@ pub struct Outcome {
 }
 
 /// A blob with the slots that are complete on their nodes.
-struct Checked {
-    id: BlobId,
-    row: Row,
-    complete: BTreeSet<u8>,
+pub struct Checked {
+    pub id: BlobId,
+    pub row: Row,
+    pub complete: BTreeSet<u8>,
+}
+
+impl Checked {
+    /// The blobs of these rows, before they are checked.
+    pub fn of_page(page: Vec<(Bytes, Bytes)>) -> Result<Vec<Checked>, Error> {
+        let decode = |(key, value): (Bytes, Bytes)| {
+            let (id, row) = (catalog::blob_of(&key)?, Row::decode(value)?);
+            Ok(Checked { id, row, complete: BTreeSet::new() })
+        };
+        page.into_iter().map(decode).collect()
+    }
 }
 
 impl Pass<'_> {
+    /// The most bytes that a node fetches for one call.
+    pub const CALL_BYTES: u64 = (FRAGMENTS_PER_CALL * FRAGMENT_BYTES) as u64;
+
     pub async fn run(&self) -> Result<Outcome, Error> {
         let (db, mut outcome) = (&self.store.0.db, Outcome::default());
         // Uploads come first, so that one which is published meanwhile is seen at least once.
@@ -60,11 +75,7 @@ impl Pass<'_> {
             let page = db.range(&CHUNKS, &range).await?;
             let Some((last, _)) = page.last() else { return Ok(outcome) };
             range = range.after(last);
-            let mut blobs = Vec::new();
-            for (key, value) in page {
-                let (id, row) = (catalog::blob_of(&key)?, Row::decode(value)?);
-                blobs.push(Checked { id, row, complete: BTreeSet::new() });
-            }
+            let mut blobs = Checked::of_page(page)?;
             outcome.failed |= !self.check(&mut blobs).await;
             outcome.scan_time += db.now() - began;
             let repairs: Vec<_> = blobs.into_iter().map(|blob| self.repair(blob)).collect();
@@ -99,7 +110,7 @@ impl Pass<'_> {
     }
 
     /// Fills in the complete slots. Returns whether all reachable nodes answered.
-    async fn check(&self, blobs: &mut [Checked]) -> bool {
+    pub async fn check(&self, blobs: &mut [Checked]) -> bool {
         let mut all_answered = true;
         for node in self.nodes.iter().filter(|node| node.status.is_some()) {
             let (mut held, mut ends) = (Vec::new(), Vec::new());
@@ -137,11 +148,14 @@ impl Pass<'_> {
                     || self.lost.contains(&node.member.id)
                     || is_full && !is_complete
             });
-            let target = if must_move { self.target(&blob.row, slot) } else { None };
+            let target =
+                if must_move { self.target(&blob.row, slot) } else { self.begun(&blob.row, slot) };
             let result = match (target, holder) {
-                (Some(target), _) => self.relocate(&mut blob, slot, target).await,
+                (Some(target), _) => {
+                    self.relocate(&mut blob, slot, target, Duration::ZERO).await.map(drop)
+                }
                 (None, Some(node)) if !is_complete && node.status.is_some() => {
-                    self.fill(node.member.id, blob.id, slot).await
+                    self.fill(node.member.id, blob.id, slot, Duration::ZERO).await.map(drop)
                 }
                 (None, _) => continue,
             };
@@ -172,17 +186,31 @@ impl Pass<'_> {
         Some(target.or_else(|| placement::choose(&usable, &others, &mut random))?.member.id)
     }
 
-    async fn relocate(&self, blob: &mut Checked, slot: u8, target: u64) -> Result<(), Error> {
+    /// The node to which a slot was moving, if it can still go there.
+    fn begun(&self, row: &Row, slot: u8) -> Option<u64> {
+        let node = self.node(row.moving.filter(|(moving, _)| *moving == slot)?.1)?;
+        (node.room() > 0 && !node.member.draining).then_some(node.member.id)
+    }
+
+    /// Moves a slot, with a pause between the calls that fill it. Returns the sum of the pauses.
+    pub async fn relocate(
+        &self,
+        blob: &mut Checked,
+        slot: u8,
+        target: u64,
+        pause: Duration,
+    ) -> Result<Duration, Error> {
+        assert!(!blob.row.nodes.contains(&Some(target)), "node {target} would have two slots");
         let before = blob.row.clone();
         self.update(blob, before.nodes.clone(), Some((slot, target))).await?;
-        self.fill(target, blob.id, slot).await?;
+        let paused = self.fill(target, blob.id, slot, pause).await?;
         let mut nodes = before.nodes.clone();
         nodes[usize::from(slot)] = Some(target);
         self.update(blob, nodes, None).await?;
         let former = before.holders().filter(|node| blob.row.slot_of(*node).is_none());
         let sweeps: BTreeMap<_, _> = former.map(|node| (node, vec![blob.id])).collect();
         collector::request_sweeps(self.store, sweeps).await;
-        Ok(())
+        Ok(paused)
     }
 
     /// Changes a blob's nodes, if nobody else has.
@@ -206,11 +234,22 @@ impl Pass<'_> {
     }
 
     /// Makes a node fetch all fragments of its slot that it lacks.
-    async fn fill(&self, node: u64, blob: BlobId, slot: u8) -> Result<(), Error> {
+    async fn fill(
+        &self,
+        node: u64,
+        blob: BlobId,
+        slot: u8,
+        pause: Duration,
+    ) -> Result<Duration, Error> {
+        let mut paused = Duration::ZERO;
         loop {
             match self.store.call(node, Request::Rebuild(blob, slot)).await {
-                Response::More => {}
-                Response::Done => return Ok(()),
+                Response::More if pause.is_zero() => {}
+                Response::More => {
+                    self.store.0.db.sleep(pause).await;
+                    paused += pause;
+                }
+                Response::Done => return Ok(paused),
                 other => return Err(Error::Unavailable(format!("node {node} said {other:?}"))),
             }
         }
@@ -235,13 +274,13 @@ impl Pass<'_> {
 
 /// Fetches some of the fragments that this node lacks of its slot.
 pub async fn rebuild(store: &Store, blob: BlobId, slot: u8) -> io::Result<Response> {
-    let volumes = store.volumes().await?;
-    volumes.claim(blob);
+    let disks = store.disks().await?;
+    disks.claim(blob);
     let row = catalog::rows(&store.0.db, &[blob]).await.map_err(io::Error::other)?.pop().flatten();
     let row = row.filter(|row| row.slot_of(store.0.cluster.node()) == Some(slot));
     let row = row.ok_or_else(|| io::Error::other("the slot is no longer assigned to this node"))?;
     let (mut rebuilt, mut result) = (0, Ok(Response::Done));
-    for chunk in volumes.missing(blob, slot, row.chunks()) {
+    for chunk in disks.missing(blob, slot, row.chunks()) {
         if rebuilt == FRAGMENTS_PER_CALL {
             return Ok(Response::More);
         }

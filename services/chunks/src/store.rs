@@ -3,10 +3,9 @@
 use crate::blob::{BlobId, Extent, Fragment, FragmentId, Redundancy};
 use crate::catalog::{self, CHUNKS};
 use crate::cluster::{Cluster, Member};
-use crate::disk::Disk;
-use crate::message::{Health, NodeStatus, Request, Response};
+use crate::disks::{DiskOptions, Disks};
+use crate::message::{DiskStatus, Health, NodeStatus, Request, Response};
 use crate::placement::{Node, membership, situation};
-use crate::volumes::Volumes;
 use crate::{Error, Reader, Writer, locked, maintenance, repair};
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -33,6 +32,8 @@ pub struct Options {
     pub scrub_interval: Duration,
     /// How fast the scrubber reads.
     pub scrub_bytes_per_second: u64,
+    /// How fast slots move between nodes, and fragments between a node's disks. Zero stops both.
+    pub rebalance_bytes_per_second: u64,
     /// How often the background tasks look for work.
     pub tick: Duration,
 }
@@ -45,6 +46,7 @@ impl Default for Options {
             rebuild_after: Duration::from_secs(600),
             scrub_interval: Duration::from_secs(7 * 86_400),
             scrub_bytes_per_second: 16 << 20,
+            rebalance_bytes_per_second: 32 << 20,
             tick: Duration::from_secs(2),
         }
     }
@@ -58,8 +60,8 @@ pub(crate) struct Shared {
     pub db: Database,
     pub cluster: Arc<dyn Cluster>,
     pub options: Options,
-    disk: Arc<dyn Disk>,
-    volumes: OnceCell<Arc<Volumes>>,
+    configured: Vec<DiskOptions>,
+    disks: OnceCell<Arc<Disks>>,
     /// How many readers and writers on this node use each blob.
     pins: Mutex<BTreeMap<BlobId, usize>>,
     /// The answers to the last poll.
@@ -71,6 +73,10 @@ pub(crate) struct Shared {
     /// Starts at a random number.
     pub repair_token: AtomicU64,
     pub rebuilt: AtomicU64,
+    /// The bytes of the slots that this node has had moved for balance.
+    pub moved: AtomicU64,
+    pub is_moving_slots: AtomicBool,
+    pub is_moving_fragments: AtomicBool,
     /// Whether this process has written the catalog's marker.
     is_marked: AtomicBool,
     active: AtomicBool,
@@ -88,26 +94,33 @@ impl Store {
     pub fn start(
         db: Database,
         cluster: Arc<dyn Cluster>,
-        disk: Arc<dyn Disk>,
+        disks: Vec<DiskOptions>,
         options: Options,
     ) -> Store {
+        let is_unused = |it: &DiskOptions| {
+            !it.is_labelled && it.disk.list().is_ok_and(|files| files.is_empty())
+        };
+        let is_used = !disks.iter().all(is_unused);
         let store = Store(Arc::new(Shared {
             repair_token: db.random().into(),
             db,
             cluster,
             options,
-            disk,
-            volumes: OnceCell::new(),
+            configured: disks,
+            disks: OnceCell::new(),
             pins: Mutex::default(),
             statuses: Mutex::default(),
             to_sweep: Mutex::default(),
             health: Mutex::default(),
             rebuilt: 0.into(),
+            moved: 0.into(),
+            is_moving_slots: false.into(),
+            is_moving_fragments: false.into(),
             is_marked: false.into(),
             active: false.into(),
             stopped: false.into(),
         }));
-        if !store.0.disk.list().is_ok_and(|files| files.is_empty()) {
+        if is_used {
             store.activate();
         }
         store
@@ -203,7 +216,25 @@ impl Store {
 
     /// How many damaged fragments this node has found, and how many it has rebuilt.
     pub fn repairs(&self) -> (u64, u64) {
-        (self.0.volumes.get().map_or(0, |volumes| volumes.damaged()), self.0.rebuilt.load(SeqCst))
+        (self.0.disks.get().map_or(0, |disks| disks.damaged()), self.0.rebuilt.load(SeqCst))
+    }
+
+    /// How many of this node's disks cannot be used.
+    pub fn failed_disks(&self) -> u64 {
+        self.0.disks.get().map_or(0, |disks| disks.failed())
+    }
+
+    /// How many bytes this node has had moved between nodes for balance.
+    pub fn moved_bytes(&self) -> u64 {
+        self.0.moved.load(SeqCst)
+    }
+
+    /// A node's disks, unless it does not answer or is of an earlier version.
+    pub async fn disks_of(&self, node: u64) -> Option<Vec<DiskStatus>> {
+        match self.call(node, Request::Disks).await {
+            Response::Disks(disks) => Some(disks),
+            _ => None,
+        }
     }
 
     /// Starts the background tasks, unless they run.
@@ -263,7 +294,7 @@ impl Store {
                 return store.answer(request).await;
             }
             let timeout = Duration::from_secs(match request {
-                Request::Status => 5,
+                Request::Status | Request::Disks => 5,
                 Request::Rebuild(..) => 120,
                 _ => 20,
             });
@@ -274,35 +305,33 @@ impl Store {
         })
     }
 
-    /// This node's volumes. The first call reads their indexes.
-    pub(crate) async fn volumes(&self) -> io::Result<&Arc<Volumes>> {
-        let Shared { disk, options, db, volumes, .. } = &*self.0;
-        let open = || {
-            let (disk, size, seed) = (Arc::clone(disk), options.volume_bytes, db.random());
-            self.blocking(move || Volumes::open(disk, size, seed).map(Arc::new))
+    /// This node's disks. The first call reads their indexes.
+    pub(crate) async fn disks(&self) -> io::Result<&Arc<Disks>> {
+        let Shared { configured, options, db, disks, cluster, .. } = &*self.0;
+        let open = || async {
+            let mut owner = String::new();
+            if configured.iter().any(|disk| disk.is_labelled) {
+                let name = catalog::identity(db).await.map_err(io::Error::other)?;
+                owner = format!("node {} of cluster {name}", cluster.node());
+            }
+            let (configured, options, seed) = (configured.clone(), options.clone(), db.random());
+            self.blocking(move || Ok(Arc::new(Disks::open(configured, owner, options, seed)))).await
         };
-        volumes.get_or_try_init(open).await
+        disks.get_or_try_init(open).await
     }
 
-    /// Runs disk work on this node's volumes.
-    pub(crate) async fn on_volumes<T: Send + 'static>(
+    /// Runs work that blocks on this node's disks.
+    pub(crate) async fn on_disks<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Volumes) -> io::Result<T> + Send + 'static,
+        work: impl FnOnce(&Disks) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let volumes = Arc::clone(self.volumes().await?);
-        self.blocking(move || work(&volumes)).await
+        let disks = Arc::clone(self.disks().await?);
+        self.blocking(move || work(&disks)).await
     }
 
     /// Stores a fragment on this node.
     pub(crate) async fn put(&self, fragment: Fragment) -> io::Result<()> {
-        let (disk, reserve) = (Arc::clone(&self.0.disk), self.0.options.reserve_bytes);
-        let put = move |volumes: &Volumes| {
-            if disk.space()?.0 < reserve.saturating_add(fragment.bytes.len() as u64) {
-                return Err(io::ErrorKind::StorageFull.into());
-            }
-            volumes.put(&fragment)
-        };
-        self.on_volumes(put).await
+        self.on_disks(move |disks| disks.put(&fragment)).await
     }
 
     async fn answer(&self, request: Request) -> Response {
@@ -317,7 +346,7 @@ impl Store {
         Ok(match request {
             Request::Put(fragment) => self.put(fragment).await.map(|()| Response::Done)?,
             Request::Get(id) => {
-                let found = self.on_volumes(move |volumes| volumes.get(id)).await?;
+                let found = self.on_disks(move |disks| disks.get(id)).await?;
                 found.map_or(Response::Missing, Response::Fragment)
             }
             Request::Status => Response::Status(self.status().await?),
@@ -330,36 +359,40 @@ impl Store {
                 Response::Done
             }
             Request::Check(ends) => {
-                let volumes = self.volumes().await?;
-                let has =
-                    |end: FragmentId| volumes.missing(end.blob, end.slot, end.chunk).is_empty();
+                let disks = self.disks().await?;
+                let has = |end: FragmentId| disks.missing(end.blob, end.slot, end.chunk).is_empty();
                 Response::Flags(ends.into_iter().map(has).collect())
             }
             Request::Rebuild(blob, slot) => repair::rebuild(self, blob, slot).await?,
+            Request::Disks => Response::Disks(self.on_disks(|disks| Ok(disks.statuses())).await?),
+            Request::Present(end) => Response::Flags(self.disks().await?.present(end)),
         })
     }
 
     async fn status(&self) -> io::Result<NodeStatus> {
-        let (volumes, (free, disk_bytes)) = (self.volumes().await?, self.0.disk.space()?);
-        let members = self.members().await;
-        let (usage, health) = (volumes.usage(), *locked(&self.0.health));
+        let (events, disks) = self.on_disks(|disks| Ok((disks.events(), disks.statuses()))).await?;
+        let (members, health) = (self.members().await, *locked(&self.0.health));
+        let sum = |bytes: fn(&DiskStatus) -> u64| disks.iter().map(bytes).sum();
         Ok(NodeStatus {
-            free_bytes: free.saturating_sub(self.0.options.reserve_bytes),
-            disk_bytes,
-            volume_bytes: usage.size,
-            live_bytes: usage.live,
-            repair_token: self.0.repair_token.load(SeqCst).wrapping_add(volumes.damaged()),
+            free_bytes: sum(|disk| disk.free_bytes),
+            disk_bytes: sum(|disk| disk.disk_bytes),
+            volume_bytes: sum(|disk| disk.volume_bytes),
+            live_bytes: sum(|disk| disk.live_bytes),
+            is_rebalancing: self.0.is_moving_slots.load(SeqCst)
+                || self.0.is_moving_fragments.load(SeqCst),
+            repair_token: self.0.repair_token.load(SeqCst).wrapping_add(events),
             health: health.map(|(health, _)| health),
             checked: health.map_or(0, |(_, situation)| situation),
             membership: membership(&members),
         })
     }
 
-    async fn blocking<T: Send + 'static>(
+    pub(crate) async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        if self.0.disk.blocks() { tokio::task::spawn_blocking(work).await? } else { work() }
+        let blocks = self.0.configured.iter().any(|it| it.disk.blocks());
+        if blocks { tokio::task::spawn_blocking(work).await? } else { work() }
     }
 
     /// A random number spreads the rows over shards, and the time makes a repeat less likely still.

@@ -1,7 +1,7 @@
 //! A cluster of stores in memory, with disks that lose, tear and corrupt writes.
 
 use crate::disk::{Appender, Disk};
-use crate::{Cluster, Member, Options, Store, locked};
+use crate::{Cluster, DiskOptions, LABEL_FILE, Member, Options, Store, locked};
 use base::Random;
 use bytes::Bytes;
 use handle::Later;
@@ -9,7 +9,7 @@ use handle::db::Database;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 /// The size of every disk, unless a test changes it.
@@ -25,9 +25,31 @@ struct Contents {
     files: BTreeMap<String, (Vec<u8>, usize)>,
     capacity: Option<u64>,
     failing_syncs: bool,
+    is_broken: bool,
 }
 
 impl MemoryDisk {
+    /// An empty disk that a node may add.
+    pub fn labelled() -> MemoryDisk {
+        let disk = MemoryDisk::default();
+        locked(&disk.0).files.insert(LABEL_FILE.into(), Default::default());
+        disk
+    }
+
+    /// Exchanges the files of two disks, as if each were mounted in the other's place.
+    pub fn swap(&self, other: &MemoryDisk) {
+        std::mem::swap(&mut *locked(&self.0), &mut *locked(&other.0));
+    }
+
+    /// Makes every call fail with an I/O error, or work again.
+    pub fn set_broken(&self, is_broken: bool) {
+        locked(&self.0).is_broken = is_broken;
+    }
+
+    fn contents(&self) -> io::Result<MutexGuard<'_, Contents>> {
+        Some(locked(&self.0)).filter(|it| !it.is_broken).ok_or(rustix::io::Errno::IO.into())
+    }
+
     /// The disk after a power failure: what was not synced is lost, torn or garbled.
     #[must_use]
     pub fn after_crash(&self, random: &mut Random) -> MemoryDisk {
@@ -71,29 +93,29 @@ impl MemoryDisk {
 
 impl Disk for MemoryDisk {
     fn list(&self) -> io::Result<Vec<(String, u64)>> {
-        let contents = locked(&self.0);
+        let contents = self.contents()?;
         Ok(contents.files.iter().map(|(name, file)| (name.clone(), file.0.len() as u64)).collect())
     }
 
     fn append_to(&self, name: &str) -> io::Result<Arc<dyn Appender>> {
-        locked(&self.0).files.entry(name.to_owned()).or_default();
+        self.contents()?.files.entry(name.to_owned()).or_default();
         Ok(Arc::new((self.clone(), name.to_owned())))
     }
 
     fn read(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        let contents = locked(&self.0);
+        let contents = self.contents()?;
         let (bytes, _) = contents.files.get(name).ok_or(io::ErrorKind::NotFound)?;
         let rest = bytes.get(offset as usize..).unwrap_or_default();
         Ok(rest[..length.min(rest.len())].to_vec())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        locked(&self.0).files.remove(name);
+        self.contents()?.files.remove(name);
         Ok(())
     }
 
     fn space(&self) -> io::Result<(u64, u64)> {
-        let capacity = locked(&self.0).capacity.unwrap_or(DISK_BYTES);
+        let capacity = self.contents()?.capacity.unwrap_or(DISK_BYTES);
         Ok((capacity.saturating_sub(self.used()), capacity))
     }
 
@@ -104,14 +126,14 @@ impl Disk for MemoryDisk {
 
 impl Appender for (MemoryDisk, String) {
     fn append(&self, bytes: &[u8]) -> io::Result<()> {
-        if let Some((file, _)) = locked(&self.0.0).files.get_mut(&self.1) {
+        if let Some((file, _)) = self.0.contents()?.files.get_mut(&self.1) {
             file.extend_from_slice(bytes);
         }
         Ok(())
     }
 
     fn sync(&self) -> io::Result<()> {
-        let mut contents = locked(&self.0.0);
+        let mut contents = self.0.contents()?;
         if contents.failing_syncs {
             return Err(io::Error::other("the sync failed"));
         }
@@ -135,7 +157,7 @@ pub struct MemoryCluster {
 
 struct MemoryNode {
     member: Member,
-    disk: MemoryDisk,
+    disks: Vec<MemoryDisk>,
     store: Store,
 }
 
@@ -149,14 +171,33 @@ impl MemoryCluster {
 
     /// Starts or restarts a node on a disk.
     pub fn start(&self, db: &Database, id: u64, disk: MemoryDisk) {
+        self.start_on(db, id, vec![disk], None);
+    }
+
+    /// The same on several disks, of which all but the first need a label, and one may be draining.
+    pub fn start_on(
+        &self,
+        db: &Database,
+        id: u64,
+        disks: Vec<MemoryDisk>,
+        draining: Option<usize>,
+    ) {
         let (links, options) = (Arc::new((self.clone(), id)), self.options.clone());
-        let store = Store::start(db.clone(), links, Arc::new(disk.clone()), options);
-        let new = disk.clone();
+        let describe = |(number, disk): (usize, &MemoryDisk)| DiskOptions {
+            name: number.to_string(),
+            disk: Arc::new(disk.clone()),
+            is_labelled: number > 0,
+            is_draining: draining == Some(number),
+        };
+        let configured = disks.iter().enumerate().map(describe).collect();
+        let (store, new) = (Store::start(db.clone(), links, configured, options), disks.clone());
         let member = Member { id, zone: String::new(), alive: true, draining: false };
-        if let Some(old) = locked(&self.nodes).insert(id, MemoryNode { member, disk, store }) {
+        if let Some(old) = locked(&self.nodes).insert(id, MemoryNode { member, disks, store }) {
             old.store.0.stopped.store(true, SeqCst);
             // The old store's tasks may still run, but nothing that they write is durable.
-            old.disk.fail_syncs(!Arc::ptr_eq(&old.disk.0, &new.0));
+            for disk in old.disks {
+                disk.fail_syncs(!new.iter().any(|new| Arc::ptr_eq(&disk.0, &new.0)));
+            }
         }
     }
 
@@ -182,9 +223,14 @@ impl MemoryCluster {
         locked(&self.nodes)[&node].store.clone()
     }
 
-    /// A node's disk.
+    /// A node's first disk.
     pub fn disk(&self, node: u64) -> MemoryDisk {
-        locked(&self.nodes)[&node].disk.clone()
+        self.disks(node).swap_remove(0)
+    }
+
+    /// All disks of a node.
+    pub fn disks(&self, node: u64) -> Vec<MemoryDisk> {
+        locked(&self.nodes)[&node].disks.clone()
     }
 }
 

@@ -1,4 +1,4 @@
-//! The fragments that one node stores: an index in memory over append-only volume files.
+//! The fragments on one disk: an index in memory over append-only volume files.
 //!
 //! All methods but the lookups block on the disk. One volume is open for appending, and concurrent
 //! writers share its syncs. A volume is never appended to after an error or a restart, so a torn
@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex};
 /// Linux's error number for a sector that cannot be read.
 const EIO: i32 = 5;
 
-/// One node's fragments.
+/// One disk's fragments.
 pub struct Volumes {
     disk: Arc<dyn Disk>,
     volume_bytes: u64,
@@ -63,6 +63,15 @@ struct Index {
 pub struct Usage {
     pub size: u64,
     pub live: u64,
+}
+
+/// How much of a volume must be garbage for compaction to copy the rest.
+#[derive(Clone, Copy, Debug)]
+pub enum Garbage {
+    /// A third.
+    Much,
+    /// A twentieth.
+    Some,
 }
 
 impl Volumes {
@@ -178,12 +187,33 @@ impl Volumes {
         Ok(())
     }
 
-    /// The chunks below `chunks` whose fragment of this slot is not here.
-    pub fn missing(&self, blob: BlobId, slot: u8, chunks: u32) -> Vec<u32> {
+    pub fn disk(&self) -> &dyn Disk {
+        &*self.disk
+    }
+
+    pub fn has(&self, id: FragmentId) -> bool {
+        self.locate(id).is_some()
+    }
+
+    /// Forgets a fragment that another disk has too.
+    pub fn forget(&self, id: FragmentId) {
+        let mut index = locked(&self.index);
+        if let Some(at) = index.fragments.get(&id).copied() {
+            index.remove_at(id, at);
+        }
+    }
+
+    /// Some of the fragments that follow `after`.
+    pub fn fragments(&self, after: Option<FragmentId>) -> Vec<FragmentId> {
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        locked(&self.index).fragments.range(range).take(4096).map(|(id, _)| *id).collect()
+    }
+
+    /// The volume with the least live data, of those that have any.
+    pub fn least_used(&self) -> Option<VolumeId> {
         let index = locked(&self.index);
-        let absent =
-            |&chunk: &u32| !index.fragments.contains_key(&FragmentId { blob, slot, chunk });
-        (0..chunks).filter(absent).collect()
+        let used = index.usage.iter().filter(|(_, usage)| usage.live > 0);
+        used.min_by_key(|(_, usage)| usage.live).map(|(id, _)| *id)
     }
 
     /// Protects a blob from a sweep that has already read its row.
@@ -228,18 +258,18 @@ impl Volumes {
         skipped
     }
 
-    /// Removes the volume with the least live data, if a third of it is garbage, after copying
-    /// that data to the open volume. Returns whether it did. The copy never takes more than half of
-    /// the disk's free space, which the rest of the node needs too.
-    pub fn compact(&self) -> io::Result<bool> {
-        let Some((id, usage)) = self.most_wasteful() else { return Ok(false) };
+    /// Removes the volume with the least live data, of those with enough garbage, after copying
+    /// that data to the open volume. Returns how many bytes it copied, if there was one. The copy
+    /// never takes more than half of the disk's free space, which the rest of the node needs too.
+    pub fn compact(&self, garbage: Garbage, spared: Option<VolumeId>) -> io::Result<Option<u64>> {
+        let Some((id, usage)) = self.most_wasteful(garbage, spared) else { return Ok(None) };
         if usage.live > self.disk.space()?.0 / 2 {
-            return Ok(false);
+            return Ok(None);
         }
         {
             let mut tail = locked(&self.tail);
             if locked(&self.index).unsynced.contains_key(&id) {
-                return Ok(false);
+                return Ok(None);
             }
             if tail.open.as_ref().is_some_and(|(volume, _)| volume.id == id) {
                 self.seal(&mut tail);
@@ -258,10 +288,12 @@ impl Volumes {
                 index.insert(fragment, to);
             }
         }
+        let left = locked(&self.index).usage.get(&id).map_or(0, |usage| usage.live);
+        assert_eq!(left, 0, "{} is removed with live records", id.file());
         self.disk.remove(&id.index_file())?;
         self.disk.remove(&id.file())?;
         locked(&self.index).usage.remove(&id);
-        Ok(true)
+        Ok(Some(usage.live))
     }
 
     /// All volumes.
@@ -305,10 +337,20 @@ impl Volumes {
         locked(&self.index).fragments.get(&id).copied()
     }
 
-    fn most_wasteful(&self) -> Option<(VolumeId, Usage)> {
+    fn most_wasteful(
+        &self,
+        garbage: Garbage,
+        spared: Option<VolumeId>,
+    ) -> Option<(VolumeId, Usage)> {
         let index = locked(&self.index);
+        let parts = match garbage {
+            Garbage::Much => 3,
+            Garbage::Some => 20,
+        };
         let settled = index.usage.iter().filter(|(id, _)| !index.unsynced.contains_key(id));
-        let wasteful = settled.filter(|(_, usage)| usage.live * 3 <= usage.size * 2);
+        let wasteful = settled.filter(|(id, usage)| {
+            Some(**id) != spared && usage.live * parts <= usage.size * (parts - 1)
+        });
         wasteful.min_by_key(|(_, usage)| usage.live).map(|(id, usage)| (*id, *usage))
     }
 

@@ -13,17 +13,23 @@
 //! | `checksum` | S3's checksum algorithms |
 //! | `leases` | what makes the file locks of different mounts exclude each other |
 //! | `routes` | the HTTP port: S3 with the cluster's login, the status, quotas, leases, and blobs |
-//! | `peers` | connects the chunk store to the other nodes |
+//! | `pins`, `mount_routes` | what keeps the open files of mounts readable, and finds their links |
+//! | `degraded` | lists the objects that lack redundancy |
+//! | `peers`, `disks` | connect the chunk store to the other nodes and to this node's disks |
 //! | `backup`, `drain` | its parts of `underpin backup` and `underpin node remove` |
 
 mod backup;
 mod checksum;
+mod degraded;
+mod disks;
 mod drain;
 mod error;
 mod leases;
 mod metrics;
+mod mount_routes;
 mod namespace;
 mod peers;
+mod pins;
 mod routes;
 mod rules;
 mod s3;
@@ -41,7 +47,7 @@ const S3: Listener = Listener {
     serves_over_limit: false,
 };
 
-const RESTORE: &[kit::restore::Rule] = &[namespace::quota::RESTORE, leases::RESTORE];
+const RESTORE: &[kit::restore::Rule] = &[namespace::quota::RESTORE, leases::RESTORE, pins::RESTORE];
 
 /// What this service adds to the binary.
 pub const SERVICE: Service = Service {
@@ -66,10 +72,11 @@ fn start(context: &Context) -> Result<Started, String> {
     let settings = context.settings();
     let namespace = Namespace {
         db: context.database().clone(),
-        chunks: peers::start_store(context, settings::store_options(settings)),
+        chunks: peers::start_store(context, settings::store_options(settings))?,
         redundancy: settings.choice("redundancy").parse()?,
     };
     let metrics = metrics::Metrics::start(context, &namespace.chunks);
+    pins::spawn_sweeper(context, &namespace);
     metrics::follow_quotas(context, &namespace);
     rules::lifecycle::spawn(context, &namespace);
     let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics });

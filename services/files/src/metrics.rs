@@ -90,10 +90,13 @@ fn follow_store(context: &Context, store: Store) {
         ("underpin_files_free_bytes", "Space for files on this node; 0 until files are used."),
         ("underpin_files_degraded_blobs", "Uploads in the cluster that lack some redundancy."),
         ("underpin_files_unavailable_blobs", "Uploads in the cluster that may be unreadable."),
+        ("underpin_files_failed_disks", "This node's disks for files that cannot be used."),
+        ("underpin_files_rebalancing", "1 while this node moves files between nodes or disks."),
     ];
     let counters = [
         ("underpin_files_damaged_fragments_total", "Damaged fragments that this node has found."),
         ("underpin_files_rebuilt_fragments_total", "Fragments that repair wrote on this node."),
+        ("underpin_files_rebalanced_bytes_total", "Bytes that this node had moved between nodes."),
     ];
     let gauges = gauges.map(|(name, help)| registry.gauge(name, help, &[]));
     let counters = counters.map(|(name, help)| registry.counter(name, help, &[]));
@@ -104,10 +107,19 @@ fn follow_store(context: &Context, store: Store) {
             let own = statuses.get(&node).copied().unwrap_or_default();
             let health = statuses.values().find_map(|status| status.health).unwrap_or_default();
             let (degraded, unavailable) = (health.degraded, health.unavailable);
-            let values = [own.volume_bytes, own.live_bytes, own.free_bytes, degraded, unavailable];
+            let values = [
+                own.volume_bytes,
+                own.live_bytes,
+                own.free_bytes,
+                degraded,
+                unavailable,
+                store.failed_disks(),
+                own.is_rebalancing.into(),
+            ];
             gauges.iter().zip(values).for_each(|(gauge, value)| gauge.set(value));
-            for (counter, total) in counters.iter().zip(<[u64; 2]>::from(store.repairs())) {
-                counter.add(total - counter.get());
+            let (damaged, rebuilt) = store.repairs();
+            for (counter, total) in counters.iter().zip([damaged, rebuilt, store.moved_bytes()]) {
+                counter.add(total.saturating_sub(counter.get()));
             }
         }
     });

@@ -1,22 +1,22 @@
-//! Runs the chunk store on this node's directory and its calls to other nodes.
+//! Runs the chunk store on this node's disks and its calls to other nodes.
 
 use bytes::Bytes;
-use chunks::{Cluster, Directory, Member, Options, Store};
+use chunks::{Cluster, Member, Options, Store};
 use handle::Later;
 use kit::{Context, Node, Peers};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Starts this node's store, and answers the other nodes' calls with it.
-pub fn start_store(context: &Context, options: Options) -> Store {
-    let (links, disk) = (Links(context.peers()), Directory(context.directory_path()));
-    let store = Store::start(context.database().clone(), Arc::new(links), Arc::new(disk), options);
+pub fn start_store(context: &Context, options: Options) -> Result<Store, String> {
+    let (links, disks) = (Links(context.peers()), crate::disks::configured(context)?);
+    let store = Store::start(context.database().clone(), Arc::new(links), disks, options);
     let served = store.clone();
     context.peers().serve(move |_, request| {
         let store = served.clone();
         async move { store.serve(request).await }
     });
-    store
+    Ok(store)
 }
 
 struct Links(Peers);

@@ -18,6 +18,7 @@ use axum::{Json, Router};
 use base::codec::Reader;
 use bytes::Bytes;
 use chunks::{BlobId, BlobInfo, Extent};
+use futures_util::future::join_all;
 use kit::{Action, Connection, Denied};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -34,6 +35,8 @@ pub fn routes(front: Front) -> Router {
         .route("/v1/files/s3/", any(s3))
         .route("/v1/files/s3/{*path}", any(s3))
         .route("/v1/files/status", get(status))
+        .route("/v1/files/degraded", get(crate::degraded::list))
+        .merge(crate::mount_routes::routes())
         .route("/v1/files/quotas/{bucket}", get(show_quota).put(set_quota))
         .route("/v1/files/leases/{bucket}", post(lease))
         .route("/v1/files/holds/{number}", put(hold).delete(hold))
@@ -72,7 +75,22 @@ async fn s3(State(front): State<Front>, request: Request) -> Result<Response, De
 async fn status(State(front): State<Front>, head: Parts) -> Result<Json<Value>, Denied> {
     authorize(&front, &head, &STATUS).await?;
     let (nodes, health) = front.api.namespace.chunks.survey().await;
-    let show = |(member, status): &(chunks::Member, Option<chunks::NodeStatus>)| {
+    let store = &front.api.namespace.chunks;
+    let ask = |node: Option<u64>| async move { store.disks_of(node?).await };
+    let disks = join_all(nodes.iter().map(|(member, status)| ask(status.map(|_| member.id)))).await;
+    let show_disk = |disk: chunks::DiskStatus| {
+        json!({
+            "path": disk.name,
+            "fault": disk.fault,
+            "draining": disk.is_draining,
+            "disk_bytes": disk.disk_bytes,
+            "free_bytes": disk.free_bytes,
+            "volume_bytes": disk.volume_bytes,
+            "live_bytes": disk.live_bytes,
+        })
+    };
+    type Node = (chunks::Member, Option<chunks::NodeStatus>);
+    let show = |((member, status), disks): (&Node, Option<Vec<_>>)| {
         json!({
             "id": member.id,
             "zone": member.zone,
@@ -83,6 +101,7 @@ async fn status(State(front): State<Front>, head: Parts) -> Result<Json<Value>, 
             "free_bytes": status.map(|status| status.free_bytes),
             "volume_bytes": status.map(|status| status.volume_bytes),
             "live_bytes": status.map(|status| status.live_bytes),
+            "disks": disks.map(|disks| Vec::from_iter(disks.into_iter().map(show_disk))),
         })
     };
     Ok(Json(json!({
@@ -90,7 +109,8 @@ async fn status(State(front): State<Front>, head: Parts) -> Result<Json<Value>, 
         "degraded_blobs": health.degraded,
         "unavailable_blobs": health.unavailable,
         "draining_blobs": health.draining,
-        "nodes": Vec::from_iter(nodes.iter().map(show)),
+        "rebalancing": nodes.iter().any(|(_, it)| it.is_some_and(|it| it.is_rebalancing)),
+        "nodes": Vec::from_iter(nodes.iter().zip(disks).map(show)),
     })))
 }
 

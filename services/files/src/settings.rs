@@ -25,11 +25,41 @@ pub const SETTINGS: &[Setting] = &[
         about: &["The domains below which S3 clients may address a bucket as BUCKET.DOMAIN."],
     },
     Setting {
+        key: "disks",
+        kind: SettingKind::List(crate::disks::check_path),
+        default: "",
+        dev: None,
+        about: &[
+            "Directories that store files besides the data directory, one for each further disk.",
+            "A node uses one only if it contains the file underpin.disk, which you create empty.",
+        ],
+    },
+    Setting {
+        key: "draining_disks",
+        kind: SettingKind::List(crate::disks::check_path),
+        default: "",
+        dev: None,
+        about: &[
+            "Those of the disks, or the data directory's services/files, whose files move to the",
+            "node's other disks. They take no new ones.",
+        ],
+    },
+    Setting {
+        key: "rebalance_bytes_per_second",
+        kind: SettingKind::Bytes(0, 1 << 40),
+        default: "33554432",
+        dev: None,
+        about: &[
+            "How fast existing files move to emptier nodes, and between the disks of a node.",
+            "With 0, they stay where they are. It does not limit repair.",
+        ],
+    },
+    Setting {
         key: "reserve_bytes",
         kind: SettingKind::Bytes(0, u64::MAX >> 1),
         default: "1073741824",
         dev: Some("268435456"),
-        about: &["A node stores no more files when its disk has less free space than this."],
+        about: &["A disk takes no more files when it has less free space than this."],
     },
     Setting {
         key: "scrub_bytes_per_second",
@@ -59,6 +89,7 @@ pub fn store_options(settings: &Settings) -> chunks::Options {
         rebuild_after: Duration::from_millis(settings.number("rebuild_after_ms")),
         scrub_interval: Duration::from_millis(settings.number("scrub_interval_ms")),
         scrub_bytes_per_second: settings.number("scrub_bytes_per_second"),
+        rebalance_bytes_per_second: settings.number("rebalance_bytes_per_second"),
         ..chunks::Options::default()
     }
 }

@@ -1,5 +1,6 @@
 //! Whole clusters of stores on a virtual clock.
 
+mod growth;
 mod simulation;
 mod world;
 

@@ -59,7 +59,7 @@ fn bucket_key(bucket: &str) -> Bytes {
     format!("b{bucket}").into()
 }
 
-fn head_key(bucket: &str, key: &str) -> Bytes {
+pub fn head_key(bucket: &str, key: &str) -> Bytes {
     format!("o{bucket}\0{key}").into()
 }
 

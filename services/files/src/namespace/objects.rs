@@ -140,6 +140,8 @@ impl Namespace {
             let object = condition.admit(versions.current(), object.clone())?;
             if let Some(blob) = blob {
                 blob.publish(&txn).await?;
+                // After an append, the earlier blobs are those of the version before.
+                self.chunks.share(&txn, &object.extents()[..object.extents().len() - 1]).await?;
             }
             versions.push(object).await
         };

@@ -129,7 +129,7 @@ impl Api {
             .or_else(|_| visit.check((WRITE, "s3:PutObject"), key))
     }
 
-    async fn visit_as(
+    pub async fn visit_as(
         &self,
         caller: Option<Caller>,
         address: SocketAddr,

@@ -167,10 +167,22 @@ impl Sink {
         self.finish().await
     }
 
+    /// Stores bytes that precede the body, and that its digests do not cover.
+    pub async fn prepend(&mut self, mut download: Download) -> Result<()> {
+        while let Some(bytes) = download.next().await? {
+            self.store(&bytes).await?;
+        }
+        Ok(())
+    }
+
     async fn write(&mut self, bytes: &[u8]) -> Result<()> {
-        self.charge.grow_async(bytes.len().min(BUFFERED_BYTES_MAX - self.charge.bytes())).await?;
         self.md5.update(bytes);
         self.checksum.iter_mut().for_each(|hasher| hasher.update(bytes));
+        self.store(bytes).await
+    }
+
+    async fn store(&mut self, bytes: &[u8]) -> Result<()> {
+        self.charge.grow_async(bytes.len().min(BUFFERED_BYTES_MAX - self.charge.bytes())).await?;
         match &mut self.writer {
             Some(writer) => writer.write(bytes).await?,
             None => self.inline.extend_from_slice(bytes),

@@ -13,6 +13,7 @@
 //! An operation that is not listed below is answered with `NotImplemented`.
 
 pub mod access;
+mod appends;
 mod attributes;
 mod body;
 mod buckets;

@@ -39,7 +39,6 @@ const UNSUPPORTED_HEADERS: &[&str] = &[
     "x-amz-rename-source-if-",
     "x-amz-server-side-encryption",
     "x-amz-website-redirect-location",
-    "x-amz-write-offset-bytes",
 ];
 
 /// What a request's body is.

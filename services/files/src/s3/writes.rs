@@ -1,6 +1,7 @@
 //! PutObject, forms, CopyObject and deletes.
 
 use super::access::{Credentials, DELETE, Permission, READ, WRITE, who};
+use super::appends::Append;
 use super::attributes::{self, attributes_of};
 use super::body::{INLINE_BYTES_MAX, Promise, Sink};
 use super::reads::{self, parse_version, shown_version};
@@ -37,21 +38,25 @@ pub async fn put_object(
     let names = names_of_put(input.tagging.as_deref());
     let mut bucket = api.admit_unless_denied(&who, names, &input.bucket, &input.key).await?;
     let promise = Promise::of(&request, input.content_md5.as_deref(), checksum_fields!(input))?;
-    let (attributes, condition) =
+    let (attributes, mut condition) =
         (attributes_of!(input, who)?, attributes::condition(&request.headers)?);
+    let (found, span) = (bucket.clone(), (input.write_offset_bytes, promise.length));
+    let target = Source { bucket: &found, key: &input.key, version: None };
+    let append = Append::begin(api, target, span, &mut condition).await?;
     let (redundancy, is_inline) =
-        (api.namespace.redundancy_of(&bucket), promise.length <= INLINE_BYTES_MAX);
+        (api.namespace.redundancy_of(&bucket), append.is_inline(promise.length));
     if !is_inline {
         api.namespace.check_quota(&bucket, Target::Object(&input.key), promise.length).await?;
     }
-    let sink = Sink::new(api, redundancy, is_inline, promise.algorithm).await?;
+    let mut sink = Sink::new(api, redundancy, is_inline, promise.algorithm).await?;
+    append.rewrite(api, &mut sink).await?;
     let received = promise.receive(api, input.body, sink).await?;
     if !is_inline {
         // The body may have taken long. If versioning was enabled meanwhile, the old object stays.
         bucket = api.namespace.bucket(&bucket.name).await?.ok_or_else(Bucket::missing)?;
     }
     let modified_ms = api.namespace.now_ms().await?;
-    let object = Object { modified_ms, attributes, ..received.object() };
+    let object = Object { modified_ms, attributes, ..append.finish(received.object()) };
     let blob = received.blob.as_ref();
     let stored = api.namespace.put(&bucket, &input.key, &object, blob, &condition).await?;
     let mut output = PutObjectOutput {
