@@ -74,9 +74,7 @@ def test_a_replaced_object_is_never_mixed_with_the_old_one(s3, bucket, root):
     with open(root / "k", "rb", buffering=0) as file:
         file.read(1)
         s3.put_object(Bucket=bucket, Key="in/k", Body=content(2 * MIB, 1))
-        with pytest.raises(OSError) as raised:
-            file.read()
-    assert raised.value.errno in (errno.ESTALE, errno.EIO)
+        assert file.read() == content(2 * MIB)[1:]
 
 
 def test_writes_appear_when_a_file_is_closed(s3, bucket, root):
@@ -229,8 +227,9 @@ def losing_one_answer(marker, meanwhile):
 
 
 @pytest.mark.parametrize("theirs", [b"", b" theirs"])
-@pytest.mark.parametrize("size, marker", [(1, b"PUT /"), (9 * MIB, b"<CompleteMultipartUpload>")])
-def test_an_append_whose_answer_is_lost_is_stored_once(s3, bucket, tmp_path, size, marker, theirs):
+@pytest.mark.parametrize("size, added", [(1, 4), (MIB, 4), (1, 9 * MIB)])
+def test_an_append_whose_answer_is_lost_is_stored_once(s3, bucket, tmp_path, size, added, theirs):
+    mine, marker = content(added), b"<CompleteMultipartUpload>" if added > MIB else b"PUT /"
     s3.put_object(Bucket=bucket, Key="in/k", Body=bytes(size))
 
     def meanwhile():
@@ -242,10 +241,10 @@ def test_an_append_whose_answer_is_lost_is_stored_once(s3, bucket, tmp_path, siz
         mounted(bucket, tmp_path / "mount", UNDERPIN_ENDPOINT=proxy) as root,
     ):
         with pytest.raises(OSError) if theirs else contextlib.nullcontext():
-            append(root / "k", b"mine")
+            append(root / "k", mine)
         # The mount has handled the file's release once it answers this.
         os.listdir(root)
-    assert stored(s3, bucket)["in/k"][size:] == b"mine" + theirs
+    assert stored(s3, bucket)["in/k"][size:] == mine + theirs
 
 
 def test_an_empty_folder_moves_into_the_place_of_its_parent(s3, bucket):
@@ -281,7 +280,7 @@ def test_modes_and_times_are_stored(s3, bucket, root, other, tmp_path, size):
     append(other / "copy/run", b"more")
     mode, modified = seen(other / "copy/run")
     assert mode == 0o711 and modified > seen(source / "run")[1]
-    assert s3.head_object(Bucket=bucket, Key="in/copy/run")["Metadata"] == {"underpin-mode": "711"}
+    assert s3.head_object(Bucket=bucket, Key="in/copy/run")["Metadata"] == {"mode": "0100711"}
 
 
 def test_a_mode_is_stored_although_the_mount_remembers_the_same(s3, bucket, root, other):
@@ -290,7 +289,7 @@ def test_a_mode_is_stored_although_the_mount_remembers_the_same(s3, bucket, root
     with open(root / "k", "rb") as file:
         (other / "k").chmod(0o666)
         os.fchmod(file.fileno(), 0o600)
-    assert s3.head_object(Bucket=bucket, Key="in/k")["Metadata"]["underpin-mode"] == "600"
+    assert s3.head_object(Bucket=bucket, Key="in/k")["Metadata"]["mode"] == "0100600"
 
 
 def test_only_one_of_two_mounts_creates_a_directory(root, other):

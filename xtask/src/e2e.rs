@@ -83,6 +83,8 @@ const PROGRAMS: &[Package] = &[
     ("dig", &["-v"], "bind9-dnsutils"),
     ("kcat", &["-V"], "kcat"),
     ("rclone", &["version"], "rclone"),
+    ("rsync", &["--version"], "rsync"),
+    ("make", &["--version"], "make"),
     ("fusermount3", &["--version"], "fuse3"),
     ("nginx", &["-v"], "nginx-light"),
     ("haproxy", &["-v"], "haproxy"),

@@ -5,6 +5,7 @@
 //! unavailable is repeated for a minute, on the other endpoints too.
 
 pub(crate) mod lease;
+mod pins;
 mod reader;
 mod url;
 mod writer;
@@ -35,6 +36,8 @@ const TRANSFER_TIME: Duration = Duration::from_secs(60);
 
 const METADATA_PREFIX: &str = "x-amz-meta-";
 const COPY_SOURCE: header::HeaderName = header::HeaderName::from_static("x-amz-copy-source");
+const WRITE_OFFSET: header::HeaderName =
+    header::HeaderName::from_static("x-amz-write-offset-bytes");
 const KEEP_ATTRIBUTES: header::HeaderName =
     header::HeaderName::from_static("x-underpin-keep-attributes");
 
@@ -98,6 +101,8 @@ pub type Result<T> = std::result::Result<T, Error>;
 struct Request<'a> {
     method: Method,
     url: &'a Url,
+    /// The route below `/v1/files` that takes the bucket, unless it is a request of S3.
+    route: Option<&'static str>,
     query: String,
     headers: Vec<(header::HeaderName, String)>,
     body: Bytes,
@@ -242,6 +247,27 @@ impl Client {
         self.send(&Request::new(Method::PUT, url).body(body)).map(drop)
     }
 
+    /// Adds bytes and metadata to an object that has this entity tag and size, and returns its new
+    /// tag. Returns `None` if the cluster cannot append to it.
+    pub(crate) fn append(
+        &self,
+        url: &Url,
+        (etag, size): (&str, u64),
+        metadata: &Metadata,
+        body: Vec<u8>,
+    ) -> Result<Option<String>> {
+        let mut request = Request::new(Method::PUT, url).metadata(metadata)?.body(body);
+        request.headers.extend([(header::IF_MATCH, etag.into()), (WRITE_OFFSET, size.to_string())]);
+        match self.send(&request) {
+            Err(error)
+                if matches!(&*error.code, "NotImplemented" | "TooManyParts") && !error.repeated =>
+            {
+                Ok(None)
+            }
+            response => Ok(Some(header_text(&response?, header::ETAG))),
+        }
+    }
+
     /// Copies an object inside the cluster.
     pub fn copy(&self, from: &Url, to: &Url) -> Result<()> {
         let mut request = Request::new(Method::PUT, to);
@@ -338,12 +364,16 @@ impl Client {
     }
 
     fn send_once(&self, request: &Request) -> Result<http::Response<Bytes>> {
-        let Request { method, url, query, headers, body } = request;
-        if !method.is_safe() {
+        let Request { method, url, route, query, headers, body } = request;
+        if !method.is_safe() && route.is_none() {
             self.check_guard()?;
         }
         let separator = if query.is_empty() { "" } else { "?" };
-        let target = format!("/v1/files/s3{}{separator}{query}", url.path());
+        let path = route.map_or_else(
+            || format!("s3{}", url.path()),
+            |route| format!("{route}/{}", escape(&url.bucket)),
+        );
+        let target = format!("/v1/files/{path}{separator}{query}");
         let mut built = http::Request::builder().method(method).uri(target);
         for (name, value) in headers {
             built = built.header(name, value);
@@ -367,7 +397,14 @@ impl Client {
 
 impl<'a> Request<'a> {
     fn new(method: Method, url: &'a Url) -> Request<'a> {
-        Request { method, url, query: String::new(), headers: Vec::new(), body: Bytes::new() }
+        Request {
+            method,
+            url,
+            route: None,
+            query: String::new(),
+            headers: Vec::new(),
+            body: Bytes::new(),
+        }
     }
 
     fn query(self, query: impl Into<String>) -> Request<'a> {

@@ -1,5 +1,6 @@
 //! `underpin fs`.
 
+mod health;
 mod local;
 mod quota;
 mod transfer;
@@ -68,6 +69,18 @@ enum Verb {
         #[arg(long)]
         json: bool,
     },
+    /// Show the nodes' disks, how full they are, and what repair has left to do
+    Status {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// List the objects that are degraded, unavailable or lost. Exits with 1 if there are any
+    Degraded {
+        /// Print one JSON object for each line
+        #[arg(long)]
+        json: bool,
+    },
     /// Create a bucket
     Mb { url: Url },
     /// Delete an empty bucket
@@ -99,6 +112,8 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Done {
         Verb::Quota { url, size, json } => {
             quota::run(remote, only_bucket(&url)?, size.as_deref(), json)
         }
+        Verb::Status { json } => health::status(remote, json),
+        Verb::Degraded { json } => health::degraded(remote, json),
         Verb::Mb { url } => Ok(client.create_bucket(only_bucket(&url)?)?),
         Verb::Rb { url } => Ok(client.delete_bucket(only_bucket(&url)?)?),
     }
@@ -129,10 +144,7 @@ fn existing_object(client: &Client, url: &Url) -> Result<Object, Failed> {
 fn list(client: &Client, url: &Url, recursive: bool, json: bool) -> Done {
     let show = |key: &str, object: Option<&Object>| {
         let url = url.with_key(key).to_string();
-        // A key must not send escape sequences to a terminal or look like two lines.
-        let printable =
-            |c: char| if c.is_control() { c.escape_default().to_string() } else { c.into() };
-        let name: String = url.chars().map(printable).collect();
+        let name = printable(&url);
         report::list(&match object {
             Some(Object { size, modified, etag, .. }) if json => {
                 json!({"url": url, "size": size, "modified": modified, "etag": etag}).to_string()
@@ -161,6 +173,12 @@ fn list(client: &Client, url: &Url, recursive: bool, json: bool) -> Done {
             None => return Err(nothing_at(url)),
         }
     }
+}
+
+/// A key must not send escape sequences to a terminal or look like two lines.
+fn printable(text: &str) -> String {
+    let show = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.into() };
+    text.chars().map(show).collect()
 }
 
 fn nothing_at(url: &Url) -> Failed {

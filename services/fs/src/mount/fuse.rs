@@ -1,10 +1,12 @@
-//! Answers the kernel's requests, one at a time.
+//! Receives the kernel's requests. This thread never waits for the cluster: it answers what is
+//! known, and passes the rest on to the workers, or to the thread of the locks.
 
-use super::locks::{Attempt, Lock, Locks};
-use super::posix::{Access, Change};
+use super::locks::{Lock, Locks};
+use super::posix::{Access, Change, Kind};
 use super::process;
-use super::tree::{Attributes, Result, TTL, Tree};
+use super::tree::{Attributes, Claim, Intent, Result, Shared, Tree};
 use super::waiters::{Event, Waiter};
+use super::workers::Workers;
 use crate::client::lease::Mode;
 use fuser::{BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags};
 use fuser::{Generation, INodeNo, InitFlags, KernelConfig, LockOwner, OpenFlags, RenameFlags};
@@ -12,8 +14,11 @@ use fuser::{ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, Reply
 use fuser::{ReplyLock, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags};
 use kit::cli::report;
 use rustix::fs::OFlags;
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
@@ -24,44 +29,38 @@ const UNKNOWN_INODE: INodeNo = INodeNo(0xffff_ffff);
 const LOCK_TYPES: [Option<Mode>; 3] = [Some(Mode::Shared), Some(Mode::Exclusive), None];
 
 pub struct Files {
-    shared: Shared,
+    shared: Arc<Shared>,
+    workers: Workers,
     waiters: Sender<Event>,
+    /// The inodes on which a program has asked for a lock. The others never wait for that thread.
+    lockable: Mutex<BTreeSet<u64>>,
     /// The thread that was last asked about, and its process.
     last_sender: Mutex<(u32, u32)>,
 }
 
-/// What this thread shares with that of the [waiters](super::waiters).
-#[derive(Clone)]
-pub struct Shared(Arc<Mutex<State>>);
-
-pub struct State {
-    tree: Tree,
-    locks: Locks,
-}
-
-impl Shared {
-    pub fn new(tree: Tree, locks: Locks) -> Shared {
-        Shared(Arc::new(Mutex::new(State { tree, locks })))
-    }
-
-    pub fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl State {
-    pub fn lock(&mut self, inode: u64, lock: Lock) -> Result<Attempt> {
-        self.locks.lock(&mut self.tree, inode, lock)
-    }
-}
-
 impl Files {
-    pub fn new(shared: Shared, waiters: Sender<Event>) -> Files {
-        Files { shared, waiters, last_sender: Mutex::default() }
+    pub fn new(shared: Arc<Shared>, waiters: Sender<Event>) -> Files {
+        let (lockable, last_sender) = Default::default();
+        Files { shared, workers: Workers::new(), waiters, lockable, last_sender }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.shared.state()
+    /// Has a worker do something in its turn.
+    fn run<const N: usize>(
+        &self,
+        claims: [Claim; N],
+        work: impl FnOnce(&mut Tree) + Send + 'static,
+    ) {
+        let (ticket, shared) =
+            (self.shared.tree().enqueue(claims.into()), Arc::clone(&self.shared));
+        self.workers.run(move || {
+            let mut tree = shared.tree();
+            tree.begin(ticket);
+            work(&mut tree);
+        });
+    }
+
+    fn lockable(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        self.lockable.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn process(&self, request: &Request) -> u32 {
@@ -72,17 +71,20 @@ impl Files {
         last.1
     }
 
-    /// Ends some locks, and has those who wait for them try again.
-    fn unlock(&self, end: impl FnOnce(&mut Locks, &mut Tree) -> Result<()>) -> Result<()> {
-        let State { tree, locks } = &mut *self.state();
-        let _ = self.waiters.send(Event::Unlocked);
-        end(locks, tree)
-    }
-
-    /// Renames or deletes a file.
-    fn change_names(&self, change: impl FnOnce(&mut Tree) -> Result<()>) -> Result<()> {
-        let State { tree, locks } = &mut *self.state();
-        change(tree).and_then(|()| locks.follow_names(tree))
+    /// Renames or deletes a file, and then has the locks follow.
+    fn change_names<const N: usize>(
+        &self,
+        claims: [Claim; N],
+        reply: ReplyEmpty,
+        change: impl FnOnce(&mut Tree) -> Result<()> + Send + 'static,
+    ) {
+        let waiters = (!self.lockable().is_empty()).then(|| self.waiters.clone());
+        self.run(claims, move |tree| match (change(tree), waiters) {
+            (Ok(()), Some(waiters)) => {
+                with_locks(&waiters, |locks, tree| done(reply, locks.follow_names(tree)));
+            }
+            (result, _) => done(reply, result),
+        });
     }
 }
 
@@ -90,6 +92,8 @@ impl Filesystem for Files {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         // Without this, the kernel truncates with a second request, which works as well.
         let _ = config.add_capabilities(InitFlags::FUSE_ATOMIC_O_TRUNC);
+        // Without this, it looks up one name of a directory at a time.
+        let _ = config.add_capabilities(InitFlags::FUSE_PARALLEL_DIROPS);
         if config
             .add_capabilities(InitFlags::FUSE_POSIX_LOCKS | InitFlags::FUSE_FLOCK_LOCKS)
             .is_err()
@@ -100,16 +104,39 @@ impl Filesystem for Files {
     }
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        entry(reply, self.state().tree.lookup(parent.0, name));
+        if let Some(found) = self.shared.tree().lookup_changing(parent.0, name) {
+            return entry(reply, found);
+        }
+        let (claim, name) = (Claim::Lookup(parent.0, name.into()), name.to_owned());
+        self.run([claim], move |tree| entry(reply, tree.lookup(parent.0, &name)));
     }
 
     fn forget(&self, _: &Request, inode: INodeNo, lookups: u64) {
-        self.state().tree.forget(inode.0, lookups);
+        if self.shared.tree().forget(inode.0, lookups) {
+            self.lockable().remove(&inode.0);
+        }
     }
 
     fn getattr(&self, _: &Request, inode: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        let tree = &mut self.state().tree;
-        attributes(reply, tree.revalidate(inode.0).and_then(|()| tree.attributes(inode.0)));
+        let mut tree = self.shared.tree();
+        if !tree.is_suspect(inode.0) {
+            return attributes(reply, tree.attributes(inode.0));
+        }
+        drop(tree);
+        self.run([Claim::Read(inode.0)], move |tree| {
+            attributes(reply, tree.revalidate(inode.0).and_then(|()| tree.attributes(inode.0)));
+        });
+    }
+
+    fn readlink(&self, _: &Request, inode: INodeNo, reply: ReplyData) {
+        self.run([Claim::Read(inode.0)], move |tree| data(reply, tree.read_link(inode.0)));
+    }
+
+    fn symlink(&self, by: &Request, parent: INodeNo, name: &OsStr, to: &Path, reply: ReplyEntry) {
+        let (access, name, to) = (access(by, Kind::Link, 0o777), name.to_owned(), to.to_owned());
+        self.run([Claim::Name(parent.0, name.clone())], move |tree| {
+            entry(reply, tree.make_link(parent.0, &name, access, to.as_os_str().as_bytes()));
+        });
     }
 
     fn setattr(
@@ -130,16 +157,17 @@ impl Filesystem for Files {
         _: Option<BsdFileFlags>,
         reply: ReplyAttr,
     ) {
-        let tree = &mut self.state().tree;
-        let resized = size.map_or(Ok(()), |size| tree.resize(inode.0, size));
         let modified = match modified {
             Some(TimeOrNow::SpecificTime(time)) => Some(time),
             // A new size has set the time already.
             now => now.filter(|_| size.is_none()).map(|_| SystemTime::now()),
         };
         let change = Change { mode, user, group, modified };
-        let changed = resized.and_then(|()| tree.change(inode.0, change));
-        attributes(reply, changed.and_then(|()| tree.attributes(inode.0)));
+        self.run([Claim::Write(inode.0)], move |tree| {
+            let resized = size.map_or(Ok(()), |size| tree.resize(inode.0, size));
+            let changed = resized.and_then(|()| tree.change(inode.0, change));
+            attributes(reply, changed.and_then(|()| tree.attributes(inode.0)));
+        });
     }
 
     fn mkdir(
@@ -151,15 +179,20 @@ impl Filesystem for Files {
         _umask: u32,
         reply: ReplyEntry,
     ) {
-        entry(reply, self.state().tree.make_directory(parent.0, name, access(by, mode)));
+        let (access, name) = (access(by, Kind::Directory, mode), name.to_owned());
+        self.run([Claim::Name(parent.0, name.clone())], move |tree| {
+            entry(reply, tree.make_directory(parent.0, &name, access));
+        });
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        done(reply, self.change_names(|tree| tree.unlink(parent.0, name)));
+        let (claim, name) = (Claim::Name(parent.0, name.into()), name.to_owned());
+        self.change_names([claim], reply, move |tree| tree.unlink(parent.0, &name));
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        done(reply, self.state().tree.remove_directory(parent.0, name));
+        let (claim, name) = (Claim::Name(parent.0, name.into()), name.to_owned());
+        self.run([claim], move |tree| done(reply, tree.remove_directory(parent.0, &name)));
     }
 
     fn rename(
@@ -176,8 +209,11 @@ impl Filesystem for Files {
         if flags.bits() > 1 {
             return reply.error(Errno::EINVAL);
         }
-        let (from, to) = ((parent.0, name), (new_parent.0, new_name));
-        done(reply, self.change_names(|tree| tree.rename(from, to, flags.is_empty())));
+        let (from, to) = (name.to_owned(), new_name.to_owned());
+        let claims = [Claim::Name(parent.0, from.clone()), Claim::Name(new_parent.0, to.clone())];
+        self.change_names(claims, reply, move |tree| {
+            tree.rename((parent.0, &from), (new_parent.0, &to), flags.is_empty())
+        });
     }
 
     fn create(
@@ -190,31 +226,38 @@ impl Filesystem for Files {
         flags: i32,
         reply: ReplyCreate,
     ) {
-        let tree = &mut self.state().tree;
         let is_exclusive = OFlags::from_bits_retain(flags as u32).contains(OFlags::EXCL);
-        match tree.create(parent.0, name, access(by, mode), is_exclusive) {
-            Ok((file, handle)) => {
-                tree.note_user(file.inode, self.process(by));
-                let (handle, flags) = (FileHandle(handle), FopenFlags::empty());
-                reply.created(&TTL, &stat(&file), Generation(0), handle, flags);
+        let (access, name, process) =
+            (access(by, Kind::File, mode), name.to_owned(), self.process(by));
+        self.run([Claim::Name(parent.0, name.clone())], move |tree| {
+            match tree.create(parent.0, &name, access, is_exclusive) {
+                Ok((file, handle)) => {
+                    tree.note_user(file.inode, process);
+                    let (handle, flags) = (FileHandle(handle), FopenFlags::empty());
+                    reply.created(&file.ttl, &stat(&file), Generation(0), handle, flags);
+                }
+                Err(errno) => reply.error(errno),
             }
-            Err(errno) => reply.error(errno),
-        }
+        });
     }
 
     fn open(&self, by: &Request, inode: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
-        let tree = &mut self.state().tree;
-        let flags = OFlags::from_bits_retain(flags.0 as u32);
+        let (flags, process) = (OFlags::from_bits_retain(flags.0 as u32), self.process(by));
         let truncates = flags.contains(OFlags::TRUNC);
-        let writes = truncates || flags.intersects(OFlags::WRONLY | OFlags::RDWR);
-        let open = tree.open(inode.0, writes).and_then(|handle| {
-            tree.note_user(inode.0, self.process(by));
-            match truncates.then(|| tree.resize(inode.0, 0)) {
-                Some(Err(errno)) => tree.release(inode.0, handle).and(Err(errno)),
-                _ => Ok(handle),
-            }
+        let intent = Intent {
+            reads: !truncates && !flags.contains(OFlags::WRONLY),
+            writes: truncates || flags.intersects(OFlags::WRONLY | OFlags::RDWR),
+        };
+        self.run([Claim::Write(inode.0)], move |tree| {
+            let open = tree.open(inode.0, intent).and_then(|handle| {
+                tree.note_user(inode.0, process);
+                match truncates.then(|| tree.resize(inode.0, 0)) {
+                    Some(Err(errno)) => tree.release(inode.0, handle).and(Err(errno)),
+                    _ => Ok(handle),
+                }
+            });
+            opened(reply, open);
         });
-        opened(reply, open);
     }
 
     fn read(
@@ -228,10 +271,10 @@ impl Filesystem for Files {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        match self.state().tree.read(inode.0, handle.0, offset, size.into()) {
-            Ok(bytes) => reply.data(&bytes),
-            Err(errno) => reply.error(errno),
-        }
+        // Reads of one handle share its buffer, so the second should find what the first fetched.
+        self.run([Claim::Read(inode.0), Claim::Handle(handle.0)], move |tree| {
+            data(reply, tree.read(inode.0, handle.0, offset, size.into()));
+        });
     }
 
     fn write(
@@ -247,23 +290,34 @@ impl Filesystem for Files {
         reply: ReplyWrite,
     ) {
         let appends = OFlags::from_bits_retain(flags.0 as u32).contains(OFlags::APPEND);
-        let tree = &mut self.state().tree;
-        tree.note_user(inode.0, self.process(by));
-        match tree.write(inode.0, offset, bytes, appends) {
-            Ok(()) => reply.written(bytes.len() as u32),
-            Err(errno) => reply.error(errno),
-        }
+        let (bytes, process) = (bytes.to_vec(), self.process(by));
+        self.run([Claim::Write(inode.0)], move |tree| {
+            tree.note_user(inode.0, process);
+            match tree.write(inode.0, offset, &bytes, appends) {
+                Ok(()) => reply.written(bytes.len() as u32),
+                Err(errno) => reply.error(errno),
+            }
+        });
     }
 
     fn flush(&self, _: &Request, inode: INodeNo, it: FileHandle, by: LockOwner, reply: ReplyEmpty) {
-        let stored = self.state().tree.close(inode.0, it.0);
-        // Closing any descriptor of a file ends the process's `fcntl` locks on it.
-        let ends = |lock: &Lock| lock.owner == by.0;
-        done(reply, stored.and(self.unlock(|locks, tree| locks.close(tree, inode.0, ends))));
+        let waiters = self.lockable().contains(&inode.0).then(|| self.waiters.clone());
+        let unlock = move |stored: Result<()>| match waiters {
+            // Closing any descriptor of a file ends the process's `fcntl` locks on it.
+            Some(waiters) => with_locks(&waiters, move |locks, tree| {
+                done(reply, stored.and(locks.close(tree, inode.0, |lock| lock.owner == by.0)));
+            }),
+            None => done(reply, stored),
+        };
+        let is_writer = self.shared.tree().is_writer(inode.0, it.0);
+        match is_writer {
+            true => self.run([Claim::Write(inode.0)], move |tree| unlock(tree.flush(inode.0))),
+            false => unlock(Ok(())),
+        }
     }
 
     fn fsync(&self, _: &Request, inode: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        done(reply, self.state().tree.flush(inode.0));
+        self.run([Claim::Write(inode.0)], move |tree| done(reply, tree.flush(inode.0)));
     }
 
     fn release(
@@ -276,9 +330,15 @@ impl Filesystem for Files {
         _flush: bool,
         reply: ReplyEmpty,
     ) {
-        let ends = |lock: &Lock| lock.handle == handle.0;
-        let unlocked = self.unlock(|locks, tree| locks.close(tree, inode.0, ends));
-        done(reply, unlocked.and(self.state().tree.release(inode.0, handle.0)));
+        let claim = Claim::Write(inode.0);
+        let release = move |tree: &mut Tree| tree.release(inode.0, handle.0);
+        if !self.lockable().contains(&inode.0) {
+            return self.run([claim], move |tree| done(reply, release(tree)));
+        }
+        with_locks(&self.waiters, move |locks, tree| {
+            let unlocked = locks.close(tree, inode.0, |lock| lock.handle == handle.0);
+            done(reply, unlocked.and(tree.in_turn(claim, release)));
+        });
     }
 
     fn getlk(
@@ -295,15 +355,14 @@ impl Filesystem for Files {
     ) {
         let mode = LOCK_TYPES.get(lock_type as usize).copied().flatten();
         let lock = Lock { owner: owner.0, handle: handle.0, process, first, last, mode };
-        let State { tree, locks } = &*self.state();
-        match locks.test(tree, inode.0, lock) {
+        with_locks(&self.waiters, move |locks, tree| match locks.test(tree, inode.0, lock) {
             Ok(found) => {
                 let found = found.unwrap_or(Lock { mode: None, ..lock });
                 let lock_type = LOCK_TYPES.iter().take_while(|it| **it != found.mode).count();
                 reply.locked(found.first, found.last, lock_type as i32, found.process);
             }
             Err(errno) => reply.error(errno),
-        }
+        });
     }
 
     /// A `flock` arrives as a lock on all bytes, and the library does not say that it is one.
@@ -323,15 +382,18 @@ impl Filesystem for Files {
         let mode = LOCK_TYPES.get(lock_type as usize).copied().flatten();
         let lock = Lock { owner: owner.0, handle: handle.0, process, first, last, mode };
         if mode.is_none() {
-            return done(reply, self.unlock(|locks, tree| locks.unlock(tree, inode.0, lock)));
+            return with_locks(&self.waiters, move |locks, tree| {
+                done(reply, locks.unlock(tree, inode.0, lock));
+            });
         }
+        self.lockable().insert(inode.0);
         let waiter = Waiter::new(inode.0, lock, sleeps.then(|| by.pid()), reply);
         // A reply that is dropped reports an I/O error.
         let _ = self.waiters.send(Event::Request(waiter));
     }
 
     fn opendir(&self, _: &Request, inode: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        opened(reply, self.state().tree.open_directory(inode.0));
+        self.run([Claim::Read(inode.0)], move |tree| opened(reply, tree.open_directory(inode.0)));
     }
 
     fn readdir(
@@ -342,10 +404,10 @@ impl Filesystem for Files {
         offset: u64,
         mut reply: ReplyDirectory,
     ) {
-        let tree = &self.state().tree;
+        let tree = self.shared.tree();
         let rest = tree.listing(handle.0).get(offset as usize..).unwrap_or_default();
-        for (next, (name, is_directory)) in (offset + 1..).zip(rest) {
-            if reply.add(UNKNOWN_INODE, next, kind(*is_directory), name) {
+        for (next, (name, kind)) in (offset + 1..).zip(rest) {
+            if reply.add(UNKNOWN_INODE, next, file_type(*kind), name) {
                 break;
             }
         }
@@ -353,7 +415,7 @@ impl Filesystem for Files {
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, it: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        self.state().tree.release_directory(it.0);
+        self.shared.tree().release_directory(it.0);
         reply.ok();
     }
 
@@ -361,6 +423,18 @@ impl Filesystem for Files {
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
         let blocks = 1 << 38;
         reply.statfs(blocks, blocks, blocks, blocks, blocks, 4_096, 1_023, 4_096);
+    }
+}
+
+/// Has the thread of the locks do something. A reply that is dropped reports an I/O error.
+fn with_locks(waiters: &Sender<Event>, work: impl FnOnce(&mut Locks, &mut Tree) + Send + 'static) {
+    let _ = waiters.send(Event::Work(Box::new(work)));
+}
+
+fn data(reply: ReplyData, result: Result<bytes::Bytes>) {
+    match result {
+        Ok(bytes) => reply.data(&bytes),
+        Err(errno) => reply.error(errno),
     }
 }
 
@@ -373,14 +447,14 @@ fn done(reply: ReplyEmpty, result: Result<()>) {
 
 fn entry(reply: ReplyEntry, result: Result<Attributes>) {
     match result {
-        Ok(found) => reply.entry(&TTL, &stat(&found), Generation(0)),
+        Ok(found) => reply.entry(&found.ttl, &stat(&found), Generation(0)),
         Err(errno) => reply.error(errno),
     }
 }
 
 fn attributes(reply: ReplyAttr, result: Result<Attributes>) {
     match result {
-        Ok(found) => reply.attr(&TTL, &stat(&found)),
+        Ok(found) => reply.attr(&found.ttl, &stat(&found)),
         Err(errno) => reply.error(errno),
     }
 }
@@ -393,11 +467,11 @@ fn opened(reply: ReplyOpen, result: Result<u64>) {
 }
 
 /// The access to a new file. The kernel has applied the umask.
-fn access(creator: &Request, mode: u32) -> Access {
-    Access { mode, user: creator.uid(), group: creator.gid() }
+fn access(creator: &Request, kind: Kind, mode: u32) -> Access {
+    Access { kind, mode, user: creator.uid(), group: creator.gid() }
 }
 
-fn stat(&Attributes { inode, is_directory, size, modified, access }: &Attributes) -> FileAttr {
+fn stat(&Attributes { inode, size, modified, access, .. }: &Attributes) -> FileAttr {
     FileAttr {
         ino: INodeNo(inode),
         size,
@@ -406,7 +480,7 @@ fn stat(&Attributes { inode, is_directory, size, modified, access }: &Attributes
         mtime: modified,
         ctime: modified,
         crtime: modified,
-        kind: kind(is_directory),
+        kind: file_type(access.kind),
         perm: access.mode as u16,
         nlink: 1,
         uid: access.user,
@@ -417,6 +491,10 @@ fn stat(&Attributes { inode, is_directory, size, modified, access }: &Attributes
     }
 }
 
-fn kind(is_directory: bool) -> FileType {
-    if is_directory { FileType::Directory } else { FileType::RegularFile }
+fn file_type(kind: Kind) -> FileType {
+    match kind {
+        Kind::File => FileType::RegularFile,
+        Kind::Directory => FileType::Directory,
+        Kind::Link => FileType::Symlink,
+    }
 }

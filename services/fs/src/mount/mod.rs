@@ -7,19 +7,23 @@
 //! | module | what it does |
 //! | --- | --- |
 //! | `fuse` | turns the kernel's requests into calls of the tree |
-//! | `tree` | inodes, names and open handles |
-//! | `posix` | modes, owners and times as metadata |
+//! | `workers` | the threads that carry them out |
+//! | `tree` | inodes, names and open handles, and which requests may run together |
+//! | `kept` | keeps open files readable after their objects are gone |
+//! | `posix` | kinds, modes, owners and times as metadata |
 //! | `staged` | the local copy of a file that is being written |
 //! | `locks`, `waiters` | file locks, also between mounts, and the programs that wait for them |
 //! | `process` | who has sent a request |
 
 mod fuse;
+mod kept;
 mod locks;
 mod posix;
 mod process;
 mod staged;
 mod tree;
 mod waiters;
+mod workers;
 
 use crate::{Client, Url};
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
@@ -27,7 +31,7 @@ use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
 use kit::cli::report::{self, Exit, Failed};
 use kit::cli::{Command, Remote};
 use locks::{Leases, Locks};
-use posix::Access;
+use posix::{Access, Kind};
 use rustix::process::{getgid, getuid};
 use std::io;
 use std::path::PathBuf;
@@ -89,22 +93,29 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
     config.mount_options.extend(args.read_only.then_some(MountOption::RO));
     config.acl = if args.allow_other { SessionACL::All } else { SessionACL::Owner };
     let mode = if args.allow_other { 0o666 } else { 0o644 };
-    let defaults = Access { mode, user: getuid().as_raw(), group: getgid().as_raw() };
+    let defaults =
+        Access { kind: Kind::File, mode, user: getuid().as_raw(), group: getgid().as_raw() };
     let leases = Arc::new(Leases::new(client.clone(), Duration::from_secs(args.lock_lease)));
     let (checked, renewed) = (Arc::clone(&leases), Arc::clone(&leases));
-    let tree = tree::Tree::new(client.guarded(Arc::new(move || checked.check())), root, defaults);
-    let shared = fuse::Shared::new(tree, Locks::new(Arc::clone(&leases)));
+    let pins = kept::Pins::start(client.clone());
+    let client = client.guarded(Arc::new(move || checked.check()));
+    let shared = Arc::new(tree::Shared::new(client, Arc::clone(&pins), root, defaults));
     let (sender, events) = mpsc::channel();
-    let files = fuse::Files::new(shared.clone(), sender);
+    let files = fuse::Files::new(Arc::clone(&shared), sender);
     let needs = |error| failed(error).help("mounting needs /dev/fuse and the package fuse3");
     let mut session = Session::new(files, &args.directory, &config).map_err(needs)?;
     unmount_on_signal(session.unmount_callable()).map_err(failed)?;
     let kernel = session.notifier();
-    std::thread::spawn(move || waiters::serve(&shared, &events, &kernel));
+    let (tree, locks) = (Arc::clone(&shared), Locks::new(Arc::clone(&leases)));
+    let waiters = std::thread::spawn(move || waiters::serve(&tree, locks, &events, &kernel));
     std::thread::spawn(move || renewed.keep_renewing());
     report::say(&format!("{} is mounted on {}", args.url, args.directory.display()));
     let ended = session.run().map_err(failed);
+    // Files that were closed last may still be uploading.
+    drop(waiters.join());
+    shared.wait_until_idle();
     leases.release_all();
+    pins.end_all();
     ended
 }
 

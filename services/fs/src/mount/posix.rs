@@ -1,21 +1,34 @@
-//! A file's mode, owner and time of modification, as metadata of its object.
+//! A file's kind, mode, owner and time of modification, as metadata of its object.
 //!
-//! Only what differs from the mount's defaults is stored. The time has the name and the form that
-//! rclone and s3fs use, and the server drops it when the bytes are replaced. Those tools disagree on
-//! the form of a mode, so mode and owner have names of their own.
+//! The names are those of s3fs and rclone, and only what differs from the mount's defaults is
+//! stored. The server drops the time when the bytes are replaced. s3fs writes a mode in decimal and
+//! rclone in octal, and both read octal with a leading zero, which is therefore what we write.
 
-use crate::client::Metadata;
+use crate::client::{Metadata, Object};
 use std::time::{Duration, SystemTime};
 
-const MODE: &str = "underpin-mode";
-const USER: &str = "underpin-uid";
-const GROUP: &str = "underpin-gid";
+const MODE: &str = "mode";
+const USER: &str = "uid";
+const GROUP: &str = "gid";
 pub const MODIFIED: &str = "mtime";
+/// Earlier versions put this before the names of the mode and the owner.
+const FORMER_PREFIX: &str = "underpin-";
 const MODE_BITS: u32 = 0o7777;
+/// The longest target of a symbolic link, as on Linux.
+pub const LINK_BYTES_MAX: u64 = 4_095;
+
+/// What an object stands for, with its bits in a mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    File = 0o100_000,
+    Directory = 0o040_000,
+    Link = 0o120_000,
+}
 
 /// Who may use a file.
 #[derive(Clone, Copy)]
 pub struct Access {
+    pub kind: Kind,
     pub mode: u32,
     pub user: u32,
     pub group: u32,
@@ -30,19 +43,36 @@ pub struct Change {
     pub modified: Option<SystemTime>,
 }
 
+impl Kind {
+    /// The kind of an object that is no directory's marker, by its stored mode and its size.
+    pub fn of_file(mode: Option<&String>, size: u64) -> Kind {
+        let bits = mode.and_then(|text| parse_mode(text, Kind::File)).map(|mode| mode & !MODE_BITS);
+        let is_link = bits == Some(Kind::Link as u32) && (1..=LINK_BYTES_MAX).contains(&size);
+        if is_link { Kind::Link } else { Kind::File }
+    }
+
+    pub fn of(object: &Object) -> Kind {
+        Kind::of_file(object.metadata.get(MODE), object.size)
+    }
+}
+
 impl Access {
     /// The default of a file as that of a directory, which whoever may read it may also search.
     pub fn of_directory(self) -> Access {
-        Access { mode: self.mode | (self.mode & 0o444) >> 2, ..self }
+        Access { kind: Kind::Directory, mode: self.mode | (self.mode & 0o444) >> 2, ..self }
     }
 
     /// These defaults with what an object has stored.
     pub fn with(self, stored: &Metadata) -> Access {
-        let number = |name, radix| u32::from_str_radix(stored.get(name)?, radix).ok();
+        let former = |name| stored.get(&format!("{FORMER_PREFIX}{name}"));
+        let mode = stored.get(MODE).and_then(|text| parse_mode(text, self.kind));
+        let mode = mode.or_else(|| u32::from_str_radix(former(MODE)?, 8).ok());
+        let id = |name| stored.get(name).or_else(|| former(name))?.parse().ok();
         Access {
-            mode: number(MODE, 8).map_or(self.mode, |mode| mode & MODE_BITS),
-            user: number(USER, 10).unwrap_or(self.user),
-            group: number(GROUP, 10).unwrap_or(self.group),
+            mode: mode.map_or(self.mode, |mode| mode & MODE_BITS),
+            user: id(USER).unwrap_or(self.user),
+            group: id(GROUP).unwrap_or(self.group),
+            ..self
         }
     }
 }
@@ -60,7 +90,7 @@ impl Change {
         let other = |wanted: Option<u32>, now| wanted.filter(|wanted| *wanted != now);
         let mode = other(self.mode.map(|mode| mode & MODE_BITS), now.mode);
         let entries = [
-            (MODE, mode.map(|mode| format!("{mode:o}"))),
+            (MODE, mode.map(|mode| format!("0{:o}", now.kind as u32 | mode))),
             (USER, other(self.user, now.user).map(|id| id.to_string())),
             (GROUP, other(self.group, now.group).map(|id| id.to_string())),
             (MODIFIED, self.modified.map(seconds)),
@@ -70,7 +100,7 @@ impl Change {
 }
 
 impl From<Access> for Change {
-    fn from(Access { mode, user, group }: Access) -> Change {
+    fn from(Access { mode, user, group, .. }: Access) -> Change {
         Change { mode: Some(mode), user: Some(user), group: Some(group), modified: None }
     }
 }
@@ -92,4 +122,35 @@ pub fn seconds(time: SystemTime) -> String {
     let since = time.duration_since(SystemTime::UNIX_EPOCH);
     let (sign, distance) = since.map_or_else(|before| ("-", before.duration()), |it| ("", it));
     format!("{sign}{}.{:09}", distance.as_secs(), distance.subsec_nanos())
+}
+
+/// Reads a mode in either base. The bits of the kind tell them apart.
+fn parse_mode(text: &str, kind: Kind) -> Option<u32> {
+    let octal = u32::from_str_radix(text, 8).ok();
+    let is_octal = |mode: &u32| match (mode & !MODE_BITS, kind) {
+        _ if text.starts_with('0') => true,
+        (bits, Kind::Directory) => bits == Kind::Directory as u32,
+        (bits, _) => [0, Kind::File as u32, Kind::Link as u32].contains(&bits),
+    };
+    octal.filter(is_octal).or_else(|| text.parse().ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_modes_of_s3fs_and_of_rclone_are_understood() {
+        for (text, kind, mode) in [
+            ("33261", Kind::File, 0o100_755),
+            ("41471", Kind::File, 0o120_777),
+            ("16877", Kind::Directory, 0o040_755),
+            ("493", Kind::Directory, 0o755),
+            ("100600", Kind::File, 0o100_600),
+            ("40700", Kind::Directory, 0o040_700),
+            ("0120777", Kind::File, 0o120_777),
+        ] {
+            assert_eq!(parse_mode(text, kind), Some(mode), "{text}");
+        }
+    }
 }

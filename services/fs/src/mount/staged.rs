@@ -3,20 +3,34 @@
 //! An upload is conditional: it replaces only the object that the copy was made from. If another
 //! client has written meanwhile, bytes that were appended with `O_APPEND` go to the end of that
 //! client's object, and any other change is a conflict.
+//!
+//! While a file only grows at its end, the object is neither downloaded nor uploaded again.
 
+use super::kept::Origin;
 use crate::client::{self, Expected, Metadata};
 use crate::{Client, Object, Reader, Url, Writer};
 use std::fs::File;
 use std::io::{self, BufRead, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// How often an append is tried while other clients keep changing the object.
 const APPENDS_MAX: usize = 100;
+/// An object up to this size is uploaded as a whole, so that its entity tag stays its MD5.
+const SMALL_BYTES_MAX: u64 = 4 << 10;
+/// The most bytes that are appended with one request, which holds them in memory.
+const APPENDED_BYTES_MAX: u64 = 64 << 20;
+const PIECE_BYTES: u64 = 4 << 20;
 
-/// A temporary file that has no name, so that nothing is left after a crash.
+/// A temporary file that has no name, so that nothing is left after a crash. Clones share the file.
+#[derive(Clone)]
 pub struct Staged {
-    file: File,
+    file: Arc<File>,
+    /// The file has a hole in place of this many first bytes, which are those of the base.
+    missing: u64,
+    /// The size of the base, unless one of its bytes has been changed.
+    intact: Option<u64>,
     /// What the key held when the file was last downloaded or uploaded.
     base: Expected,
     change: Change,
@@ -37,8 +51,6 @@ enum Change {
 
 /// The outcome of an upload.
 pub enum Uploaded {
-    /// There was nothing to upload.
-    Unchanged,
     /// The object is now this file, and has this entity tag.
     Stored(String),
     /// The appended bytes follow those of another client, so the file is out of date.
@@ -51,18 +63,38 @@ impl Staged {
     /// A file that has no object yet. If it `is_exclusive`, it never joins another client's.
     pub fn create(metadata: Metadata, is_exclusive: bool) -> io::Result<Staged> {
         let change = if is_exclusive { Change::Other } else { Change::Appended(0) };
-        let base = Expected::Nothing;
-        Ok(Staged { file: tempfile::tempfile()?, base, change, metadata, is_in_doubt: false })
+        Ok(Staged { base: Expected::Nothing, change, metadata, ..Staged::of(&Object::default())? })
     }
 
-    /// A copy of the first `size` bytes of an object.
-    pub fn download(client: &Client, url: Url, object: &Object, size: u64) -> io::Result<Staged> {
-        let mut file = tempfile::tempfile()?;
-        let range = 0..size.min(object.size);
-        io::copy(&mut Reader::new(client, url, range, Some(object.etag.clone())), &mut file)?;
-        let base = Expected::Object(object.etag.clone());
-        let (change, metadata) = (Change::None, Metadata::new());
-        Ok(Staged { file, base, change, metadata, is_in_doubt: false })
+    /// A copy of an object, whose bytes are all missing.
+    pub fn of(object: &Object) -> io::Result<Staged> {
+        let file = tempfile::tempfile()?;
+        file.set_len(object.size)?;
+        Ok(Staged {
+            file: Arc::new(file),
+            missing: object.size,
+            intact: Some(object.size),
+            base: Expected::Object(object.etag.clone()),
+            change: Change::None,
+            metadata: Metadata::new(),
+            is_in_doubt: false,
+        })
+    }
+
+    /// Fetches the missing bytes. If `size` leaves some out, the file must be cut there next.
+    pub fn download(&mut self, client: &Client, origin: &Origin, size: u64) -> io::Result<()> {
+        let end = self.missing.min(size);
+        for start in (0..end).step_by(PIECE_BYTES as usize) {
+            let piece = origin.fetch(client, start..end.min(start + PIECE_BYTES))?;
+            self.file.write_all_at(&piece, start)?;
+        }
+        self.missing = 0;
+        Ok(())
+    }
+
+    /// How many of its first bytes read as zeros here, and must be taken from the object.
+    pub fn missing(&self) -> u64 {
+        self.missing
     }
 
     pub fn is_dirty(&self) -> bool {
@@ -82,6 +114,8 @@ impl Staged {
     pub fn write(&mut self, offset: u64, bytes: &[u8], appends: bool) -> io::Result<()> {
         // The kernel's offset is out of date if a lock has brought a shorter object.
         let offset = if appends { self.size()? } else { offset };
+        assert!(offset >= self.missing, "a write at {offset} precedes its download");
+        self.intact.take_if(|size| offset < *size);
         self.change = match self.change {
             _ if !appends => Change::Other,
             Change::None => Change::Appended(offset),
@@ -91,27 +125,24 @@ impl Staged {
     }
 
     pub fn resize(&mut self, size: u64) -> io::Result<()> {
+        assert!(size >= self.missing, "a cut at {size} precedes its download");
+        self.intact.take_if(|intact| size < *intact);
         self.change = Change::Other;
         self.file.set_len(size)
     }
 
     /// Stores the changes, unless that would undo those of another client.
     pub fn upload(&mut self, client: &Client, url: &Url) -> io::Result<Uploaded> {
-        if !self.is_dirty() {
-            return Ok(Uploaded::Unchanged);
-        }
-        let mut writer = Writer::with_metadata(client, url.clone(), self.metadata.clone());
-        self.copy_from(0, &mut writer)?;
-        let uploaded = match (self.publish(writer, &self.base.clone()), self.change) {
+        let uploaded = match (self.replace_base(client, url), self.change) {
             (Ok(etag), _) => Uploaded::Stored(etag),
-            (Err(error), _) if !is_conflict(&error) => return Err(error.into()),
+            (Err(error), _) if !is_conflict(&error) => return Err(error),
             // The other writer may be an earlier try, whose answer was lost.
             (Err(_), _) if self.is_in_doubt => self.find_own_upload(client, url)?,
             (Err(_), Change::Appended(offset)) => self.append_to_current(client, url, offset)?,
             (Err(_), _) => Uploaded::Conflict,
         };
         if let Uploaded::Stored(etag) = &uploaded {
-            self.base = Expected::Object(etag.clone());
+            (self.base, self.intact) = (Expected::Object(etag.clone()), Some(self.size()?));
         }
         if !matches!(uploaded, Uploaded::Conflict) {
             (self.change, self.is_in_doubt) = (Change::None, false);
@@ -119,15 +150,60 @@ impl Staged {
         Ok(uploaded)
     }
 
-    /// Copies the file to one that outlives the mount, and returns its path.
+    /// Copies what it has to a file that outlives the mount, and returns its path.
     pub fn save(&self) -> io::Result<PathBuf> {
         let mut saved = tempfile::Builder::new().prefix("underpin-conflict-").tempfile()?;
-        self.copy_from(0, &mut saved)?;
+        self.copy_from(self.missing, &mut saved)?;
         Ok(saved.keep()?.1)
     }
 
-    fn publish(&mut self, writer: Writer, expected: &Expected) -> client::Result<String> {
-        writer.finish_if(expected).inspect_err(|error| self.is_in_doubt |= error.is_in_doubt())
+    fn replace_base(&mut self, client: &Client, url: &Url) -> io::Result<String> {
+        let base = self.base.clone();
+        if let (Expected::Object(etag), Some(size)) = (&base, self.intact)
+            && let Some(etag) = self.append(client, url, (etag, size), size)?
+        {
+            return Ok(etag);
+        }
+        self.compose(client, url, (&base, self.missing), self.missing)
+    }
+
+    /// Sends only the bytes from `offset` on, if that is possible and saves something.
+    fn append(
+        &mut self,
+        client: &Client,
+        url: &Url,
+        (etag, size): (&str, u64),
+        offset: u64,
+    ) -> io::Result<Option<String>> {
+        let length = self.size()? - offset;
+        if size <= SMALL_BYTES_MAX || !(1..=APPENDED_BYTES_MAX.min(size)).contains(&length) {
+            return Ok(None);
+        }
+        let appended = client.append(url, (etag, size), &self.metadata, self.read(offset, length)?);
+        self.note_doubt(appended)
+    }
+
+    /// Replaces an object by its first `size` bytes, and those of this file from `offset` on.
+    fn compose(
+        &mut self,
+        client: &Client,
+        url: &Url,
+        (expected, size): (&Expected, u64),
+        offset: u64,
+    ) -> io::Result<String> {
+        let mut writer = Writer::with_metadata(client, url.clone(), self.metadata.clone());
+        if let Expected::Object(etag) = expected {
+            io::copy(
+                &mut Reader::new(client, url.clone(), 0..size, Some(etag.clone())),
+                &mut writer,
+            )?;
+        }
+        self.copy_from(offset, &mut writer)?;
+        self.note_doubt(writer.finish_if(expected))
+    }
+
+    fn note_doubt<T>(&mut self, result: client::Result<T>) -> io::Result<T> {
+        Ok(result.inspect_err(|error| self.is_in_doubt |= error.is_in_doubt())?)
     }
 
     fn append_to_current(
@@ -138,16 +214,11 @@ impl Staged {
     ) -> io::Result<Uploaded> {
         for _ in 0..APPENDS_MAX {
             let Some(current) = client.head(url)? else { break };
-            let mut writer = Writer::with_metadata(client, url.clone(), self.metadata.clone());
-            let copied = io::copy(&mut whole(client, url, &current), &mut writer);
-            match copied.map_err(io::Error::downcast::<client::Error>) {
-                Ok(_) => self.copy_from(offset, &mut writer)?,
-                Err(Ok(error)) if is_conflict(&error) => continue,
-                Err(error) => return Err(error.map_or_else(|local| local, io::Error::from)),
-            }
-            match self.publish(writer, &Expected::Object(current.etag)) {
+            let (size, expected) = (current.size, Expected::Object(current.etag.clone()));
+            let appended = self.append(client, url, (&current.etag, size), offset).transpose();
+            match appended.unwrap_or_else(|| self.compose(client, url, (&expected, size), offset)) {
                 Ok(_) => return Ok(Uploaded::Merged),
-                Err(error) if !is_conflict(&error) => return Err(error.into()),
+                Err(error) if !is_conflict(&error) => return Err(error),
                 // Another try might append the bytes twice.
                 Err(_) if self.is_in_doubt => break,
                 Err(_) => {}
@@ -162,7 +233,8 @@ impl Staged {
         let Some(current) = client.head(url)?.filter(|current| current.size == size) else {
             return Ok(Uploaded::Conflict);
         };
-        let (mut stored, mut offset) = (whole(client, url, &current), 0);
+        let mut offset = self.missing;
+        let mut stored = Reader::new(client, url.clone(), offset..size, Some(current.etag.clone()));
         while offset < size {
             let piece = stored.fill_buf()?;
             let length = piece.len();
@@ -176,16 +248,13 @@ impl Staged {
     }
 
     fn copy_from(&self, offset: u64, out: &mut impl io::Write) -> io::Result<()> {
-        let mut file = &self.file;
+        let mut file = &*self.file;
         file.seek(SeekFrom::Start(offset))?;
         io::copy(&mut file, out).map(drop)
     }
 }
 
-fn whole(client: &Client, url: &Url, object: &Object) -> Reader {
-    Reader::new(client, url.clone(), 0..object.size, Some(object.etag.clone()))
-}
-
-fn is_conflict(error: &client::Error) -> bool {
-    matches!(&*error.code, "PreconditionFailed" | "NoSuchKey")
+fn is_conflict(error: &io::Error) -> bool {
+    let error = error.get_ref().and_then(|inner| inner.downcast_ref::<client::Error>());
+    error.is_some_and(|error| matches!(&*error.code, "PreconditionFailed" | "NoSuchKey"))
 }

@@ -1,45 +1,58 @@
 //! The inodes that the kernel knows, and what each operation does to the objects.
 
 mod coherence;
+mod content;
+mod directories;
+mod turns;
 
 pub use coherence::Outdated;
+pub use content::Intent;
+pub use turns::{Claim, Shared};
 
-use super::posix::{self, Access, Change};
+use super::kept::Kept;
+use super::posix::{self, Access, Change, Kind};
 use super::process::Processes;
-use super::staged::{Staged, Uploaded};
-use crate::client::{self, Expected, Metadata, RENAMES_MAX};
-use crate::{Client, Object, Url, Writer};
+use super::staged::Staged;
+use crate::client::{self, Metadata};
+use crate::{Object, Url};
 use bytes::Bytes;
 use fuser::Errno;
 use kit::cli::report::{self, Exit};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io;
-use std::ops::Range;
+use std::sync::MutexGuard;
 use std::time::{Duration, Instant, SystemTime};
 
 pub const ROOT: u64 = 1;
 /// For how long the kernel trusts a name or a size.
-pub const TTL: Duration = Duration::from_secs(1);
+const TTL: Duration = Duration::from_secs(1);
 const KEY_BYTES_MAX: usize = 1_024;
-/// A read fetches at least this much, and twice as much as before while reads are sequential.
-const READ_AHEAD: Range<u64> = 128 << 10..8 << 20;
 
 pub type Result<T> = std::result::Result<T, Errno>;
 
-pub struct Tree {
-    client: Client,
-    /// The prefix of all keys. It is empty or ends in `/`.
-    root: Url,
-    /// The access to a file that has stored none.
-    defaults: Access,
-    inodes: BTreeMap<u64, Inode>,
+/// One request's access to the inodes. It keeps them locked, except while it waits.
+pub struct Tree<'a> {
+    shared: &'a Shared,
+    inodes: Option<MutexGuard<'a, Inodes>>,
+    turn: Option<u64>,
+    /// How many locks had been granted when it began.
+    grants_before: u64,
+}
+
+#[derive(Default)]
+pub struct Inodes {
+    all: BTreeMap<u64, Inode>,
     /// The inode of each key. The key of a directory ends in `/`.
     names: BTreeMap<String, u64>,
     /// What each open file last fetched, and from which offset.
     buffers: BTreeMap<u64, (u64, Bytes)>,
-    /// The names in each open directory, and whether each is a directory.
-    listings: BTreeMap<u64, Vec<(String, bool)>>,
+    /// The names in each open directory.
+    listings: BTreeMap<u64, Vec<(String, Kind)>>,
+    /// The requests that wait or run, in the order of their arrival.
+    turns: BTreeMap<u64, turns::Turn>,
+    /// How many locks have been granted.
+    grants: u64,
     last_number: u64,
 }
 
@@ -64,6 +77,11 @@ struct Inode {
     /// change only with a lock.
     object: Object,
     staged: Option<Staged>,
+    is_downloading: bool,
+    /// While it is open for reading: its bytes, as far as `staged` lacks them.
+    kept: Option<Kept>,
+    /// The target of a symbolic link, once it has been read.
+    target: Option<Bytes>,
     /// When this mount last changed it. Programs would take the time of the upload for a change.
     written: Option<SystemTime>,
     lookups: u64,
@@ -77,29 +95,29 @@ struct Inode {
 /// What `stat` shows.
 pub struct Attributes {
     pub inode: u64,
-    pub is_directory: bool,
+    /// For how long the kernel may trust this.
+    pub ttl: Duration,
     pub size: u64,
     pub modified: SystemTime,
     pub access: Access,
 }
 
-impl Tree {
-    pub fn new(client: Client, root: Url, defaults: Access) -> Tree {
-        let top = Inode { key: Some(root.key.clone()), is_directory: true, ..Inode::default() };
-        let (inodes, names) = ([(ROOT, top)].into(), [(root.key.clone(), ROOT)].into());
-        let (buffers, listings) = (BTreeMap::new(), BTreeMap::new());
-        Tree { client, root, defaults, inodes, names, buffers, listings, last_number: ROOT }
+impl Tree<'_> {
+    /// Finds a file whose changes are in progress. It needs no turn, so it waits for no transfer.
+    pub fn lookup_changing(&mut self, parent: u64, name: &OsStr) -> Option<Result<Attributes>> {
+        let key = self.child(parent, name).ok()?;
+        let is_changing = self.known(&key).is_some_and(|it| it.is_dirty() || it.is_downloading);
+        is_changing.then(|| self.remember(key, None))
     }
 
     /// If an object and a prefix have the same name, this finds the object.
     pub fn lookup(&mut self, parent: u64, name: &OsStr) -> Result<Attributes> {
-        let key = self.child(parent, name)?;
-        if self.known(&key).is_some_and(Inode::is_dirty) {
-            return self.remember(key, None);
+        if let Some(found) = self.lookup_changing(parent, name) {
+            return found;
         }
-        if let Some(object) = self.client.head(&self.url(&key)).map_err(errno)? {
-            // Those who have the old object open keep its inode.
-            if self.known(&key).is_some_and(|it| it.opens > 0 && it.object.etag != object.etag) {
+        let key = self.child(parent, name)?;
+        if let Some(object) = self.head(&key)? {
+            if self.known(&key).is_some_and(|inode| !inode.can_become(&object)) {
                 self.outdate(&key);
             }
             return self.remember(key, Some(object));
@@ -108,27 +126,34 @@ impl Tree {
         let key = key + "/";
         let is_kept = self.known(&key).is_some_and(|inode| inode.is_kept);
         let marker = match self.first_keys(&key)?.first() {
-            Some(first) if *first == key => self.client.head(&self.url(&key)).map_err(errno)?,
+            Some(first) if *first == key => self.head(&key)?,
             None if !is_kept => return Err(Errno::ENOENT),
             _ => None,
         };
         self.remember(key, Some(marker.unwrap_or_default()))
     }
 
-    pub fn forget(&mut self, number: u64, lookups: u64) {
-        let Some(inode) = self.inodes.get_mut(&number).filter(|_| number != ROOT) else { return };
+    /// Returns whether the kernel no longer knows the inode.
+    pub fn forget(&mut self, number: u64, lookups: u64) -> bool {
+        let Some(inode) = self.all.get_mut(&number).filter(|_| number != ROOT) else {
+            return false;
+        };
         inode.lookups = inode.lookups.saturating_sub(lookups);
-        if inode.lookups == 0
-            && let Some(Inode { key: Some(key), .. }) = self.inodes.remove(&number)
+        let is_forgotten = inode.lookups == 0;
+        if is_forgotten
+            && let Some(Inode { key: Some(key), .. }) = self.all.remove(&number)
             && self.names.get(&key) == Some(&number)
         {
             self.names.remove(&key);
         }
+        is_forgotten
     }
 
     pub fn attributes(&mut self, number: u64) -> Result<Attributes> {
-        let defaults = self.defaults;
-        let Inode { is_directory, object, staged, written, shown, .. } = self.inode(number)?;
+        // What a request has fetched may be older than a lock that was granted meanwhile.
+        let ttl = if self.grants == self.grants_before { TTL } else { Duration::ZERO };
+        let defaults = self.defaults(number)?;
+        let Inode { object, staged, written, shown, .. } = self.inode(number)?;
         *shown = Some(Instant::now());
         let size = staged.as_ref().map_or(Ok(object.size), Staged::size)?;
         let mut metadata = object.metadata.clone();
@@ -136,8 +161,7 @@ impl Tree {
         let modified = posix::modified(&metadata).or(*written);
         let modified = modified.or_else(|| httpdate::parse_http_date(&object.modified).ok());
         let modified = modified.unwrap_or(SystemTime::UNIX_EPOCH);
-        let access = if *is_directory { defaults.of_directory() } else { defaults }.with(&metadata);
-        Ok(Attributes { inode: number, is_directory: *is_directory, size, modified, access })
+        Ok(Attributes { inode: number, ttl, size, modified, access: defaults.with(&metadata) })
     }
 
     /// Sets a mode, an owner or a time. A file that has changed stores them with its next upload.
@@ -167,280 +191,47 @@ impl Tree {
         Ok(())
     }
 
-    /// Creates and opens a file. Other clients see it once it is closed.
-    pub fn create(
-        &mut self,
-        parent: u64,
-        name: &OsStr,
-        access: Access,
-        is_exclusive: bool,
-    ) -> Result<(Attributes, u64)> {
-        let key = self.child(parent, name)?;
-        self.client.check_guard().map_err(errno)?;
-        let staged = Staged::create(Change::from(access).metadata(self.defaults), is_exclusive)?;
-        self.unname(&key);
-        let number = self.remember(key, None)?.inode;
-        let inode = self.inode(number)?;
-        (inode.staged, inode.written) = (Some(staged), Some(SystemTime::now()));
-        Ok((self.attributes(number)?, self.open(number, true)?))
-    }
-
-    /// Returns a handle. The error `ESTALE` makes the kernel look the name up again and retry.
-    pub fn open(&mut self, number: u64, writes: bool) -> Result<u64> {
-        let inode = self.inode(number)?;
-        let is_unlinked = inode.key.is_none() && inode.staged.is_some();
-        if inode.is_stale || !(inode.is_dirty() || is_unlinked) {
-            let key = self.key(number)?;
-            let current = self.client.head(&self.url(&key)).map_err(errno)?;
-            if current.is_none_or(|current| current.etag != self.inodes[&number].object.etag) {
-                self.outdate_inode(number);
-                return Err(Errno::ESTALE);
-            }
-        }
-        let handle = self.next_number();
-        let inode = self.inode(number)?;
-        inode.opens += 1;
-        inode.writers.extend(writes.then_some(handle));
-        Ok(handle)
-    }
-
-    /// Notes that a process has opened a file, or writes to it.
-    pub fn note_user(&mut self, number: u64, process: u32) {
-        if let Some(inode) = self.inodes.get_mut(&number) {
-            inode.users.insert(process);
-        }
-    }
-
-    pub fn read(&mut self, number: u64, handle: u64, offset: u64, length: u64) -> Result<Bytes> {
-        let inode = self.inode(number)?;
-        if let Some(staged) = &inode.staged {
-            return Ok(staged.read(offset, length)?.into());
-        }
-        let (size, etag) = (inode.object.size, inode.object.etag.clone());
-        let end = size.min(offset.saturating_add(length));
-        if offset >= end {
-            return Ok(Bytes::new());
-        }
-        let (mut start, mut bytes) = self.buffers.remove(&handle).unwrap_or_default();
-        let buffered = start..=start + bytes.len() as u64;
-        if !buffered.contains(&offset) || !buffered.contains(&end) {
-            let ahead = if buffered.contains(&offset) { 2 * bytes.len() as u64 } else { 0 };
-            let until = size.min(offset + ahead.clamp(READ_AHEAD.start, READ_AHEAD.end)).max(end);
-            let fetched =
-                self.client.get_range(&self.url(&self.key(number)?), offset..until, Some(&etag));
-            let stale = |error: client::Error| match error.exit {
-                Exit::Conflict => Errno::ESTALE,
-                _ if error.is_not_found() => Errno::ESTALE,
-                _ => errno(error),
-            };
-            (start, bytes) = (offset, fetched.map_err(stale)?);
-        }
-        let wanted = bytes.get((offset - start) as usize..(end - start) as usize);
-        let wanted = bytes.slice_ref(wanted.ok_or(Errno::EIO)?);
-        self.buffers.insert(handle, (start, bytes));
-        Ok(wanted)
-    }
-
-    pub fn write(&mut self, number: u64, offset: u64, bytes: &[u8], appends: bool) -> Result<()> {
-        Ok(self.stage(number, u64::MAX)?.write(offset, bytes, appends)?)
-    }
-
-    pub fn resize(&mut self, number: u64, size: u64) -> Result<()> {
-        self.stage(number, size)?.resize(size)?;
-        if self.inode(number)?.opens == 0 { self.unstage(number) } else { Ok(()) }
-    }
-
-    /// Uploads a file that has changed and still has a name.
-    pub fn flush(&mut self, number: u64) -> Result<()> {
-        if self.inodes.get(&number).is_some_and(|inode| inode.is_stale && inode.is_dirty()) {
-            return Err(Errno::ESTALE);
-        }
-        let Ok(key) = self.key(number) else { return Ok(()) };
-        let (client, url) = (self.client.clone(), self.url(&key));
-        let Inode { staged: Some(staged), object, .. } = self.inode(number)? else { return Ok(()) };
-        match staged.upload(&client, &url).map_err(transfer_errno)? {
-            Uploaded::Unchanged => {}
-            Uploaded::Stored(etag) => {
-                let modified = httpdate::fmt_http_date(SystemTime::now());
-                let mut metadata = std::mem::take(&mut object.metadata);
-                metadata.append(&mut staged.metadata);
-                *object = Object { key, size: staged.size()?, etag, modified, metadata };
-            }
-            Uploaded::Merged => self.outdate_inode(number),
-            Uploaded::Conflict => {
-                report_unstored(&format!("another client has changed {url}"), staged);
-                self.outdate_inode(number);
-                return Err(Errno::ESTALE);
-            }
-        }
-        Ok(())
-    }
-
-    /// A program closes a descriptor. A reader must not publish what a writer has half written.
-    pub fn close(&mut self, number: u64, handle: u64) -> Result<()> {
-        if self.inode(number)?.writers.contains(&handle) { self.flush(number) } else { Ok(()) }
-    }
-
-    pub fn release(&mut self, number: u64, handle: u64) -> Result<()> {
-        self.buffers.remove(&handle);
-        let inode = self.inode(number)?;
-        inode.opens -= 1;
-        // What was written through a memory map arrives after the descriptor has been closed.
-        let was_last_writer = inode.writers.remove(&handle) && inode.writers.is_empty();
-        match inode.opens {
-            0 => self.unstage(number),
-            _ if was_last_writer => self.flush(number),
-            _ => Ok(()),
-        }
-    }
-
-    pub fn unlink(&mut self, parent: u64, name: &OsStr) -> Result<()> {
-        let key = self.child(parent, name)?;
-        self.delete(parent, &key)
-    }
-
-    pub fn make_directory(
-        &mut self,
-        parent: u64,
-        name: &OsStr,
-        access: Access,
-    ) -> Result<Attributes> {
-        let key = self.child(parent, name)? + "/";
-        let metadata = Change::from(access).metadata(self.defaults.of_directory());
-        let marker = self.create_marker(&key, metadata)?;
-        self.remember(key, Some(marker))
-    }
-
-    pub fn remove_directory(&mut self, parent: u64, name: &OsStr) -> Result<()> {
-        let key = self.child(parent, name)? + "/";
-        self.ensure_empty(&key)?;
-        self.delete(parent, &key)
-    }
-
-    /// Renames a file or a directory in one transaction. For a directory with too many objects it
-    /// answers `EXDEV`, so that `mv` copies it.
-    pub fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr), replace: bool) -> Result<()> {
-        let (mut old, mut new) = (self.child(from.0, from.1)?, self.child(to.0, to.1)?);
-        let is_directory = !self.names.contains_key(&old);
-        let moved: Vec<(String, u64)> = if is_directory {
-            (old, new) = (old + "/", new + "/");
-            if !self.names.contains_key(&old) {
-                // It is a file that another client has changed. The kernel looks it up and retries.
-                return Err(Errno::ESTALE);
-            }
-            self.ensure_empty(&new)?;
-            self.below(&old).map(|(key, number)| (key.clone(), *number)).collect()
-        } else {
-            vec![(old.clone(), self.names[&old])]
-        };
-        moved.iter().try_for_each(|(_, number)| self.flush(*number))?;
-        let keys = if is_directory {
-            let objects = self.client.objects(&self.url(&old)).take(RENAMES_MAX + 1);
-            objects.map(|object| Ok(object.map_err(errno)?.key)).collect::<Result<_>>()?
-        } else {
-            vec![old.clone()]
-        };
-        if keys.len() > RENAMES_MAX {
-            return Err(Errno::EXDEV);
-        }
-        let renamed = |key: &str| format!("{new}{}", &key[old.len()..]);
-        let pairs = Vec::from_iter(keys.iter().map(|key| (key.clone(), renamed(key))));
-        self.client.rename(&self.root, &pairs, replace).map_err(errno)?;
-        for (key, number) in moved {
-            // The flush has outdated a file whose appended bytes were merged.
-            let is_current = self.names.remove(&key).is_some();
-            self.unname(&renamed(&key));
-            if is_current {
-                self.names.insert(renamed(&key), number);
-                self.inode(number)?.key = Some(renamed(&key));
-            }
-        }
-        self.inode(from.0)?.is_kept = true;
-        Ok(())
-    }
-
-    /// Lists a directory, and returns a handle for [`Tree::listing`].
-    pub fn open_directory(&mut self, number: u64) -> Result<u64> {
-        let (prefix, mut keys, mut next) = (self.key(number)?, Vec::new(), None::<String>);
-        loop {
-            let page =
-                self.client.list(&self.url(&prefix), false, next.as_deref()).map_err(errno)?;
-            keys.extend(page.objects.into_iter().map(|object| object.key).chain(page.folders));
-            next = page.next;
-            if next.is_none() {
-                break;
-            }
-        }
-        keys.extend(self.local_keys(&prefix).cloned());
-        let mut entries = BTreeMap::new();
-        for rest in keys.iter().map(|key| &key[prefix.len()..]) {
-            let (name, is_directory) =
-                rest.split_once('/').map_or((rest, false), |it| (it.0, true));
-            let is_hidden = matches!(name, "" | "." | "..") || {
-                let shown = entries.entry(name.to_owned()).or_insert(is_directory);
-                let is_both = *shown != is_directory;
-                *shown &= is_directory;
-                is_both
-            };
-            if is_hidden && !rest.is_empty() {
-                let url = self.url(&format!("{prefix}{rest}"));
-                report::say(&format!("warning: {url} cannot be shown in a directory"));
-            }
-        }
-        let (dots, handle) = ([".", ".."].map(|name| (name.to_owned(), true)), self.next_number());
-        self.listings.insert(handle, dots.into_iter().chain(entries).collect());
-        Ok(handle)
-    }
-
-    pub fn listing(&self, handle: u64) -> &[(String, bool)] {
-        self.listings.get(&handle).map_or(&[], Vec::as_slice)
-    }
-
-    pub fn release_directory(&mut self, handle: u64) {
-        self.listings.remove(&handle);
-    }
-
     /// Counts a lookup of a key, and gives it an inode if it has none.
     fn remember(&mut self, key: String, object: Option<Object>) -> Result<Attributes> {
         let (fresh, is_directory) = (self.next_number(), key.ends_with('/'));
         let number = *self.names.entry(key.clone()).or_insert(fresh);
+        let is_suspect = self.grants != self.grants_before;
         let new = || Inode { key: Some(key), is_directory, ..Inode::default() };
-        let inode = self.inodes.entry(number).or_insert_with(new);
-        (inode.lookups, inode.is_suspect) = (inode.lookups + 1, false);
+        let inode = self.all.entry(number).or_insert_with(new);
+        (inode.lookups, inode.is_suspect) = (inode.lookups + 1, is_suspect);
         if let Some(object) = object {
             inode.see(object);
         }
         self.attributes(number)
     }
 
-    /// Fails with `EEXIST` if the marker exists, so only one of two mounts creates a directory.
-    fn create_marker(&self, key: &str, metadata: Metadata) -> Result<Object> {
-        let url = self.url(key);
-        let writer = Writer::with_metadata(&self.client, url.clone(), metadata);
-        writer.finish_if(&Expected::Nothing).map_err(errno)?;
-        self.client.head(&url).map_err(errno)?.ok_or(Errno::ENOENT)
+    /// The access to an inode if its object has stored none.
+    fn defaults(&mut self, number: u64) -> Result<Access> {
+        let (defaults, inode) = (self.shared.defaults, self.inode(number)?);
+        let kind = Kind::of(&inode.object);
+        Ok(if inode.is_directory { defaults.of_directory() } else { Access { kind, ..defaults } })
     }
 
     /// The access that an inode's object has in the cluster now, if it has an object.
-    fn stored_access(&self, number: u64) -> Result<Option<Access>> {
-        let Inode { key, is_directory, object, .. } = &self.inodes[&number];
+    fn stored_access(&mut self, number: u64) -> Result<Option<Access>> {
+        let Inode { key, is_directory, object, .. } = self.inode(number)?;
         let may_exist = number != ROOT && (*is_directory || !object.etag.is_empty());
-        let Some(key) = key.as_ref().filter(|_| may_exist) else { return Ok(None) };
-        let defaults = if *is_directory { self.defaults.of_directory() } else { self.defaults };
-        let found = self.client.head(&self.url(key)).map_err(errno)?;
-        Ok(found.map(|object| defaults.with(&object.metadata)))
+        let Some(key) = key.clone().filter(|_| may_exist) else { return Ok(None) };
+        let defaults = self.defaults(number)?;
+        Ok(self.head(&key)?.map(|object| defaults.with(&object.metadata)))
     }
 
     fn store_metadata(&mut self, number: u64, key: &str, added: &Metadata) -> Result<()> {
-        let Inode { is_directory, object, .. } = &self.inodes[&number];
-        let stored = match *is_directory && object.etag.is_empty() {
-            true => self.create_marker(key, added.clone()).map(|marker| marker.etag),
-            false => self.client.add_metadata(&self.url(key), &object.etag, added).map_err(errno),
+        let (url, inode) = (self.url(key), self.inode(number)?);
+        let (is_directory, known) = (inode.is_directory, inode.object.etag.clone());
+        let stored = match is_directory && known.is_empty() {
+            true => self.create_object(key, added.clone(), b"").map(|marker| marker.etag),
+            false => self.remote(|client| client.add_metadata(&url, &known, added)).map_err(errno),
         };
         match stored {
-            Ok(etag) if *is_directory => self.inode(number)?.object.etag = etag,
+            Ok(etag) if is_directory => self.inode(number)?.object.etag = etag,
             // A copy that converts the redundancy of a multipart object has another tag.
-            Ok(etag) if etag != object.etag => self.outdate_inode(number),
+            Ok(etag) if etag != known => self.outdate_inode(number),
             Ok(_) => {}
             // The kernel looks the name up again and retries.
             Err(Errno::EEXIST | Errno::ENOENT) => return Err(Errno::ESTALE),
@@ -449,36 +240,26 @@ impl Tree {
         Ok(())
     }
 
-    /// The local copy of a file. If it is new, it has the object's first `size` bytes.
-    fn stage(&mut self, number: u64, size: u64) -> Result<&mut Staged> {
-        self.client.check_guard().map_err(errno)?;
-        let (client, url) = (self.client.clone(), self.key(number).map(|key| self.url(&key)));
-        let Inode { staged, object, written, is_stale: false, .. } = self.inode(number)? else {
-            return Err(Errno::ESTALE);
-        };
-        *written = Some(SystemTime::now());
-        let staged = match staged {
-            Some(staged) => staged,
-            None => staged
-                .insert(Staged::download(&client, url?, object, size).map_err(transfer_errno)?),
-        };
-        object.metadata.remove(posix::MODIFIED);
-        staged.metadata.remove(posix::MODIFIED);
-        Ok(staged)
+    fn head(&mut self, key: &str) -> Result<Option<Object>> {
+        let url = self.url(key);
+        self.remote(|client| client.head(&url)).map_err(errno)
     }
 
-    fn unstage(&mut self, number: u64) -> Result<()> {
-        let flushed = self.flush(number);
-        let inode = self.inode(number)?;
-        (inode.staged, inode.users) = (None, Processes::new());
-        flushed
+    fn first_keys(&mut self, prefix: &str) -> Result<Vec<String>> {
+        let url = self.url(prefix);
+        self.remote(|client| client.first_keys(&url)).map_err(errno)
     }
 
-    fn delete(&mut self, parent: u64, key: &str) -> Result<()> {
-        self.client.delete(&self.url(key)).map_err(errno)?;
-        self.unname(key);
-        self.inode(parent)?.is_kept = true;
-        Ok(())
+    fn url(&self, key: &str) -> Url {
+        self.shared.root.with_key(key)
+    }
+}
+
+impl Inodes {
+    fn new(root: &str) -> Inodes {
+        let top = Inode { key: Some(root.into()), is_directory: true, ..Inode::default() };
+        let (all, names) = ([(ROOT, top)].into(), [(root.into(), ROOT)].into());
+        Inodes { all, names, last_number: ROOT, ..Inodes::default() }
     }
 
     /// Takes a key from its inode because another client has replaced or deleted the object.
@@ -489,7 +270,7 @@ impl Tree {
     }
 
     fn outdate_inode(&mut self, number: u64) {
-        let Some(inode) = self.inodes.get_mut(&number) else { return };
+        let Some(inode) = self.all.get_mut(&number) else { return };
         let Some(key) = inode.key.take() else { return };
         if self.names.get(&key) == Some(&number) {
             self.names.remove(&key);
@@ -498,25 +279,15 @@ impl Tree {
     }
 
     fn unname(&mut self, key: &str) {
-        if let Some(inode) = self.names.remove(key).and_then(|it| self.inodes.get_mut(&it)) {
+        if let Some(inode) = self.names.remove(key).and_then(|it| self.all.get_mut(&it)) {
             inode.key = None;
         }
-    }
-
-    fn ensure_empty(&self, directory: &str) -> Result<()> {
-        let stored = self.first_keys(directory)?;
-        let is_empty = stored.iter().chain(self.local_keys(directory)).all(|key| key == directory);
-        if is_empty { Ok(()) } else { Err(Errno::ENOTEMPTY) }
-    }
-
-    fn first_keys(&self, prefix: &str) -> Result<Vec<String>> {
-        self.client.first_keys(&self.url(prefix)).map_err(errno)
     }
 
     /// The keys below a directory that may exist only in this mount.
     fn local_keys<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a String> {
         let is_local =
-            |number| self.inodes.get(number).is_some_and(|it| it.staged.is_some() || it.is_kept);
+            |number| self.all.get(number).is_some_and(|it| it.staged.is_some() || it.is_kept);
         self.below(prefix).filter(move |(_, number)| is_local(*number)).map(|(key, _)| key)
     }
 
@@ -531,19 +302,21 @@ impl Tree {
     }
 
     fn known(&self, key: &str) -> Option<&Inode> {
-        self.inodes.get(self.names.get(key)?)
+        self.all.get(self.names.get(key)?)
     }
 
     fn key(&self, number: u64) -> Result<String> {
-        self.inodes.get(&number).and_then(|inode| inode.key.clone()).ok_or(Errno::ESTALE)
+        self.all.get(&number).and_then(|inode| inode.key.clone()).ok_or(Errno::ESTALE)
     }
 
     fn inode(&mut self, number: u64) -> Result<&mut Inode> {
-        self.inodes.get_mut(&number).ok_or(Errno::ESTALE)
+        self.all.get_mut(&number).ok_or(Errno::ESTALE)
     }
 
-    fn url(&self, key: &str) -> Url {
-        self.root.with_key(key)
+    /// The key that an inode has, or had until another client changed the object.
+    fn last_key(&self, number: u64) -> Option<&String> {
+        let inode = self.all.get(&number)?;
+        inode.key.as_ref().or(inode.lost_key.as_ref())
     }
 
     fn next_number(&mut self) -> u64 {
@@ -553,6 +326,14 @@ impl Tree {
 }
 
 impl Inode {
+    /// Whether it may stand for this object from now on. Those who have the old object open keep
+    /// its inode, and neither the kind of an inode nor the target of a link can change.
+    fn can_become(&self, object: &Object) -> bool {
+        let kind = Kind::of(object);
+        kind == Kind::of(&self.object)
+            && (self.object.etag == object.etag || self.opens == 0 && kind == Kind::File)
+    }
+
     fn see(&mut self, object: Object) {
         self.written.take_if(|_| self.object.etag != object.etag);
         self.object = object;

@@ -1,12 +1,11 @@
-//! Answers the requests for locks, on a thread of its own.
+//! Keeps the locks, and answers all requests that concern them in order, on a thread of its own.
 //!
 //! A request may have to wait, and before it is granted the kernel must drop cached pages. That can
 //! need the answer to a read, so the thread that answers reads must not do it.
 
-use super::fuse::Shared;
-use super::locks::{Attempt, Lock, refusal};
+use super::locks::{Attempt, Lock, Locks, refusal};
 use super::process;
-use super::tree::{Outdated, Result};
+use super::tree::{Outdated, Result, Shared, Tree};
 use fuser::{Errno, INodeNo, Notifier, ReplyEmpty};
 use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -22,9 +21,11 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 pub enum Event {
     Request(Waiter),
-    /// A lock of this mount has ended.
-    Unlocked,
+    /// Work that may end locks, and that does not wait for one.
+    Work(Work),
 }
+
+type Work = Box<dyn FnOnce(&mut Locks, &mut Tree) + Send>;
 
 pub struct Waiter {
     inode: u64,
@@ -41,7 +42,7 @@ pub struct Waiter {
 }
 
 /// Runs until the mount ends.
-pub fn serve(shared: &Shared, events: &Receiver<Event>, kernel: &Notifier) {
+pub fn serve(shared: &Shared, mut locks: Locks, events: &Receiver<Event>, kernel: &Notifier) {
     let mut waiters: Vec<Waiter> = Vec::new();
     loop {
         let event = match waiters.is_empty() {
@@ -54,12 +55,15 @@ pub fn serve(shared: &Shared, events: &Receiver<Event>, kernel: &Notifier) {
         for event in event.into_iter().chain(events.try_iter()) {
             match event {
                 Event::Request(waiter) => waiters.push(waiter),
-                Event::Unlocked => wake(&mut waiters),
+                Event::Work(work) => {
+                    work(&mut locks, &mut shared.tree());
+                    wake(&mut waiters);
+                }
             }
         }
         let mut at = 0;
         while at < waiters.len() {
-            let mut outcome = waiters[at].poll(shared);
+            let mut outcome = waiters[at].poll(shared, &mut locks);
             if outcome.is_none() && is_deadlocked(&waiters, at) {
                 outcome = Some(Err(Errno::EDEADLK));
             }
@@ -83,11 +87,11 @@ impl Waiter {
     }
 
     /// Tries to get the lock if that is due. Returns `None` if the request goes on waiting.
-    fn poll(&mut self, shared: &Shared) -> Option<Result<Vec<Outdated>>> {
+    fn poll(&mut self, shared: &Shared, locks: &mut Locks) -> Option<Result<Vec<Outdated>>> {
         if Instant::now() < self.due {
             return None;
         }
-        let attempt = shared.state().lock(self.inode, self.lock);
+        let attempt = locks.lock(&mut shared.tree(), self.inode, self.lock);
         let waited = self.began.elapsed();
         self.due = Instant::now() + waited.min(POLL);
         self.blockers.clear();

@@ -54,13 +54,13 @@ impl Locks {
     }
 
     /// A lock that is in the way of this one.
-    pub fn test(&self, tree: &Tree, inode: u64, lock: Lock) -> Result<Option<Lock>> {
+    pub fn test(&self, tree: &mut Tree, inode: u64, lock: Lock) -> Result<Option<Lock>> {
         let local = self.files.get(&inode).and_then(|file| file.ranges.conflicts(lock).next());
         let (None, Some(url), Some(mode)) = (local, tree.last_url(inode), lock.mode) else {
             return Ok(local.copied());
         };
         let whole = Lock { process: 0, first: 0, last: END, ..lock };
-        Ok(match self.leases.test(inode, &url, mode).map_err(refusal)? {
+        Ok(match tree.remote(|_| self.leases.test(inode, &url, mode)).map_err(refusal)? {
             // Which bytes another mount reads is not known. SQLite would take a lock on the byte
             // that it asks about for a live writer, and ignore the journal of a dead one.
             Outcome::Busy(Mode::Shared) if (lock.first, lock.last) != (0, END) => None,
@@ -104,13 +104,13 @@ impl Locks {
             let url = tree.last_url(inode);
             if file.leased.is_some() && self.leases.url(inode) != url {
                 stored = stored.and(tree.store_changes(inode, &file.processes));
-                self.leases.release(inode);
+                tree.remote(|_| self.leases.release(inode));
                 file.leased = file.leased.filter(|_| url.is_some());
                 moved.extend(url.zip(file.leased).map(|(url, mode)| (inode, url, mode)));
             }
         }
         for (inode, url, mode) in moved {
-            if !matches!(self.leases.set(inode, &url, mode), Ok(Outcome::Done)) {
+            if !matches!(tree.remote(|_| self.leases.set(inode, &url, mode)), Ok(Outcome::Done)) {
                 self.leases.lose(inode, &url);
             }
         }
@@ -127,7 +127,7 @@ impl Locks {
         if let (Some(url), Some(mode)) = (tree.last_url(inode), lock.mode)
             && file.leased < lock.mode
         {
-            match self.leases.set(inode, &url, mode) {
+            match tree.remote(|_| self.leases.set(inode, &url, mode)) {
                 Ok(Outcome::Done) => file.leased = lock.mode,
                 Ok(Outcome::Unsupported) => {}
                 Ok(Outcome::Busy(_)) => return Ok(Attempt::Leased),
@@ -136,7 +136,7 @@ impl Locks {
                 Err(error) => return Err(refusal(error)),
             }
         } else if file.leased.is_some() {
-            self.leases.check().map_err(refusal)?;
+            tree.remote(|_| self.leases.check()).map_err(refusal)?;
         }
         if file.leased.is_none() || file.processes.contains(&lock.process) {
             return Ok(Attempt::Granted(Vec::new()));
@@ -156,16 +156,16 @@ impl Locks {
             let (nobody, is_exclusive) = (Processes::new(), file.leased == Some(Mode::Exclusive));
             stored =
                 tree.store_changes(inode, if is_exclusive { &file.processes } else { &nobody });
-            if needed.is_none() && self.leases.check().is_err() {
+            if needed.is_none() && tree.remote(|_| self.leases.check()).is_err() {
                 // Nothing would stop these uploads once the lease is gone.
                 tree.abandon_changes();
                 stored = Err(Errno::EIO);
             }
-            match needed.zip(self.leases.url(inode)) {
+            tree.remote(|_| match needed.zip(self.leases.url(inode)) {
                 // If this fails, other mounts only wait for longer.
                 Some((mode, url)) => drop(self.leases.set(inode, &url, mode)),
                 None => self.leases.release(inode),
-            }
+            });
             file.leased = needed;
         }
         if needed.is_none() {

@@ -1,0 +1,21 @@
+//! Ordinary tools on a mount: links, builds, several programs at once, and appends.
+
+use underpin_e2e::files::{FileServers, succeed};
+
+#[test]
+fn a_source_tree_is_built_on_a_mount_and_programs_share_it() {
+    run(&["test_mount_tools.py", "test_appends.py"], "6");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_large_source_tree_is_built_on_a_mount() {
+    run(&["test_mount_tools.py::test_a_source_tree_is_unpacked_built_and_synchronized"], "300");
+}
+
+fn run(tests: &[&str], sources: &str) {
+    if std::fs::File::open("/dev/fuse").is_err() {
+        return println!("skipped: this machine has no FUSE");
+    }
+    succeed(FileServers::start(1, "").pytest(tests[0]).args(&tests[1..]).env("SOURCES", sources));
+}

@@ -1,0 +1,182 @@
+//! Lists directories, and adds, removes and renames their entries.
+
+use super::{Attributes, Result, Tree, errno};
+use crate::client::{Expected, Metadata, RENAMES_MAX};
+use crate::mount::posix::{Access, Change, Kind, LINK_BYTES_MAX};
+use crate::{Object, Writer};
+use bytes::Bytes;
+use fuser::Errno;
+use kit::cli::report;
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::io::Write;
+
+impl Tree<'_> {
+    pub fn unlink(&mut self, parent: u64, name: &OsStr) -> Result<()> {
+        let key = self.child(parent, name)?;
+        self.delete(parent, &key)
+    }
+
+    pub fn make_directory(
+        &mut self,
+        parent: u64,
+        name: &OsStr,
+        access: Access,
+    ) -> Result<Attributes> {
+        let key = self.child(parent, name)? + "/";
+        let metadata = Change::from(access).metadata(self.shared.defaults.of_directory());
+        let marker = self.create_object(&key, metadata, b"")?;
+        self.remember(key, Some(marker))
+    }
+
+    /// A symbolic link is an object whose bytes are its target.
+    pub fn make_link(
+        &mut self,
+        parent: u64,
+        name: &OsStr,
+        access: Access,
+        target: &[u8],
+    ) -> Result<Attributes> {
+        let key = self.child(parent, name)?;
+        let now = Access { mode: 0, kind: Kind::Link, ..self.shared.defaults };
+        let object = self.create_object(&key, Change::from(access).metadata(now), target)?;
+        self.outdate(&key);
+        let link = self.remember(key, Some(object))?;
+        self.inode(link.inode)?.target = Some(Bytes::copy_from_slice(target));
+        Ok(link)
+    }
+
+    pub fn remove_directory(&mut self, parent: u64, name: &OsStr) -> Result<()> {
+        let key = self.child(parent, name)? + "/";
+        self.ensure_empty(&key)?;
+        self.delete(parent, &key)
+    }
+
+    /// Renames a file or a directory in one transaction. For a directory with too many objects it
+    /// answers `EXDEV`, so that `mv` copies it.
+    pub fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr), replace: bool) -> Result<()> {
+        let (mut old, mut new) = (self.child(from.0, from.1)?, self.child(to.0, to.1)?);
+        let is_directory = !self.names.contains_key(&old);
+        let moved: Vec<(String, u64)> = if is_directory {
+            (old, new) = (old + "/", new + "/");
+            if !self.names.contains_key(&old) {
+                // It is a file that another client has changed. The kernel looks it up and retries.
+                return Err(Errno::ESTALE);
+            }
+            self.ensure_empty(&new)?;
+            self.below(&old).map(|(key, number)| (key.clone(), *number)).collect()
+        } else {
+            vec![(old.clone(), self.names[&old])]
+        };
+        moved.iter().try_for_each(|(_, number)| self.flush(*number))?;
+        let (source, root) = (self.url(&old), &self.shared.root);
+        let keys: Vec<String> = match is_directory {
+            true => self.remote(|client| {
+                let objects = client.objects(&source).take(RENAMES_MAX + 1);
+                objects.map(|object| Ok(object.map_err(errno)?.key)).collect::<Result<_>>()
+            })?,
+            false => vec![old.clone()],
+        };
+        if keys.len() > RENAMES_MAX {
+            return Err(Errno::EXDEV);
+        }
+        let renamed = |key: &str| format!("{new}{}", &key[old.len()..]);
+        let pairs = Vec::from_iter(keys.iter().map(|key| (key.clone(), renamed(key))));
+        self.remote(|client| client.rename(root, &pairs, replace)).map_err(errno)?;
+        for (key, number) in moved {
+            // The flush has outdated a file whose appended bytes were merged, and the kernel may
+            // have forgotten others.
+            let is_current = self.names.remove(&key).is_some();
+            self.unname(&renamed(&key));
+            if is_current {
+                self.names.insert(renamed(&key), number);
+                self.inode(number)?.key = Some(renamed(&key));
+            }
+        }
+        self.inode(from.0)?.is_kept = true;
+        Ok(())
+    }
+
+    /// Lists a directory, and returns a handle for [`Tree::listing`].
+    pub fn open_directory(&mut self, number: u64) -> Result<u64> {
+        let (prefix, mut next) = (self.key(number)?, None::<String>);
+        // These come first, because a file may be uploaded and closed during the listing.
+        let local = self.local_keys(&prefix).map(|key| (key.clone(), Kind::File));
+        let (mut keys, folder) = (Vec::from_iter(local), self.url(&prefix));
+        loop {
+            let page = self.remote(|client| client.list(&folder, false, next.as_deref()));
+            let page = page.map_err(errno)?;
+            let small = page.objects.iter().filter(|it| (1..=LINK_BYTES_MAX).contains(&it.size));
+            let small = Vec::from_iter(small.map(|object| &object.key[prefix.len()..]));
+            let modes = match small.is_empty() {
+                true => BTreeMap::new(),
+                false => self.remote(|client| client.modes(&folder, &small)).map_err(errno)?,
+            };
+            for object in page.objects {
+                let kind = Kind::of_file(modes.get(&object.key[prefix.len()..]), object.size);
+                keys.push((object.key, kind));
+            }
+            keys.extend(page.folders.into_iter().map(|key| (key, Kind::Directory)));
+            next = page.next;
+            if next.is_none() {
+                break;
+            }
+        }
+        let mut entries = BTreeMap::new();
+        for (rest, kind) in keys.iter().map(|(key, kind)| (&key[prefix.len()..], *kind)) {
+            let (name, kind) =
+                rest.split_once('/').map_or((rest, kind), |it| (it.0, Kind::Directory));
+            let is_hidden = matches!(name, "" | "." | "..") || {
+                let shown = entries.entry(name.to_owned()).or_insert(kind);
+                let is_both = (*shown == Kind::Directory) != (kind == Kind::Directory);
+                if *shown == Kind::Directory {
+                    *shown = kind;
+                }
+                is_both
+            };
+            if is_hidden && !rest.is_empty() {
+                let url = self.url(&format!("{prefix}{rest}"));
+                report::say(&format!("warning: {url} cannot be shown in a directory"));
+            }
+        }
+        let dots = [".", ".."].map(|name| (name.to_owned(), Kind::Directory));
+        let handle = self.next_number();
+        self.listings.insert(handle, dots.into_iter().chain(entries).collect());
+        Ok(handle)
+    }
+
+    pub fn listing(&self, handle: u64) -> &[(String, Kind)] {
+        self.listings.get(&handle).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn release_directory(&mut self, handle: u64) {
+        self.listings.remove(&handle);
+    }
+
+    /// Fails with `EEXIST` if the object exists, so only one of two mounts creates it.
+    pub(super) fn create_object(
+        &mut self,
+        key: &str,
+        metadata: Metadata,
+        body: &[u8],
+    ) -> Result<Object> {
+        let mut writer = Writer::with_metadata(&self.shared.client, self.url(key), metadata);
+        writer.write_all(body)?;
+        self.remote(|_| writer.finish_if(&Expected::Nothing)).map_err(errno)?;
+        self.head(key)?.ok_or(Errno::ENOENT)
+    }
+
+    fn delete(&mut self, parent: u64, key: &str) -> Result<()> {
+        let url = self.url(key);
+        self.remote(|client| client.delete(&url)).map_err(errno)?;
+        self.unname(key);
+        self.inode(parent)?.is_kept = true;
+        Ok(())
+    }
+
+    fn ensure_empty(&mut self, directory: &str) -> Result<()> {
+        let stored = self.first_keys(directory)?;
+        let is_empty = stored.iter().chain(self.local_keys(directory)).all(|key| key == directory);
+        if is_empty { Ok(()) } else { Err(Errno::ENOTEMPTY) }
+    }
+}
