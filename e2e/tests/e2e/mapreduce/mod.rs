@@ -1,7 +1,9 @@
 //! `underpin job`, `underpin worker` and `underpin fs` on real servers, beside coreutils.
 
 mod deployments;
+mod nulls;
 mod pitfalls;
+mod retries;
 
 use serde_json::Value;
 use std::process::Command;

@@ -118,6 +118,20 @@ def test_a_topic(engine):
     assert sorted(it["value"] for it in engine.read(f"topic://{target}")) == sorted(values)
 
 
+def test_null_and_empty_stay_apart(engine):
+    source, target = f"{engine.name}-nulls", f"{engine.name}-nulls-out"
+    for topic in [source, target]:
+        cli("topic", "create", topic, "--partitions", "1")
+    records = [{"key": None, "value": ""}, {"key": "", "value": None}]
+    CONNECTION.json(f"/v1/topics/{source}/records", {"records": records})
+    engine.copy(f"topic://{source}", f"topic://{target}")
+    copied = [(it["key"], it["value"]) for it in engine.read(f"topic://{target}")]
+    assert copied == [(None, b""), (b"", None)]
+    for url, why in [(f"s3://data/{source}/", "null and empty"), ("kv://0/n:", "key is null")]:
+        with pytest.raises(Exception, match=why):
+            engine.copy(f"topic://{source}", url)
+
+
 def test_a_table(engine):
     name = engine.name
     columns = "(id BIGINT PRIMARY KEY, note VARCHAR(50), data VARBINARY(9), price DOUBLE)"

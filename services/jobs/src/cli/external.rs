@@ -28,6 +28,8 @@ pub enum Engine {
 pub struct External {
     pub engine: Engine,
     pub scheduler: Option<String>,
+    /// How often a task may fail before the job does.
+    pub attempts: u32,
     pub access: HttpAccess,
 }
 
@@ -58,6 +60,7 @@ impl External {
         let request = json!({
             "engine": self.engine,
             "scheduler": self.scheduler,
+            "attempts": self.attempts,
             "slots": options.slots,
             "connection": {
                 "urls": urls,

@@ -24,7 +24,8 @@ pub struct Args {
     /// For grep: a regular expression over bytes
     pattern: Option<String>,
     /// s3://BUCKET/KEY for an object or a folder, kv://BUCKET/PREFIX, sql://DATABASE/TABLE, or
-    /// topic://NAME?partition=N&from=OFFSET&to=OFFSET&keys. It may be given several times
+    /// topic://NAME?partition=N&from=OFFSET&to=OFFSET&keys&nulls=mark. It may be given
+    /// several times
     #[arg(long, value_name = "URL", required = true)]
     input: Vec<Input>,
     /// For join: the other input
@@ -120,7 +121,8 @@ impl Args {
             (Engine::Builtin, None) => Ok(None),
             (Engine::Builtin, _) => Err(usage("--scheduler needs --engine dask or --engine spark")),
             (engine, scheduler) => {
-                Ok(Some(External { engine, scheduler, access: client.session.access()? }))
+                let (attempts, access) = (self.attempts, client.session.access()?);
+                Ok(Some(External { engine, scheduler, attempts, access }))
             }
         }
     }

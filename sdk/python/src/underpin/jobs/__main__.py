@@ -43,14 +43,18 @@ def _on_dask(tasks: Tasks, scheduler: str | None, slots: int) -> int:
         "dashboard_address": None,
     }
     with distributed.Client(scheduler) if scheduler else distributed.Client(**local) as client:
-        return int(sum(client.gather(client.compute(parts))))
+        return int(sum(client.gather(client.compute(parts, retries=tasks.attempts - 1))))
 
 
 def _on_spark(tasks: Tasks, master: str | None, slots: int) -> int:
     os.environ.setdefault("PYSPARK_PYTHON", sys.executable)
     import pyspark
 
-    settings = pyspark.SparkConf().setAppName("underpin").setMaster(master or f"local[{slots}]")
+    # A local master takes the number of attempts only from its name.
+    local = re.fullmatch(r"local(?:\[\s*(\d+|\*)\s*\])?", master or f"local[{slots}]")
+    name = f"local[{local[1] or 1},{tasks.attempts}]" if local else master
+    settings = pyspark.SparkConf().setAppName("underpin").setMaster(name)
+    settings.set("spark.task.maxFailures", str(tasks.attempts))
     settings.set("spark.ui.showConsoleProgress", "false")
     if not master:
         os.environ.setdefault("SPARK_LOCAL_IP", "127.0.0.1")

@@ -2,6 +2,7 @@
 
 import math
 import secrets
+import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NoReturn
 from urllib.parse import quote
@@ -45,8 +46,10 @@ class Sink:
         connection, name = self._connection, self._name
         if self._scheme == "s3":
             key = self._temporary + secrets.token_hex(8)
-            _objects.write_lines(connection, name, key, map(_line, rows))
+            _objects.write_lines(connection, name, key, map(_line, _unambiguous(rows)))
             return key
+        if self._scheme == "kv":
+            rows = _unambiguous(map(_pair, rows))
         for batch in _batches(rows):
             if self._scheme == "kv":
                 prefix = self._rest.encode()
@@ -77,6 +80,29 @@ class Sink:
         if self._scheme == "s3":
             for left in _objects.listing(self._connection, self._name, self._temporary):
                 self._connection.request("DELETE", _objects.path(left.bucket, left.key))
+
+
+def _pair(row: Record) -> Record:
+    if row["key"] is None:
+        raise Refused("a row's key is null, which a bucket cannot store; filter or replace it")
+    return {"key": row["key"], "value": row["value"]}
+
+
+def _unambiguous(rows: Iterable[Record]) -> Iterator[Record]:
+    """Passes rows on to a place that has no null, unless null and empty would be confused there."""
+    is_null: dict[str, bool] = {}
+    for row in rows:
+        for name, value in row.items():
+            if value is None and name not in is_null:
+                why = f"the column {name!r} has nulls, which are written as empty"
+                warnings.warn(why, stacklevel=1)
+            is_blank = value is None or (isinstance(value, str | bytes | bytearray) and not value)
+            if is_blank and is_null.setdefault(name, value is None) != (value is None):
+                raise Refused(
+                    f"the column {name!r} has both null and empty values, which would be written "
+                    "alike; replace the nulls first"
+                )
+        yield row
 
 
 def _line(row: Record) -> bytes:

@@ -5,31 +5,31 @@ They follow the plan that the command made, and give the same parts as its own e
 
 import base64
 import bisect
-import contextlib
 import hashlib
 import itertools
 import os
-import re
 import secrets
-import subprocess
+import sys
 import tempfile
 import zlib
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import IO, Any
+from typing import Any
 
 from underpin.errors import UnderpinError
-from underpin.jobs import _objects
+from underpin.jobs import _commands, _objects
 from underpin.jobs.connection import Connection
 
 Shuffled = tuple[int, bytes, bytes]
 """A line as its partition, its key and the rest, which is also the order of lines."""
 
-
-class CommandFailed(UnderpinError):
-    """A mapper, combiner or reducer did not exit with 0."""
+# A search can take very long and cannot be interrupted in a thread, so a process runs it.
+_GREP = """
+import re, sys
+search = re.compile(bytes.fromhex(sys.stdin.buffer.readline().decode())).search
+sys.stdout.buffer.writelines(line for line in sys.stdin.buffer if search(line[:-1]))
+"""
 
 
 class Tasks:
@@ -40,6 +40,7 @@ class Tasks:
         self._program = self._plan["program"]
         self._kind = self._program["kind"]
         self._scripts: dict[str, str] = request.get("scripts", {})
+        self.attempts: int = request.get("attempts", 4)
         self.maps: int = len(self._plan["splits"])
         self.reducers: int = self._plan["reducers"]
 
@@ -76,6 +77,18 @@ class Tasks:
         return _objects.write_lines(self._connection, self._bucket, key, lines)
 
     def _map(self, task: int) -> Iterator[bytes]:
+        if self._kind != "grep":
+            return self._map_pieces(task)
+        pattern = self._program["pattern"].encode().hex().encode()
+        return _commands.pipe(
+            [sys.executable, "-I", "-S", "-c", _GREP],
+            itertools.chain([pattern], self._map_pieces(task)),
+            name=f"the search of task {task}",
+            place="Python matches by backtracking",
+            silence_s=self._plan["silence_s"],
+        )
+
+    def _map_pieces(self, task: int) -> Iterator[bytes]:
         for it in self._plan["splits"][task]:
             bucket, key = it["url"]["bucket"], it["url"]["key"]
             piece = _objects.Piece(bucket, key, it["etag"], it["size"], it["start"], it["end"])
@@ -85,8 +98,6 @@ class Tasks:
             if self._kind == "word_count":
                 counts = Counter(word for line in lines for word in line.split())
                 lines = (b"%s\t%d" % pair for pair in counts.items())
-            elif self._kind == "grep":
-                lines = filter(re.compile(self._program["pattern"].encode()).search, lines)
             elif self._kind == "join":
                 # The tag sorts a key's right lines before its left ones.
                 tag = b"\t0" if it["side"] == "right" else b"\t1"
@@ -114,34 +125,17 @@ class Tasks:
             **place,
         }
         environment = {**os.environ, **{name: str(value) for name, value in variables.items()}}
-        with (
-            tempfile.TemporaryDirectory(prefix="underpin-task-") as folder,
-            tempfile.TemporaryFile() as stderr,
-            ThreadPoolExecutor(1) as feeder,
-        ):
+        with tempfile.TemporaryDirectory(prefix="underpin-task-") as folder:
             self._fetch_files(Path(folder))
-            pipe = subprocess.PIPE
-            child = subprocess.Popen(
+            yield from _commands.pipe(
                 ["/bin/sh", "-c", self._scripts.get(command, command)],
-                cwd=folder,
-                env=environment,
-                stdin=pipe,
-                stdout=pipe,
-                stderr=stderr,
+                lines,
+                name=f"the {role} `{command}` of task {task}",
+                place=", ".join(f"{name}={value}" for name, value in place.items()),
+                silence_s=self._plan["silence_s"],
+                folder=folder,
+                environment=environment,
             )
-            assert child.stdin is not None and child.stdout is not None
-            fed = feeder.submit(_feed, lines, child.stdin)
-            with child.stdout:
-                yield from (line.removesuffix(b"\n") for line in child.stdout)
-            code = child.wait()
-            fed.result()
-            if code != 0:
-                stderr.seek(max(stderr.seek(0, os.SEEK_END) - 1000, 0))
-                where = ", ".join(f"{name}={value}" for name, value in place.items())
-                raise CommandFailed(
-                    f"the {role} `{command}` of task {task} exited with code {code}; {where}\n"
-                    + stderr.read().decode(errors="replace")
-                )
 
     def _fetch_files(self, folder: Path) -> None:
         for file in self._plan["files"]:
@@ -165,9 +159,3 @@ def _join(group: Iterable[Shuffled]) -> Iterator[bytes]:
             right.append(tagged[2:])
         else:
             yield from (key + tagged[2:] + other for other in right)
-
-
-def _feed(lines: Iterable[bytes], stdin: IO[bytes]) -> None:
-    """A command may stop reading early, as `head` does."""
-    with contextlib.suppress(BrokenPipeError), stdin:
-        stdin.writelines(line + b"\n" for line in lines)

@@ -1,8 +1,9 @@
-//! `topic://NAME?partition=P&from=OFFSET&to=OFFSET&keys`: the committed records that a topic holds
-//! when the job is submitted.
+//! `topic://NAME?partition=P&from=OFFSET&to=OFFSET&keys&nulls=mark`: the committed records that a
+//! topic holds when the job is submitted.
 
-use super::{Export, interrupted, pair_line};
+use super::{Export, interrupted, pair_line, push_field};
 use crate::client::{Client, persist};
+use crate::warnings::NULL_FIELDS;
 use kit::cli::escape;
 use kit::cli::report::{Exit, Failed};
 use serde_json::Value;
@@ -17,6 +18,22 @@ pub struct Selection {
     partition: Option<u64>,
     offsets: Range<u64>,
     keys: bool,
+    nulls: Option<Nulls>,
+}
+
+/// How a null key or value is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Nulls {
+    Empty,
+    /// As `\N`. Backslashes are doubled then, as for a table.
+    Mark,
+}
+
+/// Notices when keys or values that differ would give the same line.
+#[derive(Default)]
+struct Column {
+    has_null: bool,
+    has_empty: bool,
 }
 
 impl FromStr for Selection {
@@ -25,16 +42,19 @@ impl FromStr for Selection {
     fn from_str(text: &str) -> Result<Selection, String> {
         let (name, query) = text.split_once('?').unwrap_or((text, ""));
         let (name, offsets) = (name.to_owned(), 0..u64::MAX);
-        let mut selection = Selection { name, partition: None, offsets, keys: false };
+        let mut selection = Selection { name, partition: None, offsets, keys: false, nulls: None };
         for option in query.split('&').filter(|option| !option.is_empty()) {
             match option.split_once('=').map(|(name, value)| (name, value.parse())) {
                 Some(("partition", Ok(number))) => selection.partition = Some(number),
                 Some(("from", Ok(offset))) => selection.offsets.start = offset,
                 Some(("to", Ok(offset))) => selection.offsets.end = offset,
                 None if option == "keys" => selection.keys = true,
+                _ if option == "nulls=empty" => selection.nulls = Some(Nulls::Empty),
+                _ if option == "nulls=mark" => selection.nulls = Some(Nulls::Mark),
                 _ => {
                     return Err(format!(
-                        "got `{option}`, expected partition=N, from=N, to=N or keys"
+                        "got `{option}`, expected partition=N, from=N, to=N, keys, nulls=mark or \
+                         nulls=empty"
                     ));
                 }
             }
@@ -59,12 +79,57 @@ pub fn open(client: &Client, selection: &Selection, escapes: bool) -> Result<Exp
     }
     let (client, selection) = (client.clone(), selection.clone());
     Ok(Box::new(move |emit, control| {
-        let mut take =
-            |key: Option<&[u8]>, value: &[u8]| emit(&pair_line(key, value, escapes, control));
+        let mut columns: [Column; 2] = Default::default();
+        let mut take = |record: &Value| {
+            let fields = ["key", "value"].map(|name| (name, bytes(&record[name])));
+            let fields = &fields[usize::from(!selection.keys)..];
+            if selection.nulls == Some(Nulls::Mark) {
+                return emit(&marked_line(fields));
+            }
+            for ((name, field), column) in fields.iter().zip(&mut columns) {
+                if selection.nulls.is_none() {
+                    column.check(&selection.name, name, field.as_deref())?;
+                    if field.is_none() {
+                        control.count(NULL_FIELDS, 1);
+                    }
+                }
+            }
+            let mut fields = fields.iter().map(|(_, field)| field.as_deref().unwrap_or_default());
+            let value = fields.next_back().unwrap_or_default();
+            emit(&pair_line(fields.next(), value, escapes, control))
+        };
         ranges
             .into_iter()
             .try_for_each(|(index, it)| selection.export(&client, index, it, &mut take))
     }))
+}
+
+impl Column {
+    fn check(&mut self, topic: &str, name: &str, field: Option<&[u8]>) -> io::Result<()> {
+        self.has_null |= field.is_none();
+        self.has_empty |= field.is_some_and(<[u8]>::is_empty);
+        if !(self.has_null && self.has_empty) {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "topic://{topic} has both null and empty {name}s, which would be read alike; add the \
+             option nulls=mark to its URL to read null as \\N, or nulls=empty to accept that"
+        )))
+    }
+}
+
+/// The value, or the key, a tab and the value.
+fn marked_line(fields: &[(&str, Option<Vec<u8>>)]) -> Vec<u8> {
+    let mut line = Vec::new();
+    for (name, field) in fields {
+        let is_key = *name == "key";
+        match field {
+            Some(field) => push_field(&mut line, field, &b"\t\n\\"[usize::from(!is_key)..]),
+            None => line.extend(b"\\N"),
+        }
+        line.extend(is_key.then_some(b'\t'));
+    }
+    line
 }
 
 impl Selection {
@@ -73,7 +138,7 @@ impl Selection {
         client: &Client,
         partition: u64,
         mut offsets: Range<u64>,
-        take: &mut impl FnMut(Option<&[u8]>, &[u8]) -> io::Result<()>,
+        take: &mut impl FnMut(&Value) -> io::Result<()>,
     ) -> io::Result<()> {
         let path = format!("/v1/topics/{}/partitions/{partition}/records", escape(&self.name));
         while !offsets.is_empty() {
@@ -86,8 +151,7 @@ impl Selection {
             let inside =
                 |it: &&Value| it["offset"].as_u64().is_some_and(|at| offsets.contains(&at));
             for record in page["records"].as_array().into_iter().flatten().filter(inside) {
-                let key = self.keys.then(|| bytes(&record["key"]));
-                take(key.as_deref(), &bytes(&record["value"]))?;
+                take(record)?;
             }
             let next = page["next"].as_u64().filter(|next| *next > offsets.start);
             let stuck = || io::Error::other(format!("{target} returned no further offset"));
@@ -119,7 +183,7 @@ fn get(client: &Client, target: &str) -> Result<Value, Failed> {
 }
 
 /// A text, `{"base64": …}` or null.
-fn bytes(data: &Value) -> Vec<u8> {
+fn bytes(data: &Value) -> Option<Vec<u8>> {
     let binary = || base::base64::decode(data["base64"].as_str()?);
-    data.as_str().map(Vec::from).or_else(binary).unwrap_or_default()
+    data.as_str().map(Vec::from).or_else(binary)
 }
