@@ -125,6 +125,13 @@ groups:
         annotations:
           summary: "{{ $value }} uploads lack some redundancy"
           description: "Repair needs enough live nodes with free space. The Files tab shows both."
+      - alert: UnderpinFilesDiskFailed
+        expr: underpin_files_failed_disks > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} cannot use a disk for files"
+          description: "`underpin fs status` shows which, and why."
       - alert: UnderpinFilesUnavailable
         expr: max(underpin_files_unavailable_blobs) > 0
         for: 1m

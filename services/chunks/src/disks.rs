@@ -211,6 +211,11 @@ impl Disks {
         states.iter().enumerate().map(describe).collect()
     }
 
+    /// Whether the first disk, which also holds the node's rows, has more room than the reserve.
+    pub fn has_room_for_rows(&self) -> bool {
+        self.configured[0].disk.space().is_ok_and(|(free, _)| free > self.options.reserve_bytes)
+    }
+
     /// How many disks have a fault.
     pub fn failed(&self) -> u64 {
         locked(&self.states).iter().filter(|state| state.fault.is_some()).count() as u64

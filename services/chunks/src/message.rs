@@ -71,6 +71,8 @@ pub struct NodeStatus {
     pub live_bytes: u64,
     /// Whether it is moving fragments between its disks, or slots between nodes.
     pub is_rebalancing: bool,
+    /// Whether the disk of its data directory has more free space than the reserve.
+    pub(crate) has_room_for_rows: bool,
     /// Changes when the node restarts, finds damage, loses or gains a disk,
     /// or has written a blob incompletely.
     pub repair_token: u64,
@@ -228,11 +230,13 @@ fn encode_status(out: &mut Writer, status: &NodeStatus) {
         out.u64(health.draining);
     });
     out.bool(status.is_rebalancing);
+    out.bool(status.has_room_for_rows);
 }
 
 fn decode_status(from: &mut Reader) -> Result<NodeStatus, DecodeError> {
+    let free_bytes = from.u64()?;
     Ok(NodeStatus {
-        free_bytes: from.u64()?,
+        free_bytes,
         disk_bytes: from.u64()?,
         volume_bytes: from.u64()?,
         live_bytes: from.u64()?,
@@ -243,8 +247,9 @@ fn decode_status(from: &mut Reader) -> Result<NodeStatus, DecodeError> {
             let (checking, degraded) = (from.bool()?, from.u64()?);
             Ok(Health { checking, degraded, unavailable: from.u64()?, draining: from.u64()? })
         })?,
-        // Earlier versions neither send nor read this.
+        // Earlier versions neither send nor read these.
         is_rebalancing: from.left() > 0 && from.bool()?,
+        has_room_for_rows: if from.left() > 0 { from.bool()? } else { free_bytes > 0 },
     })
 }
 

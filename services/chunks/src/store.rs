@@ -90,7 +90,8 @@ pub(crate) struct Pin {
 }
 
 impl Store {
-    /// Starts a store. It writes, polls and logs nothing until some node of the cluster uses it.
+    /// Starts a store, whose first disk is that of the data directory. With no other, it writes,
+    /// polls and logs nothing until some node of the cluster uses it.
     pub fn start(
         db: Database,
         cluster: Arc<dyn Cluster>,
@@ -132,13 +133,14 @@ impl Store {
         Writer::begin(self, self.new_id().await?, redundancy).await
     }
 
-    /// Fails with [`Error::Full`] if most disks are down to their reserve. Call it before storing
-    /// bytes in rows instead of a blob, since those fill the same disks.
+    /// Fails with [`Error::Full`] if most data directories are down to their reserve. Call it
+    /// before storing bytes in rows instead of a blob, since those fill the same disks.
     pub async fn ensure_room(&self) -> Result<(), Error> {
         self.activate();
         let lacks_room = |nodes: Vec<Node>| {
-            let with_room = nodes.iter().filter(|node| node.room() > 0).count();
-            nodes.iter().any(|node| node.status.is_some() && node.room() == 0)
+            let has_room = |node: &Node| node.status.map(|status| status.has_room_for_rows);
+            let with_room = nodes.iter().filter(|node| has_room(node) == Some(true)).count();
+            nodes.iter().any(|node| has_room(node) == Some(false))
                 && with_room < Redundancy::THREE_COPIES.quorum(nodes.len())
         };
         let is_unknown = locked(&self.0.statuses).is_empty();
@@ -370,7 +372,8 @@ impl Store {
     }
 
     async fn status(&self) -> io::Result<NodeStatus> {
-        let (events, disks) = self.on_disks(|disks| Ok((disks.events(), disks.statuses()))).await?;
+        let ask = |disks: &Disks| Ok((disks.events(), disks.statuses(), disks.has_room_for_rows()));
+        let (events, disks, has_room_for_rows) = self.on_disks(ask).await?;
         let (members, health) = (self.members().await, *locked(&self.0.health));
         let sum = |bytes: fn(&DiskStatus) -> u64| disks.iter().map(bytes).sum();
         Ok(NodeStatus {
@@ -380,6 +383,7 @@ impl Store {
             live_bytes: sum(|disk| disk.live_bytes),
             is_rebalancing: self.0.is_moving_slots.load(SeqCst)
                 || self.0.is_moving_fragments.load(SeqCst),
+            has_room_for_rows,
             repair_token: self.0.repair_token.load(SeqCst).wrapping_add(events),
             health: health.map(|(health, _)| health),
             checked: health.map_or(0, |(_, situation)| situation),

@@ -1,6 +1,8 @@
 //! Files with boto3, awscli and rclone. The clients are in `e2e/files`.
 
 mod faults;
+mod growth;
+mod mount;
 mod operations;
 mod scale;
 

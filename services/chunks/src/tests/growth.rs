@@ -105,6 +105,16 @@ fn a_draining_disk_is_emptied() {
 }
 
 #[test]
+fn an_added_disk_takes_blobs_but_makes_no_room_for_rows() {
+    run(1, 1, async |db, cluster| {
+        restart(&db, &cluster, 1, 1)[0].set_capacity(0);
+        let store = &cluster.store(1);
+        verify(store, &fill(store, "1", 3).await).await;
+        assert_eq!(store.ensure_room().await, Err(Error::Full));
+    });
+}
+
+#[test]
 fn what_a_failed_disk_held_is_repaired_and_its_place_gets_no_writes() {
     for fault in ["errors", "read-only", "unmounted", "foreign"] {
         run(1, 3, async |db, cluster| {
