@@ -1,6 +1,6 @@
 """PutObject with a write offset, as Amazon specifies it for directory buckets."""
 
-from s3 import MIB, content, refusal
+from s3 import MIB, content, refusal, signed
 
 
 def test_appends_of_all_sizes_extend_an_object_and_keep_its_versions(s3, bucket):
@@ -23,4 +23,7 @@ def test_a_wrong_offset_changes_nothing(s3, bucket):
     for key, offset in [("k", 0), ("k", 3), ("k", 5), ("k", -1), ("absent", 1)]:
         wrong = {"Bucket": bucket, "Key": key, "Body": b"x", "WriteOffsetBytes": offset}
         assert refusal(s3.put_object, **wrong) == (400, "InvalidWriteOffset")
+    s3.put_object(Bucket=bucket, Key="j", Body=b"more")
+    copy = {"x-amz-copy-source": f"/{bucket}/j", "x-amz-write-offset-bytes": "4"}
+    assert signed("PUT", f"/{bucket}/k", copy, b"")[0] == 501
     assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"four"

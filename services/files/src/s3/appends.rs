@@ -10,7 +10,8 @@ use crate::checksum::hex;
 use crate::error::{Error, Result};
 use crate::namespace::objects::{Condition, Source};
 use crate::namespace::{Content, Object};
-use axum::http::StatusCode;
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
 use chunks::Extent;
 use md5::{Digest, Md5};
 
@@ -76,6 +77,14 @@ impl<'a> Append<'a> {
         }
         Object { etag: format!("{hash}-{}", self.kept + 1), checksum: None, ..tail }
     }
+}
+
+/// Whether a request can append. A copy or a multipart upload would ignore the offset.
+pub fn is_put_object(head: &Parts) -> bool {
+    let mut query = form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes());
+    head.method == Method::PUT
+        && !head.headers.contains_key("x-amz-copy-source")
+        && !query.any(|(name, _)| name == "uploadId")
 }
 
 /// How many extents stay when `length` bytes are appended.

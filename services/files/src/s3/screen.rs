@@ -186,6 +186,7 @@ fn check_headers(head: &Parts) -> Result<()> {
     for (name, value) in &head.headers {
         let (name, value) = (name.as_str(), value.to_str().unwrap_or_default());
         if UNSUPPORTED_HEADERS.iter().any(|start| name.starts_with(start))
+            || name == "x-amz-write-offset-bytes" && !super::appends::is_put_object(head)
             || name == "x-amz-bucket-object-lock-enabled" && value.eq_ignore_ascii_case("true")
         {
             return Err(Error::not_implemented(&format!("the header {name}")));
