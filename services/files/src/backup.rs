@@ -181,7 +181,7 @@ fn restore_rows(session: &dyn Session, rows: &[Row]) -> Result<(), Failed> {
     let Some(first) = kept.first() else { return Ok(()) };
     let what = format!(
         "some files were not restored, because clients wrote to the same names during the \
-         restore, first to {first}"
+         restore or Object Lock protects them, first {first}"
     );
     let help = "if you need them, restore into a new cluster, and start its clients afterwards";
     let add = |failed: Failed, name| failed.line("kept", name);

@@ -14,6 +14,7 @@
 //! | `leases` | what makes the file locks of different mounts exclude each other |
 //! | `routes` | the HTTP port: S3 with the cluster's login, the status, quotas, leases, and blobs |
 //! | `peers` | connects the chunk store to the other nodes |
+//! | `upgrade` | holds features back until all nodes have them |
 //! | `backup`, `drain` | its parts of `underpin backup` and `underpin node remove` |
 
 mod backup;
@@ -28,6 +29,7 @@ mod routes;
 mod rules;
 mod s3;
 mod settings;
+mod upgrade;
 
 use kit::{Context, Listener, Service, Started, Tab};
 use namespace::Namespace;
@@ -68,11 +70,13 @@ fn start(context: &Context) -> Result<Started, String> {
         db: context.database().clone(),
         chunks: peers::start_store(context, settings::store_options(settings)),
         redundancy: settings.choice("redundancy").parse()?,
+        events: namespace::events::Events::new(context),
     };
     let metrics = metrics::Metrics::start(context, &namespace.chunks);
     metrics::follow_quotas(context, &namespace);
     rules::lifecycle::spawn(context, &namespace);
-    let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics });
+    let upgrade = upgrade::Upgrade::start(context);
+    let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics, upgrade });
     Ok(Started {
         http: routes::routes(front.clone()),
         streams: vec![(S3.name, s3::connection::handler(front))],

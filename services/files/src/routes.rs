@@ -150,7 +150,7 @@ async fn lease(
 ) -> Result<Json<Outcome>> {
     let ((head, body), api) = (request.into_parts(), &front.api);
     let caller = api.context.login_request(&head.headers, &head.extensions).await?;
-    let address = head.extensions.get::<Connection>().ok_or(Denied::Login)?.address;
+    let connection = head.extensions.get::<Connection>().ok_or(Denied::Login)?;
     ensure(
         s3s::path::check_bucket_name(&name),
         Code::InvalidBucketName,
@@ -159,7 +159,7 @@ async fn lease(
     let invalid = |why| Error::new(Code::InvalidArgument, format!("The body is invalid: {why}."));
     let request: leases::Request =
         serde_json::from_slice(&read_body(body, 8 << 10).await?).map_err(invalid)?;
-    api.check_may_open((caller, address), &name, &request.key).await?;
+    api.check_may_open((caller, connection), &name, &request.key).await?;
     Ok(Json(leases::serve(&api.namespace.db, &name, &request).await?))
 }
 
@@ -223,6 +223,9 @@ async fn restore_rows(State(front): State<Front>, request: Request) -> Result<Re
                 format!("A row is unreadable ({error}). A newer version may have written it.");
             Error::new(Code::InvalidArgument, why)
         })?);
+    }
+    if rows.iter().any(Restored::is_extended) {
+        front.api.upgrade.require().await?;
     }
     let replaces = !head.headers.contains_key(header::IF_NONE_MATCH);
     let taken = front.api.namespace.restore(&rows, replaces).await?;

@@ -11,6 +11,7 @@
 //! | `partition` | producing to a partition and reading it |
 //! | `groups` | consumer groups and their offsets |
 //! | [`held`] | delayed messages and half messages |
+//! | [`outbox`] | messages that commit with the rows of another service |
 //! | [`queue`] | consuming single messages: invisibility, retries and dead letters |
 //! | `quota` | keeping a topic within its `quota.bytes` |
 //! | `validation` | checking records against the schema registry |
@@ -33,6 +34,7 @@ pub mod held;
 mod http;
 mod janitor;
 mod lag;
+pub mod outbox;
 mod partition;
 pub mod permissions;
 pub mod queue;

@@ -46,7 +46,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("kafka", &["base", "handle", "kit", "topics", "sim"]),
     ("rocketmq", &["base", "handle", "kit", "topics", "sim"]),
     ("chunks", &["base", "handle", "resources", "sim"]),
-    ("files", &["base", "handle", "kit", "chunks"]),
+    ("files", &["base", "handle", "kit", "chunks", "topics"]),
     ("fs", &["base", "kit"]),
     ("jobs", &["base", "handle", "kit", "fs", "sim"]),
     ("sql-types", &["base", "resources"]),

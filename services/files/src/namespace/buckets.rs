@@ -2,7 +2,7 @@
 
 use super::quota::{self, Tally};
 use super::rows::Row;
-use super::{Bucket, FILES, Namespace, Versions, bucket_key, head_key};
+use super::{Bucket, FILES, Namespace, Versioning, Versions, bucket_key, head_key};
 use crate::error::{Code, Error, Result, ensure};
 use handle::db::{self, Range, Transaction, Version, Write};
 
@@ -32,9 +32,26 @@ impl Namespace {
         name: &str,
         change: &(dyn Fn(&mut Bucket) + Sync),
     ) -> Result<()> {
+        let change = |bucket: &mut Bucket| {
+            change(bucket);
+            Ok(())
+        };
+        self.try_change_bucket(name, &change).await
+    }
+
+    /// The same for a change that depends on the bucket's other settings.
+    pub async fn try_change_bucket(
+        &self,
+        name: &str,
+        change: &(dyn Fn(&mut Bucket) -> Result<()> + Sync),
+    ) -> Result<()> {
         let update = |txn: Transaction| async move {
             let mut bucket = read(&txn, name).await?;
-            change(&mut bucket);
+            change(&mut bucket)?;
+            let is_valid =
+                bucket.options.lock.is_none() || bucket.versioning == Versioning::Enabled;
+            let why = "A bucket with Object Lock must have versioning enabled.";
+            ensure(is_valid, Code::InvalidBucketState, why)?;
             txn.set(&FILES, bucket_key(name), bucket.encode());
             Ok(())
         };
@@ -74,10 +91,7 @@ impl Namespace {
         }
         let undo = |txn: Transaction| async move {
             if txn.get(&FILES, bucket_key(&bucket.name)).await?.is_none() {
-                let mut versions = Versions::load(self, &txn, bucket, key).await?;
-                while let Some(version) = versions.latest().map(|latest| latest.version()) {
-                    versions.remove(version).await?;
-                }
+                Versions::load(self, &txn, bucket, key).await?.undo().await?;
             }
             Ok::<_, Error>(())
         };

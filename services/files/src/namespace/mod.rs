@@ -8,13 +8,17 @@
 //! | `u` bucket 0 key 0 upload | an [`Upload`] |
 //! | `p` upload number | a [`Part`] |
 //! | `n` kind bucket | the counters of its [`quota`] |
+//! | `f` | the mark of a finished [upgrade](crate::upgrade) |
 //!
 //! Neither names nor keys contain a zero byte, so rows are in the order that listings need, and the
 //! history of a key does not slow down a listing of objects. Each row that names a blob owns one
 //! reference to it, and gives that up in the transaction that deletes the row.
 
+pub mod acl;
 mod buckets;
+pub mod events;
 pub mod listing;
+pub mod lock;
 pub mod multipart;
 pub mod objects;
 pub mod quota;
@@ -41,6 +45,7 @@ pub struct Namespace {
     pub chunks: Store,
     /// For buckets that name none.
     pub redundancy: Redundancy,
+    pub events: events::Events,
 }
 
 impl Namespace {

@@ -29,6 +29,9 @@ pub struct Completion {
     /// The number, ETag and checksum of each part.
     pub parts: Vec<(i32, String, Option<Checksum>)>,
     pub checksum: Option<Checksum>,
+    /// Whether it expects a checksum of the whole object, if it says so.
+    pub full_object: Option<bool>,
+    pub keeps_part_checksums: bool,
     pub size: Option<i64>,
     pub condition: Condition,
 }
@@ -137,7 +140,7 @@ async fn take_parts(txn: &Transaction, tally: &Tally, upload: &Upload) -> Result
 
 /// Divides the stored parts into those that the client listed and the others.
 fn select(stored: Vec<Part>, asked: &Completion) -> Result<(Vec<Part>, Vec<Part>)> {
-    ensure(!asked.parts.is_empty(), Code::InvalidRequest, "The request must list a part.")?;
+    ensure(!asked.parts.is_empty(), Code::MalformedXML, "The request must list a part.")?;
     let ascends = asked.parts.is_sorted_by(|one, next| one.0 < next.0);
     ensure(ascends, Code::InvalidPartOrder, "The parts must be listed in ascending order.")?;
     let (used, unused): (Vec<Part>, _) = stored.into_iter().partition(|part| {
@@ -166,7 +169,12 @@ fn assemble(upload: Upload, parts: &[Part], asked: &Completion, now_ms: u64) -> 
     let md5s: Vec<u8> = parts.iter().flat_map(|part| part.md5).collect();
     let checksums = parts.iter().map(|it| Some((&it.checksum.as_ref()?.value[..], it.extent.size)));
     let checksum = upload.algorithm.zip(checksums.collect::<Option<Vec<_>>>());
+    let has_type =
+        checksum.is_none() || asked.full_object.is_none_or(|it| it == upload.full_object);
+    ensure(has_type, Code::BadDigest, "The upload was created with another checksum type.")?;
+    let kept = checksum.iter().filter(|_| asked.keeps_part_checksums).flat_map(|it| &it.1);
     let object = Object {
+        part_checksums: kept.map(|(value, _)| (*value).to_owned()).collect(),
         modified_ms: now_ms,
         etag: format!("{}-{}", hex(&Md5::digest(md5s)), parts.len()),
         checksum: checksum.map(|(it, parts)| Checksum::of_parts(it, upload.full_object, &parts)),

@@ -1,5 +1,8 @@
 //! Reads, writes, copies, renames and deletes objects.
 
+use super::acl::Acl;
+use super::events::Change;
+use super::lock::Bypass;
 use super::quota::Tally;
 use super::rows::{Attributes, Pairs};
 use super::{Bucket, Content, FILES, Namespace, Object, VersionId, Versions, head_key};
@@ -22,7 +25,7 @@ pub struct Condition {
     pub matches: Option<String>,
     /// It does not exist.
     pub absent: bool,
-    /// If it exists, an upload takes over its headers, tags and most of its metadata, and adds
+    /// If it exists, an upload takes over its headers, tags, ACL and most of its metadata, and adds
     /// its own metadata.
     pub keeps_attributes: bool,
 }
@@ -33,6 +36,23 @@ pub struct Source<'a> {
     pub bucket: &'a Bucket,
     pub key: &'a str,
     pub version: Option<VersionId>,
+}
+
+/// A key or a version to delete.
+#[derive(Clone, Copy, Debug)]
+pub struct Deletion<'a> {
+    pub target: Source<'a>,
+    /// An `If-Match` header that the version must match.
+    pub etag: Option<&'a str>,
+    pub bypass: Bypass,
+}
+
+/// A change of a version's attributes.
+pub struct Amendment<'a> {
+    pub change: &'a (dyn Fn(&mut Attributes) + Sync),
+    /// The name of its event, if it has one.
+    pub event: Option<&'static str>,
+    pub bypass: Bypass,
 }
 
 /// A range of an object's bytes.
@@ -59,6 +79,10 @@ impl Condition {
         if let Some(current) = current.filter(|_| self.keeps_attributes) {
             let own = std::mem::replace(&mut upload.attributes, current.attributes.clone());
             upload.attributes.metadata.retain(|(name, _)| !CONTENT_METADATA.contains(&&**name));
+            upload.attributes.lock = own.lock;
+            if own.acl != Acl::Private {
+                upload.attributes.acl = own.acl;
+            }
             upload.attributes.add_metadata(&own.metadata)?;
         }
         Ok(upload)
@@ -204,33 +228,39 @@ impl Namespace {
         self.transact_in(bucket, rename).await
     }
 
-    /// Deletes keys or versions in one transaction, each only if its ETag matches where one is
-    /// given. For each it returns the removed version or the new delete marker, or its refusal.
+    /// Deletes keys or versions in one transaction. For each it returns the removed version or the
+    /// new delete marker, or its refusal.
     pub async fn delete(
         &self,
         bucket: &Bucket,
-        targets: &[(Source<'_>, Option<&str>)],
+        targets: &[Deletion<'_>],
     ) -> Result<Vec<Result<Option<Object>>>> {
+        let now_ms = self.now_ms().await?;
         let delete = |txn: Transaction, tally: Tally| async move {
-            let keys = targets.iter().map(|(target, _)| head_key(&bucket.name, target.key));
+            let keys = targets.iter().map(|it| head_key(&bucket.name, it.target.key));
             txn.get_many(&FILES, Vec::from_iter(keys)).await?;
             let mut results = Vec::new();
-            for (target, etag) in targets {
+            for Deletion { target, etag, bypass } in targets {
                 let mut versions =
                     Versions::load(self, &txn, bucket, target.key).await?.counted_by(&tally);
                 let found = versions.get(target.version).await?.filter(|it| !it.is_delete_marker());
                 let condition =
                     Condition { matches: etag.map(str::to_owned), ..Condition::default() };
-                results.push(match (condition.check(found.as_ref()), target.version) {
+                // A refusal by `remove` would fail the other deletions too.
+                let lock = found.as_ref().filter(|_| target.version.is_some());
+                let lock = lock.map(|it| it.attributes.lock).unwrap_or_default();
+                let allowed =
+                    condition.check(found.as_ref()).and(lock.check_removal(now_ms, *bypass));
+                results.push(match (allowed, target.version) {
                     (Err(refusal), _) => Err(refusal),
-                    (Ok(()), Some(version)) => Ok(versions.remove(version).await?),
+                    (Ok(()), Some(version)) => Ok(versions.remove(version, *bypass).await?),
                     (Ok(()), None) => Ok(versions.delete().await?),
                 });
             }
             Ok::<_, Error>(results)
         };
         let results = self.transact_in(bucket, delete).await?;
-        for ((target, _), result) in targets.iter().zip(&results) {
+        for (Deletion { target, .. }, result) in targets.iter().zip(&results) {
             if target.version.is_none() && matches!(result, Ok(Some(_))) {
                 self.confirm_bucket(bucket, target.key).await?;
             }
@@ -238,18 +268,22 @@ impl Namespace {
         Ok(results)
     }
 
-    /// Replaces the tags of a version, unless it is a delete marker. Returns the version.
-    pub async fn set_tags(&self, target: Source<'_>, tags: &Pairs) -> Result<Option<Object>> {
-        let set = |txn: Transaction| async move {
-            let mut versions = Versions::load(self, &txn, target.bucket, target.key).await?;
+    /// Changes the attributes of a version, unless it is a delete marker. Returns the version.
+    pub async fn amend(&self, target: Source<'_>, how: &Amendment<'_>) -> Result<Option<Object>> {
+        let amend = |txn: Transaction, tally: Tally| async move {
+            let mut versions =
+                Versions::load(self, &txn, target.bucket, target.key).await?.counted_by(&tally);
             let mut found = versions.get(target.version).await?;
             if let Some(object) = found.as_mut().filter(|object| !object.is_delete_marker()) {
-                object.attributes.tags.clone_from(tags);
-                versions.replace(object.clone());
+                (how.change)(&mut object.attributes);
+                versions.replace(object.clone(), how.bypass).await?;
+                if let Some(name) = how.event {
+                    versions.announce(Change::Amended(name), object).await?;
+                }
             }
             Ok(found)
         };
-        self.db.transact(set).await
+        self.transact_in(target.bucket, amend).await
     }
 }
 

@@ -21,13 +21,14 @@ use super::rows::Row;
 use super::{Bucket, FILES, Head, Namespace, Object, Part, Upload, VersionId, Versioning};
 use super::{bucket_key, buckets, head_key, objects::Source, part_key, parts_prefix};
 use crate::error::{Error, Result};
+use crate::upgrade;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use futures_util::future::join;
 use handle::db::{self, Range, Transaction, Version, Versioned, Write};
 use kit::restore::{Mixed, Role, Rule};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 const USED: &str = "nu";
@@ -51,16 +52,20 @@ const PAGE_ROWS: usize = 500;
 pub const RESTORE: Rule = Rule::Mixed(Mixed {
     bucket: FILES,
     role: |key| match key {
-        _ if key.starts_with(MARK.as_bytes()) => Role::Local,
+        _ if key.starts_with(MARK.as_bytes()) || key == upgrade::MARK.as_bytes() => Role::Local,
         [b'n', ..] => Role::Auxiliary,
         _ => Role::Data,
     },
     conflicts: None,
 });
 
-/// The bytes that one run of a transaction adds and removes. The default counts nothing.
+/// What one run of a transaction does. The default counts nothing.
 #[derive(Clone, Default)]
-pub struct Tally(Option<Arc<(AtomicI64, AtomicI64)>>);
+pub struct Tally {
+    /// Its growth and its churn.
+    bytes: Option<Arc<(AtomicI64, AtomicI64)>>,
+    events: Option<Arc<AtomicU64>>,
+}
 
 /// How full a bucket is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,9 +84,15 @@ pub enum Target<'a> {
 }
 
 impl Tally {
+    pub fn add_events(&self, count: u64) {
+        if let Some(events) = &self.events {
+            events.fetch_add(count, Relaxed);
+        }
+    }
+
     /// Notes that a row with `removed` bytes of content has `added` now.
     pub fn replace(&self, removed: u64, added: u64) {
-        if let Some((growth, churn)) = self.0.as_deref() {
+        if let Some((growth, churn)) = self.bytes.as_deref() {
             growth.fetch_add(added as i64 - removed as i64, Relaxed);
             churn.fetch_add((added + removed) as i64, Relaxed);
         }
@@ -170,19 +181,23 @@ impl Namespace {
     {
         let (work, reserved) = (&work, &AtomicI64::new(0));
         let run = |txn: Transaction| async move {
-            let tally = Tally(bucket.quota.map(|_| Arc::default()));
+            let events = (!bucket.options.subscriptions.is_empty()).then(Arc::default);
+            let tally = Tally { bytes: bucket.quota.map(|_| Arc::default()), events };
             let value = work(txn, tally.clone()).await?;
-            let (Some(quota), Some((growth, churn))) = (bucket.quota, tally.0.as_deref()) else {
-                return Ok((value, 0));
+            let events = tally.events.map_or(0, |events| events.load(Relaxed));
+            let (Some(quota), Some((growth, churn))) = (bucket.quota, tally.bytes.as_deref())
+            else {
+                return Ok((value, 0, events));
             };
             let (growth, churn) = (growth.load(Relaxed), churn.load(Relaxed));
             Box::pin(self.reserve(&bucket.name, quota, (growth, churn), reserved)).await?;
-            Ok::<_, Error>((value, growth))
+            Ok::<_, Error>((value, growth, events))
         };
         let result = self.db.transact(run).await;
-        let growth = result.as_ref().map_or(0, |(_, growth)| *growth);
+        let (growth, events) = result.as_ref().map_or((0, 0), |it| (it.1, it.2));
+        self.events.committed.add(events);
         self.try_add(USED, &bucket.name, growth - reserved.load(Relaxed)).await;
-        result.map(|(value, _)| value)
+        result.map(|(value, ..)| value)
     }
 
     /// Makes a recount due, because rows were stored without a tally.

@@ -1,11 +1,14 @@
-//! Restores the rows of objects and parts.
+//! Restores the rows of buckets, objects and parts.
 //!
-//! They cannot be stored like other keys, because each owns references to blobs, and a key's head
-//! counts its older versions. A transaction stores each with those counts, so a restore can be
-//! interrupted, repeated or merged into a cluster that is in use.
+//! They cannot be stored like other keys, because each version and part owns references to blobs,
+//! and a key's head counts its older versions. A transaction stores each with those counts, so a
+//! restore can be interrupted, repeated or merged into a cluster that is in use. It replaces no
+//! locked version, and takes Object Lock from no bucket.
 
 use super::rows::Row;
-use super::{Bucket, FILES, Head, Namespace, Object, Part, Versions, head_key};
+use super::{
+    Bucket, FILES, Head, Namespace, Object, Part, Versioning, Versions, bucket_key, head_key,
+};
 use crate::error::{Error, Result};
 use base::codec::DecodeError;
 use bytes::Bytes;
@@ -18,18 +21,20 @@ const WEIGHT_MAX: usize = 500;
 
 /// A row from a backup.
 pub enum Restored {
+    Bucket(Box<Bucket>),
     Version { bucket: Box<Bucket>, key: String, object: Box<Object> },
     Part { key: Bytes, part: Part },
 }
 
 /// Whether a key of [`FILES`] must be restored through `PUT /v1/files/rows`.
 pub fn is_counted_row(key: &[u8]) -> bool {
-    matches!(key.first(), Some(b'o' | b'v' | b'p'))
+    matches!(key.first(), Some(b'b' | b'o' | b'v' | b'p'))
 }
 
 impl Restored {
     pub fn decode(key: Bytes, value: Bytes) -> Result<Restored, DecodeError> {
         let object = match key.first() {
+            Some(b'b') => return Ok(Restored::Bucket(Box::new(Bucket::decode(value)?))),
             Some(b'o') => Head::decode(value)?.latest,
             Some(b'v') => Object::decode(value)?,
             Some(b'p') => return Ok(Restored::Part { key, part: Part::decode(value)? }),
@@ -44,8 +49,18 @@ impl Restored {
         Ok(Restored::Version { bucket, key: name()?, object: Box::new(object) })
     }
 
+    /// Whether earlier versions cannot read it.
+    pub fn is_extended(&self) -> bool {
+        match self {
+            Restored::Bucket(bucket) => bucket.is_extended(),
+            Restored::Version { object, .. } => object.is_extended(),
+            Restored::Part { .. } => false,
+        }
+    }
+
     fn extents(&self) -> &[Extent] {
         match self {
+            Restored::Bucket(_) => &[],
             Restored::Version { object, .. } => object.extents(),
             Restored::Part { part, .. } => std::slice::from_ref(&part.extent),
         }
@@ -53,6 +68,7 @@ impl Restored {
 
     fn name(&self) -> String {
         match self {
+            Restored::Bucket(bucket) => format!("s3://{}", bucket.name),
             Restored::Version { bucket, key, .. } => format!("s3://{}/{key}", bucket.name),
             Restored::Part { part, .. } => format!("part {} of an upload", part.number),
         }
@@ -61,6 +77,7 @@ impl Restored {
     /// The row that it reads.
     fn key(&self) -> Bytes {
         match self {
+            Restored::Bucket(bucket) => bucket_key(&bucket.name),
             Restored::Version { bucket, key, .. } => head_key(&bucket.name, key),
             Restored::Part { key, .. } => key.clone(),
         }
@@ -70,11 +87,12 @@ impl Restored {
 impl Namespace {
     /// Stores rows. If `replaces` is set, each replaces the version with its ID, or the part with
     /// its number. Otherwise those that clients have written stay, and their names are returned.
+    /// So are those of locked versions that differ from the backup's.
     pub async fn restore(&self, mut rows: &[Restored], replaces: bool) -> Result<Vec<String>> {
         let mut taken = Vec::new();
         let buckets = BTreeSet::from_iter(rows.iter().filter_map(|row| match row {
             Restored::Version { bucket, .. } => Some(&bucket.name),
-            Restored::Part { .. } => None,
+            Restored::Bucket(_) | Restored::Part { .. } => None,
         }));
         while !rows.is_empty() {
             let mut weight = 0;
@@ -102,7 +120,7 @@ impl Namespace {
         txn.get_many(&FILES, rows.iter().map(Restored::key).collect()).await?;
         let (mut free, mut taken) = (Vec::new(), Vec::new());
         for row in rows {
-            match !replaces && self.is_taken(txn, row).await? {
+            match self.is_taken(txn, row, replaces).await? {
                 true => taken.push(row.name()),
                 false => free.push(row),
             }
@@ -111,6 +129,15 @@ impl Namespace {
         self.chunks.expect(txn, &extents).await?;
         for row in free {
             match row {
+                Restored::Bucket(saved) => {
+                    let own = txn.get(&FILES, row.key()).await?.map(Bucket::decode).transpose()?;
+                    let mut bucket = Bucket::clone(saved);
+                    if let Some(lock) = own.and_then(|own| own.options.lock) {
+                        (bucket.options.lock, bucket.versioning) =
+                            (Some(lock), Versioning::Enabled);
+                    }
+                    txn.set(&FILES, row.key(), bucket.encode());
+                }
                 Restored::Version { bucket, key, object } => {
                     Versions::load(self, txn, bucket, key).await?.insert(*object.clone()).await?;
                 }
@@ -125,13 +152,20 @@ impl Namespace {
         Ok(taken)
     }
 
-    /// Whether storing a row would replace another one. A repeated request finds the same row.
-    async fn is_taken(&self, txn: &Transaction, row: &Restored) -> Result<bool> {
+    /// Whether storing a row would replace another one that must stay. A repeated request finds the same row.
+    async fn is_taken(&self, txn: &Transaction, row: &Restored, replaces: bool) -> Result<bool> {
         match row {
+            Restored::Bucket(_) | Restored::Part { .. } if replaces => Ok(false),
+            Restored::Bucket(saved) => {
+                Ok(txn.get(&FILES, row.key()).await?.is_some_and(|own| own != saved.encode()))
+            }
             Restored::Version { bucket, key, object } => {
                 let versions = Versions::load(self, txn, bucket, key).await?;
                 let own = versions.get(Some(object.version())).await?;
-                Ok(own.is_some_and(|own| own.sequence != object.sequence))
+                match own.filter(|own| own.sequence != object.sequence) {
+                    Some(own) => Ok(!replaces || versions.is_locked(&own).await?),
+                    None => Ok(false),
+                }
             }
             Restored::Part { key, part } => {
                 Ok(txn.get(&FILES, key).await?.is_some_and(|own| own != part.encode()))

@@ -1,12 +1,22 @@
 //! The values of the rows. Each begins with a format byte.
+//!
+//! A row with a lock, an ACL, notifications or the checksums of parts has the second format: the
+//! first one, followed by an *extension* in JSON. All other rows keep the first format, which
+//! earlier versions read.
 
+use super::acl::{Acl, PublicBlock};
+use super::events::Subscription;
+use super::lock::{BucketLock, Lock};
 use crate::checksum::{Algorithm, Checksum};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use chunks::{BlobId, Extent, Redundancy};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 const FORMAT: u8 = 1;
+const EXTENDED_FORMAT: u8 = 2;
 /// A bucket's quota is stored as a tag with this key, which no client can set, so that earlier
 /// versions can read the row.
 const QUOTA_TAG: &str = "";
@@ -31,6 +41,29 @@ pub struct Bucket {
     pub lifecycle: Option<String>,
     /// The most bytes of all its versions and parts.
     pub quota: Option<u64>,
+    pub options: BucketOptions,
+}
+
+/// The extension of a bucket's row.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct BucketOptions {
+    pub acl: Acl,
+    pub public_block: Option<PublicBlock>,
+    /// S3's name for its object ownership.
+    pub ownership: Option<String>,
+    /// Once it is set, it stays, and versioning stays enabled.
+    pub lock: Option<BucketLock>,
+    pub subscriptions: Vec<Subscription>,
+}
+
+/// The extension of the row of a version or an upload.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ObjectExtension {
+    acl: Acl,
+    lock: Lock,
+    part_checksums: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -66,6 +99,8 @@ pub struct Object {
     pub checksum: Option<Checksum>,
     /// The multipart upload that made it. Each extent is one part then.
     pub upload: Option<String>,
+    /// One for each part, with the algorithm of `checksum`, or none.
+    pub part_checksums: Vec<String>,
     pub attributes: Attributes,
     pub content: Content,
 }
@@ -78,6 +113,8 @@ pub struct Attributes {
     /// The `x-amz-meta-` headers, without that prefix.
     pub metadata: Pairs,
     pub tags: Pairs,
+    pub acl: Acl,
+    pub lock: Lock,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -132,12 +169,25 @@ impl Object {
         }
     }
 
+    /// The checksum of a part, which counts from 0.
+    pub fn part_checksum(&self, index: usize) -> Option<Checksum> {
+        let value = self.part_checksums.get(index)?.clone();
+        Some(Checksum { algorithm: self.checksum.as_ref()?.algorithm, value })
+    }
+
     pub fn is_delete_marker(&self) -> bool {
         matches!(self.content, Content::DeleteMarker)
     }
 
     pub fn version(&self) -> VersionId {
         if self.is_null { VersionId::Null } else { VersionId::Sequence(self.sequence) }
+    }
+}
+
+impl Upload {
+    /// S3's name for what the object's checksum will cover.
+    pub fn checksum_type(&self) -> Option<String> {
+        self.algorithm.map(|_| if self.full_object { "FULL_OBJECT" } else { "COMPOSITE" }.into())
     }
 }
 
@@ -162,14 +212,30 @@ impl fmt::Display for VersionId {
 
 /// A value of a row.
 pub trait Row: Sized {
+    /// The default is not stored.
+    type Extension: Default + PartialEq + Serialize + DeserializeOwned;
+
     fn write(&self, out: &mut Writer);
 
     fn read(from: &mut Reader) -> Decoded<Self>;
 
+    fn extension(&self) -> Self::Extension {
+        Default::default()
+    }
+
+    fn extend(&mut self, _: Self::Extension) {}
+
+    fn is_extended(&self) -> bool {
+        self.extension() != Default::default()
+    }
+
     fn encode(&self) -> Bytes {
-        let mut out = Writer::new();
-        out.u8(FORMAT);
+        let (mut out, is_extended) = (Writer::new(), self.is_extended());
+        out.u8(if is_extended { EXTENDED_FORMAT } else { FORMAT });
         self.write(&mut out);
+        if is_extended {
+            out.raw(&serde_json::to_vec(&self.extension()).expect("it has no map"));
+        }
         out.finish()
     }
 
@@ -177,12 +243,28 @@ pub trait Row: Sized {
         let mut from = Reader::new(value);
         match from.u8()? {
             FORMAT => Self::read(&mut from).and_then(|row| from.end().map(|()| row)),
+            EXTENDED_FORMAT => {
+                let mut row = Self::read(&mut from)?;
+                let extension = serde_json::from_slice(&from.rest());
+                row.extend(extension.map_err(|_| DecodeError::Invalid("extension"))?);
+                Ok(row)
+            }
             other => Err(DecodeError::unknown("format", other)),
         }
     }
 }
 
 impl Row for Bucket {
+    type Extension = BucketOptions;
+
+    fn extension(&self) -> BucketOptions {
+        self.options.clone()
+    }
+
+    fn extend(&mut self, extension: BucketOptions) {
+        self.options = extension;
+    }
+
     fn write(&self, out: &mut Writer) {
         write_text(out, &self.name);
         out.varint(self.created_ms);
@@ -211,6 +293,7 @@ impl Row for Bucket {
             cors: from.option(read_text)?,
             lifecycle: from.option(read_text)?,
             quota: None,
+            options: BucketOptions::default(),
         };
         let quota = bucket.tags.pop_if(|(key, _)| key == QUOTA_TAG);
         Ok(Bucket { quota: quota.and_then(|(_, bytes)| bytes.parse().ok()), ..bucket })
@@ -218,6 +301,16 @@ impl Row for Bucket {
 }
 
 impl Row for Head {
+    type Extension = ObjectExtension;
+
+    fn extension(&self) -> ObjectExtension {
+        self.latest.extension()
+    }
+
+    fn extend(&mut self, extension: ObjectExtension) {
+        self.latest.extend(extension);
+    }
+
     fn write(&self, out: &mut Writer) {
         out.varint(self.older);
         out.option(self.null_sequence, Writer::u64);
@@ -231,6 +324,18 @@ impl Row for Head {
 }
 
 impl Row for Object {
+    type Extension = ObjectExtension;
+
+    fn extension(&self) -> ObjectExtension {
+        let Attributes { acl, lock, .. } = self.attributes;
+        ObjectExtension { acl, lock, part_checksums: self.part_checksums.clone() }
+    }
+
+    fn extend(&mut self, extension: ObjectExtension) {
+        (self.attributes.acl, self.attributes.lock) = (extension.acl, extension.lock);
+        self.part_checksums = extension.part_checksums;
+    }
+
     fn write(&self, out: &mut Writer) {
         out.u64(self.sequence);
         out.bool(self.is_null);
@@ -264,6 +369,7 @@ impl Row for Object {
             etag: read_text(from)?,
             checksum: from.option(read_checksum)?,
             upload: from.option(read_text)?,
+            part_checksums: Vec::new(),
             attributes: read_attributes(from)?,
             content: match from.u8()? {
                 0 => Content::DeleteMarker,
@@ -279,6 +385,17 @@ impl Row for Object {
 }
 
 impl Row for Upload {
+    type Extension = ObjectExtension;
+
+    fn extension(&self) -> ObjectExtension {
+        let Attributes { acl, lock, .. } = self.attributes;
+        ObjectExtension { acl, lock, part_checksums: Vec::new() }
+    }
+
+    fn extend(&mut self, extension: ObjectExtension) {
+        (self.attributes.acl, self.attributes.lock) = (extension.acl, extension.lock);
+    }
+
     fn write(&self, out: &mut Writer) {
         write_text(out, &self.id);
         out.varint(self.started_ms);
@@ -301,6 +418,8 @@ impl Row for Upload {
 }
 
 impl Row for Part {
+    type Extension = ();
+
     fn write(&self, out: &mut Writer) {
         out.u16(self.number);
         out.varint(self.modified_ms);
@@ -340,13 +459,13 @@ fn read_pairs(from: &mut Reader) -> Decoded<Pairs> {
     (0..from.varint()?).map(|_| Ok((read_text(from)?, read_text(from)?))).collect()
 }
 
-fn write_attributes(out: &mut Writer, Attributes { headers, metadata, tags }: &Attributes) {
+fn write_attributes(out: &mut Writer, Attributes { headers, metadata, tags, .. }: &Attributes) {
     [headers, metadata, tags].into_iter().for_each(|pairs| write_pairs(out, pairs));
 }
 
 fn read_attributes(from: &mut Reader) -> Decoded<Attributes> {
     let (headers, metadata) = (read_pairs(from)?, read_pairs(from)?);
-    Ok(Attributes { headers, metadata, tags: read_pairs(from)? })
+    Ok(Attributes { headers, metadata, tags: read_pairs(from)?, ..Attributes::default() })
 }
 
 fn write_extent(out: &mut Writer, extent: &Extent) {

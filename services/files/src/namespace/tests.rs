@@ -1,7 +1,8 @@
 //! What clients cannot bring about on demand: races, the passing of days, and reference counts.
 
 use super::listing::Query;
-use super::objects::{Condition, Source};
+use super::lock::{BucketLock, Bypass, DAY_MS, Lock, Mode, Period};
+use super::objects::{Amendment, Condition, Deletion, Source};
 use super::restore::{Restored, is_counted_row};
 use super::*;
 use crate::error::Code;
@@ -11,12 +12,16 @@ use chunks::testing::MemoryCluster;
 use chunks::{BlobInfo, Extent};
 use std::time::Duration;
 
-const DAY_MS: u64 = 86_400_000;
+fn deletion(target: Source) -> Deletion {
+    Deletion { target, etag: None, bypass: Bypass::Nothing }
+}
 
 async fn start(versioning: Versioning) -> (Namespace, Bucket, MemoryCluster) {
     let db = kit::testing::database();
     let cluster = MemoryCluster::new(&db, 1, chunks::Options::default());
-    let namespace = Namespace { db, chunks: cluster.store(1), redundancy: "1".parse().unwrap() };
+    let events = events::Events::new(&kit::testing::context(&crate::SERVICE, db.clone()));
+    let namespace =
+        Namespace { db, events, chunks: cluster.store(1), redundancy: "1".parse().unwrap() };
     namespace.create_bucket(Bucket { name: "b".into(), ..Bucket::default() }).await.unwrap();
     let bucket = configure(&namespace, &|bucket| bucket.versioning = versioning).await;
     (namespace, bucket, cluster)
@@ -53,7 +58,7 @@ struct Backup {
 impl Backup {
     async fn of(namespace: &Namespace) -> Backup {
         let all = namespace.db.range(&FILES, &db::Range::prefix("")).await.unwrap();
-        let rows = all.into_iter().filter(|(key, _)| is_counted_row(key));
+        let rows = all.into_iter().filter(|(key, _)| is_counted_row(key) && key[0] != b'b');
         let rows = rows.map(|(key, value)| Restored::decode(key, value).unwrap()).collect();
         let mut blobs = Vec::new();
         for (_, object) in versions(namespace).await {
@@ -81,7 +86,7 @@ async fn a_merge_adds_missing_versions_in_their_order() {
     let backup = Backup::of(&namespace).await;
     put(&namespace, &bucket, "k", "3").await.unwrap();
     let source = Source { bucket: &bucket, key: "k", version: Some(first.version()) };
-    namespace.delete(&bucket, &[(source, None)]).await.unwrap();
+    namespace.delete(&bucket, &[deletion(source)]).await.unwrap();
     backup.restore(&namespace).await;
     let etags = Vec::from_iter(versions(&namespace).await.into_iter().map(|it| it.1.etag));
     assert_eq!(etags, ["3", "2", "1"]);
@@ -167,7 +172,7 @@ async fn random_operations_count_references_exactly() {
         let source = Source { bucket: &bucket, key: &key, version };
         let found = namespace.find(source).await.unwrap().filter(|it| !it.is_delete_marker());
         match (random.u64() % 4, found) {
-            (0, _) => drop(namespace.delete(&bucket, &[(source, None)]).await.unwrap()),
+            (0, _) => drop(namespace.delete(&bucket, &[deletion(source)]).await.unwrap()),
             (1, Some(it)) => drop(namespace.copy(source, &bucket, &other, &it, any).await.unwrap()),
             (2, _) => drop(namespace.rename(&bucket, &[(key, other)], any).await),
             _ => drop(put(&namespace, &bucket, &key, &step.to_string()).await.unwrap()),
@@ -181,7 +186,7 @@ async fn random_operations_count_references_exactly() {
         let mut download =
             namespace.open(source, &object, 0..object.size()).await.unwrap().unwrap();
         assert_eq!(download.next().await.unwrap().unwrap_or_default(), object.etag);
-        namespace.delete(&bucket, &[(source, None)]).await.unwrap();
+        namespace.delete(&bucket, &[deletion(source)]).await.unwrap();
     }
     namespace.db.sleep(Duration::from_secs(10)).await;
     assert_eq!(cluster.disk(1).used(), 0);
@@ -223,11 +228,11 @@ async fn the_used_bytes_follow_all_changes_and_never_exceed_the_quota() {
                 namespace.copy(source, &bucket, other, &found, &condition).await.map(drop)
             }
             (1, _) => namespace.rename(&bucket, &[(key.into(), other.into())], &condition).await,
-            (2, _) => namespace.delete(&bucket, &[(source, None)]).await.map(drop),
+            (2, _) => namespace.delete(&bucket, &[deletion(source)]).await.map(drop),
             (3, _) if !all.is_empty() => {
                 let (key, object) = &all[pick(all.len() as u64) as usize];
                 let target = Source { key, version: Some(object.version()), ..source };
-                namespace.delete(&bucket, &[(target, None)]).await.map(drop)
+                namespace.delete(&bucket, &[deletion(target)]).await.map(drop)
             }
             _ => put(&namespace, &bucket, key, &"x".repeat(1 + pick(30) as usize)).await.map(drop),
         };
@@ -262,4 +267,70 @@ fn a_quota_is_stored_in_the_format_of_earlier_versions() {
     let earlier = Bucket { tags: vec![tag("a", "b"), tag("", "7")], ..Bucket::default() };
     assert_eq!(Bucket::decode(earlier.encode()).unwrap(), bucket);
     assert_eq!(bucket.encode(), earlier.encode());
+}
+
+#[tokio::test(start_paused = true)]
+async fn lifecycle_rules_remove_a_version_only_after_its_lock_has_ended() {
+    let (namespace, _, _cluster) = start(Versioning::Enabled).await;
+    let rule = "<LifecycleConfiguration><Rule><Status>Enabled</Status>\
+        <Expiration><Days>1</Days></Expiration><NoncurrentVersionExpiration>\
+        <NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule>\
+        </LifecycleConfiguration>";
+    let lock = Some(BucketLock { default: Some((Mode::Governance, Period::Days(1))) });
+    let bucket =
+        configure(&namespace, &|it| (it.options.lock, it.lifecycle) = (lock, Some(rule.into())))
+            .await;
+    let held = put(&namespace, &bucket, "k", "held").await.unwrap();
+    put(&namespace, &bucket, "k", "retained").await.unwrap();
+    let change = &|it: &mut rows::Attributes| it.lock.legal_hold = Some(true);
+    let source = Source { bucket: &bucket, key: "k", version: Some(held.version()) };
+    namespace
+        .amend(source, &Amendment { change, event: None, bypass: Bypass::Nothing })
+        .await
+        .unwrap();
+    // The rules are told a later day than the cluster has, so only the transaction can refuse.
+    for (waited_days, expected) in [(0, ",retained,held"), (0, ",retained,held"), (1, ",held")] {
+        tokio::time::advance(Duration::from_millis(waited_days * DAY_MS)).await;
+        let later_ms = namespace.now_ms().await.unwrap() + 9 * DAY_MS;
+        lifecycle::apply(&namespace, &bucket, later_ms, u64::MAX).await.unwrap();
+        let etags = Vec::from_iter(versions(&namespace).await.into_iter().map(|it| it.1.etag));
+        assert_eq!(etags.join(","), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_writer_that_has_not_seen_versioning_enabled_replaces_no_locked_version() {
+    let (namespace, stale, _cluster) = start(Versioning::NeverEnabled).await;
+    put(&namespace, &stale, "k", "locked").await.unwrap();
+    put(&namespace, &stale, "other", "other").await.unwrap();
+    let lock = Lock { retention: None, legal_hold: Some(true) };
+    let change = &|it: &mut rows::Attributes| it.lock = lock;
+    let source = Source { bucket: &stale, key: "k", version: None };
+    namespace
+        .amend(source, &Amendment { change, event: None, bypass: Bypass::Nothing })
+        .await
+        .unwrap();
+    let rename = async |from: &str, to: &str| {
+        namespace.rename(&stale, &[(from.into(), to.into())], &Condition::default()).await
+    };
+    for result in [
+        put(&namespace, &stale, "k", "new").await.map(drop),
+        namespace.delete(&stale, &[deletion(source)]).await.map(drop),
+        rename("k", "moved").await,
+        rename("other", "k").await,
+    ] {
+        assert_eq!(*result.unwrap_err().0.code(), Code::AccessDenied);
+    }
+    assert_eq!(namespace.find(source).await.unwrap().unwrap().etag, "locked");
+}
+
+/// Earlier versions read only the format 1, so they can neither miss a lock nor lose other rows.
+#[test]
+fn only_a_row_with_an_extension_has_the_second_format() {
+    use rows::Row;
+    let mut object = Object::default();
+    assert_eq!((object.encode()[0], Bucket::default().encode()[0]), (1, 1));
+    object.attributes.lock.legal_hold = Some(true);
+    assert_eq!(object.encode()[0], 2);
+    assert_eq!(Object::decode(object.encode()).unwrap().attributes.lock, object.attributes.lock);
 }

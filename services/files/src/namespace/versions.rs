@@ -1,5 +1,10 @@
 //! The versions of one key, within a transaction.
+//!
+//! Every write of a version's row is made here. So this is where [locks](super::lock) are enforced
+//! and [events](super::events) are sent.
 
+use super::events::{Change, Event};
+use super::lock::{Bypass, Lock};
 use super::quota::Tally;
 use super::rows::Row;
 use super::{Bucket, FILES, Head, Namespace, Object, VersionId, Versioning};
@@ -7,6 +12,7 @@ use super::{head_key, history_prefix, version_key};
 use crate::error::Result;
 use base::codec::DecodeError;
 use handle::db::{Range, Transaction};
+use std::time::Duration;
 
 /// A key's head, with the operations that keep it and the older versions consistent.
 pub struct Versions<'a> {
@@ -67,18 +73,25 @@ impl<'a> Versions<'a> {
     /// Makes `object` the latest version, and returns it as stored. Its row takes over the caller's
     /// references to its blobs.
     pub async fn push(&mut self, mut object: Object) -> Result<Object> {
-        let (now, db) = (self.namespace.db.time().await?, &self.namespace.db);
-        // The time keeps the ID of a deleted version from being used again.
-        let fresh = (now.as_micros() as u64) << 10 | db.random() >> 54;
-        object.sequence = fresh.max(self.latest().map_or(0, |latest| latest.sequence + 1));
+        let now = self.namespace.db.time().await?;
+        object.sequence = self.next_sequence(now);
+        if let Some(lock) = self.bucket.options.lock.filter(|_| !object.is_delete_marker()) {
+            let retention = &mut object.attributes.lock.retention;
+            *retention = retention.or(lock.default_retention(now.as_millis() as u64));
+        }
         object.is_null = self.bucket.versioning != Versioning::Enabled;
         let replaces_latest = object.is_null && self.latest().is_some_and(|latest| latest.is_null);
         if let Some(latest) = self.latest().filter(|_| !replaces_latest) {
             // Clients order versions by their times, and a renamed object brings an old one.
             object.modified_ms = object.modified_ms.max(latest.modified_ms + 1);
         }
-        if object.is_null && !replaces_latest {
-            self.remove(VersionId::Null).await?;
+        if object.is_null
+            && let Some(replaced) = self.get(Some(VersionId::Null)).await?
+        {
+            self.check_removal(&replaced, Bypass::Nothing).await?;
+            if !replaces_latest {
+                self.erase(&replaced).await?;
+            }
         }
         let mut head = Head { latest: object.clone(), older: 0, null_sequence: None };
         if let Some(Head { latest: mut previous, older, null_sequence }) = self.head.take() {
@@ -95,13 +108,19 @@ impl<'a> Versions<'a> {
             }
         }
         self.write_head(Some(head));
+        self.announce(Change::Added, &object).await?;
         Ok(object)
     }
 
-    /// Adds a version from a backup at its place in the history, instead of any with the same ID.
-    /// Its row takes over the caller's references to its blobs.
+    /// Adds a version from a backup at its place in the history, instead of any with the same ID
+    /// that is not locked. Its row takes over the caller's references to its blobs.
     pub async fn insert(&mut self, mut object: Object) -> Result<()> {
-        self.remove(object.version()).await?;
+        if let Some(own) = self.get(Some(object.version())).await? {
+            if self.is_locked(&own).await? {
+                return Ok(self.namespace.chunks.release(self.txn, object.extents()).await?);
+            }
+            self.erase(&own).await?;
+        }
         let Some(mut head) = self.head.take() else {
             self.write_head(Some(Head { latest: object, older: 0, null_sequence: None }));
             return Ok(());
@@ -124,32 +143,97 @@ impl<'a> Versions<'a> {
     /// Deletes the key as a request without a version does. Returns the delete marker, if any.
     pub async fn delete(&mut self) -> Result<Option<Object>> {
         if !self.keeps_deleted() {
-            return self.remove(VersionId::Null).await.map(|_| None);
+            return self.remove(VersionId::Null, Bypass::Nothing).await.map(|_| None);
         }
         let modified_ms = self.namespace.now_ms().await?;
         self.push(Object { modified_ms, ..Object::default() }).await.map(Some)
     }
 
-    /// Deletes the key, and gives the caller a reference to each blob of its current object.
+    /// Deletes the key, and gives the caller a reference to each blob of its current object. That
+    /// is returned without its lock, which stays with its version.
     pub async fn take(&mut self) -> Result<Option<Object>> {
-        let Some(object) = self.current().cloned() else { return Ok(None) };
+        let Some(mut object) = self.current().cloned() else { return Ok(None) };
         if self.keeps_deleted() {
             self.namespace.chunks.share(self.txn, object.extents()).await?;
             self.delete().await?;
         } else {
+            self.check_removal(&object, Bypass::Nothing).await?;
+            self.announce(Change::Removed, &object).await?;
             self.write_head(None);
         }
+        object.attributes.lock = Lock::default();
         Ok(Some(object))
     }
 
-    /// Deletes a version for good, and returns it.
-    pub async fn remove(&mut self, version: VersionId) -> Result<Option<Object>> {
+    /// Deletes a version for good unless it is locked, and returns it.
+    pub async fn remove(&mut self, version: VersionId, bypass: Bypass) -> Result<Option<Object>> {
         let Some(object) = self.get(Some(version)).await? else { return Ok(None) };
+        self.check_removal(&object, bypass).await?;
+        self.announce(Change::Removed, &object).await?;
+        self.erase(&object).await?;
+        Ok(Some(object))
+    }
+
+    /// Deletes all versions, after their bucket was deleted. It was empty then, so these come from
+    /// writes that have not been acknowledged, and their locks have promised nothing.
+    pub(super) async fn undo(&mut self) -> Result<()> {
+        while let Some(latest) = self.latest().cloned() {
+            self.announce(Change::Removed, &latest).await?;
+            self.erase(&latest).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores a version that [`Versions::get`] returned, with changed attributes.
+    pub async fn replace(&mut self, object: Object, bypass: Bypass) -> Result<()> {
+        if let Some(old) = self.get(Some(object.version())).await? {
+            let (new, now_ms) = (object.attributes.lock.retention, self.namespace.now_ms().await?);
+            old.attributes.lock.check_change(new, now_ms, bypass)?;
+        }
+        match self.head.take_if(|head| head.latest.sequence == object.sequence) {
+            Some(head) => self.write_head(Some(Head { latest: object, ..head })),
+            None => self.write_older(&object),
+        }
+        Ok(())
+    }
+
+    pub async fn is_locked(&self, object: &Object) -> Result<bool> {
+        Ok(object.attributes.lock.protects(self.namespace.now_ms().await?))
+    }
+
+    /// Sends the event of a change, if the bucket has notifications.
+    pub async fn announce(&self, change: Change, object: &Object) -> Result<()> {
+        if self.bucket.options.subscriptions.is_empty() {
+            return Ok(());
+        }
+        let now = self.namespace.db.time().await?;
+        let sequencer = match change {
+            Change::Added => object.sequence,
+            Change::Removed | Change::Amended(_) => self.next_sequence(now),
+        };
+        let (bucket, key, now_ms) = (self.bucket, self.key, now.as_millis() as u64);
+        let event = Event { change, bucket, key, object, now_ms, sequencer };
+        self.tally.add_events(Box::pin(self.namespace.events.send(self.txn, &event)).await?);
+        Ok(())
+    }
+
+    async fn check_removal(&self, object: &Object, bypass: Bypass) -> Result<()> {
+        object.attributes.lock.check_removal(self.namespace.now_ms().await?, bypass)
+    }
+
+    /// The time keeps the ID of a deleted version from being used again.
+    fn next_sequence(&self, now: Duration) -> u64 {
+        let fresh = (now.as_micros() as u64) << 10 | self.namespace.db.random() >> 54;
+        fresh.max(self.latest().map_or(0, |latest| latest.sequence + 1))
+    }
+
+    /// Deletes the row of a version, whatever its lock says.
+    async fn erase(&mut self, object: &Object) -> Result<()> {
         let mut head = self.head.take().expect("a version has a head");
         self.namespace.chunks.release(self.txn, object.extents()).await?;
         if head.older == 0 {
             self.write_head(None);
-            return Ok(Some(object));
+            return Ok(());
         }
         let (mut leaves_history, mut size) = (object.sequence, object.size());
         if object.sequence == head.latest.sequence {
@@ -163,15 +247,7 @@ impl<'a> Versions<'a> {
         head.older -= 1;
         head.null_sequence.take_if(|sequence| *sequence == leaves_history);
         self.write_head(Some(head));
-        Ok(Some(object))
-    }
-
-    /// Stores a version that [`Versions::get`] returned, with changed attributes.
-    pub fn replace(&mut self, object: Object) {
-        match self.head.take_if(|head| head.latest.sequence == object.sequence) {
-            Some(head) => self.write_head(Some(Head { latest: object, ..head })),
-            None => self.write_older(&object),
-        }
+        Ok(())
     }
 
     /// The bucket was read before the transaction, so versioning may have been enabled since.

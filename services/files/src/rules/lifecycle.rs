@@ -6,6 +6,7 @@
 use super::from_xml;
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::listing::Query;
+use crate::namespace::lock::{Bypass, DAY_MS};
 use crate::namespace::multipart::UploadName;
 use crate::namespace::quota::Tally;
 use crate::namespace::rows::Pairs;
@@ -17,7 +18,6 @@ use kit::resources::tasks::supervise;
 use s3s::dto::{BucketLifecycleConfiguration, LifecycleRule, Tag};
 use std::time::Duration;
 
-const DAY_MS: u64 = 86_400_000;
 const PAGE: usize = 500;
 
 /// An enabled rule.
@@ -151,7 +151,9 @@ async fn expire_versions(
         for (key, (object, is_latest)) in &page.entries {
             let rank = (!*is_latest).then_some(newer_noncurrent);
             newer_noncurrent = rank.map_or(0, |rank| rank + 1);
-            if rule.expires(object, rank, now_ms) {
+            // A locked version can get a delete marker, and stays until its lock has ended.
+            let stays = rank.is_some() && object.attributes.lock.protects(now_ms);
+            if !stays && rule.expires(object, rank, now_ms) {
                 expire(
                     namespace,
                     bucket,
@@ -182,15 +184,15 @@ async fn expire(
         let mut versions = Versions::load(namespace, &txn, bucket, key).await?.counted_by(&tally);
         let now = versions.get(Some(listed.version())).await?;
         let is_latest = versions.latest().is_some_and(|it| it.sequence == listed.sequence);
-        let is_unchanged =
-            now.is_some_and(|now| now.sequence == listed.sequence && is_expired(&now));
-        if !is_unchanged || is_latest != noncurrent_rank.is_none() {
+        let now = now.filter(|now| now.sequence == listed.sequence && is_expired(now));
+        let Some(now) = now.filter(|_| is_latest == noncurrent_rank.is_none()) else {
             return Ok(None);
-        }
+        };
         match (is_latest, listed.is_delete_marker()) {
             (true, false) => versions.delete().await,
             (true, true) if versions.has_history() => Ok(None),
-            _ => versions.remove(listed.version()).await,
+            _ if versions.is_locked(&now).await? => Ok(None),
+            _ => versions.remove(listed.version(), Bypass::Nothing).await,
         }
     };
     namespace.transact_in(bucket, expire).await.map(drop)

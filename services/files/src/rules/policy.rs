@@ -1,9 +1,12 @@
-//! Bucket policies: statements that allow or deny actions on resources to principals.
+//! Policies of buckets and sessions: statements that allow or deny actions on resources.
 //!
-//! Conditions and negations are refused when a policy is stored, because ignoring one would grant
-//! more than its author meant.
+//! Whatever is not understood is refused when a policy is stored, because ignoring a part would
+//! grant more than its author meant.
 
-use super::{policy_actions, wildcard_matches};
+use super::conditions::Condition;
+use super::facts::{Facts, Key};
+use super::pattern::Pattern;
+use super::{one_or_many, policy_actions, wildcard_matches};
 use crate::error::{Code, Error, Result};
 use serde_json::Value;
 
@@ -23,11 +26,21 @@ pub struct Policy(Vec<Statement>);
 #[derive(Debug)]
 struct Statement {
     effect: Effect,
-    principals: Vec<Principal>,
+    principals: Selection<Principal>,
     /// Patterns in lower case.
-    actions: Vec<String>,
-    /// Patterns of `BUCKET` or `BUCKET/KEY`.
-    resources: Vec<String>,
+    actions: Selection<String>,
+    /// Patterns of `BUCKET` or `BUCKET/KEY`, each with its text.
+    resources: Selection<(Pattern, String)>,
+    conditions: Vec<Condition>,
+    /// Whether it has anything that earlier versions refuse.
+    is_extended: bool,
+}
+
+/// A field such as `Action`, or its opposite such as `NotAction`.
+#[derive(Debug)]
+struct Selection<T> {
+    items: Vec<T>,
+    is_negated: bool,
 }
 
 #[derive(Debug)]
@@ -40,7 +53,8 @@ enum Principal {
 }
 
 impl Policy {
-    pub fn parse(json: &str, bucket: &str) -> Result<Policy> {
+    /// Reads the policy of a bucket. Without one, it is that of a session, which has no principals.
+    pub fn parse(json: &str, bucket: Option<&str>) -> Result<Policy> {
         if json.len() > BYTES_MAX {
             return Err(malformed("it is longer than 20 KiB"));
         }
@@ -54,70 +68,167 @@ impl Policy {
 
     /// Checks a policy that is about to be stored. Parts that would be ignored are refused only
     /// here, because a stored policy that cannot be parsed would close its bucket.
-    pub fn check_new(json: &str, bucket: &str) -> Result<()> {
-        let Policy(statements) = Policy::parse(json, bucket)?;
-        statements.iter().try_for_each(|it| it.check_denies(bucket))?;
+    pub fn check_new(json: &str, bucket: Option<&str>) -> Result<Policy> {
+        let policy = Policy::parse(json, bucket)?;
+        policy.0.iter().try_for_each(|it| it.check_denies(bucket))?;
+        policy.0.iter().try_for_each(Statement::check_conditions)?;
         let document: Value = serde_json::from_str(json).unwrap_or_default();
         check_fields(json, &document)?;
-        one_or_many(&document["Statement"])
-            .iter()
-            .try_for_each(|it| check_principal(&it["Principal"]))
+        for statement in one_or_many(&document["Statement"]) {
+            check_principal(&statement["Principal"])?;
+            check_principal(&statement["NotPrincipal"])?;
+        }
+        Ok(policy)
     }
 
-    /// What the policy says about an action such as `s3:GetObject`, if anything.
-    pub fn effect(&self, user: Option<&[u8]>, action: &str, resource: &str) -> Option<Effect> {
-        let action = action.to_ascii_lowercase();
+    /// What the policy says about a request on `BUCKET` or `BUCKET/KEY`, if anything.
+    pub fn effect(&self, facts: &Facts, resource: &str) -> Option<Effect> {
+        let action = facts.action.to_ascii_lowercase();
         let applies = |statement: &&Statement| {
-            statement.principals.iter().any(|principal| principal.includes(user))
-                && statement.actions.iter().any(|pattern| wildcard_matches(pattern, &action))
-                && statement.resources.iter().any(|pattern| wildcard_matches(pattern, resource))
+            let holds = |condition: &Condition| match condition.key.is_checked_elsewhere(facts) {
+                true => statement.effect == Effect::Allow,
+                false => condition.holds(facts),
+            };
+            statement.principals.includes(|principal| principal.includes(facts.user))
+                && statement.actions.includes(|pattern| wildcard_matches(pattern, &action))
+                && statement.resources.includes(|it| it.0.matches(resource, facts.user))
+                && statement.conditions.iter().all(holds)
         };
         self.0.iter().filter(applies).map(|statement| statement.effect).max()
+    }
+
+    /// Whether it allows anything to all clients without a login, wherever they are.
+    pub fn is_public(&self) -> bool {
+        self.0.iter().any(|statement| {
+            statement.effect == Effect::Allow
+                && statement.principals.includes(|principal| principal.includes(None))
+                && !statement.conditions.iter().any(Condition::excludes_the_public)
+        })
+    }
+
+    /// Whether a condition asks for the tags of an existing object.
+    pub fn reads_tags(&self) -> bool {
+        let mut conditions = self.0.iter().flat_map(|statement| &statement.conditions);
+        conditions.any(|condition| matches!(condition.key, Key::ExistingTag(_)))
+    }
+
+    /// Whether earlier versions cannot read it.
+    pub fn is_extended(&self) -> bool {
+        self.0.iter().any(|statement| statement.is_extended)
     }
 }
 
 impl Statement {
-    fn parse(statement: &Value, bucket: &str) -> Result<Statement> {
-        const KNOWN: [&str; 5] = ["Sid", "Effect", "Principal", "Action", "Resource"];
+    fn parse(statement: &Value, bucket: Option<&str>) -> Result<Statement> {
+        const BASIC: [&str; 5] = ["Sid", "Effect", "Principal", "Action", "Resource"];
+        const EXTENDED: [&str; 4] = ["Condition", "NotPrincipal", "NotAction", "NotResource"];
         let fields = statement.as_object().ok_or_else(|| malformed("a Statement is no object"))?;
-        if let Some(other) = fields.keys().find(|field| !KNOWN.contains(&field.as_str())) {
-            return Err(Error::not_implemented(&format!("{other} in bucket policies")));
+        let others = Vec::from_iter(fields.keys().filter(|field| !BASIC.contains(&field.as_str())));
+        if let Some(other) = others.iter().find(|field| !EXTENDED.contains(&field.as_str())) {
+            return Err(malformed(&format!("a Statement has the unknown field {other}")));
         }
         let effect = match statement["Effect"].as_str() {
             Some("Allow") => Effect::Allow,
             Some("Deny") => Effect::Deny,
             _ => return Err(malformed("Effect must be Allow or Deny")),
         };
-        let principal = &statement["Principal"];
-        let names = principal.get("AWS").unwrap_or(principal);
-        let names = texts(names, "Principal", |name| {
-            (!name.starts_with("arn:") || name.contains(":user/")).then(|| name.to_owned())
-        })?;
-        let principals = names.iter().flat_map(|name| Principal::named(name, effect)).collect();
-        let actions = texts(&statement["Action"], "Action", |action| {
+        let principals = match bucket {
+            Some(_) => Statement::parse_principals(statement, effect)?,
+            None if fields.keys().any(|field| field.ends_with("Principal")) => {
+                return Err(malformed("the policy of a session has no Principal"));
+            }
+            None => Selection { items: vec![Principal::Everyone], is_negated: false },
+        };
+        let actions = Selection::parse(statement, "Action", |action| {
             (action == "*" || action.starts_with("s3:")).then(|| action.to_ascii_lowercase())
         })?;
-        let resources = texts(&statement["Resource"], "Resource", |arn| {
-            let resource = arn.strip_prefix(ARN_PREFIX).filter(|it| !it.contains("${"))?;
-            wildcard_matches(resource.split('/').next()?, bucket).then(|| resource.to_owned())
+        let resources = Selection::parse(statement, "Resource", |arn| {
+            let resource = if arn == "*" { arn } else { arn.strip_prefix(ARN_PREFIX)? };
+            let name = resource.split('/').next()?;
+            let fits = bucket.is_none_or(|bucket| wildcard_matches(name, bucket));
+            Some((Pattern::parse(resource, true)?, resource.to_owned())).filter(|_| fits)
         })?;
-        Ok(Statement { effect, principals, actions, resources })
+        let conditions = fields.get("Condition").map(Condition::parse_all).transpose();
+        let conditions = conditions.map_err(|why| malformed(&why))?.unwrap_or_default();
+        let mut arns = one_or_many(&statement["Resource"]).iter().filter_map(Value::as_str);
+        let is_extended = !others.is_empty() || arns.any(|arn| arn == "*" || arn.contains("${"));
+        Ok(Statement { effect, principals, actions, resources, conditions, is_extended })
     }
 
-    /// Refuses a `Deny` of an action that would stay allowed. Nobody would notice that, unlike an
-    /// `Allow` without effect.
-    fn check_denies(&self, bucket: &str) -> Result<()> {
-        if self.effect == Effect::Allow {
+    fn parse_principals(statement: &Value, effect: Effect) -> Result<Selection<Principal>> {
+        let names = Selection::parse(statement, "Principal", |name| {
+            (!name.starts_with("arn:") || name.contains(":user/")).then(|| name.to_owned())
+        })?;
+        let is_negated = names.is_negated;
+        if is_negated && effect == Effect::Allow {
+            return Err(malformed("NotPrincipal needs the Effect Deny"));
+        }
+        // The exceptions from a Deny are read as narrowly as an Allow.
+        let effect = if is_negated { Effect::Allow } else { effect };
+        let items = names.items.iter().flat_map(|name| Principal::named(name, effect)).collect();
+        Ok(Selection { items, is_negated })
+    }
+
+    /// Refuses a `Deny` of an action that would stay allowed, or a misspelled exception. Nobody would
+    /// notice that, unlike an `Allow` without effect.
+    fn check_denies(&self, bucket: Option<&str>) -> Result<()> {
+        if self.effect == Effect::Allow && !self.actions.is_negated {
             return Ok(());
         }
-        for action in &self.actions {
-            if let Some(why) = policy_actions::why_ineffective(action, &self.resources, bucket) {
+        let resources = Vec::from_iter(self.resources.items.iter().map(|it| it.1.clone()));
+        let is_plain = !self.actions.is_negated && !self.resources.is_negated;
+        for action in &self.actions.items {
+            if let Some(bucket) = bucket.filter(|_| is_plain)
+                && let Some(why) = policy_actions::why_ineffective(action, &resources, bucket)
+            {
                 return Err(malformed(&format!(
                     "the Deny of {action} would have no effect; {why}"
                 )));
             }
+            if policy_actions::covered_by(action).next().is_none() {
+                return Err(malformed(&format!("there is no action {action}; check its spelling")));
+            }
         }
         Ok(())
+    }
+
+    /// Refuses a condition on something that none of the actions has, or that a denied one lacks.
+    fn check_conditions(&self) -> Result<()> {
+        for Condition { key, .. } in self.conditions.iter().filter(|_| !self.actions.is_negated) {
+            let has_key =
+                |action: &String| policy_actions::covered_by(action).any(|it| key.applies_to(it));
+            let (with, without): (Vec<_>, Vec<_>) =
+                self.actions.items.iter().partition(|it| has_key(it));
+            if let Some(action) =
+                without.first().filter(|_| with.is_empty() || self.effect == Effect::Deny)
+            {
+                return Err(malformed(&format!(
+                    "a key of its Condition does not apply to {action}"
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl<T> Selection<T> {
+    fn parse(statement: &Value, field: &str, read: impl Fn(&str) -> Option<T>) -> Result<Self> {
+        let (value, is_negated) = match (statement.get(field), statement.get(format!("Not{field}")))
+        {
+            (Some(value), None) => (value, false),
+            (None, Some(value)) => (value, true),
+            _ => return Err(malformed(&format!("a Statement needs either {field} or Not{field}"))),
+        };
+        let value = value.get("AWS").filter(|_| field == "Principal").unwrap_or(value);
+        let items: Option<Vec<T>> =
+            one_or_many(value).iter().map(|it| read(it.as_str()?)).collect();
+        let invalid = || malformed(&format!("{value} is not a valid {field} here"));
+        let items = items.filter(|items| !items.is_empty()).ok_or_else(invalid)?;
+        Ok(Selection { items, is_negated })
+    }
+
+    fn includes(&self, matches: impl Fn(&T) -> bool) -> bool {
+        self.items.iter().any(matches) != self.is_negated
     }
 }
 
@@ -140,13 +251,11 @@ impl Principal {
         }
     }
 
-    fn includes(&self, user: Option<&[u8]>) -> bool {
+    fn includes(&self, user: Option<&str>) -> bool {
         match (self, user) {
             (Principal::Everyone, _) => true,
-            (Principal::User(name), Some(user)) => name.as_bytes() == user,
-            (Principal::Users(pattern), Some(user)) => {
-                wildcard_matches(pattern, &String::from_utf8_lossy(user))
-            }
+            (Principal::User(name), Some(user)) => name == user,
+            (Principal::Users(pattern), Some(user)) => wildcard_matches(pattern, user),
             (_, None) => false,
         }
     }
@@ -192,21 +301,6 @@ fn check_principal(principal: &Value) -> Result<()> {
     }
 }
 
-fn one_or_many(value: &Value) -> &[Value] {
-    match value {
-        Value::Null => &[],
-        Value::Array(items) => items,
-        one => std::slice::from_ref(one),
-    }
-}
-
-fn texts(value: &Value, field: &str, read: impl Fn(&str) -> Option<String>) -> Result<Vec<String>> {
-    let items: Option<Vec<String>> =
-        one_or_many(value).iter().map(|it| read(it.as_str()?)).collect();
-    let invalid = || malformed(&format!("{value} is not a valid {field} for this bucket"));
-    items.filter(|items| !items.is_empty()).ok_or_else(invalid)
-}
-
 fn malformed(why: &str) -> Error {
     Error::new(Code::MalformedPolicy, format!("The policy is invalid: {why}."))
 }
@@ -214,6 +308,7 @@ fn malformed(why: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::Policy;
+    use crate::rules::facts::{Details, Facts, Sent};
     use serde_json::json;
 
     #[test]
@@ -234,9 +329,13 @@ mod tests {
                 "Effect": effect, "Principal": {"AWS": principal},
                 "Action": "s3:*", "Resource": "arn:aws:s3:::b/*",
             }});
-            let policy = Policy::parse(&document.to_string(), "b").unwrap();
+            let policy = Policy::parse(&document.to_string(), Some("b")).unwrap();
             let applies = [Some("alice"), Some("bob"), None].map(|user| {
-                policy.effect(user.map(str::as_bytes), "s3:GetObject", "b/k").is_some()
+                let (action, address) = ("s3:GetObject", [127, 0, 0, 1].into());
+                let (sent, details) = (&Sent::default(), Details::default());
+                let facts =
+                    Facts { action, user, address, is_secure: false, now_ms: 0, sent, details };
+                policy.effect(&facts, "b/k").is_some()
             });
             assert_eq!(applies, expected, "{effect} {principal}");
         }

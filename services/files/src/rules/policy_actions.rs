@@ -33,6 +33,13 @@ const ON_BUCKETS: &str = "\
 /// No policy can deny these.
 const ON_POLICIES: &str = "DeleteBucketPolicy GetBucketPolicy PutBucketPolicy";
 
+/// The known actions that a pattern in lower case covers, without `s3:`.
+pub fn covered_by(pattern: &str) -> impl Iterator<Item = &'static str> {
+    let all = [ON_OBJECTS, ON_BUCKETS, ON_POLICIES, "ListAllMyBuckets"];
+    let all = all.into_iter().flat_map(|names| names.split(' '));
+    all.filter(|name| wildcard_matches(pattern, &format!("s3:{name}").to_ascii_lowercase()))
+}
+
 /// Why denying an action, which is a pattern in lower case, on these resources would have no effect.
 pub fn why_ineffective(action: &str, resources: &[String], bucket: &str) -> Option<&'static str> {
     let is_among = |names: &str| {

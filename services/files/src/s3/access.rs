@@ -1,22 +1,17 @@
-//! Who a client is, and what it may do.
-//!
-//! A request is allowed if the user's rules or the bucket's policy allow it, unless the policy
-//! denies it. The resource of a rule is `BUCKET/KEY`, `BUCKET/PREFIX` for a listing, and `BUCKET/`
-//! for the bucket itself, so that `%S~files:*:photos/*` covers all of one bucket.
+//! Who a client is, and the actions that a user's rules can allow.
 
 use super::front::Arrival;
-use super::{Api, Operations};
-use crate::error::{Code, Error, Result, ensure};
-use crate::namespace::Bucket;
-use crate::rules::policy::{Effect, Policy};
+use super::sessions::{self, Session};
+use super::{Api, Operations, header};
+use crate::error::{Code, Error, Result};
+use crate::rules::policy::Policy;
 use axum::http::StatusCode;
 use bytes::Bytes;
-use kit::{AccessKey, Action, AuditEntry, Caller, Connection, LoginKind};
+use kit::{AccessKey, Action, Caller, Connection, LoginKind};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{HttpResponse, S3Request, S3Result};
 use std::cell::RefCell;
-use std::net::SocketAddr;
 use std::pin::Pin;
 
 pub const READ: Action = action("read", "Download objects (BUCKET/KEY)", false);
@@ -25,27 +20,21 @@ pub const DELETE: Action = action("delete", "Delete objects and versions (BUCKET
 pub const LIST: Action = action("list", "List the keys with a prefix (BUCKET/PREFIX)", false);
 pub const MANAGE: Action =
     action("manage", "Create, configure and delete a bucket (BUCKET/)", true);
+pub const PUBLISH: Action = action("publish", "Give objects a public ACL (BUCKET/KEY)", true);
+pub const LOCK: Action = action("lock", "Set retentions and legal holds (BUCKET/KEY)", true);
+pub const BYPASS: Action =
+    action("bypass", "Override a retention in governance mode (BUCKET/KEY)", true);
 /// Its resource is always `*`, so no rule for a tenant's own buckets grants it.
 pub const QUOTA: Action = action("quota", "Set and remove the quotas of buckets (*)", true);
 pub const STATUS: Action = action("status", "See capacity and repair (cluster)", false);
 pub const BACKUP: Action = action("backup", "Save and restore all files' bytes (cluster)", true);
-pub const ACTIONS: &[Action] = &[READ, WRITE, DELETE, LIST, MANAGE, QUOTA, STATUS, BACKUP];
+pub const ACTIONS: &[Action] =
+    &[READ, WRITE, DELETE, LIST, MANAGE, PUBLISH, LOCK, BYPASS, QUOTA, STATUS, BACKUP];
 
 const LOGIN: LoginKind = LoginKind::Request("s3");
 
 /// An action of the cluster's rules, with the operation's name in bucket policies.
 pub type Permission = (Action, &'static str);
-
-/// A client with the bucket that it addresses.
-pub struct Visit<'a> {
-    api: &'a Api,
-    /// `None` without a login.
-    caller: Option<Caller>,
-    address: SocketAddr,
-    name: String,
-    bucket: Option<Bucket>,
-    policy: Option<Policy>,
-}
 
 /// A login that the library has begun, and that no operation has finished.
 #[derive(Default)]
@@ -58,6 +47,13 @@ struct Claim {
 
 tokio::task_local! {
     static CLAIM: RefCell<Claim>;
+    /// The request's session token. The library asks for a secret by the key's ID alone.
+    static TOKEN: RefCell<Option<String>>;
+}
+
+/// Notes a request's session token, before the library sees the request.
+pub(super) fn note_token(token: Option<&str>) {
+    TOKEN.with(|known| known.replace(token.map(str::to_owned)));
 }
 
 /// Notes that the library has accepted the request's signature.
@@ -71,88 +67,54 @@ impl Api {
     pub(super) async fn audit_login(
         &self,
         connection: &Connection,
-        is_form: bool,
         answer: Pin<&mut impl Future<Output = Result<HttpResponse>>>,
     ) -> Result<HttpResponse> {
         let with_claim = async { (answer.await, CLAIM.with(RefCell::take)) };
-        let (response, claim) = CLAIM.scope(RefCell::default(), with_claim).await;
+        let with_token = TOKEN.scope(RefCell::default(), with_claim);
+        let (response, claim) = CLAIM.scope(RefCell::default(), with_token).await;
         let response = response?;
         if let Some(user) = claim.user
-            && let Some(is_valid) =
-                claim.is_verified.then_some(true).or_else(|| verdict(&response, is_form))
+            && let Some(is_valid) = claim.is_verified.then_some(true).or_else(|| verdict(&response))
         {
             drop(self.context.finish_login(LOGIN, connection, &user, is_valid).await);
         }
         Ok(response)
     }
 
-    /// Checks a permission, and returns the bucket.
-    pub(super) async fn admit(
+    /// The client's user unless it has no login, and the policy of its session if that has one.
+    pub(super) async fn identify(
         &self,
         who: &Credentials,
-        permission: Permission,
-        bucket: &str,
-        key: &str,
-    ) -> Result<Bucket> {
-        self.visit(who, bucket).await?.admit(permission, key).cloned()
-    }
-
-    /// The same for a request that a policy can also deny under another name.
-    pub(super) async fn admit_unless_denied(
-        &self,
-        who: &Credentials,
-        (permission, other): (Permission, Option<&'static str>),
-        bucket: &str,
-        key: &str,
-    ) -> Result<Bucket> {
-        let visit = self.visit(who, bucket).await?;
-        visit.check(permission, key)?;
-        other.map_or(Ok(()), |other| visit.check_not_denied((permission.0, other), key))?;
-        visit.bucket().cloned()
-    }
-
-    /// Identifies the client and reads a bucket, for several checks.
-    pub(super) async fn visit(&self, who: &Credentials, name: &str) -> Result<Visit<'_>> {
-        self.visit_as(self.caller(who).await?, who.arrival.connection.address, name).await
-    }
-
-    /// Checks that a user may read or write an object, as whoever opens a file to lock it must.
-    pub async fn check_may_open(
-        &self,
-        (caller, address): (Caller, SocketAddr),
-        bucket: &str,
-        key: &str,
-    ) -> Result<()> {
-        let visit = self.visit_as(Some(caller), address, bucket).await?;
-        visit
-            .check((READ, "s3:GetObject"), key)
-            .or_else(|_| visit.check((WRITE, "s3:PutObject"), key))
-    }
-
-    async fn visit_as(
-        &self,
-        caller: Option<Caller>,
-        address: SocketAddr,
-        name: &str,
-    ) -> Result<Visit<'_>> {
-        let bucket = self.namespace.bucket(name).await?;
-        let policy = bucket.as_ref().and_then(|bucket| bucket.policy.as_ref());
-        let policy = policy.map(|json| Policy::parse(json, name)).transpose()?;
-        Ok(Visit { api: self, caller, address, name: name.to_owned(), bucket, policy })
-    }
-
-    pub(super) async fn caller(&self, who: &Credentials) -> Result<Option<Caller>> {
-        let Some(id) = &who.access_key else { return Ok(who.arrival.caller.clone()) };
-        let AccessKey { user, incarnation, .. } = self.access_key(id).await?;
+    ) -> Result<(Option<Caller>, Option<Policy>)> {
+        let Some(id) = &who.access_key else { return Ok((who.arrival.caller.clone(), None)) };
+        let token = header(&who.arrival.sent.headers, sessions::TOKEN_HEADER);
+        let (key, session) = self.access_key(id, token).await?.ok_or_else(unknown_key)?;
         drop(CLAIM.try_with(RefCell::take));
-        let caller = self.context.finish_login(LOGIN, &who.arrival.connection, &user, true).await?;
-        let caller = caller.of_incarnation(incarnation)?;
+        let caller = self.context.finish_login(LOGIN, &who.arrival.connection, &key.user, true);
+        let caller = caller.await?.of_incarnation(key.incarnation)?;
         who.arrival.usage.begin_request(self.context.users(), &caller)?;
-        Ok(Some(caller))
+        let Some(session) = session else { return Ok((Some(caller), None)) };
+        session.check_time(self.namespace.now_ms().await?)?;
+        Ok((Some(caller), session.policy.map(|json| Policy::parse(&json, None)).transpose()?))
     }
 
-    async fn access_key(&self, id: &str) -> Result<AccessKey> {
-        self.context.users().access_key(id).await?.ok_or_else(unknown_key)
+    /// A permanent key, or a temporary one with its session.
+    async fn access_key(
+        &self,
+        id: &str,
+        token: Option<&str>,
+    ) -> Result<Option<(AccessKey, Option<Session>)>> {
+        let users = self.context.users();
+        if let Some(key) = users.access_key(id).await? {
+            return Ok(Some((key, None)));
+        }
+        let Some((token, session)) = token.and_then(|it| Some((it, Session::of(id, it)?))) else {
+            return Ok(None);
+        };
+        Ok(users.access_key(&session.parent).await?.map(|parent| {
+            let secret = sessions::secret(&parent.secret, token);
+            (AccessKey { id: id.into(), secret, ..parent }, Some(session))
+        }))
     }
 }
 
@@ -164,6 +126,15 @@ pub struct Credentials {
 }
 
 impl Credentials {
+    /// For a request whose signature was verified by [`replay`](super::replay).
+    pub fn new(arrival: Arrival, access_key: Option<String>) -> Credentials {
+        Credentials { arrival, access_key }
+    }
+
+    pub fn access_key(&self) -> Option<&str> {
+        self.access_key.as_deref()
+    }
+
     pub fn is_signed(&self) -> bool {
         self.access_key.is_some()
     }
@@ -181,79 +152,8 @@ pub fn who<T>(request: &S3Request<T>) -> Credentials {
     Credentials { access_key: signer.or(earlier), arrival }
 }
 
-impl Visit<'_> {
-    /// Checks a permission, and then that the bucket exists.
-    pub fn admit(&self, permission: Permission, key: &str) -> Result<&Bucket> {
-        self.check(permission, key)?;
-        self.bucket()
-    }
-
-    /// The bucket, without a check.
-    pub fn bucket(&self) -> Result<&Bucket> {
-        self.bucket.as_ref().ok_or_else(Bucket::missing)
-    }
-
-    /// Checks a permission.
-    pub fn check(&self, (action, operation): Permission, key: &str) -> Result<()> {
-        ensure(key.len() <= 1_024, Code::KeyTooLongError, "A key may have 1,024 bytes.")?;
-        ensure(!key.contains('\0'), Code::InvalidArgument, "A key may not contain a zero byte.")?;
-        let resource = format!("{}/{key}", self.name);
-        let user = self.caller.as_ref().map(|caller| &caller.user[..]);
-        let effect = self.effect((action, operation), key);
-        let audit = |allowed| {
-            let (user, resources) = (user.unwrap_or_default(), &[&*resource]);
-            let (address, action) = (self.address, action.name);
-            self.api.context.audit(AuditEntry { user, address, action, resources, allowed });
-        };
-        // A policy cannot lock out those who could repair it.
-        match (effect.filter(|_| action != MANAGE || !operation.ends_with("Policy")), &self.caller)
-        {
-            (Some(Effect::Deny), _) => {
-                let why = format!("The bucket's policy denies {operation}.");
-                audit(false);
-                return Err(Error::new(Code::AccessDenied, why));
-            }
-            (Some(Effect::Allow), _) if action != MANAGE => {}
-            (_, Some(caller)) => self.api.context.authorize(caller, &action, &resource)?,
-            (_, None) => {
-                audit(false);
-                return Err(unsigned());
-            }
-        }
-        let writes = || matches!(action, WRITE | DELETE) && !operation.starts_with("s3:List");
-        if self.api.context.audits_writes() && writes() {
-            audit(true);
-        }
-        Ok(())
-    }
-
-    /// Checks only that the policy does not deny an operation.
-    pub fn check_not_denied(&self, permission: Permission, key: &str) -> Result<()> {
-        match self.effect(permission, key) {
-            Some(Effect::Deny) => self.check(permission, key),
-            _ => Ok(()),
-        }
-    }
-
-    fn effect(&self, (action, operation): Permission, key: &str) -> Option<Effect> {
-        let (policy, name) = (self.policy.as_ref()?, &self.name);
-        let resource =
-            if key.is_empty() || action == LIST { name.clone() } else { format!("{name}/{key}") };
-        policy.effect(self.caller.as_ref().map(|caller| &caller.user[..]), operation, &resource)
-    }
-
-    /// Checks that the client may know of the bucket. Clients ask about it before they use it, so
-    /// a user who is confined to a prefix must get an answer too.
-    pub fn admit_any(&self, operation: &'static str) -> Result<&Bucket> {
-        match self.caller {
-            Some(_) => self.bucket(),
-            None => self.admit((LIST, operation), ""),
-        }
-    }
-}
-
 /// What a refusal by the library says about the request's signature, if anything.
-fn verdict(response: &HttpResponse, is_form: bool) -> Option<bool> {
+fn verdict(response: &HttpResponse) -> Option<bool> {
     let body = response.body().bytes().unwrap_or_default();
     let body = String::from_utf8_lossy(&body);
     match response.status() {
@@ -263,13 +163,13 @@ fn verdict(response: &HttpResponse, is_form: bool) -> Option<bool> {
         StatusCode::NOT_IMPLEMENTED if body.contains("<Message>unknown service") => None,
         // It looks for the operation only after it has accepted the signature.
         StatusCode::NOT_IMPLEMENTED | StatusCode::METHOD_NOT_ALLOWED => Some(true),
-        // It checks the signature of a form as soon as it has the secret, and then the policy.
-        _ => is_form.then_some(true),
+        _ => None,
     }
 }
 
 fn unknown_key() -> Error {
-    let why = "The access key does not exist. An administrator can create one for a user.";
+    let why = "The access key does not exist, or it is temporary and lacks its session token. An \
+               administrator can create one for a user.";
     Error::new(Code::InvalidAccessKeyId, why)
 }
 
@@ -281,7 +181,8 @@ pub fn unsigned() -> Error {
 #[async_trait::async_trait]
 impl S3Auth for Operations {
     async fn get_secret_key(&self, id: &str) -> S3Result<SecretKey> {
-        let key = self.0.context.users().access_key(id).await.map_err(Error::from)?;
+        let token = TOKEN.with(|token| token.borrow().clone());
+        let key = self.0.access_key(id, token.as_deref()).await?.map(|(key, _)| key);
         let user = key.as_ref().map_or_else(Bytes::new, |key| key.user.clone());
         CLAIM.with(|claim| claim.replace(Claim { user: Some(user), is_verified: false }));
         Ok(key.ok_or_else(unknown_key)?.secret.into())

@@ -5,7 +5,7 @@ use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::objects::{Condition, METADATA_BYTES_MAX};
 use crate::namespace::rows::{Attributes, Pairs};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
-use s3s::dto::{AccessControlPolicy, Grant, Grantee, Metadata, Owner, Permission, Type};
+use s3s::dto::{Initiator, Metadata, Owner};
 
 /// The ID of the owner of all buckets and objects. There are no accounts.
 pub const OWNER: &str = "underpin";
@@ -56,7 +56,8 @@ pub fn build(
             HeaderName::try_from(name).is_ok() && HeaderValue::try_from(value).is_ok()
         });
     ensure(is_valid, Code::InvalidArgument, "A field is not valid as an HTTP header.")?;
-    Ok(Attributes { headers, metadata, tags: tags::of_header(tagging.unwrap_or_default())? })
+    let tags = tags::of_header(tagging.unwrap_or_default())?;
+    Ok(Attributes { headers, metadata, tags, ..Attributes::default() })
 }
 
 /// The conditions of a write.
@@ -74,28 +75,6 @@ pub fn condition(headers: &HeaderMap) -> Result<Condition> {
     })
 }
 
-/// Objects are private, and only rules and policies change that.
-pub fn check_acl(acl: Option<&str>) -> Result<()> {
-    match acl {
-        None | Some("" | "private" | "bucket-owner-full-control") => Ok(()),
-        Some(other) => {
-            Err(Error::not_implemented(&format!("the ACL {other}; use a bucket policy")))
-        }
-    }
-}
-
-/// Accepts only the access control list that [`private_grants`] shows.
-pub fn check_grants(policy: Option<&AccessControlPolicy>) -> Result<()> {
-    let grantee =
-        |grant: &Grant| (grant.grantee.as_ref()?.id.clone(), grant.permission.clone()).into();
-    let grants = policy.and_then(|policy| policy.grants.as_deref()).unwrap_or_default();
-    let private: Option<(_, _)> = grantee(&private_grants()[0]);
-    if grants.iter().all(|grant| grantee(grant) == private) {
-        return Ok(());
-    }
-    Err(Error::not_implemented("grants to other users; use a bucket policy"))
-}
-
 pub fn check_storage_class(class: Option<&str>) -> Result<()> {
     let is_standard = matches!(class, None | Some("" | "STANDARD"));
     ensure(is_standard, Code::InvalidStorageClass, "The only storage class is STANDARD.")
@@ -106,11 +85,8 @@ pub fn owner() -> Owner {
     Owner { display_name: Some(OWNER.into()), id: Some(OWNER.into()) }
 }
 
-pub fn private_grants() -> Vec<Grant> {
-    let (Owner { display_name, id }, type_) = (owner(), Type::from_static(Type::CANONICAL_USER));
-    let grantee = Grantee { display_name, id, type_, email_address: None, uri: None };
-    let permission = Permission::from_static(Permission::FULL_CONTROL);
-    vec![Grant { grantee: Some(grantee), permission: Some(permission) }]
+pub fn initiator() -> Initiator {
+    Initiator { display_name: Some(OWNER.into()), id: Some(OWNER.into()) }
 }
 
 /// `aws-chunked` describes the request, and not the object.

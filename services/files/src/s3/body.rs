@@ -23,7 +23,6 @@ use std::time::Duration;
 pub const INLINE_BYTES_MAX: u64 = 16 << 10;
 /// The limit of an XML or JSON body. Completing 10,000 parts takes about 2 MiB.
 pub const DOCUMENT_BYTES_MAX: usize = 4 << 20;
-pub const FORM_FIELDS_BYTES_MAX: usize = 64 << 10;
 const UPLOAD_BYTES_MAX: u64 = 5 << 30;
 /// How much memory a parsed document takes for each of its bytes, and about how much work.
 const COPIES_OF_DOCUMENTS: usize = 12;
@@ -65,7 +64,7 @@ pub struct Received {
 }
 
 impl Promise {
-    /// Reads the headers of an upload. The digests are passed in because a form has them as fields.
+    /// Reads the headers of an upload. The library has taken the digests out of them.
     pub fn of<T>(request: &S3Request<T>, md5: Option<&str>, fields: Fields) -> Result<Promise> {
         let headers = &request.headers;
         let sha256 = header(headers, "x-amz-content-sha256").unwrap_or_default();
@@ -130,9 +129,7 @@ impl Promise {
             expected = Some(Checksum::parse(algorithm, value)?);
         }
         let received = sink.finish().await?;
-        check_md5(self.md5, received.md5)?;
-        check_checksum(expected.as_ref(), received.checksum.as_ref())?;
-        Ok(received)
+        received.verify(self.md5, expected.as_ref()).map(|()| received)
     }
 }
 
@@ -167,7 +164,7 @@ impl Sink {
         self.finish().await
     }
 
-    async fn write(&mut self, bytes: &[u8]) -> Result<()> {
+    pub async fn write(&mut self, bytes: &[u8]) -> Result<()> {
         self.charge.grow_async(bytes.len().min(BUFFERED_BYTES_MAX - self.charge.bytes())).await?;
         self.md5.update(bytes);
         self.checksum.iter_mut().for_each(|hasher| hasher.update(bytes));
@@ -178,7 +175,7 @@ impl Sink {
         Ok(())
     }
 
-    async fn finish(self) -> Result<Received> {
+    pub async fn finish(self) -> Result<Received> {
         let blob = match self.writer {
             Some(writer) => Some(writer.finish().await?),
             None => None,
@@ -193,6 +190,12 @@ impl Sink {
 }
 
 impl Received {
+    /// Fails unless the bytes have these digests.
+    pub fn verify(&self, md5: Option<[u8; 16]>, checksum: Option<&Checksum>) -> Result<()> {
+        check_md5(md5, self.md5)?;
+        check_checksum(checksum, self.checksum.as_ref())
+    }
+
     /// An object with these bytes and nothing else.
     pub fn object(&self) -> Object {
         let (checksum, content) = (self.checksum.clone(), self.content.clone());
@@ -243,38 +246,10 @@ pub async fn read_document(head: &Parts, body: Body) -> Result<Bytes> {
     Ok(bytes)
 }
 
-/// Reads a form, and finds the name of its file, which the library does not pass on.
-pub async fn read_form(body: Body, length: usize) -> Result<(Body, Option<String>)> {
-    let bytes = read_all(body, length).await?;
-    let start = String::from_utf8_lossy(&bytes[..bytes.len().min(2 * FORM_FIELDS_BYTES_MAX)]);
-    let fields = start.split("; filename=\"").next().unwrap_or_default();
-    if fields.to_ascii_lowercase().contains("; name=\"tagging\"") {
-        // The library would drop it.
-        return Err(Error::not_implemented("the field tagging in forms; use x-amz-tagging"));
-    }
-    let path = start.split_once("; filename=\"").and_then(|(_, rest)| rest.split('"').next());
-    let filename = path.and_then(|path| path.rsplit(['/', '\\']).next()).map(str::to_owned);
-    Ok((in_pieces(bytes), filename))
-}
-
-/// The library counts a whole piece as fields until it has found the form's file, and limits the
-/// piece that follows a possible boundary.
-fn in_pieces(form: Bytes) -> Body {
-    const PIECE_BYTES: usize = FORM_FIELDS_BYTES_MAX / 4;
-    let starts = (0..form.len()).step_by(PIECE_BYTES);
-    let piece = move |at: usize| form.slice(at..form.len().min(at + PIECE_BYTES));
-    let pieces = starts.map(piece).map(Ok::<_, StdError>);
-    Body::http_body_unsync(axum::body::Body::from_stream(futures_util::stream::iter(pieces)))
-}
-
 async fn read_all(mut body: Body, limit: usize) -> Result<Bytes> {
     let mut all = Vec::new();
     let mut charge = Charge::default();
-    loop {
-        let time = charge.anonymous_time_left(all.len()).unwrap_or(PAUSE_MAX);
-        let late = |_| Error::from(Interrupt::TimedOut);
-        let next = tokio::time::timeout(time, next(&mut body)).await.map_err(late)?;
-        let Some(bytes) = next? else { break };
+    while let Some(bytes) = next_in_time(&mut body, &charge, all.len()).await? {
         let why = "The request's body is longer than 4 MiB.";
         ensure(all.len() + bytes.len() <= limit, Code::MaxMessageLengthExceeded, why)?;
         charge.grow_async(bytes.len()).await?;
@@ -286,7 +261,18 @@ async fn read_all(mut body: Body, limit: usize) -> Result<Bytes> {
     Ok(all.into())
 }
 
-async fn next(
+/// The same as [`next`], with the deadline of a client that has not logged in.
+pub async fn next_in_time(
+    body: &mut Body,
+    charge: &Charge,
+    received: usize,
+) -> Result<Option<Bytes>> {
+    let time = charge.anonymous_time_left(received).unwrap_or(PAUSE_MAX);
+    tokio::time::timeout(time, next(body)).await.map_err(|_| Error::from(Interrupt::TimedOut))?
+}
+
+/// The next bytes of a body.
+pub async fn next(
     body: &mut (impl Stream<Item = Result<Bytes, StdError>> + Unpin),
 ) -> Result<Option<Bytes>> {
     let stalled = |_| Error::new(Code::RequestTimeout, "No bytes of the body came for a minute.");
@@ -301,7 +287,7 @@ async fn next(
     })
 }
 
-fn parse_md5(text: &str) -> Result<[u8; 16]> {
+pub fn parse_md5(text: &str) -> Result<[u8; 16]> {
     let md5 = base64::decode(text).and_then(|bytes| bytes.try_into().ok());
     md5.ok_or_else(|| Error::new(Code::InvalidDigest, "Content-MD5 is not the base64 of 16 bytes."))
 }

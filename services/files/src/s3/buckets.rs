@@ -1,16 +1,20 @@
 //! Buckets and their configuration.
 
 use super::access::{self, Credentials, LIST, MANAGE, READ, WRITE, who};
-use super::{Answer, Api, answer, attributes, tags, time};
+use super::{Answer, Api, acls, answer, attributes, tags, time};
 use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::acl::Acl;
+use crate::namespace::lock::BucketLock;
+use crate::namespace::rows::{Attributes, Row};
 use crate::namespace::{Bucket, Versioning};
+use crate::rules::facts::Details;
 use crate::rules::policy::Policy;
 use crate::rules::{cors, from_xml, lifecycle, to_xml};
 use s3s::S3Request;
 use s3s::dto::{self, *};
 
 /// Clients may sign for any region. This is the one that answers name.
-const REGION: &str = "us-east-1";
+pub const REGION: &str = "us-east-1";
 
 pub async fn create_bucket(
     api: &Api,
@@ -22,13 +26,32 @@ pub async fn create_bucket(
     if visit.admit_any("s3:ListBucket").is_ok() {
         return Err(Bucket::exists());
     }
-    visit.check((MANAGE, "s3:CreateBucket"), "")?;
+    let acl = acls::of_headers(&request.headers)?;
+    let requested = Some(&Attributes { acl, ..Attributes::default() });
+    let details = Details { requested, ..Details::default() };
+    visit.check_with((MANAGE, "s3:CreateBucket"), "", details)?;
     let tags = who(&request).arrival.bucket_tags;
     if !tags.is_empty() {
         visit.check((MANAGE, "s3:PutBucketTagging"), "")?;
     }
     let redundancy = tags::redundancy(api, &tags).await?;
-    let bucket = Bucket { name: name.clone(), tags, redundancy, ..Bucket::default() };
+    let mut bucket = Bucket { name: name.clone(), tags, redundancy, ..Bucket::default() };
+    if acl != Acl::Private {
+        visit.check_with((MANAGE, "s3:PutBucketAcl"), "", details)?;
+        bucket.options.acl = acl;
+    }
+    if let Some(ownership) = &request.input.object_ownership {
+        acls::set_ownership(&mut bucket, ownership.as_str())?;
+    }
+    if request.input.object_lock_enabled_for_bucket == Some(true) {
+        visit.check((MANAGE, "s3:PutBucketObjectLockConfiguration"), "")?;
+        (bucket.options.lock, bucket.versioning) =
+            (Some(BucketLock::default()), Versioning::Enabled);
+    }
+    match bucket.is_extended() {
+        true => api.upgrade.require().await?,
+        false => api.upgrade.probe(),
+    }
     api.namespace.create_bucket(bucket).await?;
     answer(CreateBucketOutput { location: Some(format!("/{name}")) })
 }
@@ -54,14 +77,17 @@ pub async fn list_buckets(
     api: &Api,
     request: S3Request<ListBucketsInput>,
 ) -> Answer<ListBucketsOutput> {
-    let caller = api.caller(&who(&request)).await?.ok_or_else(access::unsigned)?;
+    let visit = api.visit(&who(&request), "").await?;
+    let caller = visit.caller.as_ref().ok_or_else(access::unsigned)?;
     let ListBucketsInput { prefix, continuation_token, max_buckets, .. } = request.input;
     let mut buckets = api.namespace.buckets().await?;
     buckets.retain(|Bucket { name, .. }| {
-        let may = |action| api.context.may(&caller, action, &format!("{name}/"));
+        let may = |action| api.context.may(caller, action, &format!("{name}/"));
         name.starts_with(prefix.as_deref().unwrap_or_default())
             && Some(name) > continuation_token.as_ref()
             && [LIST, READ, WRITE, MANAGE].iter().any(may)
+            && (visit.session_allows("s3:ListAllMyBuckets", "*")
+                || visit.session_allows("s3:ListBucket", name))
     });
     let limit = max_buckets.map_or(usize::MAX, |limit| limit.max(1) as usize);
     let continuation_token = (buckets.len() > limit).then(|| buckets[limit - 1].name.clone());
@@ -80,24 +106,6 @@ pub async fn get_bucket_location(
     request: S3Request<GetBucketLocationInput>,
 ) -> Answer<GetBucketLocationOutput> {
     inspect(api, &who(&request), "s3:GetBucketLocation").await?;
-    answer(Default::default())
-}
-
-pub async fn get_bucket_acl(
-    api: &Api,
-    request: S3Request<GetBucketAclInput>,
-) -> Answer<GetBucketAclOutput> {
-    inspect(api, &who(&request), "s3:GetBucketAcl").await?;
-    let (grants, owner) = (Some(attributes::private_grants()), Some(attributes::owner()));
-    answer(GetBucketAclOutput { grants, owner })
-}
-
-pub async fn put_bucket_acl(
-    api: &Api,
-    request: S3Request<PutBucketAclInput>,
-) -> Answer<PutBucketAclOutput> {
-    manage(api, &who(&request), "s3:PutBucketAcl").await?;
-    attributes::check_grants(request.input.access_control_policy.as_ref())?;
     answer(Default::default())
 }
 
@@ -146,7 +154,13 @@ pub async fn put_bucket_policy(
 ) -> Answer<PutBucketPolicyOutput> {
     let bucket = manage(api, &who(&request), "s3:PutBucketPolicy").await?;
     let json = request.input.policy;
-    Policy::check_new(&json, &bucket.name)?;
+    let policy = Policy::check_new(&json, Some(&bucket.name))?;
+    let is_blocked = bucket.options.public_block.is_some_and(|block| block.refuses_policies);
+    let why = "The bucket's public access block refuses public policies (BlockPublicPolicy).";
+    ensure(!is_blocked || !policy.is_public(), Code::AccessDenied, why)?;
+    if policy.is_extended() {
+        api.upgrade.require().await?;
+    }
     api.namespace.change_bucket(&bucket.name, &|it| it.policy = Some(json.clone())).await?;
     answer(Default::default())
 }
@@ -225,13 +239,16 @@ pub async fn delete_bucket_lifecycle(
 }
 
 /// The request's bucket, if the client may configure it.
-async fn manage(api: &Api, who: &Credentials, operation: &'static str) -> Result<Bucket> {
+pub async fn manage(api: &Api, who: &Credentials, operation: &'static str) -> Result<Bucket> {
     api.admit(who, (MANAGE, operation), &who.arrival.bucket, "").await
 }
 
 /// The request's bucket, for the facts that every user may know unless its policy denies them.
 pub async fn inspect(api: &Api, who: &Credentials, operation: &'static str) -> Result<Bucket> {
     let visit = api.visit(who, &who.arrival.bucket).await?;
-    visit.check_not_denied((LIST, operation), "")?;
+    visit.check_not_denied((LIST, operation), "", Details::default())?;
+    if !visit.session_allows(operation, &who.arrival.bucket) {
+        visit.check((LIST, operation), "")?;
+    }
     visit.admit_any(operation).cloned()
 }

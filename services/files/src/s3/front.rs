@@ -1,15 +1,15 @@
 //! What happens to a request before and after the S3 library.
 
+use super::access::Credentials;
 use super::links::{self, HashedLink};
 use super::replay::{self, Verified};
 use super::screen::{self, Payload};
-use super::{Api, Operations, body, header, headers, tags, xml};
+use super::{Api, Operations, access, body, forms, header, headers, sessions, tags, xml};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::rows::Pairs;
 use crate::rules::cors;
-use axum::http::header::{
-    AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, VARY,
-};
+use crate::rules::facts::Sent;
+use axum::http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, VARY};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use hyper::body::Body as _;
@@ -22,9 +22,6 @@ use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{Body, HttpRequest, HttpResponse, S3Result};
 use std::pin::pin;
 use std::sync::Arc;
-
-/// The library holds a form's file in memory, so its size is limited.
-const FORM_BYTES_MAX: u32 = 64 << 20;
 
 /// How far the time of a signed request may be from this node's clock.
 pub const SKEW_SECONDS_MAX: u32 = 900;
@@ -54,8 +51,8 @@ pub struct Arrival {
     pub verbatim: Vec<(&'static str, String)>,
     pub bucket: String,
     pub key: String,
-    /// The name of the file in a form.
-    pub filename: Option<String>,
+    pub sent: Arc<Sent>,
+    pub request_id: u64,
     /// The tags in the body of CreateBucket.
     pub bucket_tags: Pairs,
 }
@@ -76,8 +73,6 @@ impl Front {
             let mut config = S3Config::default();
             config.presigned_url_max_skew_time_secs = skew_seconds_max;
             config.xml_max_body_size = body::DOCUMENT_BYTES_MAX;
-            config.post_object_max_file_size = FORM_BYTES_MAX.into();
-            config.form_max_fields_size = body::FORM_FIELDS_BYTES_MAX;
             let mut builder = S3ServiceBuilder::new(operations.clone());
             builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
             builder.set_host(domains.clone());
@@ -101,6 +96,7 @@ impl Front {
         let (began, method, has_body) = (db.now(), head.method.clone(), !body.is_end_stream());
         let (bucket, key) = self.domains.target(&head);
         let cors = self.cors(&head, &bucket).await;
+        let (request_id, is_sts) = (db.random(), is_sts(&head, &bucket));
         let arrival = Arrival {
             connection,
             caller,
@@ -109,7 +105,8 @@ impl Front {
             verbatim: Vec::new(),
             bucket,
             key,
-            filename: None,
+            sent: Arc::default(),
+            request_id,
             bucket_tags: Pairs::new(),
         };
         let result = match method {
@@ -118,16 +115,18 @@ impl Front {
                 ensure(cors.is_some(), Code::AccessDenied, why).map(|()| HttpResponse::default())
             }
             _ => {
-                let (connection, is_form) = (arrival.connection.clone(), is_form(&head));
+                let connection = arrival.connection.clone();
                 // The future is large, and every function that took it by value would hold a copy.
                 let answer = pin!(self.dispatch(head, body, arrival));
-                self.api.audit_login(&connection, is_form, answer).await
+                self.api.audit_login(&connection, answer).await
             }
         };
         let mut response =
             result.unwrap_or_else(|Error(error)| error.to_http_response().unwrap_or_else(failed));
-        let id = db.random();
-        correct_document(&mut response, id);
+        correct_document(&mut response, request_id);
+        if is_sts && response.status().as_u16() >= 400 {
+            sessions::wrap_error(&mut response);
+        }
         if response.status() == StatusCode::OK && response.headers().contains_key(CONTENT_RANGE) {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
@@ -141,7 +140,7 @@ impl Front {
         }
         headers.extend(cors.unwrap_or_default());
         headers.insert(VARY, HeaderValue::from_static("Origin"));
-        headers.insert("x-amz-request-id", id.into());
+        headers.insert("x-amz-request-id", request_id.into());
         self.api.metrics.answered(&method, status, db.now() - began);
         response
     }
@@ -150,12 +149,18 @@ impl Front {
         &self,
         mut head: Parts,
         body: Body,
-        arrival: Arrival,
+        mut arrival: Arrival,
     ) -> Result<HttpResponse> {
-        let payload = screen::check(&mut head, &arrival)?;
-        if is_form(&head) {
-            return Box::pin(self.serve_form(head, body, arrival)).await;
+        if is_sts(&head, &arrival.bucket) {
+            return Box::pin(self.serve_sts(head, body, arrival)).await;
         }
+        let (payload, query) = screen::check(&mut head, &arrival)?;
+        if is_form(&head) {
+            let form = forms::serve((&self.api, &self.lasting_service), head, body, arrival);
+            return Box::pin(form).await;
+        }
+        arrival.sent = Arc::new(Sent { headers: head.headers.clone(), query });
+        access::note_token(header(&head.headers, sessions::TOKEN_HEADER));
         head.extensions.insert(arrival);
         self.verify_hashed_link(&mut head).await?;
         let (body, rewritten) = match payload {
@@ -188,24 +193,27 @@ impl Front {
         Ok(serve(&self.service, corrected, body).await)
     }
 
-    async fn serve_form(
+    async fn serve_sts(
         &self,
-        mut head: Parts,
+        head: Parts,
         body: Body,
         mut arrival: Arrival,
     ) -> Result<HttpResponse> {
-        let why = "A form is posted to the bucket's address, without a query.";
-        let is_plain = arrival.key.is_empty() && head.uri.query().is_none_or(str::is_empty);
-        ensure(is_plain, Code::MethodNotAllowed, why)?;
-        // Without this header, the form's fields are the only signature that can be checked.
-        head.headers.remove(AUTHORIZATION);
-        let length = body::declared_length(&head.headers)?;
-        let why = "A form may have 64 MiB. Upload larger files with a presigned PUT.";
-        ensure(length <= FORM_BYTES_MAX.into(), Code::EntityTooLarge, why)?;
-        let (body, filename) = body::read_form(body, length as usize).await?;
-        arrival.filename = filename;
-        head.extensions.insert(arrival);
-        Ok(serve(&self.lasting_service, head, body).await)
+        // The signature of a link would not cover the parameters in the body.
+        let query = head.uri.query().unwrap_or_default().to_owned();
+        let authorization = header(&head.headers, "authorization").unwrap_or_default();
+        let is_covered = authorization.starts_with("AWS4-") && !query.contains("Signature=");
+        let why = "A request to STS needs signature version 4 in its Authorization header.";
+        ensure(is_covered, Code::AccessDenied, why)?;
+        arrival.sent = Arc::new(Sent { headers: head.headers.clone(), query: Pairs::new() });
+        access::note_token(header(&head.headers, sessions::TOKEN_HEADER));
+        let document = body::read_document(&head, body).await?;
+        let (verified, refusal) =
+            replay::verify(&self.service, head, document.clone().into()).await;
+        let Some(verified) = verified else { return Ok(refusal) };
+        let parameters = [query.as_bytes(), &document].map(form_urlencoded::parse);
+        let parameters = parameters.into_iter().flat_map(|it| it.into_owned()).collect();
+        sessions::serve(&self.api, &Credentials::new(arrival, verified.signer), parameters).await
     }
 
     /// If this fails, the library judges the link in its own way. Otherwise the hash stays in a
@@ -280,6 +288,10 @@ fn correct_document(response: &mut HttpResponse, request_id: u64) {
     if let Some(escaped) = response.body().bytes().and_then(|it| xml::escape_controls(&it)) {
         *response.body_mut() = escaped.into();
     }
+}
+
+fn is_sts(head: &Parts, bucket: &str) -> bool {
+    head.method == Method::POST && bucket.is_empty() && !is_form(head)
 }
 
 fn is_form(head: &Parts) -> bool {

@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, HeaderValue};
 use s3s::dto::Range;
 
 /// The headers that are stored with an object.
-const STORED: [&str; 6] = [
+pub const STORED: [&str; 6] = [
     "cache-control",
     "content-disposition",
     "content-encoding",

@@ -1,7 +1,7 @@
 //! The four listings of a bucket.
 
 use super::access::{Credentials, LIST, who};
-use super::attributes::owner;
+use super::attributes::{initiator, owner};
 use super::front::OwnDocument;
 use super::reads::parse_version;
 use super::{Answer, Api, answer, time};
@@ -17,9 +17,9 @@ use s3s::dto::{ListObjectsInput, ListObjectsOutput, ListObjectsV2Input, ListObje
 use s3s::xml::{SerResult, SerializeContent, Serializer};
 use s3s::{S3Request, S3Response};
 
-const XML_NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
+pub const XML_NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
 const PAGE_MAX: usize = 1_000;
-const ESCAPED: &AsciiSet =
+pub const ESCAPED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'*');
 
 /// What the listings share: the query, and how keys are written in the answer.
@@ -149,7 +149,9 @@ pub async fn list_multipart_uploads(
         key: listing.show(key),
         upload_id: Some(upload.id.clone()),
         initiated: Some(time::timestamp(upload.started_ms)),
-        initiator: Some(dto::Initiator { id: owner().id, display_name: owner().display_name }),
+        checksum_algorithm: upload.algorithm.map(|it| it.name().to_owned().into()),
+        checksum_type: upload.checksum_type().map(Into::into),
+        initiator: Some(initiator()),
         owner: Some(owner()),
         storage_class: Some("STANDARD".to_owned().into()),
         ..Default::default()
@@ -222,7 +224,8 @@ impl<'a> Listing<'a> {
         key: &str,
         (object, is_latest): &Listed,
     ) -> SerResult {
-        let dto::Object { key, owner, e_tag, size, .. } = self.object(key, object, true);
+        let dto::Object { key, owner, e_tag, size, checksum_algorithm, checksum_type, .. } =
+            self.object(key, object, true);
         let last_modified = Some(time::exact_timestamp(object.modified_ms));
         let (version_id, is_latest) = (Some(object.version().to_string()), Some(*is_latest));
         if object.is_delete_marker() {
@@ -231,13 +234,21 @@ impl<'a> Listing<'a> {
             return out.content("DeleteMarker", &marker);
         }
         let storage_class = Some("STANDARD".to_owned().into());
-        let rest = dto::ObjectVersion { e_tag, size, storage_class, ..Default::default() };
+        let rest = dto::ObjectVersion {
+            e_tag,
+            size,
+            storage_class,
+            checksum_algorithm,
+            checksum_type,
+            ..Default::default()
+        };
         let version =
             dto::ObjectVersion { key, last_modified, owner, version_id, is_latest, ..rest };
         out.content("Version", &version)
     }
 
     fn object(&self, key: &str, object: &Object, with_owner: bool) -> dto::Object {
+        let checksum = object.checksum.as_ref();
         dto::Object {
             key: self.show(key),
             e_tag: Some(ETag::Strong(object.etag.clone())),
@@ -245,6 +256,8 @@ impl<'a> Listing<'a> {
             size: Some(object.size() as i64),
             storage_class: Some("STANDARD".to_owned().into()),
             owner: with_owner.then(owner),
+            checksum_algorithm: checksum.map(|it| vec![it.algorithm.name().to_owned().into()]),
+            checksum_type: checksum.map(|it| it.kind().to_owned().into()),
             ..Default::default()
         }
     }

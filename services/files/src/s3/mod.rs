@@ -6,38 +6,51 @@
 //! | `front`, `screen` | what happens before and after the library: CORS, refusals, metrics |
 //! | `xml`, `headers`, `links` | correct what the library would misread or refuse |
 //! | `replay` | has the library check a signature first, and then serve the corrected request |
-//! | `access` | who the client is, and what it may do |
+//! | `access`, `sessions` | who the client is; temporary credentials |
+//! | `visit` | what it may do in a bucket |
 //! | `body`, `attributes` | receive and verify what a client uploads |
-//! | `buckets`, `reads`, `writes`, `uploads`, `lists`, `tags`, `rename`, `unset` | the operations |
+//! | `buckets`, `acls`, `locks`, `notifications`, `tags`, `unset` | operations on settings |
+//! | `reads`, `summary`, `lists` | operations that read objects |
+//! | `writes`, `forms`, `uploads`, `rename` | operations that write them |
 //!
 //! An operation that is not listed below is answered with `NotImplemented`.
 
 pub mod access;
+mod acls;
 mod attributes;
 mod body;
 mod buckets;
 pub mod connection;
+mod forms;
 mod front;
 mod headers;
 mod links;
 mod lists;
+mod locks;
+mod notifications;
 mod reads;
 mod rename;
 mod replay;
 mod screen;
+mod sessions;
+mod summary;
 mod tags;
 pub mod time;
 mod unset;
 mod uploads;
+mod visit;
 mod writes;
 mod xml;
 
+pub use attributes::OWNER;
+pub use buckets::REGION;
 pub use front::Front;
 pub use reads::stream;
 
 use crate::error::Result;
 use crate::metrics::Metrics;
 use crate::namespace::Namespace;
+use crate::upgrade::Upgrade;
 use axum::http::HeaderMap;
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result};
@@ -48,6 +61,7 @@ pub struct Api {
     pub context: kit::Context,
     pub namespace: Namespace,
     pub metrics: Metrics,
+    pub upgrade: Upgrade,
 }
 
 /// The library's view of the [`Api`].
@@ -74,8 +88,6 @@ operations! {
     buckets::head_bucket(HeadBucketInput) -> HeadBucketOutput;
     buckets::list_buckets(ListBucketsInput) -> ListBucketsOutput;
     buckets::get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput;
-    buckets::get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput;
-    buckets::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
     buckets::get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput;
     buckets::put_bucket_versioning(PutBucketVersioningInput) -> PutBucketVersioningOutput;
     buckets::get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput;
@@ -91,10 +103,7 @@ operations! {
     buckets::delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput;
     reads::get_object(GetObjectInput) -> GetObjectOutput;
     reads::head_object(HeadObjectInput) -> HeadObjectOutput;
-    reads::get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput;
-    reads::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
     writes::put_object(PutObjectInput) -> PutObjectOutput;
-    writes::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;
     writes::copy_object(CopyObjectInput) -> CopyObjectOutput;
     writes::delete_object(DeleteObjectInput) -> DeleteObjectOutput;
     writes::delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput;
@@ -115,21 +124,41 @@ operations! {
     tags::get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput;
     tags::put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput;
     tags::delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput;
+    summary::get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput;
+    acls::get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput;
+    acls::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
+    acls::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
+    acls::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;
+    acls::get_public_access_block(GetPublicAccessBlockInput) -> GetPublicAccessBlockOutput;
+    acls::put_public_access_block(PutPublicAccessBlockInput) -> PutPublicAccessBlockOutput;
+    acls::delete_public_access_block(DeletePublicAccessBlockInput) -> DeletePublicAccessBlockOutput;
+    acls::get_bucket_policy_status(GetBucketPolicyStatusInput) -> GetBucketPolicyStatusOutput;
+    acls::get_bucket_ownership_controls(GetBucketOwnershipControlsInput)
+        -> GetBucketOwnershipControlsOutput;
+    acls::put_bucket_ownership_controls(PutBucketOwnershipControlsInput)
+        -> PutBucketOwnershipControlsOutput;
+    acls::delete_bucket_ownership_controls(DeleteBucketOwnershipControlsInput)
+        -> DeleteBucketOwnershipControlsOutput;
+    locks::get_object_lock_configuration(GetObjectLockConfigurationInput)
+        -> GetObjectLockConfigurationOutput;
+    locks::put_object_lock_configuration(PutObjectLockConfigurationInput)
+        -> PutObjectLockConfigurationOutput;
+    locks::get_object_retention(GetObjectRetentionInput) -> GetObjectRetentionOutput;
+    locks::put_object_retention(PutObjectRetentionInput) -> PutObjectRetentionOutput;
+    locks::get_object_legal_hold(GetObjectLegalHoldInput) -> GetObjectLegalHoldOutput;
+    locks::put_object_legal_hold(PutObjectLegalHoldInput) -> PutObjectLegalHoldOutput;
+    notifications::get_bucket_notification_configuration(GetBucketNotificationConfigurationInput)
+        -> GetBucketNotificationConfigurationOutput;
+    notifications::put_bucket_notification_configuration(PutBucketNotificationConfigurationInput)
+        -> PutBucketNotificationConfigurationOutput;
     unset::get_bucket_accelerate_configuration(GetBucketAccelerateConfigurationInput)
         -> GetBucketAccelerateConfigurationOutput;
     unset::get_bucket_logging(GetBucketLoggingInput) -> GetBucketLoggingOutput;
-    unset::get_bucket_notification_configuration(GetBucketNotificationConfigurationInput)
-        -> GetBucketNotificationConfigurationOutput;
     unset::get_bucket_request_payment(GetBucketRequestPaymentInput)
         -> GetBucketRequestPaymentOutput;
     unset::get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput;
-    unset::get_bucket_ownership_controls(GetBucketOwnershipControlsInput)
-        -> GetBucketOwnershipControlsOutput;
     unset::get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput;
     unset::get_bucket_website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput;
-    unset::get_object_lock_configuration(GetObjectLockConfigurationInput)
-        -> GetObjectLockConfigurationOutput;
-    unset::get_public_access_block(GetPublicAccessBlockInput) -> GetPublicAccessBlockOutput;
 }
 
 fn answer<T>(output: T) -> Answer<T> {
@@ -137,6 +166,6 @@ fn answer<T>(output: T) -> Answer<T> {
 }
 
 /// A header's value, if it is text.
-fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+pub fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     str::from_utf8(headers.get(name)?.as_bytes()).ok()
 }

@@ -1,18 +1,18 @@
 //! GetObject and HeadObject, and how any operation finds the object that it reads.
 
 use super::access::{Credentials, READ, who};
-use super::{Answer, Api, answer, attributes, header, time};
-use crate::checksum::{Checksum, checksum_fields};
+use super::visit::Visit;
+use super::{Answer, Api, header, locks, time};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::objects::{Download, Source};
 use crate::namespace::{Bucket, Object, VersionId, Versioning};
+use crate::rules::facts::Details;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use kit::metrics::Counter;
 use kit::resources::memory;
-use s3s::dto::{self, GetObjectAclInput, GetObjectAclOutput, StreamingBlob};
-use s3s::dto::{GetObjectAttributesInput, GetObjectAttributesOutput};
+use s3s::dto::{self, StreamingBlob};
 use s3s::dto::{GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput};
 use s3s::{S3Request, S3Response};
 use std::ops::Range;
@@ -33,13 +33,14 @@ const NODES: &str = "x-underpin-nodes";
 
 pub async fn get_object(api: &Api, request: S3Request<GetObjectInput>) -> Answer<GetObjectOutput> {
     let GetObjectInput { bucket, key, version_id, range, part_number, .. } = &request.input;
-    let (bucket, version) = admit_read(api, &who(&request), bucket, key, version_id).await?;
-    let source = Source { bucket: &bucket, key, version };
+    let (who, version) = (who(&request), version_id.as_deref());
+    let visit = api.visit(&who, bucket).await?;
     loop {
-        let object = find(api, source).await?;
+        let (object, source) = (find(&visit, key, version).await?, visit.source(key, version)?);
         let (range, mut headers) =
-            describe(&bucket, &object, &request.headers, range, part_number)?;
-        override_headers(&mut headers, &who(&request), request.uri.query())?;
+            describe(source.bucket, &object, &request.headers, range, part_number)?;
+        locks::describe(&visit, key, &object, &mut headers);
+        override_headers(&mut headers, &who, request.uri.query())?;
         let Some(download) = api.namespace.open(source, &object, range).await? else { continue };
         let body = Some(stream(download, api.metrics.sent.clone()).await?);
         let metadata = Some(object.attributes.metadata.into_iter().collect());
@@ -53,11 +54,14 @@ pub async fn head_object(
     request: S3Request<HeadObjectInput>,
 ) -> Answer<HeadObjectOutput> {
     let HeadObjectInput { bucket, key, version_id, range, part_number, .. } = &request.input;
-    let (bucket, version) = admit_read(api, &who(&request), bucket, key, version_id).await?;
-    let object = find(api, Source { bucket: &bucket, key, version }).await?;
-    let (range, mut headers) = describe(&bucket, &object, &request.headers, range, part_number)?;
-    override_headers(&mut headers, &who(&request), request.uri.query())?;
-    if request.headers.contains_key(NODES) && !who(&request).is_anonymous() {
+    let who = who(&request);
+    let visit = api.visit(&who, bucket).await?;
+    let object = find(&visit, key, version_id.as_deref()).await?;
+    let (range, mut headers) =
+        describe(visit.bucket()?, &object, &request.headers, range, part_number)?;
+    locks::describe(&visit, key, &object, &mut headers);
+    override_headers(&mut headers, &who, request.uri.query())?;
+    if request.headers.contains_key(NODES) && !who.is_anonymous() {
         let stored = chunks::bytes_by_node(&api.namespace.chunks, object.extents(), range).await?;
         let pairs = Vec::from_iter(stored.iter().map(|(node, bytes)| format!("{node}={bytes}")));
         set(&mut headers, NODES, pairs.join(","));
@@ -66,63 +70,10 @@ pub async fn head_object(
     Ok(S3Response::with_headers(HeadObjectOutput { metadata, ..Default::default() }, headers))
 }
 
-pub async fn get_object_attributes(
-    api: &Api,
-    request: S3Request<GetObjectAttributesInput>,
-) -> Answer<GetObjectAttributesOutput> {
-    let GetObjectAttributesInput { bucket, key, version_id, object_attributes, .. } =
-        &request.input;
-    let names = match version_id {
-        Some(_) => ((READ, "s3:GetObjectVersion"), Some("s3:GetObjectVersionAttributes")),
-        None => ((READ, "s3:GetObject"), Some("s3:GetObjectAttributes")),
-    };
-    let bucket = api.admit_unless_denied(&who(&request), names, bucket, key).await?;
-    let version = parse_version(version_id.as_deref())?;
-    let object = find(api, Source { bucket: &bucket, key, version }).await?;
-    let wants = |name| object_attributes.iter().any(|asked| asked.as_str().contains(name));
-    let checksum = object.checksum.as_ref().filter(|_| wants("Checksum")).map(|checksum| {
-        let checksum_type = Some(checksum.kind().to_owned().into());
-        let mut shown = dto::Checksum { checksum_type, ..Default::default() };
-        Checksum::fill(Some(checksum), checksum_fields!(shown));
-        shown
-    });
-    let total_parts_count = Some(object.extents().len() as i32);
-    let parts = dto::GetObjectAttributesParts { total_parts_count, ..Default::default() };
-    answer(GetObjectAttributesOutput {
-        checksum,
-        e_tag: wants("ETag").then(|| dto::ETag::Strong(object.etag.clone())),
-        last_modified: Some(time::timestamp(object.modified_ms)),
-        object_parts: (wants("ObjectParts") && object.upload.is_some()).then_some(parts),
-        object_size: wants("ObjectSize").then(|| object.size() as i64),
-        storage_class: wants("StorageClass").then(|| "STANDARD".to_owned().into()),
-        version_id: shown_version(&bucket, &object),
-        ..Default::default()
-    })
-}
-
-pub async fn get_object_acl(
-    api: &Api,
-    request: S3Request<GetObjectAclInput>,
-) -> Answer<GetObjectAclOutput> {
-    let GetObjectAclInput { bucket, key, version_id, .. } = &request.input;
-    let names = ((READ, "s3:GetObjectAcl"), version_id.as_ref().map(|_| "s3:GetObjectVersionAcl"));
-    let bucket = api.admit_unless_denied(&who(&request), names, bucket, key).await?;
-    find(api, Source { bucket: &bucket, key, version: parse_version(version_id.as_deref())? })
-        .await?;
-    let (grants, owner) = (Some(attributes::private_grants()), Some(attributes::owner()));
-    answer(GetObjectAclOutput { grants, owner, ..Default::default() })
-}
-
-/// Checks that the client may read an object's bytes.
-pub async fn admit_read(
-    api: &Api,
-    who: &Credentials,
-    bucket: &str,
-    key: &str,
-    version: &Option<String>,
-) -> Result<(Bucket, Option<VersionId>)> {
+/// Finds a version that is not a delete marker, if the client may read its bytes.
+pub async fn find(visit: &Visit<'_>, key: &str, version: Option<&str>) -> Result<Object> {
     let operation = if version.is_some() { "s3:GetObjectVersion" } else { "s3:GetObject" };
-    Ok((api.admit(who, (READ, operation), bucket, key).await?, parse_version(version.as_deref())?))
+    visit.find(((READ, operation), None), key, Details { version, ..Details::default() }).await
 }
 
 pub fn parse_version(text: Option<&str>) -> Result<Option<VersionId>> {
@@ -133,11 +84,6 @@ pub fn parse_version(text: Option<&str>) -> Result<Option<VersionId>> {
 /// The ID that an answer shows. A bucket that never had versioning shows none.
 pub fn shown_version(bucket: &Bucket, object: &Object) -> Option<String> {
     (bucket.versioning != Versioning::NeverEnabled).then(|| object.version().to_string())
-}
-
-/// Finds a version that is not a delete marker.
-pub async fn find(api: &Api, source: Source<'_>) -> Result<Object> {
-    existing(api.namespace.find(source).await?, source)
 }
 
 /// Turns a missing version or a delete marker into S3's error for it.
@@ -221,11 +167,16 @@ fn describe(
     let headers = &mut answer;
     if let Some(Range { start, end }) = selected {
         set(headers, "content-range", format!("bytes {start}-{}/{size}", end - 1));
-    } else if let Some(checksum) = &object.checksum
+    }
+    let checksum = match (part, &object.upload) {
+        (Some(number), Some(_)) => object.part_checksum(*number as usize - 1),
+        _ => object.checksum.clone().filter(|_| selected.is_none() || part.is_some()),
+    };
+    if let Some((checksum, whole)) = checksum.zip(object.checksum.as_ref())
         && header(asked, "x-amz-checksum-mode") == Some("ENABLED")
     {
         set(headers, &checksum.algorithm.header(), &checksum.value);
-        set(headers, "x-amz-checksum-type", checksum.kind());
+        set(headers, "x-amz-checksum-type", whole.kind());
     }
     if part.is_some() && object.upload.is_some() {
         set(headers, "x-amz-mp-parts-count", object.extents().len());
@@ -288,7 +239,8 @@ fn override_headers(headers: &mut HeaderMap, who: &Credentials, query: Option<&s
     Ok(())
 }
 
-fn set(headers: &mut HeaderMap, name: &str, value: impl ToString) {
+/// Sets a header of an answer, unless HTTP does not allow it.
+pub fn set(headers: &mut HeaderMap, name: &str, value: impl ToString) {
     let value = HeaderValue::try_from(value.to_string());
     if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), value) {
         headers.insert(name, value);

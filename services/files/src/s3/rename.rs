@@ -5,8 +5,9 @@
 
 use super::access::{READ, who};
 use super::writes::{PUT, permission_to_delete};
-use super::{Answer, Api, Operations, answer, attributes, header, replay};
+use super::{Answer, Api, Operations, acls, answer, attributes, header, locks, reads, replay};
 use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::events::Creation;
 use crate::namespace::objects::Condition;
 use axum::http::{Extensions, HeaderMap, Method, Uri};
 use percent_encoding::percent_decode_str;
@@ -71,14 +72,21 @@ async fn rename(api: &Api, mut request: S3Request<Body>) -> Answer<Body> {
     };
     let why = "A request may have 1 to 1,000 renames.";
     ensure((1..=RENAMES_MAX).contains(&renames.len()), Code::InvalidRequest, why)?;
+    let asks_lock = locks::of_headers(api, &request.headers).await? != Default::default();
+    if asks_lock || acls::of_headers(&request.headers)? != Default::default() {
+        return Err(Error::not_implemented("a lock or an ACL for the target of a rename"));
+    }
     let visit = api.visit(&who, bucket).await?;
     for (from, to) in &renames {
         ensure(!from.is_empty() && !to.is_empty(), Code::InvalidArgument, "A key is empty.")?;
-        visit.check((READ, "s3:GetObject"), from)?;
+        match visit.reads_tags() {
+            true => drop(reads::find(&visit, from, None).await?),
+            false => visit.check((READ, "s3:GetObject"), from)?,
+        }
         visit.check(permission_to_delete(&None), from)?;
         visit.check(PUT, to)?;
     }
-    api.namespace.rename(visit.bucket()?, &renames, &condition).await?;
+    visit.namespace(Creation::Copy).rename(visit.bucket()?, &renames, &condition).await?;
     answer(Body::empty())
 }
 

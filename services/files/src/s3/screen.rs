@@ -6,11 +6,12 @@
 
 use super::attributes::OWNER;
 use super::front::Arrival;
-use super::{attributes, header};
+use super::{acls, attributes, header, locks};
 use crate::checksum::Algorithm;
 use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::rows::Pairs;
 use axum::http::request::Parts;
-use axum::http::{HeaderName, HeaderValue, Method};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method};
 
 /// How long a presigned link may last.
 const LINK_SECONDS_MAX: u64 = 7 * 86_400;
@@ -54,7 +55,8 @@ pub enum Payload {
 }
 
 /// Checks a request, and turns the headers that a link carries in its query into real ones.
-pub fn check(head: &mut Parts, arrival: &Arrival) -> Result<Payload> {
+/// Returns the query too.
+pub fn check(head: &mut Parts, arrival: &Arrival) -> Result<(Payload, Pairs)> {
     let why = "A bucket's name has 3 to 63 lowercase letters, digits, dots and hyphens, begins and \
                ends with a letter or a digit, and is no IP address.";
     let is_valid = arrival.bucket.is_empty() || s3s::path::check_bucket_name(&arrival.bucket);
@@ -82,15 +84,16 @@ pub fn check(head: &mut Parts, arrival: &Arrival) -> Result<Payload> {
     let are_distinct = resources.is_sorted_by(|one, next| one < next);
     ensure(are_distinct, Code::InvalidArgument, "A query parameter is repeated.")?;
     check_resources(&head.method, arrival.key.is_empty(), &resources)?;
-    check_headers(head)?;
+    check_headers(&head.headers)?;
     check_write(head, arrival.key.is_empty(), &resources)?;
-    Ok(match (head.method.as_str(), arrival.key.is_empty(), &resources[..]) {
+    let payload = match (head.method.as_str(), arrival.key.is_empty(), &resources[..]) {
         ("PUT", false, [] | ["partNumber", "uploadId"]) => Payload::Object,
         (_, _, ["policy" | "renameObject" | "renameObjects" | "uploads"]) => Payload::Other,
         ("PUT", true, []) => Payload::NewBucket,
         ("PUT", ..) | ("POST", _, [_]) => Payload::Xml,
         _ => Payload::Other,
-    })
+    };
+    Ok((payload, query))
 }
 
 /// Whether a query parameter is part of a signature.
@@ -134,7 +137,13 @@ fn check_resources(method: &Method, is_bucket: bool, resources: &[&str]) -> Resu
         ("GET", true, ["abac" | "metadataConfiguration"]) => false,
         ("GET" | "HEAD", ..) | (_, _, []) => true,
         ("PUT" | "DELETE", true, ["cors" | "lifecycle" | "policy" | "tagging"]) => true,
-        ("PUT", true, ["acl" | "versioning"]) => true,
+        ("PUT" | "DELETE", true, ["ownershipControls" | "publicAccessBlock"]) => true,
+        ("PUT", true, ["acl" | "notification" | "object-lock" | "versioning"]) => true,
+        (
+            "PUT",
+            false,
+            ["legal-hold" | "retention"] | ["legal-hold" | "retention", "versionId"],
+        ) => true,
         ("POST", true, ["delete" | "renameObjects"]) => true,
         ("PUT" | "DELETE", false, ["tagging"] | ["tagging", "versionId"]) => true,
         ("PUT", false, ["acl" | "renameObject"] | ["acl", "versionId"]) => true,
@@ -183,16 +192,17 @@ fn check_write(head: &Parts, is_bucket: bool, resources: &[&str]) -> Result<()> 
     }
 }
 
-fn check_headers(head: &Parts) -> Result<()> {
-    for (name, value) in &head.headers {
+/// Refuses headers that ask for features that we lack.
+pub fn check_headers(headers: &HeaderMap) -> Result<()> {
+    for (name, value) in headers {
         let (name, value) = (name.as_str(), value.to_str().unwrap_or_default());
         if UNSUPPORTED_HEADERS.iter().any(|start| name.starts_with(start))
-            || name == "x-amz-bucket-object-lock-enabled" && value.eq_ignore_ascii_case("true")
+            && ![locks::MODE, locks::RETAIN_UNTIL, locks::LEGAL_HOLD].contains(&name)
         {
             return Err(Error::not_implemented(&format!("the header {name}")));
         }
         match name.strip_prefix("x-amz-").unwrap_or_default() {
-            "acl" => attributes::check_acl(Some(value))?,
+            "acl" => drop(acls::of_headers(headers)?),
             "expected-bucket-owner" | "source-expected-bucket-owner" => {
                 let why = "The bucket has another owner than expected. GetBucketAcl shows its ID.";
                 ensure(value == OWNER, Code::AccessDenied, why)?;

@@ -1,15 +1,19 @@
 //! The tags of objects and buckets.
 
 use super::access::{Credentials, MANAGE, READ, WRITE, who};
-use super::reads::{self, parse_version, shown_version};
-use super::{Answer, Api, answer};
+use super::reads::{self, shown_version};
+use super::{Answer, Api, answer, xml};
 use crate::error::{Code, Error, Result, ensure};
-use crate::namespace::objects::Source;
-use crate::namespace::rows::Pairs;
+use crate::namespace::events::Creation;
+use crate::namespace::lock::Bypass;
+use crate::namespace::objects::Amendment;
+use crate::namespace::rows::{Attributes, Pairs};
+use crate::rules::facts::Details;
+use crate::rules::from_xml;
 use chunks::Redundancy;
 use s3s::S3Request;
 use s3s::dto::{BucketInfo, LocationInfo};
-use s3s::dto::{DeleteBucketTaggingInput, DeleteBucketTaggingOutput, Tag};
+use s3s::dto::{DeleteBucketTaggingInput, DeleteBucketTaggingOutput, Tag, Tagging};
 use s3s::dto::{DeleteObjectTaggingInput, DeleteObjectTaggingOutput};
 use s3s::dto::{GetBucketTaggingInput, GetBucketTaggingOutput};
 use s3s::dto::{GetObjectTaggingInput, GetObjectTaggingOutput};
@@ -30,10 +34,9 @@ pub async fn get_object_tagging(
     let GetObjectTaggingInput { bucket, key, version_id, .. } = &request.input;
     let of_version = version_id.as_ref().map(|_| "s3:GetObjectVersionTagging");
     let names = ((READ, "s3:GetObjectTagging"), of_version);
-    let bucket = api.admit_unless_denied(&who(&request), names, bucket, key).await?;
-    let version = parse_version(version_id.as_deref())?;
-    let object = reads::find(api, Source { bucket: &bucket, key, version }).await?;
-    let version_id = shown_version(&bucket, &object);
+    let (visit, version) = (api.visit(&who(&request), bucket).await?, version_id.as_deref());
+    let object = visit.find(names, key, Details { version, ..Details::default() }).await?;
+    let version_id = shown_version(visit.bucket()?, &object);
     answer(GetObjectTaggingOutput { tag_set: show(object.attributes.tags), version_id })
 }
 
@@ -90,6 +93,14 @@ pub fn of_header(header: &str) -> Result<Pairs> {
     checked(form_urlencoded::parse(header.as_bytes()).into_owned().collect(), OBJECT_TAGS_MAX)
 }
 
+/// Reads the field `tagging` of a form.
+pub fn of_document(document: &str) -> Result<Pairs> {
+    let rewritten = xml::rewrite(document.as_bytes())?;
+    let invalid = |_| Error::new(Code::MalformedXML, "The field tagging is no Tagging document.");
+    let tagging: Tagging = from_xml(rewritten.as_deref().unwrap_or(document)).map_err(invalid)?;
+    checked(of_xml(&tagging.tag_set), OBJECT_TAGS_MAX)
+}
+
 /// Reads the tags in the body of CreateBucket, which the library skips.
 pub fn of_creation(document: &[u8]) -> Result<Pairs> {
     if !document.windows(5).any(|text| text == b"<Tags") {
@@ -117,10 +128,18 @@ async fn tag_object(
     (operation, of_version, tags): (&'static str, &'static str, Pairs),
 ) -> Result<Option<String>> {
     let names = ((WRITE, operation), version.as_ref().map(|_| of_version));
-    let bucket = api.admit_unless_denied(who, names, bucket, key).await?;
-    let target = Source { bucket: &bucket, key, version: parse_version(version.as_deref())? };
-    let object = reads::existing(api.namespace.set_tags(target, &tags).await?, target)?;
-    Ok(shown_version(&bucket, &object))
+    let (visit, version) = (api.visit(who, bucket).await?, version.as_deref());
+    let requested = Attributes { tags, ..Attributes::default() };
+    let details = Details { version, requested: Some(&requested), ..Details::default() };
+    visit.find(names, key, details).await?;
+    let change = &|attributes: &mut Attributes| attributes.tags.clone_from(&requested.tags);
+    let is_put = operation.starts_with("s3:Put");
+    let event = Some(if is_put { "ObjectTagging:Put" } else { "ObjectTagging:Delete" });
+    let (how, target) =
+        (Amendment { change, event, bypass: Bypass::Nothing }, visit.source(key, version)?);
+    let object =
+        reads::existing(visit.namespace(Creation::Put).amend(target, &how).await?, target)?;
+    Ok(shown_version(target.bucket, &object))
 }
 
 async fn tag_bucket(api: &Api, who: &Credentials, name: &str, tags: Pairs) -> Result<()> {

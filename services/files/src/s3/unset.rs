@@ -26,32 +26,20 @@ unset! {
     get_bucket_logging(GetBucketLoggingInput)
         -> GetBucketLoggingOutput, "s3:GetBucketLogging",
         Ok(Default::default());
-    get_bucket_notification_configuration(GetBucketNotificationConfigurationInput)
-        -> GetBucketNotificationConfigurationOutput, "s3:GetBucketNotification",
-        Ok(Default::default());
     get_bucket_request_payment(GetBucketRequestPaymentInput)
         -> GetBucketRequestPaymentOutput, "s3:GetBucketRequestPayment",
         Ok(GetBucketRequestPaymentOutput { payer: Some(Payer::from_static(Payer::BUCKET_OWNER)) });
     get_bucket_encryption(GetBucketEncryptionInput)
         -> GetBucketEncryptionOutput, "s3:GetEncryptionConfiguration",
         Err(missing("ServerSideEncryptionConfigurationNotFoundError"));
-    get_bucket_ownership_controls(GetBucketOwnershipControlsInput)
-        -> GetBucketOwnershipControlsOutput, "s3:GetBucketOwnershipControls",
-        Err(missing("OwnershipControlsNotFoundError"));
     get_bucket_replication(GetBucketReplicationInput)
         -> GetBucketReplicationOutput, "s3:GetReplicationConfiguration",
         Err(missing("ReplicationConfigurationNotFoundError"));
     get_bucket_website(GetBucketWebsiteInput)
         -> GetBucketWebsiteOutput, "s3:GetBucketWebsite",
         Err(missing("NoSuchWebsiteConfiguration"));
-    get_object_lock_configuration(GetObjectLockConfigurationInput)
-        -> GetObjectLockConfigurationOutput, "s3:GetBucketObjectLockConfiguration",
-        Err(missing("ObjectLockConfigurationNotFoundError"));
-    get_public_access_block(GetPublicAccessBlockInput)
-        -> GetPublicAccessBlockOutput, "s3:GetBucketPublicAccessBlock",
-        Err(missing("NoSuchPublicAccessBlockConfiguration"));
 }
 
-fn missing(code: &str) -> Error {
+pub fn missing(code: &str) -> Error {
     Error::custom(StatusCode::NOT_FOUND, code, "The bucket does not have this setting.")
 }

@@ -4,14 +4,17 @@ use super::access::{WRITE, who};
 use super::attributes::{self, attributes_of};
 use super::body::{self, Promise, Received, Sink};
 use super::reads::shown_version;
-use super::writes::{self, PUT};
+use super::visit::Visit;
+use super::writes::{self, Original, PUT};
 use super::{Answer, Api, answer, lists, time};
 use crate::checksum::{Algorithm, Checksum, checksum_fields, hex};
 use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::events::Creation;
 use crate::namespace::multipart::{Completion, UploadName};
 use crate::namespace::objects::Source;
 use crate::namespace::quota::Target;
-use crate::namespace::{Part, Upload};
+use crate::namespace::{Bucket, Part, Upload};
+use crate::rules::facts::{Details, Stage};
 use s3s::S3Request;
 use s3s::dto::{self, AbortMultipartUploadInput, AbortMultipartUploadOutput, CopyPartResult, ETag};
 use s3s::dto::{CompleteMultipartUploadInput, CompleteMultipartUploadOutput};
@@ -25,15 +28,16 @@ pub async fn create_multipart_upload(
     request: S3Request<CreateMultipartUploadInput>,
 ) -> Answer<CreateMultipartUploadOutput> {
     let (who, mut input, namespace) = (who(&request), request.input, &api.namespace);
-    let names = writes::names_of_put(input.tagging.as_deref());
-    let bucket = api.admit_unless_denied(&who, names, &input.bucket, &input.key).await?;
+    let (visit, stage) = (api.visit(&who, &input.bucket).await?, Some(Stage::Creation));
+    let attributes =
+        writes::admit_upload(&visit, &input.key, attributes_of!(input, who)?, stage).await?;
+    let bucket = visit.bucket()?.clone();
     // MinIO's clients send an upload's conditions here, and not with its completion.
     let condition = attributes::condition(&request.headers)?;
     if condition.absent || condition.matches.is_some() {
         let latest = namespace.find(Source { bucket: &bucket, key: &input.key, version: None });
         condition.check(latest.await?.filter(|it| !it.is_delete_marker()).as_ref())?;
     }
-    let attributes = attributes_of!(input, who)?;
     let algorithm = input.checksum_algorithm.map(|it| Algorithm::parse(it.as_str())).transpose()?;
     let full_object = match (input.checksum_type.as_ref().map(|it| it.as_str()), algorithm) {
         (None, algorithm) => algorithm == Some(Algorithm::Crc64Nvme),
@@ -49,13 +53,12 @@ pub async fn create_multipart_upload(
     let started_ms = now.as_millis() as u64;
     let upload = Upload { id, started_ms, redundancy, algorithm, full_object, attributes };
     namespace.create_upload(&bucket, &input.key, &upload).await?;
-    let kind = if full_object { "FULL_OBJECT" } else { "COMPOSITE" };
     answer(CreateMultipartUploadOutput {
         bucket: Some(input.bucket),
         key: Some(input.key),
+        checksum_type: upload.checksum_type().map(Into::into),
         upload_id: Some(upload.id),
         checksum_algorithm: algorithm.map(|algorithm| algorithm.name().to_owned().into()),
-        checksum_type: algorithm.map(|_| kind.to_owned().into()),
         ..Default::default()
     })
 }
@@ -65,7 +68,7 @@ pub async fn upload_part(
     mut request: S3Request<UploadPartInput>,
 ) -> Answer<UploadPartOutput> {
     let (who, mut input) = (who(&request), std::mem::take(&mut request.input));
-    let bucket = api.admit(&who, PUT, &input.bucket, &input.key).await?;
+    let bucket = admit(&api.visit(&who, &input.bucket).await?, &input.key, Stage::Part)?;
     let promise = Promise::of(&request, input.content_md5.as_deref(), checksum_fields!(input))?;
     let name = UploadName { bucket: &bucket, key: &input.key, id: &input.upload_id };
     let (number, upload) = (part_number(input.part_number)?, api.namespace.upload(name).await?);
@@ -85,13 +88,12 @@ pub async fn upload_part_copy(
     request: S3Request<UploadPartCopyInput>,
 ) -> Answer<UploadPartCopyOutput> {
     let (who, input) = (who(&request), &request.input);
-    let bucket = api.admit(&who, PUT, &input.bucket, &input.key).await?;
+    let bucket = admit(&api.visit(&who, &input.bucket).await?, &input.key, Stage::Part)?;
     let name = UploadName { bucket: &bucket, key: &input.key, id: &input.upload_id };
     let (number, upload) = (part_number(input.part_number)?, api.namespace.upload(name).await?);
-    let (from_bucket, key, version) = writes::admit_source(api, &who, &input.copy_source).await?;
-    let source = Source { bucket: &from_bucket, key: &key, version };
+    let from = Original::of(api, &who, &input.copy_source).await?;
     let (original, download) = loop {
-        let original = writes::find_source(api, source, &request.headers).await?;
+        let (original, source) = from.find(&request.headers).await?;
         let range = copied_range(input.copy_source_range.as_deref(), original.size())?;
         let size = range.end - range.start;
         body::ensure_size(size)?;
@@ -107,7 +109,7 @@ pub async fn upload_part_copy(
     Checksum::fill(part.checksum.as_ref(), checksum_fields!(result));
     answer(UploadPartCopyOutput {
         copy_part_result: Some(result),
-        copy_source_version_id: shown_version(&from_bucket, &original),
+        copy_source_version_id: shown_version(from.visit.bucket()?, &original),
         ..Default::default()
     })
 }
@@ -117,7 +119,8 @@ pub async fn complete_multipart_upload(
     request: S3Request<CompleteMultipartUploadInput>,
 ) -> Answer<CompleteMultipartUploadOutput> {
     let (who, S3Request { mut input, headers, uri, .. }) = (who(&request), request);
-    let bucket = api.admit(&who, PUT, &input.bucket, &input.key).await?;
+    let visit = api.visit(&who, &input.bucket).await?;
+    let bucket = admit(&visit, &input.key, Stage::Completion)?;
     let listed = |mut part: dto::CompletedPart| {
         let checksum = Checksum::take(checksum_fields!(part))?;
         let etag = part.e_tag.map(ETag::into_value).unwrap_or_default();
@@ -127,11 +130,14 @@ pub async fn complete_multipart_upload(
     let completion = Completion {
         parts: parts.into_iter().map(listed).collect::<Result<_>>()?,
         checksum: Checksum::take(checksum_fields!(input))?,
+        full_object: input.checksum_type.as_ref().map(|it| it.as_str() == "FULL_OBJECT"),
+        keeps_part_checksums: api.upgrade.is_done().await?,
         size: input.mpu_object_size,
         condition: attributes::condition(&headers)?,
     };
     let name = UploadName { bucket: &bucket, key: &input.key, id: &input.upload_id };
-    let stored = api.namespace.complete_upload(name, &completion).await?;
+    let namespace = visit.namespace(Creation::CompleteMultipartUpload);
+    let stored = namespace.complete_upload(name, &completion).await?;
     let scheme = if who.arrival.connection.tls { "https" } else { "http" };
     let host = super::header(&headers, "host").unwrap_or_default();
     let mut output = CompleteMultipartUploadOutput {
@@ -185,6 +191,8 @@ pub async fn list_parts(api: &Api, request: S3Request<ListPartsInput>) -> Answer
         part_number_marker: Some(after),
         next_part_number_marker: Some(parts.last().map_or(0, |part| part.number.into())),
         checksum_algorithm: upload.algorithm.map(|algorithm| algorithm.name().to_owned().into()),
+        checksum_type: upload.checksum_type().map(Into::into),
+        initiator: Some(attributes::initiator()),
         owner: Some(attributes::owner()),
         storage_class: Some("STANDARD".to_owned().into()),
         bucket: Some(input.bucket),
@@ -192,6 +200,11 @@ pub async fn list_parts(api: &Api, request: S3Request<ListPartsInput>) -> Answer
         upload_id: Some(input.upload_id),
         ..Default::default()
     })
+}
+
+fn admit(visit: &Visit, key: &str, stage: Stage) -> Result<Bucket> {
+    visit.check_with(PUT, key, Details { stage: Some(stage), ..Details::default() })?;
+    visit.bucket().cloned()
 }
 
 async fn store(api: &Api, name: UploadName<'_>, number: u16, received: Received) -> Result<Part> {

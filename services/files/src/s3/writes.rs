@@ -1,29 +1,37 @@
-//! PutObject, forms, CopyObject and deletes.
+//! PutObject, CopyObject and deletes.
 
-use super::access::{Credentials, DELETE, Permission, READ, WRITE, who};
+use super::access::{Credentials, DELETE, PUBLISH, Permission, READ, WRITE, who};
 use super::attributes::{self, attributes_of};
-use super::body::{INLINE_BYTES_MAX, Promise, Sink};
-use super::reads::{self, parse_version, shown_version};
-use super::{Answer, Api, answer, header, time};
+use super::body::{INLINE_BYTES_MAX, Promise, Received, Sink};
+use super::reads::{self, shown_version};
+use super::visit::Visit;
+use super::{Answer, Api, acls, answer, header, locks, time};
 use crate::checksum::{Algorithm, Checksum, checksum_fields};
 use crate::error::{Code, Error, Result, ensure};
-use crate::namespace::objects::Source;
+use crate::namespace::acl::Acl;
+use crate::namespace::events::Creation;
+use crate::namespace::lock::Bypass;
+use crate::namespace::objects::{Condition, Deletion, Source};
 use crate::namespace::quota::Target;
-use crate::namespace::{Bucket, Content, Object, VersionId};
-use axum::http::{HeaderMap, Method};
+use crate::namespace::rows::Attributes;
+use crate::namespace::{Bucket, Content, Object};
+use crate::rules::facts::{Details, Stage};
+use axum::http::HeaderMap;
 use s3s::S3Request;
 use s3s::dto::{self, CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopySource, ETag};
 use s3s::dto::{DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput};
-use s3s::dto::{PutObjectAclInput, PutObjectAclOutput, PutObjectInput, PutObjectOutput};
+use s3s::dto::{PutObjectInput, PutObjectOutput};
 
 pub const PUT: Permission = (WRITE, "s3:PutObject");
-const PUT_TAGS: &str = "s3:PutObjectTagging";
+const PUT_TAGS: Permission = (WRITE, "s3:PutObjectTagging");
 /// How many keys of DeleteObjects share a transaction. Delete markers move rows of up to 16 KiB.
 const DELETES_AT_ONCE: usize = 100;
 
-/// The names that a policy has for an upload with this value of `x-amz-tagging`.
-pub fn names_of_put(tagging: Option<&str>) -> (Permission, Option<&'static str>) {
-    (PUT, tagging.filter(|tags| !tags.is_empty()).map(|_| PUT_TAGS))
+/// The object that a copy reads.
+pub struct Original<'a> {
+    pub visit: Visit<'a>,
+    key: &'a str,
+    version: Option<&'a str>,
 }
 
 pub async fn put_object(
@@ -31,31 +39,21 @@ pub async fn put_object(
     mut request: S3Request<PutObjectInput>,
 ) -> Answer<PutObjectOutput> {
     let (who, mut input) = (who(&request), std::mem::take(&mut request.input));
-    if request.method == Method::POST {
-        prepare_form(&mut input, &mut request.headers, &who)?;
-    }
-    let names = names_of_put(input.tagging.as_deref());
-    let mut bucket = api.admit_unless_denied(&who, names, &input.bucket, &input.key).await?;
+    let visit = api.visit(&who, &input.bucket).await?;
+    let attributes = admit_upload(&visit, &input.key, attributes_of!(input, who)?, None).await?;
     let promise = Promise::of(&request, input.content_md5.as_deref(), checksum_fields!(input))?;
-    let (attributes, condition) =
-        (attributes_of!(input, who)?, attributes::condition(&request.headers)?);
+    let (bucket, condition) = (visit.bucket()?, attributes::condition(&request.headers)?);
     let (redundancy, is_inline) =
-        (api.namespace.redundancy_of(&bucket), promise.length <= INLINE_BYTES_MAX);
+        (api.namespace.redundancy_of(bucket), promise.length <= INLINE_BYTES_MAX);
     if !is_inline {
-        api.namespace.check_quota(&bucket, Target::Object(&input.key), promise.length).await?;
+        api.namespace.check_quota(bucket, Target::Object(&input.key), promise.length).await?;
     }
     let sink = Sink::new(api, redundancy, is_inline, promise.algorithm).await?;
     let received = promise.receive(api, input.body, sink).await?;
-    if !is_inline {
-        // The body may have taken long. If versioning was enabled meanwhile, the old object stays.
-        bucket = api.namespace.bucket(&bucket.name).await?.ok_or_else(Bucket::missing)?;
-    }
-    let modified_ms = api.namespace.now_ms().await?;
-    let object = Object { modified_ms, attributes, ..received.object() };
-    let blob = received.blob.as_ref();
-    let stored = api.namespace.put(&bucket, &input.key, &object, blob, &condition).await?;
+    let stored =
+        store(&visit, &input.key, (attributes, received), &condition, Creation::Put).await?;
     let mut output = PutObjectOutput {
-        version_id: shown_version(&bucket, &stored).filter(|_| !stored.is_null),
+        version_id: (!stored.is_null).then(|| stored.version().to_string()),
         checksum_type: stored.checksum.as_ref().map(|it| it.kind().to_owned().into()),
         e_tag: Some(ETag::Strong(stored.etag)),
         ..Default::default()
@@ -64,17 +62,50 @@ pub async fn put_object(
     answer(output)
 }
 
-pub async fn put_object_acl(
-    api: &Api,
-    request: S3Request<PutObjectAclInput>,
-) -> Answer<PutObjectAclOutput> {
-    let PutObjectAclInput { bucket, key, version_id, access_control_policy, .. } = &request.input;
-    let names = ((WRITE, "s3:PutObjectAcl"), version_id.as_ref().map(|_| "s3:PutObjectVersionAcl"));
-    let bucket = api.admit_unless_denied(&who(&request), names, bucket, key).await?;
-    let version = parse_version(version_id.as_deref())?;
-    reads::find(api, Source { bucket: &bucket, key, version }).await?;
-    attributes::check_grants(access_control_policy.as_ref())?;
-    answer(Default::default())
+/// Checks that the client may create an object, and adds the ACL and the lock that it asks for.
+pub async fn admit_upload(
+    visit: &Visit<'_>,
+    key: &str,
+    mut attributes: Attributes,
+    stage: Option<Stage>,
+) -> Result<Attributes> {
+    attributes.acl = acls::of_headers(&visit.sent.headers)?;
+    attributes.lock = locks::of_headers(visit.api, &visit.sent.headers).await?;
+    let details = Details { requested: Some(&attributes), stage, ..Details::default() };
+    visit.check_with(PUT, key, details)?;
+    let (bucket, lock) = (visit.bucket()?, attributes.lock);
+    if !attributes.tags.is_empty() {
+        visit.check_not_denied(PUT_TAGS, key, details)?;
+    }
+    if attributes.acl != Acl::Private {
+        visit.check_with((PUBLISH, "s3:PutObjectAcl"), key, details)?;
+        acls::check_allowed(visit.api, bucket, attributes.acl).await?;
+    }
+    let retention = lock.retention.map(|_| locks::PUT_RETENTION);
+    for permission in retention.into_iter().chain(lock.legal_hold.map(|_| locks::PUT_LEGAL_HOLD)) {
+        visit.check_with(permission, key, details)?;
+        locks::check_enabled(bucket)?;
+    }
+    Ok(attributes)
+}
+
+/// Turns the bytes of an upload into an object, and returns it as stored.
+pub async fn store(
+    visit: &Visit<'_>,
+    key: &str,
+    (attributes, received): (Attributes, Received),
+    condition: &Condition,
+    creation: Creation,
+) -> Result<Object> {
+    let current;
+    let (namespace, mut bucket) = (visit.namespace(creation), visit.bucket()?);
+    if received.blob.is_some() {
+        // The body may have taken long. If versioning was enabled meanwhile, the old object stays.
+        current = namespace.bucket(&bucket.name).await?;
+        bucket = current.as_ref().ok_or_else(Bucket::missing)?;
+    }
+    let object = Object { modified_ms: namespace.now_ms().await?, attributes, ..received.object() };
+    namespace.put(bucket, key, &object, received.blob.as_ref(), condition).await
 }
 
 /// A copy shares its source's blobs, unless it needs another redundancy or checksum.
@@ -84,30 +115,36 @@ pub async fn copy_object(
 ) -> Answer<CopyObjectOutput> {
     let (who, S3Request { mut input, headers, .. }) = (who(&request), request);
     let target = api.visit(&who, &input.bucket).await?;
-    let bucket = target.admit(PUT, &input.key)?.clone();
-    let (from_bucket, from_key, version) = admit_source(api, &who, &input.copy_source).await?;
-    let source = Source { bucket: &from_bucket, key: &from_key, version };
-    let (given, condition) = (attributes_of!(input, who)?, attributes::condition(&headers)?);
+    let given = admit_upload(&target, &input.key, attributes_of!(input, who)?, None).await?;
+    let (bucket, condition) = (target.bucket()?, attributes::condition(&headers)?);
+    let from = Original::of(api, &who, &input.copy_source).await?;
     let replaces_metadata = replaces(&headers, "x-amz-metadata-directive")?;
     let replaces_tags = replaces(&headers, "x-amz-tagging-directive")?;
     let algorithm = input.checksum_algorithm.map(|it| Algorithm::parse(it.as_str())).transpose()?;
-    let is_same = from_bucket.name == bucket.name && from_key == input.key && version.is_none();
+    let is_same = from.visit.bucket().is_ok_and(|it| it.name == bucket.name)
+        && from.key == input.key
+        && from.version.is_none();
     let adds_metadata = is_same && condition.keeps_attributes && !replaces_metadata;
     let changes =
         replaces_metadata || adds_metadata || algorithm.is_some() || input.storage_class.is_some();
     let why = "A copy onto itself must change something. Set the metadata directive to REPLACE.";
     ensure(!is_same || changes, Code::InvalidRequest, why)?;
-    let (namespace, redundancy) = (&api.namespace, api.namespace.redundancy_of(&bucket));
+    let (namespace, redundancy) =
+        (target.namespace(Creation::Copy), api.namespace.redundancy_of(bucket));
     let (original, stored) = loop {
-        let original = find_source(api, source, &headers).await?;
+        let (original, source) = from.find(&headers).await?;
         let mut attributes = if replaces_metadata { &given } else { &original.attributes }.clone();
         attributes.tags.clone_from(&if replaces_tags { &given } else { &original.attributes }.tags);
-        if !attributes.tags.is_empty() {
-            target.check_not_denied((WRITE, PUT_TAGS), &input.key)?;
-            if !replaces_tags {
-                let origin = api.visit(&who, &from_bucket.name).await?;
-                origin.check_not_denied((READ, "s3:GetObjectTagging"), &from_key)?;
-            }
+        // Neither a lock nor an ACL is copied, unless only metadata is added to the object.
+        attributes.lock = given.lock;
+        if !adds_metadata || given.acl != Acl::Private {
+            attributes.acl = given.acl;
+        }
+        if !attributes.tags.is_empty() && !replaces_tags {
+            let details = Details { requested: Some(&attributes), ..Details::default() };
+            target.check_not_denied(PUT_TAGS, &input.key, details)?;
+            let details = Details { existing: Some(&original), ..Details::default() };
+            from.visit.check_not_denied((READ, "s3:GetObjectTagging"), from.key, details)?;
         }
         if adds_metadata {
             attributes.add_metadata(&given.metadata)?;
@@ -119,31 +156,32 @@ pub async fn copy_object(
         if algorithm == had && !moves {
             namespace.chunks.ensure_room().await?;
             let copy = Object { modified_ms, attributes, ..original.clone() };
-            match namespace.copy(source, &bucket, &input.key, &copy, &condition).await? {
+            match namespace.copy(source, bucket, &input.key, &copy, &condition).await? {
                 Some(stored) => break (original, stored),
                 None => continue,
             }
         }
-        namespace.check_quota(&bucket, Target::Object(&input.key), size).await?;
+        namespace.check_quota(bucket, Target::Object(&input.key), size).await?;
         let Some(download) = namespace.open(source, &original, 0..size).await? else { continue };
         let sink = Sink::new(api, redundancy, size <= INLINE_BYTES_MAX, algorithm).await?;
         let received = sink.copy(download).await?;
         let (copy, blob) = (Object { modified_ms, attributes, ..received.object() }, received.blob);
         break (
             original,
-            namespace.put(&bucket, &input.key, &copy, blob.as_ref(), &condition).await?,
+            namespace.put(bucket, &input.key, &copy, blob.as_ref(), &condition).await?,
         );
     };
     let mut result = CopyObjectResult {
         e_tag: Some(ETag::Strong(stored.etag.clone())),
+        checksum_type: stored.checksum.as_ref().map(|it| it.kind().to_owned().into()),
         last_modified: Some(time::timestamp(stored.modified_ms)),
         ..Default::default()
     };
     Checksum::fill(stored.checksum.as_ref(), checksum_fields!(result));
     answer(CopyObjectOutput {
         copy_object_result: Some(result),
-        copy_source_version_id: shown_version(&from_bucket, &original),
-        version_id: shown_version(&bucket, &stored).filter(|_| !stored.is_null),
+        copy_source_version_id: shown_version(from.visit.bucket()?, &original),
+        version_id: shown_version(bucket, &stored).filter(|_| !stored.is_null),
         ..Default::default()
     })
 }
@@ -153,10 +191,10 @@ pub async fn delete_object(
     request: S3Request<DeleteObjectInput>,
 ) -> Answer<DeleteObjectOutput> {
     let DeleteObjectInput { bucket, key, version_id, .. } = &request.input;
-    let bucket = api.admit(&who(&request), permission_to_delete(version_id), bucket, key).await?;
-    let target = Source { bucket: &bucket, key, version: parse_version(version_id.as_deref())? };
-    let targets = [(target, header(&request.headers, "if-match"))];
-    let affected = api.namespace.delete(&bucket, &targets).await?.swap_remove(0)?;
+    let visit = api.visit(&who(&request), bucket).await?;
+    let deletion = admit_deletion(&visit, key, version_id, header(&request.headers, "if-match"))?;
+    let namespace = visit.namespace(Creation::Put);
+    let affected = namespace.delete(visit.bucket()?, &[deletion]).await?.swap_remove(0)?;
     let marker = affected.filter(Object::is_delete_marker);
     answer(DeleteObjectOutput {
         delete_marker: marker.is_some().then_some(true),
@@ -172,25 +210,23 @@ pub async fn delete_objects(
     let visit = api.visit(&who(&request), &request.input.bucket).await?;
     let dto::Delete { objects, quiet } = &request.input.delete;
     ensure((1..=1_000).contains(&objects.len()), Code::MalformedXML, "List 1 to 1,000 objects.")?;
-    let bucket = visit.bucket()?;
+    let (bucket, namespace) = (visit.bucket()?, visit.namespace(Creation::Put));
     let (mut results, mut allowed, mut targets) = (Vec::new(), Vec::new(), Vec::new());
     for listed in objects {
         if listed.size.is_some() || listed.last_modified_time.is_some() {
             return Err(Error::not_implemented("conditions on the size or time of an object"));
         }
-        let check = visit.check(permission_to_delete(&listed.version_id), &listed.key);
-        let check = check.and(ensure(!listed.key.is_empty(), Code::InvalidArgument, "No key."));
-        match check.and_then(|()| parse_version(listed.version_id.as_deref())) {
-            Ok(version) => {
-                let etag = listed.e_tag.as_ref().map(ETag::value);
-                targets.push((Source { bucket, key: &listed.key, version }, etag));
+        let etag = listed.e_tag.as_ref().map(ETag::value);
+        match admit_deletion(&visit, &listed.key, &listed.version_id, etag) {
+            Ok(deletion) => {
+                targets.push(deletion);
                 allowed.push(listed);
             }
             Err(refusal) => results.push((listed, Err(refusal))),
         }
     }
     for (targets, listed) in targets.chunks(DELETES_AT_ONCE).zip(allowed.chunks(DELETES_AT_ONCE)) {
-        results.extend(listed.iter().copied().zip(api.namespace.delete(bucket, targets).await?));
+        results.extend(listed.iter().copied().zip(namespace.delete(bucket, targets).await?));
     }
     let (mut deleted, mut errors) = (Vec::new(), Vec::new());
     for (listed, result) in results {
@@ -212,55 +248,40 @@ pub async fn delete_objects(
     answer(DeleteObjectsOutput { deleted, errors: Some(errors), ..Default::default() })
 }
 
-/// Checks that the client may read the source of a copy.
-pub async fn admit_source(
-    api: &Api,
-    who: &Credentials,
-    source: &CopySource,
-) -> Result<(Bucket, String, Option<VersionId>)> {
-    let CopySource::Bucket { bucket, key, version_id } = source else {
-        return Err(Error::not_implemented("access points"));
-    };
-    let version_id = version_id.as_deref().map(str::to_owned);
-    let (bucket, version) = reads::admit_read(api, who, bucket, key, &version_id).await?;
-    Ok((bucket, key.to_string(), version))
-}
-
-/// Finds the source of a copy, and checks the request's conditions on it.
-pub async fn find_source(api: &Api, source: Source<'_>, headers: &HeaderMap) -> Result<Object> {
-    let object = reads::find(api, source).await?;
-    let is_modified = reads::check_conditions(&object, headers, "x-amz-copy-source-")?;
-    if is_modified { Ok(object) } else { Err(Error::precondition_failed()) }
-}
-
-/// Makes a form look like a PUT. Its fields stand in for headers, which its policy does not cover.
-fn prepare_form(
-    input: &mut PutObjectInput,
-    headers: &mut HeaderMap,
-    who: &Credentials,
-) -> Result<()> {
-    let filename = who.arrival.filename.as_deref().unwrap_or_default();
-    input.key = input.key.replace("${filename}", filename);
-    ensure(!input.key.is_empty(), Code::InvalidArgument, "The form's key is empty.")?;
-    attributes::check_acl(input.acl.as_ref().map(|acl| acl.as_str()))?;
-    attributes::check_storage_class(input.storage_class.as_ref().map(|class| class.as_str()))?;
-    if input.server_side_encryption.is_some()
-        || input.sse_customer_algorithm.is_some()
-        || input.object_lock_mode.is_some()
-        || input.object_lock_legal_hold_status.is_some()
-        || input.object_lock_retain_until_date.is_some()
-        || input.write_offset_bytes.is_some()
-        || input.website_redirect_location.is_some()
-        || input.if_match.is_some()
-        || input.if_none_match.is_some()
-    {
-        return Err(Error::not_implemented(
-            "encryption, locks, redirects, appends or conditions in forms",
-        ));
+impl<'a> Original<'a> {
+    pub async fn of(
+        api: &'a Api,
+        who: &Credentials,
+        source: &'a CopySource,
+    ) -> Result<Original<'a>> {
+        let CopySource::Bucket { bucket, key, version_id } = source else {
+            return Err(Error::not_implemented("access points"));
+        };
+        Ok(Original { visit: api.visit(who, bucket).await?, key, version: version_id.as_deref() })
     }
-    headers.clear();
-    headers.insert("content-length", input.content_length.unwrap_or(0).into());
-    Ok(())
+
+    /// Finds it, and checks the client's permission and the request's conditions on it.
+    pub async fn find(&self, headers: &HeaderMap) -> Result<(Object, Source<'_>)> {
+        let object = reads::find(&self.visit, self.key, self.version).await?;
+        match reads::check_conditions(&object, headers, "x-amz-copy-source-")? {
+            true => Ok((object, self.visit.source(self.key, self.version)?)),
+            false => Err(Error::precondition_failed()),
+        }
+    }
+}
+
+fn admit_deletion<'a>(
+    visit: &'a Visit,
+    key: &'a str,
+    version: &Option<String>,
+    etag: Option<&'a str>,
+) -> Result<Deletion<'a>> {
+    let details = Details { version: version.as_deref(), ..Details::default() };
+    visit.check_with(permission_to_delete(version), key, details)?;
+    ensure(!key.is_empty(), Code::InvalidArgument, "No key.")?;
+    let target = visit.source(key, details.version)?;
+    let bypass = if version.is_some() { locks::bypass(visit, key) } else { Bypass::Nothing };
+    Ok(Deletion { target, etag, bypass })
 }
 
 fn replaces(headers: &HeaderMap, directive: &str) -> Result<bool> {

@@ -17,11 +17,33 @@ const CHILDREN: &[(&str, &[&str])] = &[
     ("BucketLifecycleConfiguration", &["Rule"]),
     ("CORSConfiguration", &["CORSRule"]),
     ("CompleteMultipartUpload", &["Part"]),
+    ("DefaultRetention", &["Days", "Mode", "Years"]),
     ("Delete", &["Object", "Quiet"]),
+    ("FilterRule", &["Name", "Value"]),
+    ("LegalHold", &["Status"]),
     ("LifecycleConfiguration", &["Rule"]),
+    (
+        "NotificationConfiguration",
+        &[
+            "CloudFunctionConfiguration",
+            "EventBridgeConfiguration",
+            "QueueConfiguration",
+            "TopicConfiguration",
+        ],
+    ),
+    ("ObjectLockConfiguration", &["ObjectLockEnabled", "Rule"]),
+    ("OwnershipControls", &["Rule"]),
+    (
+        "PublicAccessBlockConfiguration",
+        &["BlockPublicAcls", "BlockPublicPolicy", "IgnorePublicAcls", "RestrictPublicBuckets"],
+    ),
+    ("QueueConfiguration", &["Event", "Filter", "Id", "Queue"]),
+    ("Retention", &["Mode", "RetainUntilDate"]),
+    ("S3Key", &["FilterRule"]),
     ("TagSet", &["Tag"]),
     ("Tagging", &["TagSet"]),
     ("Tags", &["Tag"]),
+    ("TopicConfiguration", &["Event", "Filter", "Id", "Topic"]),
     ("VersioningConfiguration", &["MfaDelete", "Status"]),
 ];
 
@@ -44,6 +66,7 @@ const INTEGERS: &[&str] = &[
     "ObjectSizeGreaterThan",
     "ObjectSizeLessThan",
     "PartNumber",
+    "Years",
 ];
 
 /// S3's documents have six levels.
