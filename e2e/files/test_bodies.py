@@ -27,7 +27,7 @@ WRONG = [
     ({"Content-Length": "50000"}, 400, "IncompleteBody"),
     ({"Content-Length": str(6 << 30)}, 400, "EntityTooLarge"),
     ({"x-amz-server-side-encryption": "AES256"}, 501, "NotImplemented"),
-    ({"x-amz-acl": "public-read"}, 501, "NotImplemented"),
+    ({"x-amz-grant-read": "id=ada"}, 501, "NotImplemented"),
 ]
 
 

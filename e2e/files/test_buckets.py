@@ -125,8 +125,8 @@ def test_policies_cors_and_virtual_hosts(s3, bucket):
     assert [requests.get(f"{base}/{key}").status_code for key in keys] == [200, 403, 403]
     assert requests.put(f"{base}/www/a").status_code == requests.get(base).status_code == 403
     assert refusal(s3.get_object, Bucket=bucket, Key="www/hidden") == (403, "AccessDenied")
-    conditional = statement("Allow", "", Condition={"Bool": {"aws:SecureTransport": "true"}})
-    assert refusal(put_policy, statements=[conditional]) == (501, "NotImplemented")
+    conditional = statement("Allow", "", Condition={"StringEquals": {"aws:SourceVpc": "vpc-1"}})
+    assert refusal(put_policy, statements=[conditional]) == (400, "MalformedPolicy")
     host = {"Host": f"{bucket}.localhost:9000"}
     assert requests.get(f"{ENDPOINTS[0]}/www/a", headers=host).text == "text"
 

@@ -301,10 +301,3 @@ def test_renames_destroy_nothing_that_they_move(s3, bucket):
         assert rename(*pairs) == (400, {"a": b"a", "b": b"b"})
     assert rename("at", "ba", "tb") == (200, {"a": b"b", "b": b"a"})
     assert rename("bc", "ab") == (200, {"b": b"b", "c": b"a"})
-
-
-def test_a_form_with_tags_that_would_be_dropped_is_refused(s3, bucket):
-    tagging = {"tagging": "<Tagging><TagSet/></Tagging>"}
-    form = s3.generate_presigned_post(bucket, "k", dict(tagging), [tagging])
-    answer = requests.post(form["url"], form["fields"], files={"file": b"x"})
-    assert answer.status_code == 501 and keys(s3, bucket) == []

@@ -5,15 +5,14 @@ The requests avoid the differences that docs/compat/s3.md lists.
 
 import os
 import random
-import socket
 import subprocess
 import sys
-import time
 
 import botocore.exceptions
 import pytest
 import requests
 from s3 import KEY, MIB, client, content, etag
+from test_headers import DISPOSITION
 
 KEYS = ["a", "b c", "d/e", "d/f+g", "d/h/é", "d.x/y", "i/j/k", "z%20"]
 BODIES = [b"", b"x", content(16_385), content(70_000)]
@@ -21,32 +20,6 @@ PARTS = [b"tail", content(5 * MIB)]
 COMPARED = """Body CommonPrefixes ContentLength ContentRange ContentType Contents CopyObjectResult
     Deleted DeleteMarker DeleteMarkers ETag Errors IsLatest IsTruncated Key KeyCount Metadata
     PartNumber Parts Prefix Size TagSet Value Versions""".split()
-
-
-@pytest.fixture(scope="module")
-def minio(tmp_path_factory):
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        address = f"127.0.0.1:{free.getsockname()[1]}"
-    folder = tmp_path_factory.mktemp("minio")
-    settings = dict(MINIO_UPDATE="off", MINIO_BROWSER="off", HOME=str(folder))
-    settings |= dict(MINIO_ROOT_USER=KEY[0], MINIO_ROOT_PASSWORD=KEY[1])
-    command = [
-        os.environ["UNDERPIN_MINIO"],
-        "server",
-        "--quiet",
-        "--address",
-        address,
-        folder / "d",
-    ]
-    with subprocess.Popen(command, env=os.environ | settings) as process:
-        while process.poll() is None:
-            try:
-                requests.get(f"http://{address}/minio/health/cluster").raise_for_status()
-                break
-            except requests.RequestException:
-                time.sleep(0.2)
-        yield client(f"http://{address}")
-        process.terminate()
 
 
 class Side:
@@ -167,7 +140,8 @@ def test_random_requests(s3, minio, bucket, seed):
 
 def test_minio_gives_the_answers_that_the_other_tests_expect(minio):
     command = [sys.executable, "-B", "-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider"]
-    command += ["test_documents.py", "test_headers.py", "-k", "like_minio"]
+    subjects = ["checksums", "documents", "forms", "headers", "object_lock", "policies"]
+    command += [*(f"test_{it}.py" for it in subjects), "-k", "like_minio"]
     subprocess.run(command, env=os.environ | {"UNDERPIN_S3": minio.meta.endpoint_url}, check=True)
 
 
@@ -192,3 +166,27 @@ def test_mc_undoes_deletes_and_uploads(s3, minio, bucket, tmp_path):
             side.delete_object(Bucket=bucket, Key=key)
         assert undo("--action", "DELETE") == dict.fromkeys("abc", b"14")
         assert undo("--last", "3") == dict.fromkeys("abc", b"11")
+
+
+# The limits of a row, a form's fields, a fragment, an upload's buffer, and what forms once had.
+@pytest.mark.parametrize("limit", [16 << 10, 64 << 10, MIB, 12 * MIB, 64 * MIB])
+def test_forms_and_links_on_both_sides_of_a_threshold(s3, minio, bucket, limit):
+    def transfer(side, body):
+        signer, at = client(side.meta.endpoint_url, signature_version="s3v4"), {"Bucket": bucket}
+        form = signer.generate_presigned_post(bucket, "form")
+        link = signer.generate_presigned_url("put_object", at | {"Key": "link"})
+        answers = [
+            requests.post(form["url"], form["fields"], files={"file": body}),
+            requests.put(link, body, headers={"Content-Disposition": DISPOSITION.encode()}),
+        ]
+        for key, asked in [("form", {}), ("link", {"Range": f"bytes={limit - 2}-"})]:
+            link = signer.generate_presigned_url("get_object", at | {"Key": key})
+            answers.append(requests.get(link, headers=asked))
+        assert answers[2].content == body
+        shown = ["ETag", "Content-Range", "Content-Disposition"]
+        return [(it.status_code, etag(it.content), *map(it.headers.get, shown)) for it in answers]
+
+    minio.create_bucket(Bucket=bucket)
+    for size in [limit - 1, limit, limit + 1] if limit <= MIB else [limit + 1, limit - 1]:
+        body = content(size)
+        assert transfer(s3, body) == transfer(minio, body), size

@@ -1,6 +1,7 @@
 //! Files with boto3, awscli and rclone. The clients are in `e2e/files`.
 
 mod faults;
+mod features;
 mod operations;
 mod scale;
 

@@ -40,7 +40,6 @@ impl Outbox {
 
     /// Checks that a topic exists, and that its configuration allows such a record.
     pub async fn check(&self, topic: &str, record: &Record) -> Result<()> {
-        self.topics.catalog().get(topic).await?;
         self.admit(topic, record).await.map(drop)
     }
 
@@ -65,7 +64,8 @@ impl Outbox {
     }
 
     async fn admit(&self, topic: &str, record: &Record) -> Result<(Partition, Batch)> {
-        let topic = self.topics.catalog().cached(topic).await?;
+        // A cached topic may have been deleted, and its messages would be dropped.
+        let topic = self.topics.catalog().get(topic).await?;
         let index = topic.partition_of(record.key.as_deref().unwrap_or_default());
         let to = self.topics.partition(&topic, index)?;
         let batch = Batch::encode(std::slice::from_ref(record), Compression::None);
