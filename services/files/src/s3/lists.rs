@@ -154,7 +154,6 @@ pub async fn list_multipart_uploads(
         initiator: Some(initiator()),
         owner: Some(owner()),
         storage_class: Some("STANDARD".to_owned().into()),
-        ..Default::default()
     };
     answer(ListMultipartUploadsOutput {
         bucket: Some(input.bucket.clone()),
