@@ -16,6 +16,7 @@
 //! | `pins`, `mount_routes` | what keeps the open files of mounts readable, and finds their links |
 //! | `degraded` | lists the objects that lack redundancy |
 //! | `peers`, `disks` | connect the chunk store to the other nodes and to this node's disks |
+//! | `upgrade` | holds features back until all nodes have them |
 //! | `backup`, `drain` | its parts of `underpin backup` and `underpin node remove` |
 
 mod backup;
@@ -34,6 +35,7 @@ mod routes;
 mod rules;
 mod s3;
 mod settings;
+mod upgrade;
 
 use kit::{Context, Listener, Service, Started, Tab};
 use namespace::Namespace;
@@ -74,12 +76,14 @@ fn start(context: &Context) -> Result<Started, String> {
         db: context.database().clone(),
         chunks: peers::start_store(context, settings::store_options(settings))?,
         redundancy: settings.choice("redundancy").parse()?,
+        events: namespace::events::Events::new(context),
     };
     let metrics = metrics::Metrics::start(context, &namespace.chunks);
     pins::spawn_sweeper(context, &namespace);
     metrics::follow_quotas(context, &namespace);
     rules::lifecycle::spawn(context, &namespace);
-    let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics });
+    let upgrade = upgrade::Upgrade::start(context);
+    let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics, upgrade });
     Ok(Started {
         http: routes::routes(front.clone()),
         streams: vec![(S3.name, s3::connection::handler(front))],

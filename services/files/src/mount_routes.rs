@@ -4,6 +4,7 @@ use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::rows::Row;
 use crate::namespace::{Bucket, FILES, Head, head_key};
 use crate::pins::{self, Name};
+use crate::rules::facts::Details;
 use crate::s3::access::{LIST, Permission, READ};
 use crate::s3::{self, Front};
 use axum::body::Body;
@@ -129,8 +130,19 @@ async fn admit(
     key: &str,
 ) -> Result<Bucket> {
     let caller = front.api.context.login_request(&head.headers, &head.extensions).await?;
-    let address = head.extensions.get::<Connection>().ok_or(Denied::Login)?.address;
+    let connection = head.extensions.get::<Connection>().ok_or(Denied::Login)?;
     let is_valid = s3s::path::check_bucket_name(bucket);
     ensure(is_valid, Code::InvalidBucketName, "The bucket's name is invalid.")?;
-    front.api.visit_as(Some(caller), address, bucket).await?.admit(permission, key).cloned()
+    let visit = front.api.visit_as(Some(caller), connection, bucket).await?;
+    // A policy may decide by the object's tags, for as long as the key has an object.
+    let existing = match visit.source(key, None) {
+        Ok(source) if visit.reads_tags() => front.api.namespace.find(source).await?,
+        _ => None,
+    };
+    visit.check_with(
+        permission,
+        key,
+        Details { existing: existing.as_ref(), ..Details::default() },
+    )?;
+    visit.bucket().cloned()
 }

@@ -12,6 +12,7 @@
 //! | `sequences` | producers that outlive the deletion of their topic |
 //! | `groups` | consumer groups and their offsets |
 //! | [`held`] | delayed messages and half messages |
+//! | [`outbox`] | messages that commit with the rows of another service |
 //! | [`queue`] | consuming single messages: invisibility, retries and dead letters |
 //! | `quota` | keeping a topic within its `quota.bytes` |
 //! | `validation` | checking records against the schema registry |
@@ -34,6 +35,7 @@ pub mod held;
 mod http;
 mod janitor;
 mod lag;
+pub mod outbox;
 mod partition;
 pub mod permissions;
 pub mod queue;
