@@ -27,7 +27,7 @@
 mod checks;
 mod recent;
 mod release;
-mod rows;
+pub(crate) mod rows;
 mod snapshot;
 #[cfg(test)]
 mod tests;

@@ -55,7 +55,7 @@ impl Outbox {
         let bytes = batch.bytes().len() as u64;
         Box::pin(quota::charge(&self.topics, &to, Stored::Held, bytes)).await?;
         let key = record.key.as_deref().unwrap_or_default();
-        let id = match rows::last_waiting(txn, to.topic().id, key).await? {
+        let id = match rows::last_waiting(txn, &to, key).await? {
             Some(last) => last.next()?,
             None => Id::first(key, self.topics.now_ms().await?, self.topics.database().random()),
         };

@@ -1,14 +1,12 @@
 //! A sent message as rows of `_held`. Like a committed half message, it has only the pieces of its
-//! record and a timer. Their layout is the stored format that `held/rows.rs` describes.
+//! record and a timer.
 
-use crate::catalog::encode_row;
-use crate::held::BUCKET;
+use crate::held::rows::{BODY, BUCKET, Clock, Timer, prefix};
 use crate::records::Batch;
 use crate::{Error, Partition, Result};
 use handle::db::{self, Range, Transaction};
 use xxhash_rust::xxh3::xxh3_64;
 
-const PIECE_BYTES: usize = 1 << 20;
 const HASH_BYTES: usize = 7;
 const TIME_BITS: u32 = 44;
 const COUNTER_BITS: u32 = 28;
@@ -39,39 +37,25 @@ impl Id {
         (self.0 >> COUNTER_BITS) as u64 & ((1 << TIME_BITS) - 1)
     }
 
-    fn timer_key(self, topic: u128) -> Vec<u8> {
-        let due = self.due_ms().to_be_bytes();
-        [&b"t"[..], &due, &self.0.to_be_bytes(), &topic.to_be_bytes()].concat()
+    fn timer(self, to: &Partition, bytes: usize) -> Timer {
+        let (topic, partition) = (to.topic().id, to.index());
+        Timer { due_ms: self.due_ms(), id: self.0, topic, partition, bytes: bytes as u32 }
     }
 }
 
 /// The latest message with this key whose release has not finished.
-pub async fn last_waiting(txn: &Transaction, topic: u128, key: &[u8]) -> Result<Option<Id>> {
-    let prefix = body_prefix(topic, &xxh3_64(key).to_be_bytes()[..HASH_BYTES]);
-    let found = txn.range(&BUCKET, &Range::prefix(prefix).reverse().limit(1)).await?.pop();
-    let id = found.and_then(|(key, _)| key.get(17..)?.first_chunk().copied());
+pub async fn last_waiting(txn: &Transaction, to: &Partition, key: &[u8]) -> Result<Option<Id>> {
+    let bodies = prefix(BODY, to.topic().id);
+    let of_key = Range::prefix([&bodies[..], &xxh3_64(key).to_be_bytes()[..HASH_BYTES]].concat());
+    let found = txn.range(&BUCKET, &of_key.reverse().limit(1)).await?.pop();
+    let id = found.and_then(|(key, _)| key.get(bodies.len()..)?.first_chunk().copied());
     let Some(id) = id.map(|id| Id(u128::from_be_bytes(id))) else { return Ok(None) };
     // The random id of a delayed or half message may begin with the same bytes.
-    Ok(txn.get(&BUCKET, id.timer_key(topic)).await?.map(|_| id))
+    Ok(txn.get(&BUCKET, id.timer(to, 0).key(Clock::Release)).await?.map(|_| id))
 }
 
 pub fn insert(txn: &Transaction, to: &Partition, id: Id, batch: &Batch) {
-    let topic = to.topic().id;
-    let prefix = body_prefix(topic, &id.0.to_be_bytes());
-    for (number, piece) in (0_u32..).zip(batch.bytes().chunks(PIECE_BYTES)) {
-        let key = [&prefix[..], &number.to_be_bytes()].concat();
-        txn.set(&BUCKET, key, encode_row(|row| row.raw(piece)));
-    }
-    let timer = encode_row(|row| {
-        row.u64(id.due_ms());
-        row.u128(id.0);
-        row.u128(topic);
-        row.u32(to.index());
-        row.u32(batch.bytes().len() as u32);
-    });
-    txn.set(&BUCKET, id.timer_key(topic), timer);
-}
-
-fn body_prefix(topic: u128, id: &[u8]) -> Vec<u8> {
-    [&b"b"[..], &topic.to_be_bytes(), id].concat()
+    let timer = id.timer(to, batch.bytes().len());
+    timer.set_body(txn, batch);
+    timer.set(txn, Clock::Release);
 }
