@@ -98,6 +98,13 @@
 //! underpin restore --merge of a backup whose topic orders has the records tea and milk
 //! underpin topic set orders --config retention.ms=-1, and then --config retention.bytes=1000000
 //! ```
+//!
+//! Format 2 of the rows of files (`files-2`), what the first had and:
+//!
+//! ```text
+//! underpin topic create events; the S3 bucket vault with Object Lock and notifications into that topic;
+//! in it the object kept, with the bytes "tea\n", the ACL public-read and COMPLIANCE until 2100
+//! ```
 
 use std::path::Path;
 use std::process::Command;
@@ -105,6 +112,25 @@ use std::time::Duration;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Conn};
 use underpin_e2e::{http, place, wait};
+
+#[test]
+fn locks_acls_and_notifications_of_files_open_whole() {
+    let dev = opened("files-2.tar.gz", 2_004);
+    assert_eq!(output_of(&dev, &["fs", "cat", "s3://vault/kept"]), "tea\n");
+    let info = resp::ask(dev.addresses()[0], &["INFO", "server"]).unwrap().text();
+    let port = info.lines().find_map(|line| line.strip_prefix("http_port:")?.parse().ok());
+    let http = (dev.addresses()[0].ip(), port.unwrap()).into();
+    for (query, stored) in [
+        ("/kept?retention", "<Mode>COMPLIANCE</Mode><RetainUntilDate>2100-01-01T"),
+        ("/kept?acl", "AllUsers"),
+        ("?object-lock", "<ObjectLockEnabled>Enabled<"),
+        ("?notification", "arn:aws:sns:::events"),
+    ] {
+        let found = http::get(http, &format!("/v1/files/s3/vault{query}")).unwrap();
+        assert!(found.contains(stored), "{query}: {found}");
+    }
+    assert!(output_of(&dev, &["topic", "consume", "events"]).contains(r#""key":"kept""#));
+}
 
 #[test]
 fn restored_records_and_versioned_settings_of_format_12_open_whole() {

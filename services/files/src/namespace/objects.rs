@@ -164,8 +164,13 @@ impl Namespace {
             let object = condition.admit(versions.current(), object.clone())?;
             if let Some(blob) = blob {
                 blob.publish(&txn).await?;
-                // After an append, the earlier blobs are those of the version before.
-                self.chunks.share(&txn, &object.extents()[..object.extents().len() - 1]).await?;
+                // After an append, the earlier blobs are those of the version before. An upload of
+                // the same bytes may have replaced that one and kept its ETag.
+                let kept = &object.extents()[..object.extents().len() - 1];
+                if !versions.current().map_or(&[][..], Object::extents).starts_with(kept) {
+                    return Err(Error::precondition_failed());
+                }
+                self.chunks.share(&txn, kept).await?;
             }
             versions.push(object).await
         };

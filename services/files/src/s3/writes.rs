@@ -157,7 +157,8 @@ pub async fn copy_object(
         let (modified_ms, size) = (namespace.now_ms().await?, original.size());
         let had = original.checksum.as_ref().map(|checksum| checksum.algorithm);
         let algorithm = algorithm.or(had);
-        let moves = matches!(original.content, Content::Blobs(from, _) if from != redundancy);
+        let moves = !adds_metadata
+            && matches!(original.content, Content::Blobs(from, _) if from != redundancy);
         if algorithm == had && !moves {
             namespace.chunks.ensure_room().await?;
             let copy = Object { modified_ms, attributes, ..original.clone() };
