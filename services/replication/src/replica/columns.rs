@@ -1,6 +1,6 @@
 //! The columns of another server's table, and how they differ from ours.
 
-use super::connection::Connection;
+use super::connection::{Connection, Flavor};
 use super::documents;
 use super::inventory::{answered, literal, path, quote};
 use crate::binlog::metadata::{Mismatch, Mismatches};
@@ -41,7 +41,7 @@ pub fn select<'a>(
     table: &TableName,
     columns: impl Iterator<Item = &'a Column> + Clone,
 ) -> String {
-    let has_json_table = !connection.server_version.starts_with("5.");
+    let has_json_table = !matches!(connection.flavor, Flavor::MariaDb | Flavor::MySql5);
     let types = columns.clone().filter(|it| it.ty == "json").map(|it| match has_json_table {
         true => documents::types_of(&quote(&it.name)),
         false => documents::UNKNOWN_TYPES.to_owned(),
@@ -86,7 +86,7 @@ impl Column {
         connection: &mut Connection,
         table: &TableName,
     ) -> Result<()> {
-        if self.unsure_labels.is_empty() || connection.server_version.contains("Underpin") {
+        if self.unsure_labels.is_empty() || connection.flavor == Flavor::Underpin {
             self.unsure_labels.clear();
             return Ok(());
         }

@@ -17,20 +17,47 @@ const PAYLOAD_BYTES_MAX: usize = 1 << 30;
 /// The room for a read grows from the first size to the second while reads fill it.
 const READ_BYTES: (usize, usize) = (16 << 10, 1 << 20);
 
+/// The kind of server, as far as its questions and answers differ.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Flavor {
+    /// Version 8 or later.
+    #[default]
+    MySql,
+    MySql5,
+    MariaDb,
+    Underpin,
+}
+
+impl Flavor {
+    /// Reads the version in a greeting, which MariaDB 10 begins with `5.5.5-`.
+    pub fn of(version: &str) -> Flavor {
+        match version {
+            _ if version.contains("Underpin") => Flavor::Underpin,
+            _ if version.contains("MariaDB") => Flavor::MariaDb,
+            _ if version.starts_with("5.") => Flavor::MySql5,
+            _ => Flavor::MySql,
+        }
+    }
+
+    pub fn is_mysql(self) -> bool {
+        matches!(self, Flavor::MySql | Flavor::MySql5)
+    }
+}
+
 pub struct Connection {
     pub stream: Box<dyn kit::Stream + Sync>,
     /// How long the server may be silent.
     pub timeout: Duration,
     pub sequence: u8,
-    pub server_version: String,
+    pub flavor: Flavor,
     input: BytesMut,
     read_bytes: usize,
 }
 
 impl Connection {
     pub fn new(stream: Box<dyn kit::Stream + Sync>, timeout: Duration) -> Connection {
-        let (server_version, input) = Default::default();
-        Connection { stream, timeout, sequence: 0, server_version, input, read_bytes: READ_BYTES.0 }
+        let (flavor, input) = Default::default();
+        Connection { stream, timeout, sequence: 0, flavor, input, read_bytes: READ_BYTES.0 }
     }
 
     pub async fn command(&mut self, command: u8, arguments: &[u8]) -> Result<()> {
@@ -91,7 +118,7 @@ impl Connection {
     }
 
     pub fn is_mariadb(&self) -> bool {
-        self.server_version.contains("MariaDB")
+        self.flavor == Flavor::MariaDb
     }
 
     pub async fn write(&mut self, payload: &[u8]) -> Result<()> {

@@ -1,6 +1,6 @@
 //! Whether the source shows all of its tables, and logs all of their changes.
 
-use super::connection::Connection;
+use super::connection::{Connection, Flavor};
 use super::{Mark, triggers};
 use sql_types::Result;
 
@@ -12,7 +12,7 @@ pub const UNLOGGED_CHANGES: &str = "it is set up to replicate another server wit
 
 /// Whether the source would leave another server's changes out of its binlog.
 pub async fn logs_only_own_changes(connection: &mut Connection) -> Result<bool> {
-    if connection.server_version.contains("Underpin") {
+    if connection.flavor == Flavor::Underpin {
         return Ok(false);
     }
     let question = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \

@@ -4,7 +4,7 @@
 //! snapshot begins here, and then runs up to that snapshot's last transaction.
 
 use super::compare::{Comparison, Sides, begin_snapshot};
-use super::connection::Connection;
+use super::connection::{Connection, Flavor};
 use super::copy::{Target, texts};
 use super::filter::Filter;
 use super::inventory::{self, SETTINGS, TIMEOUT};
@@ -40,7 +40,7 @@ pub async fn compare_with_replica(
     }
     snapshot::start(&mut connection).await?;
     if follows && own_gtids(target, &identity, "").await? != gtids {
-        if control.server_version.contains("Underpin") {
+        if control.flavor == Flavor::Underpin {
             return Err(Error::unsupported(
                 "comparing with a cluster while this one is written; run COMPARE WITH REPLICATION \
                  SOURCE there",

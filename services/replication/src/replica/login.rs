@@ -1,7 +1,7 @@
 //! Connects to the source and logs in, with `caching_sha2_password` or `mysql_native_password`.
 
 use super::Source;
-use super::connection::{Connection, malformed};
+use super::connection::{Connection, Flavor, malformed};
 use crate::binlog::{Decoded, ReadExt, WriteExt, text};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
@@ -38,7 +38,7 @@ pub async fn connect(source: &Source, wanted: u32) -> Result<Connection> {
     stream.set_nodelay(true).map_err(unreachable)?;
     let mut connection = Connection::new(Box::new(stream), TIMEOUT);
     let greeting = Greeting::read(connection.read().await?).map_err(malformed)?;
-    connection.server_version = greeting.version;
+    connection.flavor = Flavor::of(&greeting.version);
 
     let mut out = Writer::new();
     out.u32(CAPABILITIES | wanted | if source.ssl { SSL } else { 0 });
@@ -122,12 +122,12 @@ async fn secure(plain: Connection, source: &Source) -> Result<Connection> {
     let config = config.with_safe_default_protocol_versions().map_err(tls_error)?;
     let config = Arc::new(config.with_root_certificates(roots).with_no_client_auth());
     let name = ServerName::try_from(source.host.clone()).map_err(tls_error)?;
-    let (sequence, version) = (plain.sequence, plain.server_version);
+    let (sequence, flavor) = (plain.sequence, plain.flavor);
     let handshake =
         tokio::time::timeout(TIMEOUT, TlsConnector::from(config).connect(name, plain.stream));
     let stream = handshake.await.map_err(tls_error)?.map_err(tls_error)?;
     let mut connection = Connection::new(Box::new(stream), TIMEOUT);
-    (connection.sequence, connection.server_version) = (sequence, version);
+    (connection.sequence, connection.flavor) = (sequence, flavor);
     Ok(connection)
 }
 

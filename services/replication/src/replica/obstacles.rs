@@ -1,6 +1,6 @@
 //! Finds what would make an import differ from its source, stop it, or prevent a way back.
 
-use super::connection::Connection;
+use super::connection::{Connection, Flavor};
 use super::copy::{Copier, Target};
 use super::coverage;
 use super::facts::Facts;
@@ -93,7 +93,7 @@ impl Report {
             );
         }
         // MySQL 8 shows such a default in hexadecimal.
-        let masks_defaults = connection.is_mariadb() || connection.server_version.starts_with("5.");
+        let masks_defaults = matches!(connection.flavor, Flavor::MariaDb | Flavor::MySql5);
         for item in &plan.items {
             let name = dotted(&item.object.name);
             if let Some(problem) = &item.problem {

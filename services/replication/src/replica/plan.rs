@@ -1,7 +1,7 @@
 //! What an import is going to create, and what it must leave out.
 
 use super::columns::{self, Column};
-use super::connection::Connection;
+use super::connection::{Connection, Flavor};
 use super::copy::Target;
 use super::dialect;
 use super::filter::Filter;
@@ -149,7 +149,7 @@ async fn definitions(
 
 /// A server that shows utf8mb4 without a collation means the default before MySQL 8.
 fn spell_out(connection: &Connection, definition: &str) -> Result<Vec<u8>> {
-    let is_old = connection.is_mariadb() || connection.server_version.starts_with("5.");
+    let is_old = matches!(connection.flavor, Flavor::MariaDb | Flavor::MySql5);
     let default = if is_old { Collation::Utf8mb4GeneralCi } else { Collation::DEFAULT };
     dialect::with_collations(definition.as_bytes(), SqlMode::default(), default.id())
 }

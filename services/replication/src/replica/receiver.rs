@@ -1,7 +1,7 @@
 //! Reads the source's binlog into the relay log.
 
 use super::assembler::Assembler;
-use super::connection::{Connection, is_end, lost};
+use super::connection::{Connection, Flavor, is_end, lost};
 use super::facts::{Engine, Facts};
 use super::relay::{self, Gtid, Relayed};
 use super::state::{self, Applied, Config, Coordinates, RECEIVED, Received};
@@ -92,7 +92,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             noted.await?;
         }
         let tables = Vec::from_iter(segment.iter().filter_map(Facts::needs_engine_of));
-        if !tables.is_empty() && !connection.server_version.contains("Underpin") {
+        if !tables.is_empty() && connection.flavor != Flavor::Underpin {
             let mut second = login::connect(source, 0).await?;
             for table in tables {
                 let engine = Facts::ask_engine(&mut second, &table).await?;

@@ -7,7 +7,7 @@
 //! writers of that query's tables then wait until it ends, even if the lock has been given up. So
 //! the lock is taken only when no query has been running for long.
 
-use super::connection::Connection;
+use super::connection::{Connection, Flavor};
 use super::{Mark, triggers};
 use crate::GtidSet;
 use handle::db::Database;
@@ -92,7 +92,7 @@ async fn begin_unlocked(db: &Database, connection: &mut Connection) -> Result<Op
         let cells = connection.query("SHOW STATUS LIKE 'Binlog\\_snapshot\\_%'").await?.concat();
         let [_, file, _, offset] = &cells[..] else { return Ok(None) };
         return Ok(mark(file, offset, GtidSet::default()));
-    } else if connection.server_version.contains("Underpin") {
+    } else if connection.flavor == Flavor::Underpin {
         start(connection).await?;
         return match connection.first_row("SHOW BINARY LOG STATUS FOR SNAPSHOT").await {
             Ok([file, offset, _, _, gtids]) => Ok(mark(&file, &offset, gtids.parse()?)),
@@ -129,7 +129,7 @@ async fn busy_table(
     trusts_times: bool,
 ) -> Result<Option<String>> {
     // Its queries hold no locks.
-    if connection.server_version.contains("Underpin") {
+    if connection.flavor == Flavor::Underpin {
         return Ok(None);
     }
     let mut busy: Option<BTreeSet<String>> = None;

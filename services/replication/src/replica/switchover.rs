@@ -74,7 +74,7 @@ impl Copier<'_> {
             Error::new(error.code, message)
         };
         let connection = &mut self.connection;
-        let is_mysql = !connection.is_mariadb() && !connection.server_version.contains("Underpin");
+        let is_mysql = connection.flavor.is_mysql();
         // An open transaction may be prepared between the two questions, so it is asked for first.
         let open = match is_mysql {
             true => open_writer(connection, self.replica.db.random()).await.map_err(explain)?,

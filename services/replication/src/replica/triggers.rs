@@ -1,6 +1,6 @@
 //! The source's triggers, whose effects a statement event lacks.
 
-use super::connection::Connection;
+use super::connection::{Connection, Flavor};
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
 use sql_types::{Collation, Result};
@@ -74,7 +74,7 @@ pub async fn list(connection: &mut Connection) -> Result<Vec<Trigger>> {
 
 /// The objects on which the user has a privilege, or `None` if it has it on all.
 pub async fn grants(connection: &mut Connection, privilege: &str) -> Result<Option<Grants>> {
-    if connection.server_version.contains("Underpin") {
+    if connection.flavor == Flavor::Underpin {
         return Ok(None);
     }
     match connection.query("SHOW GRANTS").await {
