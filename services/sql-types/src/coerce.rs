@@ -136,7 +136,8 @@ impl Value {
 
     /// Reads a date without warnings, and without asking whether `sql_mode` allows it.
     pub(crate) fn read_datetime(&self, cx: &Context) -> Option<Parsed> {
-        let exact = |value, has_time| Some(Parsed { value, has_time, has_garbage: false });
+        let exact =
+            |value, has_time| Some(Parsed { value, has_time, has_garbage: false, utc: None });
         match self {
             Value::Null => None,
             Value::Date(date) => exact(*date, false),

@@ -181,7 +181,10 @@ impl Target<'_> {
                     _ if date.is_zero() => Some(Value::Timestamp(date)),
                     (_, Value::Timestamp(utc)) => timestamp(utc.round(ty.scale, cx.mode)?),
                     _ if !date.is_allowed(SqlMode::default()) => None,
-                    _ => timestamp(cx.zone.to_utc(date)),
+                    _ => match parsed.utc {
+                        Some(utc) => timestamp(utc.round(ty.scale, cx.mode)?),
+                        None => timestamp(cx.zone.to_utc(date)),
+                    },
                 }
             });
         let Some(stored) = stored else {
@@ -313,7 +316,8 @@ impl Target<'_> {
                         None => is_bad = true,
                     }
                 }
-                if let (0, Some(number)) = (mask, plain_number(text).filter(|n| *n <= all)) {
+                let number = plain_number(text).filter(|n| *n <= all && !text.ends_with(b" "));
+                if let (0, Some(number)) = (mask, number) {
                     (mask, is_bad) = (number, false);
                 }
             }
@@ -342,7 +346,12 @@ impl Target<'_> {
                 return Ok(Some(at));
             }
         }
-        Ok(None)
+        // A character that the column lacks becomes a `?`, as it has in the labels.
+        let restricted = self.ty.collation.charset().restrict(text);
+        if *restricted == *text || str::from_utf8(text).is_err() {
+            return Ok(None);
+        }
+        self.find(&restricted)
     }
 
     fn json(&self, value: Value) -> Result<Value> {

@@ -19,6 +19,39 @@ type Case = (&'static str, Expected);
 
 const ANY_SOURCE: &[Case] = &[
     (
+        r"CREATE TABLE accents (e ENUM('é', 'b'), t VARCHAR(9) DEFAULT 'é\\') CHARSET utf8mb4;
+        INSERT INTO accents (e) VALUES (1);
+        SET NAMES latin1, sql_mode = 'NO_BACKSLASH_ESCAPES';
+        CREATE TABLE shown SELECT * FROM accents",
+        Same("SELECT e, DEFAULT(t) FROM shown"),
+    ),
+    (
+        "SET sql_mode = '';\nALTER TABLE accents MODIFY e ENUM('b', 'é') CHARSET ascii",
+        Same("SELECT e FROM accents"),
+    ),
+    (
+        "CREATE TABLE garbled (e ENUM('a', 'é'), t TEXT) CHARSET utf8mb4;
+        INSERT INTO garbled VALUES ('a', 'é');
+        ALTER TABLE garbled CONVERT TO CHARACTER SET latin1;\nINSERT INTO garbled VALUES (2, '')",
+        Same("SELECT * FROM garbled ORDER BY e"),
+    ),
+    (
+        "SET sql_mode = '';\nALTER TABLE shown CONVERT TO CHARACTER SET latin1, ALTER t DROP DEFAULT",
+        Stop("labels that are not ASCII"),
+    ),
+    (
+        "CREATE TABLE owner (id INT PRIMARY KEY);\nINSERT INTO owner VALUES (1);
+        CREATE TABLE orphans (a INT, FOREIGN KEY (a) REFERENCES owner (id) ON DELETE CASCADE)
+            ENGINE = MyISAM;
+        INSERT INTO orphans VALUES (1), (2);\nDELETE FROM owner;\nINSERT INTO owner VALUES (3), (4)",
+        Same("SELECT * FROM orphans ORDER BY a"),
+    ),
+    (
+        "SET auto_increment_offset = 4;
+        ALTER TABLE owner ADD n INT AUTO_INCREMENT UNIQUE, AUTO_INCREMENT = 10",
+        Stop("numbering existing rows with gaps"),
+    ),
+    (
         "CREATE TABLE online (id INT PRIMARY KEY, a INT DEFAULT 7, t TEXT);
         INSERT INTO online (id) VALUES (1);
         ALTER TABLE online ADD b INT, ADD KEY (a), LOCK = NONE;
@@ -187,6 +220,54 @@ const ANY_SOURCE: &[Case] = &[
 ];
 
 const MARIADB: &[Case] = &[
+    (
+        "CREATE TABLE lacking (e ENUM('a', 'é'), s SET('a', 'é'), t TIME) CHARSET ascii;
+        SET binlog_format = MIXED;\nINSERT INTO lacking VALUES ('é', 'a,ü', '-838:59:59')",
+        Same("SELECT * FROM lacking"),
+    ),
+    (
+        "SET binlog_format = MIXED;\nINSERT IGNORE INTO lacking (t) VALUES (20240101)",
+        Stop("what the source stores in the column t"),
+    ),
+    (
+        "SET binlog_format = MIXED;\nDELETE FROM lacking WHERE t = '00:00:00.2'",
+        Stop("MariaDB's own =() for (TIME, VARCHAR)"),
+    ),
+    (
+        "CREATE TABLE required (e ENUM('a', 'b') NOT NULL, n TINYINT NOT NULL, x INT DEFAULT (1 + 2));
+        SET binlog_format = MIXED;
+        INSERT IGNORE INTO required (e, n) VALUES ('c', NULL), ('b', 300), ('a', 0x01);
+        CREATE TABLE selected SELECT * FROM required;\nINSERT INTO selected (n) VALUES (2)",
+        Same("SELECT * FROM selected ORDER BY n"),
+    ),
+    (
+        "SET binlog_format = MIXED;\nINSERT IGNORE INTO required (e, n) VALUES (NULL, 1)",
+        Stop("what the source stores in the column e"),
+    ),
+    (
+        "SET binlog_format = MIXED, sql_mode = '';\nUPDATE selected SET x = x'01'",
+        Stop("reading of x'…' as a number"),
+    ),
+    (
+        "CREATE TABLE touched (t DATETIME DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP);
+        ALTER TABLE touched ALTER t SET DEFAULT '2024-01-01'",
+        Stop("may remove its ON UPDATE"),
+    ),
+    (
+        "CREATE TABLE replaced (id INT PRIMARY KEY, n INT, j JSON);
+        INSERT INTO replaced VALUES (1, 1, '1');\nSET binlog_row_image = MINIMAL;
+        REPLACE INTO replaced (id, j) VALUES (1, '2')",
+        Stop("may stand for MariaDB's REPLACE"),
+    ),
+    (
+        "SET binlog_format = MIXED;\nINSERT IGNORE INTO replaced VALUES (2, 2, '{'), (3, 3, '3')",
+        Stop("skips for invalid JSON"),
+    ),
+    ("CREATE TABLE cut (t DATETIME(6), v DATETIME(3) AS (t))", Stop("MariaDB cuts off")),
+    (
+        "ALTER TABLE touched ADD v DATETIME AS (t + INTERVAL 1 MICROSECOND)",
+        Stop("MariaDB cuts off"),
+    ),
     (
         "SET GLOBAL log_bin_compress = ON, GLOBAL log_bin_compress_min_len = 10;
         CREATE TABLE packed (a TEXT);\nINSERT INTO packed VALUES (REPEAT('a', 99)), ('b');
@@ -474,6 +555,24 @@ fn a_replica_of_mariadb_has_the_same_rows_or_stops() {
 fn deep_a_replica_of_mysql_has_the_same_rows_or_stops() {
     let mysql = MySql::start_in_zone(1, "Europe/Berlin");
     check(mysql.address, BY_GTID, [ANY_SOURCE, MYSQL]);
+}
+
+#[test]
+fn a_time_of_the_repeated_hour_is_the_sources_instant_or_stops_the_replica() {
+    const CASES: &[Case] = &[
+        (
+            "CREATE TABLE autumn (s TEXT, t TIMESTAMP NULL DEFAULT '2024-10-27 02:30:00');
+            INSERT INTO autumn (s) VALUES ('2024-10-27 02:30:00');
+            ALTER TABLE autumn ADD u TIMESTAMP NULL DEFAULT '2024-10-27 02:15:00'",
+            Same("SELECT DEFAULT(t), u FROM autumn"),
+        ),
+        (
+            "SET binlog_format = MIXED;\nCREATE TABLE parsed (s TIMESTAMP NULL) SELECT s FROM autumn",
+            Stop("a local time that occurs twice"),
+        ),
+    ];
+    let maria = mariadb_in_zone("Europe/Berlin");
+    check(maria.address, "SOURCE_AUTO_POSITION = 0", [CASES, &[]]);
 }
 
 fn import(underpin: &Underpin, source: SocketAddr) {

@@ -228,3 +228,35 @@ fn deep_mysql_computes_the_same_rows_behind_one_cluster_and_behind_two() {
         replica.catch_up(&mut source);
     }
 }
+
+/// Adds columns with `DEFAULT (UUID())` to a table without a key, while another session writes it.
+fn follows_new_defaults_under_writes(underpin: &Underpin, mut replica: Client) {
+    let (mut source, mut writer) = (underpin.client(0), underpin.client(0));
+    let rows = Vec::from_iter((0..200).map(|it| format!("({it}, 0)"))).join(", ");
+    source.run(&format!(
+        "{LEDGER};\nCREATE TABLE shop.t (a INT, n INT);\nINSERT INTO shop.t VALUES {rows}"
+    ));
+    std::thread::scope(|scope| {
+        let altering = scope.spawn(|| {
+            source.run("ALTER TABLE shop.t ADD u CHAR(36) NOT NULL DEFAULT (UUID())");
+            source.run("ALTER TABLE shop.t ADD v CHAR(36) DEFAULT (UUID())");
+        });
+        for round in (0..200).take_while(|_| !altering.is_finished()) {
+            writer.run(&format!(
+                "INSERT INTO shop.t (a) VALUES (-1);\nUPDATE shop.t SET n = {round} WHERE a = 199"
+            ));
+        }
+    });
+    source.book(1);
+    replica.follow(underpin.addresses[0], BY_GTID);
+    replica.catch_up(&mut source);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_mysql_and_a_cluster_follow_new_defaults_under_writes() {
+    let (cluster, mysql) = (Underpin::start(1), MySql::start(1));
+    for replica in [cluster.client(0), Client::connect(mysql.address)] {
+        follows_new_defaults_under_writes(&Underpin::start(1), replica);
+    }
+}

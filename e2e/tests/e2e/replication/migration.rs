@@ -131,7 +131,26 @@ fn moves_from(address: SocketAddr) {
     source.book(1);
     let mut branch = Client::connect(address);
     if !branch.value("SELECT VERSION()").contains("MariaDB") {
-        branch.run("XA START 'a';\nINSERT INTO shop.zeros VALUES (-1)");
+        // While a client keeps reading the list of transactions, MySQL does not refresh it.
+        let (is_done, list) =
+            (AtomicBool::new(false), "SELECT 1 FROM information_schema.innodb_trx");
+        source.rows(list);
+        let hidden = std::thread::scope(|scope| {
+            scope.spawn(|| {
+                while !is_done.load(SeqCst) {
+                    source.rows(list);
+                    std::thread::sleep(std::time::Duration::from_millis(5));
+                }
+            });
+            let written = branch.0.query_drop("XA START 'a'; INSERT INTO shop.zeros VALUES (-1)");
+            let result = written.and_then(|()| replica.0.query_drop("SWITCHOVER"));
+            is_done.store(true, SeqCst);
+            result
+        });
+        assert!(
+            matches!(&hidden, Err(mysql::Error::MySqlError(it)) if it.code == 1399),
+            "{hidden:?}"
+        );
         assert_eq!(replica.error("SWITCHOVER"), 1399);
         branch.run("XA END 'a';\nXA PREPARE 'a';\nXA COMMIT 'a'");
     }
@@ -155,6 +174,21 @@ fn deep_an_import_from_mysql_reports_filters_resumes_compares_and_switches_over(
     let mysql = MySql::start(1);
     Client::connect(mysql.address).run("SET GLOBAL binlog_row_metadata = MINIMAL");
     moves_from(mysql.address);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_the_report_names_the_privileges_that_a_switchover_from_mysql_needs() {
+    let (mysql, underpin) = (MySql::start(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(mysql.address), underpin.client(0));
+    source.run("CREATE USER mover;\nGRANT SELECT, REPLICATION CLIENT ON *.* TO mover");
+    let options = source_options(mysql.address).replace("root", "mover");
+    replica.run(&format!("CHANGE REPLICATION SOURCE TO {options}"));
+    let mut named =
+        || Vec::from_iter(replica.rows("CHECK REPLICATION SOURCE").iter().map(|row| text(&row[1])));
+    assert_eq!(named(), ["REPLICATION SLAVE", "PROCESS", "XA_RECOVER_ADMIN"]);
+    source.run("GRANT REPLICATION SLAVE, PROCESS, XA_RECOVER_ADMIN ON *.* TO mover");
+    assert!(named().is_empty());
 }
 
 #[test]
@@ -186,29 +220,49 @@ fn a_former_source_that_comes_back_is_made_read_only_and_its_own_transactions_ar
     assert!(replica.rows("SHOW FORMER SOURCE").is_empty());
 }
 
-#[test]
-fn names_that_are_swapped_during_an_import_are_not_swapped_twice() {
-    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
-    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+/// Runs a copy as a user with these privileges, during which the source swaps two tables' names.
+fn copy_during_swap(maria: &MySql, replica: &mut Client, privileges: &str) -> mysql::Result<()> {
+    let (mut source, mut renamer) =
+        (Client::connect(maria.address), Client::connect(maria.address));
     source.run(&format!(
-        "{LEDGER};\nCREATE TABLE shop.a (n INT);\nCREATE TABLE shop.y (n INT);
+        "CREATE USER mover@'127.0.0.1', mover@localhost;
+        GRANT {privileges} ON *.* TO mover@'127.0.0.1', mover@localhost;
+        {LEDGER};\nCREATE TABLE shop.a (n INT);\nCREATE TABLE shop.y (n INT);
         CREATE TABLE shop.z (n INT);\nINSERT INTO shop.y VALUES (1);\nINSERT INTO shop.z VALUES (2);
         LOCK TABLES shop.a WRITE"
     ));
-    replica.run(&format!("CHANGE REPLICATION SOURCE TO {}", source_options(maria.address)));
-    let mut renamer = Client::connect(maria.address);
+    let options = source_options(maria.address).replace("root", "mover");
+    replica.run(&format!("CHANGE REPLICATION SOURCE TO {options}"));
     std::thread::scope(|scope| {
-        let copy = scope.spawn(|| replica.error("COPY FROM REPLICATION SOURCE"));
+        let copy = scope.spawn(|| replica.0.query_drop("COPY FROM REPLICATION SOURCE"));
         wait::until("the copy of the first table", PATIENCE, || {
             let waits = "SELECT 1 FROM information_schema.processlist WHERE state LIKE '%lock'";
             renamer.rows(waits).pop()
         });
         renamer.run("USE shop;\nRENAME TABLE y TO x, z TO y, x TO z");
         source.run("UNLOCK TABLES");
-        assert_eq!(copy.join().unwrap(), 1412);
-    });
+        copy.join().unwrap()
+    })
+}
+
+#[test]
+fn names_that_are_swapped_during_an_import_are_not_swapped_twice() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    let copied = copy_during_swap(&maria, &mut replica, "ALL");
+    assert!(matches!(&copied, Err(mysql::Error::MySqlError(it)) if it.code == 1412), "{copied:?}");
     replica.run("COPY FROM REPLICATION SOURCE;\nSTART REPLICA");
     replica.catch_up(&mut source);
+    assert_eq!(replica.value("SELECT n FROM shop.y"), "2");
+}
+
+#[test]
+fn a_replica_stops_at_a_rename_that_its_import_could_not_look_for() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let mut replica = underpin.client(0);
+    copy_during_swap(&maria, &mut replica, "SELECT, RELOAD, REPLICATION CLIENT").unwrap();
+    replica.follow(maria.address, BY_GTID);
+    wait_for(&mut replica, "Last_SQL_Errno", "1412");
     assert_eq!(replica.value("SELECT n FROM shop.y"), "2");
 }
 

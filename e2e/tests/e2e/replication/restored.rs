@@ -96,10 +96,15 @@ fn deep_mysql_follows_a_restored_source_or_stops() {
     only_the_replica_behind_the_backup_follows(first, second);
 }
 
-/// Creates the changefeed `ledger` again if it stops, as its error says. Returns whether it did.
 fn repair_changefeed(cluster: &Underpin) -> bool {
+    cluster.client(0).run("INSERT INTO shop.ledger (amount) VALUES (0)");
+    repair_written_changefeed(cluster)
+}
+
+/// Creates the changefeed `ledger` again if it stops, as its error says. Returns whether it did.
+/// The table must have been written since the restore.
+pub fn repair_written_changefeed(cluster: &Underpin) -> bool {
     let mut copy = cluster.client(0);
-    copy.run("INSERT INTO shop.ledger (amount) VALUES (0)");
     let error = wait::until("the changefeed to go on or stop", PATIENCE, || {
         let row = copy.rows("SHOW CHANGEFEEDS").remove(0);
         let [behind, error] = [3, 4].map(|at| row[at].clone().unwrap_or_default());

@@ -168,6 +168,8 @@ fn deep_a_restored_replica_goes_on_where_its_backup_was() {
     let mut replica = restored.client(0);
     replica.catch_up(&mut source);
     assert_eq!(replica.error("DELETE FROM shop.ledger"), READ_ONLY);
+    // The topic was saved after the tables, and so may be ahead of them.
+    super::restored::repair_written_changefeed(&restored);
     replica.await_changefeeds();
 }
 

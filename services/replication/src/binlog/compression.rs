@@ -1,4 +1,7 @@
 //! Compressed events. MySQL compresses a whole transaction, and MariaDB the end of one event.
+//!
+//! A few bytes can stand for a gigabyte, so the plain bytes are charged as they appear, and the work
+//! moves to the compute pool when it turns out to be long.
 
 use super::event::{self, Event};
 use super::query::Query;
@@ -6,6 +9,8 @@ use super::table::Rows;
 use super::{Decoded, ReadExt};
 use base::codec::{DecodeError, Reader};
 use bytes::Bytes;
+use kit::resources::compute;
+use kit::resources::memory::Charge;
 use sql_store::TRANSACTION_BYTES_MAX;
 use std::io::Read;
 
@@ -15,9 +20,16 @@ const ALGORITHM_FIELD: u64 = 2;
 const ZSTD: u64 = 0;
 const UNCOMPRESSED: u64 = 255;
 const INVALID: DecodeError = DecodeError::Invalid("compressed event");
+/// The event is not at fault, and may be read later.
+pub const NO_RESOURCES: DecodeError = DecodeError::Invalid(
+    "size: the compressed event does not fit the node's memory budget or compute pool now",
+);
+const STEP_BYTES: u64 = 256 << 10;
+/// The plain bytes are copied once more, into the relay log.
+pub const COPIES: usize = 2;
 
 /// The events in one of MySQL's transaction payloads. They all end where it does.
-pub fn unpack_transaction(event: &Event) -> Decoded<Vec<Event>> {
+pub fn unpack_transaction(event: &Event, charge: &mut Charge) -> Decoded<Vec<Event>> {
     let (mut input, mut algorithm) = (event.reader(), ZSTD);
     loop {
         match input.packed()? {
@@ -28,7 +40,7 @@ pub fn unpack_transaction(event: &Event) -> Decoded<Vec<Event>> {
     }
     let payload = input.rest();
     let mut input = Reader::new(match algorithm {
-        ZSTD => inflate(zstd::Decoder::with_buffer(&payload[..]).map_err(|_| INVALID)?)?,
+        ZSTD => inflate(zstd::Decoder::with_buffer(&payload[..]).map_err(|_| INVALID)?, charge)?,
         UNCOMPRESSED => payload,
         other => return Err(DecodeError::unknown("compression", other)),
     });
@@ -44,7 +56,7 @@ pub fn unpack_transaction(event: &Event) -> Decoded<Vec<Event>> {
 }
 
 /// The plain form of one of MariaDB's compressed events.
-pub fn unpack_event(event: Event) -> Decoded<Event> {
+pub fn unpack_event(event: Event, charge: &mut Charge) -> Decoded<Event> {
     let kind = match event.kind - event::MARIADB_COMPRESSED_FIRST {
         0 => event::QUERY,
         number @ 1..=3 => event::WRITE_ROWS_V1 + number - 1,
@@ -60,18 +72,43 @@ pub fn unpack_event(event: Event) -> Decoded<Event> {
     // The lowest bits of the first byte say how many bytes the length has.
     let width = input.u8()? & 7;
     let length = input.big(width.into())?;
-    let plain = inflate(flate2::bufread::ZlibDecoder::new(&input.rest()[..]))?;
+    let plain = inflate(flate2::bufread::ZlibDecoder::new(&input.rest()[..]), charge)?;
     if plain.len() as u64 != length {
         return Err(INVALID);
     }
     Ok(Event { body: [&event.body[..head], &plain].concat().into(), ..event })
 }
 
-fn inflate(decoder: impl Read) -> Decoded<Bytes> {
+fn inflate(mut decoder: impl Read, charge: &mut Charge) -> Decoded<Bytes> {
     let mut plain = Vec::new();
-    decoder.take(TRANSACTION_BYTES_MAX as u64 + 1).read_to_end(&mut plain).map_err(|_| INVALID)?;
-    match plain.len() > TRANSACTION_BYTES_MAX {
-        true => Err(DecodeError::Invalid("transaction: it is larger than 1 GiB")),
-        false => Ok(plain.into()),
+    loop {
+        let count = decoder.by_ref().take(STEP_BYTES).read_to_end(&mut plain);
+        let count = count.map_err(|_| INVALID)?;
+        if count == 0 {
+            return Ok(plain.into());
+        } else if plain.len() > TRANSACTION_BYTES_MAX {
+            return Err(DecodeError::Invalid("transaction: it is larger than 1 GiB"));
+        }
+        let paid = charge.grow(COPIES * count).and_then(|()| compute::spend(count));
+        paid.map_err(|_| NO_RESOURCES)?;
     }
+}
+
+#[cfg(test)]
+#[test]
+fn plain_bytes_count_against_the_memory_budget() {
+    let resources = kit::resources::Resources::new(8 << 20, 1);
+    let request = resources.client("mysql", ([127, 0, 0, 1], 0).into()).unlisted();
+    request.set_user(b"system user");
+    let unpack = |bytes: usize| {
+        let plain = Event::new(event::WRITE_ROWS, |out| out.raw(&vec![0; bytes])).encode();
+        let payload = Event::new(event::TRANSACTION_PAYLOAD, |out| {
+            out.u8(LAST_FIELD as u8);
+            out.raw(&zstd::encode_all(&plain[..], 1).unwrap());
+        });
+        let mut charge = request.charge();
+        unpack_transaction(&payload, &mut charge).map(|events| (events.len(), charge.bytes() >> 20))
+    };
+    assert_eq!(unpack(1 << 20), Ok((1, COPIES)));
+    assert_eq!(unpack(16 << 20), Err(NO_RESOURCES));
 }

@@ -50,6 +50,10 @@ pub const SUPPRESS_USE: u16 = 0x08;
 pub const NO_TRANSACTIONS: u16 = 0x8000;
 /// Only in the relay log: the event's transaction has changed tables with and without them.
 pub const MIXED_ENGINES: u16 = 0x4000;
+/// Only in the relay log: the event's statement follows a BEGIN.
+pub const INSIDE_TRANSACTION: u16 = 0x2000;
+/// Only in the relay log: MariaDB has shown the statement of the event's rows, and it is no REPLACE.
+pub const NO_REPLACE: u16 = 0x1000;
 
 pub const HEADER_BYTES: usize = 19;
 pub const CHECKSUM_BYTES: usize = 4;

@@ -17,14 +17,16 @@ use std::sync::Arc;
 pub struct Shape {
     pub name: TableName,
     pub columns: Vec<(String, Type)>,
-    /// The positions of the columns of the primary key.
+    /// The positions of the columns of the key that identifies rows.
     pub key: Vec<usize>,
 }
 
 impl Shape {
-    /// Reads a table map that this cluster has written.
-    pub fn from_event(event: &Event) -> Decoded<Shape> {
-        let TableMap { name, formats, nullable, mut fields, .. } = TableMap::from_event(event)?;
+    /// Reads a table map that this cluster has written. Only with `takes_unique_key` does a unique
+    /// key stand in for a primary key.
+    pub fn from_event(event: &Event, takes_unique_key: bool) -> Decoded<Shape> {
+        let TableMap { name, lacks_primary_key, formats, nullable, mut fields, .. } =
+            TableMap::from_event(event)?;
         let mut signs = metadata::signs(&mut fields);
         let mut columns = Vec::new();
         for (index, format) in formats.into_iter().enumerate() {
@@ -44,6 +46,9 @@ impl Shape {
                 let position = usize::try_from(part[0]).ok().filter(|it| *it < columns.len());
                 key.push(position.ok_or(DecodeError::Invalid("column of the primary key"))?);
             }
+        }
+        if lacks_primary_key && !takes_unique_key {
+            key.clear();
         }
         Ok(Shape { name, columns, key })
     }

@@ -17,6 +17,8 @@ use std::collections::BTreeMap;
 
 const STATEMENT_END: u16 = 1;
 const NO_FOREIGN_KEY_CHECKS: u16 = 2;
+/// Our own flag of a table map, which other readers ignore: its key is not a primary key.
+const NO_PRIMARY_KEY: u16 = 1 << 12;
 /// An option of a new row: some of its JSON values are changes to the old ones.
 const PARTIAL_JSON: u64 = 1;
 
@@ -45,6 +47,7 @@ pub struct Gaps {
 pub struct TableMap {
     pub id: u64,
     pub name: TableName,
+    pub(super) lacks_primary_key: bool,
     pub(super) formats: Vec<Format>,
     /// A bit for each column.
     pub(super) nullable: Bytes,
@@ -57,6 +60,8 @@ pub struct Rows {
     pub foreign_key_checks: bool,
     /// Whether the source's table has shown that its engine has no transactions.
     pub lacks_transactions: bool,
+    /// Whether they may be those of a REPLACE.
+    pub may_replace: bool,
     /// For the old and the new rows, if it has them, a bit for each column that they have.
     present: [Option<Bytes>; 2],
     /// Whether each new row begins with options.
@@ -95,7 +100,8 @@ pub fn table_map(table: &Table) -> Event {
     let formats: Vec<Format> = columns.iter().map(|column| Format::of(&column.ty)).collect();
     Event::new(event::TABLE_MAP, |out| {
         out.little(table.id.0, 6);
-        out.u16(1);
+        let has_other_key = table.primary_key().is_none() && row_key(table).is_some();
+        out.u16(1 | if has_other_key { NO_PRIMARY_KEY } else { 0 });
         for name in [&table.name.database, &table.name.name] {
             out.packed_bytes(name.as_bytes());
             out.u8(0);
@@ -133,7 +139,7 @@ pub fn write_image(table: &Table, row: &[Value], out: &mut Writer) -> Result<()>
 impl TableMap {
     pub fn from_event(event: &Event) -> Decoded<TableMap> {
         let mut input = event.reader();
-        let (id, _flags) = (input.little(6)?, input.u16()?);
+        let (id, lacks_primary_key) = (input.little(6)?, input.u16()? & NO_PRIMARY_KEY != 0);
         let mut name = || input.packed_bytes().and_then(|name| input.u8().map(|_| text(&name)));
         let name = TableName { database: name()?, name: name()? };
         let (codes, mut all) = (input.packed_bytes()?, Reader::new(input.packed_bytes()?));
@@ -143,7 +149,14 @@ impl TableMap {
         };
         let formats = codes.iter().map(format).collect::<Decoded<_>>()?;
         let nullable = input.raw(codes.len().div_ceil(8))?;
-        Ok(TableMap { id, name, formats, nullable, fields: metadata::read_fields(&mut input)? })
+        Ok(TableMap {
+            id,
+            name,
+            lacks_primary_key,
+            formats,
+            nullable,
+            fields: metadata::read_fields(&mut input)?,
+        })
     }
 
     /// Fails unless the source's columns have the same formats as ours. Returns those in which
@@ -197,6 +210,7 @@ impl Rows {
         Ok(Rows {
             table_id,
             foreign_key_checks: flags & NO_FOREIGN_KEY_CHECKS == 0,
+            may_replace: event.flags & event::NO_REPLACE == 0,
             lacks_transactions: event.flags & event::NO_TRANSACTIONS != 0,
             present,
             has_options: kind == event::PARTIAL_UPDATE_ROWS,

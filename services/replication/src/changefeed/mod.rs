@@ -61,6 +61,10 @@ pub struct Changefeed {
     /// How many restores the cluster had when the topic was last known not to be ahead of it.
     #[serde(default)]
     restores: usize,
+    /// Whether the records of a table without a primary key have a unique key. Changefeeds of
+    /// earlier versions go on without, so that a row's records stay in one partition.
+    #[serde(default)]
+    pub takes_unique_keys: bool,
 }
 
 /// Where a new changefeed begins.
@@ -148,7 +152,15 @@ impl Changefeeds {
         self.prepare_topic(topic).await?;
         let progress = publisher::Progress::at(first);
         let (id, restores) = (self.db.random(), Identity::load(&self.store).await?.restores());
-        let feed = Changefeed { topic: topic.into(), tables, error: None, id, progress, restores };
+        let feed = Changefeed {
+            topic: topic.into(),
+            tables,
+            error: None,
+            id,
+            progress,
+            restores,
+            takes_unique_keys: true,
+        };
         let row = Write::set(crate::encode(&feed));
         match self.db.compare_and_set(&BUCKET, topic, Version::ABSENT, row).await {
             Err(db::Error::Conflict) => return Err(exists(topic)),

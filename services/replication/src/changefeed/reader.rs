@@ -149,7 +149,8 @@ impl<'a> Reader<'a> {
                 self.shapes.clear();
             }
             if !self.shapes.contains_key(&event.body) {
-                let shape = Arc::new(Shape::from_event(&event).map_err(damaged)?);
+                let shape = Shape::from_event(&event, self.feed.takes_unique_keys);
+                let shape = Arc::new(shape.map_err(damaged)?);
                 self.shapes.insert(Bytes::copy_from_slice(&event.body), shape);
             }
             self.shape = Some(Arc::clone(&self.shapes[&event.body]));

@@ -67,7 +67,7 @@ impl<'a> Snapshot<'a> {
     pub async fn add(&mut self, table: &Table, rows: &[StoredRow], are_first: bool) -> Result<()> {
         let envelope = Envelope {
             name: self.name,
-            shape: &Shape::from_event(&table_map(table)).map_err(damaged)?,
+            shape: &Shape::from_event(&table_map(table), true).map_err(damaged)?,
             identity: &self.identity,
             transaction: self.at.feed_sequence,
             position: Position::of(self.at.feed_bytes),

@@ -10,7 +10,7 @@ use crate::binlog::statement::Statement;
 use crate::binlog::table::{Rows, TableMap, damaged};
 use crate::binlog::text;
 use sql_query::syntax::{byte_range, tokenize};
-use sql_types::{Error, Result};
+use sql_types::{Collation, Error, Result, SqlMode};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -41,8 +41,15 @@ pub fn definition(relayed: &Relayed, event: &Event, facts: &Facts) -> Result<Opt
     }
     let mut query = query(relayed, event)?;
     // MySQL logs CREATE TABLE ... SELECT as such a statement, followed by the rows.
+    let mut precedes_rows = event.flags & event::INSIDE_TRANSACTION != 0;
     if let Some(create) = query.text.strip_suffix(b" START TRANSACTION") {
-        query.text = query.text.slice_ref(create);
+        (query.text, precedes_rows) = (query.text.slice_ref(create), true);
+    }
+    if (precedes_rows || query.settings.contains(&Setting::ThreadSpecific)) && is_shown(&query) {
+        // The source has written this text itself, but the event has the settings of the session.
+        query.client_collation = Collation::Utf8mb4GeneralCi.id();
+        query.connection_collation = query.client_collation;
+        query.mode.0 &= !SqlMode::NO_BACKSLASH_ESCAPES.0;
     }
     if control(&query.text).is_some() || changes_rows(&query) || query.text.starts_with(b"XA ") {
         return Ok(None);
@@ -50,6 +57,18 @@ pub fn definition(relayed: &Relayed, event: &Event, facts: &Facts) -> Result<Opt
     facts.resolve_temporary(&mut query);
     facts.add_settings(&mut query);
     facts.resolve_zone(&mut query).map(|()| Some(query))
+}
+
+/// Whether a statement has the form of SHOW CREATE TABLE. A source that logs rows writes that for a
+/// table that is made from a query or from a temporary table.
+fn is_shown(Query { text, mode, .. }: &Query) -> bool {
+    let mut lines = text.split(|byte| *byte == b'\n');
+    let is_select = |token: &_| text[byte_range(token)].eq_ignore_ascii_case(b"SELECT");
+    lines.next().is_some_and(|first| first.starts_with(b"CREATE ") && first.ends_with(b" ("))
+        && lines.next_back().is_some_and(|last| last.starts_with(b")"))
+        && lines.all(|line| line.starts_with(b"  "))
+        && str::from_utf8(text).is_ok()
+        && !tokenize(text, *mode).is_ok_and(|tokens| tokens.iter().any(is_select))
 }
 
 /// The actions of events that change no definition.

@@ -16,7 +16,7 @@ use super::subject::Subject;
 use super::triggers::Triggers;
 use super::verifier::Verifier;
 use super::xa::{self, Phase};
-use super::{Replica, database_error, is_transient};
+use super::{Replica, database_error, is_transient, renames};
 use crate::binlog::event::Event;
 use crate::binlog::query::Query;
 use crate::binlog::statement::Statement;
@@ -232,6 +232,8 @@ impl<'a> Applier<'a> {
                     Ok(Some(_)) if !is_first => break,
                     Ok(Some(query)) => {
                         txn.rollback().await;
+                        let checked = renames::check_definition(&self.replica.db, relayed).await;
+                        checked.map_err(|it| explain(relayed, it))?;
                         applied.event += 1;
                         if events.len() == 1 {
                             finish(&mut applied, segment);
@@ -298,12 +300,16 @@ impl<'a> Applier<'a> {
                         self.tables.insert(name.clone(), table.map_err(|it| within(name, it))?);
                     }
                     let table = Arc::clone(&self.tables[name]);
-                    let lacks_transactions = rows.lacks_transactions;
+                    let (lacks_transactions, may_replace) =
+                        (rows.lacks_transactions, rows.may_replace);
                     let is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
                     let place = (relayed, segment);
                     let known = self.verifier.mismatches(self.replica, &table, place).await?;
                     let (rows, gaps) =
                         rows.decode(&map, &table, &known).map_err(|it| within(name, it))?;
+                    if is_mariadb && may_replace {
+                        check_replacement(&table, &rows, &gaps).map_err(|it| within(name, it))?;
+                    }
                     Action::Rows(Changes {
                         table,
                         rows,
@@ -418,6 +424,18 @@ impl<'a> Applier<'a> {
     fn begin(&self) -> Transaction {
         self.replica.store.begin(Isolation::ReadCommitted)
     }
+}
+
+/// MariaDB may log a REPLACE as an update that lacks the columns which have got their defaults.
+fn check_replacement(table: &Table, rows: &[RowChange], gaps: &Gaps) -> Result<()> {
+    let is_update = rows.first().is_some_and(|it| it.before.is_some() && it.after.is_some());
+    if is_update && gaps.after.iter().any(|at| table.columns[*at].generated.is_none()) {
+        return Err(Error::unsupported(
+            "an update without all columns that may stand for MariaDB's REPLACE; set \
+             binlog_row_image=FULL on the source",
+        ));
+    }
+    Ok(())
 }
 
 /// A duplicate in a unique index, or a KILL.

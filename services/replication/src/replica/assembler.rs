@@ -8,6 +8,7 @@ use crate::binlog::{Decoded, compression, text};
 use crate::gtid::{self, Uuid};
 use base::codec::{DecodeError, Reader};
 use bytes::Bytes;
+use kit::resources::memory::Charge;
 use sql_store::TRANSACTION_BYTES_MAX;
 
 /// A MariaDB transaction of one statement, which no COMMIT follows.
@@ -23,6 +24,8 @@ pub struct Assembler {
     pub file: String,
     pub offset: u64,
     open: Option<Open>,
+    /// For the plain form of compressed events, on the request in which it was made.
+    charge: Charge,
 }
 
 #[derive(Default)]
@@ -32,12 +35,25 @@ struct Open {
     has_begun: bool,
     /// Whether MariaDB says that it could not be rolled back completely.
     is_irrevocable: bool,
+    /// Whether MariaDB has shown the statement of the next rows, and it is no REPLACE.
+    is_no_replace: bool,
     bytes: usize,
 }
 
 impl Assembler {
     pub fn new(has_checksum: bool, file: String, offset: u64) -> Assembler {
-        Assembler { has_checksum, file, offset, open: None }
+        Assembler { has_checksum, file, offset, open: None, charge: Charge::default() }
+    }
+
+    /// How much memory the compressed events have taken since [`Assembler::release`].
+    pub fn charged_bytes(&self) -> usize {
+        self.charge.bytes()
+    }
+
+    /// Call this when the transactions that it has returned are no longer in memory.
+    pub fn release(&mut self) {
+        let kept = self.open.as_ref().map_or(0, |open| compression::COPIES * open.bytes);
+        self.charge.shrink(self.charge.bytes().saturating_sub(kept));
     }
 
     /// Takes one event, and returns the transaction that it completes.
@@ -65,7 +81,12 @@ impl Assembler {
             | event::PREVIOUS_GTIDS
             | event::MARIADB_CHECKPOINT
             | event::MARIADB_GTID_LIST => self.offset = self.offset.max(end),
-            event::ROWS_QUERY | event::MARIADB_ANNOTATE_ROWS => {}
+            event::ROWS_QUERY => {}
+            event::MARIADB_ANNOTATE_ROWS => {
+                if let Some(open) = &mut self.open {
+                    open.is_no_replace = !may_replace(&event.body);
+                }
+            }
             event::GTID => {
                 let (_flags, uuid) = (body.u8()?, Uuid::read(&mut body)?);
                 self.begin(&event, Gtid::MySql(uuid, gtid::number(body.u64()?)?), false);
@@ -84,14 +105,16 @@ impl Assembler {
                 }
             }
             event::TRANSACTION_PAYLOAD => {
-                let mut inner = compression::unpack_transaction(&event)?.into_iter();
+                let mut inner =
+                    compression::unpack_transaction(&event, &mut self.charge)?.into_iter();
                 return inner.try_fold(None, |ended, event| match ended {
                     Some(_) => Err(DecodeError::Invalid("payload: it has several transactions")),
                     None => self.take_event(event),
                 });
             }
             event::MARIADB_COMPRESSED_FIRST..=event::MARIADB_COMPRESSED_LAST => {
-                return self.add(compression::unpack_event(event)?);
+                let plain = compression::unpack_event(event, &mut self.charge)?;
+                return self.add(plain);
             }
             _ if event.flags & event::IGNORABLE != 0 => {}
             _ => return self.add(event),
@@ -105,7 +128,7 @@ impl Assembler {
         self.open = Some(Open { transaction, has_begun, ..Open::default() });
     }
 
-    fn add(&mut self, event: Event) -> Decoded<Option<Relayed>> {
+    fn add(&mut self, mut event: Event) -> Decoded<Option<Relayed>> {
         let outside = DecodeError::Invalid("position: no transaction begins there");
         let (open, end) = (self.open.as_mut().ok_or(outside)?, event.end);
         let query =
@@ -126,6 +149,12 @@ impl Assembler {
             None if event.kind == event::XID && open.is_irrevocable => event::MIXED_ENGINES,
             _ => 0,
         };
+        if open.has_begun && query.is_some() {
+            event.flags |= event::INSIDE_TRANSACTION;
+        }
+        if open.is_no_replace {
+            event.flags |= event::NO_REPLACE;
+        }
         open.has_begun |= query.is_some();
         open.bytes += event.size();
         if open.bytes > TRANSACTION_BYTES_MAX {
@@ -137,6 +166,12 @@ impl Assembler {
         self.offset = end.into();
         Ok(Some(Relayed { file: self.file.clone(), offset: self.offset, ..open.transaction }))
     }
+}
+
+/// Whether a statement has the word REPLACE, other than as the name of a function.
+fn may_replace(statement: &[u8]) -> bool {
+    let mut words = statement.split(|byte| !byte.is_ascii_alphabetic() && !b"_(".contains(byte));
+    words.any(|word| word.eq_ignore_ascii_case(b"REPLACE"))
 }
 
 #[cfg(test)]

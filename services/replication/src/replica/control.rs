@@ -179,6 +179,7 @@ impl Replica {
             Config { source, epoch: epoch + 1, start: (String::new(), 4), ..Config::default() };
         self.update(|config| stopped(config).map(|_| (!all).then(|| kept.clone()))).await?;
         progress::forget(&self.db).await?;
+        super::renames::forget_unchecked(&self.db).await?;
         self.forget_prepared().await?;
         relay::delete_before(&self.db, epoch + 1, 0).await
     }

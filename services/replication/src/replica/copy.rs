@@ -12,7 +12,7 @@ use super::inventory::{self, literal, path, quote};
 use super::literals::{Form, write_row};
 use super::plan::{Item, Plan};
 use super::progress::{Entry, Import};
-use super::renames::Renames;
+use super::renames::{self, Renames};
 use super::state::Config;
 use super::{Mark, Replica, Roles, Source, columns, is_transient, snapshot};
 use crate::Identity;
@@ -97,6 +97,7 @@ impl<'a> Copier<'a> {
         let (mut plan, mut finished, mark) = self.begin(target, &mut import).await?;
         if finished.is_empty() {
             self.replica.forget_prepared().await?;
+            renames::forget_unchecked(db).await?;
         }
         let mut renames = Renames::since(mark.clone());
         self.continue_from(mark, own).await?;
@@ -111,7 +112,9 @@ impl<'a> Copier<'a> {
             let count =
                 self.copy_rows(table, target).await.map_err(|it| within(&path(name), it))?;
             let checked = renames.check((&self.source, &mut self.connection), name).await;
-            checked.map_err(|it| within(&path(name), it))?;
+            if let Some(end) = checked.map_err(|it| within(&path(name), it))? {
+                renames::note_unchecked(db, &import.source.2, end).await?;
+            }
             self.connection.query(snapshot::RELEASE_TABLES).await?;
             if !owner.is_held().await.map_err(store_error)? {
                 return Err(Error::new(1213, "The import has lost its lock; run it again"));

@@ -70,12 +70,26 @@ enum SystemZone {
 
 impl Facts {
     pub async fn ask(connection: &mut Connection, has_filter: bool) -> Result<Facts> {
+        Facts::ask_with(connection, has_filter, None).await
+    }
+
+    /// The same for a source that has kept running, and so has kept its system time zone.
+    pub async fn ask_again(&self, connection: &mut Connection, has_filter: bool) -> Result<Facts> {
+        Facts::ask_with(connection, has_filter, Some(self.zone.clone())).await
+    }
+
+    async fn ask_with(
+        connection: &mut Connection,
+        has_filter: bool,
+        zone: Option<SystemZone>,
+    ) -> Result<Facts> {
         let question = "SELECT @@global.system_time_zone, @@global.binlog_format, \
                         @@global.div_precision_increment, @@global.default_storage_engine";
         let [name, format, digits, engine] = connection.first_row(question).await?;
-        let zone = match name == "UTC" {
-            true => SystemZone::Utc,
-            false => {
+        let zone = match zone {
+            Some(zone) => zone,
+            None if name == "UTC" => SystemZone::Utc,
+            None => {
                 let found = zone::identify(connection).await?;
                 found.map_or(SystemZone::Unknown(name), SystemZone::Known)
             }

@@ -179,7 +179,8 @@ async fn round(
         };
         // A cluster that is made read-only is about to hand its role to another server.
         let fences = session.is_writable().await?;
-        new.error = new.visit(db, &own, fences).await.err().map(|error| error.message);
+        let visited = replica.as_request(new.visit(db, &own, fences)).await;
+        new.error = visited.err().map(|error| error.message);
     }
     if new != old {
         let row = Write::set(crate::encode(&new));

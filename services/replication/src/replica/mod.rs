@@ -90,8 +90,10 @@ use crate::duty::Duty;
 use crate::{database_error, is_transient};
 use futures_util::future::BoxFuture;
 use handle::db::Database;
+use kit::resources::Client;
 use sql_store::Store;
 use sql_types::{Error, Result};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tokio::sync::Notify;
@@ -110,6 +112,8 @@ pub struct Replica {
     received: Notify,
     /// The program and the arguments that fence a former source, if there are any.
     fence_command: Vec<String>,
+    /// Makes the requests that are charged for what is read from a source's binlog.
+    client: Client,
 }
 
 impl Replica {
@@ -117,7 +121,8 @@ impl Replica {
     pub fn new(context: &kit::Context, store: Store, fence_command: Vec<String>) -> Arc<Replica> {
         let (db, duty) = (store.database().clone(), Duty::new("sql-replica", context));
         let (packets, received) = Default::default();
-        Arc::new(Replica { store, db, duty, packets, received, fence_command })
+        let client = context.resources().client("mysql", (Ipv4Addr::UNSPECIFIED, 0).into());
+        Arc::new(Replica { store, db, duty, packets, received, fence_command, client })
     }
 
     /// Lets this node look for a source that a restore may have brought.
@@ -128,6 +133,13 @@ impl Replica {
     /// Lets this node take over the receiver and the applier when they have no node.
     pub fn supervise(self: &Arc<Self>, context: &kit::Context, open_session: OpenSession) {
         self.db.spawn(supervisor::Supervisor::new(Arc::clone(self), context, open_session).run());
+    }
+
+    /// Runs background work as a request, so that it can use the memory budget and the compute pool.
+    async fn as_request<T>(&self, work: impl Future<Output = T>) -> T {
+        let request = self.client.unlisted();
+        request.set_user(b"system user");
+        request.scope(Box::pin(work)).await
     }
 }
 

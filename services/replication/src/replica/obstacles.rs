@@ -8,6 +8,7 @@ use super::filter::Filter;
 use super::inventory::{IS_USERS, answered};
 use super::plan::Plan;
 use super::progress::Import;
+use super::triggers;
 use crate::GtidSet;
 use sql_query::schema::TableName;
 use sql_types::Result;
@@ -55,6 +56,7 @@ impl Copier<'_> {
                           copied nor compared";
             report.add("PRIVILEGE", "SELECT ON *.*", effect);
         }
+        report.add_privileges(connection).await?;
         if connection.is_mariadb() {
             let effect = "MariaDB is not known to follow this cluster, so the way back is a dump";
             report.add("WAY BACK", "MariaDB", effect);
@@ -168,6 +170,27 @@ impl Report {
         }
         for problem in problems {
             self.add("SETTING", &problem, format!("the source cannot be followed: {problem}"));
+        }
+        Ok(())
+    }
+
+    /// The privileges that the steps after the copy need.
+    async fn add_privileges(&mut self, connection: &mut Connection) -> Result<()> {
+        if triggers::grants(connection, "REPLICATION SLAVE").await?.is_some() {
+            let effect = "the user lacks REPLICATION SLAVE, so the source cannot be followed, and \
+                          the copy cannot notice tables that are renamed meanwhile";
+            self.add("PRIVILEGE", "REPLICATION SLAVE", effect);
+        }
+        let questions = [
+            ("PROCESS", "SELECT 1 FROM information_schema.innodb_trx LIMIT 1"),
+            ("XA_RECOVER_ADMIN", "XA RECOVER"),
+        ];
+        for (privilege, question) in questions {
+            if connection.flavor.is_mysql() && answered(connection.query(question).await)?.is_err()
+            {
+                let effect = format!("the user lacks {privilege}, which a switchover needs");
+                self.add("SWITCHOVER", privilege, effect);
+            }
         }
         Ok(())
     }

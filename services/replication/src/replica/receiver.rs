@@ -7,6 +7,7 @@ use super::relay::{self, Gtid, Relayed};
 use super::state::{self, Applied, Config, Coordinates, RECEIVED, Received};
 use super::subject::Subject;
 use super::{Replica, Source, coverage, failover, login};
+use crate::binlog::compression;
 use crate::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
 use crate::{GtidSet, Identity, Uuid};
 use base::codec::Writer;
@@ -18,6 +19,8 @@ use std::time::Duration;
 
 const COM_REGISTER_SLAVE: u8 = 0x15;
 const THROUGH_GTID: u16 = 4;
+/// Asks for the statement of each group of row events.
+const MARIADB_ANNOTATIONS: u16 = 2;
 /// A segment takes further transactions that have already arrived until it has this size.
 const SEGMENT_BYTES: usize = 512 << 10;
 /// How often a source that logs only its own changes is asked whether it replicates others.
@@ -27,6 +30,7 @@ pub const FATAL: [u16; 3] = [SOURCE_REFUSES, SOURCE_UNFIT, DAMAGED_EVENT];
 const SOURCE_REFUSES: u16 = 13114;
 const SOURCE_UNFIT: u16 = 13117;
 const DAMAGED_EVENT: u16 = 13122;
+const OUT_OF_RESOURCES: u16 = 1041;
 
 /// Follows the source over one connection, until something fails.
 pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
@@ -79,7 +83,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
         }
         if segment.iter().any(Facts::may_change_with) {
             let mut second = login::connect(source, 0).await?;
-            let facts = Facts::ask(&mut second, has_filter).await?;
+            let facts = facts.ask_again(&mut second, has_filter).await?;
             second.quit().await;
             replica.report(config.receiver.run, |config| config.facts.update(&facts)).await?;
         }
@@ -126,6 +130,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             end = relay::append(&replica.db, config.receiver.run, &end, &segment).await?;
             replica.received.notify_one();
         }
+        assembler.release();
     }
 }
 
@@ -170,11 +175,11 @@ async fn read_segment(
         segment.extend(assembler.take(packet.slice(1..)).map_err(|error| {
             let Assembler { file, offset, .. } = &*assembler;
             Error::new(
-                DAMAGED_EVENT,
+                if error == compression::NO_RESOURCES { OUT_OF_RESOURCES } else { DAMAGED_EVENT },
                 format!("Cannot read an event after {file}:{offset}: {error}"),
             )
         })?);
-        if bytes >= SEGMENT_BYTES || !connection.has_packet() {
+        if bytes + assembler.charged_bytes() >= SEGMENT_BYTES || !connection.has_packet() {
             return Ok(segment);
         }
     }
@@ -235,7 +240,7 @@ async fn request_dump(
         connection.query(&format!("SET @slave_connect_state = '{}'", from.domains_text())).await?;
     }
     out.u32(from.offset.max(4) as u32);
-    out.u16(0);
+    out.u16(if connection.is_mariadb() { MARIADB_ANNOTATIONS } else { 0 });
     out.u32(identity.server_id);
     out.raw(from.file.as_bytes());
     connection.command(COM_BINLOG_DUMP, out.buffer()).await

@@ -87,7 +87,7 @@ impl Supervisor {
         loop {
             let began = db.now();
             let result = match kind {
-                Kind::Receiver => receiver::receive(replica, config).await,
+                Kind::Receiver => replica.as_request(receiver::receive(replica, config)).await,
                 Kind::Applier => match (self.open_session)().await {
                     Ok(session) => Applier::new(replica, config, session).run().await,
                     Err(error) => Err(error),

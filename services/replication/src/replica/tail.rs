@@ -44,6 +44,7 @@ pub async fn read(
         };
         visit(&relayed, position);
         (position.file, position.offset) = (relayed.file, relayed.offset);
+        assembler.release();
         if bytes > BYTES_AT_ONCE {
             return Ok(false);
         }

@@ -128,7 +128,7 @@ pub(crate) fn scan(pattern: &str, text: &[u8]) -> Option<Parsed> {
         }
     }
     let has_garbage = !scanner.rest.trim_ascii().is_empty();
-    Some(Parsed { value: scanner.finish()?, has_time: true, has_garbage })
+    Some(Parsed { value: scanner.finish()?, has_time: true, has_garbage, utc: None })
 }
 
 #[derive(Default)]

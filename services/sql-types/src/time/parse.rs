@@ -10,6 +10,8 @@ pub(crate) struct Parsed {
     pub value: DateTime,
     pub has_time: bool,
     pub has_garbage: bool,
+    /// The time in UTC if the text has an offset. In the repeated hour, `value` does not tell it.
+    pub utc: Option<DateTime>,
 }
 
 /// Reads `2020-01-31 10:00:00.5+01:00`, `20/1/31`, `20200131100000` and the like.
@@ -54,13 +56,12 @@ pub(crate) fn datetime(text: &[u8], zone: &TimeZone) -> Option<Parsed> {
     }
     let mut value = add_fraction(from_fields(fields)?, micros, shown);
     let offset = parse_offset(rest).filter(|_| value.is_allowed(SqlMode::default()));
-    if let Some(offset) = offset {
-        value = zone.to_local(shift(value, -offset));
-    }
+    let utc = offset.map(|offset| shift(value, -offset));
+    value = utc.map_or(value, |utc| zone.to_local(utc));
     // A fraction that rounds up beyond the calendar is lost.
     let overflows = micros == SECOND && fields == [9999, 12, 31, 23, 59, 59];
     let has_garbage = overflows || (offset.is_none() && !rest.is_empty());
-    Some(Parsed { value, has_time: count > 3, has_garbage })
+    Some(Parsed { value, has_time: count > 3, has_garbage, utc })
 }
 
 /// Reads `YYMMDD`, `YYYYMMDD`, `YYMMDDhhmmss` or `YYYYMMDDhhmmss`.
@@ -83,7 +84,7 @@ pub(crate) fn datetime_from_number(number: &Decimal) -> Option<Parsed> {
     if has_time {
         value = add_fraction(value, micros, number.scale().min(6));
     }
-    Some(Parsed { value, has_time, has_garbage: false })
+    Some(Parsed { value, has_time, has_garbage: false, utc: None })
 }
 
 /// Reads `-1 10:00:00.5`, `10:00`, `100000` or the time of a full date. The result may be beyond

@@ -103,7 +103,7 @@ impl Import<'_> {
             let effect =
                 obstacle.get("Effect").cloned().unwrap_or_else(|| format!("{kind} {name}"));
             match kind.as_str() {
-                "SETTING" | "STOP" | "WAY BACK" if !follows => {}
+                "SETTING" | "STOP" | "SWITCHOVER" | "WAY BACK" if !follows => {}
                 "SETTING" | "DATABASE" | "FILTER" => fatal.push(effect),
                 "TABLE" if self.only_checks => fatal.push(effect),
                 _ => report::say(&format!("warning: {effect}")),

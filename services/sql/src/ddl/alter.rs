@@ -66,11 +66,10 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     // A copy computes stored generated columns again, and MySQL may choose another algorithm.
     let is_stale = (algorithm == Algorithm::Copy || mysql_may_copy(&old.table, table, changes))
         && generated::stale_column(op.session, op.cx, &old.table, table).await?.is_some();
+    let changes_key = changefeeds::changes_key(op, &old.table, table).await?;
     // A changefeed needs all rows again if they get a key, which an index build does not record.
     if algorithm == Algorithm::InPlace
-        && (is_stale
-            || changefeeds::changes_key(&old.table, table)
-                && changefeeds::is_published(op, &name).await?)
+        && (is_stale || changes_key && changefeeds::is_published(op, &name).await?)
     {
         algorithm = Algorithm::Copy;
     }
@@ -120,7 +119,7 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
             || is_stale && algorithm == Algorithm::Copy
             || changefeeds::changes_values(old, table, op.cx.warning_count() > warnings)
             // Repeated rows bring the keys of a table that had none.
-            || changefeeds::changes_key(old, table) && (replication::row_key(old).is_some() || !new.repeats_rows);
+            || changes_key && (replication::row_key(old).is_some() || !new.repeats_rows);
         if is_refilled {
             changefeeds::emptied(op, &old.name)?;
             changefeeds::filled(op, table).await?;

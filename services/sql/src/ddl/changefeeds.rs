@@ -60,13 +60,20 @@ pub fn changes_values(old: &Table, new: &Table, has_warned: bool) -> bool {
     })
 }
 
-/// Whether records get other keys.
-pub fn changes_key(old: &Table, new: &Table) -> bool {
-    let names = |table: &Table| {
-        let parts = replication::row_key(table).into_iter().flat_map(|key| &key.parts);
+/// Whether records get other keys, in the table's changefeeds or else in a future one.
+pub async fn changes_key(op: &Operation<'_>, old: &Table, new: &Table) -> Result<bool> {
+    let names = |table: &Table, takes_unique_key: bool| {
+        let key = if takes_unique_key { replication::row_key(table) } else { table.primary_key() };
+        let parts = key.into_iter().flat_map(|key| &key.parts);
         Vec::from_iter(parts.map(|part| table.columns[table.position(part.column)].name.clone()))
     };
-    names(old) != names(new)
+    let differs = |takes_unique_key| names(old, takes_unique_key) != names(new, takes_unique_key);
+    if differs(true) == differs(false) {
+        return Ok(differs(true));
+    }
+    let mut feeds = op.session.engine.replication.changefeeds.list().await?;
+    feeds.retain(|feed| feed.includes(&old.name));
+    Ok(feeds.is_empty() && differs(true) || feeds.iter().any(|it| differs(it.takes_unique_keys)))
 }
 
 /// Whether each value is kept or else causes a warning.

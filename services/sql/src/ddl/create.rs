@@ -6,7 +6,7 @@ use crate::catalog::StoredTable;
 use crate::catalog::stored::Record;
 use crate::results::Collected;
 use crate::schema::draft::{self, check_name};
-use crate::schema::{columns, constraints};
+use crate::schema::{columns, constraints, expression};
 use crate::syntax::change::Change;
 use crate::syntax::table::CreateTable;
 use crate::{access, schema};
@@ -91,9 +91,11 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
         }
         return filled;
     }
-    let (outcome, mut edit) = (filled?, op.edit().await?);
+    let outcome = filled?;
+    crate::replication::local_times::check(op.session, op.cx)?;
+    let mut edit = op.edit().await?;
     stored.complete_since = edit.catalog().generation;
-    if statement.query.is_none() && statement.like.is_none() {
+    if statement.query.is_none() && statement.like.is_none() && !statement.ignores_foreign_keys {
         references::store(&mut edit, None, stored)?;
         return op.publish(edit).await.map(|()| outcome);
     }
@@ -156,6 +158,9 @@ fn define(
     // The columns that only the definition has come first, and then those of the query.
     let place = |column: &Column| selected.iter().position(|r| same_name(&r.name, &column.name));
     table.columns.sort_by_key(place);
+    if statement.ignores_foreign_keys {
+        table.foreign_keys.clear();
+    }
     let strict = op.session.variables.settings.foreign_key_checks;
     references::check(catalog, &empty.table, table, strict)?;
     Ok(stored)
@@ -188,7 +193,7 @@ fn selected_column(table: &mut Table, result: &ResultColumn) -> Result<Column> {
         column.on_update_now = source.on_update_now;
         column.default = match &source.default {
             _ if source.auto_increment.is_some() => Some(ColumnDefault::Value(source.ty.zero())),
-            Some(ColumnDefault::Expression(_)) => None,
+            Some(ColumnDefault::Expression(sql)) if !expression::columns(sql).is_empty() => None,
             default => default.clone(),
         };
     } else if !column.ty.nullable && !column.ty.is_blob() && !column.ty.is_temporal() {

@@ -40,7 +40,9 @@ pub(super) async fn begin(
 /// Whether a replica might give other ids.
 pub(super) fn may_differ(op: &Operation, old: &Table, new: &Table) -> bool {
     let Some(column) = column(old, new) else { return false };
-    let is_consecutive = op.session.variables.settings.auto_increment_increment == 1
+    let settings = &op.session.variables.settings;
+    let is_consecutive = (settings.auto_increment_increment, settings.auto_increment_offset)
+        == (1, 1)
         && column.auto_increment == Some(AutoIncrement::Sequential);
     !is_consecutive || order(old).is_none()
 }

@@ -5,13 +5,17 @@
 //!
 //! The statement marks the table in the catalog, and the mark is taken off after the last row.
 //! Whoever logs the rows holds a named lock. Each node that sees the mark waits for that lock, and
-//! begins again if the mark is still there when it gets it. Logging a row twice does no harm,
-//! unless the update brings the value of a new default: a replica then stops at the second one.
+//! begins again if the mark is still there when it gets it. Logging a row twice does no harm.
+//!
+//! That changes if the updates bring the values of a [new default](super::defaults). A replica can
+//! apply each only once, and no other change of the row before it. So the table's writers
+//! [wait](await_defaults), and each batch stores how far the work has come.
 
 use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
 use super::defaults;
 use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
 use crate::binlog;
+use crate::catalog::stored::progress_key;
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::engine::Engine;
 use crate::session::Session;
@@ -20,23 +24,47 @@ use bytes::Bytes;
 use kit::resources::tasks::supervise;
 use sql_query::schema::Table;
 use sql_query::{Environment, StoredRow, TableWriter, store_error};
-use sql_store::{Isolation, Mode, Wait};
-use sql_types::{Result, SqlMode};
+use sql_store::{Isolation, Mode, View, Wait};
+use sql_types::{Error, Result, SqlMode};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The end of a statement in the binlog after which its table's rows are repeated.
 pub const ROWS_FOLLOW: &[u8] = b"\n/* the numbered rows follow */";
 /// How often a batch is tried before the work is left to another session.
 const ATTEMPTS: u32 = 60;
+/// How often a writer looks whether the rows have been logged.
+const WRITER_POLL: Duration = Duration::from_millis(50);
 
 /// The name of the lock that is held while the rows of a table are logged.
 pub(super) fn owner_lock(table: &Table) -> Vec<u8> {
     format!("repeat\0{}", table.id.0).into_bytes()
 }
 
+/// Whether the binlog still lacks values of a new default in a table's rows.
+pub fn lacks_defaults(catalog: &Catalog, table: &Table) -> bool {
+    catalog.table(&table.name).is_some_and(|it| !it.unlogged_defaults.is_empty())
+}
+
+/// Waits until it has them. Logging them needs none of the locks that the session may hold.
+pub async fn await_defaults(session: &mut Session, table: &Table) -> Result<()> {
+    let (began, patience) = (tokio::time::Instant::now(), session.variables.metadata_lock_wait());
+    session.process.set_state("Waiting for rows to be logged");
+    while lacks_defaults(&session.catalog, table) {
+        if began.elapsed() >= patience {
+            return Err(Error::new(1205, "Lock wait timeout exceeded; try restarting transaction"));
+        }
+        session.process.interruptible(tokio::time::sleep(WRITER_POLL)).await?;
+        session.refresh().await?;
+    }
+    session.process.set_state("executing");
+    Ok(())
+}
+
 /// Logs the rows of a marked table, and takes the mark off. The caller holds the owner's lock.
 pub(super) async fn run(session: &mut Session, table: &Table) -> Result<()> {
     session.overlay = None;
+    session.refresh().await?;
     let (mut after, mut size, mut attempt) = (None, BATCH_ROWS_FIRST, 1);
     loop {
         match batch(session, table, after.as_ref(), size).await {
@@ -57,10 +85,13 @@ pub(super) async fn run(session: &mut Session, table: &Table) -> Result<()> {
 /// Takes the mark off, and logs the defaults that the statement was logged without.
 async fn unmark(session: &mut Session, table: &Table) -> Result<()> {
     let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
+    let key = progress_key(table.id);
+    txn.lock(std::slice::from_ref(&key), Mode::Exclusive, OWNER_WAIT).await.map_err(store_error)?;
     let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
     let found = edit.catalog().table(&table.name).filter(|it| it.table.id == table.id);
     let Some(mut stored) = found.map(|it| StoredTable::clone(it)) else { return Ok(()) };
     if !std::mem::take(&mut stored.unlogged_defaults).is_empty() {
+        txn.delete(key).map_err(store_error)?;
         let (mut cx, text) = (session.new_context(), defaults::restore(&stored.table));
         // The text is written for the default syntax, and its defaults have been checked already.
         cx.mode = SqlMode::ALLOW_INVALID_DATES;
@@ -111,7 +142,8 @@ async fn take_over(engine: &Arc<Engine>, table: &Table) -> Result<()> {
     run(&mut session, &table).await
 }
 
-/// The rows are locked, so their updates lie in the right order among those of other sessions.
+/// Unless writers wait anyway, the rows are locked, so that their updates lie in the right order
+/// among those of other sessions.
 async fn batch(
     session: &mut Session,
     table: &Table,
@@ -121,16 +153,28 @@ async fn batch(
     session.process.check()?;
     let txn = session.store.begin(Isolation::ReadCommitted);
     let wait = Wait::For(session.variables.metadata_lock_wait());
-    txn.lock_name(&metadata_lock(&table.name), Mode::Shared, wait).await.map_err(store_error)?;
+    let (is_written, key) = (!lacks_defaults(&session.catalog, table), progress_key(table.id));
+    let mut after = after.cloned();
+    if is_written {
+        txn.lock_name(&metadata_lock(&table.name), Mode::Shared, wait)
+            .await
+            .map_err(store_error)?;
+    } else {
+        txn.lock(std::slice::from_ref(&key), Mode::Exclusive, wait).await.map_err(store_error)?;
+        after = txn.get(&key, View::Newest).await.map_err(store_error)?;
+    }
     session.catch_up(txn.catalog_version()).await?;
     let current = session.catalog.table(&table.name).filter(|it| it.table.id == table.id);
-    // Another session has finished the work, and the table has been changed since.
-    let Some(stored) = current.cloned() else { return Ok(Vec::new()) };
+    // Another session may have finished the work.
+    let Some(stored) = current.filter(|it| it.repeats_rows).cloned() else { return Ok(Vec::new()) };
     let table = Arc::clone(&stored.table);
     let context = &mut session.new_context();
     let reader = TableWriter::new(Arc::clone(&table), session, context)?;
     let environment = Environment { session, transaction: &txn, context };
-    let rows = reader.read_rows(environment, after.map(|it| &it[..]), size, true).await?;
+    let rows = reader.read_rows(environment, after.as_deref(), size, is_written).await?;
+    if let Some(last) = rows.last().filter(|_| !is_written) {
+        txn.put(key, last.key.clone()).map_err(store_error)?;
+    }
     for StoredRow { values, .. } in &rows {
         let mut before = values.clone();
         for at in stored.unlogged_defaults.iter().map(|id| table.position(*id)) {

@@ -1,7 +1,8 @@
 //! The session in which the replica's applier runs.
 
 use super::{
-    collations, computed, definitions, determinism, engines, gaps, mariadb, row_order, settings,
+    collations, computed, definitions, determinism, engines, gaps, local_times, mariadb, row_order,
+    settings, warnings,
 };
 use crate::catalog::metadata_lock;
 use crate::engine::Engine;
@@ -264,6 +265,7 @@ impl Applier {
         session.variables.settings.foreign_key_checks = query.foreign_key_checks;
         session.variables.settings.refuses_ambiguous_updates = true;
         session.variables.settings.stores_positive_zero = query.is_mariadb;
+        session.replication.is_in_system_zone = query.settings.contains(&Setting::SystemZone);
         session.database.clone_from(&query.database);
         let mut cx = session.new_context();
         cx.now_micros = query.now_micros;
@@ -305,9 +307,10 @@ impl Applier {
         row_order::check(&mut self.session, &parsed, &tokens)?;
         let calls = parsed.calls(&mut self.session, &cx)?;
         row_order::check_calls(&calls, false)?;
-        determinism::refuse(
-            statement.query.is_mariadb.then(|| mariadb::differing_call(&calls)).flatten(),
-        )?;
+        if statement.query.is_mariadb {
+            determinism::refuse(mariadb::differing_call(&calls))?;
+            determinism::refuse(mariadb::string_as_number(text, &tokens, &calls))?;
+        }
         determinism::refuse(collations::dependency(&statement.query, &calls))?;
         settings::check_columns(&statement.query, &tokens, plan.tables(), &cx)?;
         if statement.query.settings.contains(&Setting::RolledBack) {
@@ -334,8 +337,8 @@ impl Applier {
         if trials.into_iter().any(|changes| changes != Some(txn.events_since(start))) {
             return determinism::refuse(Some("div_precision_increment".into()));
         }
-        settings::check_local_times(&statement.query, &cx)?;
-        settings::check_warnings(&statement.query, &written, &cx.take_warnings())
+        local_times::check(&self.session, &cx)?;
+        warnings::check(&statement.query, &written, &cx)
     }
 
     /// Gives the session the ids and the user variables that a statement had on the source.
@@ -383,7 +386,8 @@ impl Applier {
             return Ok(());
         }
         settings::check_text(query)?;
-        let text = &definitions::translate(query, text)?;
+        let (text, mut cx) = (definitions::translate(query, text)?, self.adopt(query).await?);
+        let text = &local_times::with_offsets(&self.session, &cx, query, text).await?;
         let refuse = |what: &str| {
             Err(Error::unsupported(format!("{what}; set binlog_format=ROW on the source")))
         };
@@ -408,10 +412,11 @@ impl Applier {
                 !matches!(it, Change::Requires(Requirement::Instant | Requirement::NoLock))
             });
         }
+        engines::ignore_keys(query, &mut definition);
         engines::add_default(query, &mut definition);
-        let mut cx = self.adopt(query).await?;
+        definitions::adopt_labels(&mut self.session, &mut definition).await?;
         definitions::check(&mut self.session, query, &definition, &tokens).await?;
-        settings::check_local_times(query, &cx)?;
+        local_times::check(&self.session, &cx)?;
         definitions::adopt_types(&mut self.session, query, &mut definition).await?;
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }

@@ -10,6 +10,7 @@ use crate::schema::expression;
 use crate::session::Session;
 use bytes::Bytes;
 use replication::replica::{Changes, Probe};
+use sql_query::describe_expression;
 use sql_query::schema::{Column, ColumnDefault, Generated, Table, TableName};
 use sql_store::{Isolation, Transaction};
 use sql_types::{Context, Error, Kind, Result, SqlMode, Value};
@@ -25,6 +26,28 @@ pub fn uncertain_virtuals(changes: &Changes, cx: &Context) -> Result<Vec<(usize,
         }
     }
     Ok(found)
+}
+
+/// A virtual column is computed when it is read. MariaDB then cuts off the fraction of a second that
+/// the column cannot hold, and MySQL rounds it.
+pub fn check_fractions(table: &Table, cx: &Context) -> Result<()> {
+    for column in table.columns.iter().filter(|it| it.is_virtual() && it.ty.is_temporal()) {
+        let Some(Generated { expression, .. }) = &column.generated else { continue };
+        let ty = describe_expression(expression, table, cx)?.ty;
+        let digits = match ty.is_string() {
+            true if column.ty.kind == Kind::Date => 0,
+            true => 6,
+            false => ty.scale.min(6),
+        };
+        if digits > column.ty.scale {
+            return Err(Error::unsupported(format!(
+                "the virtual column {}, whose fractions of a second MariaDB cuts off; give it all \
+                 digits on the source, or make it a stored column",
+                column.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Checks these columns in the new row of an event.

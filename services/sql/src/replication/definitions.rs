@@ -19,7 +19,7 @@ use replication::{Query, Setting};
 use sql_query::Call;
 use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Table, same_name};
 use sql_query::syntax::{byte_range, tokenize};
-use sql_types::{Error, Kind, Result, SqlMode, Type};
+use sql_types::{Charset, Error, Kind, Result, SqlMode, Type};
 use sqlparser::tokenizer::TokenWithSpan;
 use std::sync::Arc;
 
@@ -90,6 +90,31 @@ pub async fn adopt_types(
     Ok(())
 }
 
+/// A source that converts a table from UTF-8 to latin1 keeps the bytes of its labels, so `é` becomes
+/// `Ã©`. This does the same, unless a row has such a label, whose fate depends on the algorithm.
+pub async fn adopt_labels(session: &mut Session, definition: &mut Definition) -> Result<()> {
+    let Definition::AlterTable(name, changes) = definition else { return Ok(()) };
+    let is_to_latin1 = |change: &Change| {
+        matches!(change, Change::Convert(to)
+            if to.resolve().is_ok_and(|it| it.is_some_and(|it| it.charset() == Charset::Latin1)))
+    };
+    if !changes.iter().any(is_to_latin1) {
+        return Ok(());
+    }
+    session.refresh().await?;
+    let table = Arc::clone(&session.base_table(&session.resolve(name)?)?.table);
+    for Column { name, ty, .. } in &table.columns {
+        let is_used = format!("LENGTH({0}) <> CHAR_LENGTH({0})", quote_name(name));
+        if matches!(ty.collation.charset(), Charset::Utf8mb4 | Charset::Utf8mb3)
+            && !ty.labels().concat().is_ascii()
+            && count_to_two(session, &table, &is_used).await? == 0
+        {
+            changes.insert(0, Change::GarbleLabels(name.clone()));
+        }
+    }
+    Ok(())
+}
+
 /// Whether a column of a kind can be what the source has made of a result, and not of a later ALTER.
 fn is_alike(result: &Type, kind: Kind) -> bool {
     let family = |ty: &Type| (ty.is_integer() || ty.kind == Kind::Decimal, ty.is_string());
@@ -108,23 +133,37 @@ pub async fn check(
     check_settings(query, definition, tokens)?;
     match definition {
         Definition::CreateTable(table) => {
-            if let Some((select, _)) = &table.query {
+            if let Some((text, _)) = &table.query {
                 settings::check_expressions(query, tokens)?;
                 session.refresh().await?;
                 let cx = session.new_context();
-                let select = sql_query::parse(select, query.mode)?;
+                let select = sql_query::parse(text, query.mode)?;
                 let plan = select.plan(session, &cx, &[])?;
                 settings::check_calls(query, &plan)?;
                 row_order::check(session, &select, tokens)?;
                 let calls = select.calls(session, &cx)?;
                 row_order::check_calls(&calls, true)?;
                 determinism::refuse(mariadb::differing_call(&calls).filter(|_| query.is_mariadb))?;
+                let as_number =
+                    mariadb::string_as_number(text, &tokenize(text, query.mode)?, &calls);
+                determinism::refuse(as_number.filter(|_| query.is_mariadb))?;
                 determinism::refuse(collations::dependency(query, &calls))?;
                 // The setting also decides the type of the new column.
                 let divides = plan.has_call(Call::Division);
                 determinism::refuse(divides.then(|| "div_precision_increment".into()))?;
             }
-            engines::check_keys(names_other_engine(&table.changes) == Some(true), &table.changes)?;
+            let has_other_engine = names_other_engine(&table.changes) == Some(true);
+            engines::check_keys(has_other_engine && !table.ignores_foreign_keys, &table.changes)?;
+            let is_virtual_time = |it: &ColumnSpec| {
+                it.generated.is_some() && !it.stored && Type::new(it.ty.kind).is_temporal()
+            };
+            if query.is_mariadb && columns(definition).any(is_virtual_time) {
+                session.refresh().await?;
+                let (name, cx) = (session.resolve(&table.name)?, session.new_context());
+                let collation = session.catalog.collation_of(&name.database)?;
+                let empty = schema::draft::empty(name, collation, false, &cx);
+                computed::check_fractions(&schema::apply(&empty, &cx, &table.changes)?.table, &cx)?;
+            }
             determinism::check_creation(tokens)
         }
         Definition::AlterTable(name, changes) => {
@@ -134,6 +173,10 @@ pub async fn check(
             let is_reported = query.settings.contains(&Setting::OtherEngine);
             engines::check_keys(new.has_other_engine || is_reported, changes)?;
             engines::check_conversion(session, query, &old, changes).await?;
+            if query.is_mariadb {
+                check_on_update(&old.table, changes)?;
+                computed::check_fractions(&new.table, &session.new_context())?;
+            }
             check_defaults(session, &old.table, &new.table).await?;
             check_computed(session, query, &old.table, &new.table, changes).await?;
             if query.text.ends_with(repeat::ROWS_FOLLOW) {
@@ -179,6 +222,24 @@ fn check_settings(query: &Query, definition: &Definition, tokens: &[TokenWithSpa
         _ => None,
     };
     query.settings.iter().find_map(matters).map_or(Ok(()), |what| Err(Error::unsupported(what)))
+}
+
+/// When MariaDB 10.11 replaces the default CURRENT_TIMESTAMP, it also removes ON UPDATE.
+fn check_on_update(old: &Table, changes: &[Change]) -> Result<()> {
+    for change in changes {
+        if let Change::SetDefault(name, _) = change
+            && let Some(column) = old.column_named(name).map(|at| &old.columns[at])
+            && column.on_update_now
+            && matches!(column.default, Some(ColumnDefault::Now | ColumnDefault::Expression(_)))
+        {
+            return Err(Error::unsupported(format!(
+                "changing the default of the column {name}, since MariaDB may remove its ON UPDATE \
+                 too; define the column here with MODIFY as the source shows it, and skip the \
+                 statement"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// The rows that exist get the default of a new column, which the binlog does not have.
@@ -259,7 +320,7 @@ async fn check_conversions(
     };
     if query.settings.contains(&Setting::SystemZone) {
         for column in old.columns.iter().filter(becomes_timestamp) {
-            // This lets `settings::check_local_times` see all its values.
+            // This lets `local_times::check` see all its values.
             count_to_two(
                 session,
                 old,
@@ -301,7 +362,7 @@ async fn check_numbering(
     let table = &*old.table;
     let Some(column) = numbering::column(table, new) else { return Ok(()) };
     let is_consecutive =
-        query.auto_increment.0 == 1 && column.auto_increment == Some(AutoIncrement::Sequential);
+        query.auto_increment == (1, 1) && column.auto_increment == Some(AutoIncrement::Sequential);
     let is_ordered = numbering::order(table).is_some()
         && !old.has_other_engine
         && !query.settings.contains(&Setting::OtherEngine);
@@ -356,7 +417,7 @@ fn changes(definition: &Definition) -> &[Change] {
     }
 }
 
-fn columns(definition: &Definition) -> impl Iterator<Item = &ColumnSpec> {
+pub fn columns(definition: &Definition) -> impl Iterator<Item = &ColumnSpec> {
     changes(definition).iter().filter_map(|change| match change {
         Change::AddColumn(column, _) | Change::ReplaceColumn(_, column, _) => Some(column),
         _ => None,

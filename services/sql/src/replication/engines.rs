@@ -14,7 +14,17 @@ use crate::syntax::definition::Definition;
 use replication::replica::Probe;
 use replication::{Query, Setting};
 use sql_query::schema::{ReferentialAction, Table};
-use sql_types::{Error, Result};
+use sql_types::{Error, Result, SqlMode};
+
+/// Leaves out the foreign keys of a new table whose statement names an engine that ignores them.
+/// Without NO_ENGINE_SUBSTITUTION, the source must confirm that it has used that engine.
+pub fn ignore_keys(query: &Query, definition: &mut Definition) {
+    let Definition::CreateTable(table) = definition else { return };
+    table.ignores_foreign_keys = names_other_engine(&table.changes) == Some(true)
+        && table.changes.iter().any(|change| matches!(change, Change::AddForeignKey(_)))
+        && (query.mode.has(SqlMode::NO_ENGINE_SUBSTITUTION)
+            || query.settings.contains(&Setting::OtherEngine));
+}
 
 /// Gives a new table that names no engine the one that it has on the source, or else the source's
 /// default. All but InnoDB count as MyISAM.

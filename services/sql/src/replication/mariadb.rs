@@ -5,15 +5,18 @@
 //! An argument must belong to one of the classes whose letters its word has: see [`is_in`].
 
 use sql_query::BoundCall;
+use sql_query::syntax::byte_range;
 use sql_types::{Argument, Kind, Value};
+use sqlparser::tokenizer::TokenWithSpan;
 
 const ANY: &str = "idftbDTo";
+const COMPARISONS: &str = "=,<>,<,<=,>,>=,<=>,between,in,nullif";
 const SAME: &[(&str, &[&str])] = &[
-    ("=,<>,<,<=,>,>=,<=>,between,in,nullif", &["idftbo", "DSz", "TC"]),
+    (COMPARISONS, &["idftbo", "DSz", "TC"]),
     ("not,xor,isnull,istrue,isfalse,is utf8,count,min,max,distinct,order", &[ANY]),
     ("as operand", &["idft ofT"]),
     ("case", &["idfo", "pb"]),
-    ("store", &["idftbDTo idfo", "pv t", "pb b", "idftbD D", "idDTSC T"]),
+    ("store", &["idftbDTo idfo", "pv t", "pb b", "idftbD D", "idDTSCH T"]),
     ("cast", &["it i", "df I", "idftbDT df", "pv t", "pb b", "itD D", "DTSC T"]),
     ("+,-,*,/,%,mod", &["idft"]),
     ("abs,sign,floor,ceil,ceiling,sqrt", &["idf"]),
@@ -72,11 +75,41 @@ pub fn differing_call(calls: &[BoundCall]) -> Option<String> {
             pairs.all(|(argument, word)| word.chars().any(|it| is_in(it, argument, rescales)))
         };
         let entry = SAME.iter().find(|(names, _)| names.split(',').any(|it| it == name));
-        entry.is_some_and(|(_, signatures)| signatures.iter().any(fits))
+        entry.is_some_and(|(names, signatures)| {
+            signatures.iter().any(fits) && !(*names == COMPARISONS && rounds_time(arguments))
+        })
     };
     let BoundCall { name, arguments } = calls.iter().find(|call| !is_same(call))?;
     let kinds = Vec::from_iter(arguments.iter().map(|it| format!("{:?}", it.ty.kind))).join(", ");
     Some(format!("MariaDB's own {}() for ({})", name.to_uppercase(), kinds.to_uppercase()))
+}
+
+/// MySQL rounds a constant to the digits of the TIME that it is compared with. MariaDB does not.
+fn rounds_time(arguments: &[Argument]) -> bool {
+    let fractions =
+        arguments.iter().filter_map(|it| it.constant.as_ref()?.as_str()?.split_once('.'));
+    let digits = fractions.map(|(_, it)| it.trim_end_matches('0').len()).max().unwrap_or(0);
+    arguments.iter().any(|it| it.ty.kind == Kind::Time && usize::from(it.ty.scale) < digits)
+}
+
+/// MariaDB reads `x'01'` as a string where MySQL reads a number. They agree about `0x01`.
+pub fn string_as_number(
+    text: &[u8],
+    tokens: &[TokenWithSpan],
+    calls: &[BoundCall],
+) -> Option<String> {
+    let is_quoted =
+        |token: &TokenWithSpan| matches!(text[byte_range(token)], [b'x' | b'X', b'\'', ..]);
+    let mixes = |BoundCall { name, arguments }: &BoundCall| {
+        let is_number = |it: &Argument| match it.ty.kind {
+            Kind::Bit => name != "store",
+            kind => it.ty.is_numeric() || kind == Kind::Year,
+        };
+        let is_bytes = |it: &Argument| matches!(it.constant, Some(Value::Bits(_)));
+        arguments.iter().any(is_bytes) && arguments.iter().any(is_number)
+    };
+    (tokens.iter().any(is_quoted) && calls.iter().any(mixes))
+        .then(|| "MariaDB's own reading of x'…' as a number".into())
 }
 
 /// Whether an argument belongs to a class. `rescales` says that the statement has such a call.
@@ -111,6 +144,10 @@ fn is_in(class: char, Argument { ty, constant }: &Argument, rescales: bool) -> b
         'z' => number.is_some_and(|it| it == 0 || (10_000_101..=99_991_231).contains(&it)),
         'S' => text.is_some_and(|it| it.len() >= 10 && begins(it, "0000-00-00 00:00:00.000000")),
         'C' => text.is_some_and(|it| it.len() >= 5 && begins(it, "00:00:00.000000")),
+        // A time that may be negative or longer than a day.
+        'H' => text.map(|it| it.strip_prefix('-').unwrap_or(it)).is_some_and(|it| {
+            it.len() >= 8 && (begins(it, "00:00:00.000000") || begins(it, "000:00:00.000000"))
+        }),
         // A number and a time that are within the range of MariaDB's Unix times.
         'u' => is_small || ty.is_integer() && ty.range().1 <= i32::MAX.into(),
         'e' => match constant {

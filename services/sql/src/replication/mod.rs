@@ -9,6 +9,8 @@
 //! | `row_order` | refuses queries whose result depends on the order of their rows |
 //! | `mariadb` | lists the calls that give the same result on MariaDB |
 //! | `settings` | refuses statements that depended on a setting that the applier lacks |
+//! | `warnings` | refuses statements for whose bad values the source may store other substitutes |
+//! | `local_times` | resolves or refuses the times of the hour that the clocks repeat |
 //! | `computed` | checks computed columns against the source's values |
 //! | `engines` | refuses foreign keys and rollbacks that the source's engine ignores |
 //! | `collations` | refuses comparisons under another default collation than the source's |
@@ -21,9 +23,11 @@ mod definitions;
 mod determinism;
 mod engines;
 mod gaps;
+pub mod local_times;
 mod mariadb;
 mod row_order;
 mod settings;
+mod warnings;
 
 use crate::engine::Engine;
 use std::sync::Arc;

@@ -5,12 +5,13 @@
 use super::determinism::{is_word, refuse};
 use super::{collations, mariadb};
 use crate::binlog::comments;
+use crate::schema::expression;
 use crate::syntax::cursor::is_string;
 use replication::{Query, Setting};
 use sql_query::schema::{Column, ColumnDefault, Table};
 use sql_query::syntax::string_bytes;
 use sql_query::{BoundCall, Call, Plan, expression_calls};
-use sql_types::{Collation, Context, Error, Kind, Result, Value, Warning};
+use sql_types::{Collation, Context, Error, Kind, Result, Value};
 use sqlparser::tokenizer::TokenWithSpan;
 use std::sync::Arc;
 
@@ -49,6 +50,19 @@ pub fn check_change(
         && tables.iter().any(|(table, is_written)| *is_written && !table.checks.is_empty())
     {
         return refuse(Some("check_constraint_checks".into()));
+    }
+    // MariaDB's JSON is such a text, with a check that the definition here may lack.
+    let may_be_json = |table: &Table, Column { name, ty, .. }: &Column| {
+        (ty.kind, ty.collation) == (Kind::LongText, Collation::Utf8mb4Bin)
+            && !table.checks.iter().any(|it| expression::mentions(&it.expression, name))
+    };
+    if query.is_mariadb
+        && tokens.iter().any(|it| is_word(it, "IGNORE"))
+        && tables.iter().any(|(table, is_written)| {
+            *is_written && table.columns.iter().any(|it| may_be_json(table, it))
+        })
+    {
+        return refuse(Some("which rows IGNORE skips for invalid JSON".into()));
     }
     check_expressions(query, tokens)
 }
@@ -150,27 +164,6 @@ pub fn statement_dependency(
         return Ok(Some(format!("lc_time_names in the column {}", column.name)));
     }
     column_dependency(query.is_mariadb, table, column, cx)
-}
-
-/// MariaDB stores the current time for a NULL in a TIMESTAMP that is NOT NULL, and so does MySQL
-/// without `explicit_defaults_for_timestamp`. Here that is the zero date with a warning.
-pub fn check_warnings(query: &Query, written: &[&Table], warnings: &[Warning]) -> Result<()> {
-    let columns = written.iter().flat_map(|table| &table.columns);
-    let mut timestamps = columns.filter(|it| it.ty.kind == Kind::Timestamp && !it.ty.nullable);
-    let differs = (query.is_mariadb || query.settings.contains(&Setting::ImplicitTimestamps))
-        && timestamps.any(|column| {
-            warnings.iter().any(|it| it.error == Error::null_in_column(&column.name))
-        });
-    refuse(differs.then(|| "what NULL means for a TIMESTAMP that is NOT NULL".into()))
-}
-
-/// Checks the times that have been converted. In the hour that the clocks repeat, a named zone gives
-/// the first instant on every server, but the system's zone may give the second.
-pub fn check_local_times(query: &Query, cx: &Context) -> Result<()> {
-    let differs = cx.zone.take_ambiguity() && query.settings.contains(&Setting::SystemZone);
-    refuse(
-        differs.then(|| "a local time that occurs twice in the source's system time zone".into()),
-    )
 }
 
 pub fn has_empty_string(tokens: &[TokenWithSpan]) -> bool {

@@ -42,6 +42,7 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
     for change in changes {
         match change {
             Change::DropColumn(name) => drop_column(draft, name)?,
+            Change::GarbleLabels(name) => garble_labels(draft, name)?,
             Change::Convert(_) => convert(draft)?,
             _ => {}
         }
@@ -186,6 +187,17 @@ fn storable(labels: &[String], charset: Charset) -> Vec<String> {
     let replace =
         |label: &String| label.chars().map(|it| if fits(it) { it } else { '?' }).collect();
     labels.iter().map(replace).collect()
+}
+
+fn garble_labels(draft: &mut Draft, name: &str) -> Result<()> {
+    let position = new_position(&draft.table, name)?;
+    let ty = &mut draft.table.columns[position].ty;
+    let garble = |label: &String| {
+        String::from_utf8_lossy(&Charset::Latin1.decode(label.as_bytes())).into_owned()
+    };
+    ty.labels = Some(Vec::from_iter(ty.labels().iter().map(garble)).into());
+    ty.collation = Collation::Latin1SwedishCi;
+    Ok(())
 }
 
 /// Making a column virtual would discard its values.
@@ -355,8 +367,17 @@ fn set_default(draft: &mut Draft, position: usize, spec: Option<&DefaultSpec>) -
             let mut cx = Context::new(draft.cx.now_micros, 0);
             (cx.mode, cx.zone, cx.strict) = (draft.cx.mode, draft.cx.zone.clone(), true);
             let value = sql_types::recode_literal(value, *charset, draft.cx.collation, ty);
-            let stored = sql_types::store(value, ty, name, 1, &cx);
-            Some(ColumnDefault::Value(stored.map_err(|_| invalid())?))
+            let stored =
+                sql_types::store(value.clone(), ty, name, 1, &cx).map_err(|_| invalid())?;
+            // Unlike a value, a default does not get a `?` for a character that the labels lack.
+            let marks = |it: &Value| it.to_text(&cx).matches('?').count();
+            if matches!(ty.kind, Kind::Enum | Kind::Set)
+                && value.as_str().is_some_and(|text| !text.is_ascii())
+                && marks(&stored) > marks(&value)
+            {
+                return Err(invalid());
+            }
+            Some(ColumnDefault::Value(stored))
         }
     };
     draft.table.columns[position].default = default;

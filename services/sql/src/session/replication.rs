@@ -19,6 +19,8 @@ pub struct ReplicationState {
     pub claim: Option<(Claim, bool)>,
     /// Where the running definition came from, if it is replicated.
     pub origin: Option<Vec<u8>>,
+    /// Whether the applier's running statement was in the source's system time zone.
+    pub is_in_system_zone: bool,
     pub variables: ReplicationVariables,
     /// Whether the session stores values of generated columns that another server has computed.
     pub copies_rows: bool,

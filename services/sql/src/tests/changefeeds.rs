@@ -245,3 +245,51 @@ async fn another_node_logs_the_numbered_rows_of_a_node_that_dies() {
     let ids = BTreeSet::from_iter(records.iter().map(|(key, _)| key["id"].as_u64().unwrap()));
     assert_eq!(ids.len(), 100);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_value_of_a_new_default_is_logged_once_and_before_other_changes_of_its_row() {
+    let cluster = Cluster::new(2);
+    let (first, second) = (engine(&cluster, 1), super::engine(&cluster, 2));
+    let (mut writer, mut doomed) = (session(&first).await, session(&second).await);
+    let rows = Vec::from_iter((0..300).map(|it| format!("({it}, 0)"))).join(", ");
+    let script = format!(
+        "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES {rows}; CREATE CHANGEFEED t"
+    );
+    run(&mut writer, &script).await.unwrap();
+    let before = first.store.newest().await.unwrap().feed_sequence;
+    let statement = "ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID())";
+    second.store.database().spawn(async move { run(&mut doomed, statement).await });
+    // The node dies when it has logged the statement and its first rows.
+    first.store.read_feed(before + 2, Duration::from_secs(600)).await.unwrap();
+    cluster.stop(2);
+    writer.refresh().await.unwrap();
+    let name = TableName { database: "d".into(), name: "t".into() };
+    assert!(writer.catalog.table(&name).unwrap().repeats_rows);
+    run(&mut writer, "UPDATE t SET n = 1 WHERE id = 299").await.unwrap();
+    let records = published(&first, "t").await.concat();
+    let changes = records.iter().map(|(key, it)| (key["id"].clone(), it["before"]["u"].is_null()));
+    let expected = (0..300).map(|id| (json!(id), true)).chain([(json!(299), false)]);
+    assert_eq!(Vec::from_iter(changes), Vec::from_iter(expected));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_changefeed_of_an_earlier_version_keeps_its_keys() {
+    let cluster = Cluster::new(1);
+    let engine = super::engine(&cluster, 1);
+    let (session, db) = (&mut session(&engine).await, engine.store.database());
+    let script = "CREATE TABLE t (a INT NOT NULL UNIQUE); CREATE TABLE u (a INT PRIMARY KEY);
+        CREATE CHANGEFEED earlier; CREATE CHANGEFEED later";
+    run(session, script).await.unwrap();
+    let row = db.get(&replication::changefeed::BUCKET, "earlier").await.unwrap().unwrap().value;
+    let row = String::from_utf8_lossy(&row).replace(r#","takes_unique_keys":true"#, "");
+    db.set(&replication::changefeed::BUCKET, "earlier", row).await.unwrap();
+    crate::replication::start(&engine);
+    let keys = async |topic| {
+        let records = published(&engine, topic).await.concat();
+        Vec::from_iter(records.iter().map(|(key, _)| key.to_string())).join(" ")
+    };
+    run(session, "INSERT INTO t VALUES (1); INSERT INTO u VALUES (2)").await.unwrap();
+    assert_eq!(keys("later").await, r#"{"a":1} {"a":2}"#);
+    run(session, "DROP CHANGEFEED later; ALTER TABLE t ADD PRIMARY KEY (a)").await.unwrap();
+    assert_eq!(keys("earlier").await, r#"null {"a":2} null {"a":1}"#);
+}
