@@ -27,11 +27,23 @@ pub fn store(value: Value, to: &Type, column: &str, row: u64, cx: &Context) -> R
         Kind::Year => target.year(&value),
         Kind::Date | Kind::DateTime | Kind::Timestamp => target.datetime(&value),
         Kind::Time => target.time(&value),
-        Kind::Enum => target.label(&value),
-        Kind::Set => target.set(&value),
+        Kind::Enum => target.label(&labelled(value, cx)),
+        Kind::Set => target.set(&labelled(value, cx)),
         Kind::Json => target.json(value),
         Kind::Char | Kind::VarChar => target.string(&value),
         Kind::TinyText | Kind::Text | Kind::MediumText | Kind::LongText => target.string(&value),
+    }
+}
+
+/// For ENUM and SET, dates, times and JSON are labels, and not numbers.
+fn labelled(value: Value, cx: &Context) -> Value {
+    match value {
+        Value::Date(_)
+        | Value::DateTime(_)
+        | Value::Timestamp(_)
+        | Value::Time(_)
+        | Value::Json(_) => value.to_text(cx).into(),
+        other => other,
     }
 }
 
@@ -130,7 +142,7 @@ impl Target<'_> {
             Some(bytes) => {
                 bytes.iter().fold(0, |n: i128, &b| (n << 8 | i128::from(b)).min(1 << 64))
             }
-            None => match value.to_i128(self.cx)? {
+            None => match self.truncated_double(value)? {
                 negative @ ..0 => (negative as u64).into(),
                 number => number,
             },
@@ -142,11 +154,23 @@ impl Target<'_> {
         Ok(bits(number.min(high) as u64, self.ty))
     }
 
+    /// The value as an integer. Only a double loses its fraction instead of being rounded.
+    fn truncated_double(&self, value: &Value) -> Result<i128> {
+        match value {
+            Value::Float(_) | Value::Double(_) => Ok(value.to_f64(self.cx)? as i128),
+            _ => value.to_i128(self.cx),
+        }
+    }
+
     fn year(&self, value: &Value) -> Result<Value> {
         let year = match value {
             Value::Date(_) | Value::DateTime(_) | Value::Timestamp(_) | Value::Time(_) => {
                 value.to_datetime(self.cx)?.map_or(0, |date| date.year.into())
             }
+            Value::Float(_) | Value::Double(_) => match value.to_f64(self.cx)? {
+                year @ 0.0..=2155.0 => year as i128,
+                _ => -1,
+            },
             _ => self.rounded(value, 0, 2155)?,
         };
         // The number 0 is the zero year, but the strings '0' and '00' mean 2000.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use sql_types::work::spend;
-use sql_types::{Cast, Collation, Context, Error, Function, Kind, Result, Type};
+use sql_types::{Collation, Error, Kind, Result, Type};
 use sqlparser::ast::{self, CaseWhen, SetExpr};
 
-use super::dates::case_for_number;
+use super::branches::{as_text, for_condition};
 use super::{Binder, with_stack};
 use crate::expr::{CacheId, Expr, Op, Subquery};
 use crate::syntax::tree::{USER_VARIABLE, parts_of};
@@ -187,7 +187,7 @@ impl Binder<'_> {
             _ if is_result(at) => self.alternative(arg, &ty, types.len()).map(convert),
             // Unlike other conditions, these read a JSON value as a number.
             Kind::Json => Ok(arg.converted(&Type::double())),
-            _ => Ok(case_for_number(arg)),
+            _ => Ok(for_condition(arg)),
         });
         Ok(Expr::new(Op::Case, args.collect::<Result<_>>()?, ty))
     }
@@ -201,12 +201,7 @@ impl Binder<'_> {
     }
 }
 
-/// A number that becomes text keeps the zeros that its column shows.
-fn shown(arg: Expr, to: &Type) -> Expr {
-    let cast = || Function::cast(&arg.ty, Cast::Char(None, None), &Context::default()).ok();
-    let Some(function) = (to.is_string() && arg.ty.pads_numbers()).then(cast).flatten() else {
-        return arg;
-    };
-    let ty = function.ty.clone();
-    Expr::new(Op::Call("cast".into(), function), vec![arg], ty)
+/// Prepares one of the values that have the common type `to`.
+pub(super) fn shown(arg: Expr, to: &Type) -> Expr {
+    if to.is_string() { as_text(arg) } else { arg }
 }

@@ -90,6 +90,7 @@ fn date_result(c: &Call, date: DateTime, has_time: bool) -> Value {
 pub(super) fn with_date(c: &Call, at: usize) -> Option<DateTime> {
     let parsed = match &c[at] {
         Value::Time(_) => None,
+        Value::Date(date) => return Some(*date),
         Value::Text(text) | Value::Binary(text) => parse::full_datetime(text, &c.cx.zone),
         value => value.read_datetime(c.cx).filter(|p| p.has_time || c.site.types[at].has_date()),
     };
@@ -139,7 +140,7 @@ fn time_difference(c: &Call) -> Result<Value> {
         _ => date.total_micros(),
     };
     let micros = match (with_date(c, 0), with_date(c, 1)) {
-        _ if c.site.types.iter().any(|ty| ty.kind == Kind::Date) => {
+        _ if c.arguments.iter().any(|value| matches!(value, Value::Date(_))) => {
             day(0).zip(day(1)).map(|(a, b)| total(a) - total(b))
         }
         (Some(a), Some(b)) => Some(total(a) - total(b)),
