@@ -82,7 +82,7 @@ fn start(context: &Context) -> Result<Started, String> {
     pins::spawn_sweeper(context, &namespace);
     metrics::follow_quotas(context, &namespace);
     rules::lifecycle::spawn(context, &namespace);
-    let upgrade = upgrade::Upgrade::start(context);
+    let upgrade = upgrade::Upgrade::start(context, &namespace);
     let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics, upgrade });
     Ok(Started {
         http: routes::routes(front.clone()),

@@ -5,7 +5,7 @@
 //! never ignores a lock or a condition, but it would stop serving that bucket or object.
 
 use crate::error::{Code, Result, ensure};
-use crate::namespace::FILES;
+use crate::namespace::{FILES, Namespace};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use handle::db::Database;
@@ -19,6 +19,7 @@ pub const MARK: &str = "f";
 /// The newest format of rows that this version reads.
 const FORMAT: u8 = 2;
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// It is cheap to clone.
 #[derive(Clone)]
@@ -26,14 +27,35 @@ pub struct Upgrade {
     db: Database,
     peers: Peers,
     is_known: Arc<AtomicBool>,
+    /// Whether all nodes have answered this one, although the mark may not exist yet.
+    have_answered: Arc<AtomicBool>,
 }
 
 impl Upgrade {
-    /// Answers the other nodes from now on.
-    pub fn start(context: &Context) -> Upgrade {
+    /// Answers the other nodes from now on, and asks them until all have answered.
+    pub fn start(context: &Context, namespace: &Namespace) -> Upgrade {
         let peers = context.peers().named("files-format");
         peers.serve(|_, _| async { Bytes::from_static(&[FORMAT]) });
-        Upgrade { db: context.database().clone(), peers, is_known: Arc::default() }
+        let (db, is_known, have_answered) = (namespace.db.clone(), Arc::default(), Arc::default());
+        let upgrade = Upgrade { db, peers, is_known, have_answered };
+        upgrade.db.spawn(upgrade.clone().watch(namespace.clone()));
+        upgrade
+    }
+
+    /// Nothing is written to a cluster that has no buckets. Its first one sets the mark.
+    async fn watch(self, namespace: Namespace) {
+        while !self.is_known.load(Relaxed) {
+            self.db.sleep(WATCH_INTERVAL).await;
+            if !self.have_answered.load(Relaxed) && !self.all_nodes_answer().await {
+                continue;
+            }
+            self.have_answered.store(true, Relaxed);
+            let Ok(buckets) = namespace.buckets().await else { continue };
+            if buckets.is_empty() {
+                return;
+            }
+            drop(self.is_done().await);
+        }
     }
 
     /// Fails unless all nodes can read extended rows.
@@ -48,7 +70,7 @@ impl Upgrade {
             return Ok(true);
         }
         if self.db.get(&FILES, MARK).await?.is_none() {
-            if !self.all_nodes_answer().await {
+            if !self.have_answered.load(Relaxed) && !self.all_nodes_answer().await {
                 return Ok(false);
             }
             self.db.set(&FILES, MARK, FORMAT.to_string()).await?;

@@ -13,7 +13,7 @@ const PATIENCE: Duration = Duration::from_secs(180);
 
 #[test]
 fn forms_checksums_policies_and_sessions_follow_amazons_rules() {
-    let tests = ["test_checksums.py", "test_policies.py"];
+    let tests = ["test_checksums.py", "test_policies.py", "test_kept_attributes.py"];
     succeed(FileServers::start(1, "").pytest("test_forms.py").args(tests));
 }
 

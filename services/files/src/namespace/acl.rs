@@ -22,6 +22,21 @@ pub struct PublicBlock {
     pub restricts_policies: bool,
 }
 
+/// The object ownership that disables ACLs.
+pub const ENFORCED: &str = "BucketOwnerEnforced";
+
+impl PublicBlock {
+    /// The switches that are on in either.
+    pub fn union(self, other: PublicBlock) -> PublicBlock {
+        PublicBlock {
+            refuses_acls: self.refuses_acls || other.refuses_acls,
+            ignores_acls: self.ignores_acls || other.ignores_acls,
+            refuses_policies: self.refuses_policies || other.refuses_policies,
+            restricts_policies: self.restricts_policies || other.restricts_policies,
+        }
+    }
+}
+
 impl Acl {
     pub const ALL: [Acl; 4] =
         [Acl::Private, Acl::PublicRead, Acl::PublicReadWrite, Acl::AuthenticatedRead];

@@ -1,6 +1,6 @@
 //! Multipart uploads. Each part is one blob, and completing an upload copies no bytes.
 
-use super::objects::Condition;
+use super::objects::{Condition, Judge};
 use super::quota::Tally;
 use super::rows::Row;
 use super::{Bucket, Content, FILES, Namespace, Object, Part, Upload, Versions, buckets};
@@ -97,6 +97,7 @@ impl Namespace {
         &self,
         name: UploadName<'_>,
         asked: &Completion,
+        judge: Judge<'_>,
     ) -> Result<Object> {
         let complete = |txn: Transaction, tally: Tally| async move {
             let mut versions =
@@ -108,7 +109,7 @@ impl Namespace {
             let upload = Upload::decode(upload)?;
             let (used, unused) = select(take_parts(&txn, &tally, &upload).await?, asked)?;
             let object = assemble(upload, &used, asked, self.now_ms().await?)?;
-            let object = asked.condition.admit(versions.current(), object)?;
+            let object = asked.condition.admit(versions.current(), name.key, object, judge)?;
             txn.delete(&FILES, name.row());
             self.chunks.release(&txn, &extents(&unused)).await?;
             versions.push(object).await

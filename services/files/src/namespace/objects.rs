@@ -17,6 +17,18 @@ pub const METADATA_BYTES_MAX: usize = 2 << 10;
 /// The metadata in which rclone, s3fs and s3cmd record the time and the hash of an object's bytes.
 /// If it outlived those bytes, they would skip a changed object or take it for a corrupt one.
 const CONTENT_METADATA: [&str; 3] = ["md5chksum", "mtime", "s3cmd-attrs"];
+/// The content types that SDKs and curl send when their user has named none.
+const DEFAULT_TYPES: [&str; 5] = [
+    "application/octet-stream",
+    "application/x-www-form-urlencoded",
+    "binary/octet-stream",
+    "text/plain",
+    "text/plain; charset=utf-8",
+];
+
+/// Decides, as a write takes effect, whether a key may get attributes that come from a stored object
+/// and not from the request.
+pub type Judge<'a> = &'a (dyn Fn(&str, &Attributes) -> Result<()> + Sync);
 
 /// What must be true of the current object at the moment at which a write takes effect.
 #[derive(Clone, Debug, Default)]
@@ -25,9 +37,13 @@ pub struct Condition {
     pub matches: Option<String>,
     /// It does not exist.
     pub absent: bool,
-    /// If it exists, an upload takes over its headers, tags, ACL and most of its metadata, and adds
-    /// its own metadata.
+    /// It is the version with this sequence.
+    pub sequence: Option<u64>,
+    /// If it exists, an upload takes over its headers, tags, ACL and most of its metadata, except
+    /// for those that the upload sets itself.
     pub keeps_attributes: bool,
+    /// Whether the request names an ACL, which may be the default one.
+    pub sets_acl: bool,
 }
 
 /// A version of a key, or its latest one.
@@ -63,6 +79,9 @@ pub enum Download {
 
 impl Condition {
     pub fn check(&self, current: Option<&Object>) -> Result<()> {
+        if self.sequence.is_some() && self.sequence != current.map(|it| it.sequence) {
+            return Err(Error::precondition_failed());
+        }
         match (current, &self.matches) {
             (Some(_), _) if self.absent => Err(Error::precondition_failed()),
             (Some(object), Some(list)) if !object.matches(list) => {
@@ -74,16 +93,30 @@ impl Condition {
     }
 
     /// Checks the condition, and returns an upload as it is to be stored.
-    pub fn admit(&self, current: Option<&Object>, mut upload: Object) -> Result<Object> {
+    pub fn admit(
+        &self,
+        current: Option<&Object>,
+        key: &str,
+        mut upload: Object,
+        judge: Judge,
+    ) -> Result<Object> {
         self.check(current)?;
         if let Some(current) = current.filter(|_| self.keeps_attributes) {
             let own = std::mem::replace(&mut upload.attributes, current.attributes.clone());
-            upload.attributes.metadata.retain(|(name, _)| !CONTENT_METADATA.contains(&&**name));
-            upload.attributes.lock = own.lock;
-            if own.acl != Acl::Private {
-                upload.attributes.acl = own.acl;
+            let kept = &mut upload.attributes;
+            kept.metadata.retain(|(name, _)| !CONTENT_METADATA.contains(&&**name));
+            kept.add_metadata(&own.metadata)?;
+            kept.add_headers(own.headers);
+            kept.lock = own.lock;
+            if self.sets_acl || own.acl != Acl::Private {
+                kept.acl = own.acl;
             }
-            upload.attributes.add_metadata(&own.metadata)?;
+            if !own.tags.is_empty() {
+                kept.tags.clone_from(&own.tags);
+            }
+            if kept.acl != own.acl || kept.tags != own.tags {
+                judge(key, kept)?;
+            }
         }
         Ok(upload)
     }
@@ -98,6 +131,15 @@ impl Object {
 }
 
 impl Attributes {
+    /// Sets these headers, except for a default content type, and keeps the others.
+    pub fn add_headers(&mut self, mut added: Pairs) {
+        added.retain(|(name, value)| {
+            name != "content-type" || !DEFAULT_TYPES.contains(&&*value.to_ascii_lowercase())
+        });
+        self.headers.retain(|(name, _)| added.iter().all(|(other, _)| other != name));
+        self.headers.append(&mut added);
+    }
+
     /// Sets these names of the metadata, and keeps the others.
     pub fn add_metadata(&mut self, added: &Pairs) -> Result<()> {
         self.metadata.retain(|(name, _)| added.iter().all(|(other, _)| other != name));
@@ -158,19 +200,16 @@ impl Namespace {
         object: &Object,
         blob: Option<&Written>,
         condition: &Condition,
+        judge: Judge<'_>,
     ) -> Result<Object> {
         let put = |txn: Transaction, tally: Tally| async move {
             let mut versions = Versions::load(self, &txn, bucket, key).await?.counted_by(&tally);
-            let object = condition.admit(versions.current(), object.clone())?;
+            let object = condition.admit(versions.current(), key, object.clone(), judge)?;
             if let Some(blob) = blob {
                 blob.publish(&txn).await?;
-                // After an append, the earlier blobs are those of the version before. An upload of
-                // the same bytes may have replaced that one and kept its ETag.
-                let kept = &object.extents()[..object.extents().len() - 1];
-                if !versions.current().map_or(&[][..], Object::extents).starts_with(kept) {
-                    return Err(Error::precondition_failed());
-                }
-                self.chunks.share(&txn, kept).await?;
+                // After an append, the earlier blobs are those of the version before, whose
+                // sequence is in the condition.
+                self.chunks.share(&txn, &object.extents()[..object.extents().len() - 1]).await?;
             }
             versions.push(object).await
         };
@@ -203,16 +242,25 @@ impl Namespace {
     }
 
     /// Renames objects in one transaction, in the order of the list. Each target must meet
-    /// `condition`, and must not hold an object that the list moves too.
+    /// `condition`, and must not hold an object that the list moves too. Nothing happens if a
+    /// target is the result of a rename with the same `token`.
     pub async fn rename(
         &self,
         bucket: &Bucket,
         renames: &[(String, String)],
         condition: &Condition,
+        token: Option<&str>,
+        judge: Judge<'_>,
     ) -> Result<()> {
         let rename = |txn: Transaction, tally: Tally| async move {
             let keys = renames.iter().flat_map(|(from, to)| [from, to]);
             txn.get_many(&FILES, keys.map(|key| head_key(&bucket.name, key)).collect()).await?;
+            for (_, to) in renames.iter().filter(|_| token.is_some()) {
+                let target = Versions::load(self, &txn, bucket, to).await?;
+                if target.current().is_some_and(|it| it.rename_token.as_deref() == token) {
+                    return Ok(());
+                }
+            }
             let involved = renames.iter().map(|(from, _)| from);
             let mut involved: BTreeSet<&String> = involved.collect();
             for (from, to) in renames {
@@ -228,7 +276,8 @@ impl Namespace {
                 if !involved.insert(to) && target.current().is_some() {
                     return Err(overwrites_moved(from, to));
                 }
-                target.push(object).await?;
+                judge(to, &object.attributes)?;
+                target.push(Object { rename_token: token.map(str::to_owned), ..object }).await?;
             }
             Ok(())
         };

@@ -3,13 +3,15 @@
 //! They cannot be stored like other keys, because each version and part owns references to blobs,
 //! and a key's head counts its older versions. A transaction stores each with those counts, so a
 //! restore can be interrupted, repeated or merged into a cluster that is in use. It replaces no
-//! locked version, and takes Object Lock from no bucket.
+//! locked version, and takes no bucket's Object Lock, public access block or notifications.
 
+use super::acl::{Acl, ENFORCED};
 use super::rows::Row;
 use super::{
     Bucket, FILES, Head, Namespace, Object, Part, Versioning, Versions, bucket_key, head_key,
 };
 use crate::error::{Error, Result};
+use crate::rules::policy::Policy;
 use base::codec::DecodeError;
 use bytes::Bytes;
 use chunks::Extent;
@@ -84,6 +86,30 @@ impl Restored {
     }
 }
 
+/// Gives a bucket from a backup what protects the cluster's bucket of that name.
+fn keep_safeguards(saved: &mut Bucket, own: Bucket) {
+    let (options, block) = (&mut saved.options, own.options.public_block.unwrap_or_default());
+    if own.options.lock.is_some() {
+        (options.lock, saved.versioning) = (own.options.lock, Versioning::Enabled);
+    }
+    if own.options.public_block.is_some() {
+        options.public_block = Some(block.union(options.public_block.unwrap_or_default()));
+    }
+    if own.options.ownership.as_deref() == Some(ENFORCED) {
+        (options.ownership, options.acl) = (own.options.ownership, Acl::Private);
+    }
+    if block.refuses_acls && options.acl != Acl::Private {
+        options.acl = own.options.acl;
+    }
+    let is_public = |json| Policy::parse(json, Some(&own.name)).is_ok_and(|it| it.is_public());
+    if block.refuses_policies && saved.policy.as_deref().is_some_and(is_public) {
+        saved.policy = own.policy;
+    }
+    if !own.options.subscriptions.is_empty() {
+        options.subscriptions = own.options.subscriptions;
+    }
+}
+
 impl Namespace {
     /// Stores rows. If `replaces` is set, each replaces the version with its ID, or the part with
     /// its number. Otherwise those that clients have written stay, and their names are returned.
@@ -132,9 +158,8 @@ impl Namespace {
                 Restored::Bucket(saved) => {
                     let own = txn.get(&FILES, row.key()).await?.map(Bucket::decode).transpose()?;
                     let mut bucket = Bucket::clone(saved);
-                    if let Some(lock) = own.and_then(|own| own.options.lock) {
-                        (bucket.options.lock, bucket.versioning) =
-                            (Some(lock), Versioning::Enabled);
+                    if let Some(own) = own {
+                        keep_safeguards(&mut bucket, own);
                     }
                     txn.set(&FILES, row.key(), bucket.encode());
                 }
@@ -171,5 +196,24 @@ impl Namespace {
                 Ok(txn.get(&FILES, key).await?.is_some_and(|own| own != part.encode()))
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::namespace::acl::PublicBlock;
+
+    #[test]
+    fn a_merge_opens_no_bucket_that_the_cluster_has_closed() {
+        let public = r#"{"Statement": {"Effect": "Allow", "Principal": "*",
+            "Action": "s3:GetObject", "Resource": "arn:aws:s3:::b/*"}}"#;
+        let mut own = Bucket { name: "b".into(), ..Bucket::default() };
+        let mut saved = Bucket { policy: Some(public.into()), ..own.clone() };
+        saved.options.acl = Acl::PublicRead;
+        own.options.public_block =
+            Some(PublicBlock { refuses_acls: true, refuses_policies: true, ..Default::default() });
+        keep_safeguards(&mut saved, own.clone());
+        assert_eq!(saved, own);
     }
 }

@@ -1,8 +1,8 @@
 //! The values of the rows. Each begins with a format byte.
 //!
-//! A row with a lock, an ACL, notifications or the checksums of parts has the second format: the
-//! first one, followed by an *extension* in JSON. All other rows keep the first format, which
-//! earlier versions read.
+//! A row with a lock, an ACL, notifications, the checksums of parts or the token of a rename has
+//! the second format: the first one, followed by an *extension* in JSON. All other rows keep the
+//! first format, which earlier versions read.
 
 use super::acl::{Acl, PublicBlock};
 use super::events::Subscription;
@@ -64,6 +64,8 @@ pub struct ObjectExtension {
     acl: Acl,
     lock: Lock,
     part_checksums: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rename_token: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -101,6 +103,8 @@ pub struct Object {
     pub upload: Option<String>,
     /// One for each part, with the algorithm of `checksum`, or none.
     pub part_checksums: Vec<String>,
+    /// Identifies the request that renamed it to this key, so that a repetition changes nothing.
+    pub rename_token: Option<String>,
     pub attributes: Attributes,
     pub content: Content,
 }
@@ -192,11 +196,14 @@ impl Upload {
 }
 
 impl VersionId {
+    /// Only the spelling that answers use is valid, because policies compare IDs as text.
     pub fn parse(text: &str) -> Option<VersionId> {
         match text {
             "null" => Some(VersionId::Null),
-            _ if text.len() == 16 => u64::from_str_radix(text, 16).ok().map(VersionId::Sequence),
-            _ => None,
+            _ => u64::from_str_radix(text, 16)
+                .ok()
+                .map(VersionId::Sequence)
+                .filter(|id| id.to_string() == text),
         }
     }
 }
@@ -328,12 +335,15 @@ impl Row for Object {
 
     fn extension(&self) -> ObjectExtension {
         let Attributes { acl, lock, .. } = self.attributes;
-        ObjectExtension { acl, lock, part_checksums: self.part_checksums.clone() }
+        let (part_checksums, rename_token) =
+            (self.part_checksums.clone(), self.rename_token.clone());
+        ObjectExtension { acl, lock, part_checksums, rename_token }
     }
 
     fn extend(&mut self, extension: ObjectExtension) {
         (self.attributes.acl, self.attributes.lock) = (extension.acl, extension.lock);
-        self.part_checksums = extension.part_checksums;
+        (self.part_checksums, self.rename_token) =
+            (extension.part_checksums, extension.rename_token);
     }
 
     fn write(&self, out: &mut Writer) {
@@ -370,6 +380,7 @@ impl Row for Object {
             checksum: from.option(read_checksum)?,
             upload: from.option(read_text)?,
             part_checksums: Vec::new(),
+            rename_token: None,
             attributes: read_attributes(from)?,
             content: match from.u8()? {
                 0 => Content::DeleteMarker,
@@ -389,7 +400,7 @@ impl Row for Upload {
 
     fn extension(&self) -> ObjectExtension {
         let Attributes { acl, lock, .. } = self.attributes;
-        ObjectExtension { acl, lock, part_checksums: Vec::new() }
+        ObjectExtension { acl, lock, ..ObjectExtension::default() }
     }
 
     fn extend(&mut self, extension: ObjectExtension) {

@@ -39,7 +39,7 @@ async fn put(namespace: &Namespace, bucket: &Bucket, key: &str, text: &str) -> R
     let (blob, modified_ms) = (writer.finish().await?, namespace.now_ms().await?);
     let content = Content::Blobs(namespace.redundancy, vec![blob.extent()]);
     let object = Object { etag: text.into(), content, modified_ms, ..Object::default() };
-    namespace.put(bucket, key, &object, Some(&blob), &Condition::default()).await
+    namespace.put(bucket, key, &object, Some(&blob), &Condition::default(), &|_, _| Ok(())).await
 }
 
 async fn versions(namespace: &Namespace) -> Vec<(String, Object)> {
@@ -174,7 +174,9 @@ async fn random_operations_count_references_exactly() {
         match (random.u64() % 4, found) {
             (0, _) => drop(namespace.delete(&bucket, &[deletion(source)]).await.unwrap()),
             (1, Some(it)) => drop(namespace.copy(source, &bucket, &other, &it, any).await.unwrap()),
-            (2, _) => drop(namespace.rename(&bucket, &[(key, other)], any).await),
+            (2, _) => {
+                drop(namespace.rename(&bucket, &[(key, other)], any, None, &|_, _| Ok(())).await)
+            }
             _ => drop(put(&namespace, &bucket, &key, &step.to_string()).await.unwrap()),
         }
     }
@@ -227,7 +229,17 @@ async fn the_used_bytes_follow_all_changes_and_never_exceed_the_quota() {
             (0, Some(found)) if !found.is_delete_marker() => {
                 namespace.copy(source, &bucket, other, &found, &condition).await.map(drop)
             }
-            (1, _) => namespace.rename(&bucket, &[(key.into(), other.into())], &condition).await,
+            (1, _) => {
+                namespace
+                    .rename(
+                        &bucket,
+                        &[(key.into(), other.into())],
+                        &condition,
+                        None,
+                        &|_, _| Ok(()),
+                    )
+                    .await
+            }
             (2, _) => namespace.delete(&bucket, &[deletion(source)]).await.map(drop),
             (3, _) if !all.is_empty() => {
                 let (key, object) = &all[pick(all.len() as u64) as usize];
@@ -311,7 +323,15 @@ async fn a_writer_that_has_not_seen_versioning_enabled_replaces_no_locked_versio
         .await
         .unwrap();
     let rename = async |from: &str, to: &str| {
-        namespace.rename(&stale, &[(from.into(), to.into())], &Condition::default()).await
+        namespace
+            .rename(
+                &stale,
+                &[(from.into(), to.into())],
+                &Condition::default(),
+                None,
+                &|_, _| Ok(()),
+            )
+            .await
     };
     for result in [
         put(&namespace, &stale, "k", "new").await.map(drop),

@@ -2,12 +2,12 @@
 
 use super::access::{MANAGE, PUBLISH, READ, WRITE, who};
 use super::attributes::{OWNER, owner};
-use super::buckets::{inspect, manage};
+use super::buckets::{inspect, inspect_setting, manage};
 use super::unset::missing;
 use super::{Answer, Api, answer, header, reads};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::Bucket;
-use crate::namespace::acl::{Acl, PublicBlock};
+use crate::namespace::acl::{Acl, ENFORCED, PublicBlock};
 use crate::namespace::events::Creation;
 use crate::namespace::lock::Bypass;
 use crate::namespace::objects::Amendment;
@@ -21,13 +21,13 @@ use std::collections::BTreeSet;
 
 const ALL_USERS: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
 const AUTHENTICATED_USERS: &str = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers";
-const ENFORCED: &str = "BucketOwnerEnforced";
 
 pub async fn get_bucket_acl(
     api: &Api,
     request: S3Request<GetBucketAclInput>,
 ) -> Answer<GetBucketAclOutput> {
-    let acl = inspect(api, &who(&request), "s3:GetBucketAcl").await?.options.acl;
+    let bucket = inspect(api, &who(&request), "s3:GetBucketAcl").await?;
+    let acl = effective(&bucket, bucket.options.acl);
     answer(GetBucketAclOutput { grants: Some(grants(acl)), owner: Some(owner()) })
 }
 
@@ -56,7 +56,8 @@ pub async fn get_object_acl(
     let (visit, version) = (api.visit(&who(&request), bucket).await?, version_id.as_deref());
     let names = ((READ, "s3:GetObjectAcl"), version.map(|_| "s3:GetObjectVersionAcl"));
     let object = visit.find(names, key, Details { version, ..Details::default() }).await?;
-    let (grants, owner) = (Some(grants(object.attributes.acl)), Some(owner()));
+    let acl = effective(visit.bucket()?, object.attributes.acl);
+    let (grants, owner) = (Some(grants(acl)), Some(owner()));
     answer(GetObjectAclOutput { grants, owner, ..Default::default() })
 }
 
@@ -86,7 +87,9 @@ pub async fn get_public_access_block(
     api: &Api,
     request: S3Request<GetPublicAccessBlockInput>,
 ) -> Answer<GetPublicAccessBlockOutput> {
-    let bucket = inspect(api, &who(&request), "s3:GetBucketPublicAccessBlock").await?;
+    let is_set = |bucket: &Bucket| bucket.options.public_block.is_some();
+    let bucket =
+        inspect_setting(api, &who(&request), "s3:GetBucketPublicAccessBlock", is_set).await?;
     let block = bucket.options.public_block;
     let block = block.ok_or_else(|| missing("NoSuchPublicAccessBlockConfiguration"))?;
     let public_access_block_configuration = Some(PublicAccessBlockConfiguration {
@@ -139,7 +142,9 @@ pub async fn get_bucket_ownership_controls(
     api: &Api,
     request: S3Request<GetBucketOwnershipControlsInput>,
 ) -> Answer<GetBucketOwnershipControlsOutput> {
-    let bucket = inspect(api, &who(&request), "s3:GetBucketOwnershipControls").await?;
+    let is_set = |bucket: &Bucket| bucket.options.ownership.is_some();
+    let bucket =
+        inspect_setting(api, &who(&request), "s3:GetBucketOwnershipControls", is_set).await?;
     let name = bucket.options.ownership.ok_or_else(|| missing("OwnershipControlsNotFoundError"))?;
     let rules = vec![OwnershipControlsRule { object_ownership: name.into() }];
     answer(GetBucketOwnershipControlsOutput {
@@ -184,7 +189,17 @@ pub fn set_ownership(bucket: &mut Bucket, name: &str) -> Result<()> {
     Ok(())
 }
 
-pub fn are_disabled(bucket: &Bucket) -> bool {
+/// Whether the ACLs of a bucket and its objects grant nothing.
+pub fn are_ignored(bucket: &Bucket) -> bool {
+    are_disabled(bucket) || bucket.options.public_block.is_some_and(|block| block.ignores_acls)
+}
+
+/// Answers show the grants that are in force.
+fn effective(bucket: &Bucket, acl: Acl) -> Acl {
+    if are_ignored(bucket) { Acl::Private } else { acl }
+}
+
+fn are_disabled(bucket: &Bucket) -> bool {
     bucket.options.ownership.as_deref() == Some(ENFORCED)
 }
 
@@ -221,6 +236,9 @@ pub async fn check_allowed(api: &Api, bucket: &Bucket, acl: Acl) -> Result<()> {
 fn of_request(headers: &HeaderMap, document: Option<&AccessControlPolicy>) -> Result<Acl> {
     let Some(listed) = document.and_then(|it| it.grants.as_ref()).filter(|it| !it.is_empty())
     else {
+        let why = "Give x-amz-acl or a list of grants.";
+        let is_given = document.is_some() || headers.contains_key("x-amz-acl");
+        ensure(is_given, Code::MissingSecurityHeader, why)?;
         return of_headers(headers);
     };
     let why = "Give either x-amz-acl or a list of grants.";

@@ -49,7 +49,7 @@ impl<'a> Append<'a> {
             let why = "The object has 10,000 parts. Upload it as a whole to append more.";
             return Err(Error::custom(StatusCode::BAD_REQUEST, "TooManyParts", why));
         }
-        condition.matches = base.as_ref().map(|base| base.etag.clone());
+        condition.sequence = base.as_ref().map(|base| base.sequence);
         (condition.absent, condition.keeps_attributes) = (base.is_none(), true);
         Ok(Append { source, base, kept })
     }

@@ -10,6 +10,9 @@ use s3s::dto::{Initiator, Metadata, Owner};
 /// The ID of the owner of all buckets and objects. There are no accounts.
 pub const OWNER: &str = "underpin";
 
+/// Our own header, with which a write keeps the attributes of the object that it replaces.
+pub const KEEP: &str = "x-underpin-keep-attributes";
+
 const HEADERS_BYTES_MAX: usize = 8 << 10;
 
 /// The [`Attributes`] in one of the S3 library's inputs, which share no trait.
@@ -67,11 +70,13 @@ pub fn condition(headers: &HeaderMap) -> Result<Condition> {
         Some("*") => true,
         Some(_) => return Err(Error::not_implemented("If-None-Match with an ETag for writes")),
     };
-    let keeps_attributes = header(headers, "x-underpin-keep-attributes") == Some("true");
+    let keeps_attributes = header(headers, KEEP) == Some("true");
     Ok(Condition {
         matches: header(headers, "if-match").map(str::to_owned),
         absent,
+        sequence: None,
         keeps_attributes,
+        sets_acl: header(headers, "x-amz-acl").is_some_and(|name| !name.is_empty()),
     })
 }
 

@@ -243,11 +243,25 @@ pub async fn manage(api: &Api, who: &Credentials, operation: &'static str) -> Re
     api.admit(who, (MANAGE, operation), &who.arrival.bucket, "").await
 }
 
+/// The request's bucket, for a setting that only its managers may read. Every user may know that it
+/// is not set.
+pub async fn inspect_setting(
+    api: &Api,
+    who: &Credentials,
+    operation: &'static str,
+    is_set: fn(&Bucket) -> bool,
+) -> Result<Bucket> {
+    let bucket = inspect(api, who, operation).await?;
+    if is_set(&bucket) { manage(api, who, operation).await } else { Ok(bucket) }
+}
+
 /// The request's bucket, for the facts that every user may know unless its policy denies them.
 pub async fn inspect(api: &Api, who: &Credentials, operation: &'static str) -> Result<Bucket> {
     let visit = api.visit(who, &who.arrival.bucket).await?;
     visit.check_not_denied((LIST, operation), "", Details::default())?;
-    if !visit.session_allows(operation, &who.arrival.bucket) {
+    // Clients ask for the location before any other request, and it is the same for all buckets.
+    if operation != "s3:GetBucketLocation" && !visit.session_allows(operation, &who.arrival.bucket)
+    {
         visit.check((LIST, operation), "")?;
     }
     visit.admit_any(operation).cloned()

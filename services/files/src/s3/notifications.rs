@@ -1,11 +1,11 @@
 //! The configuration of a bucket's notifications. [`events`](crate::namespace::events) sends them.
 
 use super::access::{self, MANAGE, who};
-use super::buckets::inspect;
+use super::buckets::inspect_setting;
 use super::{Answer, Api, answer};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::events::{self, Change, Creation, Subscription};
-use crate::namespace::{Content, Object};
+use crate::namespace::{Bucket, Content, Object};
 use s3s::S3Request;
 use s3s::dto::*;
 use std::collections::BTreeSet;
@@ -17,7 +17,8 @@ pub async fn get_bucket_notification_configuration(
     api: &Api,
     request: S3Request<GetBucketNotificationConfigurationInput>,
 ) -> Answer<GetBucketNotificationConfigurationOutput> {
-    let bucket = inspect(api, &who(&request), "s3:GetBucketNotification").await?;
+    let is_set = |bucket: &Bucket| !bucket.options.subscriptions.is_empty();
+    let bucket = inspect_setting(api, &who(&request), "s3:GetBucketNotification", is_set).await?;
     let (mut queues, mut topics) = (Vec::new(), Vec::new());
     for Subscription { id, arn, is_queue, events, prefix, suffix, .. } in
         bucket.options.subscriptions

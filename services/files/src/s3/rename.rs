@@ -4,16 +4,22 @@
 //! own: it renames many objects in one transaction, which publishes a job's output all at once.
 
 use super::access::{READ, who};
-use super::writes::{PUT, permission_to_delete};
+use super::visit::Visit;
+use super::writes::{PUT, PUT_ACL, PUT_TAGS, admit_stored, permission_to_delete};
 use super::{Answer, Api, Operations, acls, answer, attributes, header, locks, reads, replay};
+use crate::checksum::hex;
 use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::acl::Acl;
 use crate::namespace::events::Creation;
 use crate::namespace::objects::Condition;
+use crate::namespace::rows::Attributes;
+use crate::rules::facts::Details;
 use axum::http::{Extensions, HeaderMap, Method, Uri};
 use percent_encoding::percent_decode_str;
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result};
 use serde::Deserialize;
+use sha2::{Digest, Sha256};
 
 const RENAMES_MAX: usize = 1_000;
 
@@ -77,17 +83,53 @@ async fn rename(api: &Api, mut request: S3Request<Body>) -> Answer<Body> {
         return Err(Error::not_implemented("a lock or an ACL for the target of a rename"));
     }
     let visit = api.visit(&who, bucket).await?;
+    let token = match (header(&request.headers, "x-amz-client-token"), &renames[..]) {
+        (None | Some(""), _) => None,
+        // SDKs always send a token, and earlier versions cannot read a row that has one.
+        (Some(token), [(from, _)]) => api
+            .upgrade
+            .is_done()
+            .await?
+            .then(|| hex(&Sha256::digest(format!("{token}\0{from}"))[..16])),
+        _ => return Err(Error::not_implemented("x-amz-client-token for several renames")),
+    };
     for (from, to) in &renames {
         ensure(!from.is_empty() && !to.is_empty(), Code::InvalidArgument, "A key is empty.")?;
-        match visit.reads_tags() {
-            true => drop(reads::find(&visit, from, None).await?),
-            false => visit.check((READ, "s3:GetObject"), from)?,
-        }
         visit.check(permission_to_delete(&None), from)?;
         visit.check(PUT, to)?;
+        if !visit.reads_tags() {
+            visit.check((READ, "s3:GetObject"), from)?;
+            continue;
+        }
+        // The source of a repeated rename is gone, and its tags with it.
+        if token.is_some()
+            && api
+                .namespace
+                .find(visit.source(to, None)?)
+                .await?
+                .is_some_and(|it| it.rename_token == token)
+        {
+            return answer(Body::empty());
+        }
+        reads::find(&visit, from, None).await?;
     }
-    visit.namespace(Creation::Copy).rename(visit.bucket()?, &renames, &condition).await?;
+    let judge = |to: &str, moved: &Attributes| admit_moved(&visit, to, moved);
+    let namespace = visit.namespace(Creation::Copy);
+    namespace.rename(visit.bucket()?, &renames, &condition, token.as_deref(), &judge).await?;
     answer(Body::empty())
+}
+
+/// The tags and the ACL that an object brings along need the same permissions as an upload's.
+fn admit_moved(visit: &Visit, to: &str, moved: &Attributes) -> Result<()> {
+    admit_stored(visit, to, moved, None)?;
+    let details = Details { requested: Some(moved), ..Details::default() };
+    if !moved.tags.is_empty() {
+        visit.check_not_denied(PUT_TAGS, to, details)?;
+    }
+    if moved.acl != Acl::Private {
+        visit.check_with(PUT_ACL, to, details)?;
+    }
+    Ok(())
 }
 
 /// The key in `x-amz-rename-source`.

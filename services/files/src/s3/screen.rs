@@ -66,8 +66,7 @@ pub fn check(head: &mut Parts, arrival: &Arrival) -> Result<(Payload, Pairs)> {
     let mut resources = Vec::new();
     for (name, value) in &query {
         let lower = name.to_ascii_lowercase();
-        // JavaScript's SDK puts the checksum of an empty body into every upload link.
-        if is_signature(name) || name == "x-id" || is_ignored(&lower) {
+        if is_signature(name) || name == "x-id" || is_ignored(&lower, value) {
             continue;
         }
         if !(lower.starts_with("x-amz-") || lower == "content-type" || lower == "content-md5") {
@@ -100,8 +99,13 @@ pub fn is_signature(parameter: &str) -> bool {
     SIGNATURE_PARAMETERS.iter().any(|known| known.eq_ignore_ascii_case(parameter))
 }
 
-fn is_ignored(parameter: &str) -> bool {
-    parameter.starts_with("x-amz-checksum-") || parameter == "x-amz-sdk-checksum-algorithm"
+/// JavaScript's SDK puts the checksum of an empty body into every upload link.
+fn is_ignored(parameter: &str, value: &str) -> bool {
+    match parameter.strip_prefix("x-amz-checksum-") {
+        Some("algorithm" | "mode" | "type") => true,
+        Some(name) => Algorithm::parse(name).is_ok_and(|it| it.hasher().finish().value == value),
+        None => parameter == "x-amz-sdk-checksum-algorithm",
+    }
 }
 
 fn check_signature_form(head: &Parts, query: &[(String, String)]) -> Result<()> {
@@ -112,11 +116,15 @@ fn check_signature_form(head: &Parts, query: &[(String, String)]) -> Result<()> 
     let lasts = parameter("X-Amz-Expires").and_then(|seconds| seconds.parse::<u64>().ok());
     let why = "X-Amz-Expires must be at most 604800 seconds, which is a week.";
     ensure(lasts <= Some(LINK_SECONDS_MAX), Code::AuthorizationQueryParametersError, why)?;
+    let why =
+        "A link of signature version 2 cannot sign x-underpin-keep-attributes. Use version 4.";
+    let keeps = head.headers.contains_key(attributes::KEEP);
+    ensure(!keeps || parameter("Signature").is_none(), Code::AccessDenied, why)?;
     let in_header =
         authorization.split_once("SignedHeaders=").and_then(|it| it.1.split(',').next());
     for signed in [in_header, parameter("X-Amz-SignedHeaders")].into_iter().flatten() {
         let is_covered = |name: &str| {
-            !name.starts_with("x-amz-")
+            !(name.starts_with("x-amz-") || name == attributes::KEEP)
                 || name == "x-amz-content-sha256"
                 || signed.split(';').any(|signed| signed == name)
         };
@@ -216,6 +224,10 @@ pub fn check_headers(headers: &HeaderMap, may_append: bool) -> Result<()> {
                     "x-amz-content-sha256 must be a SHA-256, UNSIGNED-PAYLOAD or STREAMING-….";
                 ensure(is_valid, Code::InvalidArgument, why)?;
             }
+            "bucket-namespace" if value != "global" => {
+                return Err(Error::not_implemented(&format!("the bucket namespace {value}")));
+            }
+            "checksum-algorithm" if !value.is_empty() => drop(Algorithm::parse(value)?),
             "checksum-algorithm" | "checksum-mode" | "checksum-type" => {}
             other => drop(other.strip_prefix("checksum-").map(Algorithm::parse).transpose()?),
         }

@@ -13,6 +13,7 @@ use crate::namespace::events::Creation;
 use crate::namespace::multipart::{Completion, UploadName};
 use crate::namespace::objects::Source;
 use crate::namespace::quota::Target;
+use crate::namespace::rows::Attributes;
 use crate::namespace::{Bucket, Part, Upload};
 use crate::rules::facts::{Details, Stage};
 use s3s::S3Request;
@@ -137,7 +138,10 @@ pub async fn complete_multipart_upload(
     };
     let name = UploadName { bucket: &bucket, key: &input.key, id: &input.upload_id };
     let namespace = visit.namespace(Creation::CompleteMultipartUpload);
-    let stored = namespace.complete_upload(name, &completion).await?;
+    let judge = |key: &str, stored: &Attributes| {
+        writes::admit_stored(&visit, key, stored, Some(Stage::Creation))
+    };
+    let stored = namespace.complete_upload(name, &completion, &judge).await?;
     let scheme = if who.arrival.connection.tls { "https" } else { "http" };
     let host = super::header(&headers, "host").unwrap_or_default();
     let mut output = CompleteMultipartUploadOutput {

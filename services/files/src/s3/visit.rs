@@ -199,6 +199,14 @@ impl Visit<'_> {
         Ok(())
     }
 
+    /// Checks a permission again with other details. Only a refusal is audited.
+    pub fn confirm(&self, permission: Permission, key: &str, details: Details) -> Result<()> {
+        match self.allows(permission, key, details) {
+            true => Ok(()),
+            false => self.check_with(permission, key, details),
+        }
+    }
+
     /// Checks only that no policy denies an operation by name.
     pub fn check_not_denied(
         &self,
@@ -262,8 +270,7 @@ impl Visit<'_> {
 
     fn acl_grants(&self, bucket: &Bucket, permission: Permission, object: Option<&Object>) -> bool {
         let (options, has_login) = (&bucket.options, self.caller.is_some());
-        let is_ignored = options.public_block.is_some_and(|block| block.ignores_acls);
-        if is_ignored || super::acls::are_disabled(bucket) {
+        if super::acls::are_ignored(bucket) {
             return false;
         }
         match permission {

@@ -24,7 +24,8 @@ use s3s::dto::{DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, Delete
 use s3s::dto::{PutObjectInput, PutObjectOutput};
 
 pub const PUT: Permission = (WRITE, "s3:PutObject");
-const PUT_TAGS: Permission = (WRITE, "s3:PutObjectTagging");
+pub const PUT_TAGS: Permission = (WRITE, "s3:PutObjectTagging");
+pub const PUT_ACL: Permission = (PUBLISH, "s3:PutObjectAcl");
 /// How many keys of DeleteObjects share a transaction. Delete markers move rows of up to 16 KiB.
 const DELETES_AT_ONCE: usize = 100;
 
@@ -57,7 +58,9 @@ pub async fn put_object(
     let received = promise.receive(api, input.body, sink).await?;
     let object = Object { attributes, ..append.finish(received.object()) };
     let stored = store(&visit, &input.key, (object, &received), &condition, Creation::Put).await?;
+    let size = input.write_offset_bytes.map(|_| stored.size() as i64);
     let mut output = PutObjectOutput {
+        size,
         version_id: (!stored.is_null).then(|| stored.version().to_string()),
         checksum_type: stored.checksum.as_ref().map(|it| it.kind().to_owned().into()),
         e_tag: Some(ETag::Strong(stored.etag)),
@@ -83,7 +86,7 @@ pub async fn admit_upload(
         visit.check_not_denied(PUT_TAGS, key, details)?;
     }
     if attributes.acl != Acl::Private {
-        visit.check_with((PUBLISH, "s3:PutObjectAcl"), key, details)?;
+        visit.check_with(PUT_ACL, key, details)?;
         acls::check_allowed(visit.api, bucket, attributes.acl).await?;
     }
     let retention = lock.retention.map(|_| locks::PUT_RETENTION);
@@ -92,6 +95,16 @@ pub async fn admit_upload(
         locks::check_enabled(bucket)?;
     }
     Ok(attributes)
+}
+
+/// Checks a write again with the attributes that it stores, of which some come from another object.
+pub fn admit_stored(
+    visit: &Visit,
+    key: &str,
+    stored: &Attributes,
+    stage: Option<Stage>,
+) -> Result<()> {
+    visit.confirm(PUT, key, Details { requested: Some(stored), stage, ..Details::default() })
 }
 
 /// Turns the bytes of an upload into an object, and returns it as stored.
@@ -110,7 +123,8 @@ pub async fn store(
         bucket = current.as_ref().ok_or_else(Bucket::missing)?;
     }
     let object = Object { modified_ms: namespace.now_ms().await?, ..object };
-    namespace.put(bucket, key, &object, received.blob.as_ref(), condition).await
+    let judge = |key: &str, stored: &Attributes| admit_stored(visit, key, stored, None);
+    namespace.put(bucket, key, &object, received.blob.as_ref(), condition, &judge).await
 }
 
 /// A copy shares its source's blobs, unless it needs another redundancy or checksum.
@@ -136,15 +150,17 @@ pub async fn copy_object(
     ensure(!is_same || changes, Code::InvalidRequest, why)?;
     let (namespace, redundancy) =
         (target.namespace(Creation::Copy), api.namespace.redundancy_of(bucket));
+    let judge = |key: &str, stored: &Attributes| admit_stored(&target, key, stored, None);
     let (original, stored) = loop {
         let (original, source) = from.find(&headers).await?;
         let mut attributes = if replaces_metadata { &given } else { &original.attributes }.clone();
         attributes.tags.clone_from(&if replaces_tags { &given } else { &original.attributes }.tags);
         // Neither a lock nor an ACL is copied, unless only metadata is added to the object.
         attributes.lock = given.lock;
-        if !adds_metadata || given.acl != Acl::Private {
+        if !adds_metadata || condition.sets_acl {
             attributes.acl = given.acl;
         }
+        judge(&input.key, &attributes)?;
         if !attributes.tags.is_empty() && !replaces_tags {
             let details = Details { requested: Some(&attributes), ..Details::default() };
             target.check_not_denied(PUT_TAGS, &input.key, details)?;
@@ -161,7 +177,7 @@ pub async fn copy_object(
             && matches!(original.content, Content::Blobs(from, _) if from != redundancy);
         if algorithm == had && !moves {
             namespace.chunks.ensure_room().await?;
-            let copy = Object { modified_ms, attributes, ..original.clone() };
+            let copy = Object { modified_ms, attributes, rename_token: None, ..original.clone() };
             match namespace.copy(source, bucket, &input.key, &copy, &condition).await? {
                 Some(stored) => break (original, stored),
                 None => continue,
@@ -174,7 +190,7 @@ pub async fn copy_object(
         let (copy, blob) = (Object { modified_ms, attributes, ..received.object() }, received.blob);
         break (
             original,
-            namespace.put(bucket, &input.key, &copy, blob.as_ref(), &condition).await?,
+            namespace.put(bucket, &input.key, &copy, blob.as_ref(), &condition, &judge).await?,
         );
     };
     let mut result = CopyObjectResult {

@@ -30,6 +30,9 @@ use s3s::{Body, HttpResponse};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+/// Stands for the name of the form's file.
+const FILENAME: &str = "${filename}";
+
 const SIGNATURE_FIELDS: [&str; 7] = [
     "awsaccesskeyid",
     "policy",
@@ -56,8 +59,10 @@ pub async fn serve(
     body::ensure_size(size_min)?;
     let mut reader = Reader::new(header(&head.headers, "content-type").unwrap_or_default(), body)?;
     let (fields, filename) = reader.fields().await?;
-    let key =
-        fields.get("key").map(|key| key.replace("${filename}", &filename)).unwrap_or_default();
+    let uses: usize = fields.values().map(|value| value.matches(FILENAME).count()).sum();
+    let why = "With the file's name in the place of ${filename}, the fields exceed 64 KiB.";
+    ensure(uses * filename.len() <= FIELDS_BYTES_MAX, Code::InvalidArgument, why)?;
+    let key = fields.get("key").map(|key| key.replace(FILENAME, &filename)).unwrap_or_default();
     ensure(!key.is_empty(), Code::InvalidArgument, "The form needs a key before its file.")?;
     arrival.sent =
         Arc::new(Sent { headers: as_headers(&fields, &head.headers)?, query: Vec::new() });
@@ -74,7 +79,8 @@ pub async fn serve(
     let who = Credentials::new(arrival, verified.signer);
     let visit = api.visit(&who, &who.arrival.bucket).await?;
     let sizes = policy::check(&fields, &who.arrival.bucket, &key, api.namespace.now_ms().await?)?;
-    let attributes = writes::admit_upload(&visit, &key, attributes_of(&fields)?, None).await?;
+    let attributes =
+        writes::admit_upload(&visit, &key, attributes_of(&fields, &filename)?, None).await?;
     let bucket = visit.bucket()?;
     let redirect = redirect(&fields)?;
     ensure(size_min <= *sizes.end(), Code::EntityTooLarge, TOO_LARGE)?;
@@ -133,10 +139,16 @@ fn signature_only(mut head: Parts, fields: &Fields) -> Result<(Parts, Body)> {
     Ok((head, form.into()))
 }
 
-fn attributes_of(fields: &Fields) -> Result<Attributes> {
-    let headers = super::headers::STORED.map(|name| (name, fields.get(name).cloned()));
+fn attributes_of(fields: &Fields, filename: &str) -> Result<Attributes> {
+    // A name with a comma could add a content type that the policy has not seen.
+    let expand = |name: &str, value: &String| match name {
+        "content-type" => value.clone(),
+        _ => value.replace(FILENAME, filename),
+    };
+    let headers =
+        super::headers::STORED.map(|name| (name, fields.get(name).map(|it| expand(name, it))));
     let metadata = fields.iter().filter_map(|(name, value)| {
-        Some((name.strip_prefix("x-amz-meta-")?.to_owned(), value.clone()))
+        Some((name.strip_prefix("x-amz-meta-")?.to_owned(), expand(name, value)))
     });
     let tagging = fields.get("x-amz-tagging").map(String::as_str);
     let mut attributes = attributes::build(headers, &[], Some(metadata.collect()), tagging)?;
@@ -191,8 +203,10 @@ async fn receive(
 fn redirect(fields: &Fields) -> Result<Option<&str>> {
     let given = fields.get("success_action_redirect").or(fields.get("redirect"));
     let Some(url) = given.filter(|url| !url.is_empty()) else { return Ok(None) };
-    let why = "success_action_redirect must be an absolute URL.";
-    let is_valid = url.contains("://") && HeaderValue::try_from(url).is_ok();
+    let why =
+        "success_action_redirect must be an absolute URL, or a path that begins with a slash.";
+    let is_valid =
+        (url.contains("://") || url.starts_with('/')) && HeaderValue::try_from(url).is_ok();
     ensure(is_valid, Code::InvalidArgument, why).map(|()| Some(url.as_str()))
 }
 

@@ -3,7 +3,9 @@
 use super::reader::Fields;
 use crate::error::{Code, Error, Result, ensure};
 use crate::s3::time;
-use s3s::post_policy::{PostPolicy, PostPolicyCondition};
+use base::base64;
+use s3s::post_policy::{PostPolicy, PostPolicyCondition, PostPolicyError};
+use serde_json::Value;
 use std::ops::RangeInclusive;
 
 /// The fields that need no condition.
@@ -15,7 +17,7 @@ pub fn check(fields: &Fields, bucket: &str, key: &str, now_ms: u64) -> Result<Ra
     let why = "The field bucket names another bucket than the form's address.";
     ensure(fields.get("bucket").is_none_or(|it| it == bucket), Code::AccessDenied, why)?;
     let Some(policy) = fields.get("policy") else { return Ok(0..=u64::MAX) };
-    let policy = PostPolicy::from_base64(policy).map_err(|why| {
+    let policy = parse(policy).map_err(|why| {
         Error::new(Code::InvalidPolicyDocument, format!("The form's policy is invalid: {why}."))
     })?;
     let is_current = now_ms < time::exact_unix_ms(&policy.expiration);
@@ -48,6 +50,8 @@ pub fn check(fields: &Fields, bucket: &str, key: &str, now_ms: u64) -> Result<Ra
         }
         covered.push(name);
     }
+    let why = "The form's policy has no condition for the bucket.";
+    ensure(covered.iter().any(|name| *name == "bucket"), Code::AccessDenied, why)?;
     let is_exempt = |name: &str| EXEMPT.contains(&name) || name.starts_with("x-ignore-");
     match fields.keys().find(|name| !is_exempt(name) && !covered.contains(name)) {
         Some(name) => {
@@ -56,4 +60,22 @@ pub fn check(fields: &Fields, bucket: &str, key: &str, now_ms: u64) -> Result<Ra
         }
         None => Ok(sizes),
     }
+}
+
+/// The library takes the bounds of a size only as numbers, and some signers write them as strings.
+fn parse(encoded: &str) -> std::result::Result<PostPolicy, PostPolicyError> {
+    let json = base64::decode(encoded).and_then(|it| serde_json::from_slice::<Value>(&it).ok());
+    let Some(mut json) = json else { return PostPolicy::from_base64(encoded) };
+    let conditions = json.get_mut("conditions").and_then(Value::as_array_mut);
+    for condition in conditions.into_iter().flatten().filter_map(Value::as_array_mut) {
+        let [operator, bounds @ ..] = &mut condition[..] else { continue };
+        if operator.as_str().is_some_and(|it| it.eq_ignore_ascii_case("content-length-range")) {
+            for bound in bounds {
+                if let Some(number) = bound.as_str().and_then(|it| it.parse::<u64>().ok()) {
+                    *bound = number.into();
+                }
+            }
+        }
+    }
+    PostPolicy::from_json(&json.to_string())
 }
