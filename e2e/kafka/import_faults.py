@@ -5,11 +5,12 @@ arguments are its listener with TLS, its authority, and the other cluster's endp
 """
 
 import os
+import signal
 import subprocess
 import sys
 
 import confluent_kafka as ck
-from common import DEADLINE, produce, read_all, send, settings, values
+from common import BROKERS, DEADLINE, produce, read_all, send, settings, topic, values
 from confluent_kafka.admin import AdminClient, NewTopic
 
 LISTENER, AUTHORITY, ENDPOINT, NEW_BROKERS = sys.argv[1:]
@@ -63,3 +64,42 @@ create(*[b"new"] * 9)
 replaced = run(*TRUSTING)
 assert replaced.returncode == 5 and TOPIC in replaced.stderr, replaced
 assert values(read_all(TOPIC, **NEW)) == [b"a", b"c", b"lost"]
+
+
+def move(topics):
+    return underpin("import", f"kafka://{BROKERS}", "--topics", topics)
+
+
+def takes_records(name):
+    return send(ck.Producer(settings(**NEW)), name, [b"own"], key=b"own")[0][0] is None
+
+
+# The source deletes a tombstone before it is copied. Every later import is refused, and locks nothing.
+keys, busy, idle = topic(cleanup_policy="compact,delete"), topic(), topic()
+producer = ck.Producer(settings())
+send(producer, keys, [b"v"], key=b"k")
+assert move(f"{keys}|{busy}|{idle}").returncode == 0
+send(producer, keys, [None, None], key=b"k")
+[deletion] = admin.delete_records([ck.TopicPartition(keys, 0, 2)]).values()
+deletion.result()
+for _ in range(2):
+    refused = move(f"{keys}|{busy}")
+    assert refused.returncode == 5 and "deleted keys" in refused.stderr, refused
+assert takes_records(busy)
+assert move(f"{busy}|{idle}").returncode == 5
+assert takes_records(idle)
+
+# The copy is replaced while the source is idle.
+lost, new_admin = topic(), AdminClient(settings(**NEW))
+produce(lost, [b"a"])
+command = [os.environ["UNDERPIN_BIN"], "import", f"kafka://{BROKERS}", "--endpoint", ENDPOINT]
+command += ["--topics", lost, "--follow"]
+with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as follower:
+    try:
+        assert any("clients can switch" in line for line in follower.stdout or [])
+        new_admin.delete_topics([lost])[lost].result()
+        new_admin.create_topics([NewTopic(lost, 1)])[lost].result()
+        follower.send_signal(signal.SIGINT)
+        assert follower.wait(DEADLINE) == 5
+    finally:
+        follower.kill()

@@ -65,6 +65,14 @@ pub const SERVICE: Service = Service {
 };
 
 fn start(context: &Context) -> Result<Started, String> {
+    for (tls, listener) in [(false, "listen.kafka"), (true, "tls.kafka")] {
+        if let Some(user) = settings::anonymous_user(context.settings(), tls) {
+            tracing::warn!(
+                "kafka.open_to_anyone_as gives anyone who reaches {listener} all rights of the user \
+                 {user:?} without a login; an administrator's include changing every password"
+            );
+        }
+    }
     let broker = Arc::new(Broker::new(context));
     let (db, one, other) = (context.database(), broker.clone(), broker.clone());
     db.spawn(supervise("kafka-transactions", move || sweeper::transactions(one.clone())));

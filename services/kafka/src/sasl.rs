@@ -7,6 +7,7 @@ use base::base64;
 use bytes::Bytes;
 use kit::{Caller, Connection, Context, Credentials, Denied, Scram, Verifiers};
 use ring::rand::{SecureRandom, SystemRandom};
+use std::sync::Once;
 
 const LOGIN: kit::LoginKind = kit::LoginKind::Session("kafka");
 pub const MECHANISMS: [(&str, Option<Scram>); 3] = [
@@ -81,7 +82,16 @@ impl Login {
                 context.finish_login(LOGIN, connection, user.as_bytes(), true).await
             }
             None if !is_required => context.login(connection, Credentials::None).await,
-            Some(_) | None => return,
+            Some(user) => {
+                static WARNING: Once = Once::new();
+                return WARNING.call_once(|| {
+                    tracing::warn!(
+                        "clients without a login are refused, because the user {user:?} of \
+                         kafka.open_to_anyone_as is missing or disabled"
+                    );
+                });
+            }
+            None => return,
         };
         if let Ok(caller) = caller {
             self.step = Step::Done(caller);

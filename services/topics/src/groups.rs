@@ -26,6 +26,8 @@ use std::collections::BTreeMap;
 pub(crate) const GROUPS: Bucket = Bucket::system("_topic_groups");
 pub(crate) const STAGED: &str = "staged/";
 const NAME_BYTES_MAX: usize = 1_000;
+/// What Kafka's protocol has in place of a leader epoch.
+const NO_EPOCH: i32 = -1;
 
 /// What is stored of a group besides its offsets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -66,6 +68,13 @@ pub struct Offset {
     pub committed_ms: u64,
     /// The leader epoch that the consumer stored with it.
     pub leader_epoch: Option<i32>,
+}
+
+/// The mark at the end of the row of an offset that an import has written. A commit removes it.
+#[derive(Clone, Copy)]
+enum Imported {
+    BeforeSwitch = 1,
+    AfterSwitch = 2,
 }
 
 /// Offsets by partition.
@@ -134,11 +143,21 @@ impl Offset {
         })
     }
 
+    fn encode_marked(&self, mark: Imported) -> Bytes {
+        let whole = Offset { leader_epoch: self.leader_epoch.or(Some(NO_EPOCH)), ..self.clone() };
+        [&whole.encode()[..], &[mark as u8]].concat().into()
+    }
+
     fn decode(row: Bytes) -> Result<Offset> {
+        Ok(Offset::decode_marked(row)?.0)
+    }
+
+    fn decode_marked(row: Bytes) -> Result<(Offset, Option<u8>)> {
         decode_row("a committed offset", row, |row| {
             let (offset, committed_ms, metadata) = (row.i64()?, row.u64()?, text(row)?);
             let leader_epoch = if row.left() > 0 { Some(row.u32()?.cast_signed()) } else { None };
-            Ok(Offset { offset, metadata, committed_ms, leader_epoch })
+            let mark = if row.left() > 0 { Some(row.u8()?) } else { None };
+            Ok((Offset { offset, metadata, committed_ms, leader_epoch }, mark))
         })
     }
 }
@@ -254,15 +273,31 @@ impl Groups {
         self.db.transact(reset).await
     }
 
-    /// Stores offsets from another cluster. Returns `false` instead if a consumer has joined the
-    /// group here or committed for it, since its offsets could then go back.
-    pub(crate) async fn import(&self, name: &str, offsets: &Offsets) -> Result<bool> {
+    /// Stores offsets from another cluster, except in partitions where the group has its own. Once a
+    /// consumer has joined the group here or committed for it, the offsets from before count as its own.
+    ///
+    /// Returns whether the group has switched like that, and in how many partitions it stays behind.
+    pub(crate) async fn import(&self, name: &str, offsets: &Offsets) -> Result<(bool, usize)> {
         let import = |txn: Transaction| async move {
-            let group = txn.get(&GROUPS, group_key(name)?).await?.map(Group::decode).transpose()?;
-            if group.is_some_and(|group| group.owner.is_some() || !group.kind.is_empty()) {
-                return Ok(false);
+            let (key, prefix) = (group_key(name)?, offset_prefix(name)?);
+            let group = txn.get(&GROUPS, &key).await?.map(Group::decode).transpose()?;
+            if group.is_none() {
+                txn.set(&GROUPS, key, Group::default().encode());
             }
-            Groups::commit_in(&txn, name, offsets).await.map(|()| true)
+            let has_switched = group.is_some_and(|it| it.owner.is_some() || !it.kind.is_empty());
+            let mark = if has_switched { Imported::AfterSwitch } else { Imported::BeforeSwitch };
+            let key = |log: &LogId| Bytes::from([&prefix, &log.key()[..]].concat());
+            let keys = Vec::from_iter(offsets.keys().map(key));
+            let (rows, mut behind) = (txn.get_many(&GROUPS, keys.clone()).await?, 0);
+            for ((key, row), new) in keys.into_iter().zip(rows).zip(offsets.values()) {
+                match row.map(Offset::decode_marked).transpose()? {
+                    Some((own, was)) if was != Some(mark as u8) => {
+                        behind += usize::from(own.offset < new.offset);
+                    }
+                    _ => txn.set(&GROUPS, key, new.encode_marked(mark)),
+                }
+            }
+            Ok((has_switched, behind))
         };
         self.db.transact(import).await
     }

@@ -49,12 +49,14 @@ mod validation;
 
 pub use catalog::{Catalog, Topic};
 pub use config::{
-    CONFIG_KEYS, Config, ConfigKey, ConfigKind, IMPORT_ENDED, IMPORT_SOURCE, REPLICAS, TopicType,
+    CONFIG_KEYS, Config, ConfigKey, ConfigKind, IMPORT_CAUGHT_UP, IMPORT_ENDED, IMPORT_KEYS,
+    IMPORT_SOURCE, REPLICAS, TopicType,
 };
 pub use error::{Error, Result};
 pub use groups::{Group, Groups, Offset, Offsets, Owner};
 pub use partition::{Fetched, Partition};
 pub use records::Record;
+pub use timestamps::CENTURY_MS;
 pub use topics::Topics;
 
 use kit::{Context, Service, Started, Tab};

@@ -19,7 +19,7 @@ const SKEW_MS: i64 = 1_000;
 /// By default, Kafka refuses a record that is further ahead.
 const AHEAD_MS_DEFAULT: i64 = 3_600_000;
 /// Our default only refuses what is no time in milliseconds, such as one in microseconds.
-const CENTURY_MS: &str = "3153600000000";
+pub const CENTURY_MS: &str = "3153600000000";
 
 /// The timestamps that a topic takes at one time.
 pub struct Allowed(RangeInclusive<i64>);

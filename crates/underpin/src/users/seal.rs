@@ -99,6 +99,15 @@ pub fn rules(words: Vec<Bytes>, mut seals: Vec<Bytes>) -> Vec<Bytes> {
             false if seals.is_empty() => None,
             false => find(&seals, &digest),
         };
+        if sign == b'<' {
+            // The password may also be that of a SCRAM credential for each mechanism.
+            let is_its_own = |seal: &&Bytes| credential(seal).is_some_and(|it| it.is_of(rest));
+            let count = rules.len();
+            rules.extend(seals.iter().filter(is_its_own).map(|seal| rule(b'!', seal)));
+            if known.is_none() && rules.len() > count {
+                continue;
+            }
+        }
         if matches!(sign, b'<' | b'!') {
             // No user has the empty seal.
             rules.push(rule(b'!', known.as_deref().unwrap_or(if is_sealed { rest } else { b"" })));
@@ -161,6 +170,7 @@ mod tests {
             state::users::User { seals: vec![seal.clone()], ..state::users::User::new(b"x") };
         assert_eq!(prove(&user.seals, b"pw").as_ref(), Some(&seal));
         assert_eq!(prove(&user.seals, b"px"), None);
+        assert_eq!(rules(vec!["<pw".into()], user.seals.clone()), [rule(b'!', &seal)]);
         let shown = user.without_secrets().seals;
         assert_eq!((credential(&shown[0]), prove(&shown, b"pw")), (None, None));
         let restored = rules(vec![rule(b'#', &seal)], shown);

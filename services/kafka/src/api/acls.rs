@@ -69,7 +69,9 @@ pub async fn create(call: &Call, request: CreateAclsRequest) -> CreateAclsRespon
     );
     let mut changes = BTreeMap::<String, UserChange>::new();
     for (user, rule) in rules.iter().flatten() {
-        changes.entry(user.clone()).or_default().grant.push(rule.clone());
+        let change = changes.entry(user.clone()).or_default();
+        change.enabled = is_new(call, user).then_some(true);
+        change.grant.push(rule.clone());
     }
     let outcomes = apply(call, changes).await;
     let result = |rule: Result<(String, String), Refusal>| {
@@ -135,6 +137,11 @@ async fn apply(call: &Call, changes: BTreeMap<String, UserChange>) -> BTreeMap<S
         outcomes.insert(user, Refusal::of(changed.map_err(Refusal::from)));
     }
     outcomes
+}
+
+/// Whether a change would create this user. It is enabled then, and has no password yet.
+pub(super) fn is_new(call: &Call, user: &str) -> bool {
+    call.broker.context.users().incarnation(user.as_bytes()).is_none()
 }
 
 /// Checks that a request about users has no more entries than are served.

@@ -11,9 +11,7 @@ use crate::wire::*;
 use futures_util::FutureExt;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use topics::{
-    CONFIG_KEYS, Config, ConfigKey, ConfigKind, Error, IMPORT_ENDED, IMPORT_SOURCE, Topic,
-};
+use topics::{CONFIG_KEYS, Config, ConfigKey, ConfigKind, Error, IMPORT_KEYS, Topic};
 
 // Kinds of resources.
 const TOPIC: i8 = 2;
@@ -95,7 +93,7 @@ pub(super) fn config_of(values: &[ConfigValue]) -> topics::Result<Config> {
 
 /// The keys of a topic, without the state of an import. Tools would copy that to other clusters.
 pub(super) fn shown_keys() -> impl Iterator<Item = &'static ConfigKey> {
-    CONFIG_KEYS.iter().filter(|key| ![IMPORT_SOURCE, IMPORT_ENDED].contains(&key.name))
+    CONFIG_KEYS.iter().filter(|key| !IMPORT_KEYS.contains(&key.name))
 }
 
 pub(super) fn source_of(config: &Config, key: &ConfigKey) -> i8 {

@@ -5,7 +5,7 @@ use super::{Call, repeated};
 use crate::errors::Refusal;
 use crate::permissions::{CLUSTER, SEE_USERS};
 use crate::wire::*;
-use kit::{SCRAM_ITERATIONS, Scram, ScramChange, ScramCredential, User, UserChange};
+use kit::{SCRAM_ITERATIONS, Scram, ScramChange, ScramCredential, User, UserChange, UserError};
 use std::collections::BTreeMap;
 
 /// Kafka's numbers for the mechanisms.
@@ -83,14 +83,18 @@ async fn apply(
         return Err(Refusal::new(Code::UNACCEPTABLE_CREDENTIAL, "the user's name is empty"));
     }
     let enabled = match change {
-        // An ACL or a quota creates a disabled user. One that was turned off stays so.
-        ScramChange::Set(_) => user.is_none_or(|user| !user.has_login).then_some(true),
+        // A user that was turned off stays so.
+        ScramChange::Set(_) => user.is_none().then_some(true),
         ScramChange::Remove(scram)
             if user.is_some_and(|it| it.scram.iter().any(|own| own.0 == scram)) =>
         {
             None
         }
-        ScramChange::Remove(_) => return call.authorize(&SEE_USERS, CLUSTER).and(Err(missing())),
+        // The refusal must not tell who has a credential.
+        ScramChange::Remove(_) if call.authorize(&SEE_USERS, CLUSTER).is_err() => {
+            return Err(UserError::Denied.into());
+        }
+        ScramChange::Remove(_) => return Err(missing()),
     };
     let change = UserChange { enabled, scram: Some(change), ..default() };
     Ok(call.broker.context.users().change(&call.caller, name, change).await?)

@@ -2,7 +2,7 @@
 //! Kafka's two rates are two names for it. A change is an `ACL SETUSER` of the caller.
 
 use super::Call;
-use super::acls::check_count;
+use super::acls::{check_count, is_new};
 use crate::errors::Refusal;
 use crate::permissions::{self, CLUSTER, SEE_QUOTAS};
 use crate::wire::*;
@@ -82,13 +82,17 @@ async fn change(call: &Call, entry: &QuotaChanges, validate_only: bool) -> Resul
             ));
         }
     }
-    let context = &call.broker.context;
-    if validate_only || max_bytes_per_s.is_none() {
+    let (context, is_new) = (&call.broker.context, is_new(call, user));
+    if validate_only || max_bytes_per_s.is_none_or(|rate| rate == 0 && is_new) {
         let is_allowed = permissions::is_administrator(context, &call.caller);
         return if is_allowed { Ok(()) } else { Err(UserError::Denied.into()) };
     }
     Ok(context
         .users()
-        .change(&call.caller, user, UserChange { max_bytes_per_s, ..default() })
+        .change(
+            &call.caller,
+            user,
+            UserChange { enabled: is_new.then_some(true), max_bytes_per_s, ..default() },
+        )
         .await?)
 }

@@ -3,7 +3,7 @@
 
 use super::{Call, all, flat, nest};
 use crate::errors::Refusal;
-use crate::permissions::SEE;
+use crate::permissions::{CLUSTER, SEE, SEE_DISKS};
 use crate::wire::*;
 use futures_util::FutureExt;
 use handle::db::log::LogId;
@@ -15,13 +15,16 @@ const LOG_DIR: &str = "segments";
 
 /// The sizes of this node's replicas, as far as the caller may know of their topics.
 pub async fn log_dirs(call: &Call, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
-    let mut directory = LogDir { path: LOG_DIR.into(), ..default() };
+    let mut directory =
+        LogDir { path: LOG_DIR.into(), total_bytes: -1, usable_bytes: -1, ..default() };
     match sizes(call, request.topics.as_deref()).await {
         Ok(topics) => directory.topics = topics,
         Err(_) => directory.error = Code::KAFKA_STORAGE_ERROR,
     }
     let path = call.broker.context.directory_path();
-    if let Some(disk) = path.ancestors().find_map(|path| rustix::fs::statvfs(path).ok()) {
+    if call.may(&SEE_DISKS, CLUSTER)
+        && let Some(disk) = path.ancestors().find_map(|path| rustix::fs::statvfs(path).ok())
+    {
         directory.total_bytes = (disk.f_blocks * disk.f_frsize) as i64;
         directory.usable_bytes = (disk.f_bavail * disk.f_frsize) as i64;
     }

@@ -2,6 +2,7 @@
 //!
 //! A topic's `import.source` names its origin, and keeps producers out. At the end, `import.ended.at`
 //! lets them in. It holds the sum of the end offsets, so a later import can tell whether any has come.
+//! `import.caught.up.ms` tells it whether the source may have dropped tombstones meanwhile.
 
 use super::Job;
 use super::source::check;
@@ -12,7 +13,9 @@ use regex::Regex;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use topics::{Config, IMPORT_ENDED, IMPORT_SOURCE};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
+use topics::{CENTURY_MS, Config, IMPORT_CAUGHT_UP, IMPORT_ENDED, IMPORT_KEYS, IMPORT_SOURCE};
 
 const TOPIC: i8 = 2;
 /// A value of this origin is the default of the source's software.
@@ -22,12 +25,16 @@ const DECISIVE: [&str; 4] =
     ["retention.", "cleanup.policy", "message.timestamp.", "delete.retention.ms"];
 /// How many topics' settings one request asks for.
 const SETTINGS_AT_ONCE: usize = 100;
+/// The least time between two updates of `import.caught.up.ms`.
+const SAVE_EVERY_MS: u64 = 10_000;
 
 type Settings = BTreeMap<String, String>;
 
 pub struct Catalog {
     filter: Option<Regex>,
     copies: BTreeMap<String, TopicCopy>,
+    /// The topics that may refuse producers. Those that took them before have the sum of their ends.
+    guarded: Mutex<BTreeMap<String, Option<u64>>>,
 }
 
 /// A topic of this cluster.
@@ -38,6 +45,11 @@ pub struct TopicCopy {
     pub positions: Vec<AtomicU64>,
     /// What it was opened with, including its origin.
     settings: Settings,
+    /// When it last had all records of the source, and what its configuration says about that.
+    caught_up_ms: AtomicU64,
+    saved_ms: AtomicU64,
+    /// Whether the source still has the topic.
+    is_listed: bool,
 }
 
 impl Catalog {
@@ -45,7 +57,7 @@ impl Catalog {
         let filter = filter.map(|filter| Regex::new(&format!("^(?:{filter})$"))).transpose();
         let wrong =
             |why| Failed::new(Exit::Usage, format!("--topics is no regular expression: {why}"));
-        Ok(Catalog { filter: filter.map_err(wrong)?, copies: BTreeMap::new() })
+        Ok(Catalog { filter: filter.map_err(wrong)?, copies: BTreeMap::new(), guarded: default() })
     }
 
     pub fn len(&self) -> usize {
@@ -69,8 +81,11 @@ impl Catalog {
         wanted.retain(|name, topic| {
             !topic.internal && self.filter.as_ref().is_none_or(|it| it.is_match(name))
         });
-        for name in self.copies.keys().filter(|name| !wanted.contains_key(name.as_str())) {
-            job.note(format!("the source no longer lists the topic {name:?}; its copy stays"));
+        for (name, copy) in &mut self.copies {
+            copy.is_listed = wanted.contains_key(name.as_str());
+            if !copy.is_listed {
+                job.note(format!("the source no longer lists the topic {name:?}; its copy stays"));
+            }
         }
         let origin = |topic: &TopicMetadata| format!("{}/{:032x}", metadata.cluster_id, topic.id);
         let mut due = Vec::new();
@@ -84,9 +99,9 @@ impl Catalog {
                 (is_thorough || !self.get(name).is_some_and(is_current)).then_some((name, topic)),
             );
         }
+        let mut changed = Vec::new();
         for some in due.chunks(SETTINGS_AT_ONCE) {
             let mut all = settings(job, some.iter().map(|(name, _)| *name))?;
-            let mut changed = Vec::new();
             for (name, topic) in some {
                 let unknown = || {
                     Failed::new(Exit::Unavailable, format!("the source has not described {name:?}"))
@@ -101,25 +116,173 @@ impl Catalog {
                     changed.push((*name, count, settings));
                 }
             }
-            let open = |(name, count, settings): (&str, _, _)| {
-                Ok((name.to_owned(), open(job, name, count, settings)?))
+        }
+        // No topic is changed if one is refused.
+        job.in_parallel(changed.iter().collect(), |(name, count, settings)| {
+            self.inspect(job, name, *count, settings).map(drop)
+        })?;
+        let opened = job.in_parallel(changed, |(name, count, settings)| {
+            Ok((name.to_owned(), self.open(job, name, count, settings)?))
+        })?;
+        self.copies.extend(opened);
+        Ok(())
+    }
+
+    /// The topic of this name, if there is one. It fails unless the import may fill it.
+    fn inspect(
+        &self,
+        job: &Job,
+        name: &str,
+        partitions: usize,
+        settings: &Settings,
+    ) -> Result<Option<Value>, Failed> {
+        let Some(topic) = job.target.find("GET", &path(name), None)? else { return Ok(None) };
+        let config = &topic["config"];
+        if is_guarded(&topic) {
+            self.guarded().entry(name.into()).or_default();
+        }
+        let is_ours = config[IMPORT_SOURCE] == settings[IMPORT_SOURCE];
+        let is_untouched = is_guarded(&topic) || number(&config[IMPORT_ENDED]) == Some(sum(&topic));
+        match (sum(&topic) == 0 || is_ours && is_untouched) && ends(&topic).len() <= partitions {
+            true => Ok(Some(topic)),
+            false => Err(in_use(name)),
+        }
+    }
+
+    /// Creates or changes a topic, and keeps producers out of it.
+    fn open(
+        &self,
+        job: &Job,
+        name: &str,
+        partitions: usize,
+        settings: Settings,
+    ) -> Result<TopicCopy, Failed> {
+        let (target, path, mut wanted) = (&job.target, &path(name), settings.clone());
+        wanted.insert(IMPORT_CAUGHT_UP.into(), now_ms().to_string());
+        let before = match self.inspect(job, name, partitions, &settings)? {
+            Some(before) => before,
+            None => {
+                self.guarded().insert(name.into(), None);
+                let body = json!({"name": name, "partitions": partitions, "config": wanted});
+                match target.call("POST", "/v1/topics", Some(&body)) {
+                    Ok(new) => return Ok(TopicCopy::new(&new, vec![0; partitions], settings)),
+                    // Another import or a client has just created it.
+                    Err(failed) if failed.exit == Exit::Conflict => {
+                        self.inspect(job, name, partitions, &settings)?.ok_or(failed)?
+                    }
+                    Err(failed) => return Err(failed),
+                }
+            }
+        };
+        let (config, mut changes) = (&before["config"], BTreeMap::new());
+        if sum(&before) > 0 {
+            wanted.remove(IMPORT_CAUGHT_UP);
+        }
+        for (key, value) in config.as_object().into_iter().flatten() {
+            // A quota is this cluster's own matter.
+            if ["quota.bytes", IMPORT_CAUGHT_UP].contains(&key.as_str()) {
+                continue;
+            }
+            changes.insert(key, None);
+            let is_replaced = wanted.get(key).map(String::as_str) != value.as_str();
+            if is_replaced && !is_guarded(&before) && !IMPORT_KEYS.contains(&key.as_str()) {
+                job.note(format!(
+                    "the topic {name:?} had {key}={value} here, and gets the source's setting"
+                ));
+            }
+        }
+        changes.extend(wanted.iter().map(|(key, value)| (key, Some(value))));
+        if !is_guarded(&before) {
+            self.guarded().insert(name.into(), Some(sum(&before)));
+        }
+        target.call("PATCH", path, Some(&json!({"partitions": partitions, "config": changes})))?;
+        let after = target.call("GET", path, None)?;
+        if after["id"] != before["id"] || !is_guarded(&before) && sum(&after) != sum(&before) {
+            target.call("PATCH", path, Some(&json!({"config": {IMPORT_SOURCE: null}})))?;
+            return Err(in_use(name));
+        }
+        Ok(TopicCopy::new(&after, ends(&after), settings))
+    }
+
+    /// Fails unless each topic here is the one that was filled, and has what was copied. Until the
+    /// last check it may have more, from another import.
+    pub fn verify(&mut self, job: &Job, is_last: bool) -> Result<(), Failed> {
+        let verify = |(name, copy): (&String, &TopicCopy)| {
+            let topic = job.target.find("GET", &path(name), None)?;
+            let Some(topic) = topic.filter(|topic| topic["id"] == copy.id) else {
+                let deleted = || changed(name, "was deleted");
+                return if copy.is_listed { Err(deleted()) } else { Ok(Some(name.clone())) };
             };
-            self.copies.extend(job.in_parallel(changed, open)?);
+            let ends = ends(&topic);
+            for index in 0..ends.len().max(copy.positions.len()) {
+                let end = ends.get(index).copied().unwrap_or(0);
+                let copied = copy.positions.get(index).map_or(0, |it| it.load(Relaxed));
+                if end < copied || is_last && end > copied {
+                    let place = format!("partition {index} ends at {end}, expected {copied}");
+                    return Err(changed(name, "was written to").line("place", place));
+                }
+            }
+            Ok(None)
+        };
+        for gone in job.in_parallel(self.copies.iter().collect(), verify)?.into_iter().flatten() {
+            self.copies.remove(&gone);
         }
         Ok(())
+    }
+
+    /// Notes that the topics have all records that the source had at this time.
+    pub fn caught_up(&self, job: &Job, at_ms: u64) -> Result<(), Failed> {
+        let mut due = Vec::new();
+        for (name, copy) in self.copies.iter().filter(|(_, copy)| copy.is_listed) {
+            copy.caught_up_ms.store(at_ms, Relaxed);
+            let age_ms = at_ms.saturating_sub(copy.saved_ms.load(Relaxed));
+            if copy.tombstones_stay_ms().is_some_and(|ms| age_ms > SAVE_EVERY_MS.max(ms / 100)) {
+                due.push((name, copy));
+            }
+        }
+        let body = json!({"config": {IMPORT_CAUGHT_UP: at_ms.to_string()}});
+        let save = |(name, copy): (&String, &TopicCopy)| {
+            copy.change(job, name, &body).map(|()| copy.saved_ms.store(at_ms, Relaxed))
+        };
+        job.in_parallel(due, save).map(drop)
     }
 
     /// Lets producers into the topics.
     pub fn end(&self, job: &Job) -> Result<(), Failed> {
         let end = |(name, copy): (&String, &TopicCopy)| {
             let sum: u64 = copy.positions.iter().map(|position| position.load(Relaxed)).sum();
-            job.target.call(
-                "PATCH",
-                &path(name),
-                Some(&json!({"config": {IMPORT_ENDED: sum.to_string()}})),
-            )
+            let at_ms = copy.caught_up_ms.load(Relaxed).to_string();
+            let config = json!({IMPORT_ENDED: sum.to_string(), IMPORT_CAUGHT_UP: at_ms});
+            copy.change(job, name, &json!({"config": config}))
         };
         job.in_parallel(self.copies.iter().collect(), end).map(drop)
+    }
+
+    /// After a failure, lets producers back into the topics that took them before and have got no
+    /// record since. Returns the topics that may still refuse them.
+    pub fn give_up(&self, job: &Job) -> Vec<String> {
+        let release = |name: &str, before: Option<u64>| {
+            job.check_interrupt()?;
+            let topic = job.target.find("GET", &path(name), None)?;
+            let Some(topic) = topic.filter(is_guarded) else { return Ok(true) };
+            if before != Some(sum(&topic)) {
+                return Ok(false);
+            }
+            let body = json!({"config": {IMPORT_ENDED: sum(&topic).to_string()}});
+            job.target.call("PATCH", &path(name), Some(&body)).map(|_| true)
+        };
+        let (mut guarded, mut last) = (self.guarded(), Ok::<_, Failed>(true));
+        guarded.retain(|name, before| {
+            if last.is_ok() {
+                last = release(name, *before);
+            }
+            !matches!(last, Ok(true))
+        });
+        guarded.keys().map(|name| format!("{name:?}")).collect()
+    }
+
+    fn guarded(&self) -> MutexGuard<'_, BTreeMap<String, Option<u64>>> {
+        self.guarded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -137,11 +300,14 @@ fn settings<'a>(
         check(error, || format!("the settings of the topic {topic:?}"))?;
         let mut config = Config::default();
         for DescribedConfig { name, value, source, sensitive, .. } in configs {
-            let is_decisive =
-                DECISIVE.iter().any(|key| name.starts_with(key)) && value != config.get(&name);
+            let own = match name.as_str() {
+                "message.timestamp.after.max.ms" => CENTURY_MS,
+                _ => config.get(&name),
+            };
+            let is_decisive = DECISIVE.iter().any(|key| name.starts_with(key)) && value != own;
             if (source != DEFAULT || is_decisive)
                 && !sensitive
-                && ![IMPORT_SOURCE, IMPORT_ENDED].contains(&name.as_str())
+                && !IMPORT_KEYS.contains(&name.as_str())
                 && let Err(why) = config.set(&name, Some(&value))
             {
                 job.note(format!("a setting is not copied: {why}"));
@@ -152,41 +318,57 @@ fn settings<'a>(
     Ok(all)
 }
 
-/// Creates or changes a topic, and keeps producers out of it.
-fn open(job: &Job, name: &str, partitions: usize, settings: Settings) -> Result<TopicCopy, Failed> {
-    let (target, path) = (&job.target, &path(name));
-    let Some(before) = target.find("GET", path, None)? else {
-        let body = json!({"name": name, "partitions": partitions, "config": settings});
-        let created = target.call("POST", "/v1/topics", Some(&body))?;
-        return Ok(TopicCopy::new(&created, vec![0; partitions], settings));
-    };
-    let (config, sum) = (&before["config"], ends(&before).iter().sum::<u64>());
-    let is_ours = config[IMPORT_SOURCE] == settings[IMPORT_SOURCE];
-    let is_guarded = is_ours && config[IMPORT_ENDED].is_null();
-    let ended_at = config[IMPORT_ENDED].as_str().and_then(|sum| sum.parse().ok());
-    let is_untouched = sum == 0 || is_ours && ended_at == Some(sum);
-    if !(is_guarded || is_untouched) || ends(&before).len() > partitions {
-        return Err(in_use(name));
-    }
-    let own = config.as_object().into_iter().flat_map(|all| all.keys());
-    // A quota is this cluster's own matter.
-    let mut changes =
-        BTreeMap::from_iter(own.filter(|key| *key != "quota.bytes").map(|key| (key, None)));
-    changes.extend(settings.iter().map(|(key, value)| (key, Some(value))));
-    target.call("PATCH", path, Some(&json!({"partitions": partitions, "config": changes})))?;
-    let after = target.call("GET", path, None)?;
-    if !is_guarded && ends(&after).iter().sum::<u64>() != sum {
-        target.call("PATCH", path, Some(&json!({"config": {IMPORT_SOURCE: null}})))?;
-        return Err(in_use(name));
-    }
-    Ok(TopicCopy::new(&after, ends(&after), settings))
-}
-
 impl TopicCopy {
     fn new(topic: &Value, ends: Vec<u64>, settings: Settings) -> TopicCopy {
-        let id = topic["id"].as_str().unwrap_or_default().into();
-        TopicCopy { id, positions: ends.into_iter().map(AtomicU64::new).collect(), settings }
+        let saved_ms = number(&topic["config"][IMPORT_CAUGHT_UP]).unwrap_or(0);
+        TopicCopy {
+            id: topic["id"].as_str().unwrap_or_default().into(),
+            positions: ends.into_iter().map(AtomicU64::new).collect(),
+            settings,
+            caught_up_ms: saved_ms.into(),
+            saved_ms: saved_ms.into(),
+            is_listed: true,
+        }
     }
+
+    /// Whether the source may have dropped a tombstone for a key that was copied.
+    pub fn may_miss_tombstones(&self) -> bool {
+        let behind_ms = now_ms().saturating_sub(self.caught_up_ms.load(Relaxed));
+        self.tombstones_stay_ms().is_some_and(|ms| behind_ms >= ms)
+    }
+
+    /// Its `delete.retention.ms`, if it is compacted.
+    fn tombstones_stay_ms(&self) -> Option<u64> {
+        let defaults = Config::default();
+        let get = |key: &str| self.settings.get(key).map_or(defaults.get(key), String::as_str);
+        get("delete.retention.ms")
+            .parse()
+            .ok()
+            .filter(|_| get("cleanup.policy").contains("compact"))
+    }
+
+    fn change(&self, job: &Job, name: &str, body: &Value) -> Result<(), Failed> {
+        match job.target.find("PATCH", &path(name), Some(body))? {
+            Some(topic) if topic["id"] == self.id => Ok(()),
+            _ => Err(changed(name, "was deleted")),
+        }
+    }
+}
+
+pub fn now_ms() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64)
+}
+
+fn number(setting: &Value) -> Option<u64> {
+    setting.as_str()?.parse().ok()
+}
+
+fn is_guarded(topic: &Value) -> bool {
+    topic["config"][IMPORT_SOURCE].is_string() && topic["config"][IMPORT_ENDED].is_null()
+}
+
+fn sum(topic: &Value) -> u64 {
+    ends(topic).iter().sum()
 }
 
 fn ends(topic: &Value) -> Vec<u64> {
@@ -200,6 +382,11 @@ fn ends(topic: &Value) -> Vec<u64> {
 
 pub fn path(topic: &str) -> String {
     format!("/v1/topics/{}", escape(topic))
+}
+
+pub fn changed(topic: &str, how: &str) -> Failed {
+    Failed::new(Exit::Conflict, format!("the topic {topic:?} {how} here during the import"))
+        .help("stop other imports and producers of the topic, and run the import again")
 }
 
 pub fn in_use(topic: &str) -> Failed {

@@ -125,29 +125,55 @@ impl Import<'_> {
         if let Some(registry) = &copies.registry {
             registry.check()?;
         }
-        if self.follows {
-            job.follow(&mut copies)?;
-            copies.registry.iter_mut().for_each(Registry::recheck);
-        }
-        job.patiently(|| job.round(&mut copies, true))?;
-        sleep(IDLE_AFTER);
-        let obstacles = job.patiently(|| job.round(&mut copies, true))?;
-        job.patiently(|| copies.catalog.end(&job))?;
+        let obstacles = job.complete(&mut copies).map_err(|failed| {
+            match &copies.catalog.give_up(&job)[..] {
+                [] => failed,
+                guarded => failed
+                    .line(
+                        "note",
+                        format!(
+                            "these topics refuse producers until an import of them ends: {}",
+                            summary(guarded)
+                        ),
+                    )
+                    .help("to give one up, run `underpin topic set TOPIC --config import.source=`"),
+            }
+        })?;
         let (records, topics, groups) =
             (job.records.load(Relaxed), copies.catalog.len(), copies.groups.len());
         put(&format!("imported: topics {topics}, new records {records}, groups {groups}"))?;
         if obstacles.is_empty() {
             return put("clients can switch to this cluster");
-        } else if !self.follows && copies.registry.is_none_or(|it| it.is_complete()) {
-            return put(&format!("clients cannot switch yet: {}", summary(&obstacles)));
         }
         let what = format!("clients cannot switch yet: {}", summary(&obstacles));
+        if copies.groups.is_any_behind() {
+            return Err(Failed::new(Exit::Conflict, what)
+                .help("let the group catch up here, or move it with `underpin group reset`"));
+        } else if !self.follows && copies.registry.is_none_or(|it| it.is_complete()) {
+            return put(&what);
+        }
         Err(Failed::new(Exit::Conflict, what)
             .help("run the import again before anything is produced here"))
     }
 }
 
 impl Job<'_> {
+    /// Copies everything, and lets producers in. Returns why clients cannot switch yet.
+    fn complete(&self, copies: &mut Copies) -> Result<Vec<String>, Failed> {
+        if self.import.follows {
+            self.follow(copies)?;
+            copies.registry.iter_mut().for_each(Registry::recheck);
+        }
+        self.patiently(|| self.round(copies, true))?;
+        copies.registry.iter().try_for_each(|registry| registry.note_modes(self))?;
+        sleep(IDLE_AFTER);
+        copies.groups.recheck();
+        let obstacles = self.patiently(|| self.round(copies, true))?;
+        self.patiently(|| copies.catalog.verify(self, true))?;
+        self.patiently(|| copies.catalog.end(self))?;
+        Ok(obstacles)
+    }
+
     /// Copies until the first signal, and says whenever the answer to "can clients switch?" changes.
     fn follow(&self, copies: &mut Copies) -> Result<(), Failed> {
         let (mut thorough_at, mut busy_at, mut told) =
@@ -191,6 +217,10 @@ impl Job<'_> {
             );
         }
         catalog.update(self, &metadata, is_thorough)?;
+        if is_thorough {
+            catalog.verify(self, false)?;
+        }
+        let began_ms = catalog::now_ms();
         let committed = offsets::read(self, &metadata, catalog)?;
         let partitions = records::survey(self, &metadata, catalog)?;
         let mut obstacles = Vec::new();
@@ -206,6 +236,7 @@ impl Job<'_> {
         }
         let due = partitions.iter().filter(|it| it.position() < it.stable);
         self.in_parallel(due.collect(), |partition| records::copy(self, partition))?;
+        catalog.caught_up(self, began_ms)?;
         obstacles.extend(groups.store(self, committed, &partitions, is_thorough)?);
         Ok(obstacles)
     }
@@ -240,7 +271,7 @@ impl Job<'_> {
         if (self.import.signals)() <= usize::from(self.import.follows) {
             return Ok(());
         }
-        let help = "run it again to resume; until it ends, its topics refuse producers";
+        let help = "run it again to resume";
         Err(Failed::new(Exit::No, "the import was interrupted, and is incomplete").help(help))
     }
 

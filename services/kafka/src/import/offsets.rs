@@ -31,7 +31,8 @@ struct Sent {
     offsets: Vec<Value>,
     /// Whether the group had switched too early for them.
     is_behind: bool,
-    at: Instant,
+    /// When, unless they have to be sent again.
+    at: Option<Instant>,
 }
 
 /// The groups that have offsets in the imported topics.
@@ -102,6 +103,15 @@ impl Groups {
         self.0.len()
     }
 
+    pub fn is_any_behind(&self) -> bool {
+        self.0.values().any(|sent| sent.is_behind)
+    }
+
+    /// Makes the next round send all offsets, since this cluster may have lost some.
+    pub fn recheck(&mut self) {
+        self.0.values_mut().for_each(|sent| (sent.at, sent.is_behind) = (None, false));
+    }
+
     /// Stores the offsets whose records have been copied. Returns why groups cannot switch yet.
     pub fn store(
         &mut self,
@@ -126,11 +136,13 @@ impl Groups {
                 }
             }
             let known = self.0.get(&group).filter(|sent| sent.offsets == ready);
-            let is_due =
-                |sent: &Sent| is_thorough && (sent.is_behind || sent.at.elapsed() >= RENEW_EVERY);
+            let is_due = |sent: &Sent| {
+                is_thorough
+                    && (sent.is_behind || sent.at.is_none_or(|at| at.elapsed() >= RENEW_EVERY))
+            };
             let (is_behind, at) = match known {
                 Some(sent) if !is_due(sent) => (sent.is_behind, sent.at),
-                _ => (send(job, &group, &ready)?, Instant::now()),
+                _ => (send(job, &group, &ready)?, Some(Instant::now())),
             };
             let why = match () {
                 () if is_behind => Some("was used here before it had the source's last offsets"),
@@ -150,7 +162,7 @@ impl Groups {
     }
 }
 
-/// Returns whether the group has switched to this cluster, and is behind these offsets.
+/// Returns whether the group has its own offsets in this cluster, and is behind these.
 fn send(job: &Job, group: &str, offsets: &[Value]) -> Result<bool, Failed> {
     let (path, mut is_behind) =
         (format!("/v1/consumer-groups/{}/imported-offsets", escape(group)), false);

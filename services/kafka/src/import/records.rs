@@ -18,6 +18,7 @@ use topics::Record;
 use topics::records::{Batch, BatchError, Compression, Producer};
 
 const NOBODY: Producer = Producer { id: -1, epoch: -1, sequence: -1 };
+const START_OVER: &str = "delete the topic here, and run the import again";
 const FETCH_BYTES: i32 = 2 << 20;
 /// A smaller batch is merged with its neighbors, until their records take this much memory.
 const SMALL_BYTES: usize = 32 << 10;
@@ -52,7 +53,11 @@ struct Page {
     small: Vec<Record>,
     small_bytes: usize,
     compression: Option<Compression>,
+    /// The first offset that it covers, and the one behind it.
+    from: u64,
     next: u64,
+    /// Whether some of those have neither a record nor a marker at the source.
+    is_compacted: bool,
 }
 
 impl Partition<'_> {
@@ -145,22 +150,32 @@ fn look_up<'a>(
 
 /// Copies a partition up to the last stable offset that the round has found.
 pub fn copy(job: &Job, partition: &Partition) -> Result<(), Failed> {
-    if (1..partition.start).contains(&partition.position()) {
-        let (name, from, until) = (partition.name(), partition.position(), partition.start);
-        job.note(format!(
-            "the source has deleted the offsets {from} to {} of {name} before they were copied",
-            until - 1
-        ));
-    }
     compare_last(job, partition)?;
     while partition.position() < partition.stable {
         job.check_interrupt()?;
-        let from = partition.position().max(partition.start);
+        let position = partition.position();
+        let from = position.max(partition.start);
         let page = match from < partition.stable {
             true => read(job, partition, from, FETCH_BYTES)?,
-            false => Page { next: from, ..default() },
+            false => Page { from, next: from, ..default() },
         };
+        if position > 0 && page.is_compacted && partition.copy.may_miss_tombstones() {
+            let what = format!(
+                "the source has compacted {}, and the copy is behind by more than its \
+                 delete.retention.ms, so deleted keys could stay here",
+                partition.name()
+            );
+            return Err(Failed::new(Exit::Conflict, what).help(START_OVER).help(
+                "if a whole import takes that long, first raise delete.retention.ms at the source",
+            ));
+        }
         store(job, partition, &page)?;
+        if (1..from).contains(&position) {
+            let (name, last) = (partition.name(), from - 1);
+            job.note(format!(
+                "the source has deleted the offsets {position} to {last} of {name} before they were copied"
+            ));
+        }
         partition.copy.positions[partition.index as usize].store(page.next, Relaxed);
         job.count(page.batches.iter().map(|(_, batch)| u64::from(batch.record_count())).sum());
     }
@@ -179,7 +194,11 @@ fn compare_last(job: &Job, partition: &Partition) -> Result<(), Failed> {
     }
     match last.filter(|(_, batch)| batch.bytes().len() <= BODY_BYTES_MAX) {
         // This cluster compares a batch whose offsets are taken.
-        Some(last) => store(job, partition, &Page { batches: vec![last], next: end, ..default() }),
+        Some(last) => store(
+            job,
+            partition,
+            &Page { from: last.0, next: end, batches: vec![last], ..default() },
+        ),
         None => Ok(()),
     }
 }
@@ -233,10 +252,19 @@ fn store(job: &Job, partition: &Partition, page: &Page) -> Result<(), Failed> {
     }
     let batches =
         page.batches.iter().map(|(offset, batch)| json!([offset, base64::encode(batch.bytes())]));
-    let body = json!({"id": partition.copy.id, "start": partition.start, "next": page.next, "batches": Value::from_iter(batches)});
-    let path = format!("{}/partitions/{}/batches", catalog::path(partition.topic), partition.index);
+    let body = json!({
+        "id": partition.copy.id, "start": partition.start,
+        "from": page.from, "next": page.next, "batches": Value::from_iter(batches),
+    });
+    let path = format!(
+        "{}/partitions/{}/imported-batches",
+        catalog::path(partition.topic),
+        partition.index
+    );
     let answer = job.target.call("POST", &path, Some(&body))?;
-    if let Some(offset) = answer["conflict"].as_u64() {
+    if answer["open"] == true {
+        return Err(catalog::changed(partition.topic, "was opened to producers"));
+    } else if let Some(offset) = answer["conflict"].as_u64() {
         return Err(catalog::in_use(partition.topic)
             .line("place", format!("offset {offset} of {}", partition.name())));
     } else if answer["gap_until"].is_u64() {
@@ -244,8 +272,7 @@ fn store(job: &Job, partition: &Partition, page: &Page) -> Result<(), Failed> {
             "the source has deleted records of {} that may have deleted keys",
             partition.name()
         );
-        return Err(Failed::new(Exit::Conflict, what)
-            .help("delete the topic here, and run the import again"));
+        return Err(Failed::new(Exit::Conflict, what).help(START_OVER));
     }
     Ok(())
 }
@@ -253,7 +280,7 @@ fn store(job: &Job, partition: &Partition, page: &Page) -> Result<(), Failed> {
 impl Page {
     /// The committed records from an offset on. The answer may end with a part of a batch.
     fn read(from: u64, fetched: FetchedPartition) -> Result<Page, BatchError> {
-        let (mut page, mut rest) = (Page { next: from, ..default() }, fetched.records);
+        let (mut page, mut rest) = (Page { from, next: from, ..default() }, fetched.records);
         let (mut coming, mut aborting) = (fetched.aborted.unwrap_or_default(), BTreeSet::new());
         coming.sort_by_key(|it| std::cmp::Reverse(it.first_offset));
         while let Some((offset, bytes)) = split_batch(&mut rest) {
@@ -273,6 +300,8 @@ impl Page {
             } else if !aborting.contains(&producer) && batch.record_count() > 0 {
                 page.add(from, offset, &batch)?;
             }
+            page.is_compacted |=
+                offset > page.next || u64::from(batch.record_count()) < batch.offset_count();
             page.next = page.next.max(end);
         }
         page.merge();
@@ -280,7 +309,9 @@ impl Page {
     }
 
     fn add(&mut self, from: u64, offset: u64, batch: &Batch) -> Result<(), BatchError> {
-        let is_small = batch.bytes().len() < SMALL_BYTES && !batch.has_append_time();
+        let is_small = batch.bytes().len() < SMALL_BYTES
+            && !batch.has_append_time()
+            && memory_bytes(batch)? < MERGED_BYTES;
         let is_far = |first: &Record| {
             offset.saturating_add(batch.offset_count()) - first.offset > i32::MAX as u64
         };
@@ -329,6 +360,11 @@ impl Page {
         self.batches.extend(records.first().map(merged));
         !records.is_empty()
     }
+}
+
+/// How much memory a batch's records take. Another codec may fail to compress them.
+fn memory_bytes(batch: &Batch) -> Result<usize, BatchError> {
+    batch.records(0)?.map(|record| Ok(record?.memory_bytes())).sum()
 }
 
 /// The next whole batch, with its offset.

@@ -134,6 +134,20 @@ impl Registry {
         self.copy_levels(job, &subjects)
     }
 
+    /// Names the modes that are left out. The source's user need not be allowed to see them.
+    pub fn note_modes(&self, job: &Job) -> Result<(), Failed> {
+        let subjects = BTreeSet::from_iter(self.copied.keys().map(|(subject, _)| subject));
+        let paths = subjects.iter().map(|it| format!("/mode/{}", escape(it)));
+        let note = |path: String| {
+            let answer = self.get(&path).unwrap_or_default();
+            if let Some(mode) = answer["mode"].as_str().filter(|mode| *mode != "READWRITE") {
+                job.note(format!("the mode {mode} at {path} is not copied"));
+            }
+            Ok(())
+        };
+        job.in_parallel(paths.chain(["/mode".into()]).collect(), note).map(drop)
+    }
+
     /// A subject's versions, each with whether it is deleted.
     fn versions(&self, subject: &str) -> Result<Vec<(Version, bool)>, Failed> {
         let numbers = |query: &str| {

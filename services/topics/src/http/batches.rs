@@ -19,6 +19,7 @@ use handle::db::log::{Append, Bounds, Content, LogError, Read, Records, Rejectio
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
+use std::ops::Range;
 
 const NOBODY: Producer = Producer { id: -1, epoch: -1, sequence: -1 };
 /// How long an export waits for an open transaction that is in its way.
@@ -221,7 +222,7 @@ async fn has_gap_before(
 }
 
 /// Checks a batch of a page. Returns it with the number of offsets that it takes.
-fn exported(text: &str) -> Result<(Batch, u32), Failure> {
+pub(super) fn exported(text: &str) -> Result<(Batch, u32), Failure> {
     let bytes = base64::decode(text).ok_or_else(|| invalid("a batch is not valid base64"))?;
     let batch = Batch::parse(bytes.into())?;
     let mut next = 0;
@@ -239,9 +240,9 @@ fn exported(text: &str) -> Result<(Batch, u32), Failure> {
 }
 
 /// The records that a partition had before an import, read in order.
-struct OwnRecords<'a> {
+pub(super) struct OwnRecords<'a> {
     partition: &'a Partition,
-    bounds: Bounds,
+    pub bounds: Bounds,
     /// Whether compaction may have removed some.
     may_have_gaps: bool,
     fetched: VecDeque<Record>,
@@ -250,7 +251,7 @@ struct OwnRecords<'a> {
 }
 
 impl<'a> OwnRecords<'a> {
-    async fn open(topics: &Topics, partition: &'a Partition) -> crate::Result<OwnRecords<'a>> {
+    pub async fn open(topics: &Topics, partition: &'a Partition) -> crate::Result<OwnRecords<'a>> {
         let bounds = partition.bounds().await?;
         let may_have_gaps = partition.topic().config.is_compacted()
             || topics.database().get(&CHECKPOINTS, partition.id().key()).await?.is_some();
@@ -261,14 +262,30 @@ impl<'a> OwnRecords<'a> {
     async fn first_difference(&mut self, batch: &Batch, offset: u64) -> crate::Result<Option<u64>> {
         for record in batch.records(offset)? {
             let record = record?;
-            let is_known = match self.at(record.offset).await? {
-                Some(own) => own == record,
-                None if record.offset < self.bounds.start => true,
-                None => self.may_have_gaps && record.offset < self.bounds.stable,
-            };
-            if !is_known {
+            if !self.has_had(&record).await? {
                 return Ok(Some(record.offset));
             }
+        }
+        Ok(None)
+    }
+
+    /// Whether the partition has this record, or may have removed it.
+    pub async fn has_had(&mut self, record: &Record) -> crate::Result<bool> {
+        Ok(match self.at(record.offset).await? {
+            Some(own) => own == *record,
+            None if record.offset < self.bounds.start => true,
+            None => self.may_have_gaps && record.offset < self.bounds.stable,
+        })
+    }
+
+    /// The first record at offsets that are empty in the original, unless compaction explains it.
+    pub async fn first_extra(&mut self, empty: Range<u64>) -> crate::Result<Option<u64>> {
+        let mut offset = empty.start.max(self.bounds.start);
+        while !self.may_have_gaps && offset < empty.end.min(self.bounds.stable) {
+            if self.at(offset).await?.is_some() {
+                return Ok(Some(offset));
+            }
+            offset = self.fetched.front().map_or(self.next, |it| it.offset).max(offset + 1);
         }
         Ok(None)
     }

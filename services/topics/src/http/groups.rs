@@ -100,7 +100,7 @@ pub(super) async fn reset(session: Session, Path(name): Path<String>, body: Body
     show(session, Path(name)).await
 }
 
-/// Stores the offsets that a group has in another cluster, unless its consumers have switched to this
+/// Stores the offsets that a group has in another cluster, except those that it has used in this
 /// one. The answer says in how many partitions the group here is behind those offsets.
 pub(super) async fn import(session: Session, Path(name): Path<String>, body: Body) -> Answer {
     session.authorize(&GROUP, &name)?;
@@ -112,12 +112,8 @@ pub(super) async fn import(session: Session, Path(name): Path<String>, body: Bod
         offsets.insert(log, Offset { offset, metadata, committed_ms, leader_epoch: None });
     }
     session.context.audit(kit::AuditEntry::of(&session.caller, "import-group", &[&name]));
-    if topics.groups().import(&name, &offsets).await? {
-        return Ok(Json(json!({"switched": false, "behind": 0})));
-    }
-    let own = topics.groups().offsets(&name).await?;
-    offsets.retain(|log, it| own.get(log).is_none_or(|own| own.offset < it.offset));
-    Ok(Json(json!({"switched": true, "behind": offsets.len()})))
+    let (switched, behind) = topics.groups().import(&name, &offsets).await?;
+    Ok(Json(json!({"switched": switched, "behind": behind})))
 }
 
 pub(super) async fn delete(session: Session, Path(name): Path<String>) -> Answer {

@@ -6,11 +6,13 @@
 //! | `records` | producing and reading records as JSON |
 //! | `outbox` | the messages of the outbox relay |
 //! | `batches` | a partition's batches with their offsets, for backups |
+//! | `imported` | `…/imported-batches`: another cluster's records, for `underpin import` |
 //! | `groups` | `/v1/consumer-groups`: lag, resetting and importing offsets, deleting |
 
 mod batches;
 mod catalog;
 mod groups;
+mod imported;
 mod outbox;
 mod records;
 #[cfg(test)]
@@ -70,6 +72,7 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
         .route("/v1/consumer-groups", get(groups::list))
         .route("/v1/consumer-groups/{group}", get(groups::show).delete(groups::delete))
         .route("/v1/consumer-groups/{group}/offsets", post(groups::reset))
+        .route("/v1/topics/{topic}/partitions/{partition}/imported-batches", post(imported::store))
         .route("/v1/consumer-groups/{group}/imported-offsets", post(groups::import))
         .with_state(Node { context: context.clone(), topics: topics.clone() })
 }

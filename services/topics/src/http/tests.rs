@@ -218,3 +218,64 @@ async fn an_import_deletes_no_record_that_is_produced_meanwhile() {
     })
     .await;
 }
+
+const IMPORTED: &str = "/v1/topics/orders/partitions/0/imported-batches";
+
+/// A page of another cluster with one batch, which has records at these offsets.
+fn imported(
+    to: &crate::Partition,
+    covered: std::ops::Range<u64>,
+    at: &[u64],
+    value: &str,
+) -> Value {
+    let one = |&offset: &u64| crate::Record { offset, ..record(&offset.to_string(), value, 0) };
+    let batch = Batch::spanning(&Vec::from_iter(at.iter().map(one)), Compression::Lz4);
+    json!({
+        "id": format!("{:032x}", to.topic().id), "start": 0, "from": covered.start,
+        "next": covered.end, "batches": [[at[0], base::base64::encode(batch.bytes())]],
+    })
+}
+
+#[tokio::test]
+async fn a_page_of_another_cluster_may_overlap_and_a_conflict_changes_nothing() {
+    for policy in ["delete", "compact"] {
+        let (topics, to) = partition(&[("import.source", "x"), ("cleanup.policy", policy)]).await;
+        let router = &mut router(&topics);
+        for (page, conflict, kept, end) in [
+            (imported(&to, 0..3, &[0, 1], "a"), None, &[0, 1][..], 3),
+            (imported(&to, 0..9, &[0, 1, 4], "other"), Some(0), &[0, 1], 3),
+            (imported(&to, 4..9, &[4], "a"), Some(3), &[0, 1], 3),
+            (imported(&to, 0..7, &[0, 1, 4, 5], "a"), None, &[0, 1, 4, 5], 7),
+            (imported(&to, 0..3, &[0, 1], "a"), None, &[0, 1, 4, 5], 7),
+            // Only compaction explains a record that the source lacks.
+            (
+                imported(&to, 0..7, &[0, 5], "a"),
+                (policy == "delete").then_some(1),
+                &[0, 1, 4, 5],
+                7,
+            ),
+        ] {
+            let (status, answer) = call(router, "POST", IMPORTED, page).await;
+            assert_eq!((status, answer["conflict"].as_u64()), (200, conflict), "{answer}");
+            assert_eq!(offsets(&to, 0, 10).await.0, kept);
+            assert_eq!(to.bounds().await.unwrap().end, end);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_imports_at_once_store_each_record_once() {
+    for steps in 0.. {
+        let (topics, to) = partition(&[("import.source", "x")]).await;
+        let (router, other) = (&mut router(&topics), &mut router(&topics));
+        to.bounds().await.unwrap();
+        let page = imported(&to, 0..7, &[1, 2, 4, 5], "a");
+        let mut longer = std::pin::pin!(call(router, "POST", IMPORTED, page));
+        if (0..steps).any(|_| longer.as_mut().now_or_never().is_some()) {
+            return assert!(steps > 2, "an import takes only {steps} steps");
+        }
+        let shorter = call(other, "POST", IMPORTED, imported(&to, 0..4, &[1, 2], "a")).await;
+        assert_eq!([shorter, longer.await], [(200, json!({})), (200, json!({}))]);
+        assert_eq!(offsets(&to, 0, 10).await.0, [1, 2, 4, 5]);
+    }
+}

@@ -59,7 +59,9 @@ impl Upgrade<'_> {
             true => default(),
             false => Codec::reader(old.assignment.clone(), 0, false).read().ok()?,
         };
-        if !assignment.user_data.is_empty() {
+        // The sticky assignors of librdkafka only repeat the member's earlier partitions there.
+        if !assignment.user_data.is_empty() && !matches!(protocol, "cooperative-sticky" | "sticky")
+        {
             return None;
         }
         let assigned = Partitions::from_topics(&by_id(&assignment.topics, self.resolve).ok()?);
