@@ -74,7 +74,7 @@ def takes_records(name):
     return send(ck.Producer(settings(**NEW)), name, [b"own"], key=b"own")[0][0] is None
 
 
-# The source deletes a tombstone before it is copied. Every later import is refused, and locks nothing.
+# The source deletes a tombstone before it is copied. Later imports fail, and lock nothing.
 keys, busy, idle = topic(cleanup_policy="compact,delete"), topic(), topic()
 producer = ck.Producer(settings())
 send(producer, keys, [b"v"], key=b"k")
