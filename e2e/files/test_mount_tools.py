@@ -1,6 +1,7 @@
 """`underpin mount` under tar, make and rsync, and under several programs at once."""
 
 import contextlib
+import errno
 import os
 import select
 import socket
@@ -12,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import requests
 from s3 import MIB, content
-from test_mount import append, mounted, other, root, stored  # noqa: F401
+from test_mount import append, losing_one_answer, mounted, other, root, stored  # noqa: F401
 
 # ruff: noqa: F811
 
@@ -110,6 +111,56 @@ def test_a_file_that_was_appended_to_is_read_and_changed_as_a_whole(s3, bucket, 
         assert (root / "k").read_bytes() == content(MIB + 5) + b"\0\0end"
         os.pwrite(file.fileno(), b"start", 0)
     assert stored(s3, bucket) == {"in/k": b"start" + content(MIB + 5)[5:] + b"\0\0end"}
+
+
+def test_an_append_is_not_added_to_a_link_that_took_the_name(s3, bucket, root, other):
+    s3.put_object(Bucket=bucket, Key="in/k", Body=b"one")
+    with pytest.raises(OSError) as error, open(root / "k", "ab", buffering=0) as file:
+        file.write(b"two")
+        (other / "link").symlink_to("target")
+        (other / "link").rename(other / "k")
+    assert error.value.errno == errno.ESTALE and stored(s3, bucket) == {"in/k": b"target"}
+
+
+def test_an_object_that_ends_like_a_lost_append_is_not_undone(s3, bucket, tmp_path):
+    s3.put_object(Bucket=bucket, Key="in/k", Body=content(50_000))
+    theirs = b"Z" * 50_000 + b"my line"
+
+    def replace():
+        s3.put_object(Bucket=bucket, Key="in/k", Body=theirs)
+
+    with (
+        losing_one_answer(b"x-amz-write-offset", replace) as proxy,
+        mounted(bucket, tmp_path / "mount", UNDERPIN_ENDPOINT=proxy) as mount,
+        open(mount / "k", "a+b", buffering=0) as first,
+    ):
+        first.write(b"my line")
+        os.fsync(first.fileno())
+        with open(mount / "k", "r+b", buffering=0) as second:
+            second.write(b"!")
+    assert stored(s3, bucket) == {"in/k": b"!" + theirs[1:]}
+
+
+def test_an_open_file_survives_a_mode_that_converts_its_redundancy(s3, bucket, root):
+    s3.put_object(Bucket=bucket, Key="in/k", Body=content(200_000))
+    append(root / "k", b"one")
+    tags = [{"Key": "underpin:redundancy", "Value": "1"}]
+    s3.put_bucket_tagging(Bucket=bucket, Tagging={"TagSet": tags})
+    with open(root / "k", "a+b", buffering=0) as file:
+        os.fchmod(file.fileno(), 0o600)
+        file.write(b"two")
+    assert stored(s3, bucket) == {"in/k": content(200_000) + b"onetwo"}
+
+
+def test_a_deleted_file_takes_writes(s3, bucket, root):
+    s3.put_object(Bucket=bucket, Key="in/k", Body=content(10_000))
+    with open(os.open(root / "k", os.O_WRONLY), "wb", buffering=0) as file:
+        (root / "k").unlink()
+        assert file.write(b"x") == 1 and os.pwrite(file.fileno(), b"four", 9_998) == 4
+        assert os.fstat(file.fileno()).st_size == 10_002
+        file.truncate(5)
+        assert os.fstat(file.fileno()).st_size == 5
+    assert stored(s3, bucket) == {}
 
 
 @contextlib.contextmanager

@@ -49,7 +49,7 @@ pub struct Disks {
     /// while it forgets the original, so no lookup misses a fragment that is moving.
     states: Mutex<Vec<State>>,
     random: Mutex<Random>,
-    /// How often a disk has failed or returned.
+    /// How often a disk has failed, or a disk or fragments have returned.
     changes: AtomicU64,
     /// The damage that was found in volumes that have been closed since.
     past_damage: AtomicU64,
@@ -169,7 +169,7 @@ impl Disks {
     }
 
     /// Finds the volumes that have vanished, and the disks that have failed or returned. Returns
-    /// whether any disk has.
+    /// whether any disk has, or any fragment that could not be read is back.
     pub fn inspect(&self) -> bool {
         let before = self.changes.load(SeqCst);
         for disk in 0..self.configured.len() {
@@ -178,7 +178,7 @@ impl Disks {
                 self.reopen(disk, true);
                 continue;
             };
-            match (volumes.forget_vanished(), state.fault) {
+            match (volumes.find_vanished(), state.fault) {
                 (Err(error), _) if is_shortage(&error) => {}
                 (Err(error), _) => self.set(disk, State::failed(&error)),
                 (Ok(()), Some(_)) if self.probe(volumes.disk()).is_ok() => self.reopen(disk, true),
@@ -192,7 +192,20 @@ impl Disks {
                 (Ok(()), _) => {}
             }
         }
+        self.retry_unreadable();
         self.changes.load(SeqCst) != before
+    }
+
+    fn retry_unreadable(&self) {
+        let working = self.working();
+        let is_replaced = |id| working.iter().any(|(_, it)| matches!(it.get(id), Ok(Some(_))));
+        let states = locked(&self.states).clone();
+        for volumes in states.iter().flat_map(|state| &state.volumes) {
+            if volumes.retry_unreadable(is_replaced) {
+                self.may_have_duplicates.store(true, SeqCst);
+                self.changes.fetch_add(1, SeqCst);
+            }
+        }
     }
 
     /// The state of each disk.
@@ -206,6 +219,11 @@ impl Disks {
             let (usage, (free, disk_bytes)) = (volumes.usage(), self.space(disk, volumes));
             let free_bytes = if is_draining { 0 } else { free };
             let (volume_bytes, live_bytes) = (usage.size, usage.live);
+            if is_draining && live_bytes == 0 && volumes.has_unreadable() {
+                // It must not look drained.
+                let fault = Some("it still has fragments that cannot be read".into());
+                return DiskStatus { fault, ..status };
+            }
             DiskStatus { free_bytes, disk_bytes, volume_bytes, live_bytes, ..status }
         };
         states.iter().enumerate().map(describe).collect()
@@ -273,6 +291,7 @@ impl Disks {
             }
             let probed = if after_fault { self.probe(&*files) } else { Ok(()) };
             let volumes = Volumes::open(files, self.options.volume_bytes, seed)?;
+            let probed = probed.and(volumes.sync_error().map(io::Error::other).map_or(Ok(()), Err));
             let state = probed.map_or_else(|error| State::failed(&error), |()| State::default());
             Ok(State { volumes: Some(Arc::new(volumes)), label, ..state })
         };

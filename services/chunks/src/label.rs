@@ -49,6 +49,7 @@ impl Labelled {
 
 impl Disk for Labelled {
     fn list(&self) -> io::Result<Vec<(String, u64)>> {
+        self.check()?;
         let files = self.disk.list()?;
         self.check().map(|()| files)
     }

@@ -44,7 +44,7 @@ impl VolumeId {
 }
 
 /// Where a record is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Location {
     pub volume: VolumeId,
     pub offset: u32,
@@ -53,6 +53,17 @@ pub struct Location {
 }
 
 impl Location {
+    /// Less than any other location.
+    pub const FIRST: Location = Location { volume: VolumeId(0), offset: 0, length: 0 };
+    /// Greater than any other location.
+    pub const LAST: Location =
+        Location { volume: VolumeId(u64::MAX), offset: u32::MAX, length: u32::MAX };
+
+    /// The offset after the record.
+    pub fn end(self) -> u64 {
+        u64::from(self.offset) + self.record_bytes()
+    }
+
     /// The size of the record with its header.
     pub fn record_bytes(self) -> u64 {
         HEADER_BYTES as u64 + u64::from(self.length)
@@ -80,13 +91,16 @@ pub fn read(disk: &dyn Disk, at: Location) -> io::Result<Option<Fragment>> {
     Ok(parse(record.into(), at.volume, at.offset))
 }
 
-/// Finds all intact records by reading the whole volume.
+/// Finds all intact records by reading the whole volume. It fails unless it gets all `size` bytes.
 pub fn scan(disk: &dyn Disk, volume: VolumeId, size: u64) -> io::Result<Records> {
     const RECORD_MAX: usize = HEADER_BYTES + FRAGMENT_BYTES;
     let (mut records, mut start) = (Vec::new(), 0);
     while start < size.min(u32::MAX.into()) {
         // Every record that begins in the first three quarters ends within the window.
         let window = Bytes::from(disk.read(&volume.file(), start, 4 * RECORD_MAX)?);
+        if (window.len() as u64) < (size - start).min(4 * RECORD_MAX as u64) {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
         let mut at = 0;
         while at < window.len().min(3 * RECORD_MAX) {
             let offset = (start + at as u64) as u32;

@@ -10,6 +10,9 @@
 //! Forgetting a fragment changes only the index. After a restart the fragment is back until the
 //! next sweep forgets it again, so volumes need no tombstones.
 
+mod recovery;
+mod unreadable;
+
 use crate::blob::{BlobId, Fragment, FragmentId};
 use crate::disk::{Appender, Disk};
 use crate::locked;
@@ -33,6 +36,7 @@ pub struct Volumes {
     index: Mutex<Index>,
     /// How many damaged fragments have been found since the start.
     damaged: AtomicU64,
+    sync_error: Option<String>,
 }
 
 struct Tail {
@@ -52,6 +56,10 @@ struct OpenVolume {
 struct Index {
     fragments: BTreeMap<FragmentId, Location>,
     usage: BTreeMap<VolumeId, Usage>,
+    /// The records that are [set aside](unreadable), and for how many inspections they have been.
+    aside: BTreeMap<(FragmentId, Location), u64>,
+    /// The same for volumes that could not be read at the start. They have no `usage`.
+    unread: BTreeMap<VolumeId, u64>,
     /// How many records of each volume wait for their sync. They are indexed only after it.
     unsynced: BTreeMap<VolumeId, usize>,
     /// While a sweep reads rows: the blobs that were written or claimed since it began.
@@ -75,37 +83,6 @@ pub enum Garbage {
 }
 
 impl Volumes {
-    /// Builds the index from the files. It writes nothing if there are none.
-    pub fn open(disk: Arc<dyn Disk>, volume_bytes: u64, seed: u64) -> io::Result<Volumes> {
-        let files = BTreeMap::from_iter(disk.list()?);
-        let mut index = Index::default();
-        for (name, size) in &files {
-            let Some(id) = VolumeId::of_file(name) else { continue };
-            let cached = files.get(&id.index_file());
-            let records = match cached.and_then(|size| volume::read_index(&*disk, id, *size)) {
-                Some(records) => records,
-                None => match recover(&*disk, id, *size) {
-                    Ok(records) => records,
-                    Err(error) => {
-                        tracing::error!(file = name, %error, "skipping an unreadable volume");
-                        continue;
-                    }
-                },
-            };
-            index.usage.insert(id, Usage { size: *size, live: 0 });
-            for (id, at) in records {
-                // A damaged record is still in its volume after repair has stored another.
-                let is_intact =
-                    |known: &Location| matches!(volume::read(&*disk, *known), Ok(Some(_)));
-                if !index.fragments.get(&id).is_some_and(is_intact) {
-                    index.insert(id, at);
-                }
-            }
-        }
-        let tail = Mutex::new(Tail { open: None, random: Random::new(seed) });
-        Ok(Volumes { disk, volume_bytes, tail, index: Mutex::new(index), damaged: 0.into() })
-    }
-
     /// Stores a fragment durably.
     pub fn put(&self, fragment: &Fragment) -> io::Result<()> {
         match self.put_once(fragment) {
@@ -125,7 +102,7 @@ impl Volumes {
             *locked(&self.index).unsynced.entry(volume.id).or_default() += 1;
             (volume, at)
         };
-        let synced = volume.sync_to(u64::from(at.offset) + at.record_bytes());
+        let synced = volume.sync_to(at.end());
         let mut index = locked(&self.index);
         *index.unsynced.entry(volume.id).or_default() -= 1;
         index.unsynced.retain(|_, count| *count > 0);
@@ -135,56 +112,25 @@ impl Volumes {
         Ok(())
     }
 
-    /// Reads and verifies a fragment. A damaged one is forgotten, so that repair replaces it.
+    /// Reads and verifies a fragment. A damaged one is set aside, so that repair replaces it.
     pub fn get(&self, id: FragmentId) -> io::Result<Option<Fragment>> {
         loop {
             let Some(at) = self.locate(id) else { return Ok(None) };
             match volume::read(&*self.disk, at) {
                 Ok(Some(fragment)) if fragment.id == id => return Ok(Some(fragment)),
-                Err(error) if !is_damage(&error) => return Err(error),
+                // Compaction has moved it.
+                Err(_) if self.locate(id) != Some(at) => continue,
+                // Other errors say nothing about this record. The inspection finds missing files.
+                Err(error) if error.raw_os_error() != Some(EIO) => return Err(error),
                 _ => {}
             }
             // If the index has another location by now, compaction has moved the fragment.
-            if locked(&self.index).remove_at(id, at) {
+            if locked(&self.index).set_aside(id, at) {
                 self.damaged.fetch_add(1, SeqCst);
                 let (file, offset) = (at.volume.file(), at.offset);
                 tracing::warn!(file, offset, "a fragment is damaged, and is left to repair");
             }
         }
-    }
-
-    /// Forgets the fragments whose volume is gone or has become too short, so that repair replaces
-    /// them. It must not run at the same time as compaction.
-    pub fn forget_vanished(&self) -> io::Result<()> {
-        // Sizes are counted after the write, so a later listing shows at least as much.
-        let expected = locked(&self.index).usage.clone();
-        let files = BTreeMap::from_iter(self.disk.list()?);
-        for (volume, usage) in expected {
-            let size = files.get(&volume.file()).copied();
-            if size.is_some_and(|size| size >= usage.size) {
-                continue;
-            }
-            let mut tail = locked(&self.tail);
-            if tail.open.as_ref().is_some_and(|(open, _)| open.id == volume) {
-                self.seal(&mut tail);
-            }
-            drop(tail);
-            let mut lost = self.records_in(volume);
-            lost.retain(|(_, at)| Some(u64::from(at.offset) + at.record_bytes()) > size);
-            let mut index = locked(&self.index);
-            lost.retain(|(id, at)| index.remove_at(*id, *at));
-            let usage = index.usage.entry(volume).or_default();
-            usage.size = size.unwrap_or(0);
-            // Compaction must not delete a file that someone puts back.
-            if size.is_none() && usage.live == 0 {
-                index.usage.remove(&volume);
-            }
-            if let (file, fragments @ 1..) = (volume.file(), lost.len() as u64) {
-                self.damaged.fetch_add(fragments, SeqCst);
-                tracing::warn!(file, fragments, "a volume is missing or cut short; repair follows");
-            }
-        }
-        Ok(())
     }
 
     pub fn disk(&self) -> &dyn Disk {
@@ -221,12 +167,16 @@ impl Volumes {
         locked(&self.index).claim(blob);
     }
 
-    /// The first `limit` blobs after `after` that have fragments here.
+    /// The first `limit` blobs after `after` that have fragments here, readable or not.
     pub fn blobs(&self, mut after: Option<BlobId>, limit: usize) -> Vec<BlobId> {
         let index = locked(&self.index);
         let next = || {
             let start = after.map_or(Bound::Unbounded, |blob| Bound::Excluded(last_of(blob)));
-            after = Some(index.fragments.range((start, Bound::Unbounded)).next()?.0.blob);
+            let live = index.fragments.range((start, Bound::Unbounded)).next();
+            let start = start.map(|id| (id, Location::LAST));
+            let aside = index.aside.range((start, Bound::Unbounded)).next();
+            let blobs = live.map(|(id, _)| id.blob).into_iter();
+            after = Some(blobs.chain(aside.map(|((id, _), _)| id.blob)).min()?);
             after
         };
         std::iter::from_fn(next).take(limit).collect()
@@ -244,14 +194,17 @@ impl Volumes {
         let claimed = index.claimed.take().expect("a sweep has begun");
         let mut skipped = Vec::new();
         for (blob, slot) in keep {
-            let all = index.fragments.range(FragmentId { blob, slot: 0, chunk: 0 }..=last_of(blob));
-            let unwanted = all.filter(|(id, _)| Some(id.slot) != slot);
-            let unwanted: Records = unwanted.map(|(id, at)| (*id, *at)).collect();
+            let (first, last) = (FragmentId { blob, slot: 0, chunk: 0 }, last_of(blob));
+            let live = index.fragments.range(first..=last).map(|(id, at)| (*id, *at));
+            let aside = index.aside.range((first, Location::FIRST)..=(last, Location::LAST));
+            let all = live.chain(aside.map(|(record, _)| *record));
+            let unwanted: Records = all.filter(|(id, _)| Some(id.slot) != slot).collect();
             if claimed.contains(&blob) && !unwanted.is_empty() {
                 skipped.push(blob);
                 continue;
             }
             for (id, at) in unwanted {
+                index.aside.remove(&(id, at));
                 index.remove_at(id, at);
             }
         }
@@ -261,6 +214,7 @@ impl Volumes {
     /// Removes the volume with the least live data, of those with enough garbage, after copying
     /// that data to the open volume. Returns how many bytes it copied, if there was one. The copy
     /// never takes more than half of the disk's free space, which the rest of the node needs too.
+    /// A volume with a record that is set aside stays.
     pub fn compact(&self, garbage: Garbage, spared: Option<VolumeId>) -> io::Result<Option<u64>> {
         let Some((id, usage)) = self.most_wasteful(garbage, spared) else { return Ok(None) };
         if usage.live > self.disk.space()?.0 / 2 {
@@ -282,7 +236,7 @@ impl Volumes {
             copies.push((fragment.id, from, to, volume));
         }
         for (fragment, from, to, volume) in copies {
-            volume.sync_to(u64::from(to.offset) + to.record_bytes())?;
+            volume.sync_to(to.end())?;
             let mut index = locked(&self.index);
             if index.fragments.get(&fragment) == Some(&from) {
                 index.insert(fragment, to);
@@ -290,6 +244,9 @@ impl Volumes {
         }
         let left = locked(&self.index).usage.get(&id).map_or(0, |usage| usage.live);
         assert_eq!(left, 0, "{} is removed with live records", id.file());
+        if locked(&self.index).kept_volumes().contains(&id) {
+            return Ok(Some(usage.live));
+        }
         self.disk.remove(&id.index_file())?;
         self.disk.remove(&id.file())?;
         locked(&self.index).usage.remove(&id);
@@ -347,7 +304,9 @@ impl Volumes {
             Garbage::Much => 3,
             Garbage::Some => 20,
         };
-        let settled = index.usage.iter().filter(|(id, _)| !index.unsynced.contains_key(id));
+        let mut kept = index.kept_volumes();
+        kept.extend(index.unsynced.keys());
+        let settled = index.usage.iter().filter(|(id, _)| !kept.contains(id));
         let wasteful = settled.filter(|(id, usage)| {
             Some(**id) != spared && usage.live * parts <= usage.size * (parts - 1)
         });
@@ -449,20 +408,6 @@ impl Index {
             claimed.insert(blob);
         }
     }
-}
-
-/// Reads a volume that was open when the node stopped, and gives it an index.
-fn recover(disk: &dyn Disk, id: VolumeId, size: u64) -> io::Result<Records> {
-    // After a crash of the process alone, its end may be only in the page cache.
-    disk.append_to(&id.file())?.sync()?;
-    let records = volume::scan(disk, id, size)?;
-    drop(volume::write_index(disk, id, &records));
-    Ok(records)
-}
-
-/// Whether an error says that the bytes are gone, and not that the process lacks a resource.
-fn is_damage(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::NotFound || error.raw_os_error() == Some(EIO)
 }
 
 fn last_of(blob: BlobId) -> FragmentId {

@@ -34,11 +34,11 @@ impl Disks {
             if spent >= budget || bytes > self.room(*to, target) || !giver.give(&mut taker, bytes) {
                 break;
             }
+            spent += bytes.max(MOVE_BYTES_MIN);
             let Some(fragment) = source.get(id)? else { continue };
             self.put_on(*to, target, &fragment)?;
             self.forget_duplicate(id, source, target);
             *locked(&self.moving) = Some(volume);
-            spent += bytes.max(MOVE_BYTES_MIN);
         }
         Ok(spent)
     }

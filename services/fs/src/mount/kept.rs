@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 /// The size up to which an object is kept in memory.
 const FETCHED_BYTES_MAX: u64 = 128 << 10;
 /// A pin lasts five times as long.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(120);
+const RENEWAL_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 120_000 });
 
 #[derive(Clone)]
 pub enum Kept {
@@ -147,4 +147,43 @@ impl Origin {
 
 fn is_gone(error: &client::Error) -> bool {
     error.exit == Exit::Conflict || error.is_not_found()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::http::{Method, Request, Response};
+    use kit::cli::report::Failed;
+    use kit::cli::{HttpAccess, Session};
+
+    /// Reports each request, and refuses the second.
+    struct Recorder(Sender<(Method, String)>, Mutex<u64>);
+
+    impl Session for Recorder {
+        fn send(&self, request: Request<Bytes>, _: Duration) -> Result<Response<Bytes>, Failed> {
+            let _ = self.0.send((request.method().clone(), request.uri().to_string()));
+            let mut count = self.1.lock().unwrap();
+            *count += 1;
+            let status = if *count == 2 { 403 } else { 200 };
+            Ok(Response::builder().status(status).body(Bytes::new()).unwrap())
+        }
+
+        fn access(&self) -> Result<HttpAccess, Failed> {
+            unreachable!("pins start no other program")
+        }
+    }
+
+    #[test]
+    fn a_pin_is_renewed_also_after_a_failure_until_it_is_dropped() {
+        let (sender, requests) = mpsc::channel();
+        let pins = Pins::start(Client::new(Arc::new(Recorder(sender, Mutex::default()))));
+        let object = Object { size: 1 << 20, etag: "tag".into(), ..Object::default() };
+        let kept = pins.keep(&Url::default().with_key("k"), &object).unwrap();
+        let first = requests.recv().unwrap();
+        assert!(requests.iter().take(3).all(|renewal| renewal == first));
+        drop(kept);
+        let (method, target) = requests.iter().find(|request| *request != first).unwrap();
+        assert!(method == Method::DELETE && first.1.starts_with(&target), "{method} {target}");
+        assert!(pins.held().is_empty());
+    }
 }

@@ -3,6 +3,8 @@
 //! The names are those of s3fs and rclone, and only what differs from the mount's defaults is
 //! stored. The server drops the time when the bytes are replaced. s3fs writes a mode in decimal and
 //! rclone in octal, and both read octal with a leading zero, which is therefore what we write.
+//!
+//! Applications use these names for other things too. Such values are neither read nor replaced.
 
 use crate::client::{Metadata, Object};
 use std::time::{Duration, SystemTime};
@@ -11,7 +13,8 @@ const MODE: &str = "mode";
 const USER: &str = "uid";
 const GROUP: &str = "gid";
 pub const MODIFIED: &str = "mtime";
-/// Earlier versions put this before the names of the mode and the owner.
+/// Earlier versions put this before the names of the mode and the owner, and so does this one
+/// where an application has taken a name.
 const FORMER_PREFIX: &str = "underpin-";
 const MODE_BITS: u32 = 0o7777;
 /// The longest target of a symbolic link, as on Linux.
@@ -67,7 +70,8 @@ impl Access {
         let former = |name| stored.get(&format!("{FORMER_PREFIX}{name}"));
         let mode = stored.get(MODE).and_then(|text| parse_mode(text, self.kind));
         let mode = mode.or_else(|| u32::from_str_radix(former(MODE)?, 8).ok());
-        let id = |name| stored.get(name).or_else(|| former(name))?.parse().ok();
+        let own = |name| stored.get(name).filter(|_| !is_foreign(name, stored, self.kind));
+        let id = |name| own(name).or_else(|| former(name))?.parse().ok();
         Access {
             mode: mode.map_or(self.mode, |mode| mode & MODE_BITS),
             user: id(USER).unwrap_or(self.user),
@@ -105,6 +109,22 @@ impl From<Access> for Change {
     }
 }
 
+/// Gives other names to those entries of `added` whose names an application uses in `stored`.
+pub fn spare_foreign(added: &mut Metadata, stored: &Metadata, kind: Kind) {
+    for name in [MODE, USER, GROUP].into_iter().filter(|name| is_foreign(name, stored, kind)) {
+        let Some(value) = added.remove(name) else { continue };
+        let mode = parse_mode(&value, kind).filter(|_| name == MODE);
+        let value = mode.map_or(value, |mode| format!("{:o}", mode & MODE_BITS));
+        added.insert(format!("{FORMER_PREFIX}{name}"), value);
+    }
+}
+
+/// Whether a name means something else for this object. Beside a `mode` that is none, all do.
+fn is_foreign(name: &str, stored: &Metadata, kind: Kind) -> bool {
+    stored.get(MODE).is_some_and(|text| parse_mode(text, kind).is_none())
+        || stored.get(name).is_some_and(|text| text.parse::<u32>().is_err())
+}
+
 /// The time that an object has stored.
 pub fn modified(stored: &Metadata) -> Option<SystemTime> {
     let text = stored.get(MODIFIED)?;
@@ -124,20 +144,40 @@ pub fn seconds(time: SystemTime) -> String {
     format!("{sign}{}.{:09}", distance.as_secs(), distance.subsec_nanos())
 }
 
-/// Reads a mode in either base. The bits of the kind tell them apart.
+/// Reads a mode in either base. The bits of the kind tell them apart, and only the mode of a
+/// directory may lack them.
 fn parse_mode(text: &str, kind: Kind) -> Option<u32> {
     let octal = u32::from_str_radix(text, 8).ok();
     let is_octal = |mode: &u32| match (mode & !MODE_BITS, kind) {
         _ if text.starts_with('0') => true,
         (bits, Kind::Directory) => bits == Kind::Directory as u32,
-        (bits, _) => [0, Kind::File as u32, Kind::Link as u32].contains(&bits),
+        (bits, _) => [Kind::File as u32, Kind::Link as u32].contains(&bits),
     };
-    octal.filter(is_octal).or_else(|| text.parse().ok())
+    let mode = octal.filter(is_octal).or_else(|| text.parse().ok())?;
+    let bits = mode & !MODE_BITS;
+    (kind == Kind::Directory || bits == Kind::File as u32 || bits == Kind::Link as u32)
+        .then_some(mode)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_metadata_of_applications_is_neither_read_nor_replaced() {
+        let defaults = Access { kind: Kind::File, mode: 0o644, user: 0, group: 0 };
+        for (mode, user) in [("2", "1001"), ("draft", "u-77")] {
+            let mut stored =
+                Metadata::from([(MODE.into(), mode.into()), (USER.into(), user.into())]);
+            assert_eq!((defaults.with(&stored).mode, defaults.with(&stored).user), (0o644, 0));
+            let change = Change { mode: Some(0o600), user: Some(7), ..Change::default() };
+            let mut added = change.metadata(defaults);
+            spare_foreign(&mut added, &stored, Kind::File);
+            stored.append(&mut added);
+            assert_eq!((defaults.with(&stored).mode, defaults.with(&stored).user), (0o600, 7));
+            assert_eq!((&*stored[MODE], &*stored[USER]), (mode, user));
+        }
+    }
 
     #[test]
     fn the_modes_of_s3fs_and_of_rclone_are_understood() {

@@ -7,6 +7,7 @@
 //! While a file only grows at its end, the object is neither downloaded nor uploaded again.
 
 use super::kept::Origin;
+use super::posix::Kind;
 use crate::client::{self, Expected, Metadata};
 use crate::{Client, Object, Reader, Url, Writer};
 use std::fs::File;
@@ -53,7 +54,7 @@ enum Change {
 pub enum Uploaded {
     /// The object is now this file, and has this entity tag.
     Stored(String),
-    /// The appended bytes follow those of another client, so the file is out of date.
+    /// The appended bytes follow, or may follow, those of another client, so the file is out of date.
     Merged,
     /// Another client has changed or deleted the object, and nothing was stored.
     Conflict,
@@ -90,6 +91,16 @@ impl Staged {
         }
         self.missing = 0;
         Ok(())
+    }
+
+    /// Does without the missing bytes from `size` on. The file must be cut there next.
+    pub fn skip_from(&mut self, size: u64) {
+        self.missing = self.missing.min(size);
+    }
+
+    /// Notes that the base has another entity tag for the same bytes.
+    pub fn retag(&mut self, etag: String) {
+        self.base = Expected::Object(etag);
     }
 
     /// How many of its first bytes read as zeros here, and must be taken from the object.
@@ -131,13 +142,18 @@ impl Staged {
         self.file.set_len(size)
     }
 
-    /// Stores the changes, unless that would undo those of another client.
-    pub fn upload(&mut self, client: &Client, url: &Url) -> io::Result<Uploaded> {
+    /// Stores the changes, unless that would undo those of another client. `is_read` says whether
+    /// the mount or the kernel may have bytes of the base that this file lacks.
+    pub fn upload(&mut self, client: &Client, url: &Url, is_read: bool) -> io::Result<Uploaded> {
         let uploaded = match (self.replace_base(client, url), self.change) {
             (Ok(etag), _) => Uploaded::Stored(etag),
             (Err(error), _) if !is_conflict(&error) => return Err(error),
             // The other writer may be an earlier try, whose answer was lost.
-            (Err(_), _) if self.is_in_doubt => self.find_own_upload(client, url)?,
+            (Err(_), _) if self.is_in_doubt => match self.find_own_upload(client, url)? {
+                // The missing bytes were not compared, and may be those of another client now.
+                Uploaded::Stored(_) if is_read && self.missing > 0 => Uploaded::Merged,
+                found => found,
+            },
             (Err(_), Change::Appended(offset)) => self.append_to_current(client, url, offset)?,
             (Err(_), _) => Uploaded::Conflict,
         };
@@ -213,7 +229,7 @@ impl Staged {
         offset: u64,
     ) -> io::Result<Uploaded> {
         for _ in 0..APPENDS_MAX {
-            let Some(current) = client.head(url)? else { break };
+            let Some(current) = head_of_file(client, url)? else { break };
             let (size, expected) = (current.size, Expected::Object(current.etag.clone()));
             let appended = self.append(client, url, (&current.etag, size), offset).transpose();
             match appended.unwrap_or_else(|| self.compose(client, url, (&expected, size), offset)) {
@@ -230,7 +246,8 @@ impl Staged {
     /// Looks whether the object has the bytes of this file.
     fn find_own_upload(&self, client: &Client, url: &Url) -> io::Result<Uploaded> {
         let size = self.size()?;
-        let Some(current) = client.head(url)?.filter(|current| current.size == size) else {
+        let Some(current) = head_of_file(client, url)?.filter(|current| current.size == size)
+        else {
             return Ok(Uploaded::Conflict);
         };
         let mut offset = self.missing;
@@ -252,6 +269,11 @@ impl Staged {
         file.seek(SeekFrom::Start(offset))?;
         io::copy(&mut file, out).map(drop)
     }
+}
+
+/// The object, unless there is none or it is a symbolic link.
+fn head_of_file(client: &Client, url: &Url) -> io::Result<Option<Object>> {
+    Ok(client.head(url)?.filter(|object| Kind::of(object) == Kind::File))
 }
 
 fn is_conflict(error: &io::Error) -> bool {

@@ -174,6 +174,7 @@ impl Tree<'_> {
             added.append(&mut change.metadata(self.stored_access(number)?.unwrap_or(now.access)));
         }
         let inode = self.inode(number)?;
+        posix::spare_foreign(&mut added, &inode.object.metadata, now.access.kind);
         if added.is_empty() {
             return Ok(());
         } else if inode.is_stale {
@@ -230,8 +231,12 @@ impl Tree<'_> {
         };
         match stored {
             Ok(etag) if is_directory => self.inode(number)?.object.etag = etag,
-            // A copy that converts the redundancy of a multipart object has another tag.
-            Ok(etag) if etag != known => self.outdate_inode(number),
+            // A copy that converts the redundancy may have another tag for the same bytes.
+            Ok(etag) if etag != known => {
+                let inode = self.inode(number)?;
+                inode.staged.iter_mut().for_each(|staged| staged.retag(etag.clone()));
+                inode.object.etag = etag;
+            }
             Ok(_) => {}
             // The kernel looks the name up again and retries.
             Err(Errno::EEXIST | Errno::ENOENT) => return Err(Errno::ESTALE),

@@ -101,7 +101,11 @@ impl Tree<'_> {
 
     pub fn write(&mut self, number: u64, offset: u64, bytes: &[u8], appends: bool) -> Result<()> {
         let first = if appends { u64::MAX } else { offset };
-        Ok(self.stage(number, first, u64::MAX)?.write(offset, bytes, appends)?)
+        let staged = self.stage(number, first, u64::MAX)?;
+        // Only a deleted file still lacks bytes here, and reading those fails whatever is written.
+        let skipped = staged.missing().saturating_sub(first);
+        let bytes = bytes.get(skipped as usize..).unwrap_or_default();
+        Ok(staged.write(offset + skipped, bytes, appends)?)
     }
 
     pub fn resize(&mut self, number: u64, size: u64) -> Result<()> {
@@ -118,8 +122,12 @@ impl Tree<'_> {
         let Some((key, mut staged)) = inode.key.clone().zip(inode.staged.clone()) else {
             return Ok(());
         };
+        let (writers, is_kept) = (inode.writers.clone(), inode.kept.is_some());
+        let is_read = is_kept
+            || inode.opens > writers.len() as u64
+            || writers.iter().any(|handle| self.buffers.contains_key(handle));
         let url = self.url(&key);
-        let uploaded = self.remote(|client| staged.upload(client, &url));
+        let uploaded = self.remote(|client| staged.upload(client, &url, is_read));
         let inode = self.inode(number)?;
         let staged = inode.staged.insert(staged);
         match uploaded.map_err(transfer_errno)? {
@@ -200,7 +208,10 @@ impl Tree<'_> {
             return Err(Errno::ESTALE);
         }
         let mut staged = inode.staged.clone().map_or_else(|| Staged::of(&inode.object), Ok)?;
-        if first < staged.missing() {
+        if inode.key.is_none() && inode.kept.is_none() {
+            // It was deleted through this mount while nobody had it open for reading.
+            staged.skip_from(size);
+        } else if first < staged.missing() {
             inode.is_downloading = true;
             let origin = self.origin(number)?;
             let filled = self.remote(|client| staged.download(client, &origin, size));

@@ -1,0 +1,175 @@
+//! Disks that are away or read-only for a while, under the only copy of each fragment.
+
+use super::{bytes, options};
+use crate::blob::{Fragment, FragmentId};
+use crate::disk::{Appender, Disk};
+use crate::disks::Disks;
+use crate::testing::MemoryDisk;
+use crate::{BlobId, DiskOptions, locked};
+use rustix::io::Errno;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Fault {
+    Reads(Errno),
+    ShortReads,
+    /// The volumes are neither listed nor found.
+    Absent,
+    ReadOnly,
+}
+
+const PASSING: [Fault; 6] = [
+    Fault::Reads(Errno::NOENT),
+    Fault::Reads(Errno::IO),
+    Fault::Reads(Errno::ACCESS),
+    Fault::Reads(Errno::MFILE),
+    Fault::ShortReads,
+    Fault::Absent,
+];
+
+#[derive(Default)]
+struct Flaky(MemoryDisk, Mutex<Option<Fault>>);
+
+impl Flaky {
+    fn set(&self, fault: Option<Fault>) {
+        *locked(&self.1) = fault;
+    }
+
+    fn unless_read_only(&self) -> io::Result<&MemoryDisk> {
+        if *locked(&self.1) == Some(Fault::ReadOnly) {
+            Err(Errno::ROFS.into())
+        } else {
+            Ok(&self.0)
+        }
+    }
+}
+
+impl Disk for Flaky {
+    fn list(&self) -> io::Result<Vec<(String, u64)>> {
+        if *locked(&self.1) == Some(Fault::Absent) { Ok(Vec::new()) } else { self.0.list() }
+    }
+
+    fn append_to(&self, name: &str) -> io::Result<Arc<dyn Appender>> {
+        self.unless_read_only()?.append_to(name)
+    }
+
+    fn read(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        match locked(&self.1).filter(|_| name.ends_with(".volume")) {
+            Some(Fault::Reads(errno)) => Err(errno.into()),
+            Some(Fault::Absent) => Err(Errno::NOENT.into()),
+            Some(Fault::ShortReads) => self.0.read(name, offset, 100),
+            _ => self.0.read(name, offset, length),
+        }
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.unless_read_only()?.remove(name)
+    }
+
+    fn space(&self) -> io::Result<(u64, u64)> {
+        self.0.space()
+    }
+
+    fn blocks(&self) -> bool {
+        false
+    }
+}
+
+fn fragment(blob: u8) -> Fragment {
+    let id = FragmentId { blob: BlobId(blob.into()), slot: 0, chunk: 0 };
+    Fragment::new(id, bytes(blob.into(), 1_000).into())
+}
+
+/// Of two disks, the first is draining.
+fn open(disks: &[&Arc<Flaky>], seed: u64) -> Disks {
+    let describe = |(number, disk): (usize, &&Arc<Flaky>)| DiskOptions {
+        name: number.to_string(),
+        disk: Arc::<Flaky>::clone(disk),
+        is_labelled: false,
+        is_draining: number + 1 < disks.len(),
+    };
+    Disks::open(disks.iter().enumerate().map(describe).collect(), String::new(), options(), seed)
+}
+
+/// A disk with the blobs 0 to 5 in a volume that has no index file.
+fn filled() -> Arc<Flaky> {
+    let disk = Arc::default();
+    let disks = open(&[&disk], 1);
+    (0..6).for_each(|blob| disks.put(&fragment(blob)).unwrap());
+    disk
+}
+
+fn sweep(disks: &Disks, is_unwanted: impl Fn(BlobId) -> bool) {
+    for (_, volumes) in disks.working() {
+        volumes.begin_sweep();
+        let unwanted = volumes.blobs(None, 100).into_iter().filter(|blob| is_unwanted(*blob));
+        volumes.finish_sweep(unwanted.map(|blob| (blob, None)).collect());
+    }
+}
+
+fn maintain(disks: &Disks) {
+    for _ in 0..8 {
+        disks.inspect();
+        disks.deduplicate();
+        drop((disks.compact(), disks.rebalance(u64::MAX), disks.compact_leftovers()));
+    }
+}
+
+fn readable(disks: &Disks) -> Vec<u8> {
+    let is_readable = |it: Fragment| disks.get(it.id).is_ok_and(|found| found == Some(it));
+    (0..6).filter(|blob| is_readable(fragment(*blob))).collect()
+}
+
+#[test]
+fn no_passing_fault_costs_a_fragment() {
+    for fault in PASSING {
+        for during in ["reads", "compaction", "a move", "everything", "the start"] {
+            let (old, new) = (filled(), Arc::default());
+            // The files of the data directory are never absent at the start, since the rows are too.
+            old.set(Some(fault).filter(|it| during == "the start" && *it != Fault::Absent));
+            let disks = open(&[&old, &new], 2);
+            sweep(&disks, |blob| blob < BlobId(3));
+            old.set(Some(fault));
+            match during {
+                "reads" => assert_eq!(readable(&disks), [0_u8; 0]),
+                "compaction" => drop(disks.compact()),
+                "a move" => drop(disks.rebalance(u64::MAX)),
+                _ => maintain(&disks),
+            }
+            let status = &disks.statuses()[0];
+            assert!(status.live_bytes > 0 || status.fault.is_some(), "{fault:?} in {during}");
+            old.set(None);
+            drop(disks.compact());
+            maintain(&disks);
+            assert_eq!(old.0.used(), 0, "{fault:?} in {during}");
+            assert!(readable(&open(&[&new], 3)).ends_with(&[3, 4, 5]), "{fault:?} in {during}");
+        }
+    }
+}
+
+#[test]
+fn an_unreadable_volume_goes_once_its_fragments_are_replaced_or_unwanted() {
+    let (old, new) = (filled(), Arc::default());
+    let disks = open(&[&old, &new], 2);
+    old.set(Some(Fault::Reads(Errno::IO)));
+    maintain(&disks);
+    (0..5).for_each(|blob| disks.put(&fragment(blob)).unwrap());
+    maintain(&disks);
+    assert!(old.0.used() > 6_000);
+    sweep(&disks, |blob| blob == BlobId(5));
+    maintain(&disks);
+    assert_eq!((old.0.used(), &disks.statuses()[0].fault), (0, &None));
+}
+
+#[test]
+fn a_disk_that_is_read_only_at_the_start_is_read_and_counts_as_failed() {
+    let (old, new) = (filled(), Arc::default());
+    old.set(Some(Fault::ReadOnly));
+    let disks = open(&[&old, &new], 2);
+    maintain(&disks);
+    assert_eq!((readable(&disks).len(), disks.failed()), (6, 1));
+    old.set(None);
+    maintain(&disks);
+    assert_eq!((readable(&disks).len(), disks.failed(), old.0.used()), (6, 0, 0));
+}

@@ -1,0 +1,114 @@
+//! What becomes of records and volumes that cannot be read.
+//!
+//! No failed read proves that bytes are gone, since the disk may only be away. Such a record is
+//! therefore set aside. It counts as missing, so that repair replaces it, but its volume is not
+//! removed until it can be read again, the node has an intact copy, or a sweep finds it unwanted.
+
+use super::{Index, Volumes};
+use crate::blob::FragmentId;
+use crate::locked;
+use crate::volume::{self, Location, VolumeId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::atomic::Ordering::SeqCst;
+
+/// The most inspections from one try to the next. Reading a bad sector can take seconds.
+const ROUNDS_MAX: u64 = 64;
+
+impl Volumes {
+    /// Sets aside the fragments whose volume is gone or has become too short. It must not run at
+    /// the same time as compaction.
+    pub fn find_vanished(&self) -> io::Result<()> {
+        // Sizes are counted after the write, so a later listing shows at least as much.
+        let expected = locked(&self.index).usage.clone();
+        let files = BTreeMap::from_iter(self.disk.list()?);
+        for (volume, usage) in expected {
+            let size = files.get(&volume.file()).copied().unwrap_or(0);
+            if size >= usage.size {
+                continue;
+            }
+            let mut tail = locked(&self.tail);
+            if tail.open.as_ref().is_some_and(|(open, _)| open.id == volume) {
+                self.seal(&mut tail);
+            }
+            drop(tail);
+            let mut lost = self.records_in(volume);
+            lost.retain(|(_, at)| at.end() > size);
+            let mut index = locked(&self.index);
+            lost.retain(|(id, at)| index.set_aside(*id, *at));
+            // A record that is indexed later is looked at next time.
+            if !index.unsynced.contains_key(&volume) {
+                index.usage.entry(volume).or_default().size = size;
+            }
+            if let (file, fragments @ 1..) = (volume.file(), lost.len() as u64) {
+                self.damaged.fetch_add(fragments, SeqCst);
+                tracing::warn!(file, fragments, "a volume is missing or cut short; repair follows");
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives up the records that have been replaced, and reads others again, each less and less
+    /// often. Returns whether any is back. It must not run beside a sweep or compaction.
+    pub fn retry_unreadable(&self, is_replaced: impl Fn(FragmentId) -> bool) -> bool {
+        let (records, volumes) = {
+            let mut index = locked(&self.index);
+            (next_round(&mut index.aside), next_round(&mut index.unread))
+        };
+        let mut is_any_back = false;
+        for ((id, at), is_due) in records {
+            if is_replaced(id) {
+                locked(&self.index).aside.remove(&(id, at));
+            } else if is_due && matches!(volume::read(&*self.disk, at), Ok(Some(it)) if it.id == id)
+            {
+                is_any_back |= locked(&self.index).take_back(id, at);
+            }
+        }
+        for (id, _) in volumes.into_iter().filter(|(_, is_due)| *is_due) {
+            let files = self.disk.list().unwrap_or_default();
+            let size = files.into_iter().find(|(name, _)| *name == id.file()).map(|it| it.1);
+            is_any_back |= size.is_some_and(|size| self.open_late(id, size));
+        }
+        is_any_back
+    }
+
+    /// Whether it keeps bytes that cannot be read, and may be the only copy.
+    pub fn has_unreadable(&self) -> bool {
+        let index = locked(&self.index);
+        !index.aside.is_empty() || !index.unread.is_empty()
+    }
+}
+
+impl Index {
+    /// Sets a fragment aside if it is still at this location, and returns whether it was.
+    pub(super) fn set_aside(&mut self, id: FragmentId, at: Location) -> bool {
+        let is_there = self.remove_at(id, at);
+        self.aside.extend(is_there.then_some(((id, at), 0)));
+        is_there
+    }
+
+    /// The volumes that must stay because of records that are set aside.
+    pub(super) fn kept_volumes(&self) -> BTreeSet<VolumeId> {
+        self.aside.keys().map(|(_, at)| at.volume).collect()
+    }
+
+    /// Uses a record again, unless another has taken its place. Returns whether it does.
+    fn take_back(&mut self, id: FragmentId, at: Location) -> bool {
+        let is_wanted = !self.fragments.contains_key(&id) && self.aside.remove(&(id, at)).is_some();
+        if is_wanted {
+            self.insert(id, at);
+            let usage = self.usage.entry(at.volume).or_default();
+            usage.size = usage.size.max(at.end());
+        }
+        is_wanted
+    }
+}
+
+/// Counts an inspection for each entry, and returns them with whether it is time for another try.
+fn next_round<K: Copy>(entries: &mut BTreeMap<K, u64>) -> Vec<(K, bool)> {
+    let count = |(key, rounds): (&K, &mut u64)| {
+        *rounds += 1;
+        (*key, rounds.is_power_of_two() || rounds.is_multiple_of(ROUNDS_MAX))
+    };
+    entries.iter_mut().map(count).collect()
+}
