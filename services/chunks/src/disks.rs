@@ -353,7 +353,7 @@ impl State {
 }
 
 /// Whether an error says that space, memory or descriptors are used up, and not that a disk is bad.
-fn is_shortage(error: &io::Error) -> bool {
+pub fn is_shortage(error: &io::Error) -> bool {
     let shortages = [Errno::NOSPC, Errno::DQUOT, Errno::NOMEM, Errno::MFILE, Errno::NFILE];
     Errno::from_io_error(error).is_some_and(|errno| shortages.contains(&errno))
 }

@@ -12,6 +12,7 @@
 //!
 //! A volume that is no longer written has an index, `ID.index`, so that a node starts without
 //! reading its volumes. The index is only a cache: if it is missing or damaged, the volume is read.
+//! So are the bytes that none of its records covers.
 
 use crate::blob::{FRAGMENT_BYTES, Fragment, FragmentId};
 use crate::disk::Disk;
@@ -19,6 +20,7 @@ use base::checksum::{crc32c, crc32c_append};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use std::io;
+use std::ops::Range;
 
 /// The last byte is the format's number.
 const MAGIC: &[u8; 4] = b"UPV\x01";
@@ -91,14 +93,15 @@ pub fn read(disk: &dyn Disk, at: Location) -> io::Result<Option<Fragment>> {
     Ok(parse(record.into(), at.volume, at.offset))
 }
 
-/// Finds all intact records by reading the whole volume. It fails unless it gets all `size` bytes.
-pub fn scan(disk: &dyn Disk, volume: VolumeId, size: u64) -> io::Result<Records> {
+/// Finds all intact records in a range of a volume. It fails unless it gets all those bytes.
+pub fn scan(disk: &dyn Disk, volume: VolumeId, range: Range<u64>) -> io::Result<Records> {
     const RECORD_MAX: usize = HEADER_BYTES + FRAGMENT_BYTES;
-    let (mut records, mut start) = (Vec::new(), 0);
-    while start < size.min(u32::MAX.into()) {
+    let (mut records, mut start) = (Vec::new(), range.start);
+    while start < range.end.min(u32::MAX.into()) {
         // Every record that begins in the first three quarters ends within the window.
-        let window = Bytes::from(disk.read(&volume.file(), start, 4 * RECORD_MAX)?);
-        if (window.len() as u64) < (size - start).min(4 * RECORD_MAX as u64) {
+        let length = (range.end - start).min(4 * RECORD_MAX as u64) as usize;
+        let window = Bytes::from(disk.read(&volume.file(), start, length)?);
+        if window.len() < length {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         let mut at = 0;

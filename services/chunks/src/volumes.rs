@@ -10,22 +10,22 @@
 //! Forgetting a fragment changes only the index. After a restart the fragment is back until the
 //! next sweep forgets it again, so volumes need no tombstones.
 
+mod gaps;
 mod recovery;
 mod unreadable;
 
 use crate::blob::{BlobId, Fragment, FragmentId};
 use crate::disk::{Appender, Disk};
+use crate::disks::is_shortage;
 use crate::locked;
 use crate::volume::{self, Location, Records, VolumeId};
 use base::Random;
+use gaps::Gaps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
-
-/// Linux's error number for a sector that cannot be read.
-const EIO: i32 = 5;
 
 /// One disk's fragments.
 pub struct Volumes {
@@ -58,8 +58,10 @@ struct Index {
     usage: BTreeMap<VolumeId, Usage>,
     /// The records that are [set aside](unreadable), and for how many inspections they have been.
     aside: BTreeMap<(FragmentId, Location), u64>,
-    /// The same for volumes that could not be read at the start. They have no `usage`.
+    /// The same for volumes with bytes that have yet to be read. Some have no `usage`.
     unread: BTreeMap<VolumeId, u64>,
+    /// The gaps of each volume in `usage` but the open one.
+    gaps: BTreeMap<VolumeId, Gaps>,
     /// How many records of each volume wait for their sync. They are indexed only after it.
     unsynced: BTreeMap<VolumeId, usize>,
     /// While a sweep reads rows: the blobs that were written or claimed since it began.
@@ -120,8 +122,7 @@ impl Volumes {
                 Ok(Some(fragment)) if fragment.id == id => return Ok(Some(fragment)),
                 // Compaction has moved it.
                 Err(_) if self.locate(id) != Some(at) => continue,
-                // Other errors say nothing about this record. The inspection finds missing files.
-                Err(error) if error.raw_os_error() != Some(EIO) => return Err(error),
+                Err(error) if !concerns_record(&error) => return Err(error),
                 _ => {}
             }
             // If the index has another location by now, compaction has moved the fragment.
@@ -214,7 +215,7 @@ impl Volumes {
     /// Removes the volume with the least live data, of those with enough garbage, after copying
     /// that data to the open volume. Returns how many bytes it copied, if there was one. The copy
     /// never takes more than half of the disk's free space, which the rest of the node needs too.
-    /// A volume with a record that is set aside stays.
+    /// A volume stays if a record of it is set aside, or its gaps may hold one.
     pub fn compact(&self, garbage: Garbage, spared: Option<VolumeId>) -> io::Result<Option<u64>> {
         let Some((id, usage)) = self.most_wasteful(garbage, spared) else { return Ok(None) };
         if usage.live > self.disk.space()?.0 / 2 {
@@ -247,9 +248,7 @@ impl Volumes {
         if locked(&self.index).kept_volumes().contains(&id) {
             return Ok(Some(usage.live));
         }
-        self.disk.remove(&id.index_file())?;
-        self.disk.remove(&id.file())?;
-        locked(&self.index).usage.remove(&id);
+        self.remove_if_accounted_for(id)?;
         Ok(Some(usage.live))
     }
 
@@ -357,6 +356,7 @@ impl Volumes {
     /// Stops appending to the open volume.
     fn seal(&self, tail: &mut Tail) {
         let Some((volume, records)) = tail.open.take() else { return };
+        locked(&self.index).gaps.insert(volume.id, Gaps::default().without(&records));
         // Writers learn of a failed sync from their own call, and the index file is only a cache.
         if volume.sync_to(volume.appended.load(SeqCst)).is_ok() {
             drop(volume::write_index(&*self.disk, volume.id, &records));
@@ -408,6 +408,12 @@ impl Index {
             claimed.insert(blob);
         }
     }
+}
+
+/// Whether a failed read counts against the record. A shortage passes, and the inspection finds
+/// missing files.
+fn concerns_record(error: &io::Error) -> bool {
+    error.kind() != io::ErrorKind::NotFound && !is_shortage(error)
 }
 
 fn last_of(blob: BlobId) -> FragmentId {

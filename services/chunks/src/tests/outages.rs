@@ -173,3 +173,76 @@ fn a_disk_that_is_read_only_at_the_start_is_read_and_counts_as_failed() {
     maintain(&disks);
     assert_eq!((readable(&disks).len(), disks.failed(), old.0.used()), (6, 0, 0));
 }
+
+/// The name and the bytes of a disk's only volume.
+fn only_volume(disk: &Flaky) -> (String, Vec<u8>) {
+    let (name, size) = disk.0.list().unwrap().remove(0);
+    let bytes = disk.0.read(&name, 0, size as usize).unwrap();
+    (name, bytes)
+}
+
+fn replace(disk: &Flaky, name: &str, bytes: &[u8]) {
+    disk.0.remove(name).unwrap();
+    disk.0.append_to(name).unwrap().append(bytes).unwrap();
+}
+
+#[test]
+fn a_volume_that_was_first_seen_as_an_unfinished_copy_loses_nothing() {
+    for zeros in [0..0, 2_500..6_222, 1_500..4_000] {
+        for next in ["a start", "an inspection", "compaction"] {
+            let disk = filled();
+            let (name, whole) = only_volume(&disk);
+            let mut copy = whole[..if zeros.is_empty() { 2_500 } else { whole.len() }].to_vec();
+            copy[zeros.clone()].fill(0);
+            replace(&disk, &name, &copy);
+            let mut disks = open(&[&disk], 2);
+            replace(&disk, &name, &whole);
+            match next {
+                "a start" => disks = open(&[&disk], 3),
+                "an inspection" => _ = disks.inspect(),
+                _ => {}
+            }
+            drop(disks.compact());
+            maintain(&disks);
+            assert_eq!(readable(&disks).len(), 6, "{zeros:?} before {next}");
+            assert_eq!(readable(&open(&[&disk], 4)).len(), 6, "{zeros:?} before {next}");
+        }
+    }
+}
+
+#[test]
+fn a_torn_tail_neither_causes_another_full_scan_nor_keeps_its_volume() {
+    let disk = filled();
+    let (name, whole) = only_volume(&disk);
+    replace(&disk, &name, &whole[..5 * 1_037 + 50]);
+    open(&[&disk], 2);
+    // Only the tail is short enough to be read.
+    disk.set(Some(Fault::ShortReads));
+    let disks = open(&[&disk], 3);
+    assert!(!disks.working()[0].1.has_unreadable());
+    sweep(&disks, |_| true);
+    maintain(&disks);
+    assert_eq!(disk.0.used(), 0);
+}
+
+#[test]
+fn a_volume_that_appears_after_the_start_is_read_and_drained() {
+    let (old, new) = (filled(), Arc::default());
+    old.set(Some(Fault::Absent));
+    let disks = open(&[&old, &new], 2);
+    old.set(None);
+    maintain(&disks);
+    assert_eq!((readable(&open(&[&new], 3)).len(), old.0.used()), (6, 0));
+}
+
+#[test]
+fn a_lasting_read_error_is_reported_by_a_drain() {
+    for errno in [Errno::ACCESS, Errno::BADMSG, Errno::UCLEAN] {
+        let (old, new) = (filled(), Arc::default());
+        let disks = open(&[&old, &new], 2);
+        old.set(Some(Fault::Reads(errno)));
+        maintain(&disks);
+        assert_eq!(disks.missing(BlobId(0), 0, 1), [0], "{errno}");
+        assert!(disks.statuses()[0].fault.is_some() && old.0.used() > 6_000, "{errno}");
+    }
+}

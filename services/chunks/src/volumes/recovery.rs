@@ -1,6 +1,6 @@
 //! Builds the index of a disk from its files.
 
-use super::{Index, Tail, Usage, Volumes};
+use super::{Index, Tail, Volumes};
 use crate::disk::Disk;
 use crate::locked;
 use crate::volume::{self, Location, Records, VolumeId};
@@ -18,9 +18,7 @@ impl Volumes {
         let mut volumes = Volumes { disk, volume_bytes, tail, index, damaged, sync_error: None };
         for (name, &size) in &files {
             let Some(id) = VolumeId::of_file(name) else { continue };
-            let (disk, cached) = (&*volumes.disk, files.get(&id.index_file()));
-            let cached = cached.and_then(|size| volume::read_index(disk, id, *size));
-            match cached.map_or_else(|| recover(disk, id, size), |it| Ok((it, Ok(())))) {
+            match volumes.load(id, size, &files) {
                 Ok((records, synced)) => {
                     volumes.add(id, size, records);
                     if let Err(error) = synced {
@@ -41,16 +39,49 @@ impl Volumes {
         self.sync_error.as_deref()
     }
 
-    /// Tries again to read a volume that could not be read, and returns whether it could.
-    pub(super) fn open_late(&self, id: VolumeId, size: u64) -> bool {
-        let Ok((records, Ok(()))) = recover(&*self.disk, id, size) else { return false };
-        self.add(id, size, records);
-        locked(&self.index).unread.remove(&id);
-        true
+    /// Reads what is unread of a volume, if it can. Returns whether that has brought records.
+    pub(super) fn open_late(&self, id: VolumeId, files: &BTreeMap<String, u64>) -> bool {
+        let Some(&size) = files.get(&id.file()) else { return false };
+        let live = || locked(&self.index).usage.get(&id).map_or(0, |usage| usage.live);
+        let before = live();
+        if let Ok((records, Ok(()))) = self.load(id, size, files) {
+            self.add(id, size, records);
+            locked(&self.index).unread.remove(&id);
+        }
+        live() > before
+    }
+
+    /// Adds the records in a new volume's index file, and reads the gaps. Returns the records in
+    /// these, and whether they are durable: a disk that has become read-only can still be read.
+    fn load(
+        &self,
+        id: VolumeId,
+        size: u64,
+        files: &BTreeMap<String, u64>,
+    ) -> io::Result<(Records, io::Result<()>)> {
+        let (disk, is_new) = (&*self.disk, !locked(&self.index).usage.contains_key(&id));
+        let cached = files.get(&id.index_file()).filter(|_| is_new);
+        let cached = cached.and_then(|size| volume::read_index(disk, id, *size));
+        if let Some(cached) = &cached {
+            self.add(id, size, cached.clone());
+        }
+        let found = self.gaps_of(id).scan(disk, id, size)?;
+        if found.is_empty() && (cached.is_some() || !is_new) {
+            return Ok((found, Ok(())));
+        }
+        // After a crash of the process alone, its end may be only in the page cache.
+        let synced = disk.append_to(&id.file()).and_then(|file| file.sync());
+        if synced.is_ok() && is_new {
+            let all = [cached.as_deref().unwrap_or_default(), &found[..]].concat();
+            drop(volume::write_index(disk, id, &all));
+        }
+        Ok((found, synced))
     }
 
     fn add(&self, volume: VolumeId, size: u64, records: Records) {
-        locked(&self.index).usage.insert(volume, Usage { size, live: 0 });
+        let gaps = self.gaps_of(volume).without(&records);
+        locked(&self.index).gaps.insert(volume, gaps);
+        locked(&self.index).usage.entry(volume).or_default().size = size;
         // A damaged record is still in its volume after repair has stored another.
         let is_intact = |known: Location| matches!(volume::read(&*self.disk, known), Ok(Some(_)));
         for (id, at) in records {
@@ -64,16 +95,4 @@ impl Volumes {
             index.insert(id, at);
         }
     }
-}
-
-/// Reads a volume that was open when the node stopped, and gives it an index. Returns its records,
-/// and whether they are durable: a disk that has become read-only can still be read.
-fn recover(disk: &dyn Disk, id: VolumeId, size: u64) -> io::Result<(Records, io::Result<()>)> {
-    let records = volume::scan(disk, id, size)?;
-    // After a crash of the process alone, its end may be only in the page cache.
-    let synced = disk.append_to(&id.file()).and_then(|file| file.sync());
-    if synced.is_ok() {
-        drop(volume::write_index(disk, id, &records));
-    }
-    Ok((records, synced))
 }

@@ -8,6 +8,7 @@ use super::{Index, Volumes};
 use crate::blob::FragmentId;
 use crate::locked;
 use crate::volume::{self, Location, VolumeId};
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::Ordering::SeqCst;
@@ -16,12 +17,13 @@ use std::sync::atomic::Ordering::SeqCst;
 const ROUNDS_MAX: u64 = 64;
 
 impl Volumes {
-    /// Sets aside the fragments whose volume is gone or has become too short. It must not run at
-    /// the same time as compaction.
+    /// Sets aside the fragments whose volume is gone or has become too short, and notes the volumes
+    /// that have appeared or grown. It must not run at the same time as compaction.
     pub fn find_vanished(&self) -> io::Result<()> {
         // Sizes are counted after the write, so a later listing shows at least as much.
         let expected = locked(&self.index).usage.clone();
         let files = BTreeMap::from_iter(self.disk.list()?);
+        self.note_unread(&files);
         for (volume, usage) in expected {
             let size = files.get(&volume.file()).copied().unwrap_or(0);
             if size >= usage.size {
@@ -48,6 +50,20 @@ impl Volumes {
         Ok(())
     }
 
+    fn note_unread(&self, files: &BTreeMap<String, u64>) {
+        // While the tail is locked, all that this node has written is counted in `usage`.
+        let tail = locked(&self.tail);
+        let open = tail.open.as_ref().map(|(volume, _)| volume.id);
+        let mut index = locked(&self.index);
+        for (name, size) in files {
+            let Some(id) = VolumeId::of_file(name).filter(|id| Some(*id) != open) else { continue };
+            if index.usage.get(&id).is_none_or(|usage| usage.size < *size) {
+                index.unread.entry(id).or_default();
+            }
+        }
+        index.unread.retain(|id, _| files.contains_key(&id.file()));
+    }
+
     /// Gives up the records that have been replaced, and reads others again, each less and less
     /// often. Returns whether any is back. It must not run beside a sweep or compaction.
     pub fn retry_unreadable(&self, is_replaced: impl Fn(FragmentId) -> bool) -> bool {
@@ -64,10 +80,9 @@ impl Volumes {
                 is_any_back |= locked(&self.index).take_back(id, at);
             }
         }
+        let files = LazyCell::new(|| BTreeMap::from_iter(self.disk.list().unwrap_or_default()));
         for (id, _) in volumes.into_iter().filter(|(_, is_due)| *is_due) {
-            let files = self.disk.list().unwrap_or_default();
-            let size = files.into_iter().find(|(name, _)| *name == id.file()).map(|it| it.1);
-            is_any_back |= size.is_some_and(|size| self.open_late(id, size));
+            is_any_back |= self.open_late(id, &files);
         }
         is_any_back
     }
@@ -87,9 +102,9 @@ impl Index {
         is_there
     }
 
-    /// The volumes that must stay because of records that are set aside.
+    /// The volumes that must stay because of records that are set aside, or unread bytes.
     pub(super) fn kept_volumes(&self) -> BTreeSet<VolumeId> {
-        self.aside.keys().map(|(_, at)| at.volume).collect()
+        self.aside.keys().map(|(_, at)| at.volume).chain(self.unread.keys().copied()).collect()
     }
 
     /// Uses a record again, unless another has taken its place. Returns whether it does.

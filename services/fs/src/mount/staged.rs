@@ -22,6 +22,8 @@ const APPENDS_MAX: usize = 100;
 const SMALL_BYTES_MAX: u64 = 4 << 10;
 /// The most bytes that are appended with one request, which holds them in memory.
 const APPENDED_BYTES_MAX: u64 = 64 << 20;
+/// The longest target of a symbolic link.
+const LINK_BYTES_MAX: u64 = 4095;
 const PIECE_BYTES: u64 = 4 << 20;
 
 /// A temporary file that has no name, so that nothing is left after a crash. Clones share the file.
@@ -145,6 +147,12 @@ impl Staged {
     /// Stores the changes, unless that would undo those of another client. `is_read` says whether
     /// the mount or the kernel may have bytes of the base that this file lacks.
     pub fn upload(&mut self, client: &Client, url: &Url, is_read: bool) -> io::Result<Uploaded> {
+        // A link whose target equals the bytes of the base has the same entity tag.
+        if matches!(self.change, Change::Appended(1..=LINK_BYTES_MAX))
+            && head_of_file(client, url)?.is_none()
+        {
+            return Ok(Uploaded::Conflict);
+        }
         let uploaded = match (self.replace_base(client, url), self.change) {
             (Ok(etag), _) => Uploaded::Stored(etag),
             (Err(error), _) if !is_conflict(&error) => return Err(error),
