@@ -260,6 +260,33 @@ const MARIADB: &[Case] = &[
         Stop("may stand for MariaDB's REPLACE"),
     ),
     (
+        "CREATE TABLE target (id INT PRIMARY KEY, a INT, n INT DEFAULT 7);
+        INSERT INTO target VALUES (1, 1, 1), (2, 2, 2), (3, 3, 3), (4, 4, 4);
+        CREATE TABLE firing LIKE target;\nINSERT INTO firing VALUES (1, 1, 1), (2, 2, 2);
+        SET binlog_row_image = MINIMAL;\n/* first */ UPDATE target SET a = LENGTH('replace it');
+        INSERT INTO target (id) VALUES (1), (9), (2) ON DUPLICATE KEY UPDATE a = 0",
+        Same("SELECT * FROM target ORDER BY id"),
+    ),
+    (
+        "CREATE TRIGGER replacing AFTER UPDATE ON firing
+            FOR EACH ROW REPLACE INTO target (id, a) VALUES (1, 10);
+        SET binlog_row_image = MINIMAL;\nUPDATE firing SET a = 5 WHERE id = 1",
+        Stop("may stand for MariaDB's REPLACE"),
+    ),
+    (
+        "CREATE TRIGGER updating BEFORE INSERT ON firing
+            FOR EACH ROW UPDATE target SET a = 20 WHERE id = 2;
+        SET binlog_row_image = MINIMAL;\nREPLACE INTO firing (id, a) VALUES (2, 5)",
+        Stop("may stand for MariaDB's REPLACE"),
+    ),
+    (
+        "CREATE TRIGGER mixing BEFORE DELETE ON firing FOR EACH ROW BEGIN \
+            UPDATE target SET id = 3, a = 30 WHERE id = 3; \
+            REPLACE INTO target (id, a) VALUES (4, 40); END;
+        SET binlog_row_image = MINIMAL;\nDELETE FROM firing WHERE id = 1",
+        Stop("may stand for MariaDB's REPLACE"),
+    ),
+    (
         "SET binlog_format = MIXED;\nINSERT IGNORE INTO replaced VALUES (2, 2, '{'), (3, 3, '3')",
         Stop("skips for invalid JSON"),
     ),

@@ -219,6 +219,11 @@ impl Rows {
         })
     }
 
+    /// For an update, a bit for each column that its new rows have.
+    pub fn updated_columns(&self) -> Option<&Bytes> {
+        self.present[0].as_ref().and(self.present[1].as_ref())
+    }
+
     pub fn image_bytes(&self) -> usize {
         self.images.left()
     }

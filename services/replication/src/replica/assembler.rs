@@ -1,5 +1,6 @@
 //! Groups the events of a dump into transactions, and follows their positions.
 
+use super::annotation::AnnotatedUpdate;
 use super::relay::{Gtid, Relayed};
 use super::xa;
 use crate::binlog::event::{self, Event};
@@ -35,8 +36,8 @@ struct Open {
     has_begun: bool,
     /// Whether MariaDB says that it could not be rolled back completely.
     is_irrevocable: bool,
-    /// Whether MariaDB has shown the statement of the next rows, and it is no REPLACE.
-    is_no_replace: bool,
+    /// What MariaDB has shown of the statement of the next rows.
+    update: Option<AnnotatedUpdate>,
     bytes: usize,
 }
 
@@ -84,7 +85,7 @@ impl Assembler {
             event::ROWS_QUERY => {}
             event::MARIADB_ANNOTATE_ROWS => {
                 if let Some(open) = &mut self.open {
-                    open.is_no_replace = !may_replace(&event.body);
+                    open.update = AnnotatedUpdate::of(&event.body);
                 }
             }
             event::GTID => {
@@ -152,8 +153,8 @@ impl Assembler {
         if open.has_begun && query.is_some() {
             event.flags |= event::INSIDE_TRANSACTION;
         }
-        if open.is_no_replace {
-            event.flags |= event::NO_REPLACE;
+        if let Some(update) = open.update.take() {
+            open.update = update.mark(&mut event)?;
         }
         open.has_begun |= query.is_some();
         open.bytes += event.size();
@@ -166,12 +167,6 @@ impl Assembler {
         self.offset = end.into();
         Ok(Some(Relayed { file: self.file.clone(), offset: self.offset, ..open.transaction }))
     }
-}
-
-/// Whether a statement has the word REPLACE, other than as the name of a function.
-fn may_replace(statement: &[u8]) -> bool {
-    let mut words = statement.split(|byte| !byte.is_ascii_alphabetic() && !b"_(".contains(byte));
-    words.any(|word| word.eq_ignore_ascii_case(b"REPLACE"))
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@
 //! | `supervisor` | runs the receiver and the applier on one elected node |
 //! | `connection`, `login` | a client of MySQL's protocol |
 //! | `receiver`, `assembler` | from the source's events to whole transactions in the relay log |
+//! | `annotation` | which of MariaDB's row events do not stand for a REPLACE |
 //! | `facts`, `triggers`, `zone` | what the source's statements depend on and its binlog does not tell |
 //! | `probe` | lets the applier look at a table of the source |
 //! | `dialect` | spells out what a definition means on another server |
@@ -33,6 +34,7 @@
 //! | `upstream` | running clients' statements on the source |
 
 mod actions;
+mod annotation;
 mod applier;
 mod assembler;
 mod columns;
