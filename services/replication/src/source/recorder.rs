@@ -17,10 +17,11 @@ use sql_query::schema::{Table, TableName};
 use sql_query::store_error;
 use sql_store::Transaction;
 use sql_types::{Result, SqlMode, Value};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The headings of pieces that are not rows. That of rows begins with the kind of their event, and
-/// with whether it is to be wrapped.
+/// with 1 if it is to be wrapped, or with [`KEYLESS`].
 const ORIGIN: Bytes = Bytes::from_static(&[event::GTID]);
 const DEFINITION: Bytes = Bytes::from_static(&[event::QUERY]);
 const NOTICE: Bytes = Bytes::from_static(&[event::WRAPPER]);
@@ -29,6 +30,8 @@ const NOTICE: Bytes = Bytes::from_static(&[event::WRAPPER]);
 const CASCADE_NOTE: &str = "SAVEPOINT `cascade` /* ";
 /// An event takes further rows until it has this size.
 const ROWS_EVENT_BYTES: usize = 64 << 10;
+/// Marks updates of a table without a key. Their data begins with the length of the old row.
+const KEYLESS: u8 = 2;
 const HEADINGS_KEPT: usize = 12;
 
 /// One for each session.
@@ -92,10 +95,14 @@ impl Recorder {
             _ => event::UPDATE_ROWS,
         };
         let mut images = Writer::new();
-        for row in [before, after].into_iter().flatten() {
-            table::write_image(table, row, &mut images)?;
+        before.map(|row| table::write_image(table, row, &mut images)).transpose()?;
+        let (heading, old_bytes) = (self.heading(table, kind, settings), images.len() as u32);
+        after.map(|row| table::write_image(table, row, &mut images)).transpose()?;
+        let mut data = images.finish();
+        if heading[1] == KEYLESS {
+            data = [&old_bytes.to_le_bytes()[..], &data[..]].concat().into();
         }
-        append(txn, self.heading(table, kind, settings), images.finish())
+        append(txn, heading, data)
     }
 
     /// Records a statement that changes a definition. If the transaction has rows for replicas
@@ -125,7 +132,8 @@ impl Recorder {
         let mut out = Writer::new();
         out.u8(kind);
         let is_wrapped = settings.audience == Audience::Changefeeds;
-        out.u8(is_wrapped.into());
+        let is_keyless = kind == event::UPDATE_ROWS && table::row_key(table).is_none();
+        out.u8(if is_keyless && !is_wrapped { KEYLESS } else { is_wrapped.into() });
         // Only a statement can carry settings, and this one has no other effect.
         let carrier = settings.generated_under.clone().map(|(zone, mode)| {
             let query = Query::control("SAVEPOINT `time_zone`");
@@ -184,6 +192,14 @@ fn append(txn: &Transaction, heading: Bytes, data: Bytes) -> Result<()> {
     appended.inspect_err(|_| txn.rollback_to(savepoint)).map_err(store_error)
 }
 
+/// The old row of a [`KEYLESS`] update or else nothing, and the remaining images.
+fn split_old_row<'a>(heading: &[u8], data: &'a [u8]) -> (&'a [u8], &'a [u8]) {
+    match data.split_first_chunk().filter(|_| heading[1] == KEYLESS) {
+        Some((length, images)) => images.split_at(u32::from_le_bytes(*length) as usize),
+        None => (&[], data),
+    }
+}
+
 fn assemble(pieces: &[Bytes]) -> Vec<Bytes> {
     let (mut origin, mut events, mut has_rows) = (None, Vec::new(), false);
     let mut definition = None;
@@ -200,11 +216,20 @@ fn assemble(pieces: &[Bytes]) -> Vec<Bytes> {
             events.push(input.bytes().expect("a heading has a table map"));
             let rows = Event::new(heading[0], |out| {
                 out.raw(&input.rest());
-                out.raw(data);
-                while let Some([_, data]) =
-                    pairs.next_if(|[next, _]| next == heading && out.len() < ROWS_EVENT_BYTES)
-                {
-                    out.raw(data);
+                // MySQL finds an event's rows in one scan if their table has no key. It would
+                // miss the update of a row that an earlier update in the event has produced.
+                let (mut produced, mut current) = (BTreeSet::new(), Some(data));
+                while let Some(data) = current {
+                    let (old, rest) = split_old_row(heading, data);
+                    out.raw(old);
+                    out.raw(rest);
+                    produced.extend((!old.is_empty()).then_some(rest));
+                    let joins = |[next, data]: &&[Bytes; 2]| {
+                        next == heading
+                            && out.len() < ROWS_EVENT_BYTES
+                            && !produced.contains(&split_old_row(next, data).0)
+                    };
+                    current = pairs.next_if(joins).map(|[_, data]| data);
                 }
             });
             events.push(if is_wrapped { rows.wrap() } else { rows }.encode());
