@@ -89,6 +89,17 @@ assert takes_records(busy)
 assert move(f"{busy}|{idle}").returncode == 5
 assert takes_records(idle)
 
+# A group commits here before its offset arrives. A higher offset has skipped records.
+early = topic()
+produce(early, [b"a", b"b", b"c"])
+assert move(early).returncode == 0
+for cluster, offset in [({}, 1), (NEW, 3)]:
+    consumer = ck.Consumer(settings(group_id="early", **cluster))
+    consumer.commit(offsets=[ck.TopicPartition(early, 0, offset)], asynchronous=False)
+    consumer.close()
+refused = move(early)
+assert refused.returncode == 5 and "before its offsets arrived" in refused.stderr, refused
+
 # The copy is replaced while the source is idle.
 lost, new_admin = topic(), AdminClient(settings(**NEW))
 produce(lost, [b"a"])

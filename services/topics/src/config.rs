@@ -62,8 +62,10 @@ pub const IMPORT_SOURCE: &str = "import.source";
 pub const IMPORT_ENDED: &str = "import.ended.at";
 /// When the import last had all records of its source, in milliseconds since the Unix epoch.
 pub const IMPORT_CAUGHT_UP: &str = "import.caught.up.ms";
+/// From when on the source may drop tombstones that the import lacks, in the same unit.
+pub const IMPORT_DEADLINE: &str = "import.deadline.ms";
 /// The keys in which an import keeps its state.
-pub const IMPORT_KEYS: [&str; 3] = [IMPORT_SOURCE, IMPORT_ENDED, IMPORT_CAUGHT_UP];
+pub const IMPORT_KEYS: [&str; 4] = [IMPORT_SOURCE, IMPORT_ENDED, IMPORT_CAUGHT_UP, IMPORT_DEADLINE];
 const MIN_INSYNC: &str = "min.insync.replicas";
 /// How many replicas a partition has in a cluster of at least as many nodes.
 pub const REPLICAS: u64 = 3;
@@ -134,6 +136,12 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
     key(IMPORT_SOURCE, Text, "", "The origin of an import. Producers are refused until that ends."),
     key(IMPORT_ENDED, Number(-1), "-1", "The sum of the end offsets when the import ended."),
     key(IMPORT_CAUGHT_UP, Number(0), "0", "When the import last had all records of its source."),
+    key(
+        IMPORT_DEADLINE,
+        Number(0),
+        "0",
+        "When the source may drop tombstones that the copy lacks.",
+    ),
     ignored("compression.gzip.level", Number(-1), "-1"),
     ignored("compression.lz4.level", Number(1), "9"),
     ignored("compression.zstd.level", Number(-131_072), "3"),

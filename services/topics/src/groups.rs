@@ -5,6 +5,7 @@
 //! | `group/NAME` | the group |
 //! | `offset/` length, name, topic's id, partition | a committed offset |
 //! | `staged/` length, name, topic's id, partition | the producers whose staged offsets are newer |
+//! | `placed/` length, name, topic's id, partition | nothing: an import or a reset has set the offset |
 //! | `start/NAME` | where a share group [begins](crate::queue) |
 //! | `settings/NAME` | its other settings, by Kafka's keys |
 //!
@@ -25,6 +26,7 @@ use std::collections::BTreeMap;
 
 pub(crate) const GROUPS: Bucket = Bucket::system("_topic_groups");
 pub(crate) const STAGED: &str = "staged/";
+const PLACED: &str = "placed/";
 const NAME_BYTES_MAX: usize = 1_000;
 /// What Kafka's protocol has in place of a leader epoch.
 const NO_EPOCH: i32 = -1;
@@ -75,6 +77,19 @@ pub struct Offset {
 enum Imported {
     BeforeSwitch = 1,
     AfterSwitch = 2,
+}
+
+/// What has become of imported offsets.
+#[derive(Debug, Default)]
+pub(crate) struct Arrival {
+    /// Whether a consumer has joined the group here or committed for it.
+    pub has_switched: bool,
+    /// In how many partitions the group's own offset is lower.
+    pub behind: usize,
+    /// How many partitions it has used, or may be using, without an imported offset.
+    pub early: usize,
+    /// The group, if offsets were held back because its members may subscribe to their topics.
+    pub in_use: Option<Group>,
 }
 
 /// Offsets by partition.
@@ -254,6 +269,7 @@ impl Groups {
         let prefix = offset_prefix(name)?;
         logs.iter().for_each(|log| txn.delete(&GROUPS, [&prefix, &log.key()[..]].concat()));
         staged_keys(name, logs)?.into_iter().for_each(|key| txn.delete(&GROUPS, key));
+        keys(PLACED, name, logs)?.into_iter().for_each(|key| txn.delete(&GROUPS, key));
         Ok(())
     }
 
@@ -268,6 +284,9 @@ impl Groups {
     pub async fn reset(&self, name: &str, offsets: &Offsets) -> Result<()> {
         let reset = |txn| async move {
             unused(&txn, name).await?;
+            for key in keys(PLACED, name, offsets.keys())? {
+                txn.set(&GROUPS, key, Bytes::new());
+            }
             Groups::commit_in(&txn, name, offsets).await
         };
         self.db.transact(reset).await
@@ -276,28 +295,54 @@ impl Groups {
     /// Stores offsets from another cluster, except in partitions where the group has its own. Once a
     /// consumer has joined the group here or committed for it, the offsets from before count as its own.
     ///
-    /// Returns whether the group has switched like that, and in how many partitions it stays behind.
-    pub(crate) async fn import(&self, name: &str, offsets: &Offsets) -> Result<(bool, usize)> {
+    /// A partition's first offset is held back while the group has members, unless `is_unread` says
+    /// that they do not subscribe to it. They would ignore the offset.
+    pub(crate) async fn import(
+        &self,
+        name: &str,
+        offsets: &Offsets,
+        is_unread: &(impl Fn(&Group, &LogId) -> bool + Sync),
+    ) -> Result<Arrival> {
         let import = |txn: Transaction| async move {
             let (key, prefix) = (group_key(name)?, offset_prefix(name)?);
             let group = txn.get(&GROUPS, &key).await?.map(Group::decode).transpose()?;
             if group.is_none() {
                 txn.set(&GROUPS, key, Group::default().encode());
             }
-            let has_switched = group.is_some_and(|it| it.owner.is_some() || !it.kind.is_empty());
+            let has_switched =
+                group.as_ref().is_some_and(|it| it.owner.is_some() || !it.kind.is_empty());
             let mark = if has_switched { Imported::AfterSwitch } else { Imported::BeforeSwitch };
             let key = |log: &LogId| Bytes::from([&prefix, &log.key()[..]].concat());
-            let keys = Vec::from_iter(offsets.keys().map(key));
-            let (rows, mut behind) = (txn.get_many(&GROUPS, keys.clone()).await?, 0);
-            for ((key, row), new) in keys.into_iter().zip(rows).zip(offsets.values()) {
+            let rows = txn.get_many(&GROUPS, Vec::from_iter(offsets.keys().map(key))).await?;
+            let placed_keys = keys(PLACED, name, offsets.keys())?;
+            let placed = txn.get_many(&GROUPS, placed_keys.clone()).await?;
+            let mut arrival = Arrival { has_switched, ..Arrival::default() };
+            let is_read = |log: &LogId| {
+                group.as_ref().is_some_and(|it| it.members > 0 && !is_unread(it, log))
+            };
+            for (((log, new), row), (placed_key, placed)) in
+                offsets.iter().zip(rows).zip(placed_keys.into_iter().zip(placed))
+            {
                 match row.map(Offset::decode_marked).transpose()? {
-                    Some((own, was)) if was != Some(mark as u8) => {
-                        behind += usize::from(own.offset < new.offset);
+                    None if is_read(log) => {
+                        arrival.early += 1;
+                        arrival.in_use = arrival.in_use.or_else(|| group.clone());
+                        continue;
                     }
-                    _ => txn.set(&GROUPS, key, new.encode_marked(mark)),
+                    Some((_, None)) if placed.is_none() => {
+                        arrival.early += 1;
+                        continue;
+                    }
+                    Some((own, was)) if was != Some(mark as u8) => {
+                        arrival.behind += usize::from(own.offset < new.offset);
+                    }
+                    _ => txn.set(&GROUPS, key(log), new.encode_marked(mark)),
+                }
+                if placed.is_none() {
+                    txn.set(&GROUPS, placed_key, Bytes::new());
                 }
             }
-            Ok((has_switched, behind))
+            Ok(arrival)
         };
         self.db.transact(import).await
     }
@@ -335,6 +380,7 @@ impl Groups {
             txn.delete(&GROUPS, group_key(name)?);
             txn.delete_range(&GROUPS, &Range::prefix(offset_prefix(name)?)).await?;
             txn.delete_range(&GROUPS, &Range::prefix(prefix(STAGED, name)?)).await?;
+            txn.delete_range(&GROUPS, &Range::prefix(prefix(PLACED, name)?)).await?;
             Ok(())
         };
         self.db.transact(delete).await
@@ -352,6 +398,7 @@ impl Groups {
             if used_ms < since_ms {
                 txn.delete(&GROUPS, group_key(name)?);
                 offsets.iter().for_each(|(key, _)| txn.delete(&GROUPS, key));
+                txn.delete_range(&GROUPS, &Range::prefix(prefix(PLACED, name)?)).await?;
             }
             Ok(())
         };
@@ -422,7 +469,15 @@ fn group_key(name: &str) -> Result<String> {
 }
 
 fn staged_keys<'a>(name: &str, logs: impl IntoIterator<Item = &'a LogId>) -> Result<Vec<Bytes>> {
-    let prefix = prefix(STAGED, name)?;
+    keys(STAGED, name, logs)
+}
+
+fn keys<'a>(
+    kind: &str,
+    name: &str,
+    logs: impl IntoIterator<Item = &'a LogId>,
+) -> Result<Vec<Bytes>> {
+    let prefix = prefix(kind, name)?;
     Ok(logs.into_iter().map(|log| [&prefix, &log.key()[..]].concat().into()).collect())
 }
 

@@ -49,8 +49,8 @@ mod validation;
 
 pub use catalog::{Catalog, Topic};
 pub use config::{
-    CONFIG_KEYS, Config, ConfigKey, ConfigKind, IMPORT_CAUGHT_UP, IMPORT_ENDED, IMPORT_KEYS,
-    IMPORT_SOURCE, REPLICAS, TopicType,
+    CONFIG_KEYS, Config, ConfigKey, ConfigKind, IMPORT_CAUGHT_UP, IMPORT_DEADLINE, IMPORT_ENDED,
+    IMPORT_KEYS, IMPORT_SOURCE, REPLICAS, TopicType,
 };
 pub use error::{Error, Result};
 pub use groups::{Group, Groups, Offset, Offsets, Owner};

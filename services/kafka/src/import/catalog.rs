@@ -2,7 +2,8 @@
 //!
 //! A topic's `import.source` names its origin, and keeps producers out. At the end, `import.ended.at`
 //! lets them in. It holds the sum of the end offsets, so a later import can tell whether any has come.
-//! `import.caught.up.ms` tells it whether the source may have dropped tombstones meanwhile.
+//! `import.deadline.ms` tells it whether the source may have dropped tombstones meanwhile. That is
+//! `import.caught.up.ms` plus the lowest `delete.retention.ms` that was seen since then.
 
 use super::Job;
 use super::source::check;
@@ -12,10 +13,12 @@ use kit::cli::report::{Exit, Failed};
 use regex::Regex;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
-use topics::{CENTURY_MS, Config, IMPORT_CAUGHT_UP, IMPORT_ENDED, IMPORT_KEYS, IMPORT_SOURCE};
+use topics::{
+    CENTURY_MS, Config, IMPORT_CAUGHT_UP, IMPORT_DEADLINE, IMPORT_ENDED, IMPORT_KEYS, IMPORT_SOURCE,
+};
 
 const TOPIC: i8 = 2;
 /// A value of this origin is the default of the source's software.
@@ -27,11 +30,15 @@ const DECISIVE: [&str; 4] =
 const SETTINGS_AT_ONCE: usize = 100;
 /// The least time between two updates of `import.caught.up.ms`.
 const SAVE_EVERY_MS: u64 = 10_000;
+/// The deadline of a topic that is not compacted.
+const NEVER: u64 = i64::MAX as u64;
 
 type Settings = BTreeMap<String, String>;
 
 pub struct Catalog {
     filter: Option<Regex>,
+    /// The id of the source's cluster.
+    cluster_id: String,
     copies: BTreeMap<String, TopicCopy>,
     /// The topics that may refuse producers. Those that took them before have the sum of their ends.
     guarded: Mutex<BTreeMap<String, Option<u64>>>,
@@ -43,6 +50,14 @@ pub struct TopicCopy {
     pub id: String,
     /// The ends of its partitions.
     pub positions: Vec<AtomicU64>,
+    /// Their first offsets at the last check.
+    pub starts: Vec<AtomicU64>,
+    /// Whether an earlier round or import has seen it.
+    pub is_resumed: AtomicBool,
+    /// When the source may drop tombstones that it lacks.
+    deadline_ms: AtomicU64,
+    /// The same for each partition, if it was empty when this import began to fetch it.
+    first_deadlines_ms: Vec<AtomicU64>,
     /// What it was opened with, including its origin.
     settings: Settings,
     /// When it last had all records of the source, and what its configuration says about that.
@@ -57,7 +72,12 @@ impl Catalog {
         let filter = filter.map(|filter| Regex::new(&format!("^(?:{filter})$"))).transpose();
         let wrong =
             |why| Failed::new(Exit::Usage, format!("--topics is no regular expression: {why}"));
-        Ok(Catalog { filter: filter.map_err(wrong)?, copies: BTreeMap::new(), guarded: default() })
+        Ok(Catalog {
+            filter: filter.map_err(wrong)?,
+            cluster_id: default(),
+            copies: BTreeMap::new(),
+            guarded: default(),
+        })
     }
 
     pub fn len(&self) -> usize {
@@ -75,6 +95,7 @@ impl Catalog {
         metadata: &MetadataResponse,
         is_thorough: bool,
     ) -> Result<(), Failed> {
+        self.cluster_id = metadata.cluster_id.to_string();
         let named =
             metadata.topics.iter().filter_map(|topic| Some((topic.name.as_deref()?, topic)));
         let mut wanted = BTreeMap::from_iter(named);
@@ -158,7 +179,9 @@ impl Catalog {
         settings: Settings,
     ) -> Result<TopicCopy, Failed> {
         let (target, path, mut wanted) = (&job.target, &path(name), settings.clone());
-        wanted.insert(IMPORT_CAUGHT_UP.into(), now_ms().to_string());
+        let now_ms = now_ms();
+        wanted.insert(IMPORT_CAUGHT_UP.into(), now_ms.to_string());
+        wanted.insert(IMPORT_DEADLINE.into(), deadline_ms(&settings, now_ms).to_string());
         let before = match self.inspect(job, name, partitions, &settings)? {
             Some(before) => before,
             None => {
@@ -176,11 +199,18 @@ impl Catalog {
         };
         let (config, mut changes) = (&before["config"], BTreeMap::new());
         if sum(&before) > 0 {
-            wanted.remove(IMPORT_CAUGHT_UP);
+            let known = self.get(name).filter(|copy| before["id"] == copy.id);
+            let (at_ms, until_ms) = known.map_or_else(
+                || saved_times(config),
+                |copy| (copy.caught_up_ms.load(Relaxed), copy.deadline_ms.load(Relaxed)),
+            );
+            let until_ms = until_ms.min(deadline_ms(&settings, at_ms));
+            wanted.insert(IMPORT_CAUGHT_UP.into(), at_ms.to_string());
+            wanted.insert(IMPORT_DEADLINE.into(), until_ms.to_string());
         }
         for (key, value) in config.as_object().into_iter().flatten() {
             // A quota is this cluster's own matter.
-            if ["quota.bytes", IMPORT_CAUGHT_UP].contains(&key.as_str()) {
+            if key == "quota.bytes" {
                 continue;
             }
             changes.insert(key, None);
@@ -201,7 +231,11 @@ impl Catalog {
             target.call("PATCH", path, Some(&json!({"config": {IMPORT_SOURCE: null}})))?;
             return Err(in_use(name));
         }
-        Ok(TopicCopy::new(&after, ends(&after), settings))
+        let is_resumed = config[IMPORT_SOURCE] == settings[IMPORT_SOURCE];
+        Ok(TopicCopy {
+            is_resumed: is_resumed.into(),
+            ..TopicCopy::new(&after, ends(&after), settings)
+        })
     }
 
     /// Fails unless each topic here is the one that was filled, and has what was copied. Until the
@@ -213,6 +247,9 @@ impl Catalog {
                 let deleted = || changed(name, "was deleted");
                 return if copy.is_listed { Err(deleted()) } else { Ok(Some(name.clone())) };
             };
+            for (index, start) in copy.starts.iter().enumerate() {
+                start.store(topic["logs"][index]["start"].as_u64().unwrap_or(0), Relaxed);
+            }
             let ends = ends(&topic);
             for index in 0..ends.len().max(copy.positions.len()) {
                 let end = ends.get(index).copied().unwrap_or(0);
@@ -235,13 +272,17 @@ impl Catalog {
         let mut due = Vec::new();
         for (name, copy) in self.copies.iter().filter(|(_, copy)| copy.is_listed) {
             copy.caught_up_ms.store(at_ms, Relaxed);
+            copy.deadline_ms.store(deadline_ms(&copy.settings, at_ms), Relaxed);
+            copy.is_resumed.store(true, Relaxed);
             let age_ms = at_ms.saturating_sub(copy.saved_ms.load(Relaxed));
-            if copy.tombstones_stay_ms().is_some_and(|ms| age_ms > SAVE_EVERY_MS.max(ms / 100)) {
+            if tombstones_stay_ms(&copy.settings)
+                .is_some_and(|ms| age_ms > SAVE_EVERY_MS.max(ms / 100))
+            {
                 due.push((name, copy));
             }
         }
-        let body = json!({"config": {IMPORT_CAUGHT_UP: at_ms.to_string()}});
         let save = |(name, copy): (&String, &TopicCopy)| {
+            let body = json!({"config": copy.times()});
             copy.change(job, name, &body).map(|()| copy.saved_ms.store(at_ms, Relaxed))
         };
         job.in_parallel(due, save).map(drop)
@@ -251,11 +292,36 @@ impl Catalog {
     pub fn end(&self, job: &Job) -> Result<(), Failed> {
         let end = |(name, copy): (&String, &TopicCopy)| {
             let sum: u64 = copy.positions.iter().map(|position| position.load(Relaxed)).sum();
-            let at_ms = copy.caught_up_ms.load(Relaxed).to_string();
-            let config = json!({IMPORT_ENDED: sum.to_string(), IMPORT_CAUGHT_UP: at_ms});
+            let mut config = copy.times();
+            config[IMPORT_ENDED] = sum.to_string().into();
             copy.change(job, name, &json!({"config": config}))
         };
-        job.in_parallel(self.copies.iter().collect(), end).map(drop)
+        job.in_parallel(self.copies.iter().collect(), end)?;
+        self.end_others(job)
+    }
+
+    /// Opens the copies of topics that the source has deleted since an earlier import, and names those
+    /// that are left out of this one and refuse producers.
+    fn end_others(&self, job: &Job) -> Result<(), Failed> {
+        let (listed, origin) =
+            (job.target.call("GET", "/v1/topics", None)?, format!("{}/", self.cluster_id));
+        for topic in listed["topics"].as_array().into_iter().flatten().filter(|it| is_guarded(it)) {
+            let name = topic["name"].as_str().unwrap_or_default();
+            let source = topic["config"][IMPORT_SOURCE].as_str().unwrap_or_default();
+            if !source.starts_with(&origin) || self.copies.contains_key(name) {
+                continue;
+            }
+            if self.filter.as_ref().is_some_and(|it| !it.is_match(name)) {
+                job.note(format!(
+                    "the topic {name:?} refuses producers until an import of it ends"
+                ));
+            } else if let Some(topic) = job.target.find("GET", &path(name), None)? {
+                let body = json!({"config": {IMPORT_ENDED: sum(&topic).to_string()}});
+                job.target.find("PATCH", &path(name), Some(&body))?;
+                job.note(format!("the source no longer lists the topic {name:?}; its copy stays, and takes producers"));
+            }
+        }
+        Ok(())
     }
 
     /// After a failure, lets producers back into the topics that took them before and have got no
@@ -320,9 +386,13 @@ fn settings<'a>(
 
 impl TopicCopy {
     fn new(topic: &Value, ends: Vec<u64>, settings: Settings) -> TopicCopy {
-        let saved_ms = number(&topic["config"][IMPORT_CAUGHT_UP]).unwrap_or(0);
+        let (saved_ms, deadline_ms) = saved_times(&topic["config"]);
         TopicCopy {
             id: topic["id"].as_str().unwrap_or_default().into(),
+            starts: ends.iter().map(|_| AtomicU64::new(0)).collect(),
+            is_resumed: false.into(),
+            deadline_ms: deadline_ms.into(),
+            first_deadlines_ms: ends.iter().map(|_| AtomicU64::new(0)).collect(),
             positions: ends.into_iter().map(AtomicU64::new).collect(),
             settings,
             caught_up_ms: saved_ms.into(),
@@ -332,19 +402,33 @@ impl TopicCopy {
     }
 
     /// Whether the source may have dropped a tombstone for a key that was copied.
-    pub fn may_miss_tombstones(&self) -> bool {
-        let behind_ms = now_ms().saturating_sub(self.caught_up_ms.load(Relaxed));
-        self.tombstones_stay_ms().is_some_and(|ms| behind_ms >= ms)
+    pub fn may_miss_tombstones(&self, partition: usize) -> bool {
+        now_ms()
+            >= self.deadline_ms.load(Relaxed).max(self.first_deadlines_ms[partition].load(Relaxed))
     }
 
-    /// Its `delete.retention.ms`, if it is compacted.
-    fn tombstones_stay_ms(&self) -> Option<u64> {
-        let defaults = Config::default();
-        let get = |key: &str| self.settings.get(key).map_or(defaults.get(key), String::as_str);
-        get("delete.retention.ms")
-            .parse()
-            .ok()
-            .filter(|_| get("cleanup.policy").contains("compact"))
+    /// Notes that a partition was empty at this time, so that no earlier tombstone matters.
+    pub fn begin(&self, partition: usize, at_ms: u64) {
+        self.first_deadlines_ms[partition].store(deadline_ms(&self.settings, at_ms), Relaxed);
+    }
+
+    pub fn is_compacted(&self) -> bool {
+        tombstones_stay_ms(&self.settings).is_some()
+    }
+
+    /// Whether its retention may have deleted a record with this timestamp.
+    pub fn may_have_expired(&self, timestamp_ms: i64) -> bool {
+        let limit = |key| setting(&self.settings, key).parse::<i64>().ok().filter(|it| *it >= 0);
+        let age_ms = (now_ms() as i64).saturating_sub(timestamp_ms);
+        setting(&self.settings, "cleanup.policy").contains("delete")
+            && (limit("retention.bytes").is_some()
+                || limit("retention.ms").is_some_and(|ms| age_ms >= ms))
+    }
+
+    /// The settings that say how current it is.
+    fn times(&self) -> Value {
+        let text = |time_ms: &AtomicU64| time_ms.load(Relaxed).to_string();
+        json!({IMPORT_CAUGHT_UP: text(&self.caught_up_ms), IMPORT_DEADLINE: text(&self.deadline_ms)})
     }
 
     fn change(&self, job: &Job, name: &str, body: &Value) -> Result<(), Failed> {
@@ -353,6 +437,29 @@ impl TopicCopy {
             _ => Err(changed(name, "was deleted")),
         }
     }
+}
+
+fn setting(settings: &Settings, key: &str) -> String {
+    settings.get(key).cloned().unwrap_or_else(|| Config::default().get(key).into())
+}
+
+/// A topic's `delete.retention.ms`, if it is compacted.
+fn tombstones_stay_ms(settings: &Settings) -> Option<u64> {
+    let is_compacted = setting(settings, "cleanup.policy").contains("compact");
+    setting(settings, "delete.retention.ms").parse().ok().filter(|_| is_compacted)
+}
+
+/// When the source may drop a tombstone that a copy lacks which was complete at this time.
+fn deadline_ms(settings: &Settings, at_ms: u64) -> u64 {
+    tombstones_stay_ms(settings).map_or(NEVER, |ms| at_ms.saturating_add(ms).min(NEVER))
+}
+
+/// When a topic with this configuration last had all records, and its deadline.
+fn saved_times(config: &Value) -> (u64, u64) {
+    let at_ms = number(&config[IMPORT_CAUGHT_UP]).unwrap_or(0);
+    let by_settings =
+        || deadline_ms(&serde_json::from_value(config.clone()).unwrap_or_default(), at_ms);
+    (at_ms, number(&config[IMPORT_DEADLINE]).unwrap_or_else(by_settings))
 }
 
 pub fn now_ms() -> u64 {

@@ -125,8 +125,10 @@ impl Import<'_> {
         if let Some(registry) = &copies.registry {
             registry.check()?;
         }
-        let obstacles = job.complete(&mut copies).map_err(|failed| {
-            match &copies.catalog.give_up(&job)[..] {
+        let obstacles =
+            job.complete(&mut copies).map_err(
+                |failed| {
+                    match &copies.catalog.give_up(&job)[..] {
                 [] => failed,
                 guarded => failed
                     .line(
@@ -138,7 +140,8 @@ impl Import<'_> {
                     )
                     .help("to give one up, run `underpin topic set TOPIC --config import.source=`"),
             }
-        })?;
+                },
+            )?;
         let (records, topics, groups) =
             (job.records.load(Relaxed), copies.catalog.len(), copies.groups.len());
         put(&format!("imported: topics {topics}, new records {records}, groups {groups}"))?;
@@ -148,7 +151,8 @@ impl Import<'_> {
         let what = format!("clients cannot switch yet: {}", summary(&obstacles));
         if copies.groups.is_any_behind() {
             return Err(Failed::new(Exit::Conflict, what)
-                .help("let the group catch up here, or move it with `underpin group reset`"));
+                .help("let a group that is behind catch up here, or move it with `underpin group reset`")
+.help("stop a group that has read too early, and reset it to the source's offsets"));
         } else if !self.follows && copies.registry.is_none_or(|it| it.is_complete()) {
             return put(&what);
         }
@@ -223,6 +227,9 @@ impl Job<'_> {
         let began_ms = catalog::now_ms();
         let committed = offsets::read(self, &metadata, catalog)?;
         let partitions = records::survey(self, &metadata, catalog)?;
+        if is_thorough {
+            partitions.iter().try_for_each(|partition| records::check_start(self, partition))?;
+        }
         let mut obstacles = Vec::new();
         if partitions.iter().any(|it| it.position() < it.end) {
             obstacles.push("the source has new records or open transactions".into());

@@ -4,7 +4,9 @@ use super::Job;
 use super::catalog::Catalog;
 use super::records::Partition;
 use super::source::{Broker, brokers, check};
+use crate::groups::Group;
 use crate::wire::*;
+use base::base64;
 use kit::cli::escape;
 use kit::cli::report::Failed;
 use serde_json::{Value, json};
@@ -29,8 +31,8 @@ pub struct Groups(BTreeMap<String, Sent>);
 
 struct Sent {
     offsets: Vec<Value>,
-    /// Whether the group had switched too early for them.
-    is_behind: bool,
+    /// How the group had switched too early for them.
+    conflict: Option<&'static str>,
     /// When, unless they have to be sent again.
     at: Option<Instant>,
 }
@@ -104,12 +106,12 @@ impl Groups {
     }
 
     pub fn is_any_behind(&self) -> bool {
-        self.0.values().any(|sent| sent.is_behind)
+        self.0.values().any(|sent| sent.conflict.is_some())
     }
 
     /// Makes the next round send all offsets, since this cluster may have lost some.
     pub fn recheck(&mut self) {
-        self.0.values_mut().for_each(|sent| (sent.at, sent.is_behind) = (None, false));
+        self.0.values_mut().for_each(|sent| (sent.at, sent.conflict) = (None, None));
     }
 
     /// Stores the offsets whose records have been copied. Returns why groups cannot switch yet.
@@ -138,19 +140,20 @@ impl Groups {
             let known = self.0.get(&group).filter(|sent| sent.offsets == ready);
             let is_due = |sent: &Sent| {
                 is_thorough
-                    && (sent.is_behind || sent.at.is_none_or(|at| at.elapsed() >= RENEW_EVERY))
+                    && (sent.conflict.is_some()
+                        || sent.at.is_none_or(|at| at.elapsed() >= RENEW_EVERY))
             };
-            let (is_behind, at) = match known {
-                Some(sent) if !is_due(sent) => (sent.is_behind, sent.at),
+            let (conflict, at) = match known {
+                Some(sent) if !is_due(sent) => (sent.conflict, sent.at),
                 _ => (send(job, &group, &ready)?, Some(Instant::now())),
             };
             let why = match () {
-                () if is_behind => Some("was used here before it had the source's last offsets"),
+                () if conflict.is_some() => conflict,
                 () if has_members || known.is_none() => Some("is in use at the source"),
                 () => is_waiting.then_some("waits for a transaction at the source"),
             };
             let obstacle = why.map(|why| format!("the group {group:?} {why}"));
-            Ok((group, Sent { offsets: ready, is_behind, at }, obstacle))
+            Ok((group, Sent { offsets: ready, conflict, at }, obstacle))
         };
         let mut obstacles = Vec::new();
         for (group, sent, obstacle) in job.in_parallel(groups, store)? {
@@ -162,13 +165,39 @@ impl Groups {
     }
 }
 
-/// Returns whether the group has its own offsets in this cluster, and is behind these.
-fn send(job: &Job, group: &str, offsets: &[Value]) -> Result<bool, Failed> {
-    let (path, mut is_behind) =
-        (format!("/v1/consumer-groups/{}/imported-offsets", escape(group)), false);
+/// Returns how the group has switched too early for these offsets, if it has.
+fn send(job: &Job, group: &str, offsets: &[Value]) -> Result<Option<&'static str>, Failed> {
+    let (path, mut conflict) =
+        (format!("/v1/consumer-groups/{}/imported-offsets", escape(group)), None);
     for some in offsets.chunks(OFFSETS_AT_ONCE) {
-        is_behind |=
-            job.target.call("POST", &path, Some(&json!({"offsets": some})))?["behind"] != 0;
+        let mut answer = job.target.call("POST", &path, Some(&json!({"offsets": some})))?;
+        if let Some(members) = members(&answer["members"]) {
+            let mut some = some.to_vec();
+            for offset in &mut some {
+                let topic = offset["topic"].as_str().unwrap_or_default();
+                offset["unsubscribed"] = (!members.is_subscribed(topic)).into();
+            }
+            let body =
+                json!({"offsets": some, "members_changed_ms": answer["members"]["changed_ms"]});
+            answer = job.target.call("POST", &path, Some(&body))?;
+        }
+        if answer["early"].as_u64().is_some_and(|count| count > 0) {
+            conflict = Some(
+                "has read a topic here before its offsets arrived, and may have skipped or repeated records",
+            );
+        } else if answer["behind"] != 0 {
+            conflict = conflict.or(Some("was used here before it had the source's last offsets"));
+        }
     }
-    Ok(is_behind)
+    Ok(conflict)
+}
+
+/// A group of this cluster, as its coordinator has stored it.
+fn members(described: &Value) -> Option<Group> {
+    let row = topics::Group {
+        kind: described["protocol"].as_str()?.into(),
+        details: base64::decode(described["details"].as_str()?)?.into(),
+        ..default()
+    };
+    Group::restore(&row, Duration::ZERO, Duration::ZERO).ok()
 }

@@ -58,6 +58,10 @@ struct Page {
     next: u64,
     /// Whether some of those have neither a record nor a marker at the source.
     is_compacted: bool,
+    /// Whether tombstones for keys that were copied earlier may be among those.
+    may_miss_tombstones: bool,
+    /// The end of the source's partition when it was read.
+    source_end: u64,
 }
 
 impl Partition<'_> {
@@ -151,35 +155,106 @@ fn look_up<'a>(
 /// Copies a partition up to the last stable offset that the round has found.
 pub fn copy(job: &Job, partition: &Partition) -> Result<(), Failed> {
     compare_last(job, partition)?;
+    let (index, is_first) = (partition.index as usize, begin(job, partition)?);
+    let (mut copied, mut is_settled) = (0, false);
     while partition.position() < partition.stable {
         job.check_interrupt()?;
         let position = partition.position();
         let from = position.max(partition.start);
-        let page = match from < partition.stable {
+        let mut page = match from < partition.stable {
             true => read(job, partition, from, FETCH_BYTES)?,
             false => Page { from, next: from, ..default() },
         };
-        if position > 0 && page.is_compacted && partition.copy.may_miss_tombstones() {
+        if page.is_compacted && partition.copy.may_miss_tombstones(index) {
+            let is_idle = is_first && page.source_end == partition.stable;
+            is_settled = is_idle
+                && (is_settled || copied > 0 && has_nothing_to_miss(job, partition, copied)?);
+            page.may_miss_tombstones = !is_settled;
+        }
+        if !store(job, partition, &page)? {
             let what = format!(
                 "the source has compacted {}, and the copy is behind by more than its \
                  delete.retention.ms, so deleted keys could stay here",
                 partition.name()
             );
-            return Err(Failed::new(Exit::Conflict, what).help(START_OVER).help(
-                "if a whole import takes that long, first raise delete.retention.ms at the source",
+            return Err(Failed::new(Exit::Conflict, what).help(
+                "raise delete.retention.ms at the source above the time that an import takes, \
+                 then delete the topic here, and run the import again",
             ));
         }
-        store(job, partition, &page)?;
-        if (1..from).contains(&position) {
+        if position < from && (position > 0 || partition.copy.is_resumed.load(Relaxed)) {
             let (name, last) = (partition.name(), from - 1);
             job.note(format!(
                 "the source has deleted the offsets {position} to {last} of {name} before they were copied"
             ));
         }
-        partition.copy.positions[partition.index as usize].store(page.next, Relaxed);
-        job.count(page.batches.iter().map(|(_, batch)| u64::from(batch.record_count())).sum());
+        partition.copy.positions[index].store(page.next, Relaxed);
+        let count: u64 =
+            page.batches.iter().map(|(_, batch)| u64::from(batch.record_count())).sum();
+        copied += count;
+        job.count(count);
     }
     Ok(())
+}
+
+/// Returns whether this is the first copy of a compacted partition, whose time then begins now.
+fn begin(job: &Job, partition: &Partition) -> Result<bool, Failed> {
+    if partition.position() > 0 || !partition.copy.is_compacted() {
+        return Ok(false);
+    }
+    // Another import may have stored records. Then this cluster refuses the empty page.
+    let (at_ms, from) = (catalog::now_ms(), partition.start);
+    let is_empty =
+        store(job, partition, &Page { from, next: from, may_miss_tombstones: true, ..default() })?;
+    if is_empty {
+        partition.copy.begin(partition.index as usize, at_ms);
+    }
+    Ok(is_empty)
+}
+
+/// Whether the source has no tombstone behind the copy's end, and still has all `copied` records.
+/// Compaction removes a key's records before their tombstone, so they are counted afterwards.
+fn has_nothing_to_miss(job: &Job, partition: &Partition, copied: u64) -> Result<bool, Failed> {
+    let count = |mut from: u64, end: u64, is_wanted: fn(&Record) -> bool| {
+        let mut count = 0;
+        while from < end {
+            job.check_interrupt()?;
+            let page = read(job, partition, from, FETCH_BYTES)?;
+            for (offset, batch) in &page.batches {
+                let unreadable = |why| unreadable(partition, from, &why);
+                for record in batch.records(*offset).map_err(unreadable)? {
+                    let record = record.map_err(unreadable)?;
+                    count += u64::from(record.offset < end && is_wanted(&record));
+                }
+            }
+            from = page.next;
+        }
+        Ok::<u64, Failed>(count)
+    };
+    Ok(count(partition.position(), partition.stable, |it| it.value.is_none())? == 0
+        && count(partition.start, partition.position(), |_| true)? == copied)
+}
+
+/// Fails if records that the source has were deleted here, unless the topic's retention explains it.
+pub fn check_start(job: &Job, partition: &Partition) -> Result<(), Failed> {
+    let start = partition.copy.starts[partition.index as usize].load(Relaxed).min(partition.stable);
+    if start <= partition.start {
+        return Ok(());
+    }
+    let (name, first, mut last) = (partition.name(), partition.start, None);
+    let mut from = start.saturating_sub(LOOK_BACK).max(first);
+    while from < start {
+        let page = read(job, partition, from, SMALL_BYTES as i32)?;
+        last = page.last_before(start).map_err(|why| unreadable(partition, from, &why))?.or(last);
+        from = page.next;
+    }
+    let timestamp_ms = last.map_or(i64::MAX, |(_, batch)| batch.max_timestamp_ms());
+    if partition.copy.may_have_expired(timestamp_ms) {
+        job.note(format!("{name} starts later here than at the source, as its retention allows"));
+        return Ok(());
+    }
+    let what = format!("{name} starts at offset {start} here, and at {first} at the source");
+    Err(Failed::new(Exit::Conflict, what).help(START_OVER))
 }
 
 /// Fails unless the copy has the source's last record before its end. A source that has lost records,
@@ -198,7 +273,8 @@ fn compare_last(job: &Job, partition: &Partition) -> Result<(), Failed> {
             job,
             partition,
             &Page { from: last.0, next: end, batches: vec![last], ..default() },
-        ),
+        )
+        .map(drop),
         None => Ok(()),
     }
 }
@@ -240,7 +316,8 @@ fn fetch(
     check(found.error, || partition.name()).map(|()| found)
 }
 
-fn store(job: &Job, partition: &Partition, page: &Page) -> Result<(), Failed> {
+/// Returns `false` if the page may miss tombstones, and the partition has records.
+fn store(job: &Job, partition: &Partition, page: &Page) -> Result<bool, Failed> {
     if let Some((offset, batch)) =
         page.batches.iter().find(|(_, it)| it.bytes().len() > BODY_BYTES_MAX)
     {
@@ -252,10 +329,13 @@ fn store(job: &Job, partition: &Partition, page: &Page) -> Result<(), Failed> {
     }
     let batches =
         page.batches.iter().map(|(offset, batch)| json!([offset, base64::encode(batch.bytes())]));
-    let body = json!({
+    let mut body = json!({
         "id": partition.copy.id, "start": partition.start,
         "from": page.from, "next": page.next, "batches": Value::from_iter(batches),
     });
+    if page.may_miss_tombstones {
+        body["may_miss_tombstones"] = true.into();
+    }
     let path = format!(
         "{}/partitions/{}/imported-batches",
         catalog::path(partition.topic),
@@ -274,13 +354,15 @@ fn store(job: &Job, partition: &Partition, page: &Page) -> Result<(), Failed> {
         );
         return Err(Failed::new(Exit::Conflict, what).help(START_OVER));
     }
-    Ok(())
+    Ok(answer["stale"] != true)
 }
 
 impl Page {
     /// The committed records from an offset on. The answer may end with a part of a batch.
     fn read(from: u64, fetched: FetchedPartition) -> Result<Page, BatchError> {
-        let (mut page, mut rest) = (Page { from, next: from, ..default() }, fetched.records);
+        let source_end = fetched.end_offset as u64;
+        let (mut page, mut rest) =
+            (Page { from, next: from, source_end, ..default() }, fetched.records);
         let (mut coming, mut aborting) = (fetched.aborted.unwrap_or_default(), BTreeSet::new());
         coming.sort_by_key(|it| std::cmp::Reverse(it.first_offset));
         while let Some((offset, bytes)) = split_batch(&mut rest) {

@@ -7,8 +7,10 @@ use crate::{Error, Group, Offset, Offsets};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::Path;
+use handle::db::log::LogId;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -32,6 +34,8 @@ enum Target {
 #[serde(deny_unknown_fields)]
 struct Imported {
     offsets: Vec<ImportedOffset>,
+    /// The `changed_ms` of the `members` in an earlier answer.
+    members_changed_ms: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -42,6 +46,9 @@ struct ImportedOffset {
     offset: i64,
     #[serde(default)]
     metadata: String,
+    /// Whether none of those members subscribes to the topic.
+    #[serde(default)]
+    unsubscribed: bool,
 }
 
 pub(super) async fn list(session: Session) -> Answer {
@@ -101,19 +108,32 @@ pub(super) async fn reset(session: Session, Path(name): Path<String>, body: Body
 }
 
 /// Stores the offsets that a group has in another cluster, except those that it has used in this
-/// one. The answer says in how many partitions the group here is behind those offsets.
+/// one. The answer says in how many partitions the group here is behind those offsets, and in how many
+/// of these it has begun too `early`. If that depends on subscriptions, it has the group's `members`.
 pub(super) async fn import(session: Session, Path(name): Path<String>, body: Body) -> Answer {
     session.authorize(&GROUP, &name)?;
     let (imported, topics): (Imported, _) = (parse(body).await?, &session.topics);
     let (mut offsets, committed_ms) = (Offsets::new(), topics.now_ms().await?);
-    for ImportedOffset { topic, partition, offset, metadata } in imported.offsets {
+    let mut unread = BTreeSet::new();
+    for ImportedOffset { topic, partition, offset, metadata, unsubscribed } in imported.offsets {
         session.authorize(&READ, &topic)?;
         let log = topics.catalog().cached(&topic).await?.log(partition)?;
+        unread.extend(unsubscribed.then_some(log));
         offsets.insert(log, Offset { offset, metadata, committed_ms, leader_epoch: None });
     }
     session.context.audit(kit::AuditEntry::of(&session.caller, "import-group", &[&name]));
-    let (switched, behind) = topics.groups().import(&name, &offsets).await?;
-    Ok(Json(json!({"switched": switched, "behind": behind})))
+    let seen_ms = imported.members_changed_ms;
+    let is_unread =
+        |group: &Group, log: &LogId| seen_ms == Some(group.changed_ms) && unread.contains(log);
+    let arrival = topics.groups().import(&name, &offsets, &is_unread).await?;
+    let behind = arrival.behind + arrival.early;
+    let mut answer =
+        json!({"switched": arrival.has_switched, "behind": behind, "early": arrival.early});
+    if let Some(Group { kind, changed_ms, details, .. }) = arrival.in_use {
+        let details = base::base64::encode(&details);
+        answer["members"] = json!({"protocol": kind, "changed_ms": changed_ms, "details": details});
+    }
+    Ok(Json(answer))
 }
 
 pub(super) async fn delete(session: Session, Path(name): Path<String>) -> Answer {

@@ -30,6 +30,9 @@ struct Page {
     next: u64,
     /// Each batch's offset, and its bytes in base64.
     batches: Vec<(u64, String)>,
+    /// Whether compaction may have removed tombstones from it for keys that were stored earlier.
+    #[serde(default)]
+    may_miss_tombstones: bool,
 }
 
 /// The answer is empty if the partition has the page now. Otherwise it has one of these fields:
@@ -37,6 +40,7 @@ struct Page {
 /// - `open`, if the topic takes producers' records.
 /// - `conflict`, with the first offset at which the partition differs from the source.
 /// - `gap_until`, if the source has deleted records that a compacted partition lacks.
+/// - `stale`, if the page may miss tombstones and the partition has records.
 pub(super) async fn store(
     session: Session,
     Path((name, index)): Path<(String, u32)>,
@@ -58,6 +62,8 @@ pub(super) async fn store(
             return Ok(Json(json!({"conflict": end})));
         } else if end < page.start && bytes > 0 && topic.config.is_compacted() {
             return Ok(Json(json!({"gap_until": page.start})));
+        } else if page.may_miss_tombstones && bytes > 0 {
+            return Ok(Json(json!({"stale": true})));
         } else if let Some(offset) = difference(&mut own, rest, done..end.min(page.next)).await? {
             return Ok(Json(json!({"conflict": offset})));
         }
