@@ -60,6 +60,8 @@ struct Index {
     aside: BTreeMap<(FragmentId, Location), u64>,
     /// The same for volumes with bytes that have yet to be read. Some have no `usage`.
     unread: BTreeMap<VolumeId, u64>,
+    /// The volumes that may still be being copied in, and the inspections since they last grew.
+    settling: BTreeMap<VolumeId, u64>,
     /// The gaps of each volume in `usage` but the open one.
     gaps: BTreeMap<VolumeId, Gaps>,
     /// How many records of each volume wait for their sync. They are indexed only after it.

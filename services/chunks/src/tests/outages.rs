@@ -109,7 +109,7 @@ fn sweep(disks: &Disks, is_unwanted: impl Fn(BlobId) -> bool) {
 }
 
 fn maintain(disks: &Disks) {
-    for _ in 0..8 {
+    for _ in 0..80 {
         disks.inspect();
         disks.deduplicate();
         drop((disks.compact(), disks.rebalance(u64::MAX), disks.compact_leftovers()));
@@ -208,6 +208,21 @@ fn a_volume_that_was_first_seen_as_an_unfinished_copy_loses_nothing() {
             assert_eq!(readable(&open(&[&disk], 4)).len(), 6, "{zeros:?} before {next}");
         }
     }
+}
+
+#[test]
+fn a_volume_that_is_copied_in_slowly_is_not_removed_under_its_writer() {
+    let (disk, (name, whole)) = (Arc::<Flaky>::default(), only_volume(&filled()));
+    let disks = open(&[&disk], 2);
+    let copy = disk.0.append_to(&name).unwrap();
+    for piece in whole.chunks(1_037) {
+        copy.append(piece).unwrap();
+        disks.inspect();
+        sweep(&disks, |blob| blob.0 < 3);
+        drop(disks.compact());
+    }
+    maintain(&disks);
+    assert!(readable(&disks).ends_with(&[3, 4, 5]));
 }
 
 #[test]

@@ -59,6 +59,7 @@ impl Volumes {
             let Some(id) = VolumeId::of_file(name).filter(|id| Some(*id) != open) else { continue };
             if index.usage.get(&id).is_none_or(|usage| usage.size < *size) {
                 index.unread.entry(id).or_default();
+                index.settling.insert(id, 0);
             }
         }
         index.unread.retain(|id, _| files.contains_key(&id.file()));
@@ -69,6 +70,7 @@ impl Volumes {
     pub fn retry_unreadable(&self, is_replaced: impl Fn(FragmentId) -> bool) -> bool {
         let (records, volumes) = {
             let mut index = locked(&self.index);
+            index.settle();
             (next_round(&mut index.aside), next_round(&mut index.unread))
         };
         let mut is_any_back = false;
@@ -102,9 +104,20 @@ impl Index {
         is_there
     }
 
-    /// The volumes that must stay because of records that are set aside, or unread bytes.
+    /// The volumes that must stay because of records that are set aside, or unread or coming bytes.
     pub(super) fn kept_volumes(&self) -> BTreeSet<VolumeId> {
-        self.aside.keys().map(|(_, at)| at.volume).chain(self.unread.keys().copied()).collect()
+        let pending = self.unread.keys().chain(self.settling.keys()).copied();
+        self.aside.keys().map(|(_, at)| at.volume).chain(pending).collect()
+    }
+
+    /// Has the volumes that have stopped growing read again as a whole. Their records may have been
+    /// forgotten as duplicates of an original that has been removed since.
+    fn settle(&mut self) {
+        next_round(&mut self.settling);
+        for (id, _) in self.settling.extract_if(.., |_, rounds| *rounds >= ROUNDS_MAX) {
+            self.gaps.remove(&id);
+            self.unread.insert(id, 0);
+        }
     }
 
     /// Uses a record again, unless another has taken its place. Returns whether it does.

@@ -198,7 +198,7 @@ impl Job<'_> {
             let state = match obstacles.is_empty() {
                 true if may_be_ready => ready.into(),
                 true => told.clone(),
-                false => format!("following: {}", summary(&obstacles)),
+                false => format!("following: {}", obstacles.join("; ")),
             };
             if state != told {
                 put(&state)?;
