@@ -109,7 +109,7 @@ fn sweep(disks: &Disks, is_unwanted: impl Fn(BlobId) -> bool) {
 }
 
 fn maintain(disks: &Disks) {
-    for _ in 0..80 {
+    for _ in 0..160 {
         disks.inspect();
         disks.deduplicate();
         drop((disks.compact(), disks.rebalance(u64::MAX), disks.compact_leftovers()));
