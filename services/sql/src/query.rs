@@ -7,8 +7,8 @@
 use crate::builtins::gtids;
 use crate::catalog::metadata_lock;
 use crate::catalog::stored::{self, GENERATION};
-use crate::ddl::repeat;
 use crate::results::{Collected, Done, ResultSink};
+use crate::session::replication::{await_defaults, lacks_defaults};
 use crate::session::transactions::read_only_error;
 use crate::session::{CachedPlan, Planning, Scope, Session, WRITERS_LOCK, locks};
 use crate::{forward, planned, syntax};
@@ -171,8 +171,8 @@ pub async fn open_tables(
         }
         session.check_writable()?;
         session.locks.check_write(&table.name)?;
-        if repeat::lacks_defaults(&session.catalog, table) {
-            return Box::pin(repeat::await_defaults(session, table)).await.map(|()| false);
+        if lacks_defaults(&session.catalog, table) {
+            return Box::pin(await_defaults(session, table)).await.map(|()| false);
         }
     }
     if writes {

@@ -7,6 +7,7 @@ use crate::catalog::stored::Record;
 use crate::results::Collected;
 use crate::schema::draft::{self, check_name};
 use crate::schema::{columns, constraints, expression};
+use crate::session::replication::check_local_times;
 use crate::syntax::change::Change;
 use crate::syntax::table::CreateTable;
 use crate::{access, schema};
@@ -92,7 +93,7 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
         return filled;
     }
     let outcome = filled?;
-    crate::replication::local_times::check(op.session, op.cx)?;
+    check_local_times(op.session, op.cx)?;
     let mut edit = op.edit().await?;
     stored.complete_since = edit.catalog().generation;
     if statement.query.is_none() && statement.like.is_none() && !statement.ignores_foreign_keys {

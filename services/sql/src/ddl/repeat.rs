@@ -9,7 +9,7 @@
 //!
 //! That changes if the updates bring the values of a [new default](super::defaults). A replica can
 //! apply each only once, and no other change of the row before it. So the table's writers
-//! [wait](await_defaults), and each batch stores how far the work has come.
+//! [wait](crate::session::replication::await_defaults), and each batch stores how far the work has come.
 
 use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
 use super::defaults;
@@ -19,46 +19,24 @@ use crate::catalog::stored::progress_key;
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::engine::Engine;
 use crate::session::Session;
+use crate::session::replication::lacks_defaults;
 use crate::util::locked;
 use bytes::Bytes;
 use kit::resources::tasks::supervise;
 use sql_query::schema::Table;
 use sql_query::{Environment, StoredRow, TableWriter, store_error};
 use sql_store::{Isolation, Mode, View, Wait};
-use sql_types::{Error, Result, SqlMode};
+use sql_types::{Result, SqlMode};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The end of a statement in the binlog after which its table's rows are repeated.
 pub const ROWS_FOLLOW: &[u8] = b"\n/* the numbered rows follow */";
 /// How often a batch is tried before the work is left to another session.
 const ATTEMPTS: u32 = 60;
-/// How often a writer looks whether the rows have been logged.
-const WRITER_POLL: Duration = Duration::from_millis(50);
 
 /// The name of the lock that is held while the rows of a table are logged.
 pub(super) fn owner_lock(table: &Table) -> Vec<u8> {
     format!("repeat\0{}", table.id.0).into_bytes()
-}
-
-/// Whether the binlog still lacks values of a new default in a table's rows.
-pub fn lacks_defaults(catalog: &Catalog, table: &Table) -> bool {
-    catalog.table(&table.name).is_some_and(|it| !it.unlogged_defaults.is_empty())
-}
-
-/// Waits until it has them. Logging them needs none of the locks that the session may hold.
-pub async fn await_defaults(session: &mut Session, table: &Table) -> Result<()> {
-    let (began, patience) = (tokio::time::Instant::now(), session.variables.metadata_lock_wait());
-    session.process.set_state("Waiting for rows to be logged");
-    while lacks_defaults(&session.catalog, table) {
-        if began.elapsed() >= patience {
-            return Err(Error::new(1205, "Lock wait timeout exceeded; try restarting transaction"));
-        }
-        session.process.interruptible(tokio::time::sleep(WRITER_POLL)).await?;
-        session.refresh().await?;
-    }
-    session.process.set_state("executing");
-    Ok(())
 }
 
 /// Logs the rows of a marked table, and takes the mark off. The caller holds the owner's lock.

@@ -8,6 +8,7 @@ use crate::catalog::metadata_lock;
 use crate::engine::Engine;
 use crate::results::Collected;
 use crate::session::Session;
+use crate::session::replication::check_local_times;
 use crate::statements::replication::set_read_only;
 use crate::syntax::change::{Change, Requirement};
 use crate::syntax::cursor::Cursor;
@@ -337,7 +338,7 @@ impl Applier {
         if trials.into_iter().any(|changes| changes != Some(txn.events_since(start))) {
             return determinism::refuse(Some("div_precision_increment".into()));
         }
-        local_times::check(&self.session, &cx)?;
+        check_local_times(&self.session, &cx)?;
         warnings::check(&statement.query, &written, &cx)
     }
 
@@ -416,7 +417,7 @@ impl Applier {
         engines::add_default(query, &mut definition);
         definitions::adopt_labels(&mut self.session, &mut definition).await?;
         definitions::check(&mut self.session, query, &definition, &tokens).await?;
-        local_times::check(&self.session, &cx)?;
+        check_local_times(&self.session, &cx)?;
         definitions::adopt_types(&mut self.session, query, &mut definition).await?;
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }

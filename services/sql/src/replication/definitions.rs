@@ -320,7 +320,7 @@ async fn check_conversions(
     };
     if query.settings.contains(&Setting::SystemZone) {
         for column in old.columns.iter().filter(becomes_timestamp) {
-            // This lets `local_times::check` see all its values.
+            // This lets `check_local_times` see all its values.
             count_to_two(
                 session,
                 old,

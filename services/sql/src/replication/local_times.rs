@@ -13,21 +13,10 @@ use replication::Query;
 use replication::replica::Probe;
 use sql_query::schema::same_name;
 use sql_query::syntax::{byte_range, string_bytes, tokenize};
-use sql_types::{Context, DateTime, Error, Kind, Result, SqlMode, Type, Value};
+use sql_types::{Context, DateTime, Kind, Result, SqlMode, Type, Value};
 
 /// Stands in for a literal, to find out whose default it is.
 const MARKER: &str = "the default in question";
-
-/// Fails if the applier's statement has converted such a time since the last call.
-pub fn check(session: &Session, cx: &Context) -> Result<()> {
-    if !(session.replication.is_in_system_zone && cx.zone.take_ambiguity()) {
-        return Ok(());
-    }
-    Err(Error::unsupported(
-        "statements with a local time that occurs twice in the source's system time zone; set \
-         time_zone on the source to an offset or a name, run the statement here and skip it",
-    ))
-}
 
 /// Adds the offset to each default of a TIMESTAMP column that is such a time, if the source shows
 /// which instant it has taken. The result also goes into this cluster's binlog.

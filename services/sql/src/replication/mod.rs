@@ -23,7 +23,7 @@ mod definitions;
 mod determinism;
 mod engines;
 mod gaps;
-pub mod local_times;
+mod local_times;
 mod mariadb;
 mod row_order;
 mod settings;

@@ -1,13 +1,19 @@
 //! A session's part in replication, as a writer of the binlog or as a replica's applier.
 
+use super::Session;
+use crate::catalog::Catalog;
 use replication::replica::{Claim, Coordinates};
 use replication::source::Recorder;
 use replication::{GtidSet, Identity};
 use sql_query::TableWriter;
 use sql_query::schema::Table;
-use sql_types::SqlMode;
+use sql_types::{Context, Error, Result, SqlMode};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How often a writer looks whether the rows have been logged.
+const WRITER_POLL: Duration = Duration::from_millis(50);
 
 /// What a session needs for replication.
 #[derive(Default)]
@@ -49,4 +55,35 @@ pub enum ReplicationVariables {
         executed: Coordinates,
         purged: GtidSet,
     },
+}
+
+/// Fails if the applier's statement has converted a time of the repeated hour since the last call.
+pub fn check_local_times(session: &Session, cx: &Context) -> Result<()> {
+    if !(session.replication.is_in_system_zone && cx.zone.take_ambiguity()) {
+        return Ok(());
+    }
+    Err(Error::unsupported(
+        "statements with a local time that occurs twice in the source's system time zone; set \
+         time_zone on the source to an offset or a name, run the statement here and skip it",
+    ))
+}
+
+/// Whether the binlog still lacks values of a new default in a table's rows.
+pub fn lacks_defaults(catalog: &Catalog, table: &Table) -> bool {
+    catalog.table(&table.name).is_some_and(|it| !it.unlogged_defaults.is_empty())
+}
+
+/// Waits until it has them. Logging them needs none of the locks that the session may hold.
+pub async fn await_defaults(session: &mut Session, table: &Table) -> Result<()> {
+    let (began, patience) = (tokio::time::Instant::now(), session.variables.metadata_lock_wait());
+    session.process.set_state("Waiting for rows to be logged");
+    while lacks_defaults(&session.catalog, table) {
+        if began.elapsed() >= patience {
+            return Err(Error::new(1205, "Lock wait timeout exceeded; try restarting transaction"));
+        }
+        session.process.interruptible(tokio::time::sleep(WRITER_POLL)).await?;
+        session.refresh().await?;
+    }
+    session.process.set_state("executing");
+    Ok(())
 }
