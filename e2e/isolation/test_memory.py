@@ -26,7 +26,6 @@ FORM = http_head("/quiet", "multipart/form-data; boundary=b", 64 * MIB)
 THRIFT = struct.pack(">Ii3siBhi", 0x80010001, 3, b"Put", 1, 11, 1, 8 * MIB)
 # The listener, the beginning of a request, and how much of its rest is sent.
 UNFINISHED = {
-    "an S3 form": ("s3", FORM, 60),
     "an S3 document": ("s3", http_head("/quiet?delete", "text/xml", 4 * MIB), 3),
     "a Kafka request": ("kafka", struct.pack(">i", 32 * MIB), 31),
     "a Thrift call": ("thrift", THRIFT, 7),
@@ -58,7 +57,7 @@ def upload_form(size):
 
 def test_announced_sizes_hold_no_memory(quiet):
     with contextlib.ExitStack() as streams:
-        for listener, head, _ in list(UNFINISHED.values()) * 20:
+        for listener, head, _ in [("s3", FORM, 0), *UNFINISHED.values()] * 20:
             streams.enter_context(begin(listener, head, 0))
         assert upload_form(1000) == 204
         assert heavy.attempt(heavy.LOADS["Kafka: large batches"]) is None
@@ -78,9 +77,13 @@ def send_unfinished(name, total_mebibytes, quiet):
         node.ask_all(quiet)
 
 
-@pytest.mark.parametrize("name", ["an S3 form", "a Kafka request"])
+@pytest.mark.parametrize("name", ["an S3 document", "a Kafka request"])
 def test_unfinished_requests_are_refused_beyond_the_budget(name, quiet):
     send_unfinished(name, 400, quiet)
+
+
+def test_only_the_fields_of_a_form_are_kept_in_memory():
+    assert b"MaxPostPreDataLengthExceeded" in node.exchange("s3", FORM + bytes(65 << 10))
 
 
 def test_a_session_that_keeps_too_much_is_closed(quiet):
