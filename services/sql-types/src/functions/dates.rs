@@ -27,7 +27,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         |b| Ok(Type::time(b.fraction(0))),
         |c| time_result(c, c[0].to_time(c.cx)?),
     ),
-    define("year", (1, 1), year_type, |c| part(c, |date| Value::UInt(date.year.into()))),
+    define("year", (1, 1), year_type, |c| field(c, |date| Value::UInt(date.year.into()))),
     define("quarter", (1, 1), nullable_integer, |c| number(c, |date| date.month.div_ceil(3))),
     define("month", (1, 1), nullable_integer, |c| number(c, |date| date.month)),
     define("day,dayofmonth", (1, 1), nullable_integer, |c| number(c, |date| date.day)),
@@ -90,7 +90,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         |b| b.text(b.characters(1) * 10),
         |c| {
             let pattern = pattern(c)?;
-            part(c, |date| formatted(&pattern, Some(date), date.time()))
+            field(c, |date| formatted(&pattern, Some(date), date.time()))
         },
     ),
     define(
@@ -225,8 +225,21 @@ fn part(c: &Call, take: impl Fn(DateTime) -> Value) -> Result<Value> {
     Ok(c[0].to_datetime(c.cx)?.map(take).into())
 }
 
+/// For the functions that only read fields, the number 0 is the zero date in every `sql_mode`.
+fn date_or_zero(c: &Call, at: usize) -> Result<Option<DateTime>> {
+    let number = c.site.types[at].is_numeric().then(|| c[at].read_datetime(c.cx)).flatten();
+    match number.map(|parsed| parsed.value).filter(DateTime::is_zero) {
+        Some(zero) => Ok(Some(zero)),
+        None => c[at].to_datetime(c.cx),
+    }
+}
+
+fn field(c: &Call, take: impl Fn(DateTime) -> Value) -> Result<Value> {
+    Ok(date_or_zero(c, 0)?.map(take).into())
+}
+
 fn number(c: &Call, take: fn(DateTime) -> u8) -> Result<Value> {
-    part(c, |date| Value::Int(take(date).into()))
+    field(c, |date| Value::Int(take(date).into()))
 }
 
 fn calendar(c: &Call, take: impl Fn(DateTime) -> i64) -> Result<Value> {
@@ -241,7 +254,7 @@ fn extract(c: &Call) -> Result<Value> {
     let unit = Unit::parse(&c.text(0))?;
     let needs_date = unit.last <= Field::Day || c.site.types[1].has_date();
     let (date, time) = if needs_date {
-        let Some(date) = c[1].to_datetime(c.cx)? else { return Ok(Value::Null) };
+        let Some(date) = date_or_zero(c, 1)? else { return Ok(Value::Null) };
         (date, date.time())
     } else {
         let Some(time) = c[1].to_time(c.cx)? else { return Ok(Value::Null) };
