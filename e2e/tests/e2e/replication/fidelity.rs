@@ -578,6 +578,28 @@ fn a_replica_of_mariadb_has_the_same_rows_or_stops() {
 }
 
 #[test]
+fn a_replace_in_a_function_of_mariadb_does_not_pass_for_an_update() {
+    const CASES: &[Case] = &[
+        (
+            "CREATE TABLE called (id INT PRIMARY KEY, a INT, n INT DEFAULT 7);
+            INSERT INTO called VALUES (1, 1, 1), (2, 2, 2);
+            CREATE FUNCTION cleaned(t TEXT) RETURNS TEXT DETERMINISTIC RETURN REPLACE(t, ' ', '');
+            SET binlog_row_image = MINIMAL;\nUPDATE called SET a = cleaned('1 0')",
+            Same("SELECT * FROM called ORDER BY id"),
+        ),
+        (
+            "CREATE FUNCTION mixes() RETURNS INT DETERMINISTIC BEGIN \
+                UPDATE called SET id = 1, a = 30 WHERE id = 1; \
+                REPLACE INTO called (id, a) VALUES (2, 40); RETURN 1; END;
+            SET binlog_row_image = MINIMAL;\nDO mixes()",
+            Stop("may stand for MariaDB's REPLACE"),
+        ),
+    ];
+    let maria = MySql::start_mariadb_with(1, &["--binlog-format=ROW"]);
+    check(maria.address, "SOURCE_AUTO_POSITION = 0", [CASES, &[]]);
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_a_replica_of_mysql_has_the_same_rows_or_stops() {
     let mysql = MySql::start_in_zone(1, "Europe/Berlin");

@@ -307,7 +307,7 @@ impl<'a> Applier<'a> {
                     let known = self.verifier.mismatches(self.replica, &table, place).await?;
                     let (rows, gaps) =
                         rows.decode(&map, &table, &known).map_err(|it| within(name, it))?;
-                    if is_mariadb && may_replace {
+                    if is_mariadb && (may_replace || self.facts.functions.may_change_rows()) {
                         check_replacement(&table, &rows, &gaps).map_err(|it| within(name, it))?;
                     }
                     Action::Rows(Changes {

@@ -5,6 +5,7 @@
 //! precision of divisions or the default engine. The receiver asks the source about these.
 
 use super::connection::Connection;
+use super::functions::Functions;
 use super::inventory::IS_USERS;
 use super::relay::Relayed;
 use super::subject::{self, Program, Subject};
@@ -33,6 +34,8 @@ pub struct Facts {
     /// these, a statement can change a table that it does not name.
     #[serde(default)]
     indirections: BTreeSet<String>,
+    #[serde(default)]
+    pub functions: Functions,
     /// Whether the source may have logged statements about temporary tables in this epoch.
     #[serde(default)]
     pub logs_temporary_tables: bool,
@@ -114,6 +117,7 @@ impl Facts {
             trigger_grants,
             trigger_revokes,
             indirections,
+            functions: Functions::ask(connection).await?,
             logs_temporary_tables: format != "ROW",
             division_digits: digits.parse().ok(),
             has_other_engine: engine != "InnoDB",
@@ -146,6 +150,7 @@ impl Facts {
         match subject {
             Subject::Program(program) => {
                 triggers.clone_from(&program.triggers);
+                self.functions.note(program);
                 indirect = (program.kind == "FUNCTION").then_some(&program.name);
             }
             Subject::Tables(tables) if tables.is_view => indirect = tables.names.first(),
@@ -165,7 +170,7 @@ impl Facts {
         self.add_triggers(&triggers);
     }
 
-    /// Fails at the end of a trigger that was never seen, since statements may have fired it.
+    /// Fails at the end of a trigger or a function that was never seen, since it may have run.
     pub fn check_program(&self, program: &Program) -> Result<()> {
         let Program { verb, kind, name, if_exists, .. } = program;
         let is_known = |it: &Trigger| it.table.database == name.database && it.name == name.name;
@@ -182,7 +187,7 @@ impl Facts {
                 name.database, name.name
             )));
         }
-        Ok(())
+        self.functions.check(program)
     }
 
     /// Fails if a statement on a table that the filter leaves out may change other tables.
@@ -315,6 +320,7 @@ impl Facts {
         self.logs_temporary_tables |= newer.logs_temporary_tables;
         self.trigger_revokes.clone_from(&newer.trigger_revokes);
         self.indirections.extend(newer.indirections.iter().cloned());
+        self.functions.update(&newer.functions);
         self.add_triggers(&newer.triggers);
     }
 

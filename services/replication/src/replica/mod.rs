@@ -18,7 +18,7 @@
 //! | `supervisor` | runs the receiver and the applier on one elected node |
 //! | `connection`, `login` | a client of MySQL's protocol |
 //! | `receiver`, `assembler` | from the source's events to whole transactions in the relay log |
-//! | `annotation` | which of MariaDB's row events do not stand for a REPLACE |
+//! | `annotation`, `functions` | which of MariaDB's row events do not stand for a REPLACE |
 //! | `facts`, `triggers`, `zone` | what the source's statements depend on and its binlog does not tell |
 //! | `probe` | lets the applier look at a table of the source |
 //! | `dialect` | spells out what a definition means on another server |
@@ -51,6 +51,7 @@ mod facts;
 mod failover;
 mod fence;
 mod filter;
+mod functions;
 mod hold;
 mod inventory;
 mod literals;

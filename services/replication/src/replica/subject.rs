@@ -1,6 +1,7 @@
 //! What a statement of the source is about. Only its words are read, because it may have parts
 //! that the parser here does not know.
 
+use super::functions;
 use super::relay::Relayed;
 use super::triggers::Trigger;
 use crate::binlog::event;
@@ -67,11 +68,14 @@ pub struct Program {
     pub kind: &'static str,
     pub name: TableName,
     pub if_exists: bool,
+    /// Whether its body may change rows.
+    pub may_write: bool,
     /// For a new trigger, one for each kind of statement that fires it.
     pub triggers: Vec<Trigger>,
 }
 
 struct Words<'a> {
+    text: &'a [u8],
     all: Vec<Vec<u8>>,
     database: &'a str,
 }
@@ -112,7 +116,7 @@ impl Words<'_> {
         let text = transcode(&query.text, charset.unwrap_or(Charset::Binary), false, query.mode);
         let all = tokens(&text, query.mode).map_while(Result::ok);
         let all = all.map(|token| text[byte_range(&token)].to_vec()).collect();
-        Words { all, database: query.database.as_deref().unwrap_or_default() }
+        Words { text: &query.text, all, database: query.database.as_deref().unwrap_or_default() }
     }
 
     fn subject(&self) -> Option<Subject> {
@@ -163,7 +167,8 @@ impl Words<'_> {
                 let (name, end) = self.name(start)?;
                 let is_new_trigger = (verb, kind) == ("CREATE", "TRIGGER");
                 let triggers = if is_new_trigger { self.triggers(&name, end)? } else { Vec::new() };
-                let program = Program { verb, kind, name, if_exists: is_conditional, triggers };
+                let (if_exists, may_write) = (is_conditional, functions::may_write(self.text));
+                let program = Program { verb, kind, name, if_exists, may_write, triggers };
                 return Some(Subject::Program(program));
             }
             _ if verb == "DROP" && self.is(1, "TEMPORARY") => return None,
