@@ -49,20 +49,34 @@ class Clients extends Support {
 
     static void testAProducerAbortsATransactionThatHasTimedOutAndGoesOn() throws Exception {
         for (String next : List.of("same partition", "other partition", "commit at once")) {
-            String orders = topic(1), id = name("txn");
-            String target = next.equals("other partition") ? topic(1) : orders;
-            try (var producer = producer("transactional.id", id, "transaction.timeout.ms", 4000)) {
-                producer.initTransactions();
-                producer.beginTransaction();
-                producer.send(new ProducerRecord<>(orders, "slow")).get();
-                until("the timeout", () -> state(id) == TransactionState.COMPLETE_ABORT);
-                var late = producer.send(new ProducerRecord<>(target, "late"));
-                fails(InvalidProducerEpochException.class, next.equals("commit at once") ? producer::commitTransaction : late::get);
-                producer.abortTransaction();
-                same(true, transact(producer, orders, "again"));
-            }
-            same(List.of("again"), committed(orders));
+            int timeout = 2000;
+            while (!goesOnAfterATimeout(next, timeout)) timeout *= 4;
         }
+    }
+
+    /** Returns false if a transaction that should have succeeded took longer than the timeout. */
+    static boolean goesOnAfterATimeout(String next, int timeout) throws Exception {
+        String orders = topic(1), id = name("txn");
+        String target = next.equals("other partition") ? topic(1) : orders;
+        try (var producer = producer("transactional.id", id, "transaction.timeout.ms", timeout)) {
+            producer.initTransactions();
+            long start = System.currentTimeMillis();
+            producer.beginTransaction();
+            var slow = producer.send(new ProducerRecord<>(orders, "slow"));
+            producer.flush();
+            if (System.currentTimeMillis() - start >= timeout) return false;
+            slow.get();
+            until("the timeout", () -> state(id) == TransactionState.COMPLETE_ABORT);
+            var late = producer.send(new ProducerRecord<>(target, "late"));
+            fails(InvalidProducerEpochException.class, next.equals("commit at once") ? producer::commitTransaction : late::get);
+            producer.abortTransaction();
+            start = System.currentTimeMillis();
+            boolean isCommitted = transact(producer, orders, "again");
+            if (System.currentTimeMillis() - start >= timeout) return false;
+            same(true, isCommitted);
+        }
+        same(List.of("again"), committed(orders));
+        return true;
     }
 
     static void testATransactionCommitsRecordsAndOffsetsAndCanBeInspected() throws Exception {
