@@ -8,6 +8,7 @@
 //! | `h` number | a hold: nothing is collected while one exists |
 //! | `m` | the marker, which is written before the first blob |
 //! | `i` | a random name of the cluster, for the labels of disks |
+//! | `g` label | the [generation](crate::generation) of a disk |
 //!
 //! A blob has at most one of its two rows.
 
@@ -24,6 +25,7 @@ pub const REFERENCED: u8 = b'b';
 pub const UNREFERENCED: u8 = b'u';
 pub const RELEASED: u8 = b'r';
 pub const HOLD: u8 = b'h';
+pub const GENERATION: u8 = b'g';
 pub const MARKER: &[u8] = b"m";
 const IDENTITY: &[u8] = b"i";
 const FORMAT: u8 = 1;

@@ -14,6 +14,10 @@ pub trait Disk: Send + Sync + 'static {
     fn list(&self) -> io::Result<Vec<(String, u64)>>;
     /// Opens a file for appending. If it is new, its name is durable when this returns.
     fn append_to(&self, name: &str) -> io::Result<Arc<dyn Appender>>;
+    /// Makes a file durable that this process has not written.
+    fn sync(&self, name: &str) -> io::Result<()> {
+        self.append_to(name)?.sync()
+    }
     /// Reads `length` bytes, or fewer at the end of the file.
     fn read(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>>;
     /// Removes a file if it exists.
@@ -63,6 +67,12 @@ impl Disk for Directory {
             File::open(directory)?.sync_all()?;
         }
         Ok(Arc::new(OpenFile { file, path }))
+    }
+
+    /// It needs no permission to write, since another user may have put the file back.
+    fn sync(&self, name: &str) -> io::Result<()> {
+        File::open(self.0.join(name))?.sync_data()?;
+        File::open(&self.0)?.sync_all()
     }
 
     fn read(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>> {

@@ -11,6 +11,7 @@ mod balance;
 
 use crate::blob::{BlobId, Fragment, FragmentId};
 use crate::disk::Disk;
+use crate::generation::Generations;
 use crate::label::Labelled;
 use crate::locked;
 use crate::message::DiskStatus;
@@ -44,6 +45,7 @@ pub struct Disks {
     configured: Vec<DiskOptions>,
     /// The name of this node in labels.
     owner: String,
+    pub generations: Generations,
     options: Options,
     /// One for each of `configured`. A lookup holds the lock while it asks all disks, and a move
     /// while it forgets the original, so no lookup misses a fragment that is moving.
@@ -69,15 +71,23 @@ struct State {
     fault: Option<String>,
     /// Whether it has had an error since its last inspection.
     is_suspect: bool,
+    /// Whether it has had no write since it last got a generation.
+    is_unchanged: bool,
 }
 
 impl Disks {
     /// Reads the indexes of all disks that work.
-    pub fn open(configured: Vec<DiskOptions>, owner: String, options: Options, seed: u64) -> Disks {
+    pub fn open(
+        configured: Vec<DiskOptions>,
+        (owner, generations): (String, Generations),
+        options: Options,
+        seed: u64,
+    ) -> Disks {
         let disks = Disks {
             states: Mutex::new(vec![State::default(); configured.len()]),
             configured,
             owner,
+            generations,
             options,
             random: Mutex::new(Random::new(seed)),
             changes: 0.into(),
@@ -168,10 +178,26 @@ impl Disks {
         all.filter_map(|(disk, state)| Some((disk, Arc::clone(state.working()?)))).collect()
     }
 
+    /// The added disks that were opened or written since the last call, by their labels.
+    pub fn take_changed(&self) -> Vec<(String, Arc<Volumes>)> {
+        let take = |state: &mut State| {
+            let changed = (state.label.clone()?, Arc::clone(state.working()?));
+            (!std::mem::replace(&mut state.is_unchanged, true)).then_some(changed)
+        };
+        locked(&self.states).iter_mut().filter_map(take).collect()
+    }
+
+    /// Has [`Disks::take_changed`] return a disk again.
+    pub fn note_changed(&self, label: &str) {
+        for state in locked(&self.states).iter_mut() {
+            state.is_unchanged &= state.label.as_deref() != Some(label);
+        }
+    }
+
     /// Finds the volumes that have vanished, and the disks that have failed or returned. Returns
     /// whether any disk has, or any fragment that could not be read is back.
     pub fn inspect(&self) -> bool {
-        let before = self.changes.load(SeqCst);
+        let (before, damaged) = (self.changes.load(SeqCst), self.damaged());
         for disk in 0..self.configured.len() {
             let state = locked(&self.states)[disk].clone();
             let Some(volumes) = state.volumes else {
@@ -191,6 +217,9 @@ impl Disks {
                 },
                 (Ok(()), _) => {}
             }
+        }
+        if self.damaged() != damaged {
+            self.working().iter().for_each(|(_, volumes)| volumes.reread_settling());
         }
         self.retry_unreadable();
         self.changes.load(SeqCst) != before
@@ -255,6 +284,7 @@ impl Disks {
         let result = volumes.put(fragment);
         let state = &mut locked(&self.states)[disk];
         state.is_suspect |= result.is_err();
+        state.is_unchanged = false;
         // If the disk was opened again meanwhile, its new index may lack the fragment.
         let is_current = state.working().is_some_and(|current| Arc::ptr_eq(current, volumes));
         result.and(is_current.then_some(()).ok_or(io::Error::other("the disk has failed")))
@@ -276,12 +306,14 @@ impl Disks {
     /// Reads a disk's files anew. After a fault, it must also prove that it takes writes.
     fn reopen(&self, disk: usize, after_fault: bool) {
         let open = || {
-            let DiskOptions { disk: mut files, is_labelled, .. } = self.configured[disk].clone();
-            let (seed, mut label) = (locked(&self.random).u64(), None);
+            let DiskOptions { disk: files, is_labelled, .. } = self.configured[disk].clone();
+            let seed = locked(&self.random).u64();
+            let files = Arc::new(match is_labelled {
+                true => Labelled::open(files, &self.owner, self.generations.clone(), seed)?,
+                false => Labelled::without_label(files),
+            });
+            let label = files.label.clone();
             if is_labelled {
-                let labelled = Labelled::open(files, &self.owner, seed)?;
-                label = Some(labelled.label.clone());
-                files = Arc::new(labelled);
                 let states = locked(&self.states);
                 let twin = (0..states.len()).find(|it| *it != disk && states[*it].label == label);
                 if let Some(twin) = twin {
@@ -291,6 +323,9 @@ impl Disks {
             }
             let probed = if after_fault { self.probe(&*files) } else { Ok(()) };
             let volumes = Volumes::open(files, self.options.volume_bytes, seed)?;
+            if after_fault {
+                volumes.postpone_compaction();
+            }
             let probed = probed.and(volumes.sync_error().map(io::Error::other).map_or(Ok(()), Err));
             let state = probed.map_or_else(|error| State::failed(&error), |()| State::default());
             Ok(State { volumes: Some(Arc::new(volumes)), label, ..state })

@@ -25,7 +25,7 @@
 //! | `placement` | chooses nodes by zone and free space |
 //! | `locations` | which nodes store a range of bytes |
 //! | `store`, `message`, `cluster` | one node's store, and the calls between nodes |
-//! | `disks`, `label` | one node's disks: which work, and which takes a fragment |
+//! | `disks`, `label`, `generation` | one node's disks: which work, and which takes a fragment |
 //! | `volumes`, `volume`, `disk` | one disk's fragments, their file format, and the files |
 //! | `maintenance` | the background tasks, which start at the first use |
 //! | `collector`, `repair`, `rebalance` | the tasks that one node runs for the whole cluster |
@@ -42,6 +42,7 @@ mod condition;
 mod disk;
 mod disks;
 mod erasure;
+mod generation;
 mod label;
 mod locations;
 mod maintenance;

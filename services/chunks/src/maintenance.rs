@@ -13,7 +13,7 @@ use crate::rebalance::{self, Rebalancer};
 use crate::repair::Pass;
 use crate::store::Store;
 use crate::volumes::Volumes;
-use crate::{Error, collector, locked};
+use crate::{Error, collector, generation, locked};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -163,6 +163,7 @@ async fn reclaim(store: Store) {
             if store.on_disks(inspect).await.unwrap_or(true) {
                 next_full_sweep = now;
             }
+            generation::advance(&store, disks).await;
             next_inspection = now + PRESENCE_INTERVAL;
         }
         let requested = Vec::from_iter(std::mem::take(&mut *locked(&store.0.to_sweep)));

@@ -263,8 +263,12 @@ impl Pass<'_> {
         let staying = self.nodes.iter().filter(|node| !node.member.draining).count();
         health.degraded += u64::from(complete < redundancy.slots_wanted(self.nodes.len()));
         health.unavailable += u64::from(complete < redundancy.data());
-        health.draining +=
-            u64::from(leaving > 0 && complete - leaving < redundancy.slots_wanted(staying));
+        let is_moving = leaving > 0 && complete - leaving < redundancy.slots_wanted(staying);
+        // What it lacks may be on a disk that is away, and would leave with that disk's node.
+        let mut holders = blob.row.nodes.iter().flatten().filter_map(|id| self.node(*id));
+        let is_stranded = complete - leaving < redundancy.data()
+            && holders.any(|node| node.member.draining && node.status.is_some());
+        health.draining += u64::from(is_moving || is_stranded);
     }
 
     fn node(&self, id: u64) -> Option<&Node> {

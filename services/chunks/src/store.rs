@@ -4,6 +4,8 @@ use crate::blob::{BlobId, Extent, Fragment, FragmentId, Redundancy};
 use crate::catalog::{self, CHUNKS};
 use crate::cluster::{Cluster, Member};
 use crate::disks::{DiskOptions, Disks};
+use crate::generation::{self, Generations};
+use crate::label;
 use crate::message::{DiskStatus, Health, NodeStatus, Request, Response};
 use crate::placement::{Node, membership, situation};
 use crate::{Error, Reader, Writer, locked, maintenance, repair};
@@ -311,13 +313,18 @@ impl Store {
     pub(crate) async fn disks(&self) -> io::Result<&Arc<Disks>> {
         let Shared { configured, options, db, disks, cluster, .. } = &*self.0;
         let open = || async {
-            let mut owner = String::new();
+            let (mut owner, mut generations) = Default::default();
             if configured.iter().any(|disk| disk.is_labelled) {
                 let name = catalog::identity(db).await.map_err(io::Error::other)?;
                 owner = format!("node {} of cluster {name}", cluster.node());
+                let read = Generations::read(db, &label::prefix(&owner)).await;
+                generations = read.map_err(io::Error::other)?;
             }
             let (configured, options, seed) = (configured.clone(), options.clone(), db.random());
-            self.blocking(move || Ok(Arc::new(Disks::open(configured, owner, options, seed)))).await
+            let open = move || Ok(Disks::open(configured, (owner, generations), options, seed));
+            let disks = self.blocking(open).await?;
+            generation::advance(self, &disks).await;
+            Ok(Arc::new(disks))
         };
         disks.get_or_try_init(open).await
     }

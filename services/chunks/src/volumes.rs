@@ -62,6 +62,8 @@ struct Index {
     unread: BTreeMap<VolumeId, u64>,
     /// The volumes that may still be being copied in, and the inspections since they last grew.
     settling: BTreeMap<VolumeId, u64>,
+    /// For how many more inspections no volume is compacted.
+    rounds_postponed: u64,
     /// The gaps of each volume in `usage` but the open one.
     gaps: BTreeMap<VolumeId, Gaps>,
     /// How many records of each volume wait for their sync. They are indexed only after it.
@@ -301,6 +303,9 @@ impl Volumes {
         spared: Option<VolumeId>,
     ) -> Option<(VolumeId, Usage)> {
         let index = locked(&self.index);
+        if index.rounds_postponed > 0 {
+            return None;
+        }
         let parts = match garbage {
             Garbage::Much => 3,
             Garbage::Some => 20,

@@ -24,8 +24,11 @@ pub fn wait_until_moved(cluster: &dyn Remote, node: u64) -> Result<(), Failed> {
         } else if status["draining_blobs"] == 0 {
             return Ok(());
         } else if !std::mem::replace(&mut told.1, true) {
-            say("some files cannot move yet: they need one more live node with free space. \
-                 Add one, or stop this node first to accept less redundancy");
+            say(
+                "some files cannot move yet: they need one more live node with free space, or are \
+                 on a disk that has failed. See `underpin fs status`, or stop this node first to \
+                 accept less redundancy and the loss of what only it has",
+            );
         }
         std::thread::sleep(Duration::from_millis(500));
     }

@@ -7,9 +7,9 @@ use base::Random;
 use handle::db::Database;
 use std::time::Duration;
 
-type Stored = Vec<(Extent, Vec<u8>)>;
+pub type Stored = Vec<(Extent, Vec<u8>)>;
 
-async fn fill(store: &Store, redundancy: &str, count: u64) -> Stored {
+pub async fn fill(store: &Store, redundancy: &str, count: u64) -> Stored {
     let mut stored = Vec::new();
     for data in (0..count).map(|seed| bytes(seed, 10_000)) {
         stored.push((put(store, redundancy, &data).await.unwrap(), data));
@@ -17,7 +17,7 @@ async fn fill(store: &Store, redundancy: &str, count: u64) -> Stored {
     stored
 }
 
-async fn verify(store: &Store, stored: &Stored) {
+pub async fn verify(store: &Store, stored: &Stored) {
     for (extent, data) in stored {
         assert!(get(store, *extent).await.as_ref() == Ok(data), "{extent:?}");
     }

@@ -1,6 +1,7 @@
 //! Whole clusters of stores on a virtual clock.
 
 mod growth;
+mod mistakes;
 mod outages;
 mod simulation;
 mod world;

@@ -89,7 +89,8 @@ fn open(disks: &[&Arc<Flaky>], seed: u64) -> Disks {
         is_labelled: false,
         is_draining: number + 1 < disks.len(),
     };
-    Disks::open(disks.iter().enumerate().map(describe).collect(), String::new(), options(), seed)
+    let configured = disks.iter().enumerate().map(describe).collect();
+    Disks::open(configured, Default::default(), options(), seed)
 }
 
 /// A disk with the blobs 0 to 5 in a volume that has no index file.
@@ -223,6 +224,34 @@ fn a_volume_that_is_copied_in_slowly_is_not_removed_under_its_writer() {
     }
     maintain(&disks);
     assert!(readable(&disks).ends_with(&[3, 4, 5]));
+}
+
+#[test]
+fn a_volume_that_is_being_copied_to_a_returning_disk_is_not_removed_under_its_writer() {
+    let (disk, (name, whole)) = (Arc::<Flaky>::default(), only_volume(&filled()));
+    disk.0.set_broken(true);
+    let disks = open(&[&disk], 2);
+    disk.0.set_broken(false);
+    let copy = disk.0.append_to(&name).unwrap();
+    for piece in whole.chunks(500) {
+        copy.append(piece).unwrap();
+        disks.inspect();
+        drop(disks.compact());
+    }
+    maintain(&disks);
+    assert_eq!(readable(&disks).len(), 6);
+}
+
+#[test]
+fn a_volume_that_is_moved_by_hand_is_read_at_the_next_inspection() {
+    let (target, source) = (Arc::<Flaky>::default(), filled());
+    let (disks, (name, whole)) = (open(&[&target, &source], 2), only_volume(&source));
+    replace(&target, &name, &whole);
+    disks.inspect();
+    disks.deduplicate();
+    source.0.remove(&name).unwrap();
+    disks.inspect();
+    assert_eq!(readable(&disks).len(), 6);
 }
 
 #[test]

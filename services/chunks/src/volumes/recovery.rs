@@ -44,9 +44,14 @@ impl Volumes {
         let Some(&size) = files.get(&id.file()) else { return false };
         let live = || locked(&self.index).usage.get(&id).map_or(0, |usage| usage.live);
         let before = live();
-        if let Ok((records, Ok(()))) = self.load(id, size, files) {
-            self.add(id, size, records);
-            locked(&self.index).unread.remove(&id);
+        match self.load(id, size, files) {
+            Ok((records, Ok(()))) => {
+                self.add(id, size, records);
+                locked(&self.index).unread.remove(&id);
+            }
+            Ok((_, Err(error))) | Err(error) => {
+                tracing::warn!(file = id.file(), %error, "a volume cannot be read, and is kept");
+            }
         }
         live() > before
     }
@@ -70,7 +75,7 @@ impl Volumes {
             return Ok((found, Ok(())));
         }
         // After a crash of the process alone, its end may be only in the page cache.
-        let synced = disk.append_to(&id.file()).and_then(|file| file.sync());
+        let synced = disk.sync(&id.file());
         if synced.is_ok() && is_new {
             let all = [cached.as_deref().unwrap_or_default(), &found[..]].concat();
             drop(volume::write_index(disk, id, &all));

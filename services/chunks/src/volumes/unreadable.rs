@@ -89,6 +89,19 @@ impl Volumes {
         is_any_back
     }
 
+    /// Keeps all volumes for a while, since any may be a copy in progress that has yet to grow.
+    pub fn postpone_compaction(&self) {
+        locked(&self.index).rounds_postponed = ROUNDS_MAX;
+    }
+
+    /// Has the volumes that were copied in read again soon, as their originals may be gone.
+    pub fn reread_settling(&self) {
+        let mut index = locked(&self.index);
+        for id in Vec::from_iter(index.settling.keys().copied()) {
+            index.reread(id);
+        }
+    }
+
     /// Whether it keeps bytes that cannot be read, and may be the only copy.
     pub fn has_unreadable(&self) -> bool {
         let index = locked(&self.index);
@@ -114,10 +127,16 @@ impl Index {
     /// forgotten as duplicates of an original that has been removed since.
     fn settle(&mut self) {
         next_round(&mut self.settling);
-        for (id, _) in self.settling.extract_if(.., |_, rounds| *rounds >= ROUNDS_MAX) {
-            self.gaps.remove(&id);
-            self.unread.insert(id, 0);
+        self.rounds_postponed = self.rounds_postponed.saturating_sub(1);
+        let settled = self.settling.extract_if(.., |_, rounds| *rounds >= ROUNDS_MAX);
+        for (id, _) in Vec::from_iter(settled) {
+            self.reread(id);
         }
+    }
+
+    fn reread(&mut self, id: VolumeId) {
+        self.gaps.remove(&id);
+        self.unread.insert(id, 0);
     }
 
     /// Uses a record again, unless another has taken its place. Returns whether it does.
