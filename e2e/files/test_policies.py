@@ -224,3 +224,43 @@ def test_the_public_access_block(s3, bucket):
     assert not s3.get_bucket_policy_status(Bucket=bucket)["PolicyStatus"]["IsPublic"]
     s3.delete_public_access_block(Bucket=bucket)
     assert refusal(s3.get_public_access_block, Bucket=bucket)[0] == 404
+
+
+def test_an_append_cannot_open_an_object_by_changing_its_tags_or_acl(s3, bucket):
+    def tagged(value):
+        return {"Condition": {"StringEquals": {"s3:ExistingObjectTag/class": value}}}
+
+    s3.put_object(Bucket=bucket, Key="k", Body=b"secret", Tagging="class=secret")
+    objects = f"{bucket}/*"
+    put_policy(
+        s3,
+        bucket,
+        statement("Allow", "s3:PutObject", objects),
+        statement("Allow", "s3:GetObject", objects, **tagged("open")),
+        statement("Deny", "s3:PutObjectAcl", objects, **tagged("secret")),
+    )
+    append = {"x-amz-write-offset-bytes": "6"}
+    retagging = append | {"x-amz-tagging": "class=open"}
+    assert anonymous(f"{bucket}/k", "PUT", data=b"!", headers=retagging) == 403
+    publishing = {"Body": b"!", "WriteOffsetBytes": 6, "ACL": "public-read"}
+    assert refusal(s3.put_object, Bucket=bucket, Key="k", **publishing) == DENIED
+    assert anonymous(f"{bucket}/k", "PUT", data=b"!", headers=append) == 200
+    assert anonymous(f"{bucket}/k") == 403
+
+
+def test_a_deny_that_no_request_of_a_multipart_upload_could_meet_is_refused(s3, bucket):
+    condition = {
+        "Null": {"s3:if-none-match": "true"},
+        "StringEquals": {"s3:RequestObjectTag/class": "final"},
+    }
+    deny = statement("Deny", "s3:PutObject", f"{bucket}/*", Condition=condition, Principal="*")
+    answer = refusal(s3.put_bucket_policy, Bucket=bucket, Policy=document(deny))
+    assert answer == (400, "MalformedPolicy")
+
+
+def test_the_null_version_of_a_plain_bucket_does_not_pass_a_deny(s3, bucket):
+    s3.put_object(Bucket=bucket, Key="k")
+    put_policy(s3, bucket, statement("Deny", ["s3:GetObject", "s3:DeleteObject"], f"{bucket}/*"))
+    for call in [s3.get_object, s3.delete_object]:
+        assert refusal(call, Bucket=bucket, Key="k", VersionId="null") == DENIED
+    s3.delete_bucket_policy(Bucket=bucket)

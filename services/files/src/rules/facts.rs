@@ -161,15 +161,19 @@ impl Key {
 
     /// Whether another request of the same multipart upload is checked for it.
     pub fn is_checked_elsewhere(&self, facts: &Facts) -> bool {
-        let own = match self {
+        self.stage().zip(facts.details.stage).is_some_and(|(own, stage)| own != stage)
+    }
+
+    /// The only request of a multipart upload that has it, unless all do.
+    pub fn stage(&self) -> Option<Stage> {
+        Some(match self {
             Key::UploadHeader(_, stage) => *stage,
             Key::Acl | Key::RequestTag(_) | Key::RequestTagKeys => Stage::Creation,
             Key::LockMode | Key::RetainUntil | Key::RemainingDays | Key::LegalHold => {
                 Stage::Creation
             }
-            _ => return false,
-        };
-        facts.details.stage.is_some_and(|stage| stage != own)
+            _ => return None,
+        })
     }
 
     /// Its values in a request. Most keys have one or none.

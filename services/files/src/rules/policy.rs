@@ -194,6 +194,13 @@ impl Statement {
 
     /// Refuses a condition on something that none of the actions has, or that a denied one lacks.
     fn check_conditions(&self) -> Result<()> {
+        let stages = Vec::from_iter(self.conditions.iter().filter_map(|it| it.key.stage()));
+        if self.effect == Effect::Deny && stages.iter().any(|stage| *stage != stages[0]) {
+            return Err(malformed(
+                "no request of a multipart upload has all keys of a Deny's Condition, so it could \
+                 not be enforced; write a Deny for each key",
+            ));
+        }
         for Condition { key, .. } in self.conditions.iter().filter(|_| !self.actions.is_negated) {
             let has_key =
                 |action: &String| policy_actions::covered_by(action).any(|it| key.applies_to(it));

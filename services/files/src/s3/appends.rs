@@ -54,6 +54,11 @@ impl<'a> Append<'a> {
         Ok(Append { source, base, kept })
     }
 
+    /// The object that is extended.
+    pub fn base(&self) -> Option<&Object> {
+        self.base.as_ref()
+    }
+
     /// Whether the object fits into its row with a body of this length.
     pub fn is_inline(&self, length: u64) -> bool {
         self.kept == 0 && self.base.as_ref().map_or(0, Object::size) + length <= INLINE_BYTES_MAX

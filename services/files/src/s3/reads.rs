@@ -73,7 +73,9 @@ pub async fn head_object(
 /// Finds a version that is not a delete marker, if the client may read its bytes.
 pub async fn find(visit: &Visit<'_>, key: &str, version: Option<&str>) -> Result<Object> {
     let operation = if version.is_some() { "s3:GetObjectVersion" } else { "s3:GetObject" };
-    visit.find(((READ, operation), None), key, Details { version, ..Details::default() }).await
+    let details = Details { version, ..Details::default() };
+    let names = ((READ, operation), visit.is_plain(details).then_some("s3:GetObject"));
+    visit.find(names, key, details).await
 }
 
 pub fn parse_version(text: Option<&str>) -> Result<Option<VersionId>> {

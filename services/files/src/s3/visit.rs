@@ -11,7 +11,7 @@ use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::acl::Acl;
 use crate::namespace::events::{Creation, Origin};
 use crate::namespace::objects::Source;
-use crate::namespace::{Bucket, Namespace, Object};
+use crate::namespace::{Bucket, Namespace, Object, Versioning};
 use crate::rules::facts::{Details, Facts, Sent};
 use crate::rules::policy::{Effect, Policy};
 use kit::{AuditEntry, Caller, Connection};
@@ -143,6 +143,12 @@ impl Visit<'_> {
         let details = Details { existing: found.as_ref(), ..details };
         self.check_names(names, key, details)?;
         reads::existing(found, source?)
+    }
+
+    /// Whether a request names a version in a bucket that has never had any, and so means the object.
+    pub fn is_plain(&self, details: Details) -> bool {
+        let has_none = |bucket: &Bucket| bucket.versioning == Versioning::NeverEnabled;
+        details.version.is_some() && self.bucket.as_ref().is_some_and(has_none)
     }
 
     /// The namespace, whose events name this request.

@@ -48,6 +48,9 @@ pub async fn put_object(
     let target = Source { bucket, key: &input.key, version: None };
     let span = (input.write_offset_bytes, promise.length);
     let append = Append::begin(api, target, span, &mut condition).await?;
+    if let Some(base) = append.base() {
+        admit_changes(&visit, &input.key, base, &attributes, condition.sets_acl)?;
+    }
     let (redundancy, is_inline) =
         (api.namespace.redundancy_of(bucket), append.is_inline(promise.length));
     if !is_inline {
@@ -95,6 +98,25 @@ pub async fn admit_upload(
         locks::check_enabled(bucket)?;
     }
     Ok(attributes)
+}
+
+/// An append keeps the old bytes, so it needs the permissions for changing their tags or ACL.
+fn admit_changes(
+    visit: &Visit,
+    key: &str,
+    base: &Object,
+    given: &Attributes,
+    sets_acl: bool,
+) -> Result<()> {
+    let details = Details { existing: Some(base), requested: Some(given), ..Details::default() };
+    if !given.tags.is_empty() && given.tags != base.attributes.tags {
+        visit.confirm(PUT_TAGS, key, details)?;
+    }
+    if (sets_acl || given.acl != Acl::Private) && given.acl != base.attributes.acl {
+        let permission = if given.acl == Acl::Private { (WRITE, PUT_ACL.1) } else { PUT_ACL };
+        visit.confirm(permission, key, details)?;
+    }
+    Ok(())
 }
 
 /// Checks a write again with the attributes that it stores, of which some come from another object.
@@ -299,7 +321,9 @@ fn admit_deletion<'a>(
     etag: Option<&'a str>,
 ) -> Result<Deletion<'a>> {
     let details = Details { version: version.as_deref(), ..Details::default() };
-    visit.check_with(permission_to_delete(version), key, details)?;
+    let names =
+        (permission_to_delete(version), visit.is_plain(details).then_some("s3:DeleteObject"));
+    visit.check_names(names, key, details)?;
     ensure(!key.is_empty(), Code::InvalidArgument, "No key.")?;
     let target = visit.source(key, details.version)?;
     let bypass = if version.is_some() { locks::bypass(visit, key) } else { Bypass::Nothing };
