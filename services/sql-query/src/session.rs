@@ -178,7 +178,8 @@ pub struct Settings {
     pub auto_increment_offset: u64,
     /// The first id that a replicated statement generated on its source. Default: none.
     pub insert_id: Option<u64>,
-    /// Whether an UPDATE fails if its join gives one row different values. Default: false.
+    /// Whether an UPDATE fails if its join gives one row different values, and an INSERT if its ids
+    /// depend on the rows that it skips. Default: false.
     pub refuses_ambiguous_updates: bool,
     /// Whether a negative zero is assigned as zero, as in MariaDB. Default: false.
     pub stores_positive_zero: bool,

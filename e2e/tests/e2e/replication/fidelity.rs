@@ -92,6 +92,53 @@ const ANY_SOURCE: &[Case] = &[
         Same("SELECT * FROM clustered ORDER BY a"),
     ),
     (
+        "CREATE TABLE twice (a INT NOT NULL UNIQUE, b INT NOT NULL UNIQUE);
+        INSERT INTO twice VALUES (2, 1), (1, 2);\nALTER TABLE twice DROP KEY a, ADD UNIQUE (a);
+        ALTER TABLE twice ADD id INT AUTO_INCREMENT PRIMARY KEY",
+        Stop("in an order that no key defines"),
+    ),
+    (
+        "CREATE TABLE renumbered (id INT AUTO_INCREMENT PRIMARY KEY);
+        INSERT INTO renumbered VALUES (), ();
+        ALTER TABLE renumbered CHANGE id former INT NOT NULL, DROP PRIMARY KEY,
+            ADD id BIGINT AUTO_INCREMENT PRIMARY KEY",
+        Stop("numbering existing rows with gaps"),
+    ),
+    (
+        "CREATE TABLE named (id INT PRIMARY KEY);\nINSERT INTO named VALUES (1), (2);
+        CREATE TABLE naming (a INT, b INT, FOREIGN KEY (a) REFERENCES named (id));
+        ALTER TABLE naming DROP FOREIGN KEY naming_ibfk_1,
+            ADD FOREIGN KEY (a) REFERENCES named (id) ON DELETE CASCADE;
+        ALTER TABLE naming ADD FOREIGN KEY (b) REFERENCES named (id) ON DELETE CASCADE;
+        ALTER TABLE naming DROP FOREIGN KEY naming_ibfk_2;
+        INSERT INTO naming VALUES (1, NULL), (NULL, 2);\nDELETE FROM named",
+        Same("SELECT * FROM naming"),
+    ),
+    (
+        "CREATE TABLE skipping (id INT AUTO_INCREMENT PRIMARY KEY, u INT UNIQUE);
+        SET binlog_format = STATEMENT;\nINSERT IGNORE INTO skipping (u) VALUES (1), (1), (4);
+        INSERT IGNORE INTO skipping VALUES (NULL, 2), (100, 1), (NULL, 3)",
+        Stop("generate ids after explicit ones"),
+    ),
+    (
+        "CREATE TABLE tree (id INT PRIMARY KEY, up INT,
+            FOREIGN KEY (up) REFERENCES tree (id) ON DELETE SET NULL);
+        INSERT INTO tree VALUES (1, NULL), (2, 1), (3, 2), (4, 3);
+        SET binlog_format = MIXED;\nDELETE FROM tree WHERE id = 1",
+        Same("SELECT * FROM tree ORDER BY id"),
+    ),
+    ("SET binlog_format = MIXED;\nDELETE FROM tree WHERE up IS NULL", Stop("refers to itself")),
+    (
+        "SET binlog_format = STATEMENT;
+        INSERT INTO named SELECT COUNT(*) FROM information_schema.ENGINES",
+        Stop("the source's own catalog"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;
+        INSERT INTO named VALUES (CONVERT_TZ('2024-01-01', 'UTC', 'Asia/Tokyo') IS NULL)",
+        Stop("tables of time zones"),
+    ),
+    (
         "CREATE TABLE keyless (a INT);
         INSERT INTO keyless VALUES (2), (1);
         ALTER TABLE keyless ADD id INT AUTO_INCREMENT PRIMARY KEY",
@@ -289,6 +336,37 @@ const MARIADB: &[Case] = &[
     (
         "SET binlog_format = MIXED;\nINSERT IGNORE INTO replaced VALUES (2, 2, '{'), (3, 3, '3')",
         Stop("skips for invalid JSON"),
+    ),
+    (
+        "CREATE TABLE indexed (a INT, FOREIGN KEY first_key (a) REFERENCES named (id),
+            CONSTRAINT FOREIGN KEY second_key (a) REFERENCES named (id));
+        ALTER TABLE indexed DROP FOREIGN KEY first_key, DROP FOREIGN KEY second_key;
+        SET binlog_alter_two_phase = ON;\nALTER TABLE naming CHANGE a b INT, CHANGE b a INT",
+        Same("SELECT a, b FROM naming"),
+    ),
+    ("ALTER TABLE indexed ADD t DATETIME(6) DEFAULT (NOW())", Stop("DEFAULT (NOW())")),
+    (
+        "CREATE TABLE digits (s TEXT, n BIGINT);
+        INSERT INTO digits VALUES ('1', 1234567890123456788), ('2', 1234567890123456789), ('3', 3);
+        SET binlog_format = MIXED;
+        DELETE FROM digits WHERE n = '1234567890123456789' OR n IN ('1234567890123456787', '4');
+        DELETE FROM digits WHERE s = 3",
+        Same("SELECT * FROM digits"),
+    ),
+    (
+        "SET binlog_format = MIXED;\nDELETE FROM digits WHERE s = 1234567890123456789",
+        Stop("MariaDB's own =()"),
+    ),
+    (
+        r"SET binlog_format = MIXED, sql_mode = 'NO_BACKSLASH_ESCAPES';
+        UPDATE digits SET n = s LIKE 'a\_b'",
+        Stop("MariaDB's own LIKE"),
+    ),
+    (
+        "CREATE TABLE plain (a INT) ENGINE = MyISAM;
+        BEGIN;\nINSERT INTO digits (n) VALUES (1);\nSAVEPOINT é;\nINSERT INTO digits (n) VALUES (2);
+        SAVEPOINT e;\nINSERT INTO plain VALUES (1);\nROLLBACK TO é;\nCOMMIT",
+        Stop("may mean several savepoints"),
     ),
     ("CREATE TABLE cut (t DATETIME(6), v DATETIME(3) AS (t))", Stop("MariaDB cuts off")),
     (

@@ -192,6 +192,35 @@ fn deep_the_report_names_the_privileges_that_a_switchover_from_mysql_needs() {
 }
 
 #[test]
+fn an_import_keeps_missing_labels_compares_cascades_and_minds_the_case_of_names() {
+    let maria = MySql::start_mariadb_with(1, &["--lower-case-table-names=1"]);
+    let underpin = Underpin::start(1);
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(
+        "CREATE DATABASE d;\nUSE d;\nCREATE TABLE p (id INT PRIMARY KEY, e ENUM('a', 'b'));
+        CREATE TABLE c (a INT, FOREIGN KEY (a) REFERENCES p (id) ON DELETE CASCADE);
+        SET sql_mode = '';\nINSERT INTO p SELECT seq, IF(seq % 9, 'wrong', 'b') FROM seq_1_to_1500",
+    );
+    replica.run(&format!(
+        "CHANGE REPLICATION SOURCE TO {};
+        CHANGE REPLICATION FILTER REPLICATE_DO_DB = (d);\nCOPY FROM REPLICATION SOURCE",
+        source_options(maria.address)
+    ));
+    let labels = "SELECT SUM(e + 0), COUNT(*) FROM d.p";
+    assert_eq!(replica.rows(labels), source.rows(labels));
+    let compare = "COMPARE WITH REPLICATION SOURCE";
+    assert_eq!(differences(&mut replica, compare), [""; 0]);
+    replica.run("ALTER TABLE d.c DROP FOREIGN KEY c_ibfk_1");
+    let found = differences(&mut replica, compare).concat();
+    assert!(found.contains("on delete cascade only on the source"), "{found}");
+
+    replica.run("START REPLICA");
+    source.run("TRUNCATE D.c");
+    wait_for(&mut replica, "Replica_SQL_Running", "No");
+    assert!(replica.status()["Last_SQL_Error"].contains("in another case than the filter"));
+}
+
+#[test]
 fn a_former_source_that_comes_back_is_made_read_only_and_its_own_transactions_are_reported() {
     let (mut maria, folder) = (mariadb(), Folder::new("fence"));
     let setting = format!("[sql]\nfence_command = [\"touch\", {:?}]", folder.join("{port}"));

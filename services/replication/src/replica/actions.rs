@@ -102,6 +102,7 @@ pub fn read(
                 let mut query = query(relayed, event)?;
                 if let Some(action) = control(&query.text) {
                     if let Action::RollbackTo(name) = &action {
+                        check_savepoint(&actions, name)?;
                         mark_rolled_back(&mut actions, name);
                     }
                     actions.push(action);
@@ -130,10 +131,26 @@ pub fn read(
 fn is_filtered(query: &Query, facts: &Facts, filter: &Filter) -> Result<bool> {
     match (!filter.is_empty()).then(|| Subject::of(query)) {
         Some(Subject::Rows(table)) if !filter.has_table(&table) => {
+            filter.check_left_out(&table, facts)?;
             facts.check_confined(query, Some(&table)).map(|()| true)
         }
         _ => Ok(false),
     }
+}
+
+/// A trigger has savepoints of its own, and the source takes `é` and `e` as one name.
+fn check_savepoint(actions: &[Action<Encoded>], wanted: &[u8]) -> Result<()> {
+    let may_be_meant = |action: &&Action<Encoded>| {
+        matches!(action, Action::Savepoint(name)
+            if name == wanted || !name.is_ascii() || !wanted.is_ascii())
+    };
+    if !wanted.is_empty() && actions.iter().filter(may_be_meant).count() > 1 {
+        return Err(Error::unsupported(
+            "a logged ROLLBACK TO that may mean several savepoints; use only InnoDB tables in \
+             such transactions",
+        ));
+    }
+    Ok(())
 }
 
 /// Marks the statements after a savepoint.

@@ -13,6 +13,7 @@ use super::filter::Filter;
 use super::relay::{self, Gtid, Relayed};
 use super::state::{Applied, Config};
 use super::subject::Subject;
+use super::triggers::Trigger;
 use super::triggers::Triggers;
 use super::verifier::Verifier;
 use super::xa::{self, Phase};
@@ -307,7 +308,13 @@ impl<'a> Applier<'a> {
                     let known = self.verifier.mismatches(self.replica, &table, place).await?;
                     let (rows, gaps) =
                         rows.decode(&map, &table, &known).map_err(|it| within(name, it))?;
-                    if is_mariadb && (may_replace || self.facts.functions.may_change_rows()) {
+                    // MariaDB does not always log the columns that a trigger has set.
+                    let fires = |it: &Trigger| it.table == *name && it.event == "UPDATE";
+                    if is_mariadb
+                        && (may_replace
+                            || self.facts.functions.may_change_rows()
+                            || self.facts.triggers().known.iter().any(fires))
+                    {
                         check_replacement(&table, &rows, &gaps).map_err(|it| within(name, it))?;
                     }
                     Action::Rows(Changes {
@@ -431,8 +438,8 @@ fn check_replacement(table: &Table, rows: &[RowChange], gaps: &Gaps) -> Result<(
     let is_update = rows.first().is_some_and(|it| it.before.is_some() && it.after.is_some());
     if is_update && gaps.after.iter().any(|at| table.columns[*at].generated.is_none()) {
         return Err(Error::unsupported(
-            "an update without all columns that may stand for MariaDB's REPLACE; set \
-             binlog_row_image=FULL on the source",
+            "an update without all columns that may stand for MariaDB's REPLACE, or lack what a \
+             trigger has set; set binlog_row_image=FULL on the source",
         ));
     }
     Ok(())

@@ -16,6 +16,12 @@ use sql_store::TRANSACTION_BYTES_MAX;
 const MARIADB_STANDALONE: u8 = 1;
 /// A MariaDB transaction that has changed only tables that have transactions.
 const MARIADB_TRANSACTIONAL: u8 = 4;
+/// A MariaDB transaction whose GTID event has the number of its group commit.
+const MARIADB_COMMIT_ID: u8 = 2;
+/// One whose GTID event has an XID.
+const MARIADB_XA: u8 = 64 | 128;
+/// Among the extra flags: the start or the failure of an ALTER TABLE that is logged in two phases.
+const MARIADB_UNFINISHED_ALTER: u8 = 2 | 8;
 /// A format description without the lengths of the kinds of events.
 const FORMAT_BYTES_MIN: usize = 81;
 
@@ -36,6 +42,8 @@ struct Open {
     has_begun: bool,
     /// Whether MariaDB says that it could not be rolled back completely.
     is_irrevocable: bool,
+    /// Whether its events have no effect.
+    is_void: bool,
     /// What MariaDB has shown of the statement of the next rows.
     update: Option<AnnotatedUpdate>,
     bytes: usize,
@@ -101,8 +109,11 @@ impl Assembler {
                     Gtid::MariaDb { domain, number },
                     flags & MARIADB_STANDALONE == 0,
                 );
+                body.raw(if flags & MARIADB_COMMIT_ID == 0 { 0 } else { 8 })?;
+                let extra = if flags & MARIADB_XA == 0 { body.u8().unwrap_or(0) } else { 0 };
                 if let Some(open) = &mut self.open {
                     open.is_irrevocable = flags & MARIADB_TRANSACTIONAL == 0;
+                    open.is_void = extra & MARIADB_UNFINISHED_ALTER != 0;
                 }
             }
             event::TRANSACTION_PAYLOAD => {
@@ -161,7 +172,7 @@ impl Assembler {
         if open.bytes > TRANSACTION_BYTES_MAX {
             return Err(DecodeError::Invalid("transaction: it is larger than 1 GiB"));
         }
-        open.transaction.events.extend(keeps.then_some(event));
+        open.transaction.events.extend((keeps && !open.is_void).then_some(event));
         let Some(mut open) = self.open.take_if(|_| ends) else { return Ok(None) };
         open.transaction.events.iter_mut().for_each(|event| event.flags |= mark);
         self.offset = end.into();

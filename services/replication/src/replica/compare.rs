@@ -130,8 +130,22 @@ impl Sides<'_> {
             self.read_theirs(&query, &mut |row| suspects.add(&layout, false, row)).await?;
             self.target.read(&query, &mut |row| suspects.add(&layout, true, row)).await?;
             found.differences = Some(suspects.describe(&layout, self.other));
+        } else {
+            found.differences = self.compare_cascades(table).await?;
         }
         Ok(())
+    }
+
+    /// No binlog of MySQL has the rows that a foreign key changes, so both sides need the same ones.
+    async fn compare_cascades(&mut self, table: &TableName) -> Result<Option<String>> {
+        let query = format!("SHOW CREATE TABLE {}", path(table));
+        let theirs = cascades(&self.connection.query(&query).await?.concat());
+        let ours = cascades(&texts(self.target, &query).await?.concat());
+        let missing = theirs.difference(&ours).map(|it| format!("{it} only on the {}", self.other));
+        let all = Vec::from_iter(
+            missing.chain(ours.difference(&theirs).map(|it| format!("{it} only here"))),
+        );
+        Ok((!all.is_empty()).then(|| all.join("; ")))
     }
 
     async fn read_theirs(&mut self, query: &str, visit: RowVisitor<'_>) -> Result<()> {
@@ -141,4 +155,19 @@ impl Sides<'_> {
         }
         Ok(())
     }
+}
+
+/// The foreign keys that change rows, from the answer to SHOW CREATE TABLE and without their names.
+fn cascades(answer: &[String]) -> BTreeSet<String> {
+    let key = |line: &str| {
+        let (_, key) = line.strip_prefix("  CONSTRAINT ")?.split_once("` FOREIGN KEY ")?;
+        let mut key = format!("foreign key {}", key.trim_end_matches(',').to_lowercase());
+        for event in ["delete", "update"] {
+            for refusal in ["restrict", "no action"] {
+                key = key.replace(&format!(" on {event} {refusal}"), "");
+            }
+        }
+        (key.ends_with(" cascade") || key.ends_with(" set null")).then_some(key)
+    };
+    answer.iter().flat_map(|it| it.lines()).filter_map(key).collect()
 }

@@ -9,7 +9,7 @@ use super::control::{no_source, stopped};
 use super::filter::Filter;
 use super::hold::{Hold, REPLICA_BROKEN};
 use super::inventory::{self, literal, path, quote};
-use super::literals::{Form, write_row};
+use super::literals::{Form, missing_labels, write_row};
 use super::plan::{Item, Plan};
 use super::progress::{Entry, Import};
 use super::renames::{self, Renames};
@@ -28,6 +28,8 @@ use std::time::Duration;
 
 /// An INSERT takes further rows until it has this size.
 const STATEMENT_BYTES: usize = 256 << 10;
+/// A statement ends once it has this many expected warnings, since a session keeps only 1,024.
+const TRUNCATIONS: usize = 500;
 /// How often a snapshot is taken if definitions change meanwhile.
 const ATTEMPTS: u32 = 5;
 /// The named lock of the one copy that may run, and how long another waits for it.
@@ -42,12 +44,14 @@ pub trait Target: Send {
     /// Runs a statement.
     fn execute<'a>(&'a mut self, statement: &'a [u8]) -> BoxFuture<'a, Result<()>>;
     /// Runs an INSERT that also has values for the table's stored generated columns. A warning is
-    /// an error, because it means a changed value.
+    /// an error, because it means a changed value. Only `truncations` are expected, for the values
+    /// of an ENUM that have no label.
     fn insert<'a>(
         &'a mut self,
         table: &'a TableName,
         statement: &'a [u8],
         parameters: &'a [Value],
+        truncations: usize,
     ) -> BoxFuture<'a, Result<()>>;
     /// Runs a query.
     fn read<'a>(&'a mut self, query: &'a str, visit: RowVisitor<'a>) -> BoxFuture<'a, Result<()>>;
@@ -335,6 +339,7 @@ impl<'a> Copier<'a> {
         let forms = Vec::from_iter(stored.iter().map(|column| Form::of(&column.ty)));
         let query = columns::select(&self.connection, name, stored.iter().copied());
         let (mut statement, mut parameters, mut bytes, mut count) = (Vec::new(), Vec::new(), 0, 0);
+        let mut truncations = 0;
         self.connection.begin_query(&query).await?;
         loop {
             let row = self.connection.next_row().await?;
@@ -343,12 +348,13 @@ impl<'a> Copier<'a> {
                 let known = parameters.len();
                 write_row(row, &forms, &mut statement, &mut parameters)?;
                 bytes += parameters[known..].iter().map(Value::size).sum::<usize>();
+                truncations += missing_labels(row, &forms);
                 count += 1;
             }
-            let is_full = statement.len() + bytes >= STATEMENT_BYTES;
+            let is_full = statement.len() + bytes >= STATEMENT_BYTES || truncations >= TRUNCATIONS;
             if is_full || (row.is_none() && !statement.is_empty()) {
-                target.insert(name, &statement, &parameters).await?;
-                (statement, parameters, bytes) = (Vec::new(), Vec::new(), 0);
+                target.insert(name, &statement, &parameters, truncations).await?;
+                (statement, parameters, bytes, truncations) = (Vec::new(), Vec::new(), 0, 0);
                 target.report(format!("copying {}: {count} rows", path(name)));
             }
             if row.is_none() {

@@ -40,6 +40,20 @@ pub fn with_collations(text: &[u8], mode: SqlMode, default: u16) -> Result<Vec<u
     Ok(words.with(additions))
 }
 
+/// Makes the name of a foreign key's index that of its constraint, as MariaDB does.
+pub fn with_constraint_names(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
+    let (words, mut additions) = (Words::new(text, mode)?, Vec::new());
+    for at in (2..words.places.len()).filter(|at| words.is(*at, "FOREIGN")) {
+        let has_index_name = words.is(at + 1, "KEY") && words.is(at + 3, "(");
+        if has_index_name && !words.is(at + 2, "(") && !words.is(at - 2, "CONSTRAINT") {
+            let keyword = if words.is(at - 1, "CONSTRAINT") { "" } else { "CONSTRAINT " };
+            let name = String::from_utf8_lossy(words.get(at + 2));
+            additions.push((words.places[at].start, format!("{keyword}{name} ")));
+        }
+    }
+    Ok(words.with(additions))
+}
+
 /// Turns each `REFERENCES` on a column into a foreign key. MariaDB does that, and MySQL does not.
 pub fn with_foreign_keys(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
     let (words, mut additions) = (Words::new(text, mode)?, Vec::new());

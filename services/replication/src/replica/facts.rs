@@ -42,6 +42,9 @@ pub struct Facts {
     /// The global `div_precision_increment`, once the source has been asked for it.
     #[serde(default)]
     division_digits: Option<u8>,
+    /// Whether `lower_case_table_names` is set.
+    #[serde(default)]
+    pub ignores_case: bool,
     /// Whether the global `default_storage_engine` is another than InnoDB.
     #[serde(default)]
     has_other_engine: bool,
@@ -87,8 +90,9 @@ impl Facts {
         zone: Option<SystemZone>,
     ) -> Result<Facts> {
         let question = "SELECT @@global.system_time_zone, @@global.binlog_format, \
-                        @@global.div_precision_increment, @@global.default_storage_engine";
-        let [name, format, digits, engine] = connection.first_row(question).await?;
+                        @@global.div_precision_increment, @@global.default_storage_engine, \
+                        @@global.lower_case_table_names";
+        let [name, format, digits, engine, case] = connection.first_row(question).await?;
         let zone = match zone {
             Some(zone) => zone,
             None if name == "UTC" => SystemZone::Utc,
@@ -120,6 +124,7 @@ impl Facts {
             functions: Functions::ask(connection).await?,
             logs_temporary_tables: format != "ROW",
             division_digits: digits.parse().ok(),
+            ignores_case: case != "0",
             has_other_engine: engine != "InnoDB",
             ..Facts::default()
         })
@@ -314,6 +319,7 @@ impl Facts {
 
     pub fn update(&mut self, newer: &Facts) {
         self.division_digits = newer.division_digits;
+        self.ignores_case = newer.ignores_case;
         self.has_other_engine = newer.has_other_engine;
         self.trigger_grants.clone_from(&newer.trigger_grants);
         self.zone.clone_from(&newer.zone);

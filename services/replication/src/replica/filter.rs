@@ -58,13 +58,19 @@ impl Filter {
         facts: &Facts,
     ) -> Result<Option<Query>> {
         let tables = match subject {
-            Subject::Database(name) => return Ok(self.has_database(name).then_some(query)),
+            Subject::Database(name) if self.has_database(name) => return Ok(Some(query)),
+            Subject::Database(name) => {
+                let passes = |lower: &Filter| lower.has_database(&name.to_lowercase());
+                return self.check_in_lower_case(name, passes, facts).map(|()| None);
+            }
             Subject::Program(it) => {
                 return Ok(self.has_database(&it.name.database).then_some(query));
             }
             Subject::Tables(tables) | Subject::Dropped(tables) => tables,
             Subject::Rows(_) | Subject::Other => return Ok(Some(query)),
         };
+        let mut left_out = tables.names.iter().filter(|it| !self.has_table(it));
+        left_out.try_for_each(|it| self.check_left_out(it, facts))?;
         let passed = Vec::from_iter(tables.names.iter().filter(|it| self.has_table(it)).map(path));
         if passed.len() == tables.names.len() {
             return Ok(Some(query));
@@ -83,9 +89,39 @@ impl Filter {
         Ok(Some(Query { text, client_collation: Collation::Utf8mb4GeneralCi.id(), ..query }))
     }
 
+    /// Fails if a table is left out only because a statement writes its name in another case.
+    pub(super) fn check_left_out(&self, table: &TableName, facts: &Facts) -> Result<()> {
+        self.check_in_lower_case(&path(table), |lower| lower.has_table(&lower_case(table)), facts)
+    }
+
+    fn check_in_lower_case(
+        &self,
+        name: &str,
+        passes: impl Fn(&Filter) -> bool,
+        facts: &Facts,
+    ) -> Result<()> {
+        let lower = || Filter {
+            databases: self.databases.iter().map(|it| it.to_lowercase()).collect(),
+            tables: self.tables.iter().map(lower_case).collect(),
+            ignored_databases: self.ignored_databases.iter().map(|it| it.to_lowercase()).collect(),
+            ignored_tables: self.ignored_tables.iter().map(lower_case).collect(),
+        };
+        if facts.ignores_case && passes(&lower()) {
+            return Err(Error::unsupported(format!(
+                "a statement that writes {name} in another case than the filter does; make the \
+                 change here and skip it"
+            )));
+        }
+        Ok(())
+    }
+
     fn names_tables_of(&self, database: &str) -> bool {
         let first = TableName { database: database.into(), name: String::new() };
         !self.tables.is_empty()
             && self.tables.range(first..).next().is_some_and(|it| it.database == database)
     }
+}
+
+pub(super) fn lower_case(TableName { database, name }: &TableName) -> TableName {
+    TableName { database: database.to_lowercase(), name: name.to_lowercase() }
 }

@@ -2,6 +2,7 @@
 //! statement, so with partial row images a later REPLACE would pass for an UPDATE.
 
 use super::connection::{Connection, Flavor};
+use super::filter::lower_case;
 use super::subject::Program;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
@@ -44,7 +45,8 @@ impl Functions {
             rows => rows?.concat(),
         };
         for [database, name, body] in cells.as_chunks().0 {
-            functions.names.insert(lower(database, name));
+            let name = TableName { database: database.clone(), name: name.clone() };
+            functions.names.insert(lower_case(&name));
             functions.has_writer |= may_write(body.as_bytes());
         }
         Ok(functions)
@@ -57,7 +59,7 @@ impl Functions {
 
     pub fn note(&mut self, program: &Program) {
         if (program.verb, program.kind) == ("CREATE", "FUNCTION") {
-            self.names.insert(lower(&program.name.database, &program.name.name));
+            self.names.insert(lower_case(&program.name));
             self.has_writer |= program.may_write;
         }
     }
@@ -74,7 +76,7 @@ impl Functions {
         if (*verb, *kind, *if_exists) == ("DROP", "FUNCTION", false)
             && self.has_partial_images
             && !self.may_change_rows()
-            && !self.names.contains(&lower(&name.database, &name.name))
+            && !self.names.contains(&lower_case(name))
         {
             return Err(Error::unsupported(format!(
                 "dropping the function {}.{}, which the source had dropped before it was asked, so \
@@ -102,10 +104,6 @@ pub fn may_write(text: &[u8]) -> bool {
             _ => false,
         }
     })
-}
-
-fn lower(database: &str, name: &str) -> TableName {
-    TableName { database: database.to_lowercase(), name: name.to_lowercase() }
 }
 
 #[cfg(test)]

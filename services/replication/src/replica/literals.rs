@@ -8,6 +8,8 @@ use sql_types::{Result, Value};
 #[derive(Clone, Copy)]
 pub enum Form {
     Text,
+    /// An ENUM without an empty label. An empty text is what the source has made of a wrong value.
+    Label,
     Bytes,
     Json,
 }
@@ -16,12 +18,22 @@ impl Form {
     /// The form for a type as SHOW COLUMNS has it.
     pub fn of(ty: &str) -> Form {
         let is_bytes = ["binary", "varbinary", "bit"].iter().any(|it| ty.starts_with(it));
+        let has_empty_label = ["('',", ",'',", ",'')", "('')"].iter().any(|it| ty.contains(it));
         match ty {
+            _ if ty.starts_with("enum(") && !has_empty_label => Form::Label,
             "json" => Form::Json,
             _ if is_bytes || ty.ends_with("blob") => Form::Bytes,
             _ => Form::Text,
         }
     }
+}
+
+/// How many of a row's values are those of an ENUM that has none of its labels.
+pub fn missing_labels(row: &[Option<Bytes>], forms: &[Form]) -> usize {
+    let is_missing = |(value, form): &(&Option<Bytes>, &Form)| {
+        matches!(form, Form::Label) && value.as_ref().is_some_and(Bytes::is_empty)
+    };
+    row.iter().zip(forms).filter(is_missing).count()
 }
 
 /// After its values, `row` has the types of each JSON column. A document that its text does not

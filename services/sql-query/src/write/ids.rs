@@ -22,6 +22,10 @@ pub(super) struct Ids {
     /// The greatest explicit id to which the counter has not been raised yet.
     explicit: u64,
     last_reserved: u64,
+    /// Whether an explicit id has moved the next one.
+    has_jumped: bool,
+    /// Whether an id has been generated after that.
+    pub follows_explicit: bool,
 }
 
 impl Ids {
@@ -29,7 +33,19 @@ impl Ids {
         let column = table.columns.iter().position(|column| column.auto_increment.is_some())?;
         let (kind, ty) = (table.columns[column].auto_increment?, table.columns[column].ty.clone());
         let counter = auto_increment_counter(table.id);
-        Some(Ids { column, kind, ty, counter, next: 0, end: 0, explicit: 0, last_reserved: 0 })
+        let (next, end, explicit, last_reserved, has_jumped, follows_explicit) = Default::default();
+        Some(Ids {
+            column,
+            kind,
+            ty,
+            counter,
+            next,
+            end,
+            explicit,
+            last_reserved,
+            has_jumped,
+            follows_explicit,
+        })
     }
 
     pub fn is_wanted(&self, row: &[Value], run: &Run<'_>) -> bool {
@@ -51,12 +67,14 @@ impl Ids {
         let id = self.of(row, run);
         if self.kind == AutoIncrement::Sequential && (self.ty.unsigned || id as i64 > 0) {
             self.explicit = self.explicit.max(id);
+            self.has_jumped |= self.last_reserved > 0 && id >= self.next;
             self.next = self.next.max(id.saturating_add(1));
         }
     }
 
     /// Returns a new id. `rows_left` is how many rows the statement may still need one for.
     pub async fn take(&mut self, rows_left: Option<u64>, run: &mut Run<'_>) -> Result<Value> {
+        self.follows_explicit |= self.has_jumped;
         let id = match self.kind {
             AutoIncrement::Snowflake => run.session.snowflake_id().await?,
             AutoIncrement::Sequential => self.next_in_sequence(rows_left, run).await?,

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_types::{Result, Value};
+use sql_types::{Error, Result, Value};
 
 use super::editor::{Change, Editor, Image};
 use super::ids::Ids;
@@ -171,6 +171,8 @@ pub(super) struct Inserter<'w> {
     duplicates: u64,
     /// Whether any row was inserted or changed.
     wrote: bool,
+    /// Whether any row was not inserted.
+    has_skipped: bool,
     outcome: Outcome,
 }
 
@@ -198,6 +200,7 @@ impl<'w> Inserter<'w> {
             records: 0,
             duplicates: 0,
             wrote: false,
+            has_skipped: false,
             outcome: Outcome::default(),
         }
     }
@@ -269,6 +272,14 @@ impl<'w> Inserter<'w> {
         }
         self.flush(run).await?;
         fed?;
+        // MySQL takes back the effect of a skipped row's id, but these are given out in advance.
+        let follows_explicit = self.ids.as_ref().is_some_and(|ids| ids.follows_explicit);
+        if run.settings.refuses_ambiguous_updates && self.has_skipped && follows_explicit {
+            return Err(Error::unsupported(
+                "statement events that skip rows and generate ids after explicit ones; set \
+                 binlog_format=ROW on the source",
+            ));
+        }
         let (records, duplicates, warnings) =
             (self.records, self.duplicates, run.cx.warning_count());
         self.outcome.info =
@@ -348,6 +359,7 @@ impl<'w> Inserter<'w> {
         };
         self.outcome.affected_rows += u64::from(inserted);
         self.wrote |= inserted;
+        self.has_skipped |= !inserted;
         match (&self.ids, id_column) {
             (Some(ids), Some(_)) if inserted => {
                 self.outcome.generated_id.get_or_insert(ids.of(&image.row.values, run));

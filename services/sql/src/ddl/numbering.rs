@@ -23,18 +23,38 @@ pub fn order(table: &Table) -> Option<IndexId> {
     replication::row_key(table).map(|index| index.id)
 }
 
-/// Lets the ids begin at the number of the AUTO_INCREMENT option.
+/// Whether every server has that index. With several unique keys, it depends on their history.
+pub fn has_certain_order(table: &Table) -> bool {
+    let Some(first) = order(table) else { return false };
+    let mut rest = table.clone();
+    rest.indexes.retain(|index| index.id != first);
+    table.primary_key().is_some() || order(&rest).is_none()
+}
+
+/// Whether the ids follow those of a column that is no longer AUTO_INCREMENT, and stays. Each
+/// server then goes on from its own counter.
+pub fn continues(old: &Table, new: &Table) -> bool {
+    let former = old.columns.iter().find(|it| it.auto_increment.is_some());
+    former.is_some_and(|former| new.columns.iter().any(|it| it.id == former.id))
+}
+
+/// Lets the ids begin at the number of the AUTO_INCREMENT option, or after the former column's.
 pub(super) async fn begin(
     op: &Operation<'_>,
     old: &Table,
     new: &Table,
     changes: &[Change],
 ) -> Result<()> {
-    let (Some(_), Some(first @ 2..)) = (column(old, new), operation::next_id(changes)) else {
-        return Ok(());
+    let last = match (column(old, new), operation::next_id(changes)) {
+        (Some(_), Some(first @ 2..)) => first - 1,
+        (Some(_), None) if continues(old, new) => {
+            let former = layout::auto_increment_counter(old.id);
+            op.session.engine.store.counter(&former).await.map_err(store_error)?
+        }
+        _ => return Ok(()),
     };
     let counter = layout::auto_increment_counter(new.id);
-    op.txn.set_counter(&counter, first - 1).await.map_err(store_error)
+    op.txn.set_counter(&counter, last).await.map_err(store_error)
 }
 
 /// Whether a replica might give other ids.
@@ -44,5 +64,5 @@ pub(super) fn may_differ(op: &Operation, old: &Table, new: &Table) -> bool {
     let is_consecutive = (settings.auto_increment_increment, settings.auto_increment_offset)
         == (1, 1)
         && column.auto_increment == Some(AutoIncrement::Sequential);
-    !is_consecutive || order(old).is_none()
+    !is_consecutive || !has_certain_order(old) || continues(old, new)
 }

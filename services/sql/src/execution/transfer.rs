@@ -108,6 +108,7 @@ impl Target for Worker {
         name: &'a TableName,
         statement: &'a [u8],
         parameters: &'a [Value],
+        truncations: usize,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let session = &mut self.session;
@@ -128,8 +129,10 @@ impl Target for Worker {
                 return Err(Error::new(1412, "the table was altered while it was copied"));
             }
             let diagnostics = &session.diagnostics;
-            let mut warnings = diagnostics.warnings.iter().take(diagnostics.reported);
-            let changed = warnings.find(|it| !matches!(it.level, Level::Note));
+            let warnings = diagnostics.warnings.iter().take(diagnostics.reported);
+            let changes = warnings.filter(|it| !matches!(it.level, Level::Note));
+            let changed = changes.clone().find(|it| it.error.code != 1265);
+            let changed = changed.or(changes.clone().nth(truncations));
             changed.map_or(Ok(()), |warning| Err::<(), Error>(warning.error.clone()))
         })
     }

@@ -20,11 +20,13 @@ use sql_query::Call;
 use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Table, same_name};
 use sql_query::syntax::{byte_range, tokenize};
 use sql_types::{Charset, Error, Kind, Result, SqlMode, Type};
-use sqlparser::tokenizer::TokenWithSpan;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::sync::Arc;
 
 /// What the type JSON is another name for on MariaDB.
 const MARIADB_JSON: &[u8] = b"LONGTEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
+
+const NOW: [&str; 4] = ["NOW", "CURRENT_TIMESTAMP", "LOCALTIME", "LOCALTIMESTAMP"];
 
 /// The text that means here what `text` meant on the source.
 pub fn translate(query: &Query, text: &[u8]) -> Result<Vec<u8>> {
@@ -38,6 +40,7 @@ pub fn translate(query: &Query, text: &[u8]) -> Result<Vec<u8>> {
     if kind != "TABLE" || !query.is_mariadb {
         return Ok(text);
     }
+    let text = dialect::with_constraint_names(&text, query.mode)?;
     with_json_as_text(dialect::with_foreign_keys(&text, query.mode)?, query.mode)
 }
 
@@ -131,6 +134,9 @@ pub async fn check(
     tokens: &[TokenWithSpan],
 ) -> Result<()> {
     check_settings(query, definition, tokens)?;
+    let is_fractional =
+        |it: &ColumnSpec| Type::new(it.ty.kind).is_temporal() && it.ty.length > Some(0);
+    check_default_times(query, tokens, columns(definition).any(is_fractional))?;
     match definition {
         Definition::CreateTable(table) => {
             if let Some((text, _)) = &table.query {
@@ -175,6 +181,8 @@ pub async fn check(
             engines::check_conversion(session, query, &old, changes).await?;
             if query.is_mariadb {
                 check_on_update(&old.table, changes)?;
+                let is_fractional = |it: &Column| it.ty.is_temporal() && it.ty.scale > 0;
+                check_default_times(query, tokens, new.table.columns.iter().any(is_fractional))?;
                 computed::check_fractions(&new.table, &session.new_context())?;
             }
             check_defaults(session, &old.table, &new.table).await?;
@@ -222,6 +230,29 @@ fn check_settings(query: &Query, definition: &Definition, tokens: &[TokenWithSpa
         _ => None,
     };
     query.settings.iter().find_map(matters).map_or(Ok(()), |what| Err(Error::unsupported(what)))
+}
+
+/// MariaDB gives `DEFAULT (NOW())` the fractional digits of its column, and MySQL gives it none.
+fn check_default_times(query: &Query, tokens: &[TokenWithSpan], has_fraction: bool) -> Result<()> {
+    let is_bare_now = |at: usize| {
+        let opened = tokens[at..].iter().take_while(|it| it.token == Token::LParen).count();
+        let Some((name, rest)) = tokens[at + opened..].split_first() else { return false };
+        let rest = Vec::from_iter(rest.iter().take(3).map(|it| &it.token));
+        opened > 0
+            && NOW.iter().any(|it| determinism::is_word(name, it))
+            && matches!(
+                rest[..],
+                [Token::RParen, ..] | [Token::LParen, Token::RParen, Token::RParen]
+            )
+    };
+    let mut defaults = (0..tokens.len()).filter(|at| determinism::is_word(&tokens[*at], "DEFAULT"));
+    if query.is_mariadb && has_fraction && defaults.any(|at| is_bare_now(at + 1)) {
+        return Err(Error::unsupported(
+            "MariaDB's DEFAULT (NOW()) in a table with fractional seconds; run the statement here \
+             with the digits of each column, as in NOW(6), and skip it",
+        ));
+    }
+    Ok(())
 }
 
 /// When MariaDB 10.11 replaces the default CURRENT_TIMESTAMP, it also removes ON UPDATE.
@@ -361,9 +392,10 @@ async fn check_numbering(
 ) -> Result<()> {
     let table = &*old.table;
     let Some(column) = numbering::column(table, new) else { return Ok(()) };
-    let is_consecutive =
-        query.auto_increment == (1, 1) && column.auto_increment == Some(AutoIncrement::Sequential);
-    let is_ordered = numbering::order(table).is_some()
+    let is_consecutive = query.auto_increment == (1, 1)
+        && column.auto_increment == Some(AutoIncrement::Sequential)
+        && !numbering::continues(table, new);
+    let is_ordered = numbering::has_certain_order(table)
         && !old.has_other_engine
         && !query.settings.contains(&Setting::OtherEngine);
     if is_consecutive && is_ordered {

@@ -76,7 +76,8 @@ pub fn differing_call(calls: &[BoundCall]) -> Option<String> {
         };
         let entry = SAME.iter().find(|(names, _)| names.split(',').any(|it| it == name));
         entry.is_some_and(|(names, signatures)| {
-            signatures.iter().any(fits) && !(*names == COMPARISONS && rounds_time(arguments))
+            signatures.iter().any(fits)
+                && !(*names == COMPARISONS && (rounds_time(arguments) || rounds_text(arguments)))
         })
     };
     let BoundCall { name, arguments } = calls.iter().find(|call| !is_same(call))?;
@@ -90,6 +91,25 @@ fn rounds_time(arguments: &[Argument]) -> bool {
         arguments.iter().filter_map(|it| it.constant.as_ref()?.as_str()?.split_once('.'));
     let digits = fractions.map(|(_, it)| it.trim_end_matches('0').len()).max().unwrap_or(0);
     arguments.iter().any(|it| it.ty.kind == Kind::Time && usize::from(it.ty.scale) < digits)
+}
+
+/// MySQL compares a text and an exact number as doubles, and MariaDB as decimals. Both read a
+/// constant text as the integer that it is compared with.
+fn rounds_text(arguments: &[Argument]) -> bool {
+    const DIGITS: usize = 15;
+    let is_wide = |Argument { ty, constant }: &Argument| match (ty.kind, constant) {
+        (_, Some(Value::Int(number))) => number.unsigned_abs() >= 10_u64.pow(DIGITS as u32),
+        (_, Some(Value::UInt(number))) => *number >= 10_u64.pow(DIGITS as u32),
+        (Kind::Decimal, _) => ty.length as usize > DIGITS,
+        (kind, _) => kind == Kind::BigInt,
+    };
+    let differs_from = |number: &Argument, Argument { ty, constant }: &Argument| {
+        let is_read_as_integer = number.ty.is_integer() && number.constant.is_none();
+        let is_long = |it: &Value| it.as_str().is_none_or(|it| it.len() > DIGITS);
+        ty.is_string() && constant.as_ref().is_none_or(|it| is_long(it) && !is_read_as_integer)
+    };
+    let mut wide = arguments.iter().filter(|it| is_wide(it));
+    wide.any(|number| arguments.iter().any(|it| differs_from(number, it)))
 }
 
 /// MariaDB reads `x'01'` as a string where MySQL reads a number. They agree about `0x01`.

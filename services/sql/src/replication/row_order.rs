@@ -6,7 +6,7 @@ use crate::catalog::Object;
 use crate::session::{Planning, Session};
 use sql_query::syntax::tokenize;
 use sql_query::{BoundCall, Statement};
-use sql_types::{Argument, Coercibility, Kind, Result, SqlMode};
+use sql_types::{Argument, Coercibility, Kind, Result, SqlMode, Value};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// The functions that choose among rows that tie, or that round after each row.
@@ -58,8 +58,8 @@ pub fn check(session: &mut Session, statement: &Statement, tokens: &[TokenWithSp
     refuse(reason)
 }
 
-/// Checks for sums that round after each row, and for a choice among texts that compare as equal.
-/// `stores_all` says that the statement stores all of its query's columns.
+/// Checks for sums that round after each row, for named time zones, and for a choice among texts
+/// that compare as equal. `stores_all` says that the statement stores all of its query's columns.
 pub fn check_calls(calls: &[BoundCall], stores_all: bool) -> Result<()> {
     let is_exact = |it: &Argument| it.ty.is_integer() || it.ty.kind == Kind::Decimal;
     let rounds = |call: &&BoundCall| {
@@ -67,6 +67,12 @@ pub fn check_calls(calls: &[BoundCall], stores_all: bool) -> Result<()> {
     };
     if let Some(call) = calls.iter().find(rounds) {
         return refuse(Some(format!("the order of rows in {}()", call.name.to_uppercase())));
+    }
+    let is_offset = |it: &Argument| {
+        it.constant.as_ref().and_then(Value::as_str).is_some_and(|it| it.starts_with(['+', '-']))
+    };
+    if calls.iter().any(|it| it.name == "convert_tz" && !it.arguments[1..].iter().all(is_offset)) {
+        return refuse(Some("the source's tables of time zones".into()));
     }
     let chooses = |call: &BoundCall| {
         matches!(&*call.name, "min" | "max" | "distinct") && call.arguments.iter().any(may_tie)

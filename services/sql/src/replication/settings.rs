@@ -11,12 +11,14 @@ use replication::{Query, Setting};
 use sql_query::schema::{Column, ColumnDefault, Table};
 use sql_query::syntax::string_bytes;
 use sql_query::{BoundCall, Call, Plan, expression_calls};
-use sql_types::{Collation, Context, Error, Kind, Result, Value};
-use sqlparser::tokenizer::TokenWithSpan;
+use sql_types::{Collation, Context, Error, Kind, Result, SqlMode, Value};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::sync::Arc;
 
 /// The functions that write the names of days and months.
 const LOCALIZED: [&str; 4] = ["DATE_FORMAT", "DAYNAME", "FROM_UNIXTIME", "MONTHNAME"];
+/// The databases that describe a server.
+const CATALOGS: [&str; 2] = ["information_schema", "performance_schema"];
 
 /// Checks that the text of any statement is read here as it was on the source.
 pub fn check_text(query: &Query) -> Result<()> {
@@ -77,9 +79,26 @@ pub fn check_expressions(query: &Query, tokens: &[TokenWithSpan]) -> Result<()> 
     if query.is_mariadb && has("JSON_TABLE") {
         return refuse(Some("MariaDB's own JSON_TABLE()".into()));
     }
+    let lacks_escape = || {
+        query.mode.has(SqlMode::NO_BACKSLASH_ESCAPES) && !has("ESCAPE")
+            || has("ESCAPE") && has_empty_string(tokens)
+    };
+    if query.is_mariadb && has("LIKE") && lacks_escape() {
+        return refuse(Some("MariaDB's own LIKE, which keeps the backslash as its escape".into()));
+    }
+    let is_catalog = |name: &str| CATALOGS.iter().any(|it| it.eq_ignore_ascii_case(name));
+    let names_catalog =
+        |it: &TokenWithSpan| matches!(&it.token, Token::Word(word) if is_catalog(&word.value));
+    if tokens.iter().any(names_catalog)
+        || has("SELECT") && query.database.as_deref().is_some_and(is_catalog)
+    {
+        return refuse(Some("the source's own catalog".into()));
+    }
     let tests_null = |pair: &[TokenWithSpan]| is_word(&pair[0], "IS") && is_word(&pair[1], "NULL");
     let matters = |setting: &Setting| match setting {
-        Setting::ThreadSpecific => Some("a temporary table or the connection's id"),
+        Setting::ThreadSpecific => Some(
+            "a temporary table or the connection's id, as the source also says of a DELETE with a join",
+        ),
         Setting::AutoIsNull if tokens.windows(2).any(tests_null) => Some("sql_auto_is_null"),
         Setting::Locale if LOCALIZED.into_iter().any(has) => Some("lc_time_names"),
         Setting::EmptyStringIsNull if has_empty_string(tokens) => Some("EMPTY_STRING_IS_NULL"),

@@ -8,8 +8,9 @@ use sql_types::{Context, Error, Kind, Level, Result, Warning};
 
 /// The warnings after which MariaDB has the same rows, except in the columns of [`differs`]: those
 /// about rows that IGNORE skips, missing values, divisions by zero, and values that do not fit.
-const KNOWN: [u16; 14] =
-    [1062, 1451, 1452, 3819, 1048, 1364, 1365, 1264, 1265, 1292, 1299, 1366, 1406, 1441];
+/// A failed check is not among them, since MariaDB's MODIFY drops the check of its column.
+const KNOWN: [u16; 13] =
+    [1062, 1451, 1452, 1048, 1364, 1365, 1264, 1265, 1292, 1299, 1366, 1406, 1441];
 
 /// Takes the warnings of a statement that has written these tables.
 pub fn check(query: &Query, written: &[&Table], cx: &Context) -> Result<()> {

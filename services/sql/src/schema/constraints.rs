@@ -37,9 +37,20 @@ pub fn drop(draft: &mut Draft, changes: &[Change]) -> Result<()> {
 
 /// Changes and adds constraints.
 pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
+    // MySQL numbers new keys after all old ones, also those that the statement drops.
+    let mut numbered =
+        Vec::from_iter(draft.old.table.foreign_keys.iter().map(|it| it.name.clone()));
     for change in changes {
         match change {
-            Change::AddForeignKey(spec) => add_foreign_key(draft, spec)?,
+            Change::AddForeignKey(spec) => {
+                let name = spec.name.clone().unwrap_or_else(|| {
+                    let stem = format!("{}_ibfk_", draft.table.name.name);
+                    let name = generated_name(stem, numbered.iter());
+                    numbered.push(name.clone());
+                    name
+                });
+                add_foreign_key(draft, spec, name)?;
+            }
             Change::AddCheck { name, expression, enforced } => {
                 add_check(draft, name.as_ref(), expression, *enforced)?;
             }
@@ -77,14 +88,11 @@ fn check_position(table: &Table, name: &str) -> Result<usize> {
     })
 }
 
-fn add_foreign_key(draft: &mut Draft, spec: &ForeignKeySpec) -> Result<()> {
+fn add_foreign_key(draft: &mut Draft, spec: &ForeignKeySpec, name: String) -> Result<()> {
     let table = &draft.table;
     if table.temporary {
         return Err(Error::new(1215, "Cannot add foreign key constraint"));
     }
-    let names = table.foreign_keys.iter().map(|key| &key.name);
-    let name = spec.name.clone();
-    let name = name.unwrap_or_else(|| generated_name(format!("{}_ibfk_", table.name.name), names));
     if spec.columns.len() != spec.parent_columns.len() {
         let message = format!(
             "Incorrect foreign key definition for '{name}': Key reference and table reference \
