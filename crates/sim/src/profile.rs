@@ -349,6 +349,7 @@ fn draw_options(random: &mut Random) -> Options {
     options.engine.cache_bytes = log_between(random, 256, 1 << 20) as usize;
     options.engine.cache_seed = random.u64();
     // From what was drawn already, so that worlds stay what they were before there were these.
+    options.catch_up_bytes_max = 1 << (options.engine.cache_seed % 29);
     options.walks_max = 1 + (options.engine.cache_seed % 64) as usize;
     options.turn_answer_bytes = 64 << ((options.engine.cache_seed >> 32) % 17);
     // Some commands are more than an entry takes, so it comes in parts.

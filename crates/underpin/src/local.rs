@@ -257,6 +257,7 @@ impl Tuning {
         *timeout = Duration::from_secs(config.number("limits.timeout_s"));
         disk.wal.segment_bytes = config.number("log.segment_bytes");
         node.raft.retain_bytes_max = size("log.retention_bytes");
+        node.catch_up_bytes_max = size("log.catch_up_bytes");
         node.flush_log_bytes = config.number("storage.flush_log_bytes");
         disk.tables.compresses = config.compresses_tables;
         node.liveness.support_ns = ns("raft.support_ms");

@@ -63,6 +63,9 @@ pub struct Options {
     pub memtables_bytes_max: usize,
     /// Snapshot chunks in flight. Default 4 of 256 KiB: fills a link without filling memory.
     pub snapshot_chunks: usize,
+    /// Bytes of log that all shards together keep for followers that get a snapshot or catch up after
+    /// one. Default 256 MiB: a snapshot of a minute succeeds under writes of 4 MiB a second.
+    pub catch_up_bytes_max: usize,
     /// How fast this node sends snapshots to the new replicas of shards. Default 32 MiB a second.
     pub move_bytes_per_second: u64,
     /// The pause between two passes that check all segment files. Six hours.
@@ -114,6 +117,7 @@ impl Default for Options {
             flush_log_bytes: 32 << 20,
             memtables_bytes_max: 128 << 20,
             snapshot_chunks: 4,
+            catch_up_bytes_max: 256 << 20,
             move_bytes_per_second: 32 << 20,
             merge_after: Some(Duration::from_secs(3_600)),
             root_ranges_max: 1_024,

@@ -157,10 +157,13 @@ impl Flush {
         let is_log = |shard: &Replica| shard.data.descriptor.kind == ShardKind::Log;
         let logs =
             shards.values().filter(|it| is_log(it) && it.member.raft.log_bytes() > 0).count();
+        // A full disk needs the space of the log.
+        let mut spare = if core.disk_full() { 0 } else { core.options.catch_up_bytes_max };
         for (shard, applied) in flushed.applied {
             let Some(shard) = shards.get_mut(&shard) else { continue };
             shard.flushed = shard.flushed.max(applied);
             let to = shard.flushed;
+            let to = shard.catch_up.droppable(core, (shard.id, &shard.member.raft), to, &mut spare);
             let before = shard.member.raft.log_bytes();
             let budget = if is_log(shard) { LOGS_RETAIN_BYTES / logs.max(1) } else { usize::MAX };
             shard.drive(core, |raft, _, effects| raft.compact_within(to, budget, effects));

@@ -9,6 +9,7 @@ use super::listings;
 use super::member::{Member, not_done, role_word};
 use super::read::{Log, Reader};
 use super::scan::Scans;
+use super::snapshot::CatchUp;
 use super::waiters::{Inbox, Waiter, Walk};
 use super::write::Writer;
 use crate::core::descriptor::Descriptor;
@@ -52,6 +53,7 @@ pub(crate) struct Replica {
     pub(super) wakes_at: Option<Mono>,
     /// Snapshots delivered to others, and installed here, since the start.
     pub(super) snapshots: (u64, u64),
+    pub(super) catch_up: CatchUp,
     effects: Vec<raft::Effect>,
 }
 
@@ -81,6 +83,7 @@ impl Replica {
             awake: false,
             wakes_at: None,
             snapshots: (0, 0),
+            catch_up: CatchUp::default(),
             effects: Vec::new(),
         }
     }
@@ -469,6 +472,9 @@ impl Replica {
         delivered: bool,
     ) {
         self.snapshots.0 += u64::from(delivered);
+        if !delivered {
+            self.catch_up.end(to);
+        }
         self.drive(core, |raft, context, effects| {
             raft.snapshot_outcome(context, to, index, delivered, effects);
         });

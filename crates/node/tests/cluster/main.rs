@@ -3,6 +3,7 @@
 
 mod answers;
 mod blocking;
+mod catch_up;
 mod channels;
 mod collections;
 mod computed;

@@ -10,7 +10,7 @@
 //! learns is that so much of its log is committed. One that leads and lacks it has slept through the
 //! election of another.
 
-use super::progress::Feed;
+use super::progress::{Feed, Progress};
 use super::{Context, Effect, Raft, State};
 use base::{Index, LogStart, ReplicaId};
 
@@ -36,6 +36,23 @@ impl Raft {
             self.log.compact(index);
             effects.push(Effect::Compact { log_start: self.log.start().clone() });
         }
+    }
+
+    /// What this leader knows of a follower.
+    pub fn progress_of(&self, follower: ReplicaId) -> Option<&Progress> {
+        match &self.state {
+            State::Leader(leader) => leader.progress.get(&follower),
+            _ => None,
+        }
+    }
+
+    /// The bytes of the entries behind `after` and up to `to`, if the log has all of them.
+    pub fn log_bytes_between(&self, after: Index, to: Index) -> Option<usize> {
+        if after >= to {
+            return Some(0);
+        }
+        let has_all = self.log.start().index <= after && to <= self.log.last();
+        has_all.then(|| self.log.cost_between(after, to))
     }
 
     /// A snapshot for `to` was taken at `index`: what follows it should stay in the log.

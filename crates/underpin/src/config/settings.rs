@@ -575,6 +575,17 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "log.catch_up_bytes",
+        section: "log",
+        key: "catch_up_bytes",
+        kind: Kind::Bytes(0, 1 << 40),
+        default: "256 MiB",
+        about: &[
+            "How much more log a node keeps, on disk and in memory, for replicas that are getting a",
+            "snapshot. It must hold what is written while a snapshot is sent.",
+        ],
+    },
+    Setting {
         full_name: "storage.memory_bytes",
         section: "storage",
         key: "memory_bytes",

@@ -84,6 +84,7 @@ impl Sender {
         let log_start = shard.data.descriptor.applied.clone();
         let index = log_start.index;
         shard.member.raft.snapshot_started(to, index);
+        shard.catch_up.begin(to, index);
         let is_limited = is_dynamic(id) && !shard.member.raft.membership().votes(to);
         let growth = LogGrowth { last_bytes: shard.member.raft.log_bytes(), grown_bytes: 0 };
         let outgoing = Outgoing {
