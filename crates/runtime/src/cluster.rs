@@ -188,6 +188,11 @@ impl Cluster {
         let _ = self.commands.send(Command::Disconnect(conn)).await;
     }
 
+    /// Whether the node has heard from no majority of the voters for about a second.
+    pub fn is_cut_off(&self) -> bool {
+        self.metrics.cut_off.get() > 0
+    }
+
     /// What the node counts.
     pub fn metrics(&self) -> &Metrics {
         &self.metrics

@@ -164,6 +164,8 @@ pub struct Metrics {
     pub links_refused: Counter,
     /// Links that were given up because their queue was full.
     pub links_overflowed: Counter,
+    /// 1 while the node is cut off from the majority.
+    pub cut_off: Gauge,
     /// Syncs of the log.
     pub log_syncs: Counter,
     /// How long a write of the log and its sync took.

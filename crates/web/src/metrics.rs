@@ -282,6 +282,8 @@ impl Page {
         }
         let up = metrics.links_up.get();
         self.gauge("underpin_links_up", "Outgoing links that are up.", &labels, up);
+        let help = "1 while the node reaches no majority of the voters.";
+        self.gauge("underpin_cut_off", help, &labels, metrics.cut_off.get());
     }
 
     fn counted_of_disks(&mut self, node: &str, metrics: &Metrics) {

@@ -6,7 +6,7 @@ use crate::core::Origin;
 use crate::core::shard_ids::KV;
 use crate::router::Router;
 use crate::tasks::{index, leaderless};
-use base::Mono;
+use base::{ConnId, Failure, Mono};
 use protocols::{liveness, multicast};
 use std::time::Duration;
 
@@ -57,10 +57,8 @@ impl Node {
         self.forget_unwanted_fragments();
         self.unblock();
         // These are answered at once: a request that was "not done" must not be sent later in this turn.
-        for (conn, seq, failure) in self.router.clients.overdue(now) {
-            self.with_router(|router, cx| router.cancel(cx, conn, Some(seq)));
-            self.answer(Origin::Client(conn, seq), Err(failure));
-        }
+        let overdue = self.router.clients.overdue(now);
+        self.give_up(overdue);
         self.with_tasks(|tasks, cx| {
             tasks.pubsub.answer_overdue(cx);
             tasks.pubsub.tend_multicast(cx);
@@ -80,6 +78,7 @@ impl Node {
             index::trim_cache(cx);
         });
         self.with_router(Router::look_for_quorums);
+        self.give_up(self.router.stranded(&self.core));
         self.fail_outlived();
         for verdict in self.with_tasks(|tasks, cx| tasks.doubts.tend(cx)) {
             self.deliver_verdict(verdict);
@@ -90,6 +89,14 @@ impl Node {
             tasks.leaderless.tend(cx);
         });
         self.core.traces.tend(now);
+    }
+
+    /// Fails requests in flight, and withdraws those that are blocked.
+    fn give_up(&mut self, requests: Vec<(ConnId, u64, Failure)>) {
+        for (conn, seq, failure) in requests {
+            self.with_router(|router, cx| router.cancel(cx, conn, Some(seq)));
+            self.answer(Origin::Client(conn, seq), Err(failure));
+        }
     }
 
     /// Moves the cluster towards what the map says. Of many idle shards, each round visits only some.

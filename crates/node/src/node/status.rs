@@ -43,6 +43,17 @@ impl Node {
         self.core.stopping
     }
 
+    /// Whether this node has heard from no majority of the voters for about a second. Requests that
+    /// need the other nodes fail at once then.
+    pub fn is_cut_off(&self) -> bool {
+        self.router.isolation.is_cut_off()
+    }
+
+    /// Whether a node has lately answered this one's heartbeats.
+    pub fn hears(&self, node: NodeId, now: Time) -> bool {
+        self.is_live(node, now)
+    }
+
     /// What was done here for want of room.
     pub fn room_counts(&self) -> RoomCounts {
         self.store.room_counts()

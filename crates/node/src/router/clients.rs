@@ -660,6 +660,26 @@ impl Clients {
         self.sent_where(|to, of| leader(of).is_some_and(|leader| leader != to) && !lives(to))
     }
 
+    /// Requests that are in the log of a shard without a quorum, or at its silent leader, with what
+    /// their clients may conclude.
+    pub fn stranded(
+        &self,
+        lacks_quorum: impl Fn(ShardId) -> bool,
+        is_heard: impl Fn(NodeId) -> bool,
+    ) -> Vec<(ConnId, u64, Failure)> {
+        self.failing(|flight| {
+            let is_stranded = match flight.place {
+                Place::Sent { to, shard, .. } => lacks_quorum(shard) && !is_heard(to),
+                Place::Logged(Some(shard)) => lacks_quorum(shard),
+                Place::Here | Place::Logged(None) | Place::Undone(_) => false,
+            };
+            is_stranded.then_some(match flight.place.writes() {
+                true => Failure::Unknown,
+                false => Failure::NotDone(NotDone::NoQuorum),
+            })
+        })
+    }
+
     fn sent_where(&self, which: impl Fn(NodeId, ShardId) -> bool) -> Vec<(ConnId, u64, Failure)> {
         self.failing(|flight| match flight.place {
             Place::Sent { to, shard, writes, .. } if which(to, shard) => Some(match writes {

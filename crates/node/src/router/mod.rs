@@ -10,6 +10,7 @@
 //! | `routes` | which shards a call concerns |
 //! | `consistency` | reads that a follower may answer |
 //! | `parked` | requests that wait for a leader |
+//! | `isolation` | whether this node is cut off from the majority |
 //! | `streams` | the order of a connection's requests around one that spans shards |
 //! | `execute`, `local` | a request has arrived at its replica |
 //! | `fragments`, `reasons` | requests and answers as they arrive from other nodes |
@@ -18,6 +19,7 @@ mod clients;
 mod consistency;
 pub mod execute;
 pub mod fragments;
+mod isolation;
 pub mod local;
 mod parked;
 pub mod reasons;
@@ -31,7 +33,7 @@ use crate::cluster::{Cluster, View};
 use crate::core::levels::{RECEIPTS_LEVEL, TRACES_LEVEL};
 use crate::core::peer::{Forwarded, Message};
 use crate::core::receipts::Retention;
-use crate::core::shard_ids::{FOUNDING, KV, TREE};
+use crate::core::shard_ids::{FOUNDING, KV, META, TREE};
 use crate::core::{Caller, Core, Origin};
 use crate::replica::Store;
 use api::description::Retry;
@@ -40,6 +42,7 @@ use api::{Answer, Call, Consistency, Reply, Request};
 use base::{ConnId, Failure, NodeId, NotDone, ShardId, Stamp};
 use consistency::Levels;
 use execute::execute;
+use isolation::Isolation;
 use parked::Parked;
 use routes::Routes;
 use state::meta::INDEX_LEVEL;
@@ -68,6 +71,7 @@ pub(crate) struct Router {
     pub routes: Routes,
     pub levels: Levels,
     pub parked: Parked,
+    pub isolation: Isolation,
     pub streams: Streams,
     /// The shard that a task has chosen for each of its subrequests.
     pinned: BTreeMap<ConnId, ShardId>,
@@ -78,7 +82,7 @@ impl Router {
     pub fn send_to(&mut self, cx: &mut Context, id: ShardId, request: Request) {
         let is_elsewhere = id == KV && cx.cluster.map.apply_level >= INDEX_LEVEL;
         if !cx.store.replicas.contains_key(&id) && !cx.cluster.has_shard(id) && !is_elsewhere {
-            if cx.cluster.lacks_entry(id) {
+            if cx.cluster.lacks_entry(id) && !self.isolation.is_cut_off() {
                 return self.parked.push(id, request);
             }
             let origin = Origin::Client(request.conn, request.seq);
@@ -112,14 +116,18 @@ impl Router {
             Some(leader)
                 if leader != cx.core.me
                     && cx.core.roster.is_linked(leader)
-                    && cx.core.outbox.takes_requests(leader) =>
+                    && cx.core.outbox.takes_requests(leader)
+                    // A write that is sent into the void has an unknown outcome.
+                    && (!self.isolation.is_suspected() || cx.core.hears(leader)) =>
             {
                 Some(leader)
             }
             _ => None,
         };
         let led_here = to.is_none_or(|to| to == cx.core.me);
-        let is_hopeless = !local && led_here && self.parked.is_hopeless(id, cx.core.now.mono);
+        let is_hopeless = !local
+            && led_here
+            && (self.parked.is_hopeless(id, cx.core.now.mono) || self.is_out_of_reach(id));
         if is_hopeless && !matches!(request.call, Call::Tree(_)) {
             let origin = Origin::Client(request.conn, request.seq);
             return cx.core.reply(origin, Err(Failure::NotDone(NotDone::NoQuorum)));
@@ -223,10 +231,17 @@ impl Router {
     /// when they are next routed.
     pub fn look_for_quorums(&mut self, cx: &mut Context) {
         let now = cx.core.now.mono;
+        if let Some(meta) = cx.store.replicas.get(&META) {
+            self.isolation.observe(cx.core, meta.member.raft.membership());
+        }
+        let in_use: BTreeSet<ShardId> = match self.isolation.is_suspected() {
+            true => self.clients.shards().collect(),
+            false => BTreeSet::new(),
+        };
         let (core, shards, parked) = (&*cx.core, &cx.store.replicas, &mut self.parked);
         // Of those that nobody wants anything of, nobody needs to know.
         let awake = shards.awake().map(|shard| shard.id);
-        let wanted = parked.wanted().chain(parked.alone()).chain(awake);
+        let wanted = parked.wanted().chain(parked.alone()).chain(awake).chain(in_use.clone());
         let wanted = wanted.chain(FOUNDING.map(|(id, _)| id)).collect::<BTreeSet<_>>();
         for (id, shard) in wanted.iter().filter_map(|id| Some((id, shards.get(id)?))) {
             let membership = shard.member.raft.membership();
@@ -238,12 +253,26 @@ impl Router {
         }
         let is_far =
             |id: &ShardId| !cx.store.replicas.contains_key(id) && !cx.cluster.lacks_entry(*id);
-        let far = self.parked.wanted().chain(self.parked.alone()).filter(is_far);
+        let far = self.parked.wanted().chain(self.parked.alone()).chain(in_use).filter(is_far);
         for id in far.collect::<BTreeSet<_>>() {
             let leader = cx.view().leader_of(id).map(|(leader, _)| leader);
             let heard = |leader| cx.core.liveness.supported_by(leader, now).is_some();
             self.parked.note_quorum(id, leader.is_some_and(heard), now);
         }
+    }
+
+    /// Whether this node is cut off, and a shard has no quorum on its side.
+    fn is_out_of_reach(&self, shard: ShardId) -> bool {
+        self.isolation.is_cut_off() && self.parked.is_alone(shard)
+    }
+
+    /// The requests in flight that get no answer while this node is cut off, with what their callers
+    /// may conclude.
+    pub fn stranded(&self, core: &Core) -> Vec<(ConnId, u64, Failure)> {
+        if !self.isolation.is_cut_off() {
+            return Vec::new();
+        }
+        self.clients.stranded(|shard| self.is_out_of_reach(shard), |node| core.hears(node))
     }
 
     /// Chooses the shard of a request again, and of the parked requests behind it.

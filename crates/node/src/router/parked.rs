@@ -80,6 +80,11 @@ impl Parked {
         }
     }
 
+    /// Whether a shard had no quorum when it was last looked at.
+    pub fn is_alone(&self, shard: ShardId) -> bool {
+        self.alone.contains_key(&shard)
+    }
+
     /// Whether a shard has been without a quorum for so long that nobody should wait for one.
     pub fn is_hopeless(&self, shard: ShardId, now: Mono) -> bool {
         self.alone.get(&shard).is_some_and(|since| *since + QUORUM_PATIENCE <= now)

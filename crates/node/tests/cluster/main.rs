@@ -8,6 +8,7 @@ mod channels;
 mod collections;
 mod computed;
 mod costs;
+mod cut_off;
 mod failover;
 mod groups;
 mod index;

@@ -363,6 +363,7 @@ impl Shared {
             core.turn_took = began.elapsed().min(pace::PEERS_MAX);
             core.turn_timer.over(Part::Node);
             worked = self.now(); // Answers are told as late as they are.
+            self.world.metrics.cut_off.set(core.node.is_cut_off().into());
             self.carry_out(core, worked);
             core.turn_timer.over(Part::Effects);
         }
