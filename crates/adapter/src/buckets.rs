@@ -10,13 +10,10 @@ use base::Bytes;
 use handle::db::{Bucket, Error};
 use state::keyspace::sharded::{is_sharded, is_system};
 use state::kv::{self, Answer, BUCKETS, Outcome};
-use state::meta::{Command, SPLIT_BYTES};
+use state::meta::{Command, DEFAULT_REPLICAS, SPLIT_BYTES};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-
-/// Replicas of each shard of a system bucket. A smaller cluster has one on each node.
-const REPLICAS: u8 = 3;
 
 /// The numbers of the buckets that were found before. A number is never used for another bucket.
 #[derive(Default)]
@@ -71,7 +68,7 @@ pub async fn find_or_create(
     let command = Command::CreateSharded {
         name: bucket.name().to_owned(),
         ordered: true,
-        copies: REPLICAS,
+        copies: DEFAULT_REPLICAS,
         split_bytes: SPLIT_BYTES,
         // One shard, on nodes that the leader of `meta` chooses.
         nodes: vec![Vec::new()],

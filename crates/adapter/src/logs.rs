@@ -5,7 +5,7 @@ use api::{Call, Reply, log};
 use handle::Later;
 use handle::db::Error;
 use handle::db::log::{Answer, LogBackend, LogId, PARTITIONS_MAX, Placement, Query, Write};
-use state::meta::Command;
+use state::meta::{Command, Replicated};
 use std::time::Duration;
 
 impl LogBackend for Link {
@@ -20,6 +20,17 @@ impl LogBackend for Link {
                 false => Err(Error::NotDone("this node has not heard of the new logs yet".into())),
             }
         })
+    }
+
+    fn set_replicas(
+        &self,
+        set: u128,
+        count: Option<u8>,
+        timeout: Duration,
+    ) -> Later<Result<(), Error>> {
+        let command = Command::SetReplicas { of: Replicated::Logs(set), count: count.unwrap_or(0) };
+        let call = Call::Members(Box::new(command));
+        self.later(|link| async move { link.call(call, timeout).await.map(drop) })
     }
 
     fn delete(&self, set: u128, timeout: Duration) -> Later<Result<(), Error>> {

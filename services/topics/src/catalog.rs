@@ -404,12 +404,17 @@ impl Catalog {
             let row = self.db.get(&TOPICS, name_key(name)).await?;
             let row = row.ok_or_else(|| Error::NoSuchTopic(name.into()))?;
             let topic = Topic { pending: false, ..Topic::decode(row.value)? };
+            // A cluster with older nodes refuses a number. The topic then works, and stays pending.
+            let replicated = self.db.set_log_replicas(topic.id, topic.config.replicas()).await;
             self.db.create_logs(topic.id, topic.partitions).await?;
             let configure = |partition| self.configure(&topic, partition, read_at);
             let configured = stream::iter(0..topic.partitions).map(configure).buffered(FAN_OUT);
             match configured.try_collect::<Vec<bool>>().await {
                 Ok(done) if done.contains(&false) => continue,
-                Ok(_) => self.replace_unchanged(row.version, &topic).await?,
+                Ok(_) => {
+                    replicated?;
+                    self.replace_unchanged(row.version, &topic).await?;
+                }
                 // If the row is unchanged, a restore has taken it back to a lower version.
                 Err(Error::Rejected(Rejection::Superseded { version })) => {
                     self.replace_unchanged(row.version, &topic.following(version)).await?;

@@ -67,7 +67,9 @@ pub const IMPORT_DEADLINE: &str = "import.deadline.ms";
 /// The keys in which an import keeps its state.
 pub const IMPORT_KEYS: [&str; 4] = [IMPORT_SOURCE, IMPORT_ENDED, IMPORT_CAUGHT_UP, IMPORT_DEADLINE];
 const MIN_INSYNC: &str = "min.insync.replicas";
-/// How many replicas a partition has in a cluster of at least as many nodes.
+/// The key with a topic's own number of replicas.
+pub const REPLICATION_FACTOR: &str = "replication.factor";
+/// How many replicas a partition has by default, in a cluster of at least as many nodes.
 pub const REPLICAS: u64 = 3;
 /// How many of them a batch waits for.
 const MAJORITY: u64 = REPLICAS / 2 + 1;
@@ -115,6 +117,12 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
         "The default of the limits for the future and the past.",
     ),
     key(MIN_INSYNC, Number(1), "1", "How many replicas must have a batch for acks=all: 1 or 2."),
+    key(
+        REPLICATION_FACTOR,
+        Choice(&["-1", "1", "3", "5"]),
+        "-1",
+        "How many replicas each partition has. -1 is the cluster's default.",
+    ),
     key(
         "message.type",
         Choice(&["normal", "fifo", "delay", "transaction"]),
@@ -223,6 +231,11 @@ impl Config {
     /// The value of `quota.bytes`, if there is a limit.
     pub fn quota_bytes(&self) -> Option<u64> {
         self.explicit(QUOTA)?.parse().ok()
+    }
+
+    /// The value of `replication.factor`, unless it is the cluster's default.
+    pub fn replicas(&self) -> Option<u8> {
+        self.explicit(REPLICATION_FACTOR)?.parse().ok()
     }
 
     /// The value of `min.insync.replicas`.

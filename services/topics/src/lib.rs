@@ -52,7 +52,7 @@ mod validation;
 pub use catalog::{Catalog, Topic};
 pub use config::{
     CONFIG_KEYS, Config, ConfigKey, ConfigKind, IMPORT_CAUGHT_UP, IMPORT_DEADLINE, IMPORT_ENDED,
-    IMPORT_KEYS, IMPORT_SOURCE, REPLICAS, TopicType,
+    IMPORT_KEYS, IMPORT_SOURCE, REPLICAS, REPLICATION_FACTOR, TopicType,
 };
 pub use error::{Error, Result};
 pub use groups::{Group, Groups, Offset, Offsets, Owner};

@@ -19,6 +19,14 @@ pub trait LogBackend: Send + Sync {
     /// Makes sure that a set has at least this many logs.
     fn create(&self, set: u128, count: u32, timeout: Duration) -> Later<Result<(), Error>>;
 
+    /// Sets how many replicas the logs of a set have, or with `None` restores the cluster's default.
+    fn set_replicas(
+        &self,
+        set: u128,
+        count: Option<u8>,
+        timeout: Duration,
+    ) -> Later<Result<(), Error>>;
+
     /// Deletes the logs of a set, if it has any.
     fn delete(&self, set: u128, timeout: Duration) -> Later<Result<(), Error>>;
 
@@ -75,6 +83,14 @@ impl Database {
     pub fn create_logs(&self, set: u128, count: u32) -> Pending<'_, Result<(), Error>> {
         Box::pin(async move {
             self.repeat(|time_left| self.backend.logs().create(set, count, time_left)).await
+        })
+    }
+
+    /// Gives the present and future logs of a set 1, 3 or 5 replicas, or with `None` the cluster's
+    /// default. Replicas are added and removed in the background.
+    pub fn set_log_replicas(&self, set: u128, count: Option<u8>) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move {
+            self.repeat(|time_left| self.backend.logs().set_replicas(set, count, time_left)).await
         })
     }
 

@@ -50,6 +50,11 @@ impl LogBackend for MemoryLogs {
         })
     }
 
+    /// There is one copy in memory, whatever is asked for.
+    fn set_replicas(&self, _: u128, _: Option<u8>, _: Duration) -> Later<Result<(), Error>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     fn delete(&self, set: u128, _: Duration) -> Later<Result<(), Error>> {
         self.request(move |logs, _| {
             logs.retain(|log, _| log.set != set);

@@ -7,7 +7,7 @@ use protocols::placement::load::FULL_SHARE;
 use protocols::placement::{self, Machine, Move, Planned, Planner, ShardInfo};
 use state::meta::{self, SpanRecord};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The size that all disks are taken to have until some node has reported its own.
@@ -33,18 +33,22 @@ impl View<'_> {
     /// Fills in where new shards are to be.
     pub fn place_new(&self, command: &mut meta::Command) {
         let (copies, nodes) = match command {
-            meta::Command::CreateSharded { copies, nodes, .. } => (*copies, &mut nodes[..]),
+            meta::Command::CreateSharded { name, copies, nodes, .. } => {
+                (self.map.replicas_of_new(name, *copies), &mut nodes[..])
+            }
             meta::Command::CreateLogs { set, nodes } => {
                 let known = self.map.logs(Some(*set)).count().min(nodes.len());
-                (meta::LOG_REPLICAS, &mut nodes[known..])
+                (self.map.replicas_of_logs(*set), &mut nodes[known..])
             }
             meta::Command::CreateMeta { nodes, .. } => {
                 (meta::META_REPLICAS, std::slice::from_mut(nodes))
             }
             meta::Command::SplitSpan { shard, nodes, .. } => {
-                let bucket = self.map.spans.get(shard).map(|span| span.bucket);
-                let bucket = bucket.and_then(|bucket| self.map.sharded.get(&bucket));
-                (bucket.map_or(1, |bucket| bucket.copies), std::slice::from_mut(nodes))
+                let span = self.map.spans.get(shard);
+                (
+                    span.and_then(|span| self.map.replicas_wanted(span)).unwrap_or(1),
+                    std::slice::from_mut(nodes),
+                )
             }
             _ => return,
         };
@@ -96,12 +100,6 @@ impl View<'_> {
         }
     }
 
-    /// The numbers of replicas that shards have. Each number has its own planner.
-    pub fn replica_counts(&self) -> BTreeSet<u8> {
-        let logs = self.map.logs(None).next().map(|_| meta::LOG_REPLICAS);
-        self.map.sharded.values().map(|bucket| bucket.copies).chain(logs).collect()
-    }
-
     pub fn piece(&self, span: &SpanRecord) -> ShardInfo {
         let Size { bytes, load, .. } = self.cluster.size_of(span.shard);
         // One whose node has lost its disk is none any more.
@@ -123,7 +121,7 @@ impl View<'_> {
 
     /// What should move, with the reasons, as it looks from this node.
     pub fn plan(&self) -> Vec<Planned> {
-        let copies = self.replica_counts();
+        let copies = self.map.replica_counts();
         let plans = copies.into_iter().flat_map(|copies| {
             let mut random = base::Random::new(u64::from(copies));
             Planner::default().plan(&self.planner_input(copies).view(), &mut random)

@@ -55,7 +55,7 @@ impl Controller {
         }
         self.plans_at = now + PERIOD;
         self.merge(cx);
-        let copies = cx.view().replica_counts();
+        let copies = cx.cluster.map.replica_counts();
         for copies in copies {
             let shown = cx.view().planner_input(copies);
             let planner = self.planners.entry(copies).or_default();

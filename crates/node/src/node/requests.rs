@@ -18,7 +18,7 @@ use api::{Answer, Call, FromConn, Reply, Request, log};
 use base::{Failure, Index, NotDone, Refusal, ShardId, Stamp};
 use state::keyspace::sharded::is_sharded;
 use state::kv::{COST_MAX_BEFORE, WHOLE_BYTES_MAX};
-use state::meta::{LOGS_LEVEL, MERGES_LEVEL};
+use state::meta::{self, LOGS_LEVEL, MERGES_LEVEL, REPLICAS_LEVEL, Replicated};
 
 /// Requests that were taken from their connections, and have gone nowhere yet.
 #[derive(Debug, Default)]
@@ -257,6 +257,11 @@ impl Node {
             // Some node was not heard of yet, or is of a version that could not read this.
             return self.core.reply(origin, Err(BUSY));
         }
+        if let Call::Members(command) = &mut request.call
+            && let Some(result) = self.prepare_replicas(command)
+        {
+            return self.core.reply(origin, result);
+        }
         if let Call::Id(command) = &mut request.call
             && let Some(answer) = ids::admit(command, self.cluster.map.apply_level)
         {
@@ -289,6 +294,30 @@ impl Node {
                 Err(refusal) => self.core.reply(origin, Err(Failure::Refused(refusal))),
             },
             Err(refusal) => self.core.reply(origin, Err(Failure::Refused(refusal))),
+        }
+    }
+
+    /// Gives a new bucket the cluster's default number of replicas if it names none. Answers a change
+    /// of that number which some node could not apply.
+    fn prepare_replicas(&self, command: &mut meta::Command) -> Option<Result<Reply, Failure>> {
+        let map = &self.cluster.map;
+        match command {
+            meta::Command::CreateSharded { name, copies: copies @ 0, .. } => {
+                // A repeated creation finds its bucket, whatever the default has become.
+                let known = map.sharded_bucket(name.as_bytes());
+                *copies = known.map_or(map.default_replicas(), |bucket| bucket.copies);
+                None
+            }
+            _ if map.apply_level >= REPLICAS_LEVEL => None,
+            // No log has a setting yet that could be removed.
+            meta::Command::SetReplicas { of: Replicated::Logs(_), count: 0 } => {
+                Some(Ok(Reply::Done))
+            }
+            meta::Command::SetReplicas { .. } => {
+                let why = "apply level: the cluster needs a newer version";
+                Some(Err(Failure::Refused(Refusal::Invalid(why))))
+            }
+            _ => None,
         }
     }
 

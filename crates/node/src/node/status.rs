@@ -18,6 +18,7 @@ impl Node {
             uptime_ms: now.mono.since(self.core.boot.started) / base::time::MILLISECOND,
             nodes: self.node_statuses(now),
             shards: self.store.shared().map(|shard| status::status(shard, self.core.me)).collect(),
+            default_replicas: self.cluster.map.default_replicas(),
             disk_full: self.core.disk_full(),
             damaged_segments: self.damaged_segments(),
             requests_waiting: self.router.clients.waiting() as u64,

@@ -20,7 +20,7 @@ use state::keyspace::bucket::LEADERLESS;
 use state::keyspace::number::parse_integer;
 use state::keyspace::sharded::{at_position, is_ordered, is_sharded, is_system};
 use state::kv::{Answer, Bucket, Outcome};
-use state::meta::{BucketRecord, META_BUCKET, ShardedRecord, SpanRecord};
+use state::meta::{BucketRecord, ClusterMap, META_BUCKET, ShardedRecord, SpanRecord};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -209,7 +209,7 @@ impl Catalog {
                 let is_shown =
                     |it: &&ShardedRecord| !it.name.is_empty() && it.number != META_BUCKET.0;
                 let sharded = root.sharded.values().filter(is_shown);
-                let sharded = sharded.map(|it| described_shards(it, root.shard_count(it.number)));
+                let sharded = sharded.map(|it| described_shards(it, root));
                 Answer::List(kept.map(described).chain(sharded).collect())
             }
             // Disaster recovery needs a list, however incomplete, while the index is unavailable.
@@ -241,15 +241,15 @@ fn number(name: &'static str, value: u64) -> [Answer; 2] {
     [Answer::Bytes(Bytes::from_static(name.as_bytes())), Answer::Integer(value as i64)]
 }
 
-fn described_shards(record: &ShardedRecord, shards: u64) -> Answer {
+fn described_shards(record: &ShardedRecord, root: &ClusterMap) -> Answer {
     let ordered = is_ordered(Bucket(record.number));
     let kind = if ordered { "ordered" } else { "sharded" };
     let texts = [("name", record.name.clone()), ("kind", kind.to_owned())];
     let texts = texts.map(|(name, text)| [Answer::Bytes(name.into()), Answer::Bytes(text.into())]);
     let numbers = [
         number("number", record.number.into()),
-        number("copies", record.copies.into()),
-        number("shards", shards),
+        number("copies", root.replicas_of(record).into()),
+        number("shards", root.shard_count(record.number)),
     ];
     let split = [number("split", record.split_bytes)];
     Answer::Map(texts.into_iter().chain(numbers).chain(split).flatten().collect())

@@ -21,6 +21,7 @@ mod moves;
 mod parts;
 mod ranges;
 mod recover;
+mod replicas;
 mod sharded;
 mod snapshot_reads;
 mod traces;

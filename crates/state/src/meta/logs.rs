@@ -3,7 +3,7 @@
 //! A log is placed, moved and drained like a shard of a bucket, so it has a [`SpanRecord`] too. The
 //! record names a bucket number that no bucket has, and its first position is the log's name.
 
-use super::{Answer, ClusterMap, SpanRecord};
+use super::{Answer, ClusterMap, Scope, SpanRecord};
 use crate::ShardKind;
 use crate::changes::Changes;
 use crate::keyspace::bucket::END;
@@ -12,8 +12,6 @@ use partition::{LogId, PARTITIONS_MAX};
 
 /// The apply level from which on there are logs.
 pub const LOGS_LEVEL: u32 = 11;
-/// How many replicas a log has. A smaller cluster has one on each node.
-pub const LOG_REPLICAS: u8 = 3;
 /// The most logs in a cluster. Nodes send each other the whole map in one message.
 const LOGS_MAX: usize = 16_384;
 /// What the record of a log has in the place of a bucket's number.
@@ -43,14 +41,6 @@ impl ClusterMap {
         let last = LogId { set: set.unwrap_or(u128::MAX), partition: u32::MAX };
         let shards = self.starts.range((LOGS, first.key())..=(LOGS, last.key()));
         shards.filter_map(|(_, shard)| self.spans.get(shard))
-    }
-
-    /// How many replicas a shard is to have.
-    pub fn replicas_wanted(&self, span: &SpanRecord) -> Option<u8> {
-        match span.kind() {
-            ShardKind::Log => Some(LOG_REPLICAS),
-            _ => self.sharded.get(&span.bucket).map(|bucket| bucket.copies),
-        }
     }
 
     /// Creates those logs of a set that it does not have yet, each on its nodes.
@@ -85,5 +75,6 @@ impl ClusterMap {
         for span in self.logs(Some(set)).cloned().collect::<Vec<_>>() {
             self.remove_span(span, changes);
         }
+        self.put_replicas(Scope::Logs(set), 0, changes);
     }
 }

@@ -26,6 +26,7 @@ mod merges;
 pub mod meta_rows;
 mod pack;
 mod pack_index;
+mod replicas;
 mod sharded;
 
 pub use buckets::{BucketRecord, Members, REPLICAS_MAX};
@@ -34,8 +35,9 @@ pub use index::{
     Boundary, Entry, Flush, FlushedBucket, INDEX_LEVEL, Index, META_BUCKET, META_NAME,
     META_REPLICAS,
 };
-pub use logs::{LOG_REPLICAS, LOGS_LEVEL};
+pub use logs::LOGS_LEVEL;
 pub use merges::MERGES_LEVEL;
+pub use replicas::{DEFAULT_REPLICAS, REPLICAS_LEVEL, Replicated, Scope};
 pub use sharded::{GIVEN_FIRST, SHARDS_MAX, SPLIT_BYTES, ShardedRecord, SpanRecord};
 
 use crate::changes::{Change, Changes, RowKey, Space};
@@ -64,6 +66,7 @@ const TAG_CHANGED: u8 = 13;
 const TAG_GAP: u8 = 14;
 const TAG_RETIRED: u8 = 15;
 const TAG_FLUSHED_BUCKET: u8 = 16;
+const TAG_REPLICAS: u8 = 17;
 
 /// Longest address or name.
 const TEXT_BYTES_MAX: usize = 1 << 10;
@@ -251,6 +254,13 @@ pub enum Command {
         /// The set.
         set: u128,
     },
+    /// Sets how many replicas shards are to have.
+    SetReplicas {
+        /// Which shards.
+        of: Replicated,
+        /// How many; 0 for the default.
+        count: u8,
+    },
     /// Gives the index its second level.
     CreateMeta {
         /// A Meta shard is split when it has more than so many bytes.
@@ -386,6 +396,8 @@ pub struct ClusterMap {
     pub given: u64,
     /// The second level of the index.
     pub index: Index,
+    /// The numbers of replicas that were set, other than those of users' buckets.
+    pub replicas: BTreeMap<Scope, u8>,
 }
 
 impl ClusterMap {
@@ -445,6 +457,7 @@ impl ClusterMap {
                     ShardId(row.u64()?),
                 );
             }
+            TAG_REPLICAS => _ = self.replicas.insert(Scope::decode(&mut key)?, row.u8()?),
             TAG_GIVEN => self.given = row.u64()?,
             tag @ TAG_INDEX..=TAG_FLUSHED_BUCKET => self.load_index_row(tag, &mut key, &mut row)?,
             seen => return Err(DecodeError::unknown("cluster record", seen)),
@@ -519,6 +532,7 @@ impl ClusterMap {
             Command::CreateMeta { split_bytes, nodes } => {
                 self.create_meta(*split_bytes, nodes, changes)
             }
+            Command::SetReplicas { of, count } => self.set_replicas(of, *count, changes),
             Command::EndFlush(flush) => {
                 self.end_flush(flush, changes);
                 Ok(())

@@ -2,8 +2,8 @@
 
 use super::sharded::Host;
 use super::{
-    BucketRecord, ClusterMap, Command, Entry, FORMAT, Flush, Members, NodeRecord, ShardKind,
-    ShardRecord, ShardedRecord, SpanRecord,
+    BucketRecord, ClusterMap, Command, Entry, FORMAT, Flush, Members, NodeRecord, Replicated,
+    ShardKind, ShardRecord, ShardedRecord, SpanRecord,
 };
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ClusterId, Incarnation, NodeId, ReplicaId, ShardId};
@@ -32,7 +32,7 @@ impl ClusterMap {
             self.given > 0,
             !self.zones.is_empty(),
             !self.merges.is_empty(),
-            self.has_meta_shards(),
+            self.has_meta_shards() || !self.replicas.is_empty(),
         ];
         if more.contains(&true) {
             out.u32(self.draining.len() as u32);
@@ -63,8 +63,11 @@ impl ClusterMap {
                 out.u64(into.0);
             }
         }
-        if self.has_meta_shards() {
+        if more[5] {
             self.encode_index(out);
+        }
+        if !self.replicas.is_empty() {
+            self.encode_replicas(out);
         }
     }
 
@@ -118,6 +121,9 @@ impl ClusterMap {
         }
         if r.left() > 0 {
             map.decode_index(r)?;
+        }
+        if r.left() > 0 {
+            map.decode_replicas(r)?;
         }
         Ok(map)
     }
@@ -409,6 +415,11 @@ impl Command {
                 Entry::encode_all(entries, out);
                 command.encode(out);
             }
+            Command::SetReplicas { of, count } => {
+                out.u8(22);
+                of.encode(out);
+                out.u8(*count);
+            }
             Command::DropLogs { set } => {
                 out.u8(16);
                 out.u128(*set);
@@ -496,6 +507,7 @@ impl Command {
             18 => Command::EndMerge { shard: ShardId(reader.u64()?) },
             19 => Command::CreateMeta { split_bytes: reader.u64()?, nodes: decode_nodes(reader)? },
             20 => Command::EndFlush(Flush::decode(reader)?),
+            22 => Command::SetReplicas { of: Replicated::decode(reader)?, count: reader.u8()? },
             seen => return Err(DecodeError::unknown("cluster command", seen)),
         })
     }

@@ -96,9 +96,6 @@ impl ClusterMap {
 
     pub(super) fn decode_index(&mut self, r: &mut Reader) -> Result<(), DecodeError> {
         self.index.decode_counters(r)?;
-        if !self.has_meta_shards() {
-            return Err(DecodeError::Invalid("version of the index"));
-        }
         for _ in 0..r.count(16)? {
             self.index.changed.insert(ShardId(r.u64()?), r.u64()?);
         }
@@ -110,6 +107,10 @@ impl ClusterMap {
         }
         for _ in 0..r.count(3)? {
             self.begin_gap(decode_boundary(r)?);
+        }
+        // An index with one level is empty, and is only written to make way for what follows it.
+        if !self.has_meta_shards() && self.index != Index::default() {
+            return Err(DecodeError::Invalid("version of the index"));
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use crate::permissions::{ALTER, CLUSTER, CREATE, CREATE_ANY, DELETE, Permission}
 use crate::wire::*;
 use futures_util::FutureExt;
 use topics::permissions;
-use topics::{ConfigKey, Error, REPLICAS, Topic};
+use topics::{ConfigKey, Error, REPLICAS, REPLICATION_FACTOR, Topic};
 
 /// The most topics that one request creates. Each is answered with its whole configuration.
 const TOPICS_MAX: usize = 1_000;
@@ -36,8 +36,8 @@ pub async fn create_topics(call: &Call, request: CreateTopicsRequest) -> CreateT
     CreateTopicsResponse { topics: all(work).await, throttle_ms: 0 }
 }
 
-/// The cluster places and counts replicas itself, so the replication factor is only checked, and of
-/// an assignment only the lengths count.
+/// The cluster places replicas itself, so of an assignment only the lengths count. A topic gets at
+/// least as many replicas as it asks for: tools that ask for one do not mean to give up durability.
 async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<CreatedTopic, Refusal> {
     match !call.may(&CREATE, &new.name) && call.may(&CREATE_ANY, CLUSTER) {
         true => call.broker.context.audit(kit::AuditEntry::of(
@@ -57,11 +57,18 @@ async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<Crea
     let assigned = new.assignments.iter().map(|one| one.brokers.len() as i64).max();
     let factor = assigned.unwrap_or(new.replication_factor.into());
     let replicas = replicas(call).await;
-    if factor != -1 && !(1..=i64::from(replicas)).contains(&factor) {
-        let why = format!("got the replication factor {factor}, expected -1 or 1 to {replicas}");
+    let most = call.broker.context.nodes().await.len().min(FACTOR_MAX) as i64;
+    if factor != -1 && !(1..=most).contains(&factor) {
+        let why = format!("got the replication factor {factor}, expected -1 or 1 to {most}");
         return Err(Refusal::new(Code::INVALID_REPLICATION_FACTOR, why));
     }
-    let config = config_of(&new.configs)?;
+    let mut config = config_of(&new.configs)?;
+    // An even number of replicas survives no more failures than one less.
+    let odd_factor = (factor | 1).to_string();
+    if factor > replicas.into() && config.replicas().is_none() {
+        config.set(REPLICATION_FACTOR, Some(&odd_factor))?;
+    }
+    let replicas = config.replicas().map_or(replicas, |own| i64::from(own).min(most) as i16);
     config.check(&default())?;
     permissions::check_new_quota(&call.broker.context, &call.caller, &config)?;
     let describe = |key: &ConfigKey| CreatedConfig {
@@ -90,10 +97,19 @@ async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<Crea
     let placements = call.broker.db.list_logs(Some(created.id)).await.unwrap_or_default();
     created.replication_factor =
         placements.first().map_or(replicas, |first| first.nodes.len() as i16);
+    // The cluster's default is lower than what was asked for.
+    if i64::from(created.replication_factor) < factor && topic.config.replicas().is_none() {
+        let raise = |topic: &mut Topic| topic.config.set(REPLICATION_FACTOR, Some(&odd_factor));
+        call.broker.topics.update(&new.name, &raise).await?;
+        created.replication_factor = replicas;
+    }
     Ok(created)
 }
 
-/// How many replicas each partition has.
+/// The highest replication factor.
+const FACTOR_MAX: usize = 5;
+
+/// How many replicas a partition has, unless its topic or the cluster has another setting.
 pub(super) async fn replicas(call: &Call) -> i16 {
     call.broker.context.nodes().await.len().min(REPLICAS as usize) as i16
 }

@@ -12,7 +12,7 @@ use base::Bytes;
 use state::keyspace::sharded::is_system;
 use state::kv::{BUCKETS, Bucket};
 use state::leaderless::agrees;
-use state::meta::{BucketRecord, Command, Members, REPLICAS_MAX};
+use state::meta::{BucketRecord, Command, Members, REPLICAS_MAX, Replicated};
 use state::redis::Shape;
 use state::redis::args::{is, natural};
 use state::redis::errors::{DB_RANGE, NOT_AN_INTEGER};
@@ -52,6 +52,7 @@ fn copies(text: &[u8], least: u8) -> Result<u8, CommandError> {
 }
 
 /// UNDERPIN.BUCKET CREATE name [COPIES n] [READ n] [WRITE n] [PAXOS] | DROP name | LIST | HELD
+/// | COPIES name n|DEFAULT
 ///
 /// With SHARDS or ORDERED, see [`shards::create`].
 /// HELD answers how many copies this node has of keys of the bucket that is selected.
@@ -65,6 +66,9 @@ pub fn bucket(context: &Context, args: &[Bytes]) -> Plan {
         }
         [word] if is(word, "held") => {
             Ok((Call::Leaderless(Box::new(Ask::Held(context.db))), Format::Kv(Shape::Plain)))
+        }
+        [word, name, count] if is(word, "copies") && !name.starts_with(b"_") => {
+            shards::set_replicas(Replicated::Bucket(text(name)?), count)
         }
         [word, name] if is(word, "drop") => {
             let command = Command::DropBucket { name: text(name)? };

@@ -1,16 +1,18 @@
 //! UNDERPIN.NODE and UNDERPIN.REPLACE: they add, drain and remove nodes, and accept a node's new
 //! data directory.
 
+use super::shards::set_replicas;
 use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::reply::format::{Format, Plan};
 use api::Call;
 use base::{Bytes, Incarnation, NodeId};
-use state::meta::Command;
+use state::meta::{Command, Replicated};
 use state::redis::args::{is, natural};
 
 /// UNDERPIN.NODE JOIN incarnation address | DRAIN node | UNDRAIN node | REMOVE node | ZONE node name
+/// | COPIES n|DEFAULT
 ///
-/// JOIN answers the new node's number.
+/// JOIN answers the new node's number. COPIES sets the cluster's default number of replicas.
 pub fn node(args: &[Bytes]) -> Plan {
     let (command, format) = match &args[1..] {
         [word, incarnation, address] if is(word, "join") => {
@@ -21,6 +23,7 @@ pub fn node(args: &[Bytes]) -> Plan {
             let zone = String::from_utf8_lossy(zone).into_owned();
             (Command::Zone { node: NodeId(natural(node)?), zone }, Format::Done)
         }
+        [word, count] if is(word, "copies") => return set_replicas(Replicated::Cluster, count),
         [word, node] => {
             let node = NodeId(natural(node)?);
             let command = match () {

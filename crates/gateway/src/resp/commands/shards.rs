@@ -9,7 +9,7 @@ use base::key::KEY_BYTES_MAX;
 use base::{Bytes, KeyRange, NodeId, ShardId};
 use state::kv::BucketKind;
 use state::kv::scan::{Walk, WalkRequest};
-use state::meta::{Command, REPLICAS_MAX, SHARDS_MAX, SPLIT_BYTES};
+use state::meta::{Command, DEFAULT_REPLICAS, REPLICAS_MAX, Replicated, SHARDS_MAX, SPLIT_BYTES};
 use state::redis::Shape;
 use state::redis::args::{is, natural};
 
@@ -28,7 +28,9 @@ pub fn create(name: String, options: &[Bytes]) -> Plan {
 
 /// The same for any name, also that of a system bucket.
 pub fn create_any(name: String, options: &[Bytes]) -> Plan {
-    let (mut copies, mut shards, mut ordered, mut split_bytes) = (3, 1, false, SPLIT_BYTES);
+    // With 0, the node fills in the cluster's default.
+    let mut copies = if name.starts_with('_') { DEFAULT_REPLICAS } else { 0 };
+    let (mut shards, mut ordered, mut split_bytes) = (1, false, SPLIT_BYTES);
     let mut options = options.iter();
     while let Some(option) = options.next() {
         if is(option, "ordered") {
@@ -37,14 +39,12 @@ pub fn create_any(name: String, options: &[Bytes]) -> Plan {
         }
         let number = natural(options.next().ok_or(SYNTAX)?)?;
         match () {
-            () if is(option, "copies") => copies = number,
+            () if is(option, "copies") => copies = replica_count(number)?,
             () if is(option, "shards") => shards = number as usize,
             () if is(option, "split") => split_bytes = number,
             () => return Err(SYNTAX),
         }
     }
-    let copies = u8::try_from(copies).ok().filter(|copies| (1..=REPLICAS_MAX).contains(copies));
-    let copies = copies.ok_or_else(|| format!("ERR a shard has 1 to {REPLICAS_MAX} replicas"))?;
     if !(1..=SHARDS_MAX).contains(&shards) {
         return Err(format!("ERR a bucket is created with 1 to {SHARDS_MAX} shards").into());
     }
@@ -57,6 +57,17 @@ pub fn create_any(name: String, options: &[Bytes]) -> Plan {
     let nodes = vec![Vec::new(); shards];
     let command = Command::CreateSharded { name, ordered, copies, split_bytes, nodes };
     Ok((Call::Members(Box::new(command)), Format::Kv(Shape::Plain)))
+}
+
+/// Changes a number of replicas to `count`, which is a number or DEFAULT.
+pub fn set_replicas(of: Replicated, count: &Bytes) -> Plan {
+    let count = if is(count, "default") { 0 } else { replica_count(natural(count)?)? };
+    Ok((Call::Members(Box::new(Command::SetReplicas { of, count })), Format::Done))
+}
+
+fn replica_count(number: u64) -> Result<u8, CommandError> {
+    let count = u8::try_from(number).ok().filter(|count| (1..=REPLICAS_MAX).contains(count));
+    count.ok_or_else(|| format!("ERR a shard has 1 to {REPLICAS_MAX} replicas").into())
 }
 
 /// UNDERPIN.RANGE start end [COUNT n] [MATCH pattern] [VALUES]

@@ -13,6 +13,7 @@ use super::{buckets, shards};
 use crate::resp::reply::errors::SYNTAX;
 use crate::resp::reply::format::Plan;
 use base::Bytes;
+use state::meta::Replicated;
 use state::redis::args::is;
 
 /// Plans `UNDERPIN.BUCKET SYSTEM …`.
@@ -23,6 +24,10 @@ pub fn plan(args: &[Bytes]) -> Plan {
         [word, name, options @ ..] if is(word, "create") && name.starts_with(b"_") => {
             let name = String::from_utf8(name.to_vec()).map_err(|_| SYNTAX)?;
             shards::create_any(name, options)
+        }
+        [word, name, count] if is(word, "copies") && name.starts_with(b"_") => {
+            let name = String::from_utf8(name.to_vec()).map_err(|_| SYNTAX)?;
+            shards::set_replicas(Replicated::Bucket(name), count)
         }
         _ => Err(SYNTAX),
     }
