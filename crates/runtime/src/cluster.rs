@@ -84,6 +84,8 @@ pub struct LinkStatus {
     pub up: bool,
     /// Whether it goes by TLS.
     pub tls: bool,
+    /// The node that it is tunneled through, while the direct way is broken.
+    pub via: Option<NodeId>,
     /// Why it is not, or last was not.
     pub trouble: String,
 }

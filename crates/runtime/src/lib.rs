@@ -25,6 +25,7 @@
 //! | topic | files |
 //! | --- | --- |
 //! | TLS between nodes | `driver/links/transport.rs` |
+//! | tunnels around a broken link | `driver/links/routes.rs`, `driver/links/tunnel.rs` |
 //! | heartbeats that continue while a long script runs | `driver/links/heartbeats.rs` |
 //! | how HTTP requests reach a gateway | `driver/local_conns.rs` |
 //! | how clients with TLS reach a gateway | `streams.rs`, `pipe.rs` |

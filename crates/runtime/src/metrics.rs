@@ -164,6 +164,10 @@ pub struct Metrics {
     pub links_refused: Counter,
     /// Links that were given up because their queue was full.
     pub links_overflowed: Counter,
+    /// Peers that are reached through a tunnel now.
+    pub peers_tunneled: Gauge,
+    /// Tunnels that this node carries for others now.
+    pub tunnels_carried: Gauge,
     /// 1 while the node is cut off from the majority.
     pub cut_off: Gauge,
     /// Syncs of the log.

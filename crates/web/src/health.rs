@@ -115,6 +115,9 @@ fn checks_of(status: &Status, links: &[LinkStatus]) -> Vec<Check> {
     });
     checks.extend(links.iter().map(|link| {
         let name = format!("{node} link to {} ({})", link.peer, link.kind);
+        if let Some(relay) = link.via.filter(|_| link.up) {
+            return Check::Poor(format!("{name}: up, but only through {relay}"));
+        }
         match link.up {
             true if link.tls => Check::Good(format!("{name}: up, by TLS")),
             true => Check::Good(format!("{name}: up")),
@@ -213,6 +216,7 @@ mod tests {
             address: "127.0.0.1:1".into(),
             up: false,
             tls: false,
+            via: None,
             trouble: "connecting: refused".into(),
         };
         let checks = checks_of(&status, &[link]);

@@ -282,6 +282,10 @@ impl Page {
         }
         let up = metrics.links_up.get();
         self.gauge("underpin_links_up", "Outgoing links that are up.", &labels, up);
+        let help = "Peers that are reached through another node, since the direct link is broken.";
+        self.gauge("underpin_peers_tunneled", help, &labels, metrics.peers_tunneled.get());
+        let help = "Connections that this node carries between two others.";
+        self.gauge("underpin_tunnels_carried", help, &labels, metrics.tunnels_carried.get());
         let help = "1 while the node reaches no majority of the voters.";
         self.gauge("underpin_cut_off", help, &labels, metrics.cut_off.get());
     }

@@ -33,6 +33,11 @@ pub(crate) fn find(node: NodeId, status: Option<&Status>, links: &[LinkStatus]) 
     let live = status.nodes.iter().filter(|peer| peer.live).count();
     let quorum = 2 * live > status.nodes.len();
     found.extend(status.nodes.iter().flat_map(|peer| of_peer(peer, links)));
+    found.extend(links.iter().filter_map(|link| {
+        let (peer, address) = (link.peer, &link.address);
+        let what = format!("{node} reaches {peer} only through {}", link.via?);
+        Some(problem(false, what, format!("repair the network between {node} and {address}")))
+    }));
     found.extend(status.shards.iter().filter_map(|shard| of_shard(shard, quorum)));
     if !quorum && !status.nodes.is_empty() {
         let (all, needed) = (status.nodes.len(), status.nodes.len() / 2 + 1);

@@ -48,6 +48,7 @@ pub(crate) async fn status(
                     "address": link.address,
                     "up": link.up,
                     "tls": link.tls,
+                    "via": link.via.map(|relay| relay.0),
                     "trouble": link.trouble,
                 })
             })

@@ -151,6 +151,7 @@ pub(crate) struct Shared {
     computing: Computing,
     mid_turn: MidTurnHeartbeats,
     handover: links::Handover,
+    relay: links::Relay,
 }
 
 /// Inputs that wait for the next turn, by where they come from.
@@ -248,6 +249,7 @@ async fn drive(setup: Setup) -> Exit {
         computing: Computing::default(),
         mid_turn: MidTurnHeartbeats::default(),
         handover: links::Handover::default(),
+        relay: links::Relay::default(),
     });
     shared.time_scripts();
     for (gateway, listener) in clients.into_iter().enumerate() {
@@ -264,6 +266,7 @@ async fn drive(setup: Setup) -> Exit {
         }
         Err(error) => return Exit::Fatal(format!("listening for peers: {error}")),
     }
+    tokio::task::spawn_local(links::maintain_routes(Rc::clone(&shared)));
     turns(&shared, reports, commands).await
 }
 

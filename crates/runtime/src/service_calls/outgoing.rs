@@ -31,6 +31,8 @@ struct State {
     waiting: BTreeMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
     /// Why the connection has ended, and when another may be tried.
     closed: Option<(String, Instant)>,
+    /// It only finishes the calls that it has.
+    is_retired: bool,
 }
 
 /// Withdraws a call when its caller stops waiting.
@@ -42,7 +44,8 @@ impl Outgoing {
     }
 
     pub fn needs_replacing(&self) -> bool {
-        locked(&self.state).closed.as_ref().is_some_and(|(_, from)| *from <= Instant::now())
+        let state = locked(&self.state);
+        state.is_retired || state.closed.as_ref().is_some_and(|(_, from)| *from <= Instant::now())
     }
 
     pub async fn call(&self, request: Bytes, timeout: Duration) -> Result<Bytes, CallError> {
@@ -95,7 +98,20 @@ impl Outgoing {
         tokio::select! {
             end = self.send_requests(&socket, service) => end,
             end = self.receive_answers(&socket, input) => end,
-            _ = revoked => Err(io::Error::other("one of the nodes has left")),
+            end = self.outlive(revoked) => end,
+        }
+    }
+
+    /// Ends when the connection is revoked, or when it is retired and has no calls left.
+    async fn outlive(&self, revoked: oneshot::Receiver<()>) -> io::Result<Infallible> {
+        revoked.await.map_err(|_| io::Error::other("a node has left, or its link is broken"))?;
+        locked(&self.state).is_retired = true;
+        loop {
+            // The pause also lets those call who have just picked this connection.
+            tokio::time::sleep(REDIAL_AFTER).await;
+            if locked(&self.state).waiting.is_empty() {
+                return Err(io::Error::other("another connection has replaced it"));
+            }
         }
     }
 

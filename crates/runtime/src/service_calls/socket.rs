@@ -28,7 +28,8 @@ pub(crate) struct Detached {
     pub tls: Option<rustls::Connection>,
     /// What has arrived after the handshake.
     pub input: BytesMut,
-    /// Ends when the peer is no member any more, or this node stops.
+    /// Fails when the peer is no member any more, the way to it is broken, or this node stops. It
+    /// succeeds when a dialed connection is to be replaced by one on a better way.
     pub revoked: oneshot::Receiver<()>,
 }
 

@@ -90,6 +90,10 @@ pub enum LinkKind {
     Bulk,
     /// Calls between services. After the handshake it has frames of its own.
     Calls,
+    /// A tunnel to a third node. The dialer's first message names that node, the listener answers
+    /// with an empty message or a refusal, and from then on passes bytes on in both directions.
+    /// Only for peers that speak version 2 of the protocol.
+    Tunnel,
 }
 
 impl fmt::Display for LinkKind {
@@ -98,6 +102,7 @@ impl fmt::Display for LinkKind {
             LinkKind::Normal => "normal",
             LinkKind::Bulk => "bulk",
             LinkKind::Calls => "calls",
+            LinkKind::Tunnel => "tunnel",
         })
     }
 }
@@ -133,6 +138,7 @@ impl Hello {
             LinkKind::Normal => 0,
             LinkKind::Bulk => 1,
             LinkKind::Calls => 2,
+            LinkKind::Tunnel => 3,
         });
         out.raw(&self.nonce);
         out.finish()
@@ -158,6 +164,7 @@ impl Hello {
                 0 => LinkKind::Normal,
                 1 => LinkKind::Bulk,
                 2 => LinkKind::Calls,
+                3 => LinkKind::Tunnel,
                 seen => return Err(DecodeError::unknown("link kind", seen)),
             },
             nonce: *reader.raw(32)?.first_chunk().expect("32 bytes were read"),

@@ -11,7 +11,9 @@ use wire::peer::handshake::Refused;
 use wire::peer::{Handshake, Hello, Kind, LinkKind, Peer, Step, frame, handshake};
 
 /// The peer protocol's versions that this binary speaks.
-const PROTOCOL: (u16, u16) = (1, 1);
+const PROTOCOL: (u16, u16) = (1, TUNNELS_PROTOCOL);
+/// The version from which on a node carries tunnels for others.
+pub(super) const TUNNELS_PROTOCOL: u16 = 2;
 
 /// Nobody has longer than this to prove who they are, TLS included.
 pub(super) async fn in_time<T>(

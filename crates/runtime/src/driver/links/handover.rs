@@ -1,7 +1,6 @@
 //! Connections for the calls between services. The node's thread authenticates them and hands them
 //! over to `service_calls`.
 
-use super::Link;
 use super::transport::Transport;
 use crate::driver::Shared;
 use crate::service_calls::Detached;
@@ -16,8 +15,15 @@ use wire::peer::{LinkKind, Peer};
 #[derive(Default)]
 pub(in crate::driver) struct Handover {
     acceptor: RefCell<Option<mpsc::UnboundedSender<Detached>>>,
-    /// Dropping a sender closes its connection.
-    open: RefCell<Vec<(NodeId, Incarnation, oneshot::Sender<()>)>>,
+    open: RefCell<Vec<Open>>,
+}
+
+/// A connection that was handed over. Dropping this closes it.
+struct Open {
+    peer: NodeId,
+    incarnation: Incarnation,
+    is_dialed: bool,
+    revoker: oneshot::Sender<()>,
 }
 
 impl Handover {
@@ -27,7 +33,7 @@ impl Handover {
     }
 
     pub(super) fn accepted(&self, peer: Peer, transport: Transport, input: BytesMut) {
-        let connection = self.detach(peer.node, peer.incarnation, transport, input);
+        let connection = self.detach((peer.node, peer.incarnation), false, transport, input);
         // Otherwise the connection closes, and the peer's calls fail.
         if let (Some(acceptor), Ok(connection)) = (&*self.acceptor.borrow(), connection) {
             let _ = acceptor.send(connection);
@@ -36,21 +42,34 @@ impl Handover {
 
     /// Closes the connections of nodes that are no members any more.
     pub(super) fn retain(&self, is_member: impl Fn(NodeId, Incarnation) -> bool) {
-        self.open.borrow_mut().retain(|(node, incarnation, _)| is_member(*node, *incarnation));
+        self.open.borrow_mut().retain(|open| is_member(open.peer, open.incarnation));
+    }
+
+    /// Closes the connections that this node has dialed to a peer.
+    pub(super) fn close_dialed(&self, peer: NodeId) {
+        self.open.borrow_mut().retain(|open| open.peer != peer || !open.is_dialed);
+    }
+
+    /// Lets them finish their calls first. Later calls get new connections.
+    pub(super) fn retire_dialed(&self, peer: NodeId) {
+        let mut all = self.open.borrow_mut();
+        for open in all.extract_if(.., |open| open.peer == peer && open.is_dialed) {
+            let _ = open.revoker.send(());
+        }
     }
 
     fn detach(
         &self,
-        peer: NodeId,
-        incarnation: Incarnation,
+        (peer, incarnation): (NodeId, Incarnation),
+        is_dialed: bool,
         transport: Transport,
         input: BytesMut,
     ) -> Result<Detached, String> {
         let (stream, tls) = transport.into_parts().map_err(|error| error.to_string())?;
         let (revoker, revoked) = oneshot::channel();
         let mut open = self.open.borrow_mut();
-        open.retain(|(.., revoker)| !revoker.is_closed());
-        open.push((peer, incarnation, revoker));
+        open.retain(|open| !open.revoker.is_closed());
+        open.push(Open { peer, incarnation, is_dialed, revoker });
         Ok(Detached { peer, stream, tls, input, revoked })
     }
 }
@@ -61,16 +80,18 @@ pub(in crate::driver) async fn dial_for_calls(
     peer: NodeId,
     reply: oneshot::Sender<Result<Detached, String>>,
 ) {
-    let normal = shared.core.borrow().links.get(&(peer, LinkKind::Normal)).cloned();
+    let normal = shared.normal_link(peer);
     let dialed = async {
         let normal = normal.ok_or("it is not a node of the cluster")?;
         if normal.writer.borrow().is_none() {
             return Err(normal.trouble.borrow().clone());
         }
-        let (incarnation, address) = (normal.incarnation.get(), normal.address.clone());
-        let link = Link::new(peer, LinkKind::Calls, incarnation, address, 0);
-        let transport = shared.connect(&link).await.map_err(|trouble| trouble.text)?;
-        shared.handover.detach(peer, link.incarnation.get(), transport, BytesMut::new())
+        let link = normal.sibling(LinkKind::Calls);
+        let transport = tokio::select! {
+            connected = shared.connect(&link) => connected.map_err(|trouble| trouble.text)?,
+            () = normal.stopped.notified() => return Err("the way to it has changed".to_owned()),
+        };
+        shared.handover.detach((peer, link.incarnation.get()), true, transport, BytesMut::new())
     };
     let _ = reply.send(dialed.await);
 }

@@ -81,6 +81,12 @@ impl Shared {
         if peer.link == LinkKind::Calls {
             return self.handover.accepted(peer, transport, input);
         }
+        if peer.link == LinkKind::Tunnel {
+            if let Err(LinkError { text, .. }) = in_time(self.relay_for(transport, input)).await {
+                tracing::debug!(node = %self.world.node, peer = %peer.node, "no tunnel: {text}");
+            }
+            return;
+        }
         let key = (peer.node, peer.link);
         let core = &mut *self.core.borrow_mut();
         let task =
@@ -206,7 +212,7 @@ impl Shared {
                     let queue = match peer.link {
                         _ if node::is_heartbeat(&frame.body) => &mut inputs.heartbeats,
                         LinkKind::Normal => &mut inputs.normal,
-                        LinkKind::Bulk | LinkKind::Calls => &mut inputs.bulk,
+                        _ => &mut inputs.bulk,
                     };
                     queue.push_back((peer.node, frame.body));
                 }

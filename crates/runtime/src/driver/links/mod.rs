@@ -7,19 +7,25 @@
 //!
 //! A message for a link that is down, or whose queue is full, is dropped: the protocols above send
 //! again, and a message that waits for minutes helps nobody.
+//!
+//! If the way to a peer is broken, its links lead through a third node ([`routes`], [`tunnel`]).
 
 mod authentication;
 mod error;
 mod handover;
 mod heartbeats;
 mod incoming;
+mod routes;
 mod transport;
+mod tunnel;
 
 pub(super) use handover::{Handover, dial_for_calls};
 pub(super) use heartbeats::MidTurnHeartbeats;
 pub(super) use incoming::{Incoming, accept};
+pub(super) use routes::maintain as maintain_routes;
 pub(super) use transport::Computing;
 pub(crate) use transport::{decrypt, push};
+pub(super) use tunnel::Relay;
 
 use super::{Core, Inputs, Shared};
 use crate::cluster::LinkStatus;
@@ -38,6 +44,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use transport::{Reader, Transport, Writer};
@@ -61,6 +68,16 @@ pub(super) struct Link {
     /// As the cluster knows it, or, before it does, as the peer said when it was last met.
     incarnation: Cell<Incarnation>,
     address: String,
+    /// The node through which it is dialed, if it is not dialed directly.
+    via: Cell<Option<NodeId>>,
+    /// Its connection is to be replaced by a direct one.
+    leaves_tunnel: Cell<bool>,
+    /// Whether the last attempt to connect failed.
+    dial_failed: Cell<bool>,
+    /// The version of the protocol that was agreed with the peer.
+    protocol: Cell<u16>,
+    /// Tells that another link has taken its place.
+    stopped: Notify,
     queue: RefCell<SendQueue>,
     /// While the link is up.
     writer: RefCell<Option<Writer>>,
@@ -75,19 +92,18 @@ pub(super) struct Link {
 }
 
 impl Link {
-    fn new(
-        peer: NodeId,
-        kind: LinkKind,
-        incarnation: Incarnation,
-        address: String,
-        bytes_max: usize,
-    ) -> Link {
+    fn new(peer: NodeId, kind: LinkKind, incarnation: Incarnation, address: String) -> Link {
         Link {
             peer,
             kind,
             incarnation: Cell::new(incarnation),
             address,
-            queue: RefCell::new(SendQueue::new(bytes_max)),
+            via: Cell::new(None),
+            leaves_tunnel: Cell::new(false),
+            dial_failed: Cell::new(false),
+            protocol: Cell::new(0),
+            stopped: Notify::new(),
+            queue: RefCell::new(SendQueue::new(0)),
             writer: RefCell::default(),
             blocked: Cell::new(false),
             backlog: Cell::new(0),
@@ -98,16 +114,29 @@ impl Link {
         }
     }
 
+    /// A link of another kind to the same peer, on the same way.
+    fn sibling(&self, kind: LinkKind) -> Link {
+        let link = Link::new(self.peer, kind, self.incarnation.get(), self.address.clone());
+        link.via.set(self.via.get());
+        link
+    }
+
     fn wake(&self) {
         if let Some(waker) = self.waker.borrow_mut().take() {
             waker.wake();
         }
     }
 
+    /// Whether the socket has all that the link was given.
+    fn is_idle(&self) -> bool {
+        !self.blocked.get() && self.queue.borrow().bytes() == 0
+    }
+
     fn stop(&self) {
         if let Some(task) = self.task.borrow_mut().take() {
             task.abort();
         }
+        self.stopped.notify_waiters();
     }
 }
 
@@ -149,27 +178,21 @@ impl Shared {
         self.handover.retain(is_member);
         for (peer, (incarnation, address)) in wanted {
             for kind in [LinkKind::Normal, LinkKind::Bulk] {
-                core.links
-                    .entry((peer, kind))
-                    .or_insert_with(|| self.dial(peer, kind, incarnation, address.clone()));
+                core.links.entry((peer, kind)).or_insert_with(|| {
+                    self.dial(Link::new(peer, kind, incarnation, address.clone()))
+                });
             }
         }
         self.mid_turn.relink(core);
         self.publish(core);
     }
 
-    fn dial(
-        self: &Rc<Self>,
-        peer: NodeId,
-        kind: LinkKind,
-        incarnation: Incarnation,
-        address: String,
-    ) -> Rc<Link> {
-        let bytes_max = match kind {
+    fn dial(self: &Rc<Self>, link: Link) -> Rc<Link> {
+        let bytes_max = match link.kind {
             LinkKind::Normal => self.world.limits.link_bytes,
-            LinkKind::Bulk | LinkKind::Calls => self.world.limits.link_bulk_bytes,
+            _ => self.world.limits.link_bulk_bytes,
         };
-        let link = Rc::new(Link::new(peer, kind, incarnation, address, bytes_max));
+        let link = Rc::new(Link { queue: RefCell::new(SendQueue::new(bytes_max)), ..link });
         let task = tokio::task::spawn_local(Rc::clone(self).keep_up(Rc::clone(&link)));
         *link.task.borrow_mut() = Some(task);
         link
@@ -181,7 +204,10 @@ impl Shared {
         let mut pause = PAUSE_MIN;
         let mut told: Option<(String, Instant)> = None;
         loop {
-            let trouble = match self.connect(&link).await {
+            link.leaves_tunnel.set(false);
+            let connected = self.connect(&link).await;
+            link.dial_failed.set(connected.is_err());
+            let trouble = match connected {
                 Ok(transport) => {
                     let since = Instant::now();
                     self.up(&link, transport.writer);
@@ -242,12 +268,10 @@ impl Shared {
         link: &Link,
         tls: Option<Arc<ClientConfig>>,
     ) -> Result<Transport, LinkError> {
-        let stream = timeout(CONNECT_MAX, TcpStream::connect(link.address.as_str()))
-            .await
-            .map_err(|_| LinkError::away("no answer to a connection attempt"))?
-            .map_err(|error| LinkError::away(format!("connecting: {error}")))?;
-        prepare(&stream)
-            .map_err(|error| LinkError::away(format!("setting up the socket: {error}")))?;
+        let stream = match link.via.get() {
+            None => dial_socket(&link.address).await?,
+            Some(relay) => self.tunnel(relay, link.peer).await?,
+        };
         let (peer, transport) =
             in_time(self.introduce(link, stream, tls)).await.inspect_err(|it| {
                 if it.refused {
@@ -259,6 +283,7 @@ impl Shared {
             return Err(LinkError::away("the node has a new incarnation"));
         }
         link.incarnation.set(peer.incarnation);
+        link.protocol.set(peer.protocol);
         Ok(transport)
     }
 
@@ -305,6 +330,7 @@ impl Shared {
         self.tell_backlog(&mut core.inputs, link);
         if link.writer.borrow_mut().take().is_some() && link.kind == LinkKind::Normal {
             core.inputs.own.push(Input::PeerDown(link.peer));
+            self.relay.close_to(link.peer);
             self.wake.notify_one();
         }
     }
@@ -312,7 +338,22 @@ impl Shared {
     /// Watches a link that is up until it breaks; says why it did.
     async fn stay(&self, link: &Link, mut reader: Reader) -> LinkError {
         let mut input = BytesMut::new();
-        poll_fn(|cx| self.poll_link(cx, link, &mut reader, &mut input)).await
+        loop {
+            let poll =
+                |cx: &mut Context<'_>| match self.poll_link(cx, link, &mut reader, &mut input) {
+                    Poll::Pending if link.leaves_tunnel.get() && link.is_idle() => {
+                        Poll::Ready(None)
+                    }
+                    polled => polled.map(Some),
+                };
+            if let Some(trouble) = poll_fn(poll).await {
+                return trouble;
+            }
+            match self.reconnect_in_order(link, reader).await {
+                Ok(next) => reader = next,
+                Err(trouble) => return trouble,
+            }
+        }
     }
 
     fn poll_link(
@@ -433,11 +474,14 @@ impl Shared {
                 address: link.address.clone(),
                 up: link.writer.borrow().is_some(),
                 tls: link.writer.borrow().as_ref().is_some_and(Writer::secure),
+                via: link.via.get(),
                 trouble: link.trouble.borrow().clone(),
             })
             .collect();
         let up = links.iter().filter(|link| link.up).count();
         self.world.metrics.links_up.set(up as u64);
+        let tunneled = links.iter().filter(|it| it.kind == LinkKind::Normal && it.via.is_some());
+        self.world.metrics.peers_tunneled.set(tunneled.count() as u64);
         *self.link_status.lock().expect("nobody panics with the links") = links;
     }
 }
@@ -446,6 +490,15 @@ impl Shared {
 fn same_life(a: Incarnation, b: Incarnation) -> bool {
     let unknown = Incarnation::default();
     a == b || a == unknown || b == unknown
+}
+
+async fn dial_socket(address: &str) -> Result<TcpStream, LinkError> {
+    let stream = timeout(CONNECT_MAX, TcpStream::connect(address))
+        .await
+        .map_err(|_| LinkError::away("no answer to a connection attempt"))?
+        .map_err(|error| LinkError::away(format!("connecting: {error}")))?;
+    prepare(&stream).map_err(|error| LinkError::away(format!("setting up the socket: {error}")))?;
+    Ok(stream)
 }
 
 /// Small messages go out at once, and a peer that vanished is noticed.

@@ -179,6 +179,11 @@ impl Writer {
         }
     }
 
+    /// Tells the other side that nothing more will come.
+    pub fn finish(&self) -> io::Result<()> {
+        Ok(rustix::net::shutdown(self.half.as_ref(), rustix::net::Shutdown::Write)?)
+    }
+
     /// Whether the socket takes more.
     pub fn poll_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.half.as_ref().poll_write_ready(cx)
