@@ -63,5 +63,6 @@ pub mod suite;
 pub mod terminal;
 pub mod turns;
 pub mod wait;
+pub mod wire;
 pub mod writers;
 pub mod zookeeper;

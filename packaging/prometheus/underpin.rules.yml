@@ -50,6 +50,13 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} is down"
           description: "The cluster goes on without it. Start it again; if its disk is lost, `underpin node replace`."
+      - alert: UnderpinLinkBroken
+        expr: underpin_peers_tunneled > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} reaches a peer only through another node"
+          description: "Repair the network between them. The node's /readyz?verbose names the link."
       - alert: UnderpinFailures
         expr: sum(rate(underpin_failures_total[5m])) / sum(rate(underpin_answers_total[5m])) > 0.01
         for: 5m

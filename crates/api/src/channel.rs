@@ -37,6 +37,9 @@ pub enum Call {
     Events(Option<Events>),
     /// Something that every node has to be asked.
     Ask(Ask),
+    /// What stopping this node would cost. Every node is asked for its replicas, and the answer is a
+    /// list as [`Call::Kv`](super::Call::Kv) gives it.
+    RisksOfStopping(base::NodeId),
 }
 
 /// What a connection keeps of what it reads, and must hear of when it changes.

@@ -30,10 +30,11 @@ pub struct Create {
     /// Create a leaderless bucket. This is the default without --shards, --ordered and --paxos
     #[arg(long, conflicts_with_all = ["shards", "ordered"])]
     leaderless: bool,
-    /// How many replicas each key has
-    #[arg(long, visible_alias = "replicas", value_name = "N", default_value_t = 3,
+    /// How many replicas each key has [default: 3, or for a sharded bucket what `underpin replicas`
+    /// has set]
+    #[arg(long, visible_alias = "replicas", value_name = "N",
         value_parser = clap::value_parser!(u8).range(1..=9))]
-    copies: u8,
+    copies: Option<u8>,
     /// How many replicas must answer a read [default: a majority]
     #[arg(long, value_name = "R", value_parser = clap::value_parser!(u8).range(1..=9))]
     read: Option<u8>,
@@ -89,7 +90,7 @@ pub fn run(verb: &Verb) -> Done {
 
 fn create(args: &Create) -> Done {
     let mut words = vec!["UNDERPIN.BUCKET".to_owned(), "CREATE".into(), args.name.clone()];
-    let small = [("COPIES", Some(args.copies)), ("READ", args.read), ("WRITE", args.write)];
+    let small = [("COPIES", args.copies), ("READ", args.read), ("WRITE", args.write)];
     let small = small.map(|(word, number)| (word, number.map(u16::from)));
     for (word, number) in small.into_iter().chain([("SHARDS", args.shards)]) {
         words.extend(number.into_iter().flat_map(|number| [word.into(), number.to_string()]));
@@ -107,19 +108,24 @@ fn create(args: &Create) -> Done {
             args.name
         ));
     }
-    // The bucket exists, so a user who may not read the status only misses the warning.
-    let status = crate::status::ask(&mut client).ok();
+    let copies = args.copies.unwrap_or(state::meta::DEFAULT_REPLICAS);
+    warn_of_too_few_nodes(&mut client, Some(&args.name), copies);
+    put(&answer.integer().unwrap_or_default().to_string())
+}
+
+/// Warns if a bucket, or the cluster's default, asks for more copies than there are nodes.
+pub fn warn_of_too_few_nodes(client: &mut Client, bucket: Option<&str>, copies: u8) {
+    // The change is made, so a user who may not read the status only misses the warning.
+    let status = crate::status::ask(client).ok();
     let nodes = status.and_then(|status| status["nodes"].as_array().map(Vec::len));
-    if let Some(nodes) = nodes.filter(|nodes| *nodes < usize::from(args.copies)) {
+    if let Some(nodes) = nodes.filter(|nodes| *nodes < usize::from(copies)) {
         say(&format!(
-            "warning: `{}` asks for {} copies, but the cluster has {nodes} node{}, and a node \
+            "warning: {} asks for {copies} copies, but the cluster has {nodes} node{}, and a node \
              holds at most one copy",
-            args.name,
-            args.copies,
+            bucket.map_or("the default".to_owned(), |name| format!("`{name}`")),
             if nodes == 1 { "" } else { "s" },
         ));
     }
-    put(&answer.integer().unwrap_or_default().to_string())
 }
 
 fn list(client: &mut Client) -> Done {
@@ -135,7 +141,8 @@ fn list(client: &mut Client) -> Done {
     put(table.text().trim_end())
 }
 
-fn field(bucket: &Value, name: &str) -> String {
+/// A field of a listed bucket, as text.
+pub fn field(bucket: &Value, name: &str) -> String {
     let Value::Array(pairs) = bucket else { return String::new() };
     let pair = pairs.chunks_exact(2).find(|pair| pair[0].text() == Some(name));
     let value = pair.map(|pair| &pair[1]);

@@ -5,8 +5,8 @@ use crate::report::Exit;
 use crate::services::hooks::WithBackupHooks;
 use crate::{
     bench, bucket, completions, config_command, dev, format, health, id, import, init, kv, levels,
-    lock, manual, node_command, rebalance, recover, report, ring, server, shard, status, tls,
-    traces, tree, users,
+    lock, manual, node_command, rebalance, recover, replicas, report, ring, server, shard, status,
+    tls, traces, tree, users,
 };
 use clap::{FromArgMatches, Parser, Subcommand};
 use std::process::ExitCode;
@@ -47,6 +47,7 @@ enum Noun {
     Bucket(bucket::Verb),
     #[command(subcommand)]
     Shard(shard::Verb),
+    Replicas(replicas::Args),
     Lock(lock::Args),
     #[command(subcommand)]
     Id(id::Verb),
@@ -130,6 +131,7 @@ fn run(noun: Noun) -> Done {
         Noun::Kv(verb) => kv::run(&verb),
         Noun::Bucket(verb) => bucket::run(&verb),
         Noun::Shard(verb) => shard::run(&verb),
+        Noun::Replicas(args) => replicas::run(&args),
         Noun::Lock(args) => lock::run(&args),
         Noun::Id(verb) => id::run(&verb),
         Noun::Tree(verb) => tree::run(&verb),

@@ -37,6 +37,7 @@ mod node_command;
 mod rebalance;
 mod recover;
 #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+mod replicas;
 mod resolver;
 mod ring;
 mod server;

@@ -4,6 +4,7 @@
 //! GET    /v1/buckets          all of them
 //! GET    /v1/buckets/orders   one
 //! PUT    /v1/buckets/orders   makes it: {"shards": 12}
+//! PATCH  /v1/buckets/orders   changes its number of replicas: {"copies": 5}
 //! DELETE /v1/buckets/orders   drops it with all that it holds
 //! ```
 //!
@@ -32,7 +33,7 @@ const CHOICES: [&str; 2] = ["paxos", "ordered"];
 pub(crate) fn routes() -> Router<Arc<Site>> {
     Router::new()
         .route("/v1/buckets", get(list))
-        .route("/v1/buckets/{name}", get(show).put(create).delete(drop_one))
+        .route("/v1/buckets/{name}", get(show).put(create).patch(change).delete(drop_one))
 }
 
 async fn list(
@@ -69,6 +70,24 @@ async fn create(
     let command = creation(&name, &asked).map_err(wrong)?;
     let number = one(&site, client, &login, command).await?;
     Ok((StatusCode::CREATED, json_response(&json!({ "number": json_of(&number) }))).into_response())
+}
+
+async fn change(
+    State(site): State<Arc<Site>>,
+    Extension(client): Extension<Client>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Response> {
+    let (login, asked) = read(&site, &headers, body).await?;
+    let only = asked.as_object().filter(|settings| settings.len() == 1);
+    let copies = only.and_then(|settings| settings.get("copies")?.as_u64()).ok_or_else(|| {
+        let text = format!("{asked}: expected an object such as {{\"copies\": 5}}\n");
+        (StatusCode::BAD_REQUEST, text).into_response()
+    })?;
+    let command = words(["UNDERPIN.BUCKET", "COPIES", &name, &copies.to_string()]);
+    one(&site, client, &login, command).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 async fn drop_one(
@@ -113,7 +132,7 @@ fn creation(name: &str, asked: &Value) -> Result<Words, String> {
 }
 
 /// The answer to one command; what Redis' clients are told of as an error is one here.
-async fn one(
+pub(crate) async fn one(
     site: &Site,
     client: Client,
     login: &Login,
@@ -147,7 +166,7 @@ async fn all(site: &Site, client: Client, login: &Login) -> Result<Vec<Value>, R
 }
 
 /// Names and values in turn, as an object.
-fn object(listed: &RespValue) -> Value {
+pub(crate) fn object(listed: &RespValue) -> Value {
     let listed = json_of(listed);
     let pairs = listed.as_array().map_or(&[][..], Vec::as_slice).chunks_exact(2);
     let pairs =

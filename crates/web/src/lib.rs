@@ -12,6 +12,7 @@
 //! | `/metrics` | numbers for Prometheus, in base units |
 //! | `/v1/status` | the cluster at a glance; see [`status`] |
 //! | `/v1/overview` | the load of all nodes; see [`overview`] |
+//! | `/v1/nodes/…/safe-to-stop` | whether a node may stop; see [`stopping`] |
 //! | `/v1/redis` | Redis' commands; see [`redis`] |
 //! | `/v1/buckets` | buckets besides the sixteen databases; see [`buckets`] |
 //! | `/v1/tree` | the coordination tree; see [`tree`] |
@@ -46,6 +47,7 @@ mod process;
 mod redis;
 pub mod serve;
 mod status;
+mod stopping;
 mod traced;
 mod tree;
 mod watch;
@@ -161,6 +163,7 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     Router::new()
         .route("/v1/status", get(status::status))
         .route("/v1/overview", get(overview::overview))
+        .route("/v1/nodes/{node}/safe-to-stop", get(stopping::safe_to_stop))
         .route("/livez", get(health::live))
         .route("/startupz", get(health::started))
         .route("/readyz", get(health::ready))

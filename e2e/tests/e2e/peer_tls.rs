@@ -13,7 +13,7 @@ use underpin_e2e::{http, place, wait};
 const WRITERS: usize = 12;
 
 /// `[peer_tls]` with the files that [`certify`] makes.
-fn settings(mode: &str) -> String {
+pub fn settings(mode: &str) -> String {
     format!(
         "\n[peer_tls]\nmode = \"{mode}\"\ncertificate = \"node.pem\"\nkey = \"node.key\"\n\
          ca = \"ca.pem\"\n"
@@ -35,7 +35,7 @@ fn certify_by(authority: &str, home: &Path) {
     }
 }
 
-fn certify(home: &Path) {
+pub fn certify(home: &Path) {
     certify_by("certs", home);
 }
 

@@ -12,6 +12,7 @@
 //! | `planning` | what the placement algorithm is shown |
 //! | `members` | whether a node or a shard may change now |
 //! | `rings` | the nodes of a key in a leaderless bucket |
+//! | `stopping` | what stopping a node would cost |
 
 mod cache;
 mod leaders;
@@ -19,6 +20,7 @@ mod listing;
 mod members;
 mod planning;
 mod rings;
+mod stopping;
 
 pub(crate) use cache::has_home;
 pub(crate) use members::first_map;

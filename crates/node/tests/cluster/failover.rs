@@ -184,16 +184,17 @@ fn a_blocked_stream_read_gets_an_entry_that_was_added_during_the_failover() {
 }
 
 #[test]
-fn without_a_quorum_the_outcome_is_unknown_at_the_deadline() {
+fn without_a_quorum_the_outcome_is_unknown_as_soon_as_the_node_is_cut_off() {
     let mut cluster = settled(3);
+    cluster.run_until(cluster.now + 5 * SECOND);
     let leader = cluster.leader();
     let node = follower_of(leader);
     pipeline(&mut cluster, node, 10, vec![Batch::one(Bucket(0), Op::Add(text("n"), 1))]);
     cluster.run_until(cluster.now + DELAY);
     kill(&mut cluster, leader);
     kill(&mut cluster, follower_of(node));
-    cluster.run_until(cluster.now + 9 * SECOND);
+    cluster.run_until(cluster.now + SECOND);
     assert!(cluster.answers.is_empty(), "{:?}", cluster.answers);
-    cluster.run_until(cluster.now + 2 * SECOND);
+    cluster.run_until(cluster.now + SECOND);
     assert_eq!(cluster.answers.pop_front().unwrap().1.result, Err(Failure::Unknown));
 }

@@ -24,6 +24,7 @@ mod recover;
 mod replicas;
 mod sharded;
 mod snapshot_reads;
+mod stopping;
 mod traces;
 mod two_phase;
 mod world;

@@ -1,5 +1,6 @@
 //! `underpin node list`, `drain`, `undrain`, `zone` and `remove`.
 
+use super::stopping::{self, Step};
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed, put, say};
@@ -25,6 +26,15 @@ pub struct OneArgs {
 }
 
 #[derive(Debug, clap::Args)]
+pub struct RemoveArgs {
+    /// Remove it even if that costs a quorum or the last copy of some data
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    one: OneArgs,
+}
+
+#[derive(Debug, clap::Args)]
 pub struct ZoneArgs {
     /// The failure domain, such as a rack or a data center; '' for none
     zone: String,
@@ -38,7 +48,7 @@ pub struct ZoneArgs {
 /// How long nothing may change until somebody is told why that may be.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-fn number(text: &str) -> Result<u64, String> {
+pub(super) fn number(text: &str) -> Result<u64, String> {
     let digits = text.strip_prefix(['n', 'N']).unwrap_or(text);
     digits.parse().map_err(|_| "write a node's number: 4 or n4".to_owned())
 }
@@ -148,15 +158,19 @@ pub fn undrain(args: &OneArgs) -> Done {
 }
 
 /// Takes one out of the cluster.
-pub fn remove(args: &OneArgs) -> Done {
+pub fn remove(RemoveArgs { force, one: args }: &RemoveArgs) -> Done {
     let mut client = args.connect.client(0)?;
     let (node, status, mut told) = (args.node, ask(&mut client)?, false);
     if !items(&status["nodes"]).iter().any(|it| it["node"].as_u64() == Some(node)) {
         return Err(Failed::new(Exit::No, format!("the cluster has no n{node}"))
             .help("`underpin node list` shows those that it has"));
     }
+    let options = args.connect.options(0)?;
+    let check = |step| if *force { Ok(()) } else { stopping::check(&options, node, step) };
+    check(Step::Drain)?;
     empty(&mut client, node)?;
     crate::services::hooks::wait_until_drained(&args.connect, node)?;
+    check(Step::Remove)?;
     while let Err(error) = send(&mut client, "REMOVE", node) {
         if !is_still_draining(&error) {
             return Err(Failed::call(error));

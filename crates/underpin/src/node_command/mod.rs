@@ -4,6 +4,7 @@ mod bootstrap;
 mod join;
 mod members;
 mod replace;
+mod stopping;
 mod token;
 
 pub use members::state;
@@ -22,6 +23,10 @@ pub enum Verb {
     /// Add this machine to a running cluster
     Join(join::Args),
     Bootstrap(bootstrap::Args),
+    /// Check that stopping a node costs no quorum, and not the last copy of any data
+    ///
+    /// The exit code is 0 if it is safe, and 1 if it is not. Check and stop one node at a time.
+    SafeToStop(stopping::Args),
     /// Move a node's votes and leaderships to other nodes, so that it can be stopped safely
     Drain(members::OneArgs),
     /// Let a drained node vote again
@@ -30,7 +35,7 @@ pub enum Verb {
     Zone(members::ZoneArgs),
     /// Drain a node and remove it permanently
     #[command(visible_alias = "rm")]
-    Remove(members::OneArgs),
+    Remove(members::RemoveArgs),
     /// Replace a damaged data directory with an empty one. The damaged one is moved aside, not
     /// deleted
     Rebuild(replace::Args),
@@ -48,6 +53,7 @@ pub fn run(verb: &Verb) -> Done {
         Verb::Token(args) => token::run(args),
         Verb::Join(args) => join::run(args),
         Verb::Bootstrap(args) => bootstrap::run(args),
+        Verb::SafeToStop(args) => stopping::run(args),
         Verb::Drain(args) => members::drain(args),
         Verb::Undrain(args) => members::undrain(args),
         Verb::Zone(args) => members::zone(args),

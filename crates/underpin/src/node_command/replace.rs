@@ -5,6 +5,7 @@
 //! cluster is told to expect that one instead of the old. Its replicas then start as learners, which
 //! promise nothing until they have caught up.
 
+use super::stopping::{self, Step};
 use crate::cli::Done;
 use crate::config::Config;
 use crate::config_command::From;
@@ -12,7 +13,7 @@ use crate::connect::Connect;
 use crate::format::format_again;
 use crate::report::{Exit, Failed, put};
 use base::Incarnation;
-use client::{Client, Command};
+use client::{Client, Command, Options};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -21,6 +22,9 @@ use storage::disk::RealDisk;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
+    /// Go on even if the old directory has the last copy of some data, or a quorum needs it
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     from: From,
     #[command(flatten)]
@@ -42,6 +46,7 @@ pub fn rebuild(args: &Args) -> Done {
         .map_err(|error| Failed::new(Exit::Conflict, error.to_string()))?;
     check_owner(&config)?;
     check_cluster(args, &config)?;
+    check_safe(args, &config)?;
     let aside = aside(&config.data);
     std::fs::rename(&config.data, &aside)
         .map_err(|error| Failed::file("move", &config.data, &error))?;
@@ -58,6 +63,7 @@ pub fn replace(args: &Args) -> Done {
     let incarnation = match is_missing(&config.data)? {
         true => {
             check_cluster(args, &config)?;
+            check_safe(args, &config)?;
             fresh(&config)?
         }
         false => match existing(args, &config)? {
@@ -137,11 +143,23 @@ fn tell(args: &Args, config: &Config, incarnation: Incarnation) -> Done {
     put(&format!("\nNext:  underpin server --config {}", args.from.config.display()))
 }
 
-/// A client; the node's own configuration knows the password.
+/// Before anything is moved: the cluster can do without the old directory.
+fn check_safe(args: &Args, config: &Config) -> Done {
+    match args.force {
+        true => Ok(()),
+        false => stopping::check(&options(args, config)?, config.node.0, Step::Replace),
+    }
+}
+
 fn client(args: &Args, config: &Config) -> Result<Client, Failed> {
+    options(args, config).map(Client::new)
+}
+
+/// A client's options; the node's own configuration knows the password.
+fn options(args: &Args, config: &Config) -> Result<Options, Failed> {
     let mut options = args.connect.options(0)?;
     options.password = options.password.or_else(|| config.password.clone());
-    Ok(Client::new(options))
+    Ok(options)
 }
 
 /// Whose a data directory is.

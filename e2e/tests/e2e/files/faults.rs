@@ -24,6 +24,36 @@ fn deep_erasure_coding_survives_kills_a_lost_disk_and_flipped_bytes() {
 }
 
 #[test]
+#[ignore = "deep tier"]
+fn deep_six_nodes_serve_every_object_with_any_two_down() {
+    let mut nodes = FileServers::start(6, "redundancy = \"4+2\"\n");
+    let (folder, sizes) = (Folder::new("files-pairs"), [100, 50_000, 1_500_000]);
+    let text = |size: usize| (0..size / 10).map(|n| format!("{n:9}\n")).collect::<String>();
+    succeed(nodes.underpin().args(["fs", "mb", "s3://data"]));
+    for size in sizes {
+        fs::write(folder.join("source"), text(size)).unwrap();
+        let url = format!("s3://data/{size}");
+        succeed(nodes.underpin().args(["fs", "cp"]).arg(folder.join("source")).arg(url));
+    }
+    for pair in (0..6).flat_map(|one| (0..one).map(move |other| [one, other])) {
+        for node in pair.map(|node| (node + 1).to_string()) {
+            succeed(nodes.underpin().args(["node", "safe-to-stop", &node, "--wait", "120"]));
+        }
+        pair.iter().for_each(|node| nodes.servers.kill(*node));
+        for size in sizes {
+            let read = wait::until(&format!("an object without {pair:?}"), wait::READY, || {
+                let url = format!("s3://data/{size}");
+                let output = nodes.underpin().args(["fs", "cat", &url]).output().ok()?;
+                output.status.success().then_some(output.stdout)
+            });
+            assert!(read == text(size).as_bytes(), "{size} bytes without {pair:?}");
+        }
+        pair.iter().for_each(|node| nodes.servers.start(*node));
+        cluster::ready(&nodes.servers);
+    }
+}
+
+#[test]
 fn uploads_are_readable_after_volumes_were_changed_under_a_running_node() {
     let (nodes, folder) = (FileServers::start(1, ""), Folder::new("files-volumes"));
     let (source, directory) = (folder.join("source"), nodes.servers.data(0).join("services/files"));

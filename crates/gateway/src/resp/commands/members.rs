@@ -4,15 +4,17 @@
 use super::shards::set_replicas;
 use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::reply::format::{Format, Plan};
-use api::Call;
+use api::{Call, channel};
 use base::{Bytes, Incarnation, NodeId};
 use state::meta::{Command, Replicated};
+use state::redis::Shape;
 use state::redis::args::{is, natural};
 
 /// UNDERPIN.NODE JOIN incarnation address | DRAIN node | UNDRAIN node | REMOVE node | ZONE node name
-/// | COPIES n|DEFAULT
+/// | COPIES n|DEFAULT | RISKS node
 ///
 /// JOIN answers the new node's number. COPIES sets the cluster's default number of replicas.
+/// RISKS lists what stopping the node would cost.
 pub fn node(args: &[Bytes]) -> Plan {
     let (command, format) = match &args[1..] {
         [word, incarnation, address] if is(word, "join") => {
@@ -24,6 +26,10 @@ pub fn node(args: &[Bytes]) -> Plan {
             (Command::Zone { node: NodeId(natural(node)?), zone }, Format::Done)
         }
         [word, count] if is(word, "copies") => return set_replicas(Replicated::Cluster, count),
+        [word, node] if is(word, "risks") => {
+            let call = channel::Call::RisksOfStopping(NodeId(natural(node)?));
+            return Ok((Call::Channel(Box::new(call)), Format::Kv(Shape::Plain)));
+        }
         [word, node] => {
             let node = NodeId(natural(node)?);
             let command = match () {

@@ -4,6 +4,7 @@
 //! UNDERPIN.BUCKET SYSTEM LIST                      like UNDERPIN.BUCKET LIST
 //! UNDERPIN.BUCKET SYSTEM CREATE _name option …     like UNDERPIN.BUCKET CREATE
 //! UNDERPIN.BUCKET SYSTEM SELECT _name              like SELECT
+//! UNDERPIN.BUCKET SYSTEM COPIES _name n            like UNDERPIN.BUCKET COPIES
 //! ```
 //!
 //! System buckets hold the state of all services, secret keys included. These commands, every

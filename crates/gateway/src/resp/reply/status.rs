@@ -145,6 +145,7 @@ fn tree(status: &Status) -> Tree {
         ("incarnation", Text(status.incarnation.to_string())),
         ("version", Text(status.version.clone())),
         ("uptime_ms", number(status.uptime_ms)),
+        ("default_replicas", number(status.default_replicas.into())),
         ("disk_full", Truth(status.disk_full)),
         ("requests_waiting", number(status.requests_waiting)),
         ("memory_bytes", number(status.memory_bytes)),

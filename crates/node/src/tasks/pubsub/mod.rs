@@ -22,7 +22,7 @@ use super::{Context, disaster_recovery};
 use crate::core::effect::Effect;
 use crate::core::levels::{COMPUTED_LEVEL, MULTICAST_LEVEL, TRACES_LEVEL};
 use crate::core::peer::Message;
-use crate::core::{Core, Origin};
+use crate::core::{Core, Origin, TRY_AGAIN};
 use announce::Announcer;
 use api::channel::{Ask, Call, Heard, Reply as Answered};
 use api::{Push, Reply, Told};
@@ -30,6 +30,7 @@ use base::time::MILLISECOND;
 use base::{ConnId, Failure, Mono, NodeId, NotDone, Refusal};
 use multicast::Multicast;
 use protocols::multicast::Input;
+use state::kv::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wire::peer::frame::BODY_MAX;
@@ -53,6 +54,8 @@ pub(crate) struct PubSub {
     /// is taken for one to this.
     next: u64,
     open: BTreeMap<u64, Open>,
+    /// Those who have asked for the replicas of all nodes to learn whether a node may stop.
+    stop_checks: Vec<(Origin, NodeId)>,
     /// When it was last said which events are told, by the wall clock of whoever said so.
     events_at_ms: u64,
 }
@@ -73,6 +76,7 @@ impl PubSub {
             announcer: Announcer::default(),
             next: core.boot.life,
             open: BTreeMap::new(),
+            stop_checks: Vec::new(),
             events_at_ms: 0,
         }
     }
@@ -149,6 +153,18 @@ impl PubSub {
                 return self.ask_all(cx, origin, &ask);
             }
             Call::Ask(ask) => return self.ask_all(cx, origin, &ask),
+            // A node that has just started knows neither its replicas nor the other nodes.
+            Call::RisksOfStopping(_) if cx.cluster.map.nodes.is_empty() => {
+                return cx.core.reply(origin, Err(TRY_AGAIN));
+            }
+            Call::RisksOfStopping(node) if !cx.cluster.map.nodes.contains_key(&node) => {
+                let refusal = Refusal::Invalid("node: there is no node with that number");
+                return cx.core.reply(origin, Err(Failure::Refused(refusal)));
+            }
+            Call::RisksOfStopping(node) => {
+                self.stop_checks.push((origin, node));
+                return self.ask_all(cx, origin, &Ask::Leaderless);
+            }
         };
         self.announce(cx.core);
         cx.core.reply(origin, Ok(Reply::Channel(Box::new(Answered::Now(subscribed)))));
@@ -188,7 +204,7 @@ impl PubSub {
             if self.multicast.is_started() {
                 let delivered = self.multicast.publish(cx.core, message);
                 let heard = self.deliver(cx, delivered);
-                return reply(cx.core, origin, heard);
+                return self.reply(cx, origin, heard);
             }
         }
         self.hear_of_events(cx, ask);
@@ -207,7 +223,7 @@ impl PubSub {
             }
         }
         if missing.is_empty() || origin == Origin::Own {
-            return reply(cx.core, origin, heard);
+            return self.reply(cx, origin, heard);
         }
         self.open.insert(number, Open { origin, heard, missing, until: now + PATIENCE });
     }
@@ -278,7 +294,7 @@ impl PubSub {
         if open.missing.is_empty()
             && let Some(open) = self.open.remove(&number)
         {
-            reply(cx.core, open.origin, open.heard);
+            self.reply(cx, open.origin, open.heard);
         }
     }
 
@@ -295,11 +311,18 @@ impl PubSub {
     pub fn answer_overdue(&mut self, cx: &mut Context) {
         let now = cx.core.now.mono;
         for open in self.take_done(|open| open.missing.is_empty() || open.until <= now) {
-            reply(cx.core, open.origin, open.heard);
+            self.reply(cx, open.origin, open.heard);
         }
     }
-}
 
-fn reply(core: &mut Core, origin: Origin, heard: Heard) {
-    core.reply(origin, Ok(Reply::Channel(Box::new(Answered::Heard(heard)))));
+    fn reply(&mut self, cx: &mut Context, origin: Origin, heard: Heard) {
+        let check = self.stop_checks.extract_if(.., |(of, _)| *of == origin).next();
+        let reply = match (check, heard) {
+            (Some((_, node)), Heard::Leaderless(copies)) => {
+                Reply::Kv(Outcome::Answers(vec![cx.view().risks_of_stopping(node, &copies)]))
+            }
+            (_, heard) => Reply::Channel(Box::new(Answered::Heard(heard))),
+        };
+        cx.core.reply(origin, Ok(reply));
+    }
 }

@@ -1,0 +1,40 @@
+//! `GET /v1/nodes/{node}/safe-to-stop`: whether stopping a node would cost a quorum, or the last copy
+//! of anything.
+//!
+//! ```json
+//! {"node": 2, "safe": false,
+//!  "risks": [{"kind": "quorum", "reason": "there is no quorum without n2 in …", "drainable": false}]}
+//! ```
+//!
+//! The status is 200 if it is safe and 409 if not, so that `curl -f` can wait for it. The route needs
+//! the right to run `UNDERPIN.NODE`.
+
+use crate::buckets::{object, one};
+use crate::password::admit;
+use crate::redis::{json_response, words};
+use crate::{Client, Site};
+use axum::extract::{Extension, Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+pub(crate) async fn safe_to_stop(
+    State(site): State<Arc<Site>>,
+    Extension(client): Extension<Client>,
+    Path(node): Path<String>,
+    headers: HeaderMap,
+) -> Result<Response, Response> {
+    let login = admit(&site, &headers).map_err(IntoResponse::into_response)?;
+    let number: u64 = node.strip_prefix('n').unwrap_or(&node).parse().map_err(|_| {
+        let text = format!("got the node {node:?}, expected its number, such as 2\n");
+        (StatusCode::BAD_REQUEST, text).into_response()
+    })?;
+    let command = words(["UNDERPIN.NODE", "RISKS", &number.to_string()]);
+    let listed = one(&site, client, &login, command).await?;
+    let mut risks: Vec<Value> = listed.items().unwrap_or_default().iter().map(object).collect();
+    risks.iter_mut().for_each(|risk| risk["drainable"] = json!(risk["drainable"] == 1));
+    let status = if risks.is_empty() { StatusCode::OK } else { StatusCode::CONFLICT };
+    let answer = json!({ "node": number, "safe": risks.is_empty(), "risks": risks });
+    Ok((status, json_response(&answer)).into_response())
+}
