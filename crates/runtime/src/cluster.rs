@@ -84,6 +84,8 @@ pub struct LinkStatus {
     pub up: bool,
     /// Whether it goes by TLS.
     pub tls: bool,
+    /// The node that it is tunneled through, while the direct way is broken.
+    pub via: Option<NodeId>,
     /// Why it is not, or last was not.
     pub trouble: String,
 }
@@ -186,6 +188,11 @@ impl Cluster {
     pub async fn disconnect(&self, conn: ConnId) {
         // A node that has stopped has no connections.
         let _ = self.commands.send(Command::Disconnect(conn)).await;
+    }
+
+    /// Whether the node has heard from no majority of the voters for about a second.
+    pub fn is_cut_off(&self) -> bool {
+        self.metrics.cut_off.get() > 0
     }
 
     /// What the node counts.

@@ -18,6 +18,7 @@ impl Node {
             uptime_ms: now.mono.since(self.core.boot.started) / base::time::MILLISECOND,
             nodes: self.node_statuses(now),
             shards: self.store.shared().map(|shard| status::status(shard, self.core.me)).collect(),
+            default_replicas: self.cluster.map.default_replicas(),
             disk_full: self.core.disk_full(),
             damaged_segments: self.damaged_segments(),
             requests_waiting: self.router.clients.waiting() as u64,
@@ -41,6 +42,17 @@ impl Node {
     /// Whether this node takes no more requests, and is about to end.
     pub fn is_stopping(&self) -> bool {
         self.core.stopping
+    }
+
+    /// Whether this node has heard from no majority of the voters for about a second. Requests that
+    /// need the other nodes fail at once then.
+    pub fn is_cut_off(&self) -> bool {
+        self.router.isolation.is_cut_off()
+    }
+
+    /// Whether a node has lately answered this one's heartbeats.
+    pub fn hears(&self, node: NodeId, now: Time) -> bool {
+        self.is_live(node, now)
     }
 
     /// What was done here for want of room.

@@ -3,10 +3,12 @@
 
 mod answers;
 mod blocking;
+mod catch_up;
 mod channels;
 mod collections;
 mod computed;
 mod costs;
+mod cut_off;
 mod failover;
 mod groups;
 mod index;
@@ -19,8 +21,10 @@ mod moves;
 mod parts;
 mod ranges;
 mod recover;
+mod replicas;
 mod sharded;
 mod snapshot_reads;
+mod stopping;
 mod traces;
 mod two_phase;
 mod world;

@@ -4,6 +4,7 @@
 //! UNDERPIN.BUCKET SYSTEM LIST                      like UNDERPIN.BUCKET LIST
 //! UNDERPIN.BUCKET SYSTEM CREATE _name option …     like UNDERPIN.BUCKET CREATE
 //! UNDERPIN.BUCKET SYSTEM SELECT _name              like SELECT
+//! UNDERPIN.BUCKET SYSTEM COPIES _name n            like UNDERPIN.BUCKET COPIES
 //! ```
 //!
 //! System buckets hold the state of all services, secret keys included. These commands, every
@@ -13,6 +14,7 @@ use super::{buckets, shards};
 use crate::resp::reply::errors::SYNTAX;
 use crate::resp::reply::format::Plan;
 use base::Bytes;
+use state::meta::Replicated;
 use state::redis::args::is;
 
 /// Plans `UNDERPIN.BUCKET SYSTEM …`.
@@ -23,6 +25,10 @@ pub fn plan(args: &[Bytes]) -> Plan {
         [word, name, options @ ..] if is(word, "create") && name.starts_with(b"_") => {
             let name = String::from_utf8(name.to_vec()).map_err(|_| SYNTAX)?;
             shards::create_any(name, options)
+        }
+        [word, name, count] if is(word, "copies") && name.starts_with(b"_") => {
+            let name = String::from_utf8(name.to_vec()).map_err(|_| SYNTAX)?;
+            shards::set_replicas(Replicated::Bucket(name), count)
         }
         _ => Err(SYNTAX),
     }
