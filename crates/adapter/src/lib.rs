@@ -34,6 +34,11 @@ pub trait Node: Send + Sync + 'static {
 
     /// The time since the Unix epoch by this node's own clock.
     fn wall_clock(&self) -> Duration;
+
+    /// Whether the node has reached no majority of the cluster for a while.
+    fn is_cut_off(&self) -> bool {
+        false
+    }
 }
 
 /// A database whose requests go to `node`.
@@ -157,6 +162,10 @@ impl Backend for Link {
 
     fn time(&self, timeout: Duration) -> Later<Result<Duration, Error>> {
         self.later(|link| reads::time(link, timeout))
+    }
+
+    fn is_cut_off(&self) -> bool {
+        self.node.is_cut_off()
     }
 
     fn logs(&self) -> &dyn handle::db::log::LogBackend {

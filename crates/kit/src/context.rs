@@ -2,11 +2,13 @@
 
 use crate::audit::{AuditEntry, Claim, LoginAttempt, LoginKind};
 use crate::caller::{Caller, Connection, Credentials, Denied};
+use crate::hooks::{Hooks, Objection, Probe, Probed};
 use crate::metrics::Registry;
+use crate::role::Role;
 use crate::service::{Action, Service};
 use crate::users::Users;
 use axum::http::{Extensions, HeaderMap};
-use handle::db::Database;
+use handle::db::{Bucket, Database};
 use handle::peers::{Node, Peers, Transport};
 use handle::{Later, World};
 use resources::{Request, Resources, Running};
@@ -39,6 +41,8 @@ pub trait Host: Send + Sync + 'static {
     fn metrics(&self) -> &Registry;
     /// The node's requests and their memory.
     fn resources(&self) -> &Resources;
+    /// What the services have registered.
+    fn hooks(&self) -> &Hooks;
     /// See [`Context::gateway_requests`].
     fn gateway_requests(&self) -> Later<Option<Vec<Running>>> {
         Box::pin(std::future::ready(Some(Vec::new())))
@@ -130,6 +134,85 @@ impl Context {
     /// This service on all nodes: register the handler for their calls, and call them.
     pub fn peers(&self) -> Peers {
         Peers::new(self.host.transport(), self.service)
+    }
+
+    /// Whether this node has reached no majority of the cluster for a while. Answer requests at once
+    /// then, with the error that makes the protocol's clients try another node.
+    pub fn is_cut_off(&self) -> bool {
+        self.database().is_cut_off()
+    }
+
+    /// Whether a planned stop of this node has begun.
+    pub fn is_stopping(&self) -> bool {
+        self.host.hooks().is_stopping()
+    }
+
+    /// Runs `hook` at a planned stop, while the database and all roles still work. The hooks of all
+    /// services run side by side, and are dropped after a second.
+    pub fn before_stop<F>(&self, hook: impl Fn() -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.host.hooks().add_stop(Arc::new(move || Box::pin(hook())));
+    }
+
+    /// Lets this service say why a node, which may be any of the cluster, must not be stopped now.
+    pub fn object_to_stopping<F>(&self, hook: impl Fn(u64) -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Option<String>> + Send + 'static,
+    {
+        self.host.hooks().add_stop_check(self.service, Arc::new(move |node| Box::pin(hook(node))));
+    }
+
+    /// Lets this service say why this node is not ready. It must answer quickly.
+    pub fn object_to_readiness<F>(&self, hook: impl Fn() -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Option<String>> + Send + 'static,
+    {
+        self.host.hooks().add_readiness(self.service, Arc::new(move || Box::pin(hook())));
+    }
+
+    /// Why the services want `node` to keep running.
+    pub async fn objections_to_stopping(&self, node: u64) -> Vec<Objection> {
+        self.host.hooks().objections_to_stopping(node).await
+    }
+
+    /// Why the services find this node not ready.
+    pub async fn objections_to_readiness(&self) -> Vec<Objection> {
+        self.host.hooks().objections_to_readiness().await
+    }
+
+    /// Registers this service's probe, from which its health and availability are measured. It runs
+    /// about once a second, must write nothing, and fails if it takes more than a second.
+    pub fn probe<F>(&self, probe: impl Fn() -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Probed> + Send + 'static,
+    {
+        self.host.hooks().add_probe(self.service, Arc::new(move || Box::pin(probe())));
+    }
+
+    /// Registers the probe of a service that works whenever its system bucket does.
+    pub fn probe_bucket(&self, bucket: Bucket) {
+        let db = self.database().clone();
+        self.probe(move || {
+            let (db, bucket) = (db.clone(), bucket.clone());
+            async move { Probed::of(db.reach(&bucket).await) }
+        });
+    }
+
+    /// The probes of all services, by the services' names.
+    pub fn probes(&self) -> Vec<(&'static str, Probe)> {
+        self.host.hooks().probes()
+    }
+
+    /// Has a role handed over at a planned stop, and shown in the cluster's status.
+    pub fn add_role(&self, role: &Role) {
+        self.host.hooks().add_role(self.service, role);
+    }
+
+    /// The roles of all services, with the services' names.
+    pub fn roles(&self) -> Vec<(&'static str, Role)> {
+        self.host.hooks().roles()
     }
 
     /// This service's directory on the node's disk, which is created if it is missing. It is not

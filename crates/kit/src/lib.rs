@@ -11,6 +11,8 @@
 //! | --- | --- |
 //! | `service` | the declaration: settings, listeners, permissions, page tab, commands, hooks |
 //! | `context` | what a running service can ask of its node |
+//! | `hooks` | what a service tells its node: its health, its readiness, and what a stop needs |
+//! | [`role`] | work that one elected node does for the cluster |
 //! | `caller` | who is at the other end of a connection |
 //! | `users` | logins by a challenge or an access key, and changes of users |
 //! | `audit` | what a service tells its node about logins, and for the audit log |
@@ -31,10 +33,12 @@ pub mod backup;
 mod caller;
 pub mod cli;
 mod context;
+mod hooks;
 pub mod http;
 pub mod metrics;
 pub mod quota;
 pub mod restore;
+pub mod role;
 mod scram;
 mod service;
 pub mod testing;
@@ -45,7 +49,9 @@ pub use ::handle::peers::{Address, CallError, Node, Peers};
 pub use audit::{AuditEntry, Claim, LoginAttempt, LoginKind};
 pub use caller::{Caller, Connection, Credentials, Denied};
 pub use context::{Context, Host, Settings};
+pub use hooks::{Hooks, Objection, Probe, Probed};
 pub use resources;
+pub use role::Role;
 pub use scram::{SCRAM_ITERATIONS, Scram, ScramCredential};
 pub use service::{
     Action, Drain, GRPC, Listener, Preamble, Service, Setting, SettingKind, Started, Stream,

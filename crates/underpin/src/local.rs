@@ -97,7 +97,8 @@ pub struct Tuning {
 pub struct Local {
     /// The node.
     pub server: Arc<Server>,
-    _services: Running,
+    /// Its services.
+    pub services: Running,
     _user_sync: UserSync,
 }
 
@@ -217,7 +218,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         request_memory_bytes,
         keepalive_s: keepalive.as_secs(),
     })?;
-    Ok(Local { server, _services: services, _user_sync: user_sync })
+    Ok(Local { server, services, _user_sync: user_sync })
 }
 
 fn bind(listeners: BTreeMap<&'static str, Bind>) -> Result<Sockets, Failed> {

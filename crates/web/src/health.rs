@@ -43,7 +43,11 @@ pub(crate) async fn live(State(site): State<Arc<Site>>, uri: Uri) -> Response {
 }
 
 pub(crate) async fn ready(State(site): State<Arc<Site>>, uri: Uri) -> Response {
-    let checks = look(&site).await;
+    let mut checks = look(&site).await;
+    if let Some(context) = &site.context {
+        let objections = context.objections_to_readiness().await.into_iter();
+        checks.extend(objections.map(|it| Check::Bad(format!("n{} {it}", context.node()))));
+    }
     respond("readyz", &checks, &uri)
 }
 

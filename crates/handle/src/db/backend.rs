@@ -75,6 +75,11 @@ pub trait Backend: Send + Sync + 'static {
     /// The cluster's time since the Unix epoch.
     fn time(&self, timeout: Duration) -> Later<Result<Duration, Error>>;
 
+    /// See [`Database::is_cut_off`](super::Database::is_cut_off).
+    fn is_cut_off(&self) -> bool {
+        false
+    }
+
     /// The requests about logs.
     fn logs(&self) -> &dyn super::log::LogBackend;
 }

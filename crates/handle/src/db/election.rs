@@ -28,6 +28,9 @@
 //! Nothing is read or written before the first call, and only the leader has a background task. A
 //! dead leader is therefore replaced only while some instance keeps calling [`Election::leader`]
 //! or waits in [`Election::lead`].
+//!
+//! Services use `kit::Role`, which builds on this. It hands the lead over at a planned stop, and
+//! [replaces](Election::replace) a dead leader before its lease has run out.
 
 use super::{Bucket, Database, Error, Transaction, Version, Versioned, Write};
 use crate::task::locked;
@@ -86,6 +89,8 @@ struct State {
     ended: u64,
     /// The latest epoch for which a task renews the lease.
     renewed: u64,
+    /// Whether the lease is left to run out.
+    is_paused: bool,
 }
 
 /// The value of both rows.
@@ -123,6 +128,37 @@ impl Election {
                 return Ok(leader);
             }
         }
+    }
+
+    /// Who leads, if anybody has taken the lead and not resigned. It never writes, so the leader
+    /// may be long dead.
+    pub fn observe(&self) -> Pending<'_, Result<Option<Leader>, Error>> {
+        Box::pin(async move {
+            let row = self.0.read().await?.map(|(row, _)| row);
+            Ok(row.filter(|row| !row.period.is_zero()).map(|row| row.leader))
+        })
+    }
+
+    /// Begins a new epoch at once if `leader` still leads and is another instance. Call
+    /// [`leader`](Election::leader) afterwards. The predecessor is fenced, but it may believe in its
+    /// lease for the rest of its period, so [`Lease::is_valid`] proves nothing in such an election.
+    pub fn replace(&self, leader: Leader) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let this = &*self.0;
+            if let Some((row, version)) = this.read().await?
+                && row.leader == leader
+                && row.instance != this.instance
+            {
+                this.take_over(leader.epoch, version).await?;
+            }
+            self.forget_leader();
+            Ok(())
+        })
+    }
+
+    /// Stops or resumes the renewals. Without them another instance takes over after a period.
+    pub fn pause_renewals(&self, is_paused: bool) {
+        locked(&self.0.state).is_paused = is_paused;
     }
 
     /// This instance's lease, if it is valid now. It sends no request.
@@ -180,6 +216,9 @@ impl Election {
             };
             let own = row.instance == this.instance && row.leader.node == this.node;
             if own && epoch > ended {
+                if locked(&this.state).is_paused {
+                    return Ok(Some(row.leader));
+                }
                 if this.valid_epoch() != Some(epoch) {
                     this.renew(epoch, version).await?;
                 }
@@ -214,8 +253,9 @@ impl Lease {
         self.epoch
     }
 
-    /// Whether it is certain that no other instance leads now. A lease that could not be renewed in
-    /// time becomes valid again if no other instance has led meanwhile.
+    /// Whether it is certain that no other instance leads now, unless one has called
+    /// [`Election::replace`]. A lease that could not be renewed in time becomes valid again if no
+    /// other instance has led meanwhile.
     pub fn is_valid(&self) -> bool {
         self.election.0.valid_epoch() == Some(self.epoch)
     }
@@ -249,7 +289,9 @@ async fn renew_while_leading(of: Weak<Candidate>, db: Database, period: Duration
         match this.read().await {
             // After a failure the lease runs out, unless a later renewal succeeds.
             Ok(Some((row, version))) if row == this.row(epoch) => {
-                drop(this.renew(epoch, version).await);
+                if !locked(&this.state).is_paused {
+                    drop(this.renew(epoch, version).await);
+                }
             }
             Ok(_) => return this.end(epoch),
             Err(_) => {}
@@ -284,6 +326,7 @@ impl Candidate {
         let mut state = locked(&self.state);
         state.ended = state.ended.max(epoch);
         state.held = state.held.filter(|(held, _)| *held > epoch);
+        state.is_paused = false;
     }
 
     async fn read(&self) -> Result<Option<(Row, Version)>, Error> {

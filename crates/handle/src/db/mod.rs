@@ -28,8 +28,9 @@
 //! ```
 //!
 //! Every read is linearizable. A request that was not done is retried until the timeout, so callers
-//! need no retry loop of their own. A write whose outcome is [unknown](Error::Unknown) is never
-//! retried: read it back. Dropping a future that writes leaves its outcome unknown too.
+//! need no retry loop of their own. On a node that is [cut off](Database::is_cut_off) it fails at
+//! once. A write whose outcome is [unknown](Error::Unknown) is never retried: read it back. Dropping
+//! a future that writes leaves its outcome unknown too.
 //!
 //! The database checks no permissions. A service asks the kit before it acts for a user.
 
@@ -340,6 +341,21 @@ impl Database {
         Ok(time)
     }
 
+    /// Whether this node has reached no majority of the cluster for a while. Its clients are better
+    /// served by another node then, so nothing should be retried for them.
+    pub fn is_cut_off(&self) -> bool {
+        self.backend.is_cut_off()
+    }
+
+    /// Reads one key of a system bucket, to see that it serves. Returns whether the bucket exists.
+    pub fn reach<'a>(&'a self, bucket: &'a Bucket) -> Pending<'a, Result<bool, Error>> {
+        Box::pin(async move {
+            let (key, keys) = ("underpin:probe", Range::prefix("underpin:probe").keys);
+            let ask = |time_left| self.backend.position(bucket.clone(), keys.clone(), time_left);
+            Ok(!self.read(ask).await?.0.is_empty() && self.get(bucket, key).await.map(|_| true)?)
+        })
+    }
+
     /// Monotonic time. It never goes back, and it means nothing in another process.
     pub fn now(&self) -> Duration {
         self.world.now()
@@ -438,7 +454,7 @@ impl Database {
                 Err(Error::NotDone(why) | Error::Unknown(why)) => why,
                 result => return result,
             };
-            if !tries.again().await {
+            if self.is_cut_off() || !tries.again().await {
                 return Err(Error::NotDone(why));
             }
         }
@@ -455,7 +471,7 @@ impl Database {
                 Err(Error::NotDone(why)) => why,
                 result => return result,
             };
-            if !tries.again().await {
+            if self.is_cut_off() || !tries.again().await {
                 return Err(Error::NotDone(why));
             }
         }

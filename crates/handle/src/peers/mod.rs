@@ -35,11 +35,20 @@ pub struct Node {
     pub alive: bool,
     /// Whether an operator is moving all data away from it.
     pub draining: bool,
+    /// Whether it has announced a planned stop. It still serves, but should be given no new work.
+    pub stopping: bool,
     /// Where clients reach its listeners without TLS, by name, such as `http` or `kafka`. They are
     /// unknown for a node that this one has not reached since it started.
     pub listeners: BTreeMap<String, Address>,
     /// Where clients reach its listeners with TLS.
     pub tls_listeners: BTreeMap<String, Address>,
+}
+
+impl Node {
+    /// Whether it is alive and not about to stop.
+    pub fn is_up(&self) -> bool {
+        self.alive && !self.stopping
+    }
 }
 
 /// An address that clients can connect to. It is displayed as `host:port`.
@@ -70,6 +79,10 @@ pub trait Transport: Send + Sync + 'static {
     fn node(&self) -> u64;
     /// See [`Peers::nodes`].
     fn nodes(&self) -> Later<Arc<[Node]>>;
+    /// See [`Peers::current_nodes`].
+    fn current_nodes(&self) -> Later<Arc<[Node]>> {
+        self.nodes()
+    }
     /// See [`Peers::serve`].
     fn serve(&self, service: &'static str, handler: Handler);
     /// See [`Peers::call`].
@@ -110,6 +123,11 @@ impl Peers {
     /// for each request.
     pub fn nodes(&self) -> Later<Arc<[Node]>> {
         self.transport.nodes()
+    }
+
+    /// The same list without the cache. This asks every node, so it is for rare decisions.
+    pub fn current_nodes(&self) -> Later<Arc<[Node]>> {
+        self.transport.current_nodes()
     }
 
     /// Answers calls with `handler` from now on. Call it while the service starts.

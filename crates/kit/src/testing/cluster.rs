@@ -68,6 +68,14 @@ impl Cluster {
         world.stop();
     }
 
+    /// Stops a node as SIGTERM does: its services' hooks run, and its roles are handed over.
+    pub async fn stop_in_order(&self, node: u64) {
+        self.network.update(node, |node| node.stopping = true);
+        let host = Arc::clone(&locked(&self.nodes)[&node].host);
+        host.hooks().prepare_stop(host.database()).await;
+        self.stop(node);
+    }
+
     /// Adds a node, or restarts one. Start its services again with new contexts.
     pub fn start(&self, node: u64) {
         let mut description = Node { id: node, ..Node::default() };
@@ -75,12 +83,14 @@ impl Cluster {
         let previous = locked(&self.nodes).remove(&node);
         if let Some(previous) = previous {
             previous.world.stop();
+            previous.host.hooks().clear();
             self.network.update(node, |known| description = known.clone());
             disk = previous.disk;
         }
         let world = Arc::new(self.world.sibling());
         let database = Database::new(world.clone(), Arc::new(self.memory.on(world.clone())));
-        let transport = self.network.join(Node { alive: true, ..description }, &database);
+        let description = Node { alive: true, stopping: false, ..description };
+        let transport = self.network.join(description, &database);
         let host = TestHost::new(database, transport, self.users.clone(), Arc::clone(&disk));
         locked(&self.nodes).insert(node, Process { world, host: Arc::new(host), disk });
     }
@@ -96,6 +106,7 @@ impl Drop for Cluster {
         let nodes = std::mem::take(&mut *locked(&self.nodes));
         for (node, process) in nodes {
             process.world.stop();
+            process.host.hooks().clear();
             process.disk.erase();
             self.network.remove(node);
         }

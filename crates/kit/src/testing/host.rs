@@ -2,7 +2,7 @@
 
 use super::{TestUsers, TokioWorld};
 use crate::metrics::Registry;
-use crate::{Action, Caller, Connection, Credentials, Denied, Host, Service, Users};
+use crate::{Action, Caller, Connection, Credentials, Denied, Hooks, Host, Service, Users};
 use handle::db::Database;
 use handle::peers::Transport;
 use handle::{Later, World};
@@ -20,6 +20,7 @@ pub struct TestHost {
     disk: Arc<Disk>,
     metrics: Registry,
     resources: Resources,
+    hooks: Hooks,
 }
 
 /// The name of a temporary directory, which is removed when this is dropped.
@@ -32,8 +33,8 @@ impl TestHost {
         users: TestUsers,
         disk: Arc<Disk>,
     ) -> TestHost {
-        let (metrics, resources) = Default::default();
-        TestHost { database, transport, users, disk, metrics, resources }
+        let (metrics, resources, hooks) = Default::default();
+        TestHost { database, transport, users, disk, metrics, resources, hooks }
     }
 }
 
@@ -64,6 +65,10 @@ impl Host for TestHost {
 
     fn resources(&self) -> &Resources {
         &self.resources
+    }
+
+    fn hooks(&self) -> &Hooks {
+        &self.hooks
     }
 
     fn metrics(&self) -> &Registry {

@@ -83,11 +83,12 @@ impl Group {
         let servers = || self.nodes.iter().map(|node| &node.server);
         let ended = |server: &Arc<Server>| Some((server.node(), server.wait_for(Duration::ZERO)?));
         let mut ends: Vec<(NodeId, End)> = servers().filter_map(ended).collect();
-        for server in servers() {
+        for Local { server, services, .. } in &self.nodes {
             let node = server.node();
             if ends.iter().all(|(ended, _)| *ended != node) {
                 await_absence(server, &ends);
                 tracing::info!(%node, "asked to stop: transferring leaderships");
+                services.prepare_stop();
                 ends.push((node, server.stop()));
             }
         }

@@ -11,7 +11,7 @@ use handle::db::Database;
 use handle::peers::Transport;
 use handle::{Later, World};
 use kit::metrics::Registry;
-use kit::{Action, Caller, Connection, Credentials, Denied, Service};
+use kit::{Action, Caller, Connection, Credentials, Denied, Hooks, Service};
 use resources::{Resources, Running};
 use state::users::DEFAULT;
 use std::net::SocketAddr;
@@ -47,6 +47,7 @@ pub struct NodeHost {
     database: Database,
     metrics: Registry,
     resources: Resources,
+    hooks: Hooks,
     accounts: SharedAccounts,
     access: Access,
     users: NodeUsers,
@@ -83,6 +84,7 @@ impl NodeHost {
             node,
             metrics,
             resources,
+            hooks: Hooks::default(),
             accounts,
             access,
             directory,
@@ -90,6 +92,12 @@ impl NodeHost {
             listeners: bound.chain([server.peer_address()]).collect(),
             next_attempt: AtomicU64::new(u64::MAX),
         }
+    }
+
+    /// Prepares a planned stop: the other nodes learn of it, and the services hand their work over.
+    pub async fn prepare_stop(&self) {
+        self.nodes.announce_stop().await;
+        self.hooks.prepare_stop(&self.database).await;
     }
 
     /// The user that a client claims to be, and its proof.
@@ -156,6 +164,10 @@ impl kit::Host for NodeHost {
 
     fn resources(&self) -> &Resources {
         &self.resources
+    }
+
+    fn hooks(&self) -> &Hooks {
+        &self.hooks
     }
 
     fn gateway_requests(&self) -> Later<Option<Vec<Running>>> {
@@ -361,6 +373,10 @@ impl adapter::Node for LocalNode {
 
     fn wall_clock(&self) -> Duration {
         wall_clock()
+    }
+
+    fn is_cut_off(&self) -> bool {
+        self.0.is_cut_off()
     }
 }
 

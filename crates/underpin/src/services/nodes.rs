@@ -1,7 +1,8 @@
 //! The nodes of the cluster as services see them, and the calls between services.
 //!
 //! Membership and liveness come from the node's status. The addresses of a node's listeners are
-//! stored nowhere: each node is asked for its own. Nothing runs until a service wants the list.
+//! stored nowhere: each node is asked for its own, and says whether it is about to stop. Nothing
+//! runs until a service wants the list.
 
 use base::{Bytes, NodeId};
 use handle::Later;
@@ -11,17 +12,23 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The name under which a node answers with its listeners.
 const LISTENERS: &str = "node-listeners";
+/// The name under which a node is told to refresh its list.
+const REFRESH: &str = "node-refresh";
 /// An older list is refreshed in the background.
 const FRESH: Duration = Duration::from_millis(500);
 /// An older list is refreshed before it is returned.
 const USABLE: Duration = Duration::from_secs(3);
 /// How long a refresh waits for the status, and for the other nodes.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// How long it waits for a node whose answer is known already. A frozen node must not hold back
+/// the news of its own failure.
+const REPEATED_ANSWER_MAX: Duration = Duration::from_millis(300);
 
 /// This node's listeners: where they are bound, and what the configuration advertises instead.
 #[derive(Clone, Debug, Default)]
@@ -52,15 +59,43 @@ struct Shared {
     calls: ServiceCalls,
     list: Mutex<Option<(Arc<[Node]>, Instant)>>,
     refreshing: Arc<tokio::sync::Mutex<()>>,
+    is_stopping: Arc<AtomicBool>,
 }
 
 impl Nodes {
     /// Call it inside the services' runtime.
     pub fn start(node: runtime::Cluster, listeners: &Listeners) -> Nodes {
         let calls = ServiceCalls::start(node.clone());
-        let description = listeners.encode();
-        calls.serve(LISTENERS, Arc::new(move |_, _| Box::pin(ready(description.clone()))));
-        Nodes(Arc::new(Shared { node, calls, list: Mutex::default(), refreshing: Arc::default() }))
+        let answers = [false, true].map(|is_stopping| listeners.encode(is_stopping));
+        let is_stopping = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&is_stopping);
+        let describe = move || answers[usize::from(flag.load(SeqCst))].clone();
+        calls.serve(LISTENERS, Arc::new(move |_, _| Box::pin(ready(describe()))));
+        let (list, refreshing) = Default::default();
+        let nodes = Nodes(Arc::new(Shared { node, calls, list, refreshing, is_stopping }));
+        let own = nodes.clone();
+        let refresh = move |_, _| {
+            let refreshed = own.current_nodes();
+            Box::pin(async move {
+                refreshed.await;
+                Bytes::new()
+            }) as Later<Bytes>
+        };
+        nodes.serve(REFRESH, Arc::new(refresh));
+        nodes
+    }
+
+    /// Tells all nodes that this one is about to stop. Those that are slow learn it a little later.
+    pub async fn announce_stop(&self) {
+        self.0.is_stopping.store(true, SeqCst);
+        let Ok(nodes) = tokio::time::timeout(REPEATED_ANSWER_MAX, self.nodes()).await else {
+            return;
+        };
+        let tell = |node: &Node| self.call(node.id, REFRESH, Bytes::new(), REPEATED_ANSWER_MAX);
+        let calls = Vec::from_iter(nodes.iter().filter(|it| it.alive).map(tell).map(tokio::spawn));
+        for call in calls {
+            drop(call.await);
+        }
     }
 
     fn cached(&self, age_max: Duration) -> Option<Arc<[Node]>> {
@@ -98,7 +133,10 @@ impl Nodes {
         };
         members.sort_by_key(|member| member.node);
         let ask = |member: &api::NodeStatus| {
-            let call = self.call(member.node.0, LISTENERS, Bytes::new(), ANSWER_MAX);
+            let has_answered = |it: &Node| !it.listeners.is_empty() && it.is_up();
+            let is_known = previous.iter().any(|it| it.id == member.node.0 && has_answered(it));
+            let patience = if is_known { REPEATED_ANSWER_MAX } else { ANSWER_MAX };
+            let call = self.call(member.node.0, LISTENERS, Bytes::new(), patience);
             member.live.then(|| tokio::spawn(call))
         };
         let questions: Vec<_> = members.iter().map(ask).collect();
@@ -115,6 +153,7 @@ impl Nodes {
                 let host = peer.map_or_else(|_| "localhost".into(), |peer| peer.host);
                 node.listeners = decode(&answer["plain"], &host);
                 node.tls_listeners = decode(&answer["tls"], &host);
+                node.stopping = answer["stopping"] == true;
             }
             list.push(node);
         }
@@ -139,6 +178,14 @@ impl Transport for Nodes {
         Box::pin(self.clone().list())
     }
 
+    fn current_nodes(&self) -> Later<Arc<[Node]>> {
+        let this = self.clone();
+        Box::pin(async move {
+            let _turn = this.0.refreshing.lock().await;
+            this.refresh().await
+        })
+    }
+
     fn serve(&self, service: &'static str, handler: Handler) {
         self.0.calls.serve(service, handler);
     }
@@ -156,8 +203,9 @@ impl Transport for Nodes {
 }
 
 impl Listeners {
-    /// `{"plain": {NAME: [HOST, PORT]}, "tls": …}`. The host of an unspecified address is null.
-    fn encode(&self) -> Bytes {
+    /// `{"plain": {NAME: [HOST, PORT]}, "tls": …, "stopping": false}`. The host of an unspecified
+    /// address is null.
+    fn encode(&self, is_stopping: bool) -> Bytes {
         let section = |bound: &BTreeMap<&str, SocketAddr>,
                        advertised: &BTreeMap<&str, crate::config::Address>| {
             let entry = |(name, at): (&&str, &SocketAddr)| match advertised.get(name) {
@@ -168,7 +216,8 @@ impl Listeners {
             Value::Object(bound.iter().map(entry).collect())
         };
         let plain = section(&self.plain, &self.advertised.plain);
-        json!({"plain": plain, "tls": section(&self.tls, &self.advertised.tls)}).to_string().into()
+        let tls = section(&self.tls, &self.advertised.tls);
+        json!({"plain": plain, "tls": tls, "stopping": is_stopping}).to_string().into()
     }
 }
 
@@ -192,7 +241,7 @@ mod tests {
         let mut listeners = Listeners { plain, ..Listeners::default() };
         let outside = crate::config::Address::parse("files.example:443").unwrap();
         listeners.advertised.plain.insert("s3", outside);
-        let answer: Value = serde_json::from_slice(&listeners.encode()).unwrap();
+        let answer: Value = serde_json::from_slice(&listeners.encode(false)).unwrap();
         let told: Vec<_> =
             decode(&answer["plain"], "db1").values().map(Address::to_string).collect();
         assert_eq!(told, ["10.0.0.1:80", "db1:9092", "files.example:443"]);

@@ -61,10 +61,10 @@ pub struct Start<'a> {
 
 /// The running services of a node. Dropping it closes their ports. Their other tasks end with the
 /// threads, once no node uses those any more.
-#[derive(Debug)]
 pub struct Running {
+    host: Arc<NodeHost>,
     _listeners: JoinSet<()>,
-    _threads: Threads,
+    threads: Threads,
 }
 
 impl Running {
@@ -72,13 +72,32 @@ impl Running {
     pub fn start(start: Start) -> Result<Running, Failed> {
         let (threads, mut listeners) = (start.threads.clone(), JoinSet::new());
         let entered = threads.handle().enter();
-        serve(start, &mut listeners)?;
+        let host = serve(start, &mut listeners)?;
         drop(entered);
-        Ok(Running { _listeners: listeners, _threads: threads })
+        Ok(Running { host, _listeners: listeners, threads })
+    }
+
+    /// Lets the services release what they hold and hand their roles over, while the node still
+    /// runs. It takes a few seconds at most.
+    pub fn prepare_stop(&self) {
+        self.threads.handle().block_on(self.host.prepare_stop());
     }
 }
 
-fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _entered = self.threads.handle().enter();
+        self.host.hooks().clear();
+    }
+}
+
+impl std::fmt::Debug for Running {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Running").field(&self.host.node()).finish()
+    }
+}
+
+fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed> {
     let Start { server, access, sockets, tls, advertised, directory, dev, .. } = start;
     let Start { mut settings, web, connections, connections_max, keepalive_s, .. } = start;
     let gateways = ["resp", "zookeeper"].into_iter().zip(server.client_addresses().iter().copied());
@@ -117,7 +136,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
     let context = Some(Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "web"));
     let services = web::Services { all: ALL, routes: http, metrics, peers, context };
     handlers.insert(HTTP.name, web::serve::handler(web::site(server.cluster(), web, services)));
-    handlers.insert(GRPC.name, web::serve::grpc_handler(grpc));
+    handlers.insert(GRPC.name, super::cut_off::grpc_handler(host.database(), grpc));
 
     for (name, socket) in sockets {
         let listener = socket.set_nonblocking(true).and_then(|()| socket.try_into());
@@ -125,7 +144,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
         let handler = Arc::clone(&handlers[name]);
         tasks.spawn(ports[name].clone().accept(listener, handler, keepalive_s));
     }
-    let Some(tls) = tls else { return Ok(()) };
+    let Some(tls) = tls else { return Ok(host) };
     let config = |(name, listen): (&&str, &SocketAddr)| {
         let gateway = |place: usize| Handler::Gateway(server.cluster(), place);
         let service = || match preambles.get(name) {
@@ -142,7 +161,8 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<(), Failed> {
     };
     let configs = tls.listeners.iter().map(config).collect();
     tls::start(tls.files, configs, tls.options, tasks)
-        .map_err(|why| Failed::new(Exit::Usage, format!("TLS: {why}")))
+        .map_err(|why| Failed::new(Exit::Usage, format!("TLS: {why}")))?;
+    Ok(host)
 }
 
 fn failed(what: &str, why: impl std::fmt::Display) -> Failed {

@@ -2,6 +2,8 @@
 
 #![allow(missing_docs)]
 
+mod roles;
+
 use base::Bytes;
 use handle::db::election::{Election, Leader, Lease};
 use handle::db::{Bucket, Database, Error, Range, Transaction, Version};
