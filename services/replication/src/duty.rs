@@ -5,14 +5,15 @@
 //! them are candidates when it dies.
 
 use futures_util::future::{join_all, select};
-use handle::db::election::Election;
+use handle::Later;
 use handle::db::{Database, Error};
 use handle::peers::Peers;
+use kit::Role;
 use kit::resources::tasks::supervise;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Mutex, Notify};
 
 /// How often a candidate looks at the work and at the election.
 const POLL: Duration = Duration::from_secs(1);
@@ -22,23 +23,63 @@ pub struct Duty {
     name: &'static str,
     db: Database,
     peers: Peers,
-    woken: Arc<Notify>,
+    role: Role,
+    signals: Arc<Signals>,
+}
+
+/// What the role and the task that runs the work tell each other.
+#[derive(Default)]
+struct Signals {
+    woken: Notify,
+    /// Asks the task to drop the work.
+    finish: Notify,
+    /// Held while the work runs.
+    running: Mutex<()>,
+}
+
+struct Work {
+    db: Database,
+    signals: Arc<Signals>,
+}
+
+impl kit::role::Work for Work {
+    fn begin(&self) {
+        self.signals.woken.notify_one();
+    }
+
+    /// All duties read or write the rows of SQL.
+    fn check(&self) -> Later<bool> {
+        let db = self.db.clone();
+        Box::pin(async move { db.reach(&sql_store::restore::BUCKET).await.is_ok() })
+    }
+
+    fn finish(&self) -> Later<()> {
+        let signals = Arc::clone(&self.signals);
+        Box::pin(async move {
+            signals.finish.notify_waiters();
+            drop(signals.running.lock().await);
+        })
+    }
 }
 
 impl Duty {
     pub fn new(name: &'static str, context: &kit::Context) -> Duty {
-        let (peers, woken) = (context.peers().named(name), Arc::new(Notify::new()));
-        let to_wake = Arc::clone(&woken);
+        let (peers, signals) = (context.peers().named(name), Arc::new(Signals::default()));
+        let to_wake = Arc::clone(&signals);
         peers.serve(move |_, _| {
-            to_wake.notify_one();
+            to_wake.woken.notify_one();
             async { bytes::Bytes::new() }
         });
-        Duty { name, db: context.database().clone(), peers, woken }
+        let db = context.database().clone();
+        let work = Work { db: db.clone(), signals: Arc::clone(&signals) };
+        let role = Role::new(name, &db, &peers, kit::role::PERIOD, work);
+        context.add_role(&role);
+        Duty { name, db, peers, role, signals }
     }
 
     /// Lets this node look for work.
     pub fn wake(&self) {
-        self.woken.notify_one();
+        self.signals.woken.notify_one();
     }
 
     /// Lets all nodes look for work. It waits only briefly for those that do not answer.
@@ -55,7 +96,6 @@ impl Duty {
         H: Future<Output = Result<bool, Error>>,
         W: Future<Output = ()>,
     {
-        // A panic drops the election too, so that its lease runs out.
         supervise(self.name, || self.campaign(&has_work, &work)).await;
     }
 
@@ -64,18 +104,20 @@ impl Duty {
         H: Future<Output = Result<bool, Error>>,
         W: Future<Output = ()>,
     {
-        let (db, election) = (&self.db, Election::new(&self.db, self.name, self.peers.node()));
+        let (db, role, signals) = (&self.db, &self.role, &*self.signals);
         loop {
             match has_work().await {
                 Ok(false) => {
-                    self.woken.notified().await;
+                    let _ = role.resign().await;
+                    signals.woken.notified().await;
                     continue;
                 }
                 // An error means that the cluster is unavailable, which only makes the wait longer.
-                Ok(true) => drop(election.leader().await),
+                Ok(true) => drop(role.holder().await),
                 Err(_) => {}
             }
-            if let Some(lease) = election.lease() {
+            let (running, finish) = (signals.running.lock().await, signals.finish.notified());
+            if let Some(lease) = role.lease() {
                 let until_over = async {
                     while !lease.has_ended() && has_work().await != Ok(false) {
                         db.sleep(POLL).await;
@@ -87,10 +129,11 @@ impl Duty {
                         db.sleep(ANNOUNCE_EVERY).await;
                     }
                 };
-                select(pin!(work()), select(pin!(until_over), pin!(announcing))).await;
-                let _ = election.resign().await;
+                let (until_over, finish) = (pin!(until_over), pin!(finish));
+                select(select(finish, until_over), select(pin!(work()), pin!(announcing))).await;
             }
-            db.within(POLL, self.woken.notified()).await;
+            drop(running);
+            db.within(POLL, signals.woken.notified()).await;
         }
     }
 }

@@ -22,8 +22,6 @@ use handle::db::{Bucket, Range};
 
 /// The bucket of all rows.
 pub const BUCKET: Bucket = Bucket::system("_sql");
-/// Apart from the rows, so that renewing the lease never waits for a commit.
-pub const ELECTION_BUCKET: Bucket = Bucket::system("_elections");
 pub const TENURE: &str = "e";
 pub const HEAD: &str = "h";
 pub const FEED_START: &str = "t";

@@ -1,20 +1,22 @@
 //! The way to the manager: on this node if it is elected here, and otherwise by a call.
 
-use crate::layout::Field;
+use crate::layout::{self, Field, TENURE, Tenure};
 use crate::manager::{Manager, Metrics};
 use crate::message::{Reply, Request};
 use crate::signal::Stop;
 use crate::{Error, Options, Result, locked};
 use bytes::Bytes;
+use handle::Later;
 use handle::db::Database;
-use handle::db::election::Election;
 use handle::peers::{CallError, Peers};
+use kit::Role;
 use kit::resources::tasks::contain;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::Notify;
 
-const ELECTION: &str = "sql";
+const ROLE: &str = "sql";
 
 pub struct Route {
     db: Database,
@@ -23,28 +25,42 @@ pub struct Route {
     /// `None` in a store that is alone with its database.
     peers: Option<Peers>,
     /// Dropped when the store stops, so that its lease runs out.
-    election: Mutex<Option<Election>>,
-    role: Mutex<Role>,
-    role_changed: Notify,
+    role: Mutex<Option<Role>>,
+    state: Mutex<State>,
+    state_changed: Notify,
+    /// The commits that this node's manager has yet to answer.
+    commits: AtomicUsize,
     pub stop: Stop,
 }
 
-enum Role {
+enum State {
     /// With the reason why the last start failed.
     Idle(Option<Error>),
     Starting(Stop),
     Managing(Arc<Manager>),
 }
 
+/// The manager as the work of an elected role.
+struct Managing(Weak<Route>);
+
+/// Counts a commit until it is dropped.
+struct Committing<'a>(&'a AtomicUsize);
+
 impl Route {
-    pub fn new(db: Database, peers: Option<Peers>, options: Options, metrics: Metrics) -> Route {
-        let period = options.client_timeout * 4 / 10;
-        let election = peers.as_ref().map(|peers| {
-            Election::with(&db, crate::layout::ELECTION_BUCKET, ELECTION, peers.node(), period)
-        });
-        let (election, role) = (Mutex::new(election), Mutex::new(Role::Idle(None)));
-        let (role_changed, stop) = Default::default();
-        Route { db, options, metrics, peers, election, role, role_changed, stop }
+    pub fn new(
+        db: Database,
+        peers: Option<Peers>,
+        options: Options,
+        metrics: Metrics,
+    ) -> Arc<Route> {
+        Arc::new_cyclic(|route| {
+            let period = options.client_timeout * 4 / 10;
+            let role = |peers| Role::new(ROLE, &db, peers, period, Managing(route.clone()));
+            let role = Mutex::new(peers.as_ref().map(role));
+            let state = Mutex::new(State::Idle(None));
+            let (state_changed, commits, stop) = Default::default();
+            Route { db, options, metrics, peers, role, state, state_changed, commits, stop }
+        })
     }
 
     /// Sends a request until a manager has answered it. A commit is sent again only if it has not
@@ -74,17 +90,17 @@ impl Route {
 
     pub fn shut_down(&self) {
         self.stop.set();
-        *locked(&self.election) = None;
-        match std::mem::replace(&mut *locked(&self.role), Role::Idle(None)) {
-            Role::Idle(_) => {}
-            Role::Starting(stop) => stop.set(),
-            Role::Managing(manager) => manager.stop.set(),
-        }
+        *locked(&self.role) = None;
+        self.step_down().iter().for_each(|manager| manager.stop.set());
+    }
+
+    pub fn role(&self) -> Option<Role> {
+        locked(&self.role).clone()
     }
 
     pub fn manager(&self) -> Option<Arc<Manager>> {
-        match &*locked(&self.role) {
-            Role::Managing(manager) if !manager.stop.is_set() => Some(Arc::clone(manager)),
+        match &*locked(&self.state) {
+            State::Managing(manager) if !manager.stop.is_set() => Some(Arc::clone(manager)),
             _ => None,
         }
     }
@@ -106,67 +122,77 @@ impl Route {
             };
             if self.db.now() >= deadline
                 || self.stop.is_set()
+                || self.db.is_cut_off()
                 || matches!(error, Error::Internal(_))
             {
                 return Err(error);
             }
             self.db.sleep(pause).await;
-            pause = (pause * 2).min(tick / 4);
+            pause = (pause * 2).min(tick / 20);
         }
     }
 
     /// An error means that the request has reached no manager.
     async fn attempt(self: &Arc<Self>, request: &Request) -> Result<Reply> {
-        let election = locked(&self.election).clone().filter(|_| self.manager().is_none());
-        let (Some(peers), Some(election)) = (&self.peers, election) else {
+        if self.db.is_cut_off() {
+            return Err(Error::Unavailable(
+                "this node cannot reach a majority of the nodes".into(),
+            ));
+        }
+        let role = self.role().filter(|_| self.manager().is_none());
+        let (Some(peers), Some(role)) = (&self.peers, role) else {
             return self.ask_here(request.clone()).await;
         };
-        let node = election.leader().await?.node;
+        let holder = role.holder().await?;
+        let node = holder.node;
         if node == peers.node() {
             return self.ask_here(request.clone()).await;
         }
-        let reply = match peers.call(node, request.encode(), self.options.tick() * 4).await {
-            Ok(reply) => Ok(Reply::decode(reply).unwrap_or(Reply::Interrupted)),
-            Err(CallError::Unknown(_)) => Ok(Reply::Interrupted),
-            Err(CallError::NotDone(why)) => Err(Error::Unavailable(format!(
+        let call = peers.call(node, request.encode(), self.options.tick() * 4);
+        let reply = match role.unless_replaced(holder, call).await {
+            Some(Ok(reply)) => Ok(Reply::decode(reply).unwrap_or(Reply::Interrupted)),
+            Some(Err(CallError::Unknown(_))) | None => Ok(Reply::Interrupted),
+            Some(Err(CallError::NotDone(why))) => Err(Error::Unavailable(format!(
                 "node {node}, the transaction manager, cannot be reached: {why}"
             ))),
         };
         if matches!(reply, Err(_) | Ok(Reply::NotManager | Reply::Interrupted)) {
-            election.forget_leader();
+            role.forget_holder();
         }
         reply
     }
 
     async fn ask_here(self: &Arc<Self>, request: Request) -> Result<Reply> {
         if self.manager().is_none() {
-            let changed = self.role_changed.notified();
+            let changed = self.state_changed.notified();
             if self.start_if_elected() {
                 self.db.within(self.options.tick(), changed).await;
             }
         }
+        let _counted =
+            matches!(request, Request::Commit(_)).then(|| Committing::new(&self.commits));
         if let Some(manager) = self.manager() {
             return Ok(manager.handle(request).await);
         }
-        match &*locked(&self.role) {
-            Role::Idle(Some(error)) => Err(error.clone()),
+        match &*locked(&self.state) {
+            State::Idle(Some(error)) => Err(error.clone()),
             _ => Ok(Reply::NotManager),
         }
     }
 
     /// Returns whether a manager is starting on this node.
     fn start_if_elected(self: &Arc<Self>) -> bool {
-        let is_elected = locked(&self.election).as_ref().is_none_or(|it| it.lease().is_some());
-        let mut role = locked(&self.role);
-        match &*role {
-            Role::Starting(_) => return true,
-            Role::Managing(manager) if !manager.stop.is_set() => return false,
-            _ if !is_elected || self.stop.is_set() => return false,
+        let mut state = locked(&self.state);
+        match &*state {
+            State::Starting(_) => return true,
+            State::Managing(manager) if !manager.stop.is_set() => return false,
+            _ if self.role().is_some_and(|role| role.lease().is_none()) => return false,
+            _ if self.stop.is_set() => return false,
             _ => {}
         }
         let (route, stop) = (Arc::clone(self), Stop::default());
-        *role = Role::Starting(stop.clone());
-        drop(role);
+        *state = State::Starting(stop.clone());
+        drop(state);
         // A task of its own, so that it continues when the caller gives up.
         self.db.spawn(async move {
             let Route { db, options, metrics, .. } = &*route;
@@ -174,9 +200,74 @@ impl Route {
             let Some(started) = stop.or(contain("sql-manager", pin!(start))).await else { return };
             let failed = || Error::Unavailable("the transaction manager failed to start".into());
             let started = started.unwrap_or_else(|| Err(failed()));
-            *locked(&route.role) = started.map_or_else(|it| Role::Idle(Some(it)), Role::Managing);
-            route.role_changed.notify_waiters();
+            let mut state = locked(&route.state);
+            if matches!(&*state, State::Starting(current) if current.is(&stop)) {
+                *state = started.map_or_else(|it| State::Idle(Some(it)), State::Managing);
+            }
+            route.state_changed.notify_waiters();
         });
         true
+    }
+
+    /// Sends no more requests to this node's manager, and returns it if it has started.
+    fn step_down(&self) -> Option<Arc<Manager>> {
+        let state = std::mem::replace(&mut *locked(&self.state), State::Idle(None));
+        self.state_changed.notify_waiters();
+        match state {
+            State::Idle(_) => None,
+            State::Starting(stop) => {
+                stop.set();
+                None
+            }
+            State::Managing(manager) => Some(manager),
+        }
+    }
+
+    /// Lets the commits under way end, and spares the successor its wait for this manager.
+    async fn retire(&self) {
+        let Some(manager) = self.step_down() else { return };
+        let (tick, began) = (self.options.tick(), self.db.now());
+        while self.commits.load(SeqCst) > 0 && self.db.now() < began + tick / 5 {
+            self.db.sleep(tick / 500).await;
+        }
+        manager.retire().await;
+    }
+}
+
+impl kit::role::Work for Managing {
+    fn begin(&self) {
+        if let Some(route) = self.0.upgrade() {
+            route.start_if_elected();
+        }
+    }
+
+    fn check(&self) -> Later<bool> {
+        let db = self.0.upgrade().map(|route| route.db.clone());
+        Box::pin(async move {
+            let Some(db) = db else { return false };
+            layout::read::<Tenure>(&db, TENURE).await.is_ok()
+        })
+    }
+
+    fn finish(&self) -> Later<()> {
+        let route = self.0.upgrade();
+        Box::pin(async move {
+            if let Some(route) = route {
+                route.retire().await;
+            }
+        })
+    }
+}
+
+impl Committing<'_> {
+    fn new(count: &AtomicUsize) -> Committing<'_> {
+        count.fetch_add(1, SeqCst);
+        Committing(count)
+    }
+}
+
+impl Drop for Committing<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, SeqCst);
     }
 }

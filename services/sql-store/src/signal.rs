@@ -31,6 +31,11 @@ impl Stop {
         self.0.1.notify_waiters();
     }
 
+    /// Whether both are the same flag.
+    pub fn is(&self, other: &Stop) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     pub fn is_set(&self) -> bool {
         self.0.0.load(SeqCst)
     }

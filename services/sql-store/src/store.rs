@@ -31,7 +31,14 @@ impl Store {
     /// The same with other options.
     pub fn start_with(context: &kit::Context, options: Options) -> Store {
         let peers = context.peers().named("sql-store");
-        Store::new(context.database().clone(), Some(peers), options, context.metrics())
+        let store = Store::new(context.database().clone(), Some(peers), options, context.metrics());
+        store.client.route.role().iter().for_each(|role| context.add_role(role));
+        let probed = store.clone();
+        context.probe(move || {
+            let store = probed.clone();
+            async move { kit::Probed::of(store.probe().await) }
+        });
+        store
     }
 
     /// The only store on a database, for tests.
@@ -42,7 +49,6 @@ impl Store {
     /// A store from its parts. Without `peers`, it must be the only one on its database.
     pub fn new(db: Database, peers: Option<Peers>, options: Options, metrics: &Registry) -> Store {
         let route = Route::new(db.clone(), peers.clone(), options.clone(), Metrics::new(metrics));
-        let route = Arc::new(route);
         if let Some(peers) = peers {
             let route = Arc::clone(&route);
             peers.serve(move |_, request| {
@@ -88,6 +94,14 @@ impl Store {
             self.is_used.store(true, Relaxed);
         }
         Ok(self.client.snapshots.take().await?.snapshot)
+    }
+
+    /// Reads the bucket and asks the manager, as a transaction does. Returns whether SQL is in use.
+    async fn probe(&self) -> Result<bool> {
+        if self.database().get(&BUCKET, HEAD).await?.is_none() {
+            return Ok(false);
+        }
+        self.client.snapshots.take().await.map(|_| true)
     }
 
     /// The last id that a counter has given out, or 0.

@@ -9,6 +9,7 @@ pub mod collector;
 mod holders;
 mod locks;
 mod rows;
+mod succession;
 mod writer;
 
 use crate::cache::RecentWrites;
@@ -102,7 +103,7 @@ impl Manager {
         stop: Stop,
     ) -> Result<Arc<Manager>> {
         let (head, tenure) = raise_epoch(&db).await?;
-        let predecessor_ends = db.now() + options.lease * 11 / 10;
+        let predecessor_ends = succession::predecessor_ends(&db, &options, head.epoch).await;
         metrics.takeovers.add(1);
         let state = State {
             applied: head.applied,
@@ -137,6 +138,7 @@ impl Manager {
             }
             db.sleep(predecessor_ends.saturating_sub(db.now())).await;
         }
+        manager.announce_lease();
         manager.spawn("sql-writer", writer.run());
         manager.spawn("sql-collector", collector::run(Arc::clone(&manager)));
         manager.spawn("sql-expiry", Arc::clone(&manager).expire_clients());
@@ -193,7 +195,8 @@ impl Manager {
 
     /// Succeeds if no other manager had begun to serve at some instant of the call.
     async fn confirm(&self) -> Result<()> {
-        let has_lease = || self.db.now() < self.state().lease_until;
+        let called_at = self.db.now();
+        let has_lease = || called_at < self.state().lease_until;
         if self.stop.is_set() {
             return Err(replaced());
         }
@@ -208,7 +211,7 @@ impl Manager {
                 self.stop.set();
                 return Err(replaced());
             }
-            self.state().lease_until = asked_at + self.options.lease;
+            self.state().lease_until = asked_at + succession::lease(&self.options);
         }
         Ok(())
     }
