@@ -11,6 +11,7 @@ use crate::snapshots::{Snapshots, Taken};
 use crate::{Error, Options, Result, Snapshot, locked};
 use bytes::Bytes;
 use handle::db::Database;
+use handle::peers::Peers;
 use kit::resources::tasks::supervise;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -21,6 +22,8 @@ pub struct Client {
     pub id: u64,
     pub db: Database,
     pub options: Options,
+    /// `None` in a store that is alone with its database.
+    pub peers: Option<Peers>,
     pub route: Arc<Route>,
     pub snapshots: Snapshots,
     state: Mutex<State>,
@@ -53,13 +56,14 @@ pub struct Pin {
 }
 
 impl Client {
-    pub fn new(db: Database, options: Options, route: Arc<Route>) -> Client {
+    pub fn new(db: Database, peers: Option<Peers>, options: Options, route: Arc<Route>) -> Client {
         Client {
             // Client 0 stands for the prepared branches.
             id: db.random().max(1),
             snapshots: Snapshots::new(db.clone(), Arc::clone(&route), options.cache_bytes),
             db,
             options,
+            peers,
             route,
             state: Mutex::default(),
             urgent: Notify::new(),

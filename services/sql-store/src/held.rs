@@ -1,44 +1,86 @@
-//! The locks that a transaction has been granted, which need not be asked for again.
+//! The locks of one holder. Its node keeps them so that it need not ask again, and the manager so
+//! that it can release them.
 
 use crate::Mode;
-use crate::branch::Locks;
 use crate::message::Target;
-use base::KeyRange;
+use crate::range_set::RangeSet;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// The manager may have dropped these locks since. Only its next answer shows that it has not.
 #[derive(Default)]
 pub struct Held {
     points: BTreeMap<Bytes, Mode>,
-    ranges: Vec<(KeyRange, Mode)>,
+    shared: RangeSet,
+    exclusive: RangeSet,
     /// Whether any is more than a shared lock on a name.
     pub guards_data: bool,
 }
 
 impl Held {
-    pub fn add(&mut self, target: Target, mode: Mode) {
-        self.guards_data |= mode == Mode::Exclusive || !target.is_name();
-        match target {
-            Target::Point(point) => drop(self.points.insert(point, mode)),
-            Target::Range(range) => self.ranges.push((range, mode)),
+    /// Adds a lock, unless it is covered. Returns the lock as it is now listed, and the locks that
+    /// this one replaces.
+    pub fn add(&mut self, target: Target, mode: Mode) -> Option<(Target, Vec<(Target, Mode)>)> {
+        if self.covers(&target, mode) {
+            return None;
         }
+        self.guards_data |= mode == Mode::Exclusive || !target.is_name();
+        Some(match target {
+            Target::Point(ref point) => {
+                let weaker = self.points.insert(point.clone(), mode);
+                let replaced = Vec::from_iter(weaker.map(|weaker| (target.clone(), weaker)));
+                (target, replaced)
+            }
+            Target::Range(range) => {
+                let set = if mode == Mode::Shared { &mut self.shared } else { &mut self.exclusive };
+                let (whole, merged) = set.insert(range);
+                let replaced = merged.into_iter().map(|it| (Target::Range(it), mode));
+                (Target::Range(whole), replaced.collect())
+            }
+        })
     }
 
     pub fn covers(&self, target: &Target, mode: Mode) -> bool {
-        let mut ranges = self.ranges.iter().filter(|(_, held)| *held >= mode).map(|(it, _)| it);
-        match target {
-            Target::Point(point) => {
-                self.points.get(point).is_some_and(|held| *held >= mode)
-                    || ranges.any(|range| range.contains(point))
-            }
-            Target::Range(wanted) => ranges.any(|range| range.and(wanted) == *wanted),
-        }
+        let covered_by = |set: &RangeSet| match target {
+            Target::Point(point) => set.contains(point),
+            Target::Range(range) => set.covers(range),
+        };
+        target.point().and_then(|it| self.points.get(it)).is_some_and(|held| *held >= mode)
+            || covered_by(&self.exclusive)
+            || (mode == Mode::Shared && covered_by(&self.shared))
     }
 
-    pub fn list(&self) -> Locks {
-        let points = self.points.iter().map(|(point, mode)| (Target::Point(point.clone()), *mode));
-        let ranges = self.ranges.iter().map(|(range, mode)| (Target::Range(range.clone()), *mode));
-        points.chain(ranges).collect()
+    /// Whether any part of a target is locked, in any mode.
+    pub fn overlaps(&self, target: &Target) -> bool {
+        let Target::Range(range) = target else { return self.covers(target, Mode::Shared) };
+        let first = self.points.range::<Bytes, _>(&range.start..).next();
+        first.is_some_and(|(point, _)| range.contains(point))
+            || self.shared.overlaps(range)
+            || self.exclusive.overlaps(range)
+    }
+
+    pub fn ranges(&self, mode: Mode) -> &RangeSet {
+        if mode == Mode::Shared { &self.shared } else { &self.exclusive }
+    }
+
+    /// Names come first, then ranges, and then keys.
+    pub fn iter(&self) -> impl Iterator<Item = (Target, Mode)> {
+        let point = |(point, mode): (&Bytes, &Mode)| (Target::Point(point.clone()), *mode);
+        let ranges = |mode| self.ranges(mode).iter().map(move |it| (Target::Range(it), mode));
+        let first_name = crate::message::name_point(b"");
+        let names = self.points.range(first_name.clone()..).map(point);
+        let keys = self.points.range(..first_name).map(point);
+        names.chain(ranges(Mode::Exclusive)).chain(ranges(Mode::Shared)).chain(keys)
+    }
+
+    pub fn len(&self) -> usize {
+        self.points.len() + self.shared.len() + self.exclusive.len()
+    }
+
+    /// Removes any one lock.
+    pub fn pop(&mut self) -> Option<(Target, Mode)> {
+        let point = self.points.pop_first().map(|(point, mode)| (Target::Point(point), mode));
+        point
+            .or_else(|| Some((Target::Range(self.exclusive.pop_first()?), Mode::Exclusive)))
+            .or_else(|| Some((Target::Range(self.shared.pop_first()?), Mode::Shared)))
     }
 }

@@ -152,6 +152,9 @@ impl Holder {
                 (LockOutcome::Deadlock, _) => Err(Error::Deadlock),
             };
             std::mem::forget(cancel);
+            if matches!(result, Err(Error::Deadlock)) {
+                Box::pin(self.abandon()).await;
+            }
             return result;
         }
     }

@@ -220,6 +220,15 @@ impl Field for u64 {
     }
 }
 
+impl Field for std::time::Duration {
+    fn put(&self, out: &mut Writer) {
+        out.varint(u64::try_from(self.as_micros()).unwrap_or(u64::MAX));
+    }
+    fn take(input: &mut Reader) -> Decoded<Self> {
+        input.varint().map(Self::from_micros)
+    }
+}
+
 impl Field for bool {
     fn put(&self, out: &mut Writer) {
         out.bool(*self);

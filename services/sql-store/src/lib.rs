@@ -32,7 +32,9 @@
 //! | `buffer` | a transaction's own writes, with savepoints |
 //! | `snapshots`, `cache` | getting snapshots, and keeping what they have read |
 //! | `versions` | reading a key as of a snapshot |
-//! | `holder`, `held` | a transaction's or a session's requests for locks, and those granted |
+//! | `holder`, `held`, `range_set` | a transaction's or a session's requests for locks, and those granted |
+//! | `listing` | the lock table, as operators see it |
+//! | `nodes` | the calls that every node answers |
 //! | `writers` | finding and awaiting the uncommitted writes of others |
 //! | `commit` | sending a commit, and finding out what became of it |
 //! | `client` | what this node has open, and the heartbeats that keep it alive |
@@ -51,9 +53,12 @@ mod feed;
 mod held;
 mod holder;
 mod layout;
+mod listing;
 mod manager;
 mod message;
+mod nodes;
 mod options;
+mod range_set;
 pub mod restore;
 mod route;
 mod scan;
@@ -69,6 +74,7 @@ mod writers;
 pub use base::KeyRange;
 pub use branch::Branch;
 pub use buffer::Savepoint;
+pub use listing::{Lock, LockHolder, LockList, LockObject, LockWait};
 pub use options::Options;
 pub use scan::Scan;
 pub use session::{NamedLock, Session};

@@ -1,9 +1,11 @@
 //! The calls to the manager. A call on the manager's own node is never encoded.
 
 use crate::layout::{Decoded, Field, HolderId, KeyWrite, Staged, fields};
+use crate::listing::Listed;
+use crate::range_set::ends_after;
 use crate::{Committed, Mode, Snapshot};
 use base::KeyRange;
-use base::codec::{DecodeError, Reader, Writer};
+use base::codec::{Reader, Writer};
 use bytes::Bytes;
 use kit::restore::UNFINISHED_MESSAGE;
 
@@ -30,12 +32,14 @@ macro_rules! variants {
                         $(let $inner = Field::take(input)?;)?
                         Ok($name::$variant $({ $($field),+ })? $(($inner))?)
                     })+
-                    other => Err(DecodeError::unknown(stringify!($name), other)),
+                    other => Err(base::codec::DecodeError::unknown(stringify!($name), other)),
                 }
             }
         }
     };
 }
+
+pub(crate) use variants;
 
 /// The manager's receipt for a holder. A holder that was dropped and created again gets another
 /// one, so a request with a ticket succeeds only if no lock was lost since the ticket was issued.
@@ -93,7 +97,7 @@ pub enum LockOutcome {
     Waiting,
     /// The request would have had to wait, or to wait longer.
     Refused,
-    /// The holder has been dropped.
+    /// Waiting would have closed a cycle. The holder must be released.
     Deadlock,
 }
 
@@ -182,6 +186,7 @@ pub enum Request {
         ranges: Vec<KeyRange>,
         backward: bool,
     },
+    ListLocks,
 }
 
 #[derive(Clone, Debug)]
@@ -227,6 +232,7 @@ pub enum Reply {
         /// The position of a range, and the part of it that is locked.
         first: Option<(u64, KeyRange)>,
     },
+    Locks(Listed),
 }
 
 fields!(Ticket: epoch, serial);
@@ -245,12 +251,13 @@ variants!(Request:
     0 Snapshot { since }, 1 AwaitFeed { sequence, wait_ms }, 2 Lock(request), 3 Release(claim),
     4 NameHolder(name), 5 ReadCounter(name), 6 ChangeCounter { claim, name, change },
     7 Commit(request), 8 Resolve { holder, since }, 9 Heartbeat(heartbeat), 10 Versions(keys),
-    11 FindWriter { session, ranges, backward });
+    11 FindWriter { session, ranges, backward }, 12 ListLocks);
 variants!(Reply:
     0 NotManager, 1 Interrupted, 2 Lost, 3 Done, 4 Waiting, 5 Forgotten, 6 Snapshot(snapshot),
     7 Lock { ticket, applied, outcome, versions }, 8 Number(number), 9 Counter { ticket, before },
     10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why),
-    13 Changes { applied, written }, 14 Versions(versions), 15 Writer { timestamp, first });
+    13 Changes { applied, written }, 14 Versions(versions), 15 Writer { timestamp, first },
+    16 Locks(listed));
 
 impl Target {
     pub fn key(key: &[u8]) -> Target {
@@ -271,6 +278,35 @@ impl Target {
 
     pub fn point(&self) -> Option<&Bytes> {
         if let Target::Point(point) = self { Some(point) } else { None }
+    }
+
+    pub fn start(&self) -> &Bytes {
+        match self {
+            Target::Point(start) | Target::Range(KeyRange { start, .. }) => start,
+        }
+    }
+
+    /// Whether a key lies in it or before it.
+    pub fn reaches(&self, key: &[u8]) -> bool {
+        match self {
+            Target::Point(point) => key <= &point[..],
+            Target::Range(range) => ends_after(&range.end, key),
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        !self.reaches(self.start())
+    }
+
+    pub fn overlaps(&self, other: &Target) -> bool {
+        let start = self.start().max(other.start());
+        self.reaches(start) && other.reaches(start)
+    }
+
+    /// About what it takes in a message.
+    pub fn size(&self) -> usize {
+        let end = if let Target::Range(range) = self { range.end.as_ref() } else { None };
+        16 + self.start().len() + end.map_or(0, Bytes::len)
     }
 }
 

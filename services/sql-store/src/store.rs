@@ -6,6 +6,7 @@ use crate::manager::Metrics;
 use crate::message::{Reply, Request};
 use crate::route::Route;
 use crate::{FeedEntry, Isolation, Options, Result, Session, Snapshot, Transaction, feed};
+use crate::{LockList, listing, nodes};
 use bytes::Bytes;
 use handle::db::Database;
 use handle::peers::Peers;
@@ -43,14 +44,16 @@ impl Store {
     pub fn new(db: Database, peers: Option<Peers>, options: Options, metrics: &Registry) -> Store {
         let route = Route::new(db.clone(), peers.clone(), options.clone(), Metrics::new(metrics));
         let route = Arc::new(route);
-        if let Some(peers) = peers {
+        if let Some(peers) = &peers {
             let route = Arc::clone(&route);
             peers.serve(move |_, request| {
                 let route = Arc::clone(&route);
                 async move { route.answer(request).await }
             });
         }
-        Store { client: Arc::new(Client::new(db, options, route)), is_used: Arc::default() }
+        let client = Arc::new(Client::new(db, peers, options, route));
+        nodes::serve(&client);
+        Store { client, is_used: Arc::default() }
     }
 
     /// Ends its background tasks, as the death of its process would. Later calls fail.
@@ -81,13 +84,19 @@ impl Store {
     /// The state after all commits that have been acknowledged. This starts no manager in an
     /// unused store, so a client that only connects writes nothing.
     pub async fn newest(&self) -> Result<Snapshot> {
-        if !self.is_used.load(Relaxed) {
-            if Box::pin(self.database().get(&BUCKET, HEAD)).await?.is_none() {
-                return Ok(Snapshot::default());
-            }
-            self.is_used.store(true, Relaxed);
+        if !self.is_used().await? {
+            return Ok(Snapshot::default());
         }
         Ok(self.client.snapshots.take().await?.snapshot)
+    }
+
+    /// Who holds locks and who waits, in the whole cluster. This starts no manager in an unused
+    /// store. It fails with [`crate::Error::Unavailable`] if the manager is of an earlier version.
+    pub async fn locks(&self) -> Result<LockList> {
+        if !self.is_used().await? {
+            return Ok(LockList::default());
+        }
+        listing::list(&self.client).await
     }
 
     /// The last id that a counter has given out, or 0.
@@ -134,5 +143,15 @@ impl Store {
     /// Deletes the entries of the feed before a sequence number.
     pub async fn trim_feed(&self, before: u64) -> Result<()> {
         feed::trim(self.database(), before.min(self.newest().await?.feed_sequence + 1)).await
+    }
+
+    async fn is_used(&self) -> Result<bool> {
+        if !self.is_used.load(Relaxed) {
+            if Box::pin(self.database().get(&BUCKET, HEAD)).await?.is_none() {
+                return Ok(false);
+            }
+            self.is_used.store(true, Relaxed);
+        }
+        Ok(true)
     }
 }

@@ -397,7 +397,7 @@ impl Transaction {
     }
 
     pub(crate) fn locks(&self) -> crate::branch::Locks {
-        self.state().held.list()
+        self.state().held.iter().collect()
     }
 
     pub(crate) fn session(&self) -> &Session {

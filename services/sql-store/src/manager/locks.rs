@@ -3,32 +3,22 @@
 //! A request takes its targets one after the other and waits at the first conflict. It conflicts
 //! with the locks of other sessions, and with their earlier requests, so that a stream of shared
 //! locks cannot starve an exclusive one. It passes an earlier request for something that its
-//! session holds. Whenever a request begins to wait, the table looks for a cycle, and drops the
-//! holder whose request closed it.
+//! session holds. Whenever a request begins to wait, the table looks for a cycle, and fails the
+//! request that closed it. That holder keeps its locks until its node releases them, so a node
+//! never believes in a lock that is gone.
 
+use super::granted::{Granted, Owner};
 use crate::Mode;
 use crate::layout::HolderId;
 use crate::message::{LockOutcome, OnConflict, SessionId, Target};
-use base::KeyRange;
-use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::Bound;
 
-/// A holder with its session. Locks of one session never conflict.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Owner {
-    pub holder: HolderId,
-    pub session: u64,
-}
-
-/// A search for a writer passes at most this many locks in a range, so that it is short.
-const LOCKS_PASSED_MAX: usize = 2_000;
+/// A listing passes at most this many of the locks and requests that a request waits for.
+const BLOCKERS_PASSED_MAX: usize = 100;
 
 #[derive(Default)]
 pub struct LockTable {
-    points: BTreeMap<Bytes, Vec<(Owner, Mode)>>,
-    ranges: Vec<(KeyRange, Owner, Mode)>,
-    points_of: BTreeMap<HolderId, Vec<Bytes>>,
+    pub granted: Granted,
     /// In order of arrival at their current target. A holder has at most one.
     queue: Vec<Waiter>,
     /// How queued requests have ended since the last [`LockTable::take_ended`].
@@ -60,16 +50,12 @@ impl LockTable {
             self.cancel(owner.holder, queued);
         }
         if let OnConflict::Queue { .. } = on_conflict {
-            let outcome = self.advance(Waiter { owner, number, mode, targets: targets.into() });
-            if outcome == LockOutcome::Deadlock {
-                self.release(owner.holder);
-            }
-            return outcome;
+            return self.advance(Waiter { owner, number, mode, targets: targets.into() });
         }
         let mut skipped = Vec::new();
         for (index, target) in targets.into_iter().enumerate() {
             if !self.is_blocked(owner, &target, mode, self.queue.len()) {
-                self.grant(owner, target, mode);
+                self.granted.add(owner, target, mode);
             } else if let OnConflict::Skip = on_conflict {
                 skipped.push(index as u64);
             } else {
@@ -99,21 +85,16 @@ impl LockTable {
 
     /// Drops all locks of a holder, and its request.
     pub fn release(&mut self, holder: HolderId) {
-        self.remove(holder);
+        self.granted.release(holder);
+        self.queue.retain(|waiter| waiter.owner.holder != holder);
         self.serve_queue();
     }
 
     /// Gives `heir` each lock but `except` of a holder that is about to be released.
     pub fn share_with(&mut self, holder: HolderId, heir: Owner, except: &Target) {
-        let ranges = self.ranges.iter().filter(|(_, owner, _)| owner.holder == holder);
-        let mut locks: Vec<_> =
-            ranges.map(|(range, _, mode)| (Target::Range(range.clone()), *mode)).collect();
-        for point in self.points_of.get(&holder).into_iter().flatten() {
-            let held = self.points[point].iter().filter(|(owner, _)| owner.holder == holder);
-            locks.extend(held.map(|(_, mode)| (Target::Point(point.clone()), *mode)));
-        }
+        let locks: Vec<_> = self.granted.of(holder).into_iter().flat_map(|it| it.iter()).collect();
         for (target, mode) in locks.into_iter().filter(|(target, _)| target != except) {
-            self.grant(heir, target, mode);
+            self.granted.add(heir, target, mode);
         }
     }
 
@@ -121,54 +102,19 @@ impl LockTable {
         std::mem::take(&mut self.ended)
     }
 
-    pub fn holder_of(&self, point: &[u8]) -> Option<HolderId> {
-        Some(self.points.get(point)?.first()?.0.holder)
-    }
-
     /// The number of requests that wait.
     pub fn waiting(&self) -> usize {
         self.queue.len()
     }
 
-    /// The first part of a range that another session has locked exclusively, or else the key at
-    /// which the search has given up.
-    pub fn find_writer(
-        &self,
-        session: SessionId,
-        range: &KeyRange,
-        backward: bool,
-    ) -> Option<KeyRange> {
-        let writes =
-            |it: &Owner, mode: &Mode| *mode == Mode::Exclusive && it.session_id() != session;
-        let mut points = self.points.range::<[u8], _>(bounds(range));
-        let points =
-            std::iter::from_fn(|| if backward { points.next_back() } else { points.next() });
-        let point = points.enumerate().find(|(passed, (_, owners))| {
-            *passed == LOCKS_PASSED_MAX || owners.iter().any(|(owner, mode)| writes(owner, mode))
-        });
-        let point = point.map(|(_, (key, _))| KeyRange {
-            start: key.clone(),
-            end: Some([&key[..], &[0]].concat().into()),
-        });
-        let ranges = self.ranges.iter().filter(|(_, owner, mode)| writes(owner, mode));
-        let parts = ranges.map(|(locked, ..)| locked.and(range)).filter(|part| !part.is_empty());
-        let parts = point.into_iter().chain(parts);
-        match backward {
-            true => parts.max_by(|one, other| one.end.cmp(&other.end)),
-            false => parts.min_by(|one, other| one.start.cmp(&other.start)),
-        }
-    }
-
-    fn remove(&mut self, holder: HolderId) {
-        for point in self.points_of.remove(&holder).unwrap_or_default() {
-            let owners = self.points.get_mut(&point).expect("a held point is in the table");
-            owners.retain(|(owner, _)| owner.holder != holder);
-            if owners.is_empty() {
-                self.points.remove(&point);
-            }
-        }
-        self.ranges.retain(|(_, owner, _)| owner.holder != holder);
-        self.queue.retain(|waiter| waiter.owner.holder != holder);
+    /// What each queued request waits for, and some of the holders that are in its way.
+    pub fn waits(&self) -> BTreeMap<HolderId, (Target, Mode, BTreeSet<HolderId>)> {
+        let wait = |(place, Waiter { owner, mode, targets, .. }): (usize, &Waiter)| {
+            let blockers = self.blockers(*owner, &targets[0], *mode, place);
+            let blockers = blockers.take(BLOCKERS_PASSED_MAX).map(|it| it.holder).collect();
+            (owner.holder, (targets[0].clone(), *mode, blockers))
+        };
+        self.queue.iter().enumerate().map(wait).collect()
     }
 
     fn serve_queue(&mut self) {
@@ -180,12 +126,8 @@ impl LockTable {
             }
             let mut waiter = self.queue.remove(place);
             let (owner, target) = (waiter.owner, waiter.targets.pop_front().expect("it waited"));
-            self.grant(owner, target, waiter.mode);
+            self.granted.add(owner, target, waiter.mode);
             let outcome = self.advance(waiter);
-            if outcome == LockOutcome::Deadlock {
-                self.remove(owner.holder);
-                place = 0;
-            }
             if outcome != LockOutcome::Waiting {
                 self.ended.push((owner.holder, outcome));
             }
@@ -198,68 +140,41 @@ impl LockTable {
             if self.is_blocked(waiter.owner, &target, waiter.mode, self.queue.len()) {
                 waiter.targets.push_front(target);
                 self.queue.push(waiter);
-                return match self.last_closes_cycle() {
-                    true => LockOutcome::Deadlock,
-                    false => LockOutcome::Waiting,
-                };
+                if self.last_closes_cycle() {
+                    self.queue.pop();
+                    return LockOutcome::Deadlock;
+                }
+                return LockOutcome::Waiting;
             }
-            self.grant(waiter.owner, target, waiter.mode);
+            self.granted.add(waiter.owner, target, waiter.mode);
         }
         LockOutcome::Granted { skipped: Vec::new() }
-    }
-
-    /// Adds a lock without looking for conflicts.
-    pub fn grant(&mut self, owner: Owner, target: Target, mode: Mode) {
-        match target {
-            Target::Range(range) => self.ranges.push((range, owner, mode)),
-            Target::Point(point) => {
-                let owners = self.points.entry(point.clone()).or_insert(Vec::with_capacity(1));
-                if let Some((_, held)) = owners.iter_mut().find(|(other, _)| *other == owner) {
-                    *held = mode.max(*held);
-                } else {
-                    owners.push((owner, mode));
-                    self.points_of.entry(owner.holder).or_default().push(point);
-                }
-            }
-        }
     }
 
     fn is_blocked(&self, owner: Owner, target: &Target, mode: Mode, place: usize) -> bool {
         self.blockers(owner, target, mode, place).next().is_some()
     }
 
-    /// The sessions that a request at this place of the queue waits for.
+    /// The owners that a request at this place of the queue waits for.
     fn blockers(
         &self,
         owner: Owner,
         target: &Target,
         mode: Mode,
         place: usize,
-    ) -> impl Iterator<Item = SessionId> {
+    ) -> impl Iterator<Item = Owner> {
         let session = owner.session_id();
         let earlier = self.queue[..place].iter().filter(move |waiter| {
-            conflict(waiter.mode, mode)
-                && overlap(&waiter.targets[0], target)
+            waiter.mode.max(mode) == Mode::Exclusive
+                && waiter.owner.session_id() != session
+                && waiter.targets[0].overlaps(target)
                 && !self.wants_lock_of(waiter, session)
         });
-        let earlier = earlier.map(|waiter| waiter.owner.session_id());
-        self.holding(target, mode).chain(earlier).filter(move |other| *other != session)
+        self.granted.blockers(owner, target, mode).chain(earlier.map(|waiter| waiter.owner))
     }
 
     fn wants_lock_of(&self, waiter: &Waiter, session: SessionId) -> bool {
-        self.holding(&waiter.targets[0], Mode::Exclusive).any(|other| other == session)
-    }
-
-    /// The sessions whose locks conflict with a target.
-    fn holding(&self, target: &Target, mode: Mode) -> impl Iterator<Item = SessionId> {
-        let bounds: (Bound<&[u8]>, Bound<&[u8]>) = match target {
-            Target::Point(point) => (Bound::Included(point), Bound::Included(point)),
-            Target::Range(range) => bounds(range),
-        };
-        let points = self.points.range::<[u8], _>(bounds).flat_map(|(_, it)| it.iter().copied());
-        let ranges = self.ranges.iter().filter(move |(range, ..)| touches(range, target));
-        let all = points.chain(ranges.map(|(_, owner, held)| (*owner, *held)));
-        all.filter(move |(_, held)| conflict(*held, mode)).map(|(owner, _)| owner.session_id())
+        self.granted.session_overlaps(session, &waiter.targets[0])
     }
 
     fn last_closes_cycle(&self) -> bool {
@@ -273,6 +188,7 @@ impl LockTable {
         while let Some(place) = places.pop() {
             let waiter = &self.queue[place];
             for blocker in self.blockers(waiter.owner, &waiter.targets[0], waiter.mode, place) {
+                let blocker = blocker.session_id();
                 if blocker == session {
                     return true;
                 }
@@ -286,40 +202,13 @@ impl LockTable {
     }
 }
 
-impl Owner {
-    fn session_id(self) -> SessionId {
-        (self.holder.client, self.session)
-    }
-}
-
-fn bounds(KeyRange { start, end }: &KeyRange) -> (Bound<&[u8]>, Bound<&[u8]>) {
-    let end = end.as_ref().map(|end| &end.max(start)[..]);
-    (Bound::Included(&start[..]), end.map_or(Bound::Unbounded, Bound::Excluded))
-}
-
-fn conflict(one: Mode, other: Mode) -> bool {
-    one == Mode::Exclusive || other == Mode::Exclusive
-}
-
-fn touches(range: &KeyRange, target: &Target) -> bool {
-    match target {
-        Target::Point(point) => range.contains(point),
-        Target::Range(other) => !range.and(other).is_empty(),
-    }
-}
-
-fn overlap(one: &Target, other: &Target) -> bool {
-    match (one, other) {
-        (Target::Range(range), target) | (target, Target::Range(range)) => touches(range, target),
-        (Target::Point(one), Target::Point(other)) => one == other,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use LockOutcome::{Deadlock, Waiting};
     use Mode::{Exclusive, Shared};
+    use base::KeyRange;
+    use bytes::Bytes;
 
     const GRANTED: LockOutcome = LockOutcome::Granted { skipped: Vec::new() };
 
@@ -353,7 +242,7 @@ mod tests {
         table.release(id(2));
         assert_eq!(table.take_ended(), [(id(3), GRANTED)]);
         table.release(id(3));
-        assert!(table.points.is_empty() && table.points_of.is_empty());
+        assert_eq!(table.granted.holder_of("a".into()), None);
     }
 
     #[test]
@@ -366,7 +255,7 @@ mod tests {
             start: start.into(),
             end: Some(end.into()),
         };
-        let find = |range, backward| table.find_writer((1, 1), &range, backward);
+        let find = |range, backward| table.granted.find_writer((1, 1), &range, backward);
         assert_eq!(find(range("a", "g"), false), Some(range("c", "c\0")));
         assert_eq!(find(range("a", "g"), true), Some(range("e", "g")));
         assert_eq!(find(range("a", "c"), false), None);
@@ -390,6 +279,7 @@ mod tests {
         assert_eq!(ask(table, 2, "b", Exclusive), Waiting);
         assert_eq!(ask(table, 3, "b", Shared), Waiting);
         assert_eq!(ask(table, 1, "c", Shared), Deadlock);
+        table.release(id(1));
         assert_eq!(table.take_ended(), [(id(2), GRANTED)]);
     }
 
@@ -401,6 +291,8 @@ mod tests {
         assert_eq!(ask(table, 2, "a b c", Exclusive), Waiting);
         assert_eq!(ask(table, 3, "a", Exclusive), Waiting);
         table.release(id(1));
-        assert_eq!(table.take_ended(), [(id(2), Deadlock), (id(3), GRANTED)]);
+        assert_eq!(table.take_ended(), [(id(2), Deadlock)]);
+        table.release(id(2));
+        assert_eq!(table.take_ended(), [(id(3), GRANTED)]);
     }
 }

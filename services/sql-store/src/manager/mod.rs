@@ -6,7 +6,9 @@
 //! predecessor's lease has ended. Safety rests on this, not on the election.
 
 pub mod collector;
+mod granted;
 mod holders;
+mod intervals;
 mod locks;
 mod rows;
 mod writer;
@@ -133,7 +135,7 @@ impl Manager {
         writer.finish_pending().await.map_err(|_| replaced())?;
         if manager.epoch > 1 {
             for (name, locks) in crate::branch::stored_locks(&db).await? {
-                manager.state().holders.restore_branch(name, locks);
+                manager.state().holders.restore_branch(name, locks, db.now());
             }
             db.sleep(predecessor_ends.saturating_sub(db.now())).await;
         }
@@ -174,8 +176,9 @@ impl Manager {
                 Reply::Writer { timestamp: applied.timestamp, first }
             }
             Request::NameHolder(point) => {
-                Reply::Number(self.state().holders.label_of_holder(&point))
+                Reply::Number(self.state().holders.label_of_holder(point))
             }
+            Request::ListLocks => Reply::Locks(self.state().holders.list(self.db.now())),
             Request::ReadCounter(name) => Reply::Number(Some(self.load_counter(&name).await?)),
             Request::ChangeCounter { claim, name, change } => {
                 self.load_counter(&name).await?;
@@ -233,7 +236,7 @@ impl Manager {
         let (ticket, (mut outcome, mut ended)) = {
             let holders = &mut self.state().holders;
             let Some(ticket) = holders.admit(&claim, self.db.now()) else { return Reply::Lost };
-            (ticket, holders.lock(request))
+            (ticket, holders.lock(request, self.db.now()))
         };
         if let (LockOutcome::Waiting, OnConflict::Queue { left_ms }) = (&outcome, on_conflict) {
             self.metrics.lock_waits.add(1);
@@ -339,6 +342,9 @@ impl Manager {
             self.db.sleep(self.options.tick()).await;
             let time = self.db.now().saturating_sub(self.options.client_timeout);
             self.state().holders.expire(time);
+            while self.state().holders.sweep() {
+                self.db.sleep(self.options.tick() / 1_000).await;
+            }
         }
     }
 

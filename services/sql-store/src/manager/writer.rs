@@ -119,7 +119,8 @@ impl Writer {
 
     fn answer(&self, (request, caller): Queued, reply: Reply) {
         if let (Some(step), Reply::Committed(_)) = (request.branch, &reply) {
-            self.manager.state().holders.step_branch(request.claim.holder, step);
+            let now = self.manager.db.now();
+            self.manager.state().holders.step_branch(request.claim.holder, step, now);
         }
         self.manager.state().holders.end_commit(request.claim.holder);
         self.manager.commit_applied.notify_waiters();

@@ -11,6 +11,7 @@ use underpin_sql_store::Direction::{Backward, Forward};
 use underpin_sql_store::Isolation::{ReadCommitted, RepeatableRead, Serializable};
 use underpin_sql_store::Mode::{Exclusive, Shared};
 use underpin_sql_store::{Error, KeyRange, Locked, Options, Store, Transaction, View, Wait};
+use underpin_sql_store::{Lock, LockObject};
 
 const BUCKET: Bucket = Bucket::system("_sql");
 const LONG: Wait = Wait::For(Duration::from_secs(500));
@@ -173,6 +174,53 @@ fn locks_time_out_skip_and_deadlock_across_nodes() {
         assert_eq!(second.lock(&[b("a")], Shared, LONG).await, Err(Error::Deadlock));
         assert_eq!(second.commit().await, Err(Error::Deadlock));
         assert_eq!(waiting.await, Ok(vec![true]));
+    });
+}
+
+#[test]
+fn the_lock_table_shows_who_waits_for_whom() {
+    run(async {
+        let (_network, [one, two, three]) = cluster(Options::default()).await;
+        let first = two.session().with_label(7).begin(RepeatableRead);
+        let second = three.session().with_label(8).begin(RepeatableRead);
+        let range = KeyRange { start: b("a"), end: Some(b("f")) };
+        first.lock_range(range.clone(), Shared, LONG).await.unwrap();
+        first.lock_name(b"t", Shared, LONG).await.unwrap();
+        sleep(MINUTE).await;
+        let waiting =
+            database().spawn(async move { second.lock(&[b("c")], Exclusive, LONG).await });
+        sleep(MINUTE).await;
+
+        let list = one.locks().await.unwrap();
+        let find = |label| list.holders.iter().find(|it| it.label == label).unwrap();
+        let (holder, waiter, wait) = (find(7), find(8), find(8).waiting.as_ref().unwrap());
+        assert_eq!((list.holders.len(), list.is_partial), (2, false));
+        assert_eq!((holder.node, holder.age, &holder.waiting), (Some(2), 2 * MINUTE, &None));
+        let objects = [LockObject::Name(b("t")), LockObject::Range(range)];
+        assert_eq!(holder.locks, objects.map(|object| Lock { object, mode: Shared }));
+        assert_eq!((waiter.node, wait.age, &wait.blockers), (Some(3), MINUTE, &vec![holder.id]));
+        assert_eq!(wait.lock, Lock { object: LockObject::Key(b("c")), mode: Exclusive });
+        first.rollback().await;
+        waiting.await.unwrap();
+    });
+}
+
+/// With lists of ranges, this would compare keys a billion times.
+#[test]
+fn two_transactions_take_forty_thousand_range_locks() {
+    run(async {
+        let store = local();
+        let pair = [(); 2].map(|()| store.begin(RepeatableRead));
+        for number in 0..40_000 {
+            let range = KeyRange::of_prefix(format!("{number:06}/").as_bytes());
+            pair[number % 2].lock_range(range, Exclusive, Wait::No).await.unwrap();
+        }
+        let keys = [b("034320/k"), b("034321/k"), b("034321")];
+        assert_eq!(pair[0].lock(&keys, Shared, Wait::Skip).await, Ok(vec![true, false, true]));
+        let list = store.locks().await.unwrap();
+        assert!(list.is_partial && list.holders.iter().all(|it| it.lock_count >= 20_000));
+        pair[1].rollback().await;
+        pair[0].lock_range(KeyRange::all(), Exclusive, Wait::No).await.unwrap();
     });
 }
 

@@ -1,0 +1,59 @@
+//! The calls that every node answers, whether or not it runs the manager.
+//!
+//! They have a handler of their own. A node of an earlier version lacks it, and so fails the call.
+
+use crate::client::Client;
+use crate::layout::{Decoded, Field};
+use crate::message::variants;
+use base::codec::{Reader, Writer};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use handle::peers::Peers;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+const SERVICE: &str = "sql-store-node";
+
+#[derive(Clone, Copy, Debug)]
+pub enum NodeRequest {
+    /// Answered with the number of the node's [`Client`].
+    Identify,
+}
+
+variants!(NodeRequest: 0 Identify);
+
+pub fn serve(client: &Arc<Client>) {
+    let (Some(peers), client) = (&client.peers, Arc::downgrade(client)) else { return };
+    peers.named(SERVICE).serve(move |_, request| {
+        let client = client.upgrade().filter(|client| !client.route.stop.is_set());
+        async move {
+            match (client, NodeRequest::decode(request)) {
+                (Some(client), Ok(NodeRequest::Identify)) => client.id.encode(),
+                _ => Bytes::new(),
+            }
+        }
+    });
+}
+
+/// The answer of each node. A node that seems to be dead gets a quarter of the time.
+pub async fn ask_all<T: Field>(
+    peers: &Peers,
+    request: NodeRequest,
+    timeout: Duration,
+) -> Vec<(u64, Option<T>)> {
+    let (peers, request) = (peers.named(SERVICE), request.encode());
+    let nodes = peers.nodes().await;
+    let timeout = |alive| if alive { timeout } else { timeout / 4 };
+    let calls = nodes.iter().map(|it| peers.call(it.id, request.clone(), timeout(it.alive)));
+    let answers = join_all(Vec::from_iter(calls)).await.into_iter();
+    let answers = answers.map(|answer| T::decode(answer.ok()?).ok());
+    nodes.iter().map(|node| node.id).zip(answers).collect()
+}
+
+/// The nodes that answer, by the numbers of their clients.
+pub async fn by_client(client: &Client) -> BTreeMap<u64, u64> {
+    let Some(peers) = &client.peers else { return BTreeMap::new() };
+    let answers = ask_all(peers, NodeRequest::Identify, client.options.tick()).await;
+    answers.into_iter().filter_map(|(node, client)| Some((client?, node))).collect()
+}
