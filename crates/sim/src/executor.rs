@@ -3,6 +3,7 @@
 //! It runs ready tasks in an order that is drawn from the seed. Tasks queue their timers and
 //! network operations as [`IoRequest`]s, which the simulated world carries out.
 
+use crate::operator::Operator;
 use api::{Call, Reply};
 use base::{Bytes, ConnId, Failure, NotDone, Random};
 use handle::db::Database;
@@ -20,11 +21,41 @@ pub type Layer<'a> = &'a dyn Fn(Cluster) -> Later<Result<(), String>>;
 /// The same for a service on the typed handle. It gets one database for each node.
 pub type Service<'a> = &'a dyn Fn(Vec<Database>) -> Later<Result<(), String>>;
 
+/// The same for a service whose test starts its processes itself, or changes its shards.
+pub type Hosted<'a> = &'a dyn Fn(Hosts) -> Later<Result<(), String>>;
+
+/// The nodes of a world, for a [`Hosted`] test.
+#[derive(Clone)]
+pub struct Hosts(Seeded);
+
+impl Hosts {
+    /// How many there are.
+    pub fn count(&self) -> usize {
+        self.0.shared().up.len()
+    }
+
+    /// The simulator's time, tasks and randomness.
+    pub fn world(&self) -> Arc<dyn World> {
+        Arc::new(self.0.clone())
+    }
+
+    /// A handle that calls one node. Its tasks run in `world`, which may wrap [`Hosts::world`].
+    pub fn database(&self, host: usize, world: Arc<dyn World>) -> Database {
+        adapter::database(world, Arc::new(Host { seeded: self.0.clone(), host }))
+    }
+
+    /// An operator for the shards of a bucket.
+    pub fn operator(&self, bucket: &'static str) -> Operator {
+        Operator::new(&Cluster::new(self.world(), Settings::default()), bucket, self.count())
+    }
+}
+
 /// What runs on the stage.
 #[derive(Clone, Copy)]
 pub enum Program<'a> {
     Layer(Layer<'a>),
     Service(Service<'a>),
+    Hosted(Hosted<'a>),
 }
 
 /// A service's calls are connections with numbers from here on.
@@ -115,6 +146,7 @@ impl Executor {
         let first = match program {
             Program::Layer(layer) => layer(Cluster::new(Arc::clone(&world), Settings::default())),
             Program::Service(service) => service((0..nodes).map(database).collect()),
+            Program::Hosted(hosted) => hosted(Hosts(seeded.clone())),
         };
         let told = seeded.clone();
         world.spawn(Box::pin(async move {

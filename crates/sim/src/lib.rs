@@ -56,6 +56,7 @@ mod executor;
 pub mod ids;
 pub mod marks;
 pub mod mutant;
+mod operator;
 pub mod profile;
 pub mod raft;
 mod rerun;
@@ -68,7 +69,8 @@ pub mod workload;
 mod world;
 
 use executor::Program;
-pub use executor::{Layer, Service};
+pub use executor::{Hosted, Hosts, Layer, Service};
+pub use operator::{Operator, PlacedShard};
 pub use world::{RealTables, Totals, has_trees};
 
 use mutant::Mutant;
@@ -160,6 +162,11 @@ pub fn run_layer(run: Run, layer: Layer<'_>, reader: Option<&mut dyn FnMut(&str)
 /// the node drops them itself.
 pub fn run_service(run: Run, service: Service<'_>, reader: Option<&mut dyn FnMut(&str)>) -> Report {
     play(&Setup { layer: Some(Program::Service(service)), ..setup(run, None) }, reader)
+}
+
+/// The same for a test that makes its handles itself.
+pub fn run_hosted(run: Run, hosted: Hosted<'_>, reader: Option<&mut dyn FnMut(&str)>) -> Report {
+    play(&Setup { layer: Some(Program::Hosted(hosted)), ..setup(run, None) }, reader)
 }
 
 /// Runs the script of such a world, which does not hold the layer.

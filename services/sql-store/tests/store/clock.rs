@@ -24,12 +24,24 @@ struct State {
 
 struct Task(Mutex<Option<Later<()>>>);
 
-struct Virtual;
+struct Virtual {
+    /// Each sleep lasts up to so many microseconds longer.
+    delay_us_max: u64,
+}
 
 /// Runs a test to its end.
 pub fn run(test: impl Future<Output = ()> + Send + 'static) {
+    run_seed(0, test);
+}
+
+/// The same with other random numbers.
+pub fn run_seed<T: Send + 'static>(seed: u64, test: impl Future<Output = T> + Send + 'static) -> T {
+    STATE.with_borrow_mut(|state| state.draws = seed << 32);
     let mut test = database().spawn(test);
-    while (&mut test).now_or_never().is_none() {
+    let result = loop {
+        if let Some(result) = (&mut test).now_or_never() {
+            break result;
+        }
         if let Some(task) = STATE.with_borrow_mut(|state| state.ready.pop_front()) {
             let waker = waker(Arc::clone(&task));
             let mut future = task.0.lock().unwrap();
@@ -39,18 +51,31 @@ pub fn run(test: impl Future<Output = ()> + Send + 'static) {
             STATE.with_borrow_mut(|state| state.now = time);
             wakers.into_iter().for_each(Waker::wake);
         }
+    };
+    // Dropping a task may wake others.
+    while STATE.with_borrow(|state| !state.ready.is_empty() || !state.timers.is_empty()) {
+        drop(STATE.take());
     }
-    // Dropping tasks would wake others, while the thread's state is being destroyed.
-    std::mem::forget(STATE.take());
+    STATE.take();
+    result
+}
+
+pub fn world() -> Arc<dyn World> {
+    Arc::new(Virtual { delay_us_max: 0 })
+}
+
+/// In this world, a request to a [`Memory`] takes a few milliseconds.
+pub fn slow_world() -> Arc<dyn World> {
+    Arc::new(Virtual { delay_us_max: 4_000 })
 }
 
 /// A new, empty database.
 pub fn database() -> Database {
-    Database::new(Arc::new(Virtual), Arc::new(Memory::new(Arc::new(Virtual))))
+    Database::new(world(), Arc::new(Memory::new(world())))
 }
 
 pub fn sleep(time: Duration) -> Later<()> {
-    Virtual.sleep(time)
+    world().sleep(time)
 }
 
 impl ArcWake for Task {
@@ -65,7 +90,8 @@ impl World for Virtual {
     }
 
     fn sleep(&self, time: Duration) -> Later<()> {
-        let (until, mut is_set) = (self.now() + time, false);
+        let delay_us = if self.delay_us_max > 0 { self.random() % self.delay_us_max } else { 0 };
+        let (until, mut is_set) = (self.now() + time + Duration::from_micros(delay_us), false);
         Box::pin(std::future::poll_fn(move |context| {
             STATE.with_borrow_mut(|state| {
                 if !std::mem::replace(&mut is_set, true) {

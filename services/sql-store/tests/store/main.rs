@@ -1,5 +1,9 @@
 //! The store's transactions: beside a map, and in simulated clusters.
 
+mod checker;
 mod clock;
+mod faults;
 mod isolation;
+mod process;
 mod transactions;
+mod workload;
