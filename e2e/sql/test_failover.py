@@ -32,10 +32,11 @@ def test_two_sessions_never_draw_the_same_number(db, database):
 
     assert lock(first) == [(0,)]
     os.kill(PIDS[victim], signal.SIGKILL)
-    assert until(lambda: lock(second)) == [(0,)]
-    rows(second, "UPDATE t SET v = 1 WHERE id = 1")
-    rows(second, "COMMIT")
-    assert error_of(rows, first, "UPDATE t SET v = 1 WHERE id = 1") == 1213
+    assert until(lambda: rows(second, "SELECT v FROM t")) == [(0,)]
+    assert error_of(rows, second, "SELECT v FROM t WHERE id = 1 FOR UPDATE NOWAIT") == 3572
+    rows(first, "UPDATE t SET v = 1 WHERE id = 1")
+    rows(first, "COMMIT")
+    assert lock(second) == [(1,)]
 
 
 def test_a_commit_without_a_quorum_is_reported_as_a_rollback(db, database):

@@ -4,8 +4,10 @@
 //! ends whatever is no longer listed. So dropping a value needs no call of its own, and no lost or
 //! late message can leak a lock.
 
-use crate::layout::{self, TENURE, Tenure};
-use crate::message::{Heartbeat, Reply, Request};
+use crate::holding::{Holding, Phase};
+use crate::layout::{self, HolderId, TENURE, Tenure};
+use crate::message::{Claim, Heartbeat, Reply, Request};
+use crate::nodes::Report;
 use crate::route::Route;
 use crate::snapshots::{Snapshots, Taken};
 use crate::{Error, Options, Result, Snapshot, locked};
@@ -13,10 +15,16 @@ use bytes::Bytes;
 use handle::db::Database;
 use handle::peers::Peers;
 use kit::resources::tasks::supervise;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::Notify;
+
+/// The most bytes of locks that a node reports to a new manager, which waits for them.
+const REPORT_BYTES_MAX: usize = 4 << 20;
+/// For so many ticks after a report, a message may still reach the earlier manager instead.
+const TICKS_AFTER_REPORT: u32 = 3;
 
 pub struct Client {
     pub id: u64,
@@ -27,6 +35,9 @@ pub struct Client {
     pub route: Arc<Route>,
     pub snapshots: Snapshots,
     state: Mutex<State>,
+    /// The newest epoch that it has reported to. Earlier managers' grants are not in that report.
+    epoch: AtomicU64,
+    is_leaving: AtomicBool,
     /// Asks for a heartbeat now.
     urgent: Notify,
 }
@@ -35,12 +46,14 @@ pub struct Client {
 struct State {
     /// Sessions, holders and pins draw from the same numbers.
     next_number: u64,
-    holders: BTreeSet<u64>,
+    holders: BTreeMap<u64, Arc<Mutex<Holding>>>,
     /// The timestamp of each pin, and until when its versions are sure to be kept.
     pins: BTreeMap<u64, (u64, Duration)>,
     cancelled: Vec<(u64, u64)>,
     /// Whether the manager may still keep something that has ended.
     has_news: bool,
+    /// The heartbeats go on at least until then.
+    beats_until: Duration,
     heartbeats: u64,
     is_beating: bool,
     newest_timestamp: u64,
@@ -66,6 +79,8 @@ impl Client {
             peers,
             route,
             state: Mutex::default(),
+            epoch: AtomicU64::new(0),
+            is_leaving: AtomicBool::new(false),
             urgent: Notify::new(),
         }
     }
@@ -107,12 +122,15 @@ impl Client {
         self.state().draw()
     }
 
-    pub fn open_holder(self: &Arc<Self>) -> u64 {
-        let mut state = self.state();
-        let number = state.draw();
-        state.holders.insert(number);
+    pub fn open_holder(self: &Arc<Self>, session: u64, label: u64) -> Arc<Mutex<Holding>> {
+        let (now, mut state) = (self.db.now(), self.state());
+        let holder = HolderId { client: self.id, number: state.draw() };
+        let claim = Claim { holder, session, label, ticket: None };
+        let holding = Arc::new(Mutex::new(Holding::new(claim, now)));
+        state.holders.insert(holder.number, Arc::clone(&holding));
+        state.has_news = true;
         self.keep_beating(state);
-        number
+        holding
     }
 
     pub fn close_holder(self: &Arc<Self>, number: u64, manager_knows: bool) {
@@ -121,6 +139,61 @@ impl Client {
         if !manager_knows {
             state.has_news = true;
             self.urgent.notify_one();
+        }
+    }
+
+    pub fn epoch(&self) -> u64 {
+        self.epoch.load(SeqCst)
+    }
+
+    /// Tells a new manager what this node holds. The holders with the fewest locks come first.
+    pub fn report(self: &Arc<Self>, epoch: u64) -> Report {
+        self.epoch.fetch_max(epoch, SeqCst);
+        let (now, mut state) = (self.db.now(), self.state());
+        let mut holdings = Vec::from_iter(state.holders.values().cloned());
+        state.beats_until = now + self.options.tick() * TICKS_AFTER_REPORT;
+        self.keep_beating(state);
+        holdings.sort_by_cached_key(|holding| locked(holding).held.len());
+        let (mut holders, mut bytes_left, mut loses_all) = (Vec::new(), REPORT_BYTES_MAX, false);
+        for holding in &holdings {
+            let mut holding = locked(holding);
+            let could_be_reclaimed = holding.can_be_reclaimed();
+            holders.extend(holding.report(now, &mut bytes_left));
+            let is_left_out = could_be_reclaimed && !holding.can_be_reclaimed();
+            loses_all |= is_left_out && holding.may_outlast_transactions();
+        }
+        if loses_all {
+            holders.clear();
+            holdings.iter().for_each(|holding| locked(holding).enter(Phase::Unreclaimable));
+        }
+        Report { client: self.id, holders }
+    }
+
+    pub fn is_leaving(&self) -> bool {
+        self.is_leaving.load(SeqCst)
+    }
+
+    /// Admits no more holders, gives those that exist a moment to end, and releases the rest.
+    pub async fn leave(&self) {
+        self.is_leaving.store(true, SeqCst);
+        let (tick, began) = (self.options.tick(), self.db.now());
+        let has_tickets = || {
+            let holdings = Vec::from_iter(self.state().holders.values().cloned());
+            holdings.iter().any(|holding| locked(holding).claim.ticket.is_some())
+        };
+        while has_tickets() && self.db.now() < began + tick / 10 {
+            self.db.sleep(tick / 200).await;
+        }
+        let heartbeat = {
+            let mut state = self.state();
+            state.holders.clear();
+            let heartbeat = state.is_beating.then(|| state.heartbeat(self.id));
+            state.has_news |= state.is_beating;
+            heartbeat
+        };
+        if let Some(heartbeat) = heartbeat {
+            // If this fails, the locks expire.
+            self.db.within(tick * 3, self.call(Request::Heartbeat(heartbeat))).await;
         }
     }
 
@@ -154,8 +227,9 @@ impl Client {
     async fn beat(&self) {
         loop {
             self.db.within(self.options.tick(), self.urgent.notified()).await;
-            let Some(heartbeat) = self.state().next_heartbeat(self.id) else { return };
-            let (sent_at, next_number) = (self.db.now(), heartbeat.next_number);
+            let sent_at = self.db.now();
+            let Some(heartbeat) = self.state().next_heartbeat(self.id, sent_at) else { return };
+            let next_number = heartbeat.next_number;
             let cancelled = heartbeat.cancelled.clone();
             // A heartbeat that is retried for long would report an outdated state.
             let call = self.call(Request::Heartbeat(heartbeat));
@@ -186,19 +260,25 @@ impl State {
     }
 
     /// Returns `None`, and notes that the heartbeats end, if there is nothing to report.
-    fn next_heartbeat(&mut self, client: u64) -> Option<Heartbeat> {
-        let has_news = std::mem::replace(&mut self.has_news, !self.pins.is_empty());
-        self.is_beating = has_news || !self.pins.is_empty() || !self.holders.is_empty();
+    /// The last one says that nothing is open any more.
+    fn next_heartbeat(&mut self, client: u64, now: Duration) -> Option<Heartbeat> {
+        let is_open = !self.pins.is_empty() || !self.holders.is_empty();
+        let has_news = std::mem::replace(&mut self.has_news, is_open);
+        self.is_beating = has_news || is_open || now < self.beats_until;
+        let heartbeat = self.heartbeat(client);
+        self.is_beating.then_some(heartbeat)
+    }
+
+    fn heartbeat(&mut self, client: u64) -> Heartbeat {
         self.heartbeats += 1;
-        let cancelled = std::mem::take(&mut self.cancelled);
-        self.is_beating.then(|| Heartbeat {
+        Heartbeat {
             client,
             sequence: self.heartbeats,
             oldest_snapshot: self.pins.values().map(|(timestamp, _)| *timestamp).min(),
             next_number: self.next_number,
-            holders: self.holders.iter().copied().collect(),
-            cancelled,
-        })
+            holders: self.holders.keys().copied().collect(),
+            cancelled: std::mem::take(&mut self.cancelled),
+        }
     }
 }
 

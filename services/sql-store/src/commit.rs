@@ -2,6 +2,8 @@
 
 use crate::client::Client;
 use crate::feed::CHUNK_BYTES;
+use crate::holder::Holder;
+use crate::holding::Phase;
 use crate::layout::{self, BUCKET, Field, HolderId, KeyWrite, Staged};
 use crate::message::{CommitRequest, Reply, Request};
 use crate::{Committed, Error, Options, Result, buffer};
@@ -9,9 +11,39 @@ use bytes::{Bytes, BytesMut};
 use handle::db::Database;
 use std::sync::Arc;
 
-pub async fn send(client: &Arc<Client>, request: CommitRequest) -> Result<Committed> {
-    let (holder, pin) = (request.claim.holder, client.pin_outcomes());
-    let mut reply: Result<Reply> = Ok(client.call(Request::Commit(request)).await?);
+/// How often a commit without an answer is sent again.
+const RESENDS: usize = 2;
+
+pub async fn send(
+    client: &Arc<Client>,
+    holder: &Holder,
+    request: CommitRequest,
+) -> Result<Committed> {
+    let pin = client.pin_outcomes();
+    let since = pin.snapshot.timestamp;
+    holder.enter(Phase::Committing { since });
+    match client.call(Request::Commit(request.clone())).await? {
+        Reply::Committed(committed) => return Ok(committed),
+        Reply::Interrupted => {}
+        other => return Err(other.into_error()),
+    }
+    // A holder that still exists has not committed, and a manager takes only one of its commits.
+    for _ in 0..RESENDS {
+        if Box::pin(holder.check()).await.is_err() {
+            break;
+        }
+        if let Ok(Reply::Committed(committed)) = client.call(Request::Commit(request.clone())).await
+        {
+            return Ok(committed);
+        }
+    }
+    // The question releases its locks.
+    holder.enter(Phase::Unreclaimable);
+    Box::pin(resolve(client, holder.id, since)).await
+}
+
+async fn resolve(client: &Client, holder: HolderId, since: u64) -> Result<Committed> {
+    let mut reply: Result<Reply> = Ok(Reply::Interrupted);
     let mut heard_at = client.db.now();
     loop {
         match reply {
@@ -29,8 +61,7 @@ pub async fn send(client: &Arc<Client>, request: CommitRequest) -> Result<Commit
                 client.db.sleep(client.options.tick() / 4).await;
             }
         }
-        reply = match client.call(Request::Resolve { holder, since: pin.snapshot.timestamp }).await
-        {
+        reply = match client.call(Request::Resolve { holder, since }).await {
             // This tells that the question failed, not that the commit did.
             Ok(failed @ Reply::Failed(_)) => Err(failed.into_error()),
             other => other,

@@ -58,6 +58,11 @@ impl Held {
             || self.exclusive.overlaps(range)
     }
 
+    /// Whether it has locked single keys.
+    pub fn has_keys(&self) -> bool {
+        self.points.range(..crate::message::name_point(b"")).next().is_some()
+    }
+
     pub fn ranges(&self, mode: Mode) -> &RangeSet {
         if mode == Mode::Shared { &self.shared } else { &self.exclusive }
     }

@@ -1,14 +1,16 @@
 //! A node's side of a holder: its requests for locks and ids.
 
 use crate::client::Client;
+use crate::held::Held;
+use crate::holding::{Holding, Phase};
 use crate::layout::HolderId;
 use crate::message::{
-    Claim, CounterChange, LockOutcome, LockRequest, OnConflict, Reply, Request, Target, Ticket,
+    Claim, CounterChange, LockOutcome, LockRequest, OnConflict, Reply, Request, Target,
 };
-use crate::{Error, Mode, Result, Snapshot, Wait};
+use crate::{Error, Mode, Result, Snapshot, Wait, locked};
 use bytes::Bytes;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex};
 
 /// The most targets in one call. With keys of the greatest length that is 30 MiB.
 const TARGETS_IN_CALL: usize = 2_000;
@@ -17,9 +19,7 @@ const TARGETS_IN_CALL: usize = 2_000;
 pub struct Holder {
     client: Arc<Client>,
     pub id: HolderId,
-    session: u64,
-    label: u64,
-    ticket: OnceLock<Ticket>,
+    holding: Arc<Mutex<Holding>>,
     /// The number of the last lock request. Holding it keeps requests from overlapping.
     requests: tokio::sync::Mutex<u64>,
     /// Whether the manager has dropped it already.
@@ -39,14 +39,22 @@ struct CancelOnDrop<'a>(&'a Holder, u64);
 
 impl Holder {
     pub fn new(client: &Arc<Client>, session: u64, label: u64) -> Holder {
-        let id = HolderId { client: client.id, number: client.open_holder() };
-        let (ticket, requests, ended) = Default::default();
-        Holder { client: Arc::clone(client), id, session, label, ticket, requests, ended }
+        let holding = client.open_holder(session, label);
+        let (id, (requests, ended)) = (locked(&holding).claim.holder, Default::default());
+        Holder { client: Arc::clone(client), id, holding, requests, ended }
     }
 
     pub fn claim(&self) -> Claim {
-        let Holder { id, session, label, .. } = *self;
-        Claim { holder: id, session, label, ticket: self.ticket.get().copied() }
+        locked(&self.holding).claim
+    }
+
+    pub fn with_held<T>(&self, read: impl FnOnce(&Held) -> T) -> T {
+        read(&locked(&self.holding).held)
+    }
+
+    /// Call this before the request that the phase describes is sent.
+    pub fn enter(&self, phase: Phase) {
+        locked(&self.holding).enter(phase);
     }
 
     /// Without targets, this only checks that the holder exists, or creates it.
@@ -84,15 +92,26 @@ impl Holder {
 
     /// Returns the value that the counter had before.
     pub async fn change_counter(&self, name: &[u8], change: CounterChange) -> Result<u64> {
-        let (claim, name) = (self.claim(), Bytes::copy_from_slice(name));
-        match self.client.call(Request::ChangeCounter { claim, name, change }).await? {
-            Reply::Counter { ticket, before } => self.accept(ticket).map(|()| before),
-            other => Err(other.into_error()),
+        let name = &Bytes::copy_from_slice(name);
+        if let CounterChange::Set(_) = change {
+            // A new manager can only raise a counter to what is reported.
+            self.enter(Phase::Unreclaimable);
         }
+        let request = |claim| Request::ChangeCounter { claim, name: name.clone(), change };
+        self.ask(request, |reply, holding| match reply {
+            Reply::Counter { before, .. } => {
+                let seen = holding.counters.entry(name.clone()).or_default();
+                *seen = change.apply(before).max(*seen);
+                Ok(before)
+            }
+            other => Err(other.into_error()),
+        })
+        .await
     }
 
     /// Succeeds if all locks were held until now. They are released in any case.
     pub async fn release(&self) -> Result<()> {
+        self.enter(Phase::Releasing);
         match self.client.call(Request::Release(self.claim())).await? {
             Reply::Done => {
                 self.mark_ended();
@@ -130,16 +149,24 @@ impl Holder {
                 Wait::No => OnConflict::Fail,
                 Wait::Skip => OnConflict::Skip,
             };
-            let (claim, targets) = (self.claim(), targets.to_vec());
-            let request = LockRequest { claim, number, targets, mode, on_conflict, reads };
-            let (applied, outcome, versions) =
-                match self.client.call(Request::Lock(request)).await? {
-                    Reply::Lock { ticket, applied, outcome, versions } => {
-                        self.accept(ticket)?;
-                        (applied, outcome, versions)
-                    }
-                    other => return Err(other.into_error()),
+            let request = |claim| {
+                let targets = targets.to_vec();
+                Request::Lock(LockRequest { claim, number, targets, mode, on_conflict, reads })
+            };
+            let accept = |reply, holding: &mut Holding| {
+                let Reply::Lock { applied, outcome, versions, .. } = reply else {
+                    return Err(reply.into_error());
                 };
+                if let LockOutcome::Granted { skipped } = &outcome {
+                    for (index, target) in (0..).zip(targets) {
+                        if skipped.binary_search(&index).is_err() {
+                            holding.held.add(target.clone(), mode);
+                        }
+                    }
+                }
+                Ok((applied, outcome, versions))
+            };
+            let (applied, outcome, versions) = self.ask(request, accept).await?;
             let result = match (outcome, wait) {
                 (LockOutcome::Waiting, _) => continue,
                 (LockOutcome::Granted { skipped }, _) => Ok(Granted {
@@ -159,11 +186,41 @@ impl Holder {
         }
     }
 
-    fn accept(&self, ticket: Ticket) -> Result<()> {
-        match *self.ticket.get_or_init(|| ticket) == ticket {
-            true => Ok(()),
-            false => Err(Reply::Lost.into_error()),
+    /// Sends a request until a manager has answered it that is no older than the last one to which
+    /// this node has reported. So `accept` records the answer before a report, or not at all.
+    async fn ask<T>(
+        &self,
+        request: impl Fn(Claim) -> Request,
+        accept: impl FnOnce(Reply, &mut Holding) -> Result<T>,
+    ) -> Result<T> {
+        let Client { db, options, .. } = &*self.client;
+        let deadline = db.now() + options.call_timeout;
+        while db.now() < deadline {
+            let claim = self.claim();
+            if claim.ticket.is_none() && self.client.is_leaving() {
+                // The connection usually closes first, and its client turns to another node.
+                db.sleep(options.tick() * 2).await;
+                return Err(Error::Unavailable("this node is stopping".into()));
+            }
+            let reply = self.client.call(request(claim)).await?;
+            let (Reply::Lock { ticket, .. } | Reply::Counter { ticket, .. }) = reply else {
+                return Err(reply.into_error());
+            };
+            {
+                let mut holding = locked(&self.holding);
+                if ticket.epoch >= self.client.epoch() {
+                    // Two first requests can create the holder twice, with a loss in between.
+                    if claim.ticket.is_none()
+                        && *holding.claim.ticket.get_or_insert(ticket) != ticket
+                    {
+                        return Err(Reply::Lost.into_error());
+                    }
+                    return accept(reply, &mut holding);
+                }
+            }
+            db.sleep(options.tick() / 20).await;
         }
+        Err(Error::Unavailable("only a replaced transaction manager has answered".into()))
     }
 }
 

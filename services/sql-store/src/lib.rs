@@ -32,7 +32,7 @@
 //! | `buffer` | a transaction's own writes, with savepoints |
 //! | `snapshots`, `cache` | getting snapshots, and keeping what they have read |
 //! | `versions` | reading a key as of a snapshot |
-//! | `holder`, `held`, `range_set` | a transaction's or a session's requests for locks, and those granted |
+//! | `holder`, `holding`, `held`, `range_set` | a transaction's or a session's requests for locks, and those granted |
 //! | `listing` | the lock table, as operators see it |
 //! | `nodes` | the calls that every node answers |
 //! | `writers` | finding and awaiting the uncommitted writes of others |
@@ -52,6 +52,7 @@ mod commit;
 mod feed;
 mod held;
 mod holder;
+mod holding;
 mod layout;
 mod listing;
 mod manager;

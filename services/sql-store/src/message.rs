@@ -43,7 +43,8 @@ pub(crate) use variants;
 
 /// The manager's receipt for a holder. A holder that was dropped and created again gets another
 /// one, so a request with a ticket succeeds only if no lock was lost since the ticket was issued.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A holder keeps its ticket when the next manager takes it over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket {
     pub epoch: u64,
     pub serial: u64,
@@ -258,6 +259,16 @@ variants!(Reply:
     10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why),
     13 Changes { applied, written }, 14 Versions(versions), 15 Writer { timestamp, first },
     16 Locks(listed));
+
+impl CounterChange {
+    pub fn apply(self, last: u64) -> u64 {
+        match self {
+            CounterChange::Add(count) => last.saturating_add(count),
+            CounterChange::Raise(to) => last.max(to),
+            CounterChange::Set(to) => to,
+        }
+    }
+}
 
 impl Target {
     pub fn key(key: &[u8]) -> Target {

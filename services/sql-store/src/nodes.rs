@@ -2,9 +2,10 @@
 //!
 //! They have a handler of their own. A node of an earlier version lacks it, and so fails the call.
 
+use crate::branch::Locks;
 use crate::client::Client;
-use crate::layout::{Decoded, Field};
-use crate::message::variants;
+use crate::layout::{Decoded, Field, fields};
+use crate::message::{Claim, variants};
 use base::codec::{Reader, Writer};
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -19,9 +20,29 @@ const SERVICE: &str = "sql-store-node";
 pub enum NodeRequest {
     /// Answered with the number of the node's [`Client`].
     Identify,
+    /// The manager of this epoch takes over. Answered with a [`Report`].
+    Report { epoch: u64 },
 }
 
-variants!(NodeRequest: 0 Identify);
+/// What a node holds.
+pub struct Report {
+    pub client: u64,
+    pub holders: Vec<Reported>,
+}
+
+pub struct Reported {
+    pub claim: Claim,
+    pub age: Duration,
+    pub locks: Locks,
+    /// The counters that it has changed, each with the value that it left.
+    pub counters: Vec<(Bytes, u64)>,
+    /// If its commit may have been sent, a timestamp that was applied before then.
+    pub commit_since: Option<u64>,
+}
+
+variants!(NodeRequest: 0 Identify, 1 Report { epoch });
+fields!(Report: client, holders);
+fields!(Reported: claim, age, locks, counters, commit_since);
 
 pub fn serve(client: &Arc<Client>) {
     let (Some(peers), client) = (&client.peers, Arc::downgrade(client)) else { return };
@@ -30,6 +51,7 @@ pub fn serve(client: &Arc<Client>) {
         async move {
             match (client, NodeRequest::decode(request)) {
                 (Some(client), Ok(NodeRequest::Identify)) => client.id.encode(),
+                (Some(client), Ok(NodeRequest::Report { epoch })) => client.report(epoch).encode(),
                 _ => Bytes::new(),
             }
         }

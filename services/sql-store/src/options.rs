@@ -8,12 +8,13 @@ pub struct Options {
     /// How long the manager answers from memory after it has seen that it is still the manager.
     /// Its successor waits this long. Default 1 s.
     pub lease: Duration,
-    /// How long the locks and snapshots of a silent node are kept. Nodes send ten heartbeats in
+    /// How long the locks of a silent node are kept. Nodes send ten heartbeats in
     /// this time. Default 10 s, which outlasts a busy node's pauses.
     pub client_timeout: Duration,
     /// How long a call looks for a manager. Default 30 s, which is several elections.
     pub call_timeout: Duration,
-    /// How long a commit without an answer asks for its outcome. Default 2 minutes.
+    /// How long a commit without an answer asks for its outcome, and how much longer than its locks
+    /// the snapshots and outcomes of a silent node are kept. Default 2 minutes.
     pub resolve_timeout: Duration,
     /// A transaction of more bytes is staged in the bucket and applied in steps of this size.
     /// Default 512 KiB, which keeps calls and log entries short.

@@ -169,8 +169,14 @@ impl Route {
         drop(role);
         // A task of its own, so that it continues when the caller gives up.
         self.db.spawn(async move {
-            let Route { db, options, metrics, .. } = &*route;
-            let start = Manager::start(db.clone(), options.clone(), metrics.clone(), stop.clone());
+            let Route { db, peers, options, metrics, .. } = &*route;
+            let start = Manager::start(
+                db.clone(),
+                peers.clone(),
+                options.clone(),
+                metrics.clone(),
+                stop.clone(),
+            );
             let Some(started) = stop.or(contain("sql-manager", pin!(start))).await else { return };
             let failed = || Error::Unavailable("the transaction manager failed to start".into());
             let started = started.unwrap_or_else(|| Err(failed()));

@@ -74,7 +74,7 @@ impl NamedLock {
         locks.min_by_key(|lock| lock.holder.id)
     }
 
-    /// Whether it is still held. It is lost when the manager changes or drops this node.
+    /// Whether it is still held. It is lost if this node is silent for long, or misses a takeover.
     pub async fn is_held(&self) -> Result<bool> {
         match self.holder.check().await {
             Ok(_) => Ok(true),

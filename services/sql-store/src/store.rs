@@ -61,6 +61,12 @@ impl Store {
         self.client.route.shut_down();
     }
 
+    /// Call this when the node is about to stop. Its transactions get a moment to end. Then their
+    /// locks are released, so that other nodes need not wait for them, and no new ones are taken.
+    pub async fn release_all(&self) {
+        self.client.leave().await;
+    }
+
     /// Whether the transaction manager runs on this node, as far as it knows.
     pub fn is_manager(&self) -> bool {
         self.client.route.manager().is_some()

@@ -2,7 +2,6 @@
 
 use crate::buffer::{Buffer, fits, size};
 use crate::client::Pin;
-use crate::held::Held;
 use crate::holder::Holder;
 use crate::layout::{self, Field, HolderId};
 use crate::message::{Body, BranchStep, CommitRequest, CounterChange, Reply, Request, Target};
@@ -46,7 +45,6 @@ struct State {
     /// The greatest timestamp of a version that a read of the newest state has returned.
     newest_read: u64,
     holder: Option<Arc<Holder>>,
-    held: Held,
     /// Whether the manager has confirmed its locks during this statement.
     is_confirmed: bool,
     /// The version of the catalog when the manager last did that.
@@ -397,7 +395,8 @@ impl Transaction {
     }
 
     pub(crate) fn locks(&self) -> crate::branch::Locks {
-        self.state().held.iter().collect()
+        let holder = self.state().holder.clone();
+        holder.map(|it| it.with_held(|held| held.iter().collect())).unwrap_or_default()
     }
 
     pub(crate) fn session(&self) -> &Session {
@@ -464,7 +463,9 @@ impl Transaction {
         let client = &self.0.session.client;
         let writes = state.buffer.take_writes();
         let mut targets: Vec<Target> = writes.iter().map(|(key, _)| Target::key(key)).collect();
-        targets.retain(|it| state.branch.is_none() && !state.held.covers(it, Mode::Exclusive));
+        holder.with_held(|held| {
+            targets.retain(|it| state.branch.is_none() && !held.covers(it, Mode::Exclusive));
+        });
         if !targets.is_empty() || holder.claim().ticket.is_none() {
             holder.lock(&targets, Mode::Exclusive, wait).await?;
         }
@@ -482,7 +483,7 @@ impl Transaction {
         let requires = requires.values().filter_map(Weak::upgrade).map(|it| it.claim()).collect();
         let (claim, destroys) = (holder.claim(), state.buffer.destroys);
         let request = CommitRequest { claim, requires, body, changes_catalog, destroys, branch };
-        let committed = commit::send(client, request).await?;
+        let committed = commit::send(client, holder, request).await?;
         self.0.session.seen.fetch_max(committed.timestamp, Relaxed);
         if changes_catalog {
             client.note_catalog_change(committed.timestamp);
@@ -512,10 +513,14 @@ impl Transaction {
         reads: bool,
     ) -> Result<Vec<Grant>> {
         let mut grants = vec![Grant::Locked; all.len()];
-        let (places, targets): (Vec<usize>, Vec<Target>) = {
-            let held = &self.open()?.held;
+        self.open().map(drop)?;
+        if all.is_empty() {
+            return Ok(grants);
+        }
+        let holder = self.holder()?;
+        let (places, targets): (Vec<usize>, Vec<Target>) = holder.with_held(|held| {
             all.into_iter().enumerate().filter(|(_, target)| !held.covers(target, mode)).unzip()
-        };
+        });
         if targets.is_empty() {
             return Ok(grants);
         }
@@ -524,7 +529,6 @@ impl Transaction {
                 fits("key", point.len() - 1, KEY_BYTES_MAX)?;
             }
         }
-        let holder = self.holder()?;
         let reply = self.note(Box::pin(holder.lock_and_read(&targets, mode, wait, reads)).await)?;
         self.0.session.seen.fetch_max(reply.applied.timestamp, Relaxed);
         reply.skipped.iter().for_each(|index| grants[places[*index]] = Grant::Skipped);
@@ -534,11 +538,6 @@ impl Transaction {
         for (place, version) in places.iter().zip(reply.versions) {
             if let (Grant::Locked, Some(version)) = (&grants[*place], version) {
                 grants[*place] = Grant::Read(state.value_of(version)?);
-            }
-        }
-        for (target, place) in targets.into_iter().zip(places) {
-            if !matches!(grants[place], Grant::Skipped) {
-                state.held.add(target, mode);
             }
         }
         Ok(grants)
@@ -579,7 +578,7 @@ impl State {
         let is_covered =
             |pin: &Arc<Pin>| pin.snapshot.catalog_version <= self.confirmed_catalog_version;
         let only_reads_snapshot = isolation == Isolation::RepeatableRead
-            && !self.held.guards_data
+            && !self.holder.as_ref().is_some_and(|it| it.with_held(|held| held.guards_data))
             && self.pin.as_ref().is_some_and(is_covered);
         !only_reads_snapshot && self.holder.as_ref().is_some_and(|it| it.claim().ticket.is_some())
     }

@@ -115,7 +115,7 @@ pub enum Error {
     WouldWait,
     /// Waiting would have closed a cycle. The transaction has been rolled back (1213).
     Deadlock,
-    /// The transaction lost its locks or its snapshot, for example because the manager changed. It
+    /// The transaction lost its locks or its snapshot, for example because its node was cut off. It
     /// has been rolled back, and running it again is safe (1213).
     Aborted(String),
     /// The cluster did not answer in time. The call had no effect.

@@ -3,7 +3,9 @@
 //!
 //! The horizon is the oldest snapshot that a node has reported, or the timestamp of
 //! `client_timeout` ago if that is older. The second bound protects snapshots that are too young to
-//! have been reported. The horizon is stored before anything below it is deleted.
+//! have been reported. A node that falls silent while it has something open holds the horizon back
+//! for `resolve_timeout`, so that it can still learn the outcomes of its commits.
+//! The horizon is stored before anything below it is deleted.
 
 use super::{Manager, replaced};
 use crate::layout::{
@@ -22,7 +24,12 @@ const KEYS_IN_WRITE: usize = 500;
 /// The feed and the staged chunks are looked at once in so many ticks.
 const TICKS_BETWEEN_SWEEPS: u64 = 60;
 
-pub async fn run(manager: Arc<Manager>) {
+/// If it `awaits_nodes` that have not reported, it first gives them time to ask for the outcomes of
+/// their commits.
+pub async fn run(manager: Arc<Manager>, awaits_nodes: bool) {
+    if awaits_nodes {
+        manager.db.sleep(manager.options.resolve_timeout).await;
+    }
     // When which timestamp was the newest, oldest first.
     let mut history: VecDeque<(Duration, u64)> = VecDeque::new();
     let (mut aged, mut collected) = (None, None);
@@ -58,7 +65,7 @@ pub async fn run(manager: Arc<Manager>) {
 
 fn raise_horizon(manager: &Manager, aged: u64) -> u64 {
     let mut state = manager.state();
-    let wanted = state.holders.oldest_snapshot().map_or(aged, |oldest| oldest.min(aged));
+    let wanted = state.holders.oldest_needed().map_or(aged, |oldest| oldest.min(aged));
     state.horizon = state.horizon.max(wanted);
     state.horizon
 }

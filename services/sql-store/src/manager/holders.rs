@@ -6,6 +6,7 @@ use crate::branch;
 use crate::layout::HolderId;
 use crate::listing::{Listed, Lock, LockHolder, LockWait};
 use crate::message::{BranchStep, Claim, Heartbeat, LockOutcome, LockRequest, SessionId, Ticket};
+use crate::nodes::Reported;
 use base::KeyRange;
 use bytes::Bytes;
 use kit::metrics::Gauge;
@@ -39,9 +40,17 @@ struct Holder {
     created_at: Duration,
     /// The number of its last request, and when that first arrived.
     request: (u64, Duration),
-    /// While its commit is being written, only the writer may drop it.
-    committing: bool,
+    phase: Phase,
     waiting: Option<oneshot::Sender<LockOutcome>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Open,
+    /// Its commit is being written, and only the writer may drop it.
+    Committing,
+    /// Its commit has failed. It keeps its locks until its node knows that.
+    Failed,
 }
 
 #[derive(Default)]
@@ -49,6 +58,9 @@ struct Client {
     heard_at: Duration,
     heartbeat: u64,
     oldest_snapshot: Option<u64>,
+    /// What was applied at its last two heartbeats, unless it has nothing open. It knows of the
+    /// first, so it asks for no outcome of a commit before that.
+    applied: Option<(u64, u64)>,
 }
 
 impl Holders {
@@ -58,24 +70,36 @@ impl Holders {
     }
 
     /// The ticket of the claim's holder, which is created if the claim has no ticket yet. Returns
-    /// `None` if the holder has been lost.
-    pub fn admit(&mut self, claim: &Claim, now: Duration) -> Option<Ticket> {
-        if claim.ticket.is_some() {
-            return claim.ticket.filter(|_| self.is_valid(claim));
-        }
-        self.clients.entry(claim.holder.client).or_default().heard_at = now;
-        self.tickets_issued += 1;
-        let ticket = Ticket { epoch: self.epoch, serial: self.tickets_issued };
-        let holder = Holder {
-            ticket,
-            label: claim.label,
-            serial: ticket.serial,
-            created_at: now,
-            request: (0, now),
-            committing: false,
-            waiting: None,
+    /// `None` if the holder has been lost. The result names this manager's epoch, whichever manager
+    /// has issued it.
+    pub fn admit(&mut self, claim: &Claim, applied: u64, now: Duration) -> Option<Ticket> {
+        let ticket = match claim.ticket {
+            Some(ticket) => self.is_valid(claim).then_some(ticket)?,
+            None => {
+                self.note_open(claim.holder.client, applied, now);
+                let holder = self.new_holder(claim, now);
+                self.holders.entry(claim.holder).or_insert(holder).ticket
+            }
         };
-        Some(self.holders.entry(claim.holder).or_insert(holder).ticket)
+        Some(Ticket { epoch: self.epoch, ..ticket })
+    }
+
+    /// Takes over what a node held under earlier managers, with the same tickets.
+    pub fn reclaim(&mut self, client: u64, holders: Vec<Reported>, horizon: u64, now: Duration) {
+        self.note_open(client, horizon, now);
+        for Reported { claim, age, locks, .. } in holders {
+            let holder = self.new_holder(&claim, now.saturating_sub(age));
+            self.holders.insert(claim.holder, holder);
+            let owner = Owner { holder: claim.holder, session: claim.session };
+            locks
+                .into_iter()
+                .for_each(|(target, mode)| self.table.granted.add(owner, target, mode));
+        }
+    }
+
+    /// Every ticket so far is older than this one.
+    pub fn next_ticket(&self) -> Ticket {
+        Ticket { epoch: self.epoch, serial: self.tickets_issued + 1 }
     }
 
     pub fn is_valid(&self, claim: &Claim) -> bool {
@@ -131,11 +155,18 @@ impl Holders {
         (0..).zip(ranges).find_map(search)
     }
 
-    /// Marks a holder as committing. Returns false if it already is.
+    /// Marks a holder as committing. Returns false if it has begun a commit before.
     pub fn begin_commit(&mut self, id: HolderId) -> bool {
         self.table.cancel_any(id);
         self.wake();
-        self.holders.get_mut(&id).is_some_and(|it| !std::mem::replace(&mut it.committing, true))
+        let open = self.holders.get_mut(&id).filter(|holder| holder.phase == Phase::Open);
+        open.map(|holder| holder.phase = Phase::Committing).is_some()
+    }
+
+    pub fn fail_commit(&mut self, id: HolderId) {
+        let holder = self.holders.get_mut(&id).expect("a committing holder is kept");
+        assert!(holder.phase == Phase::Committing, "{id:?} fails a commit that it has not begun");
+        holder.phase = Phase::Failed;
     }
 
     pub fn end_commit(&mut self, id: HolderId) {
@@ -166,20 +197,24 @@ impl Holders {
 
     /// Drops a holder with its locks. Returns false if it stays because it is committing.
     pub fn release(&mut self, id: HolderId) -> bool {
-        let committing = self.holders.get(&id).is_some_and(|holder| holder.committing);
+        let committing =
+            self.holders.get(&id).is_some_and(|holder| holder.phase == Phase::Committing);
         if !committing {
             self.end_commit(id);
         }
         !committing
     }
 
-    pub fn heartbeat(&mut self, heartbeat: &Heartbeat, now: Duration) {
+    pub fn heartbeat(&mut self, heartbeat: &Heartbeat, applied: u64, now: Duration) {
         let client = self.clients.entry(heartbeat.client).or_default();
         if heartbeat.sequence <= client.heartbeat {
             return;
         }
         let Heartbeat { sequence, oldest_snapshot, .. } = *heartbeat;
-        *client = Client { heard_at: now, heartbeat: sequence, oldest_snapshot };
+        let is_open = oldest_snapshot.is_some() || !heartbeat.holders.is_empty();
+        let before = client.applied.map_or(applied, |(_, last)| last);
+        let applied = is_open.then_some((before, applied));
+        *client = Client { heard_at: now, heartbeat: sequence, oldest_snapshot, applied };
         for (holder, number) in &heartbeat.cancelled {
             self.cancel(HolderId { client: heartbeat.client, number: *holder }, *number);
         }
@@ -190,19 +225,38 @@ impl Holders {
         }
     }
 
-    /// Drops the nodes that were last heard of before `time`, with their locks and snapshots.
-    pub fn expire(&mut self, time: Duration) {
+    /// The clients that have holders which are not committing, and were last heard of before `time`.
+    pub fn silent_since(&self, time: Duration) -> Vec<u64> {
         let silent = self.clients.iter().filter(|(_, client)| client.heard_at < time);
-        for client in silent.map(|(client, _)| *client).collect::<Vec<_>>() {
-            self.clients.remove(&client);
-            for id in self.holders_of(client, u64::MAX) {
+        let can_expire = |id: &HolderId| self.holders[id].phase != Phase::Committing;
+        let has_holders = |client: &u64| self.holders_of(*client, u64::MAX).iter().any(can_expire);
+        silent.map(|(client, _)| *client).filter(has_holders).collect()
+    }
+
+    /// Drops the holders of a client whose tickets before `next` have been revoked.
+    pub fn expire(&mut self, client: u64, next: Ticket) {
+        for id in self.holders_of(client, u64::MAX) {
+            if self.holders[&id].ticket < next {
                 self.release(id);
             }
         }
     }
 
-    pub fn oldest_snapshot(&self) -> Option<u64> {
-        self.clients.values().filter_map(|client| client.oldest_snapshot).min()
+    /// Forgets the silent clients without holders. One that had something open is kept longer.
+    pub fn forget_clients(&mut self, idle_before: Duration, open_before: Duration) {
+        let holders = &self.holders;
+        self.clients.retain(|id, client| {
+            let first = holders.range(HolderId { client: *id, number: 0 }..).next();
+            first.is_some_and(|(holder, _)| holder.client == *id)
+                || client.heard_at
+                    >= if client.applied.is_some() { open_before } else { idle_before }
+        });
+    }
+
+    /// The oldest timestamp whose versions, or after which the records of commits, may be asked for.
+    pub fn oldest_needed(&self) -> Option<u64> {
+        let needed = |it: &Client| [it.oldest_snapshot, it.applied.map(|(first, _)| first)];
+        self.clients.values().flat_map(needed).flatten().min()
     }
 
     /// Frees the memory of some released locks, and returns whether any are left.
@@ -242,7 +296,7 @@ impl Holders {
                 label: holder.map_or(0, |it| it.label),
                 age: now.saturating_sub(created_at.unwrap_or(now)),
                 branch: branch.map(|(name, _)| (*name).clone()),
-                is_committing: holder.is_some_and(|it| it.committing),
+                is_committing: holder.is_some_and(|it| it.phase == Phase::Committing),
                 lock_count: held.map_or(0, |it| it.len() as u64),
                 locks: locks.map(|(target, mode)| Lock::new(target, mode)).collect(),
                 waiting,
@@ -255,6 +309,26 @@ impl Holders {
         let is_partial = holders.len() < self.holders.len() + branches.len()
             || holders.iter().any(|(_, it)| (it.locks.len() as u64) < it.lock_count);
         Listed { holders, is_partial }
+    }
+
+    fn note_open(&mut self, client: u64, applied: u64, now: Duration) {
+        let client = self.clients.entry(client).or_default();
+        client.heard_at = now;
+        client.applied.get_or_insert((applied, applied));
+    }
+
+    fn new_holder(&mut self, claim: &Claim, created_at: Duration) -> Holder {
+        let next = self.next_ticket();
+        self.tickets_issued += 1;
+        Holder {
+            ticket: claim.ticket.unwrap_or(next),
+            label: claim.label,
+            serial: next.serial,
+            created_at,
+            request: (0, created_at),
+            phase: Phase::Open,
+            waiting: None,
+        }
     }
 
     fn new_branch(&mut self, name: Bytes, now: Duration) -> Owner {

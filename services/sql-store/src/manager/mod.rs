@@ -2,21 +2,24 @@
 //! writer of rows.
 //!
 //! A manager begins by raising the epoch in the bucket, after which no write of its predecessor can
-//! succeed. It then finishes a large transaction that was left half applied, and waits until its
-//! predecessor's lease has ended. Safety rests on this, not on the election.
+//! succeed. It then finishes a large transaction that was left half applied, takes over the locks
+//! that the nodes report, and waits until its predecessor's lease has ended.
+//! Safety rests on this, not on the election.
 
 pub mod collector;
+mod expiry;
 mod granted;
 mod holders;
 mod intervals;
 mod locks;
+mod outcomes;
+mod reclaim;
+mod roster;
 mod rows;
 mod writer;
 
 use crate::cache::RecentWrites;
-use crate::layout::{
-    self, BATCHES, BUCKET, BatchRecord, Field, HEAD, Head, HolderId, TENURE, Tenure,
-};
+use crate::layout::{self, BUCKET, Field, HEAD, Head, HolderId, TENURE, Tenure};
 use crate::message::{
     Claim, CommitRequest, CounterChange, LockOutcome, LockRequest, OnConflict, Reply, Request,
     Target,
@@ -25,10 +28,12 @@ use crate::signal::Stop;
 use crate::{Error, Options, Result, Snapshot, locked};
 use bytes::Bytes;
 use handle::db::Database;
+use handle::peers::Peers;
 use holders::Holders;
 use kit::metrics::{Counter, Gauge, Registry};
 use kit::resources::tasks::contain;
 use kit::restore::UNFINISHED;
+use roster::Roster;
 use rows::Rows;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
@@ -71,6 +76,7 @@ pub struct Metrics {
     waiting: Gauge,
     deadlocks: Counter,
     takeovers: Counter,
+    reclaimed: Counter,
 }
 
 impl Metrics {
@@ -90,6 +96,11 @@ impl Metrics {
                 "underpin_sql_manager_takeovers_total",
                 "Times this node became the transaction manager",
             ),
+            reclaimed: counter(
+                "underpin_sql_reclaimed_lock_holders_total",
+                "Transactions and named locks that kept their locks when this node became the \
+                 transaction manager",
+            ),
         }
     }
 }
@@ -99,11 +110,12 @@ impl Manager {
     /// does itself when it finds that it has been replaced.
     pub async fn start(
         db: Database,
+        peers: Option<Peers>,
         options: Options,
         metrics: Metrics,
         stop: Stop,
     ) -> Result<Arc<Manager>> {
-        let (head, tenure) = raise_epoch(&db).await?;
+        let (head, tenure, mut roster) = raise_epoch(&db).await?;
         let predecessor_ends = db.now() + options.lease * 11 / 10;
         metrics.takeovers.add(1);
         let state = State {
@@ -132,16 +144,19 @@ impl Manager {
             stop,
         });
         let mut writer = writer::Writer::new(Arc::clone(&manager), head);
+        let (reports, all_reported) = reclaim::gather(&manager, peers.as_ref()).await;
         writer.finish_pending().await.map_err(|_| replaced())?;
         if manager.epoch > 1 {
             for (name, locks) in crate::branch::stored_locks(&db).await? {
                 manager.state().holders.restore_branch(name, locks, db.now());
             }
+            reclaim::restore(&manager, &mut roster, reports).await?;
             db.sleep(predecessor_ends.saturating_sub(db.now())).await;
         }
         manager.spawn("sql-writer", writer.run());
-        manager.spawn("sql-collector", collector::run(Arc::clone(&manager)));
-        manager.spawn("sql-expiry", Arc::clone(&manager).expire_clients());
+        let awaits_nodes = manager.epoch > 1 && !all_reported;
+        manager.spawn("sql-collector", collector::run(Arc::clone(&manager), awaits_nodes));
+        manager.spawn("sql-expiry", expiry::run(Arc::clone(&manager), roster));
         Ok(manager)
     }
 
@@ -188,7 +203,8 @@ impl Manager {
             Request::Resolve { holder, since } => self.resolve(holder, since).await?,
             Request::Heartbeat(heartbeat) => {
                 let mut state = self.state();
-                state.holders.heartbeat(&heartbeat, self.db.now());
+                let applied = state.applied.timestamp;
+                state.holders.heartbeat(&heartbeat, applied, self.db.now());
                 Reply::Heartbeat { applied: state.applied, horizon: state.horizon }
             }
         })
@@ -234,8 +250,9 @@ impl Manager {
         let LockRequest { claim, number, on_conflict, .. } = request;
         let to_read = if request.reads { request.targets.clone() } else { Vec::new() };
         let (ticket, (mut outcome, mut ended)) = {
-            let holders = &mut self.state().holders;
-            let Some(ticket) = holders.admit(&claim, self.db.now()) else { return Reply::Lost };
+            let State { holders, applied, .. } = &mut *self.state();
+            let admitted = holders.admit(&claim, applied.timestamp, self.db.now());
+            let Some(ticket) = admitted else { return Reply::Lost };
             (ticket, holders.lock(request, self.db.now()))
         };
         if let (LockOutcome::Waiting, OnConflict::Queue { left_ms }) = (&outcome, on_conflict) {
@@ -273,17 +290,14 @@ impl Manager {
     }
 
     /// The next batch stores the counter. That is early enough, because the holder cannot commit
-    /// before then, nor under another manager.
+    /// before then, and reports its ids to another manager.
     fn change_counter(&self, claim: &Claim, name: Bytes, change: CounterChange) -> Reply {
         let mut state = self.state();
-        let Some(ticket) = state.holders.admit(claim, self.db.now()) else { return Reply::Lost };
+        let (applied, now) = (state.applied.timestamp, self.db.now());
+        let Some(ticket) = state.holders.admit(claim, applied, now) else { return Reply::Lost };
         let last = state.counters.get_mut(&name).expect("the counter has been loaded");
         let before = *last;
-        *last = match change {
-            CounterChange::Add(count) => before.saturating_add(count),
-            CounterChange::Raise(to) => before.max(to),
-            CounterChange::Set(to) => to,
-        };
+        *last = change.apply(before);
         if *last != before {
             state.changed_counters.insert(name);
         }
@@ -300,7 +314,7 @@ impl Manager {
                 return Reply::Interrupted;
             }
             if !request.requires.iter().all(|claim| state.holders.is_valid(claim)) {
-                state.holders.end_commit(request.claim.holder);
+                state.holders.fail_commit(request.claim.holder);
                 return Reply::Lost;
             }
             state.commits.push_back((request, sender));
@@ -319,33 +333,18 @@ impl Manager {
             self.db.within(self.options.tick(), applied).await;
             return Ok(Reply::Waiting);
         }
-        // The commit was sent before this call, and so to this manager or to a fenced one.
-        let end = self.state().applied.timestamp + 1;
-        let mut range = layout::numbered_range(BATCHES, since + 1, end).limit(256);
-        loop {
-            let page = self.db.range(&BUCKET, &range).await?;
-            let Some((last, _)) = page.last() else { break };
-            range = range.after(last.clone());
-            for (_, record) in page {
-                let outcomes = BatchRecord::decode(record)?.outcomes;
-                if let Some((_, committed)) = outcomes.iter().find(|(id, _)| *id == holder) {
-                    return Ok(Reply::Committed(*committed));
-                }
-            }
+        let until = self.state().applied.timestamp;
+        let found = outcomes::find(&self.db, since, until, |it| it == holder).await?;
+        if let Some(committed) = found.get(&holder) {
+            return Ok(Reply::Committed(*committed));
         }
         let tenure: Tenure = layout::read(&self.db, TENURE).await?.unwrap_or_default();
-        Ok(if tenure.horizon <= since { Reply::Lost } else { Reply::Forgotten })
-    }
-
-    async fn expire_clients(self: Arc<Self>) {
-        loop {
-            self.db.sleep(self.options.tick()).await;
-            let time = self.db.now().saturating_sub(self.options.client_timeout);
-            self.state().holders.expire(time);
-            while self.state().holders.sweep() {
-                self.db.sleep(self.options.tick() / 1_000).await;
-            }
-        }
+        Ok(match tenure {
+            // The successor may have taken the holder over, and may still get its commit.
+            Tenure { epoch, .. } if epoch != self.epoch => Reply::NotManager,
+            Tenure { horizon, .. } if horizon > since => Reply::Forgotten,
+            _ => Reply::Lost,
+        })
     }
 
     /// Runs a task until the manager stops, and stops the manager if the task ends or panics.
@@ -363,7 +362,7 @@ impl Manager {
     }
 }
 
-async fn raise_epoch(db: &Database) -> Result<(Head, Tenure)> {
+async fn raise_epoch(db: &Database) -> Result<(Head, Tenure, Roster)> {
     db.transact(|txn| async move {
         let keys = vec![HEAD.into(), TENURE.into(), UNFINISHED.into()];
         let found = txn.get_many(&BUCKET, keys).await?;
@@ -376,7 +375,8 @@ async fn raise_epoch(db: &Database) -> Result<(Head, Tenure)> {
         tenure.epoch = head.epoch;
         txn.set(&BUCKET, HEAD, head.encode());
         txn.set(&BUCKET, TENURE, tenure.encode());
-        Ok((head, tenure))
+        let roster = Roster::inherit(&txn, head.epoch).await?;
+        Ok((head, tenure, roster))
     })
     .await
 }

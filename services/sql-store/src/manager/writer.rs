@@ -118,11 +118,15 @@ impl Writer {
     }
 
     fn answer(&self, (request, caller): Queued, reply: Reply) {
-        if let (Some(step), Reply::Committed(_)) = (request.branch, &reply) {
-            let now = self.manager.db.now();
-            self.manager.state().holders.step_branch(request.claim.holder, step, now);
+        let (holder, now) = (request.claim.holder, self.manager.db.now());
+        match reply {
+            Reply::Committed(_) => {
+                let holders = &mut self.manager.state().holders;
+                request.branch.into_iter().for_each(|step| holders.step_branch(holder, step, now));
+                holders.end_commit(holder);
+            }
+            _ => self.manager.state().holders.fail_commit(holder),
         }
-        self.manager.state().holders.end_commit(request.claim.holder);
         self.manager.commit_applied.notify_waiters();
         self.manager.metrics.commits.add(u64::from(matches!(reply, Reply::Committed(_))));
         // A caller that is gone finds the outcome in the batch record.

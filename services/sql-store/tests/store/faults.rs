@@ -108,7 +108,8 @@ impl Run {
             let node = manager.filter(|_| self.draw(3) > 0).unwrap_or(any);
             // Both shorter and longer than the timeouts.
             let time = Duration::from_millis(self.draw(2_000));
-            match self.draw(5) {
+            match self.draw(6) {
+                5 => self.stop(node).await,
                 0 => self.cut_off(node, time).await,
                 1 | 2 => self.strike(node, Fault::Pause(time)).await,
                 _ => self.strike(node, Fault::Death).await,
@@ -136,6 +137,13 @@ impl Run {
             false => self.counts().others_killed += 1,
         }
         self.cut_off(node, Duration::from_millis(self.draw(1_000))).await;
+        self.restart(node);
+    }
+
+    async fn stop(&self, node: usize) {
+        let (store, _) = self.on(node);
+        store.database().clone().spawn(async move { store.release_all().await });
+        self.sleep(self.draw(100)).await;
         self.restart(node);
     }
 

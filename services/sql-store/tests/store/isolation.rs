@@ -65,7 +65,8 @@ fn explore(explorer: Explorer, seeds: u64) -> Counts {
     let counts = std::mem::take(&mut *counts.lock().unwrap());
     println!("{seeds} clusters: {counts:?}");
     assert!(counts.appends.min(counts.transfers).min(counts.audits) > 20, "{counts:?}");
-    let rare = [counts.large_appends, counts.branches, counts.deadlocks, counts.aborts];
+    let rare =
+        [counts.survivors, counts.large_appends, counts.branches, counts.deadlocks, counts.aborts];
     assert!(!rare.contains(&0) && counts.managers_killed.min(counts.pauses) > 0, "{counts:?}");
     counts
 }

@@ -2,6 +2,7 @@
 
 mod checker;
 mod clock;
+mod failover;
 mod faults;
 mod isolation;
 mod process;

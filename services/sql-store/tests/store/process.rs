@@ -46,6 +46,10 @@ impl Process {
         self.state.lock().unwrap().planned.is_some()
     }
 
+    pub fn pause(&self, time: Duration) {
+        self.state.lock().unwrap().paused_until = self.now() + time;
+    }
+
     pub fn kill(&self) {
         self.state.lock().unwrap().is_dead = true;
     }

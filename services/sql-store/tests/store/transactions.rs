@@ -1,11 +1,13 @@
 //! The store's behavior on a database in memory, in virtual time.
 
-use crate::clock::{database, run, sleep};
+use crate::clock::{database, run, sleep, world};
+use crate::process::Process;
 use bytes::Bytes;
 use futures_util::FutureExt;
-use handle::db::{Bucket, Database, Range};
+use handle::db::{Bucket, Database, Memory, Range};
 use handle::peers::{Network, Node, Peers};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use underpin_sql_store::Direction::{Backward, Forward};
 use underpin_sql_store::Isolation::{ReadCommitted, RepeatableRead, Serializable};
@@ -14,10 +16,10 @@ use underpin_sql_store::{Error, KeyRange, Locked, Options, Store, Transaction, V
 use underpin_sql_store::{Lock, LockObject};
 
 const BUCKET: Bucket = Bucket::system("_sql");
-const LONG: Wait = Wait::For(Duration::from_secs(500));
-const MINUTE: Duration = Duration::from_secs(60);
+pub const LONG: Wait = Wait::For(Duration::from_secs(500));
+pub const MINUTE: Duration = Duration::from_secs(60);
 
-fn b(text: impl Into<String>) -> Bytes {
+pub fn b(text: impl Into<String>) -> Bytes {
     text.into().into()
 }
 
@@ -26,33 +28,41 @@ fn local() -> Store {
 }
 
 /// Three nodes, of which the first is the manager.
-async fn cluster(options: Options) -> (Network, [Store; 3]) {
-    let (db, network) = (database(), Network::default());
-    let stores = [1, 2, 3].map(|id| {
-        let transport = network.join(Node { id, alive: true, ..Node::default() }, &db);
-        let peers = Some(Peers::new(transport, "sql"));
-        Store::new(db.clone(), peers, options.clone(), &Default::default())
-    });
-    stores[0].begin(RepeatableRead).snapshot().await.unwrap();
+pub async fn cluster(options: Options) -> (Network, [Store; 3]) {
+    let (network, stores, _) = processes(options).await;
     (network, stores)
 }
 
-async fn set(store: &Store, key: &str, value: Option<&str>) {
+/// The same with the processes in which their tasks run.
+pub async fn processes(options: Options) -> (Network, [Store; 3], [Process; 3]) {
+    let (memory, network) = (Arc::new(Memory::new(world())), Network::default());
+    let processes = [(); 3].map(|()| Process::new(world()));
+    let stores = [1, 2, 3].map(|id| {
+        let db = Database::new(Arc::new(processes[id as usize - 1].clone()), memory.clone());
+        let transport = network.join(Node { id, alive: true, ..Node::default() }, &db);
+        let peers = Some(Peers::new(transport, "sql"));
+        Store::new(db, peers, options.clone(), &Default::default())
+    });
+    stores[0].begin(RepeatableRead).snapshot().await.unwrap();
+    (network, stores, processes)
+}
+
+pub async fn set(store: &Store, key: &str, value: Option<&str>) {
     let txn = store.begin(RepeatableRead);
     value.map_or_else(|| txn.delete(b(key)), |value| txn.put(b(key), b(value))).unwrap();
     txn.commit().await.unwrap();
 }
 
-async fn get(txn: &Transaction, key: &str) -> Option<Bytes> {
+pub async fn get(txn: &Transaction, key: &str) -> Option<Bytes> {
     txn.get(key.as_bytes(), View::Snapshot).await.unwrap()
 }
 
-async fn all(txn: &Transaction) -> Vec<(Bytes, Bytes)> {
+pub async fn all(txn: &Transaction) -> Vec<(Bytes, Bytes)> {
     txn.scan(KeyRange::all(), Forward, View::Snapshot).collect().await.unwrap()
 }
 
 /// How many stored keys begin with one of these bytes.
-async fn stored(db: &Database, kinds: &str) -> usize {
+pub async fn stored(db: &Database, kinds: &str) -> usize {
     let all = db.range(&BUCKET, &Range::prefix("")).await.unwrap();
     all.iter().filter(|(key, _)| kinds.as_bytes().contains(&key[0])).count()
 }
@@ -278,54 +288,6 @@ fn a_metadata_lock_waits_for_other_sessions_and_reports_the_catalog() {
 }
 
 #[test]
-fn a_new_manager_aborts_writers_but_keeps_snapshots_and_counters() {
-    run(async {
-        let (_network, [one, two, three]) = cluster(Options::default()).await;
-        for (store, count, first) in [(&one, 1, 1), (&two, 3, 2), (&three, 1, 5)] {
-            let txn = store.begin(RepeatableRead);
-            assert_eq!(txn.next_ids(b"t", count).await, Ok(first));
-            txn.put(b("k"), b(first.to_string())).unwrap();
-            txn.commit().await.unwrap();
-        }
-        let [reader, writer] = [(); 2].map(|()| two.begin(RepeatableRead));
-        let (serializable, ddl) = (two.begin(Serializable), two.begin(RepeatableRead));
-        let lock = two.session().lock_name(b"n", Exclusive, LONG).await.unwrap();
-        reader.snapshot().await.unwrap();
-        get(&serializable, "other").await;
-        writer.lock(&[b("k")], Exclusive, LONG).await.unwrap();
-        writer.put(b("k"), b("lost")).unwrap();
-        one.stop();
-        set(&three, "k", Some("new")).await;
-        sleep(MINUTE).await;
-        ddl.require(&lock);
-        ddl.change_catalog();
-        for txn in [writer, serializable, ddl] {
-            assert!(matches!(txn.commit().await, Err(Error::Aborted(_))));
-        }
-        assert_eq!(lock.is_held().await, Ok(false));
-        assert_eq!(get(&reader, "k").await, Some(b("5")));
-        assert_eq!(two.begin(RepeatableRead).next_ids(b"t", 1).await, Ok(6));
-    });
-}
-
-#[test]
-fn a_silent_node_loses_its_locks_and_notices_that_its_snapshot_is_gone() {
-    run(async {
-        let (network, [one, two, _]) = cluster(Options::default()).await;
-        set(&one, "k", Some("1")).await;
-        let txn = two.begin(RepeatableRead);
-        txn.snapshot().await.unwrap();
-        txn.lock(&[b("k")], Exclusive, LONG).await.unwrap();
-        network.update(2, |node| node.alive = false);
-        set(&one, "k", None).await;
-        sleep(MINUTE).await;
-        network.update(2, |node| node.alive = true);
-        sleep(MINUTE).await;
-        assert!(matches!(txn.get(b"k", View::Snapshot).await, Err(Error::Aborted(_))));
-    });
-}
-
-#[test]
 fn a_commit_whose_messages_are_lost_reports_what_happened() {
     run(async {
         let (network, [one, two, _]) = cluster(Options::default()).await;
@@ -339,7 +301,7 @@ fn a_commit_whose_messages_are_lost_reports_what_happened() {
                 Err(error) => assert!(!matches!(error, Error::Unknown(_)), "{error}"),
             }
         }
-        assert!((100..200).contains(&acknowledged.len()), "{} commits", acknowledged.len());
+        assert!((150..=200).contains(&acknowledged.len()), "{} commits", acknowledged.len());
         assert_eq!(all(&one.begin(RepeatableRead)).await, acknowledged);
     });
 }

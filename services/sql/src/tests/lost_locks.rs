@@ -1,4 +1,4 @@
-//! Transactions and sessions whose locks are lost with the node that keeps them.
+//! Transactions and sessions that keep or lose their locks when the node that keeps them fails.
 
 use super::{engine, run, session};
 use crate::session::Session;
@@ -19,9 +19,28 @@ async fn pair() -> (Cluster, Session, Session) {
     (cluster, first, second)
 }
 
+/// Node 2 is silent for so long that its locks are freed, and then it takes over.
 async fn fail_over(cluster: &Cluster) {
+    cluster.network().update(2, |node| node.alive = false);
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    cluster.stop(1);
+    cluster.network().update(2, |node| node.alive = true);
+    tokio::time::sleep(Duration::from_secs(60)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn transactions_and_named_locks_outlive_the_node_that_keeps_the_locks() {
+    let (cluster, mut writer, mut reader) = pair().await;
+    run(&mut reader, "CREATE TABLE u (n INT); BEGIN; SELECT * FROM t").await.unwrap();
+    run(&mut writer, &format!("DO GET_LOCK('job', 0); {DRAW}")).await.unwrap();
     cluster.stop(1);
     tokio::time::sleep(Duration::from_secs(60)).await;
+    let locked = run(&mut reader, "SELECT v FROM t WHERE id = 1 FOR UPDATE NOWAIT").await;
+    assert_eq!(locked.map_err(|it| it.code), Err(3572));
+    assert_eq!(run(&mut reader, "SELECT GET_LOCK('job', 0)").await.unwrap(), "0");
+    run(&mut writer, &format!("{SET}; INSERT INTO u VALUES (1); COMMIT")).await.unwrap();
+    assert_eq!(run(&mut reader, "SELECT COUNT(*) FROM u").await.unwrap(), "0");
+    assert_eq!(run(&mut reader, "COMMIT; SELECT SUM(v) FROM t").await.unwrap(), "1");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,83 @@
+//! What a node knows about one of its holders, and reports to a new manager.
+
+use crate::Mode;
+use crate::held::Held;
+use crate::message::Claim;
+use crate::nodes::Reported;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub struct Holding {
+    pub claim: Claim,
+    pub created_at: Duration,
+    /// The manager may have dropped these locks since. Only its next answer shows that it has not.
+    pub held: Held,
+    /// The counters that it has changed, each with the value that it left.
+    pub counters: BTreeMap<Bytes, u64>,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    Open,
+    /// Its commit may have been sent, after this timestamp was applied.
+    Committing {
+        since: u64,
+    },
+    /// It only wants to know that it had its locks until now.
+    Releasing,
+    /// It ends with its manager. It never leaves this phase.
+    Unreclaimable,
+}
+
+impl Holding {
+    pub fn new(claim: Claim, created_at: Duration) -> Holding {
+        let (held, counters) = Default::default();
+        Holding { claim, created_at, held, counters, phase: Phase::Open }
+    }
+
+    pub fn enter(&mut self, phase: Phase) {
+        self.phase = match (self.phase, phase) {
+            (Phase::Open, phase) => phase,
+            (Phase::Releasing, Phase::Releasing) => phase,
+            _ => Phase::Unreclaimable,
+        };
+    }
+
+    /// Describes it for a new manager, and takes the size of that from `bytes_left`. Returns `None`
+    /// if it cannot be reclaimed, which it never can again if it does not fit.
+    pub fn report(&mut self, now: Duration, bytes_left: &mut usize) -> Option<Reported> {
+        self.claim.ticket?;
+        let (mut locks, mut bytes, mut commit_since) = (Vec::new(), 0, None);
+        match self.phase {
+            Phase::Unreclaimable => return None,
+            Phase::Committing { since } => commit_since = Some(since),
+            Phase::Open | Phase::Releasing => {}
+        }
+        if self.phase != Phase::Releasing {
+            locks.extend(self.held.iter().take_while(|(target, _)| {
+                bytes += target.size();
+                bytes <= *bytes_left
+            }));
+        }
+        let Some(left) = bytes_left.checked_sub(bytes) else {
+            self.phase = Phase::Unreclaimable;
+            return None;
+        };
+        *bytes_left = left;
+        let counters = self.counters.clone().into_iter().collect();
+        let age = now.saturating_sub(self.created_at);
+        Some(Reported { claim: self.claim, age, locks, counters, commit_since })
+    }
+
+    /// Whether it may hold the locks of LOCK TABLES, or a named lock. The loss of those is noticed
+    /// through another holder, so they must be lost together.
+    pub fn may_outlast_transactions(&self) -> bool {
+        self.held.ranges(Mode::Exclusive).len() == 0 && !self.held.has_keys()
+    }
+
+    pub fn can_be_reclaimed(&self) -> bool {
+        self.phase != Phase::Unreclaimable
+    }
+}

@@ -1,0 +1,80 @@
+//! The stored record of whose locks may be reclaimed from the next manager.
+//!
+//! A node cannot know whether the manager has given its locks to others while it was silent. So the
+//! manager revokes that node's tickets here before it frees any of its locks. A manager that takes
+//! over revokes the tickets of all nodes that did not report. Each takeover passes the record on to
+//! the next epoch. Managers of earlier versions and restores do not, which revokes everything.
+
+use super::replaced;
+use crate::layout::{BUCKET, Decoded, Field, TENURE, Tenure, fields};
+use crate::message::Ticket;
+use crate::{Error, Result};
+use base::codec::{Reader, Writer};
+use handle::db::{Bucket, Database, Transaction};
+
+/// Apart from the rows, since it describes the cluster and not its data.
+const ELECTIONS: Bucket = Bucket::system("_elections");
+const ROSTER: &str = "election/sql/roster";
+/// With more clients than this, all tickets are revoked instead.
+const CLIENTS_MAX: usize = 10_000;
+
+#[derive(Clone, Debug)]
+pub struct Roster {
+    epoch: u64,
+    /// The oldest ticket that is valid, for the clients that are not listed.
+    floor: Ticket,
+    floors: Vec<(u64, Ticket)>,
+}
+
+fields!(Roster: epoch, floor, floors);
+
+impl Roster {
+    /// Call this in the transaction that raises the epoch.
+    pub async fn inherit(txn: &Transaction, epoch: u64) -> Result<Roster> {
+        let stored = txn.get(&ELECTIONS, ROSTER).await?.and_then(|it| Roster::decode(it).ok());
+        let roster = match stored.filter(|stored| stored.epoch + 1 == epoch) {
+            Some(stored) => Roster { epoch, ..stored },
+            None => Roster { epoch, floor: Ticket { epoch, serial: 0 }, floors: Vec::new() },
+        };
+        txn.set(&ELECTIONS, ROSTER, roster.encode());
+        Ok(roster)
+    }
+
+    pub fn is_valid(&self, client: u64, ticket: Ticket) -> bool {
+        ticket >= self.floor_of(client)
+    }
+
+    /// Revokes the tickets of earlier managers, except for those of some clients.
+    pub fn keep_only(&mut self, clients: impl Iterator<Item = u64>) {
+        self.floors = clients.map(|client| (client, self.floor_of(client))).collect();
+        self.floor = Ticket { epoch: self.epoch, serial: 0 };
+    }
+
+    /// Revokes a client's tickets before `next`.
+    pub fn revoke(&mut self, client: u64, next: Ticket) {
+        assert!(self.floor_of(client) <= next, "the floor of client {client} moves back");
+        self.floors.retain(|(other, _)| *other != client);
+        self.floors.push((client, next));
+        if self.floors.len() > CLIENTS_MAX {
+            (self.floor, self.floors) = (next, Vec::new());
+        }
+    }
+
+    /// Succeeds only while its epoch is the newest.
+    pub async fn store(&self, db: &Database) -> Result<()> {
+        db.transact(|txn| async move {
+            let tenure = txn.get(&BUCKET, TENURE).await?.map(Tenure::decode).transpose()?;
+            tenure.filter(|tenure| tenure.epoch == self.epoch).ok_or_else(replaced)?;
+            // This read keeps an earlier attempt with an unknown outcome from landing later.
+            txn.get(&ELECTIONS, ROSTER).await?;
+            txn.set(&ELECTIONS, ROSTER, self.encode());
+            Ok::<(), Error>(())
+        })
+        .await
+    }
+
+    fn floor_of(&self, client: u64) -> Ticket {
+        let listed = self.floors.iter().find(|(other, _)| *other == client);
+        listed.map_or(self.floor, |(_, floor)| *floor)
+    }
+}
