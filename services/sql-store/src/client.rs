@@ -88,10 +88,19 @@ impl Client {
     pub async fn call(&self, request: Request) -> Result<Reply> {
         let reply = self.route.call(request).await?;
         if let Reply::Lock { applied, .. } | Reply::Heartbeat { applied, .. } = &reply {
-            let mut state = self.state();
-            state.newest_timestamp = state.newest_timestamp.max(applied.timestamp);
+            self.note_applied(applied.timestamp);
         }
         Ok(reply)
+    }
+
+    /// The newest timestamp that the manager is known to have published.
+    pub fn applied(&self) -> u64 {
+        self.state().newest_timestamp
+    }
+
+    pub fn note_applied(&self, timestamp: u64) {
+        let mut state = self.state();
+        state.newest_timestamp = state.newest_timestamp.max(timestamp);
     }
 
     pub async fn take_snapshot(self: &Arc<Self>) -> Result<Pin> {

@@ -82,7 +82,7 @@ pub async fn stage(
         let mut bytes = 0;
         let fitting = writes.iter().take_while(|write| {
             bytes += buffer::size(write);
-            bytes <= options.step_bytes
+            bytes <= options.step_bytes / 4
         });
         let (chunk, rest) = writes.split_at(fitting.count().max(1));
         put(db, layout::staged_key(holder, staged.write_chunks), chunk.to_vec().encode()).await?;

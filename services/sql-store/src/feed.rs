@@ -1,14 +1,18 @@
 //! Reads and trims the change feed. An entry is stored in chunks below its sequence number.
+//! That of a large transaction is numbered after its events are stored, and only points to them.
 
-use crate::layout::{self, BUCKET, FEED, FEED_START, FeedChunk, Field};
-use crate::manager::collector::delete_page;
+use crate::layout::{self, BUCKET, EVENTS, FEED, FEED_START, FeedChunk, Field};
+use crate::manager::collector::delete_keys;
 use crate::{Error, FeedEntry, Result};
+use bytes::Bytes;
 use handle::db::Database;
 use std::time::Duration;
 
 pub const CHUNK_BYTES: usize = 256 << 10;
 /// The most chunks in one request.
 const PAGE_CHUNKS: usize = 128;
+/// The most keys that one write deletes.
+const KEYS_IN_DELETE: usize = 500;
 
 /// Some of the entries from `first` to `last`, at least one. All of them must have been applied.
 pub async fn read(db: &Database, first: u64, last: u64) -> Result<Vec<FeedEntry>> {
@@ -23,7 +27,16 @@ pub async fn read(db: &Database, first: u64, last: u64) -> Result<Vec<FeedEntry>
             if key != layout::numbered(FEED, &[sequence, pieces.len() as u64]) {
                 return Err(trimmed(db).await);
             }
-            let FeedChunk { offset, time_ms, chunks, events } = FeedChunk::decode(chunk)?;
+            let FeedChunk { offset, time_ms, chunks, events, stored_at } =
+                FeedChunk::decode(chunk)?;
+            if let Some(timestamp) = stored_at {
+                if entries.is_empty() {
+                    let events = read_large(db, timestamp, chunks).await?;
+                    let time = Duration::from_millis(time_ms);
+                    entries.push(FeedEntry { sequence, offset, time, events });
+                }
+                return Ok(entries);
+            }
             pieces.push(events);
             if pieces.len() as u64 == chunks {
                 let events = std::mem::take(&mut pieces).concat().into();
@@ -49,11 +62,23 @@ pub async fn trim(db: &Database, before: u64) -> Result<()> {
         Ok::<(), Error>(())
     })
     .await?;
-    let mut range = layout::numbered_range(FEED, 0, before);
-    while let Some(last) = delete_page(db, range.clone()).await? {
-        range = range.after(last);
+    let mut range = layout::numbered_range(FEED, 0, before).limit(KEYS_IN_DELETE);
+    loop {
+        let page = db.range(&BUCKET, &range).await?;
+        let Some((last, _)) = page.last() else { return Ok(()) };
+        range = range.after(last.clone());
+        // A pointer goes after what it points to.
+        let mut keys = Vec::new();
+        for (key, chunk) in page {
+            if let FeedChunk { stored_at: Some(at), chunks, .. } = FeedChunk::decode(chunk)? {
+                keys.extend((0..chunks).map(|index| layout::numbered(EVENTS, &[at, index])));
+            }
+            keys.push(key);
+        }
+        for piece in keys.chunks(KEYS_IN_DELETE) {
+            delete_keys(db, piece).await?;
+        }
     }
-    Ok(())
 }
 
 /// Deletes the entries up to `last` that are older than `retention`.
@@ -82,6 +107,21 @@ pub async fn search(
         probe = low.midpoint(high);
     }
     Ok(found)
+}
+
+async fn read_large(db: &Database, timestamp: u64, chunks: u64) -> Result<Bytes> {
+    let mut range = layout::numbered_range(EVENTS, timestamp, timestamp + 1).limit(PAGE_CHUNKS);
+    let (mut events, mut count) = (Vec::new(), 0);
+    while count < chunks {
+        let page = db.range(&BUCKET, &range).await?;
+        let Some((last_key, _)) = page.last() else { return Err(trimmed(db).await) };
+        range = range.after(last_key.clone());
+        for (_, piece) in page {
+            events.extend_from_slice(&Bytes::decode(piece)?);
+            count += 1;
+        }
+    }
+    Ok(events.into())
 }
 
 async fn trimmed(db: &Database) -> Error {

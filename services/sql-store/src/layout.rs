@@ -3,13 +3,14 @@
 //!
 //! | key | value |
 //! | --- | --- |
+//! | `b` timestamp, index | a piece of the events of a large transaction |
 //! | `d` key | the newest [`Version`] of a key |
 //! | `e` | the manager's [`Tenure`] |
 //! | `f` sequence, index | a [`FeedChunk`] |
-//! | `g` timestamp, serial | a [`BatchRecord`] |
+//! | `g` timestamp, serial or step | a [`BatchRecord`] |
 //! | `h` | the [`Head`] |
 //! | `n` name | the last id of a counter |
-//! | `s` holder, index | a chunk of a large transaction that is not applied yet |
+//! | `s` holder, index | a chunk of a large transaction that is not applied yet, or its [`Progress`] |
 //! | `t` | the first sequence number of the feed |
 //! | `u` length, key, timestamp | the [`Version`] that the commit at this timestamp replaced |
 //! | `x` timestamp, index | a range to destroy |
@@ -27,10 +28,13 @@ pub const ELECTION_BUCKET: Bucket = Bucket::system("_elections");
 pub const TENURE: &str = "e";
 pub const HEAD: &str = "h";
 pub const FEED_START: &str = "t";
+pub const EVENTS: u8 = b'b';
 pub const FEED: u8 = b'f';
 pub const BATCHES: u8 = b'g';
 pub const STAGED: u8 = b's';
 pub const DESTROYED: u8 = b'x';
+/// Every reserved timestamp is a multiple of this, so no other version can be provisional.
+pub const RESERVED_STRIDE: u64 = 64;
 const FORMAT: u8 = 1;
 
 pub type Decoded<T> = Result<T, DecodeError>;
@@ -63,9 +67,30 @@ pub struct Head {
     pub serial: u64,
     pub applied: Snapshot,
     pub pending: Option<Pending>,
+    /// In the order of their timestamps. While there are any, earlier versions cannot decode the
+    /// head, and so cannot run the manager.
+    pub reserved: Vec<Reserved>,
 }
 
-/// A large transaction that has committed, and whose chunks are still being applied.
+/// A large transaction that has committed, and whose versions are provisional.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reserved {
+    pub holder: HolderId,
+    pub timestamp: u64,
+    pub staged: Staged,
+    pub changes_catalog: bool,
+    pub time_ms: u64,
+}
+
+/// The first row of a [`Reserved`] transaction that is not written yet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    pub chunk: u64,
+    pub row: u64,
+}
+
+/// A large transaction that has committed and is applied before any other, as long as some node is
+/// of an earlier version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pending {
     pub holder: HolderId,
@@ -109,6 +134,8 @@ pub struct FeedChunk {
     /// How many pieces the entry has.
     pub chunks: u64,
     pub events: Bytes,
+    /// The timestamp of a large transaction. Its pieces lie under that, and this is the only chunk.
+    pub stored_at: Option<u64>,
 }
 
 pub fn data_key(key: &[u8]) -> Bytes {
@@ -161,6 +188,10 @@ pub fn staged_key(holder: HolderId, index: u64) -> Bytes {
     numbered(STAGED, &[holder.client, holder.number, index])
 }
 
+pub fn progress_key(holder: HolderId) -> Bytes {
+    staged_key(holder, u64::MAX)
+}
+
 /// A value's place in a stored record or a message.
 pub trait Field: Sized {
     fn put(&self, out: &mut Writer);
@@ -184,15 +215,22 @@ pub trait Field: Sized {
     }
 }
 
-/// Encodes a struct as its fields, in the order in which they are listed here.
+/// Encodes a struct as its fields, in the order in which they are listed here. A field after a
+/// semicolon was added later, and is left out while it has its default value.
 macro_rules! fields {
-    ($name:ident: $($field:ident),+) => {
+    ($name:ident: $($field:ident),+ $(; $added:ident: $kind:ty)?) => {
         impl Field for $name {
             fn put(&self, out: &mut Writer) {
                 $(self.$field.put(out);)+
+                $(if self.$added != <$kind>::default() {
+                    self.$added.put(out);
+                })?
             }
             fn take(input: &mut Reader) -> Decoded<Self> {
-                Ok($name { $($field: Field::take(input)?),+ })
+                Ok($name {
+                    $($field: Field::take(input)?,)+
+                    $($added: if input.left() > 0 { Field::take(input)? } else { <$kind>::default() },)?
+                })
             }
         }
     };
@@ -201,12 +239,14 @@ pub(crate) use fields;
 
 fields!(HolderId: client, number);
 fields!(Version: timestamp, has_previous, value);
-fields!(Head: epoch, serial, applied, pending);
+fields!(Head: epoch, serial, applied, pending; reserved: Vec<Reserved>);
+fields!(Reserved: holder, timestamp, staged, changes_catalog, time_ms);
+fields!(Progress: chunk, row);
 fields!(Pending: holder, staged, next_chunk, time_ms, target);
 fields!(Staged: write_chunks, event_chunks, event_bytes);
 fields!(Tenure: epoch, horizon);
 fields!(BatchRecord: outcomes, replaced);
-fields!(FeedChunk: offset, time_ms, chunks, events);
+fields!(FeedChunk: offset, time_ms, chunks, events; stored_at: Option<u64>);
 fields!(Snapshot: timestamp, catalog_version, feed_sequence, feed_bytes);
 fields!(Committed: timestamp, feed_sequence);
 fields!(KeyRange: start, end);
@@ -295,9 +335,15 @@ mod tests {
         assert_eq!(version.encode(), b"\x01\xac\x02\x01\x01\x01v"[..]);
         let applied =
             Snapshot { timestamp: 3, catalog_version: 4, feed_sequence: 5, feed_bytes: 6 };
-        let head = Head { epoch: 1, serial: 2, applied, pending: None };
+        let head = Head { epoch: 1, serial: 2, applied, pending: None, reserved: Vec::new() };
         assert_eq!(head.encode(), [1, 1, 2, 3, 4, 5, 6, 0][..]);
         assert_eq!(Head::decode(head.encode()), Ok(head));
+        let mut chunk =
+            FeedChunk { offset: 2, time_ms: 3, chunks: 4, events: "e".into(), stored_at: None };
+        assert_eq!(chunk.encode(), b"\x01\x02\x03\x04\x01e"[..]);
+        chunk.stored_at = Some(64);
+        assert_eq!(chunk.encode(), b"\x01\x02\x03\x04\x01e\x01\x40"[..]);
+        assert_eq!(FeedChunk::decode(chunk.encode()), Ok(chunk));
         assert_eq!(undo_key(b"k", 2), b"u\0\x01k\0\0\0\0\0\0\0\x02"[..]);
         assert!(Version::decode(Bytes::from_static(b"\x02\x01\x00\x00")).is_err());
     }

@@ -42,7 +42,7 @@
 //! | `message`, `layout` | the formats of calls and of stored records |
 //! | `feed` | reading and trimming the change feed |
 //! | `restore` | how a restore replaces the manager |
-//! | `manager` | the lock table, group commit, and the collection of old versions |
+//! | `manager` | the lock table, group commit, large transactions, and the collection of old versions |
 
 mod branch;
 mod buffer;

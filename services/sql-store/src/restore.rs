@@ -60,8 +60,8 @@ pub fn skip_feed(rows: &mut [Row], skip: fn(u64) -> u64) -> Decoded<()> {
 fn raise(cluster: &[Row], backup: &[Row]) -> Decoded<Vec<Row>> {
     let own: Head = find(cluster, HEAD)?.unwrap_or_default();
     let mut head = find(backup, HEAD)?.unwrap_or_else(|| own.clone());
-    // A pending transaction advances the timestamp before the next manager serves.
-    if !backup.is_empty() && head.pending.is_none() {
+    // A large transaction advances the timestamp before the next manager serves.
+    if !backup.is_empty() && head.pending.is_none() && head.reserved.is_empty() {
         head.applied.timestamp = head.applied.timestamp.max(own.applied.timestamp + 1);
     }
     head.epoch = head.epoch.max(own.epoch) + 1;

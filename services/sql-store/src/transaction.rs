@@ -209,7 +209,7 @@ impl Transaction {
         }
         keys.retain(|key| !self.state().prefetched.contains_key(key));
         let newest = self.note(versions::newest(self.database(), &keys).await)?;
-        let values = self.resolve(&keys, newest, None).await?;
+        let values = self.note(self.resolve(&keys, newest, None).await)?;
         self.open()?.prefetched.extend(keys.into_iter().zip(values));
         Ok(())
     }
@@ -427,10 +427,11 @@ impl Transaction {
     pub(crate) async fn resolve(
         &self,
         keys: &[Bytes],
-        newest: Vec<Option<layout::Version>>,
+        mut newest: Vec<Option<layout::Version>>,
         at: Option<&Pin>,
     ) -> Result<Vec<Option<Bytes>>> {
         if at.is_none() {
+            versions::hide_provisional(&self.0.session.client, keys, &mut newest).await?;
             let mut state = self.state();
             let timestamps = newest.iter().flatten().map(|version| version.timestamp);
             state.newest_read = timestamps.fold(state.newest_read, u64::max);
@@ -477,8 +478,13 @@ impl Transaction {
         let (db, options, events) = (&client.db, &client.options, &state.buffer.events);
         let body = match bytes <= options.step_bytes {
             true => Body::Inline { writes, events: events.concat().into() },
-            false => Body::Staged(commit::stage(db, options, holder.id, &writes, events).await?),
+            false => {
+                // The memory is freed before the long wait.
+                let writes = writes;
+                Body::Staged(commit::stage(db, options, holder.id, &writes, events).await?)
+            }
         };
+        state.buffer.events = Vec::new();
         let State { requires, changes_catalog, branch, .. } = state;
         let requires = requires.values().filter_map(Weak::upgrade).map(|it| it.claim()).collect();
         let (claim, destroys) = (holder.claim(), state.buffer.destroys);

@@ -3,8 +3,8 @@
 //! If the newest version is too new, the right one is the first that was replaced after the
 //! snapshot. It was moved aside in the same write that replaced it, so the reads need not be atomic.
 
-use crate::client::{Pin, snapshot_lost};
-use crate::layout::{self, BUCKET, Field, Version};
+use crate::client::{Client, Pin, snapshot_lost};
+use crate::layout::{self, BUCKET, Field, RESERVED_STRIDE, Version};
 use crate::{KEY_BYTES_MAX, Result};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
@@ -20,6 +20,36 @@ pub async fn newest(db: &Database, keys: &[Bytes]) -> Result<Vec<Option<Version>
     // A key that is too long to be written does not exist, and neither does its prefix.
     let data_key = |key: &Bytes| layout::data_key(&key[..key.len().min(KEY_BYTES_MAX + 1)]);
     fetch(db, keys.iter().map(data_key).collect()).await
+}
+
+/// Replaces the provisional versions of large transactions by the versions before them. Only a read
+/// without a lock meets any.
+pub async fn hide_provisional(
+    client: &Client,
+    keys: &[Bytes],
+    versions: &mut [Option<Version>],
+) -> Result<()> {
+    let may_be_provisional = |it: &Version| {
+        it.timestamp.is_multiple_of(RESERVED_STRIDE) && it.timestamp > client.applied()
+    };
+    if !versions.iter().flatten().any(may_be_provisional) {
+        return Ok(());
+    }
+    client.note_applied(Box::pin(client.snapshots.take()).await?.snapshot.timestamp);
+    let (mut indexes, mut undo_keys) = (Vec::new(), Vec::new());
+    for (index, slot) in versions.iter_mut().enumerate() {
+        if let Some(version) = slot.take_if(|it| may_be_provisional(it))
+            && version.has_previous
+        {
+            indexes.push(index);
+            undo_keys.push(layout::undo_key(&keys[index], version.timestamp));
+        }
+    }
+    for (index, previous) in indexes.into_iter().zip(Box::pin(fetch(&client.db, undo_keys)).await?)
+    {
+        versions[index] = Some(previous.ok_or_else(snapshot_lost)?);
+    }
+    Ok(())
 }
 
 /// The values of keys at a snapshot, or their newest values, given their newest versions.

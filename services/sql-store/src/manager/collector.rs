@@ -165,14 +165,14 @@ async fn delete_abandoned_chunks(manager: &Manager) -> Result<()> {
 }
 
 /// Deletes the first keys of a range, and returns the last of them.
-pub async fn delete_page(db: &Database, range: Range) -> Result<Option<Bytes>> {
+async fn delete_page(db: &Database, range: Range) -> Result<Option<Bytes>> {
     let page = db.range(&BUCKET, &range.limit(KEYS_IN_WRITE)).await?;
     let mut keys: Vec<Bytes> = page.into_iter().map(|(key, _)| key).collect();
     delete_keys(db, &keys).await?;
     Ok(keys.pop())
 }
 
-async fn delete_keys(db: &Database, keys: &[Bytes]) -> Result<()> {
+pub async fn delete_keys(db: &Database, keys: &[Bytes]) -> Result<()> {
     db.transact(|txn| async move {
         keys.iter().for_each(|key| txn.delete(&BUCKET, key));
         Ok(())

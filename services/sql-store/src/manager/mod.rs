@@ -2,15 +2,17 @@
 //! writer of rows.
 //!
 //! A manager begins by raising the epoch in the bucket, after which no write of its predecessor can
-//! succeed. It then finishes a large transaction that was left half applied, takes over the locks
+//! succeed. It then finishes the large transactions that were left half applied, takes over the locks
 //! that the nodes report, and waits until its predecessor's lease has ended.
 //! Safety rests on this, not on the election.
 
+mod batch;
 pub mod collector;
 mod expiry;
 mod granted;
 mod holders;
 mod intervals;
+mod large;
 mod locks;
 mod outcomes;
 mod reclaim;
@@ -39,7 +41,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, Semaphore, oneshot};
 
 pub struct Manager {
     db: Database,
@@ -49,6 +51,9 @@ pub struct Manager {
     state: Mutex<State>,
     /// Held while the lease is renewed, so that one read serves all waiting calls.
     renewing: tokio::sync::Mutex<()>,
+    /// Large transactions take turns, so a smaller one ends first.
+    large_steps: Semaphore,
+    /// Wakes the writer, also when a large transaction can be published.
     commit_queued: Notify,
     commit_applied: Notify,
     pub stop: Stop,
@@ -66,6 +71,10 @@ struct State {
     /// The counters that the next batch must store.
     changed_counters: BTreeSet<Bytes>,
     commits: VecDeque<(CommitRequest, oneshot::Sender<Reply>)>,
+    /// The reserved timestamps whose versions are all written.
+    written: BTreeSet<u64>,
+    /// Whether every node knows provisional versions.
+    is_upgraded: bool,
 }
 
 #[derive(Clone)]
@@ -131,6 +140,8 @@ impl Manager {
             counters: BTreeMap::new(),
             changed_counters: BTreeSet::new(),
             commits: VecDeque::new(),
+            written: BTreeSet::new(),
+            is_upgraded: false,
         };
         let manager = Arc::new(Manager {
             db: db.clone(),
@@ -139,14 +150,19 @@ impl Manager {
             epoch: head.epoch,
             state: Mutex::new(state),
             renewing: tokio::sync::Mutex::default(),
+            large_steps: Semaphore::new(large::STEPS_AT_ONCE),
             commit_queued: Notify::new(),
             commit_applied: Notify::new(),
             stop,
         });
         let mut writer = writer::Writer::new(Arc::clone(&manager), head);
         let (reports, all_reported) = reclaim::gather(&manager, peers.as_ref()).await;
-        writer.finish_pending().await.map_err(|_| replaced())?;
-        if manager.epoch > 1 {
+        roster.is_upgraded |= all_reported;
+        manager.state().is_upgraded = roster.is_upgraded;
+        writer.finish_inherited().await.map_err(|_| replaced())?;
+        if manager.epoch == 1 {
+            roster.store(&db).await?;
+        } else {
             for (name, locks) in crate::branch::stored_locks(&db).await? {
                 manager.state().holders.restore_branch(name, locks, db.now());
             }
@@ -156,7 +172,7 @@ impl Manager {
         manager.spawn("sql-writer", writer.run());
         let awaits_nodes = manager.epoch > 1 && !all_reported;
         manager.spawn("sql-collector", collector::run(Arc::clone(&manager), awaits_nodes));
-        manager.spawn("sql-expiry", expiry::run(Arc::clone(&manager), roster));
+        manager.spawn("sql-expiry", expiry::run(Arc::clone(&manager), peers, roster));
         Ok(manager)
     }
 
@@ -320,7 +336,7 @@ impl Manager {
             state.commits.push_back((request, sender));
         }
         self.commit_queued.notify_one();
-        // A commit behind a large transaction takes long. Its caller then asks again.
+        // A large transaction takes long. Its caller then asks again.
         match self.db.within(self.options.tick(), receiver).await {
             Some(Ok(reply)) => reply,
             _ => Reply::Interrupted,

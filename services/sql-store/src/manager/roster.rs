@@ -24,9 +24,11 @@ pub struct Roster {
     /// The oldest ticket that is valid, for the clients that are not listed.
     floor: Ticket,
     floors: Vec<(u64, Ticket)>,
+    /// Whether all nodes have been seen to know provisional versions.
+    pub is_upgraded: bool,
 }
 
-fields!(Roster: epoch, floor, floors);
+fields!(Roster: epoch, floor, floors, is_upgraded);
 
 impl Roster {
     /// Call this in the transaction that raises the epoch.
@@ -34,7 +36,12 @@ impl Roster {
         let stored = txn.get(&ELECTIONS, ROSTER).await?.and_then(|it| Roster::decode(it).ok());
         let roster = match stored.filter(|stored| stored.epoch + 1 == epoch) {
             Some(stored) => Roster { epoch, ..stored },
-            None => Roster { epoch, floor: Ticket { epoch, serial: 0 }, floors: Vec::new() },
+            None => Roster {
+                epoch,
+                floor: Ticket { epoch, serial: 0 },
+                floors: Vec::new(),
+                is_upgraded: false,
+            },
         };
         txn.set(&ELECTIONS, ROSTER, roster.encode());
         Ok(roster)

@@ -39,6 +39,11 @@ impl Rows {
         keys.map(|key| self.get(key).filter(|version| fits(version, &mut bytes))).collect()
     }
 
+    /// Call this before a write that is not noted with [`Rows::written`].
+    pub fn forget(&mut self, key: &Bytes) {
+        self.0.remove(key);
+    }
+
     /// Notes a write before its locks are released. A tombstone is not kept, because the collector
     /// deletes it later.
     pub fn written(&mut self, key: &Bytes, version: &Bytes) {

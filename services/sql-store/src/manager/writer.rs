@@ -4,28 +4,31 @@
 //! their locks keep their keys apart. A batch is one transaction of the handle: the new versions,
 //! the replaced ones, the feed entries, the counters and the head.
 //!
-//! A large transaction commits by a write that names its staged chunks in the head. The chunks are
-//! then applied one by one, and the timestamp advances with the last. If that is interrupted, by a
-//! crash or by a backup, the next manager continues it.
+//! A large transaction commits by a write that names its staged chunks in the head. Its rows are
+//! written [beside the batches](super::large), and a further write of the head publishes them.
+//! While some node is of an earlier version, the writer applies the chunks itself before any other
+//! commit. If either is interrupted, by a crash or by a backup, the next manager continues it.
 
-use super::Manager;
+use super::batch::{Batch, STEPS_REPLACED};
+use super::{Manager, large};
+use crate::cache::RecentWrites;
 use crate::commit::stage;
 use crate::feed::CHUNK_BYTES;
 use crate::layout::{
-    self, BATCHES, BUCKET, BatchRecord, DESTROYED, FEED, FeedChunk, Field, HEAD, Head, KeyWrite,
-    Pending, Staged, Version,
+    self, BATCHES, BUCKET, FEED, FeedChunk, Field, HEAD, Head, KeyWrite, Pending, Progress,
+    Reserved, Staged,
 };
 use crate::message::{Body, CommitRequest, Reply};
 use crate::{Committed, Error, Snapshot};
 use bytes::Bytes;
+use kit::resources::tasks::contain;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// A batch takes further commits until it has this many times `step_bytes`.
 const STEPS_IN_BATCH: usize = 2;
-/// The versions that one write replaces may have this many times `step_bytes`, unless it is one.
-const STEPS_REPLACED: usize = 16;
 
 type Queued = (CommitRequest, oneshot::Sender<Reply>);
 
@@ -34,6 +37,9 @@ pub struct Writer {
     /// As it is stored.
     head: Head,
     time_ms: u64,
+    /// The callers of the reserved transactions, by timestamp. Each has the later commits of its
+    /// session, which its locks do not keep off its rows.
+    large: BTreeMap<u64, (Queued, Vec<Queued>)>,
 }
 
 pub struct Replaced;
@@ -44,38 +50,55 @@ enum Failure {
     Refused(String),
 }
 
-/// One write in the making.
-#[derive(Default)]
-struct Batch {
-    writes: Vec<KeyWrite>,
-    /// The new versions of rows, which are among the writes.
-    rows: Vec<(Bytes, Bytes)>,
-    record: BatchRecord,
-    destroyed: u64,
-}
-
 impl Writer {
     pub fn new(manager: Arc<Manager>, head: Head) -> Writer {
-        Writer { manager, head, time_ms: 0 }
+        Writer { manager, head, time_ms: 0, large: BTreeMap::new() }
     }
 
     /// Runs until the manager has been replaced.
     pub async fn run(mut self) {
         loop {
-            let batch = self.take_batch();
-            if batch.is_empty() {
+            let first = self.head.reserved.first().map(|it| it.timestamp);
+            let result = if first.is_some_and(|it| self.manager.state().written.remove(&it)) {
+                self.publish().await
+            } else if let batch = self.take_batch()
+                && !batch.is_empty()
+            {
+                self.commit(batch).await
+            } else {
                 self.manager.commit_queued.notified().await;
-            } else if self.commit(batch).await.is_err() {
+                Ok(())
+            };
+            if result.is_err() {
                 return;
             }
         }
     }
 
+    /// Finishes the large transactions of earlier managers, whose locks are gone.
+    pub async fn finish_inherited(&mut self) -> Result<(), Replaced> {
+        self.finish_pending().await?;
+        while let Some(reserved) = self.head.reserved.first() {
+            large::write_all(&self.manager, *reserved).await?;
+            self.publish().await?;
+        }
+        Ok(())
+    }
+
     /// Inline commits from the front of the queue, or a single staged one.
-    fn take_batch(&self) -> Vec<Queued> {
-        let (commits, mut batch) = (&mut self.manager.state().commits, Vec::new());
+    fn take_batch(&mut self) -> Vec<Queued> {
+        let next = self.head.applied.timestamp + 1;
+        if self.head.reserved.first().is_some_and(|first| first.timestamp == next) {
+            return Vec::new();
+        }
+        let manager = Arc::clone(&self.manager);
+        let (commits, mut batch) = (&mut manager.state().commits, Vec::new());
         let mut bytes = 0;
         while let Some((request, _)) = commits.front() {
+            if let Some(later) = self.behind_own_session(request) {
+                later.extend(commits.pop_front());
+                continue;
+            }
             let Body::Inline { writes, events } = &request.body else {
                 batch.extend(batch.is_empty().then(|| commits.pop_front()).flatten());
                 break;
@@ -89,10 +112,21 @@ impl Writer {
         batch
     }
 
-    async fn commit(&mut self, batch: Vec<Queued>) -> Result<(), Replaced> {
+    /// Where a commit waits if its session has an unpublished one.
+    fn behind_own_session(&mut self, request: &CommitRequest) -> Option<&mut Vec<Queued>> {
+        let session = |it: &CommitRequest| (it.claim.holder.client, it.claim.session);
+        let mut large = self.large.values_mut();
+        large.find(|((first, _), _)| session(first) == session(request)).map(|(_, later)| later)
+    }
+
+    async fn read_time(&mut self) {
         if let Ok(time) = self.manager.db.time().await {
             self.time_ms = self.time_ms.max(time.as_millis() as u64);
         }
+    }
+
+    async fn commit(&mut self, batch: Vec<Queued>) -> Result<(), Replaced> {
+        self.read_time().await;
         let requests: Vec<&CommitRequest> = batch.iter().map(|(request, _)| request).collect();
         if let Body::Inline { .. } = requests[0].body {
             match self.commit_inline(&requests).await {
@@ -107,7 +141,22 @@ impl Writer {
             }
         }
         for queued in batch {
-            let reply = match self.commit_alone(&queued.0).await {
+            if let Some(later) = self.behind_own_session(&queued.0) {
+                later.push(queued);
+                continue;
+            }
+            let is_upgraded = self.manager.state().is_upgraded;
+            let result = match is_upgraded {
+                true => match self.reserve(&queued.0).await {
+                    Ok(timestamp) => {
+                        self.large.insert(timestamp, (queued, Vec::new()));
+                        continue;
+                    }
+                    Err(failure) => Err(failure),
+                },
+                false => self.commit_alone(&queued.0).await,
+            };
+            let reply = match result {
                 Ok(committed) => Reply::Committed(committed),
                 Err(Failure::Replaced) => return Err(Replaced),
                 Err(Failure::Refused(why)) => Reply::failed(why),
@@ -115,6 +164,69 @@ impl Writer {
             self.answer(queued, reply);
         }
         Ok(())
+    }
+
+    /// Commits a large transaction at a later timestamp, and has its rows written.
+    async fn reserve(&mut self, request: &CommitRequest) -> Result<u64, Failure> {
+        let (manager, staged) = (Arc::clone(&self.manager), self.staged(request).await?);
+        let timestamp = large::choose_timestamp(&self.head, staged, &manager.options);
+        let (holder, changes_catalog) = (request.claim.holder, request.changes_catalog);
+        let reserved =
+            Reserved { holder, timestamp, staged, changes_catalog, time_ms: self.time_ms };
+        let (mut batch, mut head) = (Batch::default(), self.head.clone());
+        batch.add_destroys(&request.destroys, timestamp);
+        batch.set(layout::progress_key(holder), &Progress::default());
+        head.reserved.push(reserved);
+        head.reserved.sort_by_key(|it| it.timestamp);
+        self.write_commits(batch, head).await?;
+        self.manager.db.spawn(async move {
+            let write = pin!(large::write_all(&manager, reserved));
+            match manager.stop.or(contain("sql-large-commit", write)).await {
+                Some(Some(Ok(()))) => _ = manager.state().written.insert(timestamp),
+                _ => manager.stop.set(),
+            }
+            manager.commit_queued.notify_one();
+        });
+        Ok(timestamp)
+    }
+
+    /// Shows the first reserved transaction, all of whose versions are written, and numbers its events.
+    async fn publish(&mut self) -> Result<(), Replaced> {
+        let (mut batch, mut head) = (Batch::default(), self.head.clone());
+        let Reserved { holder, timestamp, staged, changes_catalog, time_ms } =
+            head.reserved.remove(0);
+        self.read_time().await;
+        self.time_ms = self.time_ms.max(time_ms);
+        let offset = head.applied.feed_bytes;
+        head.applied.timestamp = timestamp;
+        let committed =
+            batch.add_outcome(holder, changes_catalog, staged.event_bytes, &mut head.applied);
+        if let Some(sequence) = committed.feed_sequence {
+            let (time_ms, chunks, events) = (self.time_ms, staged.event_chunks, Bytes::new());
+            let pointer = FeedChunk { offset, time_ms, chunks, events, stored_at: Some(timestamp) };
+            batch.set(layout::numbered(FEED, &[sequence, 0]), &pointer);
+        }
+        batch.writes.push((layout::progress_key(holder), None));
+        // Nobody has noted which keys it wrote, so the nodes must distrust their whole caches.
+        self.manager.state().recent_writes = RecentWrites::after(timestamp);
+        // If even this write is refused, the next manager tries it again.
+        self.write(batch, head).await.map_err(|_| Replaced)?;
+        if let Some((queued, later)) = self.large.remove(&timestamp) {
+            self.answer(queued, Reply::Committed(committed));
+            let commits = &mut self.manager.state().commits;
+            later.into_iter().rev().for_each(|queued| commits.push_front(queued));
+        }
+        Ok(())
+    }
+
+    async fn staged(&self, request: &CommitRequest) -> crate::Result<Staged> {
+        let Manager { db, options, .. } = &*self.manager;
+        match &request.body {
+            Body::Staged(staged) => Ok(*staged),
+            Body::Inline { writes, events } => {
+                stage(db, options, request.claim.holder, writes, std::slice::from_ref(events)).await
+            }
+        }
     }
 
     fn answer(&self, (request, caller): Queued, reply: Reply) {
@@ -144,11 +256,12 @@ impl Writer {
             let Body::Inline { writes, events } = &request.body else { unreachable!("not staged") };
             rows.extend(writes.iter().cloned());
             let (offset, chunks) = (applied.feed_bytes, events.len().div_ceil(CHUNK_BYTES) as u64);
-            outcomes.push(batch.add_commit(request, events.len() as u64, &mut applied));
+            outcomes.push(add_commit(&mut batch, request, events.len() as u64, &mut applied));
             for (index, events) in
                 events.chunks(CHUNK_BYTES).map(|it| events.slice_ref(it)).enumerate()
             {
-                let chunk = FeedChunk { offset, time_ms: self.time_ms, chunks, events };
+                let chunk =
+                    FeedChunk { offset, time_ms: self.time_ms, chunks, events, stored_at: None };
                 batch.set(layout::numbered(FEED, &[applied.feed_sequence, index as u64]), &chunk);
             }
         }
@@ -158,18 +271,12 @@ impl Writer {
     }
 
     async fn commit_alone(&mut self, request: &CommitRequest) -> Result<Committed, Failure> {
-        let (manager, holder) = (Arc::clone(&self.manager), request.claim.holder);
-        let staged = match &request.body {
-            Body::Staged(staged) => *staged,
-            Body::Inline { writes, events } => {
-                let events = std::slice::from_ref(events);
-                stage(&manager.db, &manager.options, holder, writes, events).await?
-            }
-        };
+        assert!(self.head.reserved.is_empty(), "a cluster is never downgraded");
+        let (holder, staged) = (request.claim.holder, self.staged(request).await?);
         let mut target = self.head.applied;
         target.timestamp += 1;
         let mut batch = Batch::default();
-        let committed = batch.add_commit(request, staged.event_bytes, &mut target);
+        let committed = add_commit(&mut batch, request, staged.event_bytes, &mut target);
         let pending = Pending { holder, staged, next_chunk: 0, time_ms: self.time_ms, target };
         self.write_commits(batch, Head { pending: Some(pending), ..self.head.clone() }).await?;
         self.finish_pending().await.map_err(|Replaced| Failure::Replaced)?;
@@ -177,7 +284,7 @@ impl Writer {
     }
 
     /// Applies the rest of a large transaction. It has committed, so there is no giving up.
-    pub async fn finish_pending(&mut self) -> Result<(), Replaced> {
+    async fn finish_pending(&mut self) -> Result<(), Replaced> {
         while let Some(pending) = self.head.pending.clone() {
             match self.apply_chunk(pending).await {
                 Ok(()) => {}
@@ -206,7 +313,8 @@ impl Writer {
         };
         if let Some(index) = next_chunk.checked_sub(write_chunks) {
             let (offset, events) = (self.head.applied.feed_bytes, Bytes::decode(chunk)?);
-            let chunk = FeedChunk { offset, time_ms, chunks: event_chunks, events };
+            let chunk =
+                FeedChunk { offset, time_ms, chunks: event_chunks, events, stored_at: None };
             batch.set(layout::numbered(FEED, &[target.feed_sequence, index]), &chunk);
         } else {
             batch = self.apply_all_but_last_piece(&Vec::decode(chunk)?).await?;
@@ -247,22 +355,7 @@ impl Writer {
             let recent_writes = &mut self.manager.state().recent_writes;
             rows.iter().for_each(|(key, _)| recent_writes.add(key, timestamp));
         }
-        for (((key, value), data_key), stored) in rows.iter().zip(keys).zip(stored) {
-            let old = stored.clone().map(Version::decode).transpose()?;
-            let is_applied = old.as_ref().is_some_and(|old| old.timestamp == timestamp);
-            if is_applied || (value.is_none() && old.is_none_or(|old| old.value.is_none())) {
-                continue;
-            }
-            let has_previous = stored.is_some();
-            let version = Version { timestamp, has_previous, value: value.clone() }.encode();
-            batch.rows.push((data_key.clone(), version.clone()));
-            batch.writes.push((data_key, Some(version)));
-            if has_previous {
-                batch.writes.push((layout::undo_key(key, timestamp), stored));
-                batch.record.replaced.push((key.clone(), value.is_none()));
-            }
-        }
-        Ok(())
+        Ok(batch.add_rows(rows, stored, timestamp)?)
     }
 
     /// Writes a batch that commits transactions, and with it the counters that they have used.
@@ -283,24 +376,20 @@ impl Writer {
     /// Writes a batch exactly once, if this is still the manager.
     async fn write(&mut self, mut batch: Batch, mut head: Head) -> Result<(), Failure> {
         head.serial += 1;
-        if batch.record != BatchRecord::default() {
-            let key = layout::numbered(BATCHES, &[self.head.applied.timestamp + 1, head.serial]);
-            batch.writes.push((key, Some(batch.record.encode())));
-        }
+        let (before, after) = (self.head.applied.timestamp, head.applied.timestamp);
+        assert!(before <= after, "the timestamp moves back from {before} to {after}");
+        let is_ahead = |reserved: &Reserved| reserved.timestamp > after;
+        assert!(head.reserved.iter().all(is_ahead), "timestamp {after} shows provisional versions");
+        batch.seal(layout::numbered(BATCHES, &[after.max(before + 1), head.serial]));
         batch.set(HEAD.into(), &head);
-        let (db, writes, next) = (&self.manager.db, &batch.writes, &head);
+        let (db, writes, next) = (&self.manager.db, &batch, &head);
         let attempt = |txn: handle::db::Transaction| async move {
             let stored = txn.get(&BUCKET, HEAD).await?.map(Head::decode).transpose()?;
             let Some(stored) = stored.filter(|it| it.epoch == next.epoch) else { return Ok(false) };
             // An attempt with an unknown outcome has either happened by now, or it will conflict
             // with this one on the head.
             if stored.serial < next.serial {
-                for (key, value) in writes {
-                    match value {
-                        Some(value) => txn.set(&BUCKET, key, value),
-                        None => txn.delete(&BUCKET, key),
-                    }
-                }
+                writes.write_into(&txn);
             }
             Ok(true)
         };
@@ -348,33 +437,15 @@ impl Writer {
     }
 }
 
-impl Batch {
-    fn set(&mut self, key: Bytes, value: &impl Field) {
-        self.writes.push((key, Some(value.encode())));
-    }
-
-    /// Adds all of a commit but its rows and events, and moves `applied` past it.
-    fn add_commit(
-        &mut self,
-        request: &CommitRequest,
-        event_bytes: u64,
-        applied: &mut Snapshot,
-    ) -> Committed {
-        let timestamp = applied.timestamp;
-        if request.changes_catalog {
-            applied.catalog_version = timestamp;
-        }
-        for range in &request.destroys {
-            self.destroyed += 1;
-            self.set(layout::numbered(DESTROYED, &[timestamp, self.destroyed]), range);
-        }
-        applied.feed_sequence += u64::from(event_bytes > 0);
-        applied.feed_bytes += event_bytes;
-        let feed_sequence = (event_bytes > 0).then_some(applied.feed_sequence);
-        let committed = Committed { timestamp, feed_sequence };
-        self.record.outcomes.push((request.claim.holder, committed));
-        committed
-    }
+/// Adds all of a commit but its rows and events, and moves `applied` past it.
+fn add_commit(
+    batch: &mut Batch,
+    request: &CommitRequest,
+    event_bytes: u64,
+    applied: &mut Snapshot,
+) -> Committed {
+    batch.add_destroys(&request.destroys, applied.timestamp);
+    batch.add_outcome(request.claim.holder, request.changes_catalog, event_bytes, applied)
 }
 
 impl<E: Into<Error>> From<E> for Failure {

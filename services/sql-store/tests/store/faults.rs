@@ -40,6 +40,7 @@ impl Run {
             call_timeout: Duration::from_secs(2),
             resolve_timeout: Duration::from_secs([1, 3, 120][world.random() as usize % 3]),
             step_bytes: 300,
+            timestamps_ahead: [0, 1, 256][world.random() as usize % 3],
             ..Options::default()
         };
         let ((network, stores), shared) = (Default::default(), Arc::new(shared));

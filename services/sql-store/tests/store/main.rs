@@ -5,6 +5,7 @@ mod clock;
 mod failover;
 mod faults;
 mod isolation;
+mod large;
 mod process;
 mod transactions;
 mod workload;

@@ -338,7 +338,8 @@ fn every_instant_of_a_large_commit_restores_to_whole_transactions() {
             assert_eq!(feed.last().unwrap().events, rows[0].1.repeat(100_000));
             *seen.entry(rows[0].1.clone()).or_insert(0) += 1;
             sleep(2 * MINUTE).await;
-            assert_eq!(stored(restored.database(), "gsu").await, 0);
+            restored.trim_feed(u64::MAX).await.unwrap();
+            assert_eq!(stored(restored.database(), "bfgsu").await, 0);
             restored.stop();
         }
         assert!(seen[&b("old")] > 5 && seen[&b("new")] > 5, "{seen:?}");

@@ -1,0 +1,95 @@
+//! One write of the manager in the making: versions, the ones that they replace, and records.
+
+use crate::layout::{
+    self, BUCKET, BatchRecord, DESTROYED, Decoded, Field, HolderId, KeyWrite, Version,
+};
+use crate::{Committed, KeyRange, Snapshot};
+use bytes::Bytes;
+use handle::db::Transaction;
+
+/// The versions that one write replaces may have this many times `step_bytes`, unless it is one.
+pub const STEPS_REPLACED: usize = 16;
+
+#[derive(Default)]
+pub struct Batch {
+    pub writes: Vec<KeyWrite>,
+    /// The new versions of rows, which are among the writes.
+    pub rows: Vec<(Bytes, Bytes)>,
+    pub record: BatchRecord,
+    destroyed: u64,
+}
+
+impl Batch {
+    pub fn set(&mut self, key: Bytes, value: &impl Field) {
+        self.writes.push((key, Some(value.encode())));
+    }
+
+    /// Adds new versions of rows, and moves the `stored` ones that they replace aside.
+    pub fn add_rows(
+        &mut self,
+        rows: &[KeyWrite],
+        stored: Vec<Option<Bytes>>,
+        timestamp: u64,
+    ) -> Decoded<()> {
+        assert_eq!(rows.len(), stored.len(), "each row needs its stored version");
+        for ((key, value), stored) in rows.iter().zip(stored) {
+            let old = stored.clone().map(Version::decode).transpose()?;
+            let is_applied = old.as_ref().is_some_and(|old| old.timestamp == timestamp);
+            if is_applied || (value.is_none() && old.is_none_or(|old| old.value.is_none())) {
+                continue;
+            }
+            let (data_key, has_previous) = (layout::data_key(key), stored.is_some());
+            let version = Version { timestamp, has_previous, value: value.clone() }.encode();
+            self.rows.push((data_key.clone(), version.clone()));
+            self.writes.push((data_key, Some(version)));
+            if has_previous {
+                self.writes.push((layout::undo_key(key, timestamp), stored));
+                self.record.replaced.push((key.clone(), value.is_none()));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn add_destroys(&mut self, ranges: &[KeyRange], timestamp: u64) {
+        for range in ranges {
+            self.destroyed += 1;
+            self.set(layout::numbered(DESTROYED, &[timestamp, self.destroyed]), range);
+        }
+    }
+
+    /// Records a commit at the timestamp of `applied`, and moves the rest of `applied` past it.
+    pub fn add_outcome(
+        &mut self,
+        holder: HolderId,
+        changes_catalog: bool,
+        event_bytes: u64,
+        applied: &mut Snapshot,
+    ) -> Committed {
+        let timestamp = applied.timestamp;
+        if changes_catalog {
+            applied.catalog_version = timestamp;
+        }
+        applied.feed_sequence += u64::from(event_bytes > 0);
+        applied.feed_bytes += event_bytes;
+        let feed_sequence = (event_bytes > 0).then_some(applied.feed_sequence);
+        let committed = Committed { timestamp, feed_sequence };
+        self.record.outcomes.push((holder, committed));
+        committed
+    }
+
+    /// Adds its record under a key, unless the record is empty.
+    pub fn seal(&mut self, key: Bytes) {
+        if self.record != BatchRecord::default() {
+            self.writes.push((key, Some(self.record.encode())));
+        }
+    }
+
+    pub fn write_into(&self, txn: &Transaction) {
+        for (key, value) in &self.writes {
+            match value {
+                Some(value) => txn.set(&BUCKET, key, value),
+                None => txn.delete(&BUCKET, key),
+            }
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Large transactions beside other commits.
+
+use crate::clock::{database, run, sleep, slow_world, world};
+use crate::transactions::{MINUTE, all, b, get, set, stored};
+use futures_util::FutureExt;
+use handle::Task;
+use handle::db::{Database, Memory};
+use handle::peers::{Network, Node, Peers};
+use std::sync::Arc;
+use std::time::Duration;
+use underpin_sql_store::Isolation::{ReadCommitted, RepeatableRead};
+use underpin_sql_store::{Committed, Options, Session, Store, View};
+
+const ROWS: usize = 400;
+
+fn options() -> Options {
+    Options { step_bytes: 1_000, ..Options::default() }
+}
+
+/// Each request takes a few milliseconds.
+fn slow_database() -> Database {
+    Database::new(world(), Arc::new(Memory::new(slow_world())))
+}
+
+fn open(options: Options) -> Store {
+    Store::new(slow_database(), None, options, &Default::default())
+}
+
+/// Commits rows in the background, with the value as their event.
+fn write(session: &Session, table: &str, rows: usize, value: &str) -> Task<Committed> {
+    let txn = session.begin(RepeatableRead);
+    (0..rows).for_each(|row| txn.put(b(format!("{table}/{row:04}")), b(value)).unwrap());
+    txn.append_event(b(value)).unwrap();
+    database().spawn(async move { txn.commit().await.unwrap() })
+}
+
+/// Waits until the first row of a second version of the table `t` has been written.
+async fn until_applying(store: &Store) {
+    while stored(store.database(), "u").await == 0 {}
+}
+
+#[test]
+fn small_and_medium_commits_pass_a_large_one_and_come_first_in_the_feed() {
+    run(async {
+        let store = open(options());
+        write(&store.session(), "t", ROWS, "old").await;
+        let mut large = write(&store.session(), "t", ROWS, "new");
+        until_applying(&store).await;
+        for _ in 0..5 {
+            write(&store.session(), "small", 1, "small").await;
+        }
+        write(&store.session(), "medium", 20, "medium").await;
+
+        let reader = store.begin(RepeatableRead);
+        for view in [View::Snapshot, View::Newest] {
+            assert_eq!(reader.get(b"t/0000", view).await, Ok(Some(b("old"))));
+        }
+        assert!(!reader.has_read_past_snapshot() && (&mut large).now_or_never().is_none());
+        assert_eq!(large.await.feed_sequence, Some(8));
+        assert_eq!(get(&reader, "t/0399").await, Some(b("old")));
+        assert_eq!(reader.get(b"t/0000", View::Newest).await, Ok(Some(b("new"))));
+        assert_eq!(get(&store.begin(RepeatableRead), "t/0000").await, Some(b("new")));
+
+        let mut events = Vec::new();
+        while events.len() < 8 {
+            let entries = store.read_feed(events.len() as u64 + 1, Duration::ZERO).await.unwrap();
+            events.extend(entries.into_iter().map(|entry| entry.events));
+        }
+        assert_eq!(events.concat(), format!("old{}mediumnew", "small".repeat(5)).as_bytes());
+        drop(reader);
+        sleep(2 * MINUTE).await;
+        assert_eq!(stored(store.database(), "gsu").await, 0);
+    });
+}
+
+#[test]
+fn commits_wait_when_the_timestamps_before_a_large_one_are_used_up() {
+    run(async {
+        let store = open(Options { timestamps_ahead: 0, ..options() });
+        write(&store.session(), "t", ROWS, "old").await;
+        let large = write(&store.session(), "t", ROWS, "new");
+        until_applying(&store).await;
+        let mut timestamps = Vec::new();
+        for _ in 0..70 {
+            timestamps.push(write(&store.session(), "small", 1, "small").await.timestamp);
+            let rows = all(&store.begin(ReadCommitted)).await;
+            assert!(rows[1..].iter().all(|(_, value)| *value == rows[1].1));
+        }
+        let large = large.await.timestamp;
+        assert!(
+            timestamps.contains(&(large - 1)) && !timestamps.contains(&large),
+            "{timestamps:?}"
+        );
+    });
+}
+
+#[test]
+fn a_session_that_does_not_await_its_large_commit_still_writes_after_it() {
+    run(async {
+        let store = open(options());
+        let session = store.session();
+        write(&session, "t", ROWS, "old").await;
+        let large = write(&session, "t", ROWS, "new");
+        until_applying(&store).await;
+        let later = write(&session, "t", 1, "later").await;
+        assert!(large.await.timestamp < later.timestamp);
+        assert_eq!(get(&store.begin(RepeatableRead), "t/0000").await, Some(b("later")));
+    });
+}
+
+/// Such a node knows neither provisional versions nor the events that lie below `b`.
+#[test]
+fn large_commits_keep_the_earlier_format_until_the_last_node_is_upgraded() {
+    run(async {
+        let (db, network) = (slow_database(), Network::default());
+        let join = |id| network.join(Node { id, alive: true, ..Node::default() }, &db);
+        let start = |id| {
+            let peers = Some(Peers::new(join(id), "sql"));
+            Store::new(db.clone(), peers, options(), &Default::default())
+        };
+        join(2);
+        let store = start(1);
+        write(&store.session(), "t", ROWS, "old").await;
+        sleep(MINUTE).await;
+        assert_eq!(write(&store.session(), "t", ROWS, "mixed").await.timestamp, 2);
+        assert_eq!(stored(&db, "b").await, 0);
+
+        let heir = start(2);
+        sleep(MINUTE).await;
+        store.stop();
+        set(&heir, "k", None).await;
+        write(&heir.session(), "t", ROWS, "new").await;
+        assert_eq!(stored(&db, "b").await, 1);
+        let feed = heir.read_feed(1, Duration::ZERO).await.unwrap();
+        assert_eq!(Vec::from_iter(feed.into_iter().map(|it| it.events)), ["old", "mixed"]);
+    });
+}
