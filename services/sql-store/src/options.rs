@@ -8,16 +8,20 @@ pub struct Options {
     /// The longest that a manager of any version answers from memory after it has seen that it is
     /// still the manager. Its successor waits this long unless it knows better. Default 1 s.
     pub lease: Duration,
-    /// How long the locks and snapshots of a silent node are kept. Nodes send ten heartbeats in
+    /// How long the locks of a silent node are kept. Nodes send ten heartbeats in
     /// this time. Default 10 s, which outlasts a busy node's pauses.
     pub client_timeout: Duration,
     /// How long a call looks for a manager. Default 30 s, which is several elections.
     pub call_timeout: Duration,
-    /// How long a commit without an answer asks for its outcome. Default 2 minutes.
+    /// How long a commit without an answer asks for its outcome, and how much longer than its locks
+    /// the snapshots and outcomes of a silent node are kept. Default 2 minutes.
     pub resolve_timeout: Duration,
-    /// A transaction of more bytes is staged in the bucket and applied in steps of this size.
-    /// Default 512 KiB, which keeps calls and log entries short.
+    /// A transaction of more bytes is staged in the bucket and applied in steps of a quarter of
+    /// this size. Default 512 KiB, which keeps calls and log entries short.
     pub step_bytes: usize,
+    /// Times the square of its steps, this is how many batches can commit while a large transaction
+    /// is applied. Further ones wait for it. Default 256.
+    pub timestamps_ahead: u64,
     /// How long entries stay in the change feed. Default 7 days.
     pub feed_retention: Duration,
     /// The memory for values that snapshots have read, and on the manager's node as much again for
@@ -33,6 +37,7 @@ impl Default for Options {
             call_timeout: Duration::from_secs(30),
             resolve_timeout: Duration::from_secs(120),
             step_bytes: 512 << 10,
+            timestamps_ahead: 256,
             feed_retention: Duration::from_secs(7 * 86_400),
             cache_bytes: 64 << 20,
         }

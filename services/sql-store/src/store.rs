@@ -6,6 +6,7 @@ use crate::manager::Metrics;
 use crate::message::{Reply, Request};
 use crate::route::Route;
 use crate::{FeedEntry, Isolation, Options, Result, Session, Snapshot, Transaction, feed};
+use crate::{LockList, listing, nodes};
 use bytes::Bytes;
 use handle::db::Database;
 use handle::peers::Peers;
@@ -33,6 +34,11 @@ impl Store {
         let peers = context.peers().named("sql-store");
         let store = Store::new(context.database().clone(), Some(peers), options, context.metrics());
         store.client.route.role().iter().for_each(|role| context.add_role(role));
+        let stopping = store.clone();
+        context.before_stop(move || {
+            let store = stopping.clone();
+            async move { store.release_all().await }
+        });
         let probed = store.clone();
         context.probe(move || {
             let store = probed.clone();
@@ -49,19 +55,27 @@ impl Store {
     /// A store from its parts. Without `peers`, it must be the only one on its database.
     pub fn new(db: Database, peers: Option<Peers>, options: Options, metrics: &Registry) -> Store {
         let route = Route::new(db.clone(), peers.clone(), options.clone(), Metrics::new(metrics));
-        if let Some(peers) = peers {
+        if let Some(peers) = &peers {
             let route = Arc::clone(&route);
             peers.serve(move |_, request| {
                 let route = Arc::clone(&route);
                 async move { route.answer(request).await }
             });
         }
-        Store { client: Arc::new(Client::new(db, options, route)), is_used: Arc::default() }
+        let client = Arc::new(Client::new(db, peers, options, route));
+        nodes::serve(&client);
+        Store { client, is_used: Arc::default() }
     }
 
     /// Ends its background tasks, as the death of its process would. Later calls fail.
     pub fn stop(&self) {
         self.client.route.shut_down();
+    }
+
+    /// Call this when the node is about to stop. Its transactions get a moment to end. Then their
+    /// locks are released, so that other nodes need not wait for them, and no new ones are taken.
+    pub async fn release_all(&self) {
+        self.client.leave().await;
     }
 
     /// Whether the transaction manager runs on this node, as far as it knows.
@@ -87,11 +101,8 @@ impl Store {
     /// The state after all commits that have been acknowledged. This starts no manager in an
     /// unused store, so a client that only connects writes nothing.
     pub async fn newest(&self) -> Result<Snapshot> {
-        if !self.is_used.load(Relaxed) {
-            if Box::pin(self.database().get(&BUCKET, HEAD)).await?.is_none() {
-                return Ok(Snapshot::default());
-            }
-            self.is_used.store(true, Relaxed);
+        if !self.is_used().await? {
+            return Ok(Snapshot::default());
         }
         Ok(self.client.snapshots.take().await?.snapshot)
     }
@@ -102,6 +113,15 @@ impl Store {
             return Ok(false);
         }
         self.client.snapshots.take().await.map(|_| true)
+    }
+
+    /// Who holds locks and who waits, in the whole cluster. This starts no manager in an unused
+    /// store. It fails with [`crate::Error::Unavailable`] if the manager is of an earlier version.
+    pub async fn locks(&self) -> Result<LockList> {
+        if !self.is_used().await? {
+            return Ok(LockList::default());
+        }
+        listing::list(&self.client).await
     }
 
     /// The last id that a counter has given out, or 0.
@@ -148,5 +168,15 @@ impl Store {
     /// Deletes the entries of the feed before a sequence number.
     pub async fn trim_feed(&self, before: u64) -> Result<()> {
         feed::trim(self.database(), before.min(self.newest().await?.feed_sequence + 1)).await
+    }
+
+    async fn is_used(&self) -> Result<bool> {
+        if !self.is_used.load(Relaxed) {
+            if Box::pin(self.database().get(&BUCKET, HEAD)).await?.is_none() {
+                return Ok(false);
+            }
+            self.is_used.store(true, Relaxed);
+        }
+        Ok(true)
     }
 }

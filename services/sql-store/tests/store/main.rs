@@ -1,5 +1,11 @@
 //! The store's transactions: beside a map, and in simulated clusters.
 
+mod checker;
 mod clock;
+mod failover;
+mod faults;
 mod isolation;
+mod large;
+mod process;
 mod transactions;
+mod workload;

@@ -1,22 +1,25 @@
 //! The store's behavior on a database in memory, in virtual time.
 
-use crate::clock::{database, run, sleep};
+use crate::clock::{database, run, sleep, world};
+use crate::process::Process;
 use bytes::Bytes;
 use futures_util::FutureExt;
-use handle::db::{Bucket, Database, Range};
+use handle::db::{Bucket, Database, Memory, Range};
 use handle::peers::{Network, Node, Peers};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use underpin_sql_store::Direction::{Backward, Forward};
 use underpin_sql_store::Isolation::{ReadCommitted, RepeatableRead, Serializable};
 use underpin_sql_store::Mode::{Exclusive, Shared};
 use underpin_sql_store::{Error, KeyRange, Locked, Options, Store, Transaction, View, Wait};
+use underpin_sql_store::{Lock, LockObject};
 
 const BUCKET: Bucket = Bucket::system("_sql");
-const LONG: Wait = Wait::For(Duration::from_secs(500));
-const MINUTE: Duration = Duration::from_secs(60);
+pub const LONG: Wait = Wait::For(Duration::from_secs(500));
+pub const MINUTE: Duration = Duration::from_secs(60);
 
-fn b(text: impl Into<String>) -> Bytes {
+pub fn b(text: impl Into<String>) -> Bytes {
     text.into().into()
 }
 
@@ -25,33 +28,41 @@ fn local() -> Store {
 }
 
 /// Three nodes, of which the first is the manager.
-async fn cluster(options: Options) -> (Network, [Store; 3]) {
-    let (db, network) = (database(), Network::default());
-    let stores = [1, 2, 3].map(|id| {
-        let transport = network.join(Node { id, alive: true, ..Node::default() }, &db);
-        let peers = Some(Peers::new(transport, "sql"));
-        Store::new(db.clone(), peers, options.clone(), &Default::default())
-    });
-    stores[0].begin(RepeatableRead).snapshot().await.unwrap();
+pub async fn cluster(options: Options) -> (Network, [Store; 3]) {
+    let (network, stores, _) = processes(options).await;
     (network, stores)
 }
 
-async fn set(store: &Store, key: &str, value: Option<&str>) {
+/// The same with the processes in which their tasks run.
+pub async fn processes(options: Options) -> (Network, [Store; 3], [Process; 3]) {
+    let (memory, network) = (Arc::new(Memory::new(world())), Network::default());
+    let processes = [(); 3].map(|()| Process::new(world()));
+    let stores = [1, 2, 3].map(|id| {
+        let db = Database::new(Arc::new(processes[id as usize - 1].clone()), memory.clone());
+        let transport = network.join(Node { id, alive: true, ..Node::default() }, &db);
+        let peers = Some(Peers::new(transport, "sql"));
+        Store::new(db, peers, options.clone(), &Default::default())
+    });
+    stores[0].begin(RepeatableRead).snapshot().await.unwrap();
+    (network, stores, processes)
+}
+
+pub async fn set(store: &Store, key: &str, value: Option<&str>) {
     let txn = store.begin(RepeatableRead);
     value.map_or_else(|| txn.delete(b(key)), |value| txn.put(b(key), b(value))).unwrap();
     txn.commit().await.unwrap();
 }
 
-async fn get(txn: &Transaction, key: &str) -> Option<Bytes> {
+pub async fn get(txn: &Transaction, key: &str) -> Option<Bytes> {
     txn.get(key.as_bytes(), View::Snapshot).await.unwrap()
 }
 
-async fn all(txn: &Transaction) -> Vec<(Bytes, Bytes)> {
+pub async fn all(txn: &Transaction) -> Vec<(Bytes, Bytes)> {
     txn.scan(KeyRange::all(), Forward, View::Snapshot).collect().await.unwrap()
 }
 
 /// How many stored keys begin with one of these bytes.
-async fn stored(db: &Database, kinds: &str) -> usize {
+pub async fn stored(db: &Database, kinds: &str) -> usize {
     let all = db.range(&BUCKET, &Range::prefix("")).await.unwrap();
     all.iter().filter(|(key, _)| kinds.as_bytes().contains(&key[0])).count()
 }
@@ -177,6 +188,53 @@ fn locks_time_out_skip_and_deadlock_across_nodes() {
 }
 
 #[test]
+fn the_lock_table_shows_who_waits_for_whom() {
+    run(async {
+        let (_network, [one, two, three]) = cluster(Options::default()).await;
+        let first = two.session().with_label(7).begin(RepeatableRead);
+        let second = three.session().with_label(8).begin(RepeatableRead);
+        let range = KeyRange { start: b("a"), end: Some(b("f")) };
+        first.lock_range(range.clone(), Shared, LONG).await.unwrap();
+        first.lock_name(b"t", Shared, LONG).await.unwrap();
+        sleep(MINUTE).await;
+        let waiting =
+            database().spawn(async move { second.lock(&[b("c")], Exclusive, LONG).await });
+        sleep(MINUTE).await;
+
+        let list = one.locks().await.unwrap();
+        let find = |label| list.holders.iter().find(|it| it.label == label).unwrap();
+        let (holder, waiter, wait) = (find(7), find(8), find(8).waiting.as_ref().unwrap());
+        assert_eq!((list.holders.len(), list.is_partial), (2, false));
+        assert_eq!((holder.node, holder.age, &holder.waiting), (Some(2), 2 * MINUTE, &None));
+        let objects = [LockObject::Name(b("t")), LockObject::Range(range)];
+        assert_eq!(holder.locks, objects.map(|object| Lock { object, mode: Shared }));
+        assert_eq!((waiter.node, wait.age, &wait.blockers), (Some(3), MINUTE, &vec![holder.id]));
+        assert_eq!(wait.lock, Lock { object: LockObject::Key(b("c")), mode: Exclusive });
+        first.rollback().await;
+        waiting.await.unwrap();
+    });
+}
+
+/// With lists of ranges, this would compare keys a billion times.
+#[test]
+fn two_transactions_take_forty_thousand_range_locks() {
+    run(async {
+        let store = local();
+        let pair = [(); 2].map(|()| store.begin(RepeatableRead));
+        for number in 0..40_000 {
+            let range = KeyRange::of_prefix(format!("{number:06}/").as_bytes());
+            pair[number % 2].lock_range(range, Exclusive, Wait::No).await.unwrap();
+        }
+        let keys = [b("034320/k"), b("034321/k"), b("034321")];
+        assert_eq!(pair[0].lock(&keys, Shared, Wait::Skip).await, Ok(vec![true, false, true]));
+        let list = store.locks().await.unwrap();
+        assert!(list.is_partial && list.holders.iter().all(|it| it.lock_count >= 20_000));
+        pair[1].rollback().await;
+        pair[0].lock_range(KeyRange::all(), Exclusive, Wait::No).await.unwrap();
+    });
+}
+
+#[test]
 fn dropping_a_wait_or_a_transaction_frees_the_queue() {
     run(async {
         let store = local();
@@ -230,54 +288,6 @@ fn a_metadata_lock_waits_for_other_sessions_and_reports_the_catalog() {
 }
 
 #[test]
-fn a_new_manager_aborts_writers_but_keeps_snapshots_and_counters() {
-    run(async {
-        let (_network, [one, two, three]) = cluster(Options::default()).await;
-        for (store, count, first) in [(&one, 1, 1), (&two, 3, 2), (&three, 1, 5)] {
-            let txn = store.begin(RepeatableRead);
-            assert_eq!(txn.next_ids(b"t", count).await, Ok(first));
-            txn.put(b("k"), b(first.to_string())).unwrap();
-            txn.commit().await.unwrap();
-        }
-        let [reader, writer] = [(); 2].map(|()| two.begin(RepeatableRead));
-        let (serializable, ddl) = (two.begin(Serializable), two.begin(RepeatableRead));
-        let lock = two.session().lock_name(b"n", Exclusive, LONG).await.unwrap();
-        reader.snapshot().await.unwrap();
-        get(&serializable, "other").await;
-        writer.lock(&[b("k")], Exclusive, LONG).await.unwrap();
-        writer.put(b("k"), b("lost")).unwrap();
-        one.stop();
-        set(&three, "k", Some("new")).await;
-        sleep(MINUTE).await;
-        ddl.require(&lock);
-        ddl.change_catalog();
-        for txn in [writer, serializable, ddl] {
-            assert!(matches!(txn.commit().await, Err(Error::Aborted(_))));
-        }
-        assert_eq!(lock.is_held().await, Ok(false));
-        assert_eq!(get(&reader, "k").await, Some(b("5")));
-        assert_eq!(two.begin(RepeatableRead).next_ids(b"t", 1).await, Ok(6));
-    });
-}
-
-#[test]
-fn a_silent_node_loses_its_locks_and_notices_that_its_snapshot_is_gone() {
-    run(async {
-        let (network, [one, two, _]) = cluster(Options::default()).await;
-        set(&one, "k", Some("1")).await;
-        let txn = two.begin(RepeatableRead);
-        txn.snapshot().await.unwrap();
-        txn.lock(&[b("k")], Exclusive, LONG).await.unwrap();
-        network.update(2, |node| node.alive = false);
-        set(&one, "k", None).await;
-        sleep(MINUTE).await;
-        network.update(2, |node| node.alive = true);
-        sleep(MINUTE).await;
-        assert!(matches!(txn.get(b"k", View::Snapshot).await, Err(Error::Aborted(_))));
-    });
-}
-
-#[test]
 fn a_commit_whose_messages_are_lost_reports_what_happened() {
     run(async {
         let (network, [one, two, _]) = cluster(Options::default()).await;
@@ -291,7 +301,7 @@ fn a_commit_whose_messages_are_lost_reports_what_happened() {
                 Err(error) => assert!(!matches!(error, Error::Unknown(_)), "{error}"),
             }
         }
-        assert!((100..200).contains(&acknowledged.len()), "{} commits", acknowledged.len());
+        assert!((150..=200).contains(&acknowledged.len()), "{} commits", acknowledged.len());
         assert_eq!(all(&one.begin(RepeatableRead)).await, acknowledged);
     });
 }
@@ -328,7 +338,8 @@ fn every_instant_of_a_large_commit_restores_to_whole_transactions() {
             assert_eq!(feed.last().unwrap().events, rows[0].1.repeat(100_000));
             *seen.entry(rows[0].1.clone()).or_insert(0) += 1;
             sleep(2 * MINUTE).await;
-            assert_eq!(stored(restored.database(), "gsu").await, 0);
+            restored.trim_feed(u64::MAX).await.unwrap();
+            assert_eq!(stored(restored.database(), "bfgsu").await, 0);
             restored.stop();
         }
         assert!(seen[&b("old")] > 5 && seen[&b("new")] > 5, "{seen:?}");
