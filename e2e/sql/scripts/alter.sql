@@ -40,7 +40,7 @@ insert into t (a, c) values (8, 0);
 alter table t drop primary key;
 alter table t modify id bigint, drop primary key, add primary key (a, id);
 select * from t order by id;
-alter table t modify a tinyint not null, lock=none;
+alter table t add foreign key (c) references t (a), lock=none;
 alter table t drop index missing;
 alter table t modify missing int;
 # Foreign keys follow their tables and columns.

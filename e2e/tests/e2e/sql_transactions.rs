@@ -13,6 +13,11 @@ fn statements_that_have_waited_answer_as_in_mysql() {
 }
 
 #[test]
+fn tables_are_altered_beside_writers() {
+    succeed(&mut SqlServers::start(1).pytest("test_online_alter.py"));
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_two_sessions_never_draw_the_same_number_when_the_manager_dies() {
     let test = "test_failover.py::test_two_sessions_never_draw_the_same_number";

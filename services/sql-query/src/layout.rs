@@ -10,6 +10,9 @@
 //! Ids are big-endian, and parts are sort keys, from which values cannot be recovered. An entry
 //! therefore repeats its columns, so that a query that needs no others does not read the row. An
 //! entry of a unique index has the longer key if one of its parts is NULL.
+//!
+//! While a table is rebuilt, three index ids of its copy hold the rebuild's own records. Each has
+//! the key of a row in place of the parts.
 
 use std::sync::Arc;
 
@@ -24,6 +27,13 @@ const ENTRY_FORMAT: u8 = 1;
 const TABLE_PREFIX_BYTES: usize = 9;
 const INDEX_PREFIX_BYTES: usize = 13;
 
+/// The rows of the original that have changed since they were copied.
+pub const CHANGE_LOG: IndexId = IndexId(u32::MAX);
+/// For a row of the original, the key of its copy, if that is another.
+pub(crate) const COPY_KEYS: IndexId = IndexId(u32::MAX - 1);
+/// The reverse of [`COPY_KEYS`].
+pub(crate) const ORIGINAL_KEYS: IndexId = IndexId(u32::MAX - 2);
+
 /// Returns the keys of a table's rows and indexes.
 pub fn table_range(table: TableId) -> KeyRange {
     KeyRange::of_prefix(&index_prefix(table, IndexId::PRIMARY)[..TABLE_PREFIX_BYTES])
@@ -32,6 +42,19 @@ pub fn table_range(table: TableId) -> KeyRange {
 /// Returns the keys of one index, or of the rows for `IndexId::PRIMARY`.
 pub fn index_range(table: TableId, index: IndexId) -> KeyRange {
     KeyRange::of_prefix(&index_prefix(table, index))
+}
+
+/// Returns the keys of a copy's rows and indexes, and those of its rebuild's own records.
+pub fn copy_ranges(table: TableId) -> (KeyRange, KeyRange) {
+    let (all, border) = (table_range(table), index_range(table, ORIGINAL_KEYS).start);
+    let (mut data, mut records) = (all.clone(), all);
+    (data.end, records.start) = (Some(border.clone()), border);
+    (data, records)
+}
+
+/// Returns a key that has the same parts in another table or index.
+pub(crate) fn moved_key(key: &[u8], table: TableId, index: IndexId) -> Bytes {
+    [&index_prefix(table, index)[..], &key[INDEX_PREFIX_BYTES..]].concat().into()
 }
 
 /// Returns the name of the counter of a table's AUTO_INCREMENT column.

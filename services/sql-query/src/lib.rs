@@ -38,4 +38,4 @@ pub use session::{
     VariableScope,
 };
 pub use statement::{Call, Plan, Statement, evaluate, parse};
-pub use write::{OnDuplicate, RowFinder, StoredRow, TableWriter};
+pub use write::{ChangedRows, OnDuplicate, RowFinder, StoredRow, TableWriter};

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use sql_store::Transaction;
 use sql_types::{Context, Error, Type, Value};
 
-use crate::schema::{Statistics, Table, TableName, View};
+use crate::schema::{Statistics, Table, TableId, TableName, View};
 
 /// The surroundings of one statement.
 pub struct Environment<'a> {
@@ -45,6 +45,11 @@ pub trait Session: Send {
 
     /// Returns the statistics of a table, if it has been analyzed.
     fn statistics(&mut self, _table: &Table) -> Option<Arc<Statistics>> {
+        None
+    }
+
+    /// Returns the id of the rebuild that must learn which rows of a table change, if there is one.
+    fn rebuild_of(&self, _table: &Table) -> Option<TableId> {
         None
     }
 

@@ -7,7 +7,7 @@ use crate::schema::system_tables;
 use crate::session::Session;
 use crate::{binlog, information_schema};
 use futures_util::future::BoxFuture;
-use sql_query::schema::{Statistics, Table, TableName};
+use sql_query::schema::{Statistics, Table, TableId, TableName};
 use sql_query::{Privilege, Relation, Settings, VariableScope};
 use sql_store::Transaction;
 use sql_types::{Result, Type, Value};
@@ -59,6 +59,11 @@ impl sql_query::Session for Session {
         let stored =
             self.catalog.table(&table.name).filter(|stored| stored.table.id == table.id)?;
         stored.statistics.clone().map(Arc::new)
+    }
+
+    fn rebuild_of(&self, table: &Table) -> Option<TableId> {
+        let stored = self.catalog.table(&table.name).filter(|it| it.table.id == table.id)?;
+        stored.rebuild.as_ref().filter(|it| !it.has_failed).map(|it| it.id)
     }
 
     fn check_privilege(&mut self, privilege: Privilege, table: &TableName) -> Result<()> {

@@ -4,6 +4,7 @@
 
 use crate::util::locked;
 use bytes::Bytes;
+use futures_util::future::join_all;
 use handle::peers::Peers;
 use kit::resources;
 use serde::{Deserialize, Serialize};
@@ -11,6 +12,7 @@ use sql_query::revision::REVISION;
 use sql_types::{Error, Result};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -26,6 +28,9 @@ const LISTED_MAX: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Asks a node for the revision of its evaluator. Earlier releases answer `null`.
 const REVISION_REQUEST: Bytes = Bytes::from_static(b"revision");
+/// Asks a node whether it knows rebuilds. Earlier releases answer `null`.
+const REBUILDS_REQUEST: Bytes = Bytes::from_static(b"rebuilds");
+const YES: Bytes = Bytes::from_static(b"true");
 
 /// One session.
 pub struct Process {
@@ -198,6 +203,8 @@ impl Process {
 pub struct Processes {
     peers: Peers,
     table: Mutex<Table>,
+    /// Set once every node has said that it knows rebuilds.
+    all_know_rebuilds: AtomicBool,
 }
 
 #[derive(Default)]
@@ -216,11 +223,14 @@ enum Request {
 impl Processes {
     /// An empty list that answers the other nodes.
     pub fn start(peers: Peers) -> Arc<Processes> {
-        let processes = Arc::new(Processes { peers: peers.clone(), table: Mutex::default() });
+        let (table, all_know_rebuilds) = Default::default();
+        let processes = Arc::new(Processes { peers: peers.clone(), table, all_know_rebuilds });
         let weak = Arc::downgrade(&processes);
         peers.serve(move |_, request| {
             if request == REVISION_REQUEST {
                 return std::future::ready(Bytes::from(REVISION.to_string()));
+            } else if request == REBUILDS_REQUEST {
+                return std::future::ready(YES);
             }
             let request = serde_json::from_slice(&request).ok().zip(weak.upgrade());
             let rows = request.map(|(request, processes)| processes.answer(&request));
@@ -285,7 +295,22 @@ impl Processes {
             others.map(|node| self.peers.call(node.id, REVISION_REQUEST, CALL_TIMEOUT)).collect();
         let has =
             |answer: Bytes| serde_json::from_slice(&answer).is_ok_and(|it: u32| it >= revision);
-        futures_util::future::join_all(calls).await.into_iter().all(|answer| answer.is_ok_and(has))
+        join_all(calls).await.into_iter().all(|answer| answer.is_ok_and(has))
+    }
+
+    /// Whether a node that answers is of a release without rebuilds.
+    pub async fn any_node_lacks_rebuilds(&self) -> bool {
+        if self.all_know_rebuilds.load(Relaxed) {
+            return false;
+        }
+        let (nodes, own) = (self.peers.nodes().await, self.peers.node());
+        let others = nodes.iter().filter(|node| node.alive && node.id != own);
+        let calls: Vec<_> =
+            others.map(|node| self.peers.call(node.id, REBUILDS_REQUEST, CALL_TIMEOUT)).collect();
+        let answers = Vec::from_iter(join_all(calls).await.into_iter().flatten());
+        let lacks = answers.iter().any(|answer| *answer != YES);
+        self.all_know_rebuilds.fetch_or(!lacks && answers.len() + 1 == nodes.len(), Relaxed);
+        lacks
     }
 
     async fn ask(&self, request: &Request, is_asked: impl Fn(u64) -> bool) -> Vec<ProcessRow> {
@@ -295,7 +320,7 @@ impl Processes {
         let calls: Vec<_> =
             others.map(|node| self.peers.call(node.id, bytes.clone(), CALL_TIMEOUT)).collect();
         let mut rows = self.answer(request);
-        for answer in futures_util::future::join_all(calls).await.into_iter().flatten() {
+        for answer in join_all(calls).await.into_iter().flatten() {
             rows.extend(serde_json::from_slice::<Vec<ProcessRow>>(&answer).unwrap_or_default());
         }
         rows.sort_by_key(|row| row.id);

@@ -16,7 +16,7 @@ use super::values::forgive;
 use super::{OWN, StoredRow, TableWriter, Target, foreign};
 use crate::errors::store_error;
 use crate::exec::Run;
-use crate::layout::{Entry, PRIMARY};
+use crate::layout::{CHANGE_LOG, Entry, PRIMARY, moved_key};
 use crate::schema::IndexState;
 
 /// What a write takes in a transaction beyond its key and value.
@@ -100,6 +100,12 @@ impl<'c> Change<'c> {
         let key = &self.new?.row.key;
         self.old.is_none_or(|old| old.row.key != *key).then_some(key)
     }
+
+    /// Returns the keys that note the change for a [rebuild](super::rebuild) of the table.
+    fn log_keys(self, target: &Target) -> impl Iterator<Item = Bytes> {
+        let rows = self.old.map(|old| &old.row.key).into_iter().chain(self.new_key());
+        rows.filter_map(|key| Some(moved_key(key, target.rebuild?, CHANGE_LOG)))
+    }
 }
 
 /// The state of one statement's writes through one writer.
@@ -181,6 +187,7 @@ impl<'w> Editor<'w> {
         let (mut locked, mut read) = (Vec::new(), Vec::new());
         for change in changes {
             locked.extend(change.new_key().cloned());
+            locked.extend(change.log_keys(target));
             // A new row id cannot exist.
             read.extend(change.new_key().filter(|_| !target.layout.has_row_ids()).cloned());
             for (index, old, new) in change.entries(target) {
@@ -357,6 +364,9 @@ impl<'w> Editor<'w> {
     }
 
     fn write(&mut self, target: &Target, change: Change<'_>, run: &Run<'_>) -> Result<()> {
+        for key in change.log_keys(target) {
+            self.set(&key, Some(Bytes::new()), run)?;
+        }
         for (index, old, new) in change.entries(target) {
             if let Some(old) = old.filter(|old| new.is_none_or(|new| new.key != old.key)) {
                 // While a unique index is built or outdated, the entry may be another row's.

@@ -220,10 +220,7 @@ impl<'w> Inserter<'w> {
     ) -> Result<()> {
         let (target, place) = (self.target(), Place { number, refuses_null: false });
         let carried = values.split_off(columns.len().min(values.len()));
-        let mut given = vec![None; target.table().columns.len()];
-        for (value, &at) in values.into_iter().zip(columns) {
-            given[at] = Some(target.convert(at, value, place, run)?);
-        }
+        let given = target.convert_row(columns, values, place, run)?;
         self.push(given, carried, place, run).await
     }
 

@@ -13,6 +13,7 @@ mod foreign;
 mod ids;
 mod insert;
 mod maintenance;
+mod rebuild;
 mod repair;
 mod safe_updates;
 mod values;
@@ -27,13 +28,14 @@ use crate::bind::copied_form;
 use crate::bind::row::{generated_columns, row_expression};
 use crate::expr::Expr;
 use crate::layout::{Decoder, Layout};
-use crate::schema::{ColumnDefault, ReferentialAction, Table};
+use crate::schema::{ColumnDefault, ReferentialAction, Table, TableId};
 use crate::session::Session;
 use foreign::{Child, Parent};
 
 pub(crate) use change::{ChangePlan, ChangeTarget};
 pub use finder::RowFinder;
 pub(crate) use insert::{InsertPlan, NewRows, Upsert};
+pub use rebuild::ChangedRows;
 pub(crate) use views::ViewCheck;
 
 /// How many rows share one request for locks.
@@ -93,6 +95,8 @@ struct Target {
     children: Vec<Child>,
     /// False for a child table that is only searched.
     written: bool,
+    /// The rebuild in whose change log each changed row is noted.
+    rebuild: Option<TableId>,
 }
 
 /// The position of the writer's own table among its targets.
@@ -178,6 +182,7 @@ impl Target {
             parents: parents.collect(),
             children: Vec::new(),
             written: false,
+            rebuild: session.rebuild_of(&table),
             layout: Layout::new(table),
         })
     }

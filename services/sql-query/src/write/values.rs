@@ -76,6 +76,21 @@ impl Target {
         })
     }
 
+    /// Converts the values of `columns`, and puts them at their positions.
+    pub(super) fn convert_row(
+        &self,
+        columns: &[usize],
+        values: Vec<Value>,
+        place: Place,
+        run: &Run<'_>,
+    ) -> Result<Vec<Option<Value>>> {
+        let mut given = vec![None; self.table().columns.len()];
+        for (value, &at) in values.into_iter().zip(columns) {
+            given[at] = Some(self.convert(at, value, place, run)?);
+        }
+        Ok(given)
+    }
+
     /// Prepares the value of `expr` for a column of another type.
     pub(super) fn recode(&self, at: usize, value: Value, expr: &Expr) -> Value {
         recode(without_padding(value, &expr.ty), &expr.ty, &self.table().columns[at].ty)

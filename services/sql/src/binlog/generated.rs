@@ -93,9 +93,8 @@ pub async fn stale_column<'a>(
     old: &'a Table,
     new: &Table,
 ) -> Result<Option<&'a Column>> {
-    let mut columns = stored_columns(old);
-    columns.retain(|at| new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
-    if columns.is_empty() || !involves_dates(old) {
+    let columns = may_be_stale(old, new);
+    if columns.is_empty() {
         return Ok(None);
     }
     let (reader, mut after) = (isolated_writer(session, old, cx)?, None::<bytes::Bytes>);
@@ -113,6 +112,13 @@ pub async fn stale_column<'a>(
         let Some(last) = rows.last() else { return Ok(None) };
         after = Some(last.key.clone());
     }
+}
+
+/// The positions in `old` of the columns that [`stale_column`] looks at.
+pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
+    let mut columns = if involves_dates(old) { stored_columns(old) } else { Vec::new() };
+    columns.retain(|at| new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
+    columns
 }
 
 /// Whether a table has stored generated columns that may depend on the time zone or the mode.

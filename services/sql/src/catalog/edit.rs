@@ -49,7 +49,7 @@ impl Edit {
 
     pub fn put(&mut self, record: Record) -> Result<()> {
         let key = record.key();
-        self.txn.put(key.bytes(), stored::encode(&record)).map_err(store_error)?;
+        self.txn.put(key.bytes(), record.encode()).map_err(store_error)?;
         self.catalog.apply(&key, Some(record))?;
         self.changed.insert(key);
         Ok(())

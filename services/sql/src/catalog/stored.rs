@@ -5,20 +5,25 @@
 //! | `cg` | the generation, which is also the lock that serialises edits |
 //! | `cl` generation | the entries that this edit changed; the last [`LOG_LENGTH`] are kept |
 //! | `ce` kind name | one entry |
-//! | `cp` table id | how far an index build has come |
+//! | `cp` table id | how far an index build or a rebuild has come |
 //! | `cs` node, table id | marks data that no entry names: a temporary table, or a copy under way |
 //! | `cw` table name | marks a table that a session may hold with `LOCK TABLES … WRITE` |
 //!
 //! Numbers in keys are big-endian. A value is a format byte followed by JSON.
+//!
+//! The entry of a table has format 2 during its [`Rebuild`]. A node that does not know rebuilds
+//! refuses that format, so it cannot write the table without keeping its change log.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::{ColumnId, IndexId, Statistics, Table, TableId, TableName, View};
-use sql_types::{Error, Result, Value};
+use sql_types::{Collation, Error, Result, Value};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const FORMAT: u8 = 1;
+const REBUILD_FORMAT: u8 = 2;
 pub const LOG_LENGTH: u64 = 256;
 pub const GENERATION: Bytes = Bytes::from_static(b"cg");
 pub const ENTRIES: &[u8] = b"ce";
@@ -52,6 +57,65 @@ pub struct StoredTable {
     /// The new columns whose values the repeated rows bring, and whose defaults follow them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unlogged_defaults: Vec<ColumnId>,
+    /// Set while it is rebuilt. The definition does not change until that is done.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebuild: Option<Box<Rebuild>>,
+    /// The id of the last rebuild that has succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_rebuild: Option<TableId>,
+}
+
+/// An ALTER TABLE that copies or checks all rows while they are written.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Rebuild {
+    /// Names its change log and its progress. It is the id of the copy too, if there is one.
+    pub id: TableId,
+    pub rows: RowWork,
+    pub alteration: Alteration,
+    /// Whether a replica may compute stored generated columns again.
+    pub checks_generated: bool,
+    pub statement: StoredStatement,
+    /// Set when it has failed. Its data is removed once no transaction can write to its log.
+    pub has_failed: bool,
+}
+
+/// What a rebuild does with each row.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RowWork {
+    /// It checks the row, which stays where it is.
+    Check,
+    /// It also copies the row as it is.
+    Copy,
+    /// It makes a row of the new definition, and computes its generated columns again.
+    Convert,
+}
+
+/// What an ALTER TABLE makes of a table.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Alteration {
+    /// The new definition, still under the old name.
+    pub new: StoredTable,
+    pub name: TableName,
+    /// The AUTO_INCREMENT option.
+    pub next_id: Option<u64>,
+    /// Whether the foreign keys of other tables may have to follow new names.
+    pub may_rename: bool,
+    /// The parents of its new foreign keys.
+    pub parents: BTreeSet<TableName>,
+}
+
+/// A statement, with the settings of its session that its result and its binlog event depend on.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct StoredStatement {
+    pub text: Vec<u8>,
+    pub database: Option<String>,
+    pub is_replicated: bool,
+    pub logs_changes: bool,
+    pub foreign_key_checks: bool,
+    pub mode: u64,
+    pub time_zone: String,
+    pub collation: Collation,
+    pub now_micros: i64,
 }
 
 /// The statement whose indexes are being built.
@@ -113,6 +177,11 @@ impl Key {
 }
 
 impl Record {
+    pub fn encode(&self) -> Bytes {
+        let is_rebuilt = matches!(self, Record::Table(stored) if stored.rebuild.is_some());
+        encode_as(if is_rebuilt { REBUILD_FORMAT } else { FORMAT }, self)
+    }
+
     pub fn key(&self) -> Key {
         match self {
             Record::Database { name, .. } => Key::Database(name.clone()),
@@ -140,17 +209,21 @@ pub fn scratch_key(node: u64, table: TableId) -> Bytes {
 }
 
 pub fn encode(value: &impl Serialize) -> Bytes {
-    let mut bytes = vec![FORMAT];
+    encode_as(FORMAT, value)
+}
+
+fn encode_as(format: u8, value: &impl Serialize) -> Bytes {
+    let mut bytes = vec![format];
     serde_json::to_writer(&mut bytes, value).expect("the catalog has no maps with other keys");
     bytes.into()
 }
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     match bytes {
-        [FORMAT, json @ ..] => serde_json::from_slice(json)
+        [FORMAT | REBUILD_FORMAT, json @ ..] => serde_json::from_slice(json)
             .map_err(|error| Error::internal(format!("the SQL catalog is damaged: {error}"))),
         _ => Err(Error::internal(format!(
-            "the SQL catalog has format {:?}, and this node reads format {FORMAT}: upgrade it",
+            "the SQL catalog has format {:?}, and this node reads up to {REBUILD_FORMAT}: upgrade it",
             bytes.first()
         ))),
     }

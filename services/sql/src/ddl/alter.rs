@@ -2,32 +2,31 @@
 //!
 //! ALTER TABLE computes the new definition, and then chooses the cheapest of three algorithms.
 //!
-//! | algorithm | when | writes |
-//! | --- | --- | --- |
-//! | instant: only the definition changes | the stored rows can be read with it | wait for a moment |
-//! | in place: an index [`build`] | the statement only adds indexes | go on |
-//! | [`copy`] | everything else | wait until the copy is done |
+//! | algorithm | when |
+//! | --- | --- |
+//! | instant: only the definition changes | the stored rows can be read with it |
+//! | in place: an index [`build`] | the statement only adds indexes |
+//! | copy | everything else |
 //!
-//! A new check or foreign key reads all rows, and writes wait for that too.
+//! A copy, and a check of all rows, is a [`rebuild`] during which writes go on. In the few cases
+//! that [`obstacle`] names, the statement keeps its lock instead, and uses [`copy`].
 
 use super::operation::Operation;
-use super::retry::OWNER_WAIT;
+use super::switch::{self, Findings};
 use super::{
-    build, changefeeds, conversion, copy, create, defaults, numbering, operation, references,
-    repeat,
+    build, changefeeds, conversion, copy, create, defaults, numbering, operation, rebuild,
+    references,
 };
 use crate::binlog::generated;
-use crate::catalog::stored::{Key, Record};
+use crate::catalog::stored::{Alteration, Key, Record, RowWork};
 use crate::catalog::{Catalog, Object, StoredTable, StoredView};
-use crate::results::Collected;
 use crate::schema::draft::check_name;
 use crate::syntax::change::{Change, Requirement};
 use crate::syntax::cursor::Name;
-use crate::text::quote_name;
-use crate::{access, schema, scratch};
+use crate::{access, schema};
 use sql_query::schema::{Column, ColumnDefault, Index, IndexId, Table, TableName};
 use sql_query::{Outcome, layout, store_error};
-use sql_store::{Direction, Mode, View};
+use sql_store::{Direction, View};
 use sql_types::{Collation, Error, Kind, Result, Type};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -54,78 +53,66 @@ pub async fn database(
 
 pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> Result<Outcome> {
     let name = op.session.resolve(name)?;
-    let new_name = lock(op, &name, changes).await?;
-    let old = op.session.base_table(&name)?;
-    let mut new = schema::apply(&old, op.cx, changes)?;
-    let (table, strict) =
-        (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
-    references::check(&op.session.catalog, &old.table, table, strict)?;
-    conversion::check_added_dates(op, &old.table, table).await?;
-    let unchecked = unchecked(&old.table, table, strict);
-    let mut algorithm = choose(op, &old.table, table, changes).await?;
+    let (old, alteration) = define(op, &name, changes).await?;
+    let (new, strict) = (&alteration.new.table, op.session.variables.settings.foreign_key_checks);
+    let unchecked = unchecked(&old.table, new, strict);
+    let mut algorithm = choose(op, &old.table, new, changes).await?;
     // A copy computes stored generated columns again, and MySQL may choose another algorithm.
-    let is_stale = (algorithm == Algorithm::Copy || mysql_may_copy(&old.table, table, changes))
-        && generated::stale_column(op.session, op.cx, &old.table, table).await?.is_some();
-    let changes_key = changefeeds::changes_key(op, &old.table, table).await?;
+    let may_be_stale = (algorithm == Algorithm::Copy || mysql_may_copy(&old.table, new, changes))
+        && !generated::may_be_stale(&old.table, new).is_empty();
     // A changefeed needs all rows again if they get a key, which an index build does not record.
     if algorithm == Algorithm::InPlace
-        && (is_stale || changes_key && changefeeds::is_published(op, &name).await?)
+        && (may_be_stale
+            || changefeeds::changes_key(op, &old.table, new).await?
+                && changefeeds::is_published(op, &name).await?)
     {
         algorithm = Algorithm::Copy;
     }
-    // The applier leaves it to its source to repeat the rows.
-    let may_repeat = op.session.variables.logs_changes
-        && op.session.replication.origin.is_none()
-        && !table.temporary;
-    if may_repeat {
-        new.unlogged_defaults = defaults::added(&old.table, table);
+    let (is_copied, is_forced) =
+        (algorithm == Algorithm::Copy, requires(changes, Requirement::Rebuild));
+    if requires(changes, Requirement::Instant)
+        && (algorithm != Algorithm::Instant || unchecked.is_some() || is_forced)
+    {
+        let message = "ALGORITHM=INSTANT is not supported for this operation. Try ALGORITHM=COPY.";
+        return Err(Error::new(1845, message));
     }
-    new.repeats_rows = may_repeat
-        && (is_stale
-            || !new.unlogged_defaults.is_empty()
-            || numbering::may_differ(op, &old.table, table)
-            || !conversion::uncertain(&old.table, table, false).is_empty()
-            || table
-                .columns
-                .iter()
-                .any(|it| conversion::retyped_input(&old.table, table, it).is_some()));
-    let warnings = op.cx.warning_count();
-    check_requirements(changes, algorithm, unchecked.is_some())?;
-    if algorithm == Algorithm::InPlace {
-        return build::start(op, &old, new).await.map(|()| operation::records(0, op.cx));
-    }
-    if algorithm == Algorithm::Copy {
-        table.id = op.new_table_id().await?;
-        op.session.engine.scratch.mark(&op.session.store, table.id).await?;
-        // The session removes the copy after the statement, unless its mark is taken off by then.
-        op.session.discarded.push(table.id);
-        numbering::begin(op, &old.table, table, changes).await?;
-    }
-    let copied = if algorithm == Algorithm::Copy {
-        copy::rows(op, &old.table, &new.table).await?
-    } else {
-        0
-    };
-    if let Some(unchecked) = unchecked {
-        copy::validate(op, &new.table, unchecked).await?;
-    }
-    if let Some(next) = operation::next_id(changes) {
-        set_next_id(op, &new.table, next).await?;
-    }
-    Arc::make_mut(&mut new.table).name = new_name;
-    if !old.table.temporary {
-        let (old, table) = (&old.table, &new.table);
-        let is_refilled = old.name != table.name
-            || is_stale && algorithm == Algorithm::Copy
-            || changefeeds::changes_values(old, table, op.cx.warning_count() > warnings)
-            // Repeated rows bring the keys of a table that had none.
-            || changes_key && (replication::row_key(old).is_some() || !new.repeats_rows);
-        if is_refilled {
-            changefeeds::emptied(op, &old.name)?;
-            changefeeds::filled(op, table).await?;
+    if is_copied || is_forced || may_be_stale || unchecked.is_some() {
+        let has_rows = has_rows(op, &old.table).await?;
+        match obstacle(op, &old.table, &alteration.new, unchecked.as_ref(), has_rows).await {
+            None if has_rows && !requires(changes, Requirement::Lock) => {
+                let rows = match () {
+                    () if is_copied => RowWork::Convert,
+                    () if is_forced => RowWork::Copy,
+                    () => RowWork::Check,
+                };
+                let count = rebuild::start(op, &old, alteration, rows, may_be_stale).await?;
+                return Ok(operation::records(count, op.cx));
+            }
+            Some(reason)
+                if requires(changes, Requirement::NoLock) && (is_copied || unchecked.is_some()) =>
+            {
+                let message =
+                    format!("LOCK=NONE is not supported. Reason: {reason}. Try LOCK=SHARED.");
+                return Err(Error::new(1846, message));
+            }
+            _ => {}
         }
     }
-    replace(op, &old, new).await.map(|()| operation::records(copied, op.cx))
+    if algorithm == Algorithm::InPlace {
+        return build::start(op, &old, alteration.new).await.map(|()| operation::records(0, op.cx));
+    }
+    let is_stale = may_be_stale
+        && generated::stale_column(op.session, op.cx, &old.table, new).await?.is_some();
+    let (mut alteration, warnings, mut count) = (alteration, op.cx.warning_count(), 0);
+    if is_copied {
+        count = copy_locked(op, &old.table, &mut alteration.new.table, changes).await?;
+    }
+    if let Some(unchecked) = unchecked {
+        copy::validate(op, &alteration.new.table, unchecked).await?;
+    }
+    let findings = Findings { is_stale, has_warned: op.cx.warning_count() > warnings };
+    switch::run(op, &old, alteration, findings, is_copied).await?;
+    Ok(operation::records(count, op.cx))
 }
 
 pub async fn rename(op: &mut Operation<'_>, pairs: &[(Name, Name)]) -> Result<()> {
@@ -173,8 +160,42 @@ pub async fn rename(op: &mut Operation<'_>, pairs: &[(Name, Name)]) -> Result<()
     op.publish(edit).await
 }
 
-/// Checks the privileges, takes the locks, and returns the name that the table is going to have.
-async fn lock(op: &mut Operation<'_>, name: &TableName, changes: &[Change]) -> Result<TableName> {
+/// Takes the locks, and returns the table with what the statement makes of it.
+async fn define(
+    op: &mut Operation<'_>,
+    name: &TableName,
+    changes: &[Change],
+) -> Result<(Arc<StoredTable>, Alteration)> {
+    let new_name = check_privileges(op, name, changes)?;
+    let may_rename = changes.iter().any(|change| {
+        matches!(change, Change::Rename(_) | Change::RenameColumn(..) | Change::ReplaceColumn(..))
+    });
+    let mut parents = BTreeSet::new();
+    if !op.session.temporary.contains_key(name) {
+        parents = create::parents(op, name, changes)?;
+        op.lock(|catalog| locked_tables(catalog, name, may_rename.then_some(&new_name), &parents))
+            .await?;
+    }
+    let old = op.session.base_table(name)?;
+    let mut new = schema::apply(&old, op.cx, changes)?;
+    let (table, strict) =
+        (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
+    references::check(&op.session.catalog, &old.table, table, strict)?;
+    conversion::check_added_dates(op, &old.table, table).await?;
+    if switch::may_repeat(op, table) {
+        let is_retyped = |it: &Column| conversion::retyped_input(&old.table, table, it).is_some();
+        new.unlogged_defaults = defaults::added(&old.table, table);
+        new.repeats_rows = !new.unlogged_defaults.is_empty()
+            || numbering::may_differ(op, &old.table, table)
+            || !conversion::uncertain(&old.table, table, false).is_empty()
+            || table.columns.iter().any(is_retyped);
+    }
+    let next_id = operation::next_id(changes);
+    Ok((old, Alteration { new, name: new_name, next_id, may_rename, parents }))
+}
+
+/// Returns the name that the table is going to have.
+fn check_privileges(op: &Operation, name: &TableName, changes: &[Change]) -> Result<TableName> {
     let mut new_name = name.clone();
     for change in changes {
         if let Change::Rename(to) = change {
@@ -188,24 +209,63 @@ async fn lock(op: &mut Operation<'_>, name: &TableName, changes: &[Change]) -> R
         }
         return Ok(new_name);
     }
-    let about_index =
-        |c: &Change| matches!(c, Change::AddIndex(_) | Change::DropIndex(_) | Change::Requires(_));
-    let by_index = changes.iter().all(about_index) && op.session.access.may(&access::INDEX, name);
+    let by_index = only_changes_indexes(changes) && op.session.access.may(&access::INDEX, name);
     op.session.access.require(if by_index { &access::INDEX } else { &access::ALTER }, name)?;
     if new_name != *name {
         check_rename(op, name, &new_name)?;
     }
-    let parents = create::parents(op, name, changes)?;
-    let may_rename = |change: &Change| {
-        matches!(change, Change::Rename(_) | Change::RenameColumn(..) | Change::ReplaceColumn(..))
-    };
-    let renames = changes.iter().any(may_rename);
-    op.lock(|catalog| {
-        let own = if renames { related(catalog, name, &new_name) } else { [name.clone()].into() };
-        &own | &parents
-    })
-    .await?;
     Ok(new_name)
+}
+
+/// The tables that an ALTER TABLE locks. It has a `new_name` if it may rename anything.
+pub(super) fn locked_tables(
+    catalog: &Catalog,
+    name: &TableName,
+    new_name: Option<&TableName>,
+    parents: &BTreeSet<TableName>,
+) -> BTreeSet<TableName> {
+    &new_name.map_or_else(|| [name.clone()].into(), |new| related(catalog, name, new)) | parents
+}
+
+/// Why writes must wait while the rows are copied or checked, if they must.
+async fn obstacle(
+    op: &Operation<'_>,
+    old: &Table,
+    new: &StoredTable,
+    unchecked: Option<&Table>,
+    has_rows: bool,
+) -> Option<&'static str> {
+    Some(match () {
+        () if old.temporary => "the table is temporary",
+        () if unchecked.is_some_and(|it| !it.foreign_keys.is_empty()) => {
+            "Adding foreign keys needs foreign_key_checks=OFF"
+        }
+        // The ids must follow the order of the rows as they are when the statement is logged.
+        () if numbering::column(old, &new.table).is_some() => {
+            "Adding an auto-increment column requires a lock"
+        }
+        () if !new.unlogged_defaults.is_empty() => "a new default has another value each time",
+        () if has_rows && op.session.engine.processes.any_node_lacks_rebuilds().await => {
+            "not all nodes are upgraded"
+        }
+        () => return None,
+    })
+}
+
+/// Gives `new` an id of its own and the rows of `old`, and returns their number.
+async fn copy_locked(
+    op: &mut Operation<'_>,
+    old: &Arc<Table>,
+    new: &mut Arc<Table>,
+    changes: &[Change],
+) -> Result<u64> {
+    let id = op.new_table_id().await?;
+    Arc::make_mut(new).id = id;
+    op.session.engine.scratch.mark(&op.session.store, id).await?;
+    // The session removes the copy after the statement, unless its mark is taken off by then.
+    op.session.discarded.push(id);
+    numbering::begin(op, old, new, changes).await?;
+    copy::rows(op, old, new).await
 }
 
 /// The tables whose definitions change when a table or its columns are renamed.
@@ -236,9 +296,7 @@ async fn choose(
     if new.indexes.iter().all(|index| is_kept(old, index)) {
         return Ok(Algorithm::Instant);
     }
-    let rows = layout::index_range(old.id, IndexId::PRIMARY);
-    let mut rows = op.txn.scan(rows, Direction::Forward, View::Newest).expecting(1);
-    let is_empty = rows.next().await.map_err(store_error)?.is_none();
+    let is_empty = !has_rows(op, old).await?;
     let keeps_ids = new.indexes.iter().all(|i| is_kept(old, i) || i.id.0 >= old.next_index_id);
     Ok(match () {
         () if is_empty && keeps_ids => Algorithm::Instant,
@@ -247,7 +305,13 @@ async fn choose(
     })
 }
 
-/// Whether a stored table that has rows is copied.
+pub(super) async fn has_rows(op: &Operation<'_>, table: &Table) -> Result<bool> {
+    let rows = layout::index_range(table.id, IndexId::PRIMARY);
+    let mut rows = op.txn.scan(rows, Direction::Forward, View::Newest).expecting(1);
+    Ok(rows.next().await.map_err(store_error)?.is_some())
+}
+
+/// Whether the rows of a stored table are converted, and their generated columns computed again.
 pub fn copies(old: &Table, new: &Table, changes: &[Change]) -> bool {
     let keeps_indexes = new.indexes.iter().all(|index| is_kept(old, index));
     !(keeps_rows(old, new) && (keeps_indexes || only_adds_indexes(changes)))
@@ -281,8 +345,18 @@ fn only_adds_indexes(changes: &[Change]) -> bool {
     changes.iter().all(|change| matches!(change, Change::AddIndex(_) | Change::Requires(_)))
 }
 
+fn only_changes_indexes(changes: &[Change]) -> bool {
+    let about_index =
+        |c: &Change| matches!(c, Change::AddIndex(_) | Change::DropIndex(_) | Change::Requires(_));
+    changes.iter().all(about_index) && !requires(changes, Requirement::Rebuild)
+}
+
+fn requires(changes: &[Change], requirement: Requirement) -> bool {
+    changes.iter().any(|change| matches!(change, Change::Requires(it) if *it == requirement))
+}
+
 /// Whether the entries of an index are in place.
-fn is_kept(old: &Table, index: &Index) -> bool {
+pub(super) fn is_kept(old: &Table, index: &Index) -> bool {
     old.indexes.iter().any(|known| known.id == index.id && known.parts == index.parts)
 }
 
@@ -312,92 +386,11 @@ pub(super) fn holds_the_same(old: &Type, new: &Type) -> bool {
 }
 
 /// The new definition with only the constraints that the rows have not been checked against.
-fn unchecked(old: &Table, new: &Table, foreign_key_checks: bool) -> Option<Table> {
+pub(super) fn unchecked(old: &Table, new: &Table, foreign_key_checks: bool) -> Option<Table> {
     let mut table = new.clone();
     table.foreign_keys.retain(|key| foreign_key_checks && !references::is_in(old, key));
     table.checks.retain(|check| {
         check.enforced && !old.checks.iter().any(|c| c.enforced && c.expression == check.expression)
     });
     (!table.foreign_keys.is_empty() || !table.checks.is_empty()).then_some(table)
-}
-
-fn check_requirements(changes: &[Change], algorithm: Algorithm, validates: bool) -> Result<()> {
-    let blocks = algorithm == Algorithm::Copy || validates;
-    for change in changes {
-        let (code, refused) = match change {
-            Change::Requires(Requirement::Instant) if blocks || algorithm == Algorithm::InPlace => {
-                (1845, "ALGORITHM=INSTANT is not supported for this operation. Try ALGORITHM=COPY.")
-            }
-            Change::Requires(Requirement::NoLock) if blocks => {
-                (1846, "LOCK=NONE is not supported. Reason: writes must wait. Try LOCK=SHARED.")
-            }
-            _ => continue,
-        };
-        return Err(Error::new(code, refused));
-    }
-    Ok(())
-}
-
-/// Sets the next id, but not below those that are in use.
-async fn set_next_id(op: &mut Operation<'_>, table: &Arc<Table>, next: u64) -> Result<()> {
-    let Some(column) = table.columns.iter().find(|column| column.auto_increment.is_some()) else {
-        return Ok(());
-    };
-    let [column, database, name] =
-        [&column.name, &table.name.database, &table.name.name].map(|name| quote_name(name));
-    let query = format!("SELECT {column} FROM {database}.{name} ORDER BY {column} DESC LIMIT 1");
-    op.session.overlay = Some(Arc::clone(table));
-    let plan = sql_query::parse(query.as_bytes(), op.cx.mode)?.plan(op.session, op.cx, &[])?;
-    let (txn, mut found) = (op.txn.clone(), Collected::default());
-    txn.begin_statement();
-    plan.execute(op.environment(&txn), &[], &mut found).await?;
-    let highest = found.rows.first().map_or(Ok(0), |row| row[0].to_i64(op.cx))?;
-    let last = u64::try_from(highest).unwrap_or(0).max(next.saturating_sub(1));
-    txn.set_counter(&layout::auto_increment_counter(table.id), last).await.map_err(store_error)
-}
-
-/// Puts the new definition in place of the old one, and has the data removed that only that had.
-async fn replace(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTable) -> Result<()> {
-    let (old_id, new_id) = (old.table.id, new.table.id);
-    if old.table.temporary {
-        op.session.discarded.retain(|id| *id != new_id);
-        op.session.discarded.extend((old_id != new_id).then_some(old_id));
-        op.session.temporary.remove(&old.table.name);
-        op.session.temporary.insert(new.table.name.clone(), Arc::new(new));
-        return Ok(());
-    }
-    if old_id == new_id {
-        build::destroy_dropped_indexes(op, &old.table, &new.table);
-    } else {
-        op.session.engine.scratch.unmark(&op.txn, new_id).await?;
-        scratch::destroy(&op.txn, old_id);
-    }
-    let (table, repeats) = (Arc::clone(&new.table), new.repeats_rows);
-    let _owner = if repeats {
-        let lock = repeat::owner_lock(&table);
-        let locked = op.session.store.lock_name(&lock, Mode::Exclusive, OWNER_WAIT).await;
-        Some(locked.map_err(store_error)?)
-    } else {
-        None
-    };
-    let mut edit = op.edit().await?;
-    if old_id != new_id || !new.table.indexes.iter().all(|index| is_kept(&old.table, index)) {
-        new.complete_since = edit.catalog().generation;
-    }
-    let text = match new.unlogged_defaults.is_empty() {
-        true => op.text.to_vec(),
-        false => defaults::remove(op.text, op.cx.mode)?,
-    };
-    references::store(&mut edit, Some(&old.table), new)?;
-    op.publish_text(edit, &[&text[..], if repeats { repeat::ROWS_FOLLOW } else { b"" }].concat())
-        .await?;
-    if old_id != new_id {
-        op.session.discarded.retain(|id| *id != new_id);
-        scratch::forget_counters(&op.session.store, &[Arc::clone(&old.table)]).await;
-    }
-    // The statement has succeeded, and another session logs the rows if this one cannot.
-    if repeats && let Err(error) = repeat::run(op.session, &table).await {
-        tracing::debug!(%error, "the rows of an altered table are logged later");
-    }
-    Ok(())
 }

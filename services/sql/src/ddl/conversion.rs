@@ -2,12 +2,11 @@
 //!
 //! [`sql_types::alter`] converts them as MySQL does.
 
+use super::alter::has_rows;
 use super::operation::Operation;
 use crate::schema::expression;
 use crate::text::quote_name;
-use sql_query::schema::{Column, IndexId, Table};
-use sql_query::{layout, store_error};
-use sql_store::{Direction, View};
+use sql_query::schema::{Column, Table};
 use sql_types::{Error, FLOATING, Kind, Result, SqlMode, Type};
 
 /// The columns of `old` that the other server may convert to other values than this one does, each
@@ -95,9 +94,7 @@ pub(super) async fn check_added_dates(op: &Operation<'_>, old: &Table, new: &Tab
     let Some(column) = new.columns.iter().find(gets_zeros).filter(|_| forbids) else {
         return Ok(());
     };
-    let rows = layout::index_range(old.id, IndexId::PRIMARY);
-    let mut rows = op.txn.scan(rows, Direction::Forward, View::Newest).expecting(1);
-    if rows.next().await.map_err(store_error)?.is_none() {
+    if !has_rows(op, old).await? {
         return Ok(());
     }
     let (kind, zero, name) = (column.ty.name(), column.ty.zero().to_text(op.cx), &column.name);

@@ -1,65 +1,107 @@
-//! Reads all rows of a table that is locked, to copy them or to check them.
+//! Converts rows to a new definition, and reads all rows of a locked table to copy or check them.
 
 use super::alter::holds_the_same;
 use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
 use super::numbering;
 use super::operation::Operation;
-use sql_query::schema::{ColumnDefault, IndexId, Table};
+use sql_query::schema::{ColumnDefault, ColumnId, IndexId, Table};
 use sql_query::{OnDuplicate, StoredRow, TableWriter, layout, store_error};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Error, Result, SqlMode, alter};
+use sql_types::{Context, Error, Result, SqlMode, Value, alter};
 use std::sync::Arc;
+
+/// Turns rows of one definition into values for another.
+pub struct Converter {
+    old: Arc<Table>,
+    new: Arc<Table>,
+    /// The positions in `old` and in `new` of the columns whose values are copied.
+    sources: Vec<usize>,
+    pub targets: Vec<usize>,
+    /// Writes `new`, and fills its other columns.
+    pub writer: TableWriter,
+}
+
+impl Converter {
+    /// This gives the statement the mode in which the rows are to be written.
+    pub fn new(op: &mut Operation, old: &Arc<Table>, new: &Arc<Table>) -> Result<Converter> {
+        let (sources, targets) = column_pairs(old, new);
+        let mut target = Table { foreign_keys: Vec::new(), ..Table::clone(new) };
+        for column in target.columns.iter_mut().filter(|it| it.id.0 >= old.next_column_id) {
+            if column.auto_increment.is_none() && column.generated.is_none() {
+                column.default.get_or_insert(ColumnDefault::Value(column.absent_value.clone()));
+            }
+        }
+        if keeps_counter(old, new) {
+            op.cx.mode = SqlMode::parse(&format!("{},NO_AUTO_VALUE_ON_ZERO", op.cx.mode))?;
+        }
+        let is_in_place = |(&from, &to): (&usize, &usize)| {
+            let (from, to) = (&old.columns[from].ty, &new.columns[to].ty);
+            holds_the_same(from, to) && (to.nullable || !from.nullable || op.cx.mode.is_strict())
+        };
+        if sources.iter().zip(&targets).all(is_in_place) {
+            // MySQL would not look at the values, so zero dates that are stored must not fail.
+            op.cx.mode.0 &= !(SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0);
+            op.cx.mode.0 |= SqlMode::ALLOW_INVALID_DATES.0;
+        }
+        op.session.overlay = Some(Arc::clone(new));
+        let writer = TableWriter::new(Arc::new(target), op.session, op.cx)?;
+        Ok(Converter { old: Arc::clone(old), new: Arc::clone(new), sources, targets, writer })
+    }
+
+    /// Replaces the values of rows with those for the columns `targets`.
+    pub fn convert(&self, rows: &mut [StoredRow], first_row: u64, cx: &mut Context) -> Result<()> {
+        cx.strict = cx.mode.is_strict();
+        for (number, row) in (first_row..).zip(rows) {
+            let value = |(&from, &to): (&usize, &usize)| {
+                let (value, to) = (std::mem::take(&mut row.values[from]), &self.new.columns[to]);
+                alter(value, &self.old.columns[from].ty, &to.ty, &to.name, number, cx)
+            };
+            let values: Result<Vec<Value>> =
+                self.sources.iter().zip(&self.targets).map(value).collect();
+            row.values = values?;
+        }
+        Ok(())
+    }
+}
 
 /// Copies the rows of `old` to `new`, and returns their number.
 pub async fn rows(op: &mut Operation<'_>, old: &Arc<Table>, new: &Arc<Table>) -> Result<u64> {
-    let (sources, targets) = column_pairs(old, new);
-    let mut target = Table { foreign_keys: Vec::new(), ..Table::clone(new) };
-    for column in target.columns.iter_mut().filter(|column| column.id.0 >= old.next_column_id) {
-        if column.auto_increment.is_none() && column.generated.is_none() {
-            column.default.get_or_insert(ColumnDefault::Value(column.absent_value.clone()));
-        }
+    let converter = Converter::new(op, old, new)?;
+    if keeps_counter(old, new) {
+        let [from, to] = [old.id, new.id].map(layout::auto_increment_counter);
+        counter(op, &from, &to).await?;
     }
-    let counter =
-        |table: &Table| table.columns.iter().find(|c| c.auto_increment.is_some()).map(|c| c.id);
-    if counter(old).is_some() && counter(old) == counter(new) {
-        op.cx.mode = SqlMode::parse(&format!("{},NO_AUTO_VALUE_ON_ZERO", op.cx.mode))?;
-        let last = op.session.engine.store.counter(&layout::auto_increment_counter(old.id)).await;
-        let name = layout::auto_increment_counter(new.id);
-        op.txn.set_counter(&name, last.map_err(store_error)?).await.map_err(store_error)?;
-    }
-    let is_in_place = |(&from, &to): (&usize, &usize)| {
-        let (from, to) = (&old.columns[from].ty, &new.columns[to].ty);
-        holds_the_same(from, to) && (to.nullable || !from.nullable || op.cx.mode.is_strict())
-    };
-    if sources.iter().zip(&targets).all(is_in_place) {
-        // MySQL would not look at the values, so zero dates that are stored must not fail.
-        op.cx.mode.0 &= !(SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0);
-        op.cx.mode.0 |= SqlMode::ALLOW_INVALID_DATES.0;
-    }
-    op.session.overlay = Some(Arc::clone(new));
-    let writer = TableWriter::new(Arc::new(target), op.session, op.cx)?;
     let mut batches = Batches::new(op, old, "copy to tmp table")?;
     batches.order = numbering::column(old, new).and(numbering::order(old));
-    while let Some((txn, rows)) = batches.next(op).await? {
+    while let Some((txn, mut rows)) = batches.next(op).await? {
         let first_row = batches.count - rows.len() as u64 + 1;
-        op.cx.strict = op.cx.mode.is_strict();
-        let pick = |(number, row): (u64, StoredRow)| {
-            let value = |(&from, &to): (&usize, &usize)| {
-                let (value, to) = (row.values[from].clone(), &new.columns[to]);
-                alter(value, &old.columns[from].ty, &to.ty, &to.name, number, op.cx)
-            };
-            sources.iter().zip(&targets).map(value).collect()
-        };
-        let rows = (first_row..).zip(rows).map(pick).collect::<Result<_>>()?;
-        let inserted =
-            writer.insert(op.environment(&txn), &targets, rows, OnDuplicate::Fail, first_row);
-        inserted.await.map_err(|error| match error.code {
-            1048 => Error::new(1138, "Invalid use of NULL value"),
-            _ => error,
-        })?;
+        converter.convert(&mut rows, first_row, op.cx)?;
+        let (Converter { writer, targets, .. }, environment) = (&converter, op.environment(&txn));
+        let rows = rows.into_iter().map(|row| row.values).collect();
+        let inserted = writer.insert(environment, targets, rows, OnDuplicate::Fail, first_row);
+        inserted.await.map_err(as_alter_error)?;
         txn.commit().await.map_err(store_error)?;
     }
     Ok(batches.count)
+}
+
+/// Lets one counter go on where another is.
+pub async fn counter(op: &Operation<'_>, from: &[u8], to: &[u8]) -> Result<()> {
+    let last = op.session.engine.store.counter(from).await.map_err(store_error)?;
+    op.txn.set_counter(to, last).await.map_err(store_error)
+}
+
+/// Whether the same column is AUTO_INCREMENT in both definitions.
+pub fn keeps_counter(old: &Table, new: &Table) -> bool {
+    let counting = |table: &Table| -> Option<ColumnId> {
+        Some(table.columns.iter().find(|column| column.auto_increment.is_some())?.id)
+    };
+    counting(old).is_some() && counting(old) == counting(new)
+}
+
+/// ALTER TABLE reports a NULL with another error than INSERT does.
+pub fn as_alter_error(error: Error) -> Error {
+    if error.code == 1048 { Error::new(1138, "Invalid use of NULL value") } else { error }
 }
 
 /// Checks the rows of `table` against the constraints of `unchecked`.
@@ -73,7 +115,6 @@ pub async fn validate(op: &mut Operation<'_>, table: &Arc<Table>, unchecked: Tab
     Ok(())
 }
 
-/// The positions in `old` and in `new` of the columns whose values are copied.
 fn column_pairs(old: &Table, new: &Table) -> (Vec<usize>, Vec<usize>) {
     let written = new.columns.iter().enumerate().filter(|(_, column)| column.generated.is_none());
     let source = |id| old.columns.iter().position(|column| column.id == id);

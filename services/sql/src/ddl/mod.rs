@@ -10,9 +10,11 @@
 //! | `references` | foreign keys between tables |
 //! | `create`, `drop`, `alter`, `view` | the statements |
 //! | `build` | builds indexes while the table is written |
+//! | `rebuild` | copies or checks a table while it is written |
+//! | `switch` | puts an altered definition in place of the old one |
 //! | `repair` | repairs the indexes whose entries an earlier release has computed |
-//! | `retry` | says which failures those two retry |
-//! | `copy` | copies a table's rows to a new definition |
+//! | `retry` | says which failures builds, rebuilds and repairs retry |
+//! | `copy` | converts rows to a new definition, and copies a locked table |
 //! | `batch_size` | chooses how many rows a copy or a build handles at a time |
 //! | `numbering` | gives the rows of a table the ids of a new AUTO_INCREMENT column |
 //! | `repeat` | logs the rows of an altered table, where a replica could compute others |
@@ -31,10 +33,12 @@ mod defaults;
 mod drop;
 pub mod numbering;
 mod operation;
+mod rebuild;
 mod references;
 mod repair;
 pub mod repeat;
 mod retry;
+mod switch;
 mod view;
 
 use crate::catalog::Catalog;
@@ -117,10 +121,11 @@ async fn run(op: &mut Operation<'_>, definition: &Definition) -> Result<Outcome>
     Ok(Outcome { affected_rows, ..Outcome::default() })
 }
 
-/// Starts the work that a catalog asks for and that nobody may be doing: index builds and
-/// repetitions of rows whose node has died, and repairs of outdated indexes.
+/// Starts the work that a catalog asks for and that nobody may be doing: index builds, rebuilds
+/// and repetitions of rows whose node has died, and repairs of outdated indexes.
 pub fn resume(engine: &Arc<Engine>, catalog: &Catalog) {
     build::watch(engine, catalog);
+    rebuild::watch(engine, catalog);
     repeat::watch(engine, catalog);
     repair::watch(engine, catalog);
 }

@@ -29,18 +29,28 @@ pub struct Operation<'a> {
 
 impl Operation<'_> {
     /// Locks the tables that `wanted` names, and brings the session's catalog up to date. It waits
-    /// for index builds and repetitions of rows on them to end.
+    /// for index builds, rebuilds and repetitions of rows on them to end.
     pub async fn lock(&mut self, wanted: impl Fn(&Catalog) -> BTreeSet<TableName>) -> Result<()> {
+        self.lock_during(None, wanted).await
+    }
+
+    /// The same for a statement that does not wait for its own rebuild.
+    pub async fn lock_during(
+        &mut self,
+        own: Option<TableId>,
+        wanted: impl Fn(&Catalog) -> BTreeSet<TableName>,
+    ) -> Result<()> {
+        let awaited = |stored: &StoredTable| match &stored.rebuild {
+            Some(rebuild) => (Some(rebuild.id) != own).then_some("Waiting for a table rebuild"),
+            None if stored.repeats_rows => Some("Waiting for rows to be logged"),
+            None => stored.build.is_some().then_some("Waiting for an index build"),
+        };
         let mut held = BTreeSet::new();
         loop {
             let names = wanted(&self.session.catalog);
             let catalog = &self.session.catalog;
-            let mut tables = names.iter().filter_map(|name| catalog.table(name));
-            if let Some(busy) = tables.find(|it| it.build.is_some() || it.repeats_rows) {
-                self.session.process.set_state(match busy.repeats_rows {
-                    true => "Waiting for rows to be logged",
-                    false => "Waiting for an index build",
-                });
+            if let Some(state) = names.iter().find_map(|name| awaited(catalog.table(name)?)) {
+                self.session.process.set_state(state);
                 // The build needs these locks to finish.
                 self.restart().await;
                 held.clear();

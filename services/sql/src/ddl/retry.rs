@@ -1,4 +1,4 @@
-//! How index builds and repairs wait and retry when the cluster fails one of their steps.
+//! How index builds, rebuilds and repairs wait and retry when the cluster fails one of their steps.
 
 use sql_query::store_error;
 use sql_store::Wait;

@@ -49,6 +49,8 @@ pub struct Engine {
     pub watched_builds: Mutex<BTreeSet<(TableId, u32)>>,
     /// The tables whose rows this node repeats in the binlog if their statement does not.
     pub watched_repeats: Mutex<BTreeSet<TableId>>,
+    /// The rebuilds that a task of this node waits for.
+    pub watched_rebuilds: Mutex<BTreeSet<TableId>>,
     /// Whether a task of this node repairs outdated indexes, or waits to.
     pub is_repairing: AtomicBool,
     /// Set when all nodes are known to compute index entries as this one does.
@@ -74,6 +76,7 @@ impl Engine {
             statistics: Statistics::new(context.metrics()),
             watched_builds: Mutex::default(),
             watched_repeats: Mutex::default(),
+            watched_rebuilds: Mutex::default(),
             is_repairing: AtomicBool::new(false),
             is_upgraded: AtomicBool::new(false),
             port: OnceCell::new(),

@@ -26,7 +26,7 @@ use sql_query::{Call, Environment, RowFinder, TableWriter, store_error};
 use sql_store::{Mode, Transaction, Wait};
 use sql_types::{Charset, Collation, Context, Error, Result, SqlMode};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The statements about the source's users. Users are not replicated.
@@ -80,6 +80,7 @@ impl replica::Session for Applier {
         Box::pin(async move {
             self.lock_definitions(txn, [name]).await?;
             let table = Arc::clone(&self.session.catalog.base_table(name)?.table);
+            self.lock_children(txn, name).await?;
             let locked = txn.lock_range(table_range(table.id), Mode::Exclusive, self.wait());
             locked.await.map(|()| table).map_err(store_error)
         })
@@ -223,6 +224,18 @@ impl Applier {
             txn.lock_name(&lock, Mode::Shared, self.wait()).await.map_err(store_error)?;
         }
         self.session.catch_up(txn.catalog_version()).await
+    }
+
+    /// Cascades write these tables too, so no index build or rebuild may begin or end on them.
+    async fn lock_children(&mut self, txn: &Transaction, name: &TableName) -> Result<()> {
+        let (mut pending, mut locked) = (vec![name.clone()], BTreeSet::from([name.clone()]));
+        while let Some(parent) = pending.pop() {
+            let children = self.session.catalog.children(&parent).map(|it| it.table.name.clone());
+            let children = Vec::from_iter(children.filter(|it| locked.insert(it.clone())));
+            self.lock_definitions(txn, &children).await?;
+            pending.extend(children);
+        }
+        Ok(())
     }
 
     fn row_context(&self) -> Context {

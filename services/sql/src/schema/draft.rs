@@ -43,6 +43,8 @@ pub fn empty(name: TableName, collation: Collation, temporary: bool, cx: &Contex
         has_other_engine: false,
         repeats_rows: false,
         unlogged_defaults: Vec::new(),
+        rebuild: None,
+        last_rebuild: None,
     }
 }
 

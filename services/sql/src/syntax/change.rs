@@ -44,7 +44,7 @@ pub enum Change {
     Engine(String),
     /// An option about InnoDB's files, which is kept only to be shown again.
     StorageOption(&'static str, String),
-    /// ALGORITHM=INSTANT, ALGORITHM=COPY or LOCK=NONE.
+    /// ALGORITHM, LOCK or FORCE.
     Requires(Requirement),
 }
 
@@ -54,6 +54,10 @@ pub enum Requirement {
     /// It binds only a MySQL replica.
     Copy,
     NoLock,
+    /// LOCK=SHARED or LOCK=EXCLUSIVE.
+    Lock,
+    /// FORCE.
+    Rebuild,
 }
 
 pub enum ColumnPosition {

@@ -236,6 +236,7 @@ fn requirement(cursor: &mut Cursor, out: &mut Vec<Change>) -> Result<bool> {
         "INSTANT" => out.push(Change::Requires(Requirement::Instant)),
         "COPY" => out.push(Change::Requires(Requirement::Copy)),
         "NONE" => out.push(Change::Requires(Requirement::NoLock)),
+        "SHARED" | "EXCLUSIVE" => out.push(Change::Requires(Requirement::Lock)),
         _ => {}
     }
     Ok(true)
@@ -266,8 +267,10 @@ fn clause(cursor: &mut Cursor, mode: SqlMode, out: &mut Vec<Change>) -> Result<(
         let mut text = CollationSpec::default();
         while text.take(cursor)? {}
         Change::Convert(text)
+    } else if cursor.take("FORCE") {
+        Change::Requires(Requirement::Rebuild)
     } else {
-        let idle = ["DISABLE KEYS", "ENABLE KEYS", "FORCE", "WITH VALIDATION"];
+        let idle = ["DISABLE KEYS", "ENABLE KEYS", "WITH VALIDATION"];
         let known =
             cursor.take_any(&idle).is_some() || requirement(cursor, out)? || options(cursor, out)?;
         return if known { Ok(()) } else { Err(cursor.error()) };

@@ -11,7 +11,7 @@ const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT);
     SELECT i, i FROM n";
 
 /// Runs a query until it returns `expected`.
-async fn until(session: &mut Session, query: &str, expected: &str) {
+pub async fn until(session: &mut Session, query: &str, expected: &str) {
     for _ in 0..10_000 {
         if run(session, query).await.is_ok_and(|found| found == expected) {
             return;

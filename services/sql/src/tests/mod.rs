@@ -6,6 +6,7 @@ mod fuzz;
 mod ids;
 mod lost_locks;
 mod planning;
+mod rebuilds;
 mod staleness;
 mod statement_events;
 mod views;
