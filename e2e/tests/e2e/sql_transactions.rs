@@ -18,6 +18,20 @@ fn tables_are_altered_beside_writers() {
 }
 
 #[test]
+fn the_tables_about_locks_show_who_blocks_whom_across_nodes() {
+    succeed(&mut SqlServers::start(2).pytest("test_lock_tables.py"));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_mysql_passes_the_tests_of_online_changes_and_of_the_tables_about_locks() {
+    let (mysql, nodes) = (start_mysql(), SqlServers::start(1));
+    for tests in ["test_online_alter.py", "test_lock_tables.py"] {
+        succeed(nodes.pytest(tests).env("UNDERPIN_MYSQL", mysql.address.port().to_string()));
+    }
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_two_sessions_never_draw_the_same_number_when_the_manager_dies() {
     let test = "test_failover.py::test_two_sessions_never_draw_the_same_number";
@@ -35,17 +49,22 @@ fn deep_a_commit_without_a_quorum_is_reported_as_a_rollback() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_generated_interleavings_get_the_answers_of_mysql() {
-    let (mysql, nodes) = (MySql::start(1), SqlServers::start(1));
-    wait::until("MySQL to answer", Duration::from_secs(300), || {
-        let asked = MySql::tool("mysql", mysql.address, &["-e", "DO 1"]).output();
-        asked.unwrap().status.success().then_some(())
-    });
+    let (mysql, nodes) = (start_mysql(), SqlServers::start(1));
     let mut comparison = nodes.client(place::python());
     comparison.arg("../mysql_differential/interleavings.py");
     comparison.args([mysql.address.port(), nodes.ports.start].map(|port| port.to_string()));
     comparison.arg(nodes.servers.http(0).to_string());
     comparison.arg(format!("--runs={}", place::number("SQL_INTERLEAVINGS", 200)));
     assert!(comparison.status().unwrap().success(), "the output lists the differences");
+}
+
+fn start_mysql() -> MySql {
+    let mysql = MySql::start(1);
+    wait::until("MySQL to answer", Duration::from_secs(300), || {
+        let asked = MySql::tool("mysql", mysql.address, &["-e", "DO 1"]).output();
+        asked.unwrap().status.success().then_some(())
+    });
+    mysql
 }
 
 /// Runs tests that also get the nodes' addresses for metrics, and the ids of their processes.

@@ -52,6 +52,31 @@ pub fn copy_ranges(table: TableId) -> (KeyRange, KeyRange) {
     (data, records)
 }
 
+/// Returns the table and the index that a key, or the start of a range, belongs to.
+pub fn locate(key: &[u8]) -> Option<(TableId, Option<IndexId>)> {
+    let (table, rest) = key.strip_prefix(b"t")?.split_first_chunk()?;
+    let index = rest.first_chunk().map(|id| IndexId(u32::from_be_bytes(*id)));
+    Some((TableId(u64::from_be_bytes(*table)), index))
+}
+
+/// Returns the values that tell a stored row or index entry from the others: those of its index,
+/// and then of the primary key. An entry lacks the columns of which only a prefix is indexed.
+pub fn key_values(table: &Arc<Table>, index: IndexId, stored: &Bytes) -> Result<Vec<Value>> {
+    let layout = Layout::new(Arc::clone(table));
+    let Some(own) = layout.indexes.iter().find(|it| it.id == index) else { return Ok(Vec::new()) };
+    let is_row = index == IndexId::PRIMARY;
+    let mut columns = Vec::new();
+    for part in own.parts.iter().chain(&layout.indexes[PRIMARY].parts) {
+        if (is_row || part.prefix.is_none()) && !columns.contains(&part.column) {
+            columns.push(part.column);
+        }
+    }
+    let data = if is_row { stored.clone() } else { layout.decode_entry(stored)?.1 };
+    let mut row = vec![Value::Null; table.columns.len()];
+    Decoder::new(table, |at| columns.contains(&at)).decode(&data, &mut row)?;
+    Ok(columns.into_iter().map(|at| std::mem::take(&mut row[at])).collect())
+}
+
 /// Returns a key that has the same parts in another table or index.
 pub(crate) fn moved_key(key: &[u8], table: TableId, index: IndexId) -> Bytes {
     [&index_prefix(table, index)[..], &key[INDEX_PREFIX_BYTES..]].concat().into()

@@ -101,6 +101,9 @@ pub trait Session: Send {
     /// rows and must be cheap.
     fn check_cancelled(&self) -> Result<(), Error>;
 
+    /// Is called before each change of a row, to count them.
+    fn count_change(&self, _transaction: &Transaction) {}
+
     /// Receives each change of a row in statement order, if `Settings::report_changes` is set.
     /// The effects of cascading foreign keys are left out, as in MySQL's binlog. A failure or
     /// IGNORE undoes changes by rolling back to a savepoint, so the session keeps them in the
@@ -133,8 +136,8 @@ pub enum Relation {
     /// A view.
     View(Arc<View>),
     /// A read-only table whose rows come from `Session::virtual_rows`. Only its name and the
-    /// names and types of its columns matter. Result columns take the spelling of the
-    /// definition, not of the query.
+    /// names and types of its columns matter. In `information_schema`, result columns take
+    /// the spelling of the definition, not of the query.
     Virtual(Arc<Table>),
 }
 

@@ -34,6 +34,9 @@ impl sql_query::Session for Session {
             return Ok(Some(Relation::Table(Arc::clone(table))));
         }
         self.planning.read_catalog = true;
+        if let Some(table) = system_tables::monitoring_table(&self.catalog, name) {
+            return Ok(Some(Relation::Virtual(table)));
+        }
         if !self.catalog.objects.contains_key(name) && !self.access.sees(name) {
             // A user must not learn which tables exist from the kind of error.
             self.access.require(&access::SELECT, name)?;
@@ -127,6 +130,10 @@ impl sql_query::Session for Session {
 
     fn check_cancelled(&self) -> Result<()> {
         self.process.check()
+    }
+
+    fn count_change(&self, transaction: &Transaction) {
+        self.process.count_changes(transaction, 1);
     }
 
     fn row_changed(

@@ -28,7 +28,7 @@
 //! | `builtins` | computes the functions and variables that depend on the session |
 //! | `views` | plans a view's query to find its columns |
 //! | `listing` | builds the results of SHOW and similar statements |
-//! | `information_schema` | computes the rows of `information_schema` |
+//! | `information_schema` | computes the rows of `information_schema`, `performance_schema` and `sys` |
 //! | `environment` | answers what the planner and the executor ask of a session |
 //! | `planned` | checks EXPLAIN, and audits changes of rows |
 //! | `maintenance` | runs CHECK TABLE and ANALYZE TABLE |

@@ -9,10 +9,11 @@ use handle::peers::Peers;
 use kit::resources;
 use serde::{Deserialize, Serialize};
 use sql_query::revision::REVISION;
+use sql_store::{Isolation, Transaction};
 use sql_types::{Error, Result};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -39,6 +40,8 @@ pub struct Process {
     owner: Bytes,
     activity: Mutex<Activity>,
     interruption: watch::Sender<Interruption>,
+    /// How many rows its latest transaction has changed.
+    rows_modified: AtomicU64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,6 +72,18 @@ pub struct ProcessRow {
     pub state: Cow<'static, str>,
     /// The running statement.
     pub text: Option<String>,
+    #[serde(default)]
+    pub transaction: TransactionRow,
+}
+
+/// What INNODB_TRX tells about a session's latest transaction.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct TransactionRow {
+    /// It is unknown for a node's own work, and for the sessions of earlier releases.
+    pub isolation: Option<Cow<'static, str>>,
+    pub is_read_only: bool,
+    pub ignores_foreign_keys: bool,
+    pub rows_modified: u64,
 }
 
 impl Process {
@@ -105,6 +120,25 @@ impl Process {
 
     pub fn set_state(&self, state: impl Into<Cow<'static, str>>) {
         locked(&self.activity).row.state = state.into();
+    }
+
+    /// Notes the transaction in which the running statement uses tables.
+    pub fn set_transaction(&self, txn: &Transaction, is_read_only: bool, foreign_key_checks: bool) {
+        let isolation = Some(Cow::Borrowed(match txn.isolation() {
+            Isolation::ReadCommitted => "READ COMMITTED",
+            Isolation::RepeatableRead => "REPEATABLE READ",
+            Isolation::Serializable => "SERIALIZABLE",
+        }));
+        let ignores_foreign_keys = !foreign_key_checks;
+        locked(&self.activity).row.transaction =
+            TransactionRow { isolation, is_read_only, ignores_foreign_keys, rows_modified: 0 };
+        self.count_changes(txn, 0);
+    }
+
+    /// Counts rows that a transaction is about to change.
+    pub fn count_changes(&self, txn: &Transaction, rows: u64) {
+        let before = if txn.has_writes() { self.rows_modified.load(Relaxed) } else { 0 };
+        self.rows_modified.store(before + rows, Relaxed);
     }
 
     /// Takes back a KILL QUERY, and no longer heeds the statement's request.
@@ -256,7 +290,8 @@ impl Processes {
         let activity =
             Mutex::new(Activity { row, since: Instant::now(), deadline: None, request: None });
         let interruption = watch::Sender::new(Interruption::None);
-        let process = Arc::new(Process { id, owner, activity, interruption });
+        let rows_modified = AtomicU64::new(0);
+        let process = Arc::new(Process { id, owner, activity, interruption, rows_modified });
         locked(&self.table).by_id.insert(id, Arc::clone(&process));
         process
     }
@@ -340,7 +375,9 @@ impl Processes {
             }
             let activity = locked(&process.activity);
             let seconds = activity.since.elapsed().as_secs();
-            rows.push(ProcessRow { seconds, ..activity.row.clone() });
+            let mut row = ProcessRow { seconds, ..activity.row.clone() };
+            row.transaction.rows_modified = process.rows_modified.load(Relaxed);
+            rows.push(row);
         }
         drop(table);
         for row in &mut rows {

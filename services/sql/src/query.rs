@@ -159,6 +159,8 @@ pub async fn open_tables(
         }
         scope.txn.snapshot().await.map_err(store_error)?.catalog_version
     } else {
+        let foreign_key_checks = session.variables.settings.foreign_key_checks;
+        session.process.set_transaction(&scope.txn, scope.read_only, foreign_key_checks);
         lock_definitions(session, scope, names, writes).await?;
         scope.txn.catalog_version()
     };

@@ -85,7 +85,8 @@ impl sql_query::Session for Planner<'_> {
         if name.database.eq_ignore_ascii_case(INFORMATION_SCHEMA) {
             return system_tables::table(&name.name).map(|it| Some(Relation::Virtual(it)));
         }
-        Ok(self.catalog.objects.get(name).map(Object::relation))
+        let monitoring = system_tables::monitoring_table(self.catalog, name).map(Relation::Virtual);
+        Ok(monitoring.or_else(|| self.catalog.objects.get(name).map(Object::relation)))
     }
 
     fn children(&mut self, _: &TableName) -> Vec<Arc<Table>> {

@@ -75,7 +75,10 @@ impl<'a> Binder<'a> {
             Some(Relation::Virtual(table)) => {
                 let slots = self.bindings.slots.allocate(table.columns.len());
                 let mut fields = table_fields(&table, alias, slots.start);
-                fields.iter_mut().for_each(|field| field.keeps_spelling = true);
+                // In MySQL, only the views of `information_schema` impose their spelling.
+                let is_view =
+                    table.name.database == "information_schema" && table.name.name != "INNODB_TRX";
+                fields.iter_mut().for_each(|field| field.keeps_spelling = is_view);
                 self.add_fields(fields)?;
                 let (alias, kind) = (alias.to_owned(), SourceKind::Virtual(table));
                 Joined::of(Source { alias, slots, outer: Vec::new(), keys: Vec::new(), kind })

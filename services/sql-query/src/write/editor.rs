@@ -364,6 +364,7 @@ impl<'w> Editor<'w> {
     }
 
     fn write(&mut self, target: &Target, change: Change<'_>, run: &Run<'_>) -> Result<()> {
+        run.session.count_change(run.transaction);
         for key in change.log_keys(target) {
             self.set(&key, Some(Bytes::new()), run)?;
         }

@@ -2,6 +2,7 @@
 
 use super::gtids;
 use crate::session::Session;
+use crate::session::locks::USER_LOCK_PREFIX;
 use crate::settings::VERSION;
 use ring::rand::{SecureRandom, SystemRandom};
 use sql_query::store_error;
@@ -110,7 +111,7 @@ fn lock_name(name: &Value) -> Result<String> {
     if !(1..=64).contains(&text.chars().count()) {
         return Err(Error::new(3057, format!("Incorrect user-level lock name '{text}'.")));
     }
-    Ok(format!("user\0{}", text.to_lowercase()))
+    Ok(format!("{USER_LOCK_PREFIX}{}", text.to_lowercase()))
 }
 
 async fn holder(session: &Session, name: &str) -> Result<Option<u64>> {

@@ -153,3 +153,9 @@ pub fn wrong_kind(name: &TableName, expected: &str) -> Error {
 pub fn metadata_lock(name: &TableName) -> Vec<u8> {
     format!("table\0{}\0{}", name.database, name.name).into_bytes()
 }
+
+/// The table whose metadata lock has this name.
+pub fn locked_table(lock: &[u8]) -> Option<TableName> {
+    let (database, name) = str::from_utf8(lock).ok()?.strip_prefix("table\0")?.split_once('\0')?;
+    Some(TableName { database: database.to_owned(), name: name.to_owned() })
+}

@@ -1,8 +1,11 @@
 //! `information_schema`: tables whose rows are computed from the catalog when a query reads them.
 //!
-//! A user sees the tables on which it has any privilege.
+//! A user sees the tables on which it has any privilege. The tables about locks are computed here
+//! too, also those of `performance_schema` and `sys`.
 
 pub mod definitions;
+mod lock_table;
+mod locks;
 mod privileges;
 pub mod server;
 
@@ -45,6 +48,12 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
         "SCHEMA_PRIVILEGES" => privileges::rows(session, Level::Database),
         "TABLE_PRIVILEGES" => privileges::rows(session, Level::Table),
         "PROCESSLIST" => server::processes(session).await,
+        "threads" => server::threads(session).await,
+        "INNODB_TRX" => locks::transactions(session, &catalog).await?,
+        "data_locks" => locks::data_locks(session, &catalog).await?,
+        "data_lock_waits" => locks::data_lock_waits(session, &catalog).await?,
+        "metadata_locks" => locks::metadata_locks(session, &catalog).await?,
+        "innodb_lock_waits" => locks::innodb_lock_waits(session, &catalog).await?,
         "ENGINES" => server::engines(),
         "CHARACTER_SETS" => server::charsets(),
         "COLLATIONS" | "COLLATION_CHARACTER_SET_APPLICABILITY" => server::collations(),

@@ -3,7 +3,9 @@
 use crate::access;
 use crate::listing::{Row, row};
 use crate::session::Session;
-use sql_types::{Charset, Collation};
+use sql_types::{Charset, Collation, Value};
+
+const NULL: Value = Value::Null;
 
 /// The sessions of the whole cluster. Without the permission `process`, only the user's own.
 pub async fn processes(session: &Session) -> Vec<Row> {
@@ -17,6 +19,19 @@ pub async fn processes(session: &Session) -> Vec<Row> {
         row![id, it.user, it.host, it.database, command, it.seconds as i64, &*it.state, it.text]
     };
     rows.into_iter().map(row).collect()
+}
+
+/// The same sessions as threads, each of which has the id of its connection.
+pub async fn threads(session: &Session) -> Vec<Row> {
+    let thread = |mut process: Row| {
+        // Unlike the process list, this table has no ports.
+        let host = process[2].as_str().and_then(|address| address.rsplit_once(':'));
+        process[2] = host.map(|(host, _)| host.trim_matches(['[', ']']).to_owned()).into();
+        let start = row![process[0].clone(), "thread/sql/one_connection", "FOREGROUND"];
+        let rest = row![NULL, NULL, "YES", "NO", NULL, NULL, NULL, "PRIMARY"];
+        [start, process, rest, row![0_u64, 0_u64, 0_u64, 0_u64, "NO"]].concat()
+    };
+    processes(session).await.into_iter().map(thread).collect()
 }
 
 pub fn engines() -> Vec<Row> {

@@ -11,7 +11,7 @@
 //! | `columns`, `indexes`, `constraints` | apply the clauses about each of these |
 //! | `expression` | converts expressions to their stored form |
 //! | `create_table` | writes the text of SHOW CREATE TABLE |
-//! | `system_tables` | defines the tables of `information_schema` |
+//! | `system_tables` | defines the tables of `information_schema`, `performance_schema` and `sys` |
 
 pub mod columns;
 pub mod constraints;

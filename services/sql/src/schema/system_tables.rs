@@ -1,12 +1,45 @@
-//! Defines the tables of `information_schema`: their names, columns and types.
+//! Defines the tables of `information_schema`, `performance_schema` and `sys`.
 
 use super::{columns, draft};
 use crate::access::INFORMATION_SCHEMA;
+use crate::catalog::Catalog;
 use sql_query::schema::{Table, TableName};
 use sql_types::{Collation, Context, Error, Kind, Result, Type};
 use std::sync::{Arc, LazyLock};
 
-/// The table of this name, in which case does not matter.
+pub const PERFORMANCE_SCHEMA: &str = "performance_schema";
+pub const SYS: &str = "sys";
+
+static MONITORING_TABLES: LazyLock<Vec<Arc<Table>>> = LazyLock::new(|| {
+    let make = |(database, name, columns): &(&str, &str, &str)| {
+        let mut table = make_table(name, columns.split(' '));
+        Arc::make_mut(&mut table).name.database = (*database).to_owned();
+        table
+    };
+    MONITORING_LAYOUTS.iter().map(make).collect()
+});
+
+/// Whether a database can be used without being in the catalog.
+pub fn is_system_database(name: &str) -> bool {
+    [INFORMATION_SCHEMA, PERFORMANCE_SCHEMA, SYS].contains(&name)
+}
+
+/// A table of `performance_schema` or `sys`, unless a user's table of its name hides it.
+pub fn monitoring_table(catalog: &Catalog, name: &TableName) -> Option<Arc<Table>> {
+    let found = MONITORING_TABLES.iter().find(|table| table.name == *name);
+    found.filter(|_| !catalog.objects.contains_key(name)).cloned()
+}
+
+/// The names of those tables in one database.
+pub fn monitoring_names(
+    catalog: &Catalog,
+    database: &str,
+) -> impl Iterator<Item = &'static TableName> {
+    let names = MONITORING_TABLES.iter().map(|table| &table.name);
+    names.filter(move |name| name.database == database && !catalog.objects.contains_key(name))
+}
+
+/// The table of `information_schema` with this name, in which case does not matter.
 pub fn table(name: &str) -> Result<Arc<Table>> {
     static TABLES: LazyLock<Vec<Arc<Table>>> = LazyLock::new(|| {
         LAYOUTS.iter().map(|(name, columns)| make_table(name, columns.split(' '))).collect()
@@ -30,6 +63,7 @@ pub fn make_table<'a>(name: &str, columns: impl Iterator<Item = &'a str>) -> Arc
             Some((name, "int")) => (name, Type::bigint()),
             Some((name, "uint")) => (name, Type::unsigned_bigint()),
             Some((name, "time")) => (name, Type::datetime(0)),
+            Some((name, "duration")) => (name, Type::time(0)),
             Some((name, "json")) => (name, Type::json()),
             Some((name, "text")) => (name, Type { collation, ..Type::new(Kind::LongText) }),
             Some((name, "name")) => (name, Type::varchar(64, Collation::Utf8mb3Bin)),
@@ -81,6 +115,17 @@ const LAYOUTS: &[(&str, &str)] = &[
          LAST_ACCESS_TIME RECOVER_TIME TRANSACTION_COUNTER VERSION:int ROW_FORMAT TABLE_ROWS \
          AVG_ROW_LENGTH DATA_LENGTH MAX_DATA_LENGTH INDEX_LENGTH DATA_FREE:int CREATE_TIME \
          UPDATE_TIME CHECK_TIME CHECKSUM STATUS EXTRA",
+    ),
+    (
+        "INNODB_TRX",
+        "trx_id:uint trx_state trx_started:time trx_requested_lock_id trx_wait_started:time \
+         trx_weight:uint trx_mysql_thread_id:uint trx_query trx_operation_state \
+         trx_tables_in_use:uint trx_tables_locked:uint trx_lock_structs:uint \
+         trx_lock_memory_bytes:uint trx_rows_locked:uint trx_rows_modified:uint \
+         trx_concurrency_tickets:uint trx_isolation_level trx_unique_checks:int \
+         trx_foreign_key_checks:int trx_last_foreign_key_error trx_adaptive_hash_latched:int \
+         trx_adaptive_hash_timeout:uint trx_is_read_only:int trx_autocommit_non_locking:int \
+         trx_schedule_weight:uint",
     ),
     (
         "KEY_COLUMN_USAGE",
@@ -169,5 +214,51 @@ const LAYOUTS: &[(&str, &str)] = &[
         "VIEWS",
         "TABLE_CATALOG TABLE_SCHEMA:name TABLE_NAME:name VIEW_DEFINITION:text CHECK_OPTION \
          IS_UPDATABLE DEFINER SECURITY_TYPE CHARACTER_SET_CLIENT COLLATION_CONNECTION",
+    ),
+];
+
+const MONITORING_LAYOUTS: &[(&str, &str, &str)] = &[
+    (
+        PERFORMANCE_SCHEMA,
+        "data_lock_waits",
+        "ENGINE REQUESTING_ENGINE_LOCK_ID REQUESTING_ENGINE_TRANSACTION_ID:uint \
+         REQUESTING_THREAD_ID:uint REQUESTING_EVENT_ID:uint REQUESTING_OBJECT_INSTANCE_BEGIN:uint \
+         BLOCKING_ENGINE_LOCK_ID BLOCKING_ENGINE_TRANSACTION_ID:uint BLOCKING_THREAD_ID:uint \
+         BLOCKING_EVENT_ID:uint BLOCKING_OBJECT_INSTANCE_BEGIN:uint",
+    ),
+    (
+        PERFORMANCE_SCHEMA,
+        "data_locks",
+        "ENGINE ENGINE_LOCK_ID ENGINE_TRANSACTION_ID:uint THREAD_ID:uint EVENT_ID:uint \
+         OBJECT_SCHEMA:name OBJECT_NAME:name PARTITION_NAME SUBPARTITION_NAME INDEX_NAME \
+         OBJECT_INSTANCE_BEGIN:uint LOCK_TYPE LOCK_MODE LOCK_STATUS LOCK_DATA:text",
+    ),
+    (
+        PERFORMANCE_SCHEMA,
+        "metadata_locks",
+        "OBJECT_TYPE OBJECT_SCHEMA:name OBJECT_NAME:name COLUMN_NAME OBJECT_INSTANCE_BEGIN:uint \
+         LOCK_TYPE LOCK_DURATION LOCK_STATUS SOURCE OWNER_THREAD_ID:uint OWNER_EVENT_ID:uint",
+    ),
+    (
+        PERFORMANCE_SCHEMA,
+        "threads",
+        "THREAD_ID:uint NAME TYPE PROCESSLIST_ID:uint PROCESSLIST_USER PROCESSLIST_HOST \
+         PROCESSLIST_DB PROCESSLIST_COMMAND PROCESSLIST_TIME:int PROCESSLIST_STATE \
+         PROCESSLIST_INFO:text PARENT_THREAD_ID:uint ROLE INSTRUMENTED HISTORY CONNECTION_TYPE \
+         THREAD_OS_ID:uint RESOURCE_GROUP EXECUTION_ENGINE CONTROLLED_MEMORY:uint \
+         MAX_CONTROLLED_MEMORY:uint TOTAL_MEMORY:uint MAX_TOTAL_MEMORY:uint TELEMETRY_ACTIVE",
+    ),
+    (
+        SYS,
+        "innodb_lock_waits",
+        "wait_started:time wait_age:duration wait_age_secs:int locked_table:text \
+         locked_table_schema:name locked_table_name:name locked_table_partition \
+         locked_table_subpartition locked_index locked_type waiting_trx_id:uint \
+         waiting_trx_started:time waiting_trx_age:duration waiting_trx_rows_locked:uint \
+         waiting_trx_rows_modified:uint waiting_pid:uint waiting_query:text waiting_lock_id \
+         waiting_lock_mode blocking_trx_id:uint blocking_pid:uint blocking_query:text \
+         blocking_lock_id blocking_lock_mode blocking_trx_started:time blocking_trx_age:duration \
+         blocking_trx_rows_locked:uint blocking_trx_rows_modified:uint sql_kill_blocking_query \
+         sql_kill_blocking_connection",
     ),
 ];

@@ -23,6 +23,8 @@ use std::time::Duration;
 
 /// Writers hold this lock shared, and `SET GLOBAL read_only` waits for them.
 pub const WRITERS_LOCK: &[u8] = b"writers";
+/// Begins the names of the locks of GET_LOCK.
+pub const USER_LOCK_PREFIX: &str = "user\0";
 
 #[derive(Default)]
 pub struct Locks {

@@ -31,6 +31,7 @@ use crate::engine::Engine;
 use crate::process::{self, Process};
 use crate::redaction;
 use crate::results::{Diagnostics, Done};
+use crate::schema::system_tables::is_system_database;
 use crate::statistics::SlowStatement;
 use crate::syntax::cursor::Name;
 use crate::variables::Variables;
@@ -230,7 +231,7 @@ impl Session {
         if !self.sees_database(&self.catalog, &name) {
             return Err(self.access.database_denied(&name));
         }
-        if name != INFORMATION_SCHEMA {
+        if !is_system_database(&name) {
             self.catalog.collation_of(&name)?;
         }
         self.process.begin(None, Some(&name));

@@ -3,7 +3,7 @@
 use super::accounts;
 use crate::access::{self, INFORMATION_SCHEMA};
 use crate::builtins::{gtids, variables};
-use crate::catalog::{Object, StoredView, wrong_kind};
+use crate::catalog::{Object, StoredTable, StoredView, wrong_kind};
 use crate::information_schema::{self, definitions, server};
 use crate::listing::{LISTING, Listing, Row, row};
 use crate::query;
@@ -152,7 +152,7 @@ fn database(session: &Session, name: Option<&str>) -> Result<String> {
     if !session.sees_database(&session.catalog, &name) {
         return Err(session.access.database_denied(&name));
     }
-    if name != INFORMATION_SCHEMA {
+    if !system_tables::is_system_database(&name) {
         session.catalog.collation_of(&name)?;
     }
     Ok(name)
@@ -164,15 +164,16 @@ fn object(session: &Session, name: &Name) -> Result<Object> {
     if let Some(temporary) = session.temporary.get(&name) {
         return Ok(Object::Table(Arc::clone(temporary)));
     }
-    if name.database == INFORMATION_SCHEMA {
-        let mut stored = draft::empty(name.clone(), Collation::DEFAULT, false, &Context::default());
-        stored.table = system_tables::table(&name.name)?;
-        return Ok(Object::Table(Arc::new(stored)));
-    }
     if !session.access.sees(&name) {
         session.access.require(&access::SELECT, &name)?;
     }
-    session.catalog.object(&name).cloned()
+    let table = match system_tables::monitoring_table(&session.catalog, &name) {
+        Some(table) => table,
+        None if name.database == INFORMATION_SCHEMA => system_tables::table(&name.name)?,
+        None => return session.catalog.object(&name).cloned(),
+    };
+    let empty = draft::empty(name, Collation::DEFAULT, false, &Context::default());
+    Ok(Object::Table(Arc::new(StoredTable { table, ..empty })))
 }
 
 fn visible<'a>(session: &'a Session, database: &'a str) -> impl Iterator<Item = &'a Object> {
@@ -187,6 +188,9 @@ fn tables(session: &Session, name: Option<&str>, pattern: &str, full: bool) -> R
     if name == INFORMATION_SCHEMA {
         rows.extend(system_tables::names().map(|name| row![name, "SYSTEM VIEW"]));
     }
+    let monitoring = system_tables::monitoring_names(&session.catalog, &name);
+    let monitoring = monitoring.filter(|table| session.access.sees(table));
+    rows.extend(monitoring.map(|table| row![&*table.name, "SYSTEM VIEW"]));
     let (heading, width) = (format!("Tables_in_{name}{pattern}:name"), 1 + usize::from(full));
     rows.iter_mut().for_each(|row| row.truncate(width));
     Ok(Listing::of([&*heading, "Table_type"].into_iter().take(width), rows))
