@@ -18,15 +18,20 @@ fn tables_are_altered_beside_writers() {
 }
 
 #[test]
+fn rows_that_are_written_in_batches_are_checked_one_by_one() {
+    succeed(&mut SqlServers::start(1).pytest("test_bulk.py"));
+}
+
+#[test]
 fn the_tables_about_locks_show_who_blocks_whom_across_nodes() {
     succeed(&mut SqlServers::start(2).pytest("test_lock_tables.py"));
 }
 
 #[test]
 #[ignore = "deep tier"]
-fn deep_mysql_passes_the_tests_of_online_changes_and_of_the_tables_about_locks() {
+fn deep_mysql_passes_the_tests_of_online_changes_locks_and_batches() {
     let (mysql, nodes) = (start_mysql(), SqlServers::start(1));
-    for tests in ["test_online_alter.py", "test_lock_tables.py"] {
+    for tests in ["test_online_alter.py", "test_lock_tables.py", "test_bulk.py"] {
         succeed(nodes.pytest(tests).env("UNDERPIN_MYSQL", mysql.address.port().to_string()));
     }
 }

@@ -52,6 +52,11 @@ pub fn copy_ranges(table: TableId) -> (KeyRange, KeyRange) {
     (data, records)
 }
 
+/// Returns the keys from `first` to `last`, with both.
+pub(crate) fn spanning(first: &Bytes, last: &[u8]) -> KeyRange {
+    KeyRange { start: first.clone(), end: Some([last, &[0]].concat().into()) }
+}
+
 /// Returns the table and the index that a key, or the start of a range, belongs to.
 pub fn locate(key: &[u8]) -> Option<(TableId, Option<IndexId>)> {
     let (table, rest) = key.strip_prefix(b"t")?.split_first_chunk()?;

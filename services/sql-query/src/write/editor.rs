@@ -4,23 +4,25 @@
 //! range waits for a transaction that has changed the range, and a commit never waits for a lock.
 
 use std::borrow::Cow;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use resources::memory::Charge;
-use sql_store::{Isolation, Mode, View, Wait};
+use sql_store::{Direction, Isolation, Mode, View, Wait};
 use sql_types::{Error, Result, Value};
 
 use super::values::forgive;
 use super::{OWN, StoredRow, TableWriter, Target, foreign};
 use crate::errors::store_error;
 use crate::exec::Run;
-use crate::layout::{CHANGE_LOG, Entry, PRIMARY, moved_key};
+use crate::layout::{CHANGE_LOG, Entry, PRIMARY, locate, moved_key, spanning};
 use crate::schema::IndexState;
 
 /// What a write takes in a transaction beyond its key and value.
 const ENTRY_BYTES: usize = 160;
+/// Fewer keys than this are not worth a request that may save reading them.
+const PROBED_KEYS_MIN: usize = 64;
 
 /// A row with its index entries.
 pub(super) struct Image {
@@ -211,11 +213,33 @@ impl<'w> Editor<'w> {
             transaction.lock(locked, Mode::Exclusive, wait).await.map_err(store_error)?;
         }
         read.retain(|key| !self.known.contains_key(key));
+        if read.len() >= PROBED_KEYS_MIN {
+            read = Box::pin(self.note_missing(read, run)).await?;
+        }
         if !read.is_empty() {
             let values = transaction.get_many(&read, View::Newest).await.map_err(store_error)?;
             self.known.extend(read.into_iter().zip(values));
         }
         Ok(())
+    }
+
+    /// A sorted load adds many keys between which nothing is stored. One read of their range shows
+    /// that. Returns the locked keys that must still be read one by one.
+    async fn note_missing(&mut self, keys: Vec<Bytes>, run: &mut Run<'_>) -> Result<Vec<Bytes>> {
+        let (mut by_index, mut unknown) = (BTreeMap::<_, Vec<Bytes>>::new(), Vec::new());
+        keys.into_iter().for_each(|key| by_index.entry(locate(&key)).or_default().push(key));
+        for keys in by_index.into_values() {
+            if keys.len() >= PROBED_KEYS_MIN && keys.is_sorted() {
+                let range = spanning(&keys[0], &keys[keys.len() - 1]);
+                let scan = run.transaction.scan(range, Direction::Forward, View::Newest);
+                if scan.expecting(1).next().await.map_err(store_error)?.is_none() {
+                    self.known.extend(keys.into_iter().map(|key| (key, None)));
+                    continue;
+                }
+            }
+            unknown.extend(keys);
+        }
+        Ok(unknown)
     }
 
     /// Locks rows and reads their newest versions for `load`.
@@ -281,6 +305,23 @@ impl<'w> Editor<'w> {
         self.value(&entry.key).map(|value| Ok(target.layout.decode_entry(value)?.0)).transpose()
     }
 
+    /// Inserts a row that has been [prepared](Self::prepare), if what was read then shows that it
+    /// breaks no constraint. Otherwise it returns false, and does nothing.
+    pub fn insert_prepared(&mut self, new: &Image, run: &mut Run<'_>) -> Result<bool> {
+        let target = self.writer.own();
+        let is_free = |key: &Bytes| matches!(self.known.get(key), Some(None));
+        let is_plain = new.unenforceable.is_empty()
+            && (target.layout.has_row_ids() || is_free(&new.row.key))
+            && new.entries.iter().all(|entry| !entry.unique || is_free(&entry.key))
+            && (target.parents.is_empty() || !run.settings.foreign_key_checks);
+        if is_plain {
+            let change = Change { old: None, new: Some(new) };
+            self.write(target, change, run)?;
+            report(target, change, 0, run)?;
+        }
+        Ok(is_plain)
+    }
+
     /// Applies a change of the statement itself. With `ignore`, a change that
     /// breaks a constraint is undone and gives false.
     pub async fn commit_row(
@@ -329,13 +370,7 @@ impl<'w> Editor<'w> {
                 self.rewrite_entries(target, old, new, run).await?;
             }
             self.write(target, change, run)?;
-            if run.settings.report_changes && !target.table().temporary {
-                let [old, new] = [change.old, change.new].map(|it| Some(&it?.row.values[..]));
-                match depth {
-                    0 => run.session.row_changed(run.transaction, target.table(), old, new)?,
-                    _ => run.session.row_cascaded(run.transaction, target.table(), old, new)?,
-                }
-            }
+            report(target, change, depth, run)?;
             if run.settings.foreign_key_checks
                 && !(target.children.is_empty() && target.parents.is_empty())
             {
@@ -409,6 +444,18 @@ impl<'w> Editor<'w> {
         };
         written.map_err(store_error)
     }
+}
+
+/// Tells the session of a change. `depth` counts the cascades before it.
+fn report(target: &Target, change: Change<'_>, depth: usize, run: &mut Run<'_>) -> Result<()> {
+    if run.settings.report_changes && !target.table().temporary {
+        let [old, new] = [change.old, change.new].map(|it| Some(&it?.row.values[..]));
+        match depth {
+            0 => run.session.row_changed(run.transaction, target.table(), old, new)?,
+            _ => run.session.row_cascaded(run.transaction, target.table(), old, new)?,
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether every row is known to have its entry in an index.

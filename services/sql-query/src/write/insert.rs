@@ -319,15 +319,20 @@ impl<'w> Inserter<'w> {
             self.outcome.insert_id = ids.of(&image.row.values, run);
         }
         let id_column = self.ids.as_ref().map(|ids| ids.column).filter(|_| row.generated_id);
+        let mut is_prepared = true;
         if let Some(column) = id_column
             && let Some(spare) = self.spare_ids.pop_front()
         {
             let mut values = image.row.values;
             self.spare_ids.push_back(std::mem::replace(&mut values[column], spare));
             image = Image::of_values(self.target(), values, &image.row.key, run)?;
+            is_prepared = false;
         }
         let change = Change { old: None, new: Some(&image) };
         let inserted = match self.upsert {
+            _ if is_prepared && self.editor.insert_prepared(&image, run)? => {
+                run.pause().await.map(|()| true)?
+            }
             Some(upsert)
                 if let Some((_, key)) = self.editor.duplicate(OWN, change, run).await? =>
             {

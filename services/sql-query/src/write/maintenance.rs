@@ -11,7 +11,7 @@ use super::values::Place;
 use super::{BATCH_ROWS, OWN, OnDuplicate, RowFinder, StoredRow, TableWriter, foreign};
 use crate::errors::store_error;
 use crate::exec::Run;
-use crate::layout::{PRIMARY, index_range, row_id_counter};
+use crate::layout::{PRIMARY, index_range, row_id_counter, spanning};
 use crate::schema::{IndexId, IndexState, Statistics};
 use crate::session::{Environment, Outcome};
 
@@ -151,7 +151,7 @@ impl TableWriter {
     }
 
     /// Returns up to `limit` rows after the key `after`, in the order of their keys, and fewer only
-    /// at the end. With `lock` they are the newest rows under shared locks; otherwise they are
+    /// at the end. With `lock` they are the newest rows under a shared lock; otherwise they are
     /// those of the snapshot.
     pub async fn read_rows(
         &self,
@@ -170,25 +170,15 @@ impl TableWriter {
         let mut scan = transaction.scan(range, Direction::Forward, view).expecting(limit);
         let mut rows = Vec::new();
         while rows.len() < limit {
-            let mut page = Vec::new();
-            while rows.len() + page.len() < limit
-                && let Some(row) = scan.next().await.map_err(store_error)?
-            {
-                page.push(row);
-            }
-            if page.is_empty() {
-                break;
-            }
+            let mut page = take(&mut scan, limit - rows.len()).await?;
+            let (Some((first, _)), Some((last, _))) = (page.first(), page.last()) else { break };
             if lock {
-                let keys: Vec<Bytes> = page.into_iter().map(|(key, _)| key).collect();
-                let wait = Wait::For(run.settings.lock_wait);
-                let newest = transaction.lock_and_get(&keys, Mode::Shared, wait).await;
-                let newest = keys.into_iter().zip(newest.map_err(store_error)?);
-                let existing = newest.filter_map(|(key, locked)| match locked {
-                    Locked::Value(data) => Some((key, data?)),
-                    Locked::Skipped => None,
-                });
-                page = existing.collect();
+                // One lock on the page's range costs far less than one on each row.
+                let (range, wait) = (spanning(first, last), Wait::For(run.settings.lock_wait));
+                let locked = transaction.lock_range(range.clone(), Mode::Shared, wait);
+                locked.await.map_err(store_error)?;
+                let mut newest = transaction.scan(range, Direction::Forward, view).expecting(limit);
+                page = take(&mut newest, limit - rows.len()).await?;
             }
             for (key, data) in page {
                 rows.push(self.own().decode(key, &data, run)?);
@@ -373,6 +363,17 @@ impl TableWriter {
         }
         Ok((count, distinct))
     }
+}
+
+/// Reads up to `limit` keys with their values.
+pub(super) async fn take(scan: &mut sql_store::Scan, limit: usize) -> Result<Vec<(Bytes, Bytes)>> {
+    let mut page = Vec::new();
+    while page.len() < limit
+        && let Some(entry) = scan.next().await.map_err(store_error)?
+    {
+        page.push(entry);
+    }
+    Ok(page)
 }
 
 /// Values with the same text are equal, because a copied JSON document has lost the SQL types of

@@ -14,6 +14,7 @@ use sql_store::{Direction, KeyRange, Locked, Mode, View, Wait};
 use sql_types::Result;
 
 use super::editor::{Change, Editor, Image, duplicate_entry};
+use super::maintenance::take;
 use super::values::Place;
 use super::{OWN, StoredRow, TableWriter};
 use crate::errors::store_error;
@@ -44,13 +45,9 @@ impl TableWriter {
         wait: Wait,
     ) -> Result<ChangedRows> {
         let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-        let (transaction, mut noted) = (run.transaction, Vec::new());
+        let transaction = run.transaction;
         let mut scan = transaction.scan(range, Direction::Forward, View::Newest).expecting(limit);
-        while noted.len() < limit
-            && let Some((key, _)) = scan.next().await.map_err(store_error)?
-        {
-            noted.push(key);
-        }
+        let noted = Vec::from_iter(take(&mut scan, limit).await?.into_iter().map(|(key, _)| key));
         let mut changed = ChangedRows { last: noted.last().cloned(), ..ChangedRows::default() };
         let locked = transaction.lock_and_get(&noted, Mode::Exclusive, wait).await;
         for (key, locked) in noted.into_iter().zip(locked.map_err(store_error)?) {
@@ -113,12 +110,16 @@ impl TableWriter {
         editor.prepare(OWN, &Vec::from_iter(changes), run).await?;
         for (original, copy) in &copies {
             let change = Change { old: None, new: Some(copy) };
-            while let Some((index, other)) = editor.duplicate(OWN, change, run).await? {
-                if !self.remove_if_stale(&mut editor, &other, run).await? {
-                    return Err(duplicate_entry(target, index, &copy.row.values, run));
+            if editor.insert_prepared(copy, run)? {
+                run.pause().await?;
+            } else {
+                while let Some((index, other)) = editor.duplicate(OWN, change, run).await? {
+                    if !self.remove_if_stale(&mut editor, &other, run).await? {
+                        return Err(duplicate_entry(target, index, &copy.row.values, run));
+                    }
                 }
+                editor.commit_row(change, false, run).await?;
             }
-            editor.commit_row(change, false, run).await?;
             if copy.row.key != *original {
                 let [forth, back] = key_records(id, original, &copy.row.key);
                 run.transaction.put(forth, copy.row.key.clone()).map_err(store_error)?;

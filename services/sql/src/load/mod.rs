@@ -13,13 +13,17 @@ use destination::Destination;
 use kit::resources::memory::Charge;
 use reader::{Line, Reader};
 use sql_query::schema::{Table, TableName};
-use sql_query::{Environment, OnDuplicate, Outcome, Statement, TableWriter};
-use sql_types::{Charset, Context, Error, Kind, Level, Result, Type, Value, recode};
+use sql_query::{Environment, OnDuplicate, Outcome, Plan, Statement, TableWriter};
+use sql_types::{Charset, Collation, Context, Error, Kind, Level, Result, Type, Value, recode};
 use std::sync::Arc;
 use tokio::time::Instant;
 
 /// How many rows are written at a time.
 const BATCH_ROWS: usize = 1_000;
+/// A batch of long rows ends at this size.
+const BATCH_BYTES: usize = 4 << 20;
+/// How many plans of the SET clause are kept.
+const PLANS_MAX: usize = 16;
 
 /// A statement that waits for its file.
 pub struct Load {
@@ -36,6 +40,8 @@ pub struct Load {
     charset: Charset,
     lines_to_skip: u64,
     rows: Vec<Vec<Value>>,
+    /// The memory of `rows`.
+    row_bytes: usize,
     /// The number of rows that were written before `rows`.
     written: u64,
     outcome: Outcome,
@@ -49,6 +55,8 @@ struct Mapping {
     fields: Vec<Result<usize, String>>,
     /// A query for the values of the SET clause.
     computed: Option<Statement>,
+    /// Its plans, each for the kinds of values that the fields have given their variables.
+    plans: Vec<(Vec<(Kind, Collation)>, Plan)>,
     /// The columns of the fields, and then those of the SET clause.
     columns: Vec<usize>,
 }
@@ -85,6 +93,7 @@ impl Load {
             charset: load.charset.or(assigned).unwrap_or(default),
             lines_to_skip: load.skipped_lines,
             rows: Vec::new(),
+            row_bytes: 0,
             written: 0,
             outcome: Outcome::default(),
         }))
@@ -140,8 +149,9 @@ impl Load {
                 continue;
             }
             let row = self.row(session, line).await?;
+            self.row_bytes += row.iter().map(Value::size).sum::<usize>();
             self.rows.push(row);
-            if self.rows.len() == BATCH_ROWS {
+            if self.rows.len() == BATCH_ROWS || self.row_bytes >= BATCH_BYTES {
                 self.write(session).await?;
             }
         }
@@ -158,7 +168,8 @@ impl Load {
         } else if line.len() > fields.len() {
             warn(1262, "was truncated; it contained more data than there were input columns");
         }
-        let (mut line, mut row) = (line.into_iter(), Vec::new());
+        let (mut line, mut kinds) = (line.into_iter(), Vec::new());
+        let mut row = Vec::with_capacity(self.mapping.columns.len());
         for target in fields {
             let column = target.as_ref().ok().map(|position| &self.table.columns[*position]);
             let value = match line.next() {
@@ -170,12 +181,22 @@ impl Load {
                 Ok(_) => row.push(value),
                 Err(name) => {
                     let ty = Type::of(&value, self.charset.default_collation());
+                    kinds.push((ty.kind, ty.collation));
                     sql_query::Session::set_user_variable(session, name, value, ty);
                 }
             }
         }
         if let Some(statement) = &self.mapping.computed {
-            let (plan, mut found) = (statement.plan(session, &self.cx, &[])?, Collected::default());
+            let plans = &mut self.mapping.plans;
+            // An assignment may have given any variable another type.
+            if statement.assigns_variables() || plans.len() > PLANS_MAX {
+                plans.clear();
+            }
+            let at = plans.iter().position(|(known, _)| *known == kinds).unwrap_or(plans.len());
+            if at == plans.len() {
+                plans.push((kinds, statement.plan(session, &self.cx, &[])?));
+            }
+            let (plan, mut found) = (&plans[at].1, Collected::default());
             if !plan.tables().is_empty() {
                 return Err(Error::unsupported("subqueries in LOAD DATA"));
             }
@@ -194,7 +215,7 @@ impl Load {
     async fn write(&mut self, session: &mut Session) -> Result<()> {
         let (rows, process) = (std::mem::take(&mut self.rows), Arc::clone(&session.process));
         let first = self.written + 1;
-        self.written += rows.len() as u64;
+        (self.written, self.row_bytes) = (self.written + rows.len() as u64, 0);
         process.check()?;
         let before = self.scope.txn.written_bytes();
         let environment =
@@ -233,7 +254,7 @@ impl Mapping {
         let expressions: Vec<&[u8]> = load.assignments.iter().map(|(_, text)| &text[..]).collect();
         let query = [b"SELECT ", &expressions.join(&b',')[..], b" LIMIT 1"].concat();
         let computed = (!expressions.is_empty()).then(|| sql_query::parse(&query, cx.mode));
-        Ok(Mapping { fields, computed: computed.transpose()?, columns })
+        Ok(Mapping { fields, computed: computed.transpose()?, plans: Vec::new(), columns })
     }
 }
 

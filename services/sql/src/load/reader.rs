@@ -7,6 +7,8 @@ pub type Line = Vec<Option<Vec<u8>>>;
 
 pub struct Reader {
     format: Format,
+    /// For each byte, whether it may begin a terminator, a quote or an escape.
+    is_special: [bool; 256],
     /// The bytes that have not been read as a line yet.
     pending: Vec<u8>,
     /// How many pending bytes are needed for another attempt. It doubles, so that a long line is
@@ -16,7 +18,11 @@ pub struct Reader {
 
 impl Reader {
     pub fn new(format: Format) -> Reader {
-        Reader { format, pending: Vec::new(), retry_at: 0 }
+        let Format { quote, escape, line_end, field_end, .. } = &format;
+        let mut is_special = [line_end.is_empty() || field_end.is_empty(); 256];
+        let firsts = [quote.as_ref(), escape.as_ref(), line_end.first(), field_end.first()];
+        firsts.into_iter().flatten().for_each(|byte| is_special[usize::from(*byte)] = true);
+        Reader { format, is_special, pending: Vec::new(), retry_at: 0 }
     }
 
     pub fn pending_bytes(&self) -> usize {
@@ -71,6 +77,10 @@ impl Reader {
         let quoted = quote.is_some() && text.first() == quote.as_ref();
         let (mut value, mut rest) = (Vec::new(), &text[usize::from(quoted)..]);
         loop {
+            let plain = rest.iter().position(|it| self.is_special[usize::from(*it)]);
+            let (plain, after) = rest.split_at(plain.unwrap_or(rest.len()));
+            value.extend_from_slice(plain);
+            rest = after;
             let (byte, after) = match rest {
                 _ if rest.is_empty() || !quoted && ends(rest) => break,
                 [a, b, after @ ..] if quoted && Some(*a) == *quote && a == b => (*a, after),

@@ -54,3 +54,22 @@ async fn a_definition_never_divides_with_other_digits_than_the_settings_give() {
     assert_eq!(run(session, global).await.unwrap_err().code, 1235);
     run(session, &format!("DROP TABLE t; {global}")).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_update_with_a_correlated_sum_reads_each_row_once() {
+    let cluster = Cluster::new(1);
+    let engine = engine(&cluster, 1);
+    let session = &mut session(&engine).await;
+    let tables = "CREATE TABLE a (id INT PRIMARY KEY, n INT); CREATE TABLE b (a INT, n INT);
+        INSERT INTO a WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100)
+        SELECT i, 0 FROM n;
+        INSERT INTO b SELECT id, id FROM a UNION ALL SELECT id, 1 FROM a";
+    run(session, tables).await.unwrap();
+    for change in ["DO 0", "ALTER TABLE b ADD KEY (a)", "ANALYZE TABLE a, b"] {
+        run(session, &format!("{change}; UPDATE a SET n = 0")).await.unwrap();
+        let before = engine.statistics.rows_examined.get();
+        run(session, "UPDATE a SET n = (SELECT SUM(n) FROM b WHERE b.a = a.id)").await.unwrap();
+        assert_eq!(engine.statistics.rows_examined.get() - before, 300, "{change}");
+        assert_eq!(run(session, "SELECT SUM(n = id + 1) FROM a").await.unwrap(), "100");
+    }
+}
