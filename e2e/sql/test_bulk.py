@@ -35,6 +35,13 @@ def test_the_set_clause_of_a_load_sees_each_line(database, tmp_path):
     with connect(database=database, local_infile=True) as db:
         rows(db, "SET GLOBAL local_infile = ON")
         rows(db, "CREATE TABLE t (id INT, s TEXT)")
-        load = "LOAD DATA LOCAL INFILE %s INTO TABLE t (@n, @s) SET id = @n * 2, s = CONCAT(@s, '!')"
+        load = (
+            "LOAD DATA LOCAL INFILE %s INTO TABLE t (@n, @s) SET id = @n * 2, s = CONCAT(@s, '!')"
+        )
         rows(db, load, [str(file)])
-        assert rows(db, "SELECT * FROM t") == [(2, None), (4, "é!"), (6, None), (8, "longer\ttext!")]
+        assert rows(db, "SELECT * FROM t") == [
+            (2, None),
+            (4, "é!"),
+            (6, None),
+            (8, "longer\ttext!"),
+        ]
