@@ -244,6 +244,8 @@ async fn give_up(op: &mut Operation<'_>, old: &Table, id: TableId, error: Error)
 /// Stops all work on a rebuild, and brings the session's catalog up to date.
 async fn mark_failed(op: &mut Operation<'_>, old: &Table, id: TableId) -> Result<()> {
     op.restart().await;
+    // Another builder holds this lock from its last look at the catalog until it has published.
+    op.txn.lock(&[progress_key(id)], Mode::Exclusive, OWNER_WAIT).await.map_err(store_error)?;
     let mut edit = op.edit().await?;
     if find(edit.catalog(), old, id).is_some_and(|rebuild| !rebuild.has_failed) {
         let mut stored = StoredTable::clone(edit.catalog().base_table(&old.name)?);
