@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use sql_store::Transaction;
 use sql_types::{Context, Error, Type, Value};
 
-use crate::schema::{Statistics, Table, TableName, View};
+use crate::schema::{Statistics, Table, TableId, TableName, View};
 
 /// The surroundings of one statement.
 pub struct Environment<'a> {
@@ -45,6 +45,11 @@ pub trait Session: Send {
 
     /// Returns the statistics of a table, if it has been analyzed.
     fn statistics(&mut self, _table: &Table) -> Option<Arc<Statistics>> {
+        None
+    }
+
+    /// Returns the id of the rebuild that must learn which rows of a table change, if there is one.
+    fn rebuild_of(&self, _table: &Table) -> Option<TableId> {
         None
     }
 
@@ -96,6 +101,9 @@ pub trait Session: Send {
     /// rows and must be cheap.
     fn check_cancelled(&self) -> Result<(), Error>;
 
+    /// Is called before each change of a row, to count them.
+    fn count_change(&self, _transaction: &Transaction) {}
+
     /// Receives each change of a row in statement order, if `Settings::report_changes` is set.
     /// The effects of cascading foreign keys are left out, as in MySQL's binlog. A failure or
     /// IGNORE undoes changes by rolling back to a savepoint, so the session keeps them in the
@@ -128,8 +136,8 @@ pub enum Relation {
     /// A view.
     View(Arc<View>),
     /// A read-only table whose rows come from `Session::virtual_rows`. Only its name and the
-    /// names and types of its columns matter. Result columns take the spelling of the
-    /// definition, not of the query.
+    /// names and types of its columns matter. In `information_schema`, result columns take
+    /// the spelling of the definition, not of the query.
     Virtual(Arc<Table>),
 }
 

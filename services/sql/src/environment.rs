@@ -7,7 +7,7 @@ use crate::schema::system_tables;
 use crate::session::Session;
 use crate::{binlog, information_schema};
 use futures_util::future::BoxFuture;
-use sql_query::schema::{Statistics, Table, TableName};
+use sql_query::schema::{Statistics, Table, TableId, TableName};
 use sql_query::{Privilege, Relation, Settings, VariableScope};
 use sql_store::Transaction;
 use sql_types::{Result, Type, Value};
@@ -34,6 +34,9 @@ impl sql_query::Session for Session {
             return Ok(Some(Relation::Table(Arc::clone(table))));
         }
         self.planning.read_catalog = true;
+        if let Some(table) = system_tables::monitoring_table(&self.catalog, name) {
+            return Ok(Some(Relation::Virtual(table)));
+        }
         if !self.catalog.objects.contains_key(name) && !self.access.sees(name) {
             // A user must not learn which tables exist from the kind of error.
             self.access.require(&access::SELECT, name)?;
@@ -59,6 +62,11 @@ impl sql_query::Session for Session {
         let stored =
             self.catalog.table(&table.name).filter(|stored| stored.table.id == table.id)?;
         stored.statistics.clone().map(Arc::new)
+    }
+
+    fn rebuild_of(&self, table: &Table) -> Option<TableId> {
+        let stored = self.catalog.table(&table.name).filter(|it| it.table.id == table.id)?;
+        stored.rebuild.as_ref().filter(|it| !it.has_failed).map(|it| it.id)
     }
 
     fn check_privilege(&mut self, privilege: Privilege, table: &TableName) -> Result<()> {
@@ -122,6 +130,10 @@ impl sql_query::Session for Session {
 
     fn check_cancelled(&self) -> Result<()> {
         self.process.check()
+    }
+
+    fn count_change(&self, transaction: &Transaction) {
+        self.process.count_changes(transaction, 1);
     }
 
     fn row_changed(

@@ -4,13 +4,16 @@
 
 use crate::util::locked;
 use bytes::Bytes;
+use futures_util::future::join_all;
 use handle::peers::Peers;
 use kit::resources;
 use serde::{Deserialize, Serialize};
 use sql_query::revision::REVISION;
+use sql_store::{Isolation, Transaction};
 use sql_types::{Error, Result};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -26,6 +29,9 @@ const LISTED_MAX: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Asks a node for the revision of its evaluator. Earlier releases answer `null`.
 const REVISION_REQUEST: Bytes = Bytes::from_static(b"revision");
+/// Asks a node whether it knows rebuilds. Earlier releases answer `null`.
+const REBUILDS_REQUEST: Bytes = Bytes::from_static(b"rebuilds");
+const YES: Bytes = Bytes::from_static(b"true");
 
 /// One session.
 pub struct Process {
@@ -34,6 +40,8 @@ pub struct Process {
     owner: Bytes,
     activity: Mutex<Activity>,
     interruption: watch::Sender<Interruption>,
+    /// How many rows its latest transaction has changed.
+    rows_modified: AtomicU64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,6 +72,18 @@ pub struct ProcessRow {
     pub state: Cow<'static, str>,
     /// The running statement.
     pub text: Option<String>,
+    #[serde(default)]
+    pub transaction: TransactionRow,
+}
+
+/// What INNODB_TRX tells about a session's latest transaction.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct TransactionRow {
+    /// It is unknown for a node's own work, and for the sessions of earlier releases.
+    pub isolation: Option<Cow<'static, str>>,
+    pub is_read_only: bool,
+    pub ignores_foreign_keys: bool,
+    pub rows_modified: u64,
 }
 
 impl Process {
@@ -100,6 +120,25 @@ impl Process {
 
     pub fn set_state(&self, state: impl Into<Cow<'static, str>>) {
         locked(&self.activity).row.state = state.into();
+    }
+
+    /// Notes the transaction in which the running statement uses tables.
+    pub fn set_transaction(&self, txn: &Transaction, is_read_only: bool, foreign_key_checks: bool) {
+        let isolation = Some(Cow::Borrowed(match txn.isolation() {
+            Isolation::ReadCommitted => "READ COMMITTED",
+            Isolation::RepeatableRead => "REPEATABLE READ",
+            Isolation::Serializable => "SERIALIZABLE",
+        }));
+        let ignores_foreign_keys = !foreign_key_checks;
+        locked(&self.activity).row.transaction =
+            TransactionRow { isolation, is_read_only, ignores_foreign_keys, rows_modified: 0 };
+        self.count_changes(txn, 0);
+    }
+
+    /// Counts rows that a transaction is about to change.
+    pub fn count_changes(&self, txn: &Transaction, rows: u64) {
+        let before = if txn.has_writes() { self.rows_modified.load(Relaxed) } else { 0 };
+        self.rows_modified.store(before + rows, Relaxed);
     }
 
     /// Takes back a KILL QUERY, and no longer heeds the statement's request.
@@ -198,6 +237,8 @@ impl Process {
 pub struct Processes {
     peers: Peers,
     table: Mutex<Table>,
+    /// Set once every node has said that it knows rebuilds.
+    all_know_rebuilds: AtomicBool,
 }
 
 #[derive(Default)]
@@ -216,11 +257,14 @@ enum Request {
 impl Processes {
     /// An empty list that answers the other nodes.
     pub fn start(peers: Peers) -> Arc<Processes> {
-        let processes = Arc::new(Processes { peers: peers.clone(), table: Mutex::default() });
+        let (table, all_know_rebuilds) = Default::default();
+        let processes = Arc::new(Processes { peers: peers.clone(), table, all_know_rebuilds });
         let weak = Arc::downgrade(&processes);
         peers.serve(move |_, request| {
             if request == REVISION_REQUEST {
                 return std::future::ready(Bytes::from(REVISION.to_string()));
+            } else if request == REBUILDS_REQUEST {
+                return std::future::ready(YES);
             }
             let request = serde_json::from_slice(&request).ok().zip(weak.upgrade());
             let rows = request.map(|(request, processes)| processes.answer(&request));
@@ -246,7 +290,8 @@ impl Processes {
         let activity =
             Mutex::new(Activity { row, since: Instant::now(), deadline: None, request: None });
         let interruption = watch::Sender::new(Interruption::None);
-        let process = Arc::new(Process { id, owner, activity, interruption });
+        let rows_modified = AtomicU64::new(0);
+        let process = Arc::new(Process { id, owner, activity, interruption, rows_modified });
         locked(&self.table).by_id.insert(id, Arc::clone(&process));
         process
     }
@@ -285,7 +330,22 @@ impl Processes {
             others.map(|node| self.peers.call(node.id, REVISION_REQUEST, CALL_TIMEOUT)).collect();
         let has =
             |answer: Bytes| serde_json::from_slice(&answer).is_ok_and(|it: u32| it >= revision);
-        futures_util::future::join_all(calls).await.into_iter().all(|answer| answer.is_ok_and(has))
+        join_all(calls).await.into_iter().all(|answer| answer.is_ok_and(has))
+    }
+
+    /// Whether a node that answers is of a release without rebuilds.
+    pub async fn any_node_lacks_rebuilds(&self) -> bool {
+        if self.all_know_rebuilds.load(Relaxed) {
+            return false;
+        }
+        let (nodes, own) = (self.peers.nodes().await, self.peers.node());
+        let others = nodes.iter().filter(|node| node.alive && node.id != own);
+        let calls: Vec<_> =
+            others.map(|node| self.peers.call(node.id, REBUILDS_REQUEST, CALL_TIMEOUT)).collect();
+        let answers = Vec::from_iter(join_all(calls).await.into_iter().flatten());
+        let lacks = answers.iter().any(|answer| *answer != YES);
+        self.all_know_rebuilds.fetch_or(!lacks && answers.len() + 1 == nodes.len(), Relaxed);
+        lacks
     }
 
     async fn ask(&self, request: &Request, is_asked: impl Fn(u64) -> bool) -> Vec<ProcessRow> {
@@ -295,7 +355,7 @@ impl Processes {
         let calls: Vec<_> =
             others.map(|node| self.peers.call(node.id, bytes.clone(), CALL_TIMEOUT)).collect();
         let mut rows = self.answer(request);
-        for answer in futures_util::future::join_all(calls).await.into_iter().flatten() {
+        for answer in join_all(calls).await.into_iter().flatten() {
             rows.extend(serde_json::from_slice::<Vec<ProcessRow>>(&answer).unwrap_or_default());
         }
         rows.sort_by_key(|row| row.id);
@@ -315,7 +375,9 @@ impl Processes {
             }
             let activity = locked(&process.activity);
             let seconds = activity.since.elapsed().as_secs();
-            rows.push(ProcessRow { seconds, ..activity.row.clone() });
+            let mut row = ProcessRow { seconds, ..activity.row.clone() };
+            row.transaction.rows_modified = process.rows_modified.load(Relaxed);
+            rows.push(row);
         }
         drop(table);
         for row in &mut rows {
