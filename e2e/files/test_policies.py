@@ -4,7 +4,10 @@ The tests whose names begin with `test_like_minio` also run against MinIO, in `t
 """
 
 import base64
+import contextlib
+import http.client
 import json
+import socket
 
 import boto3
 import pytest
@@ -245,6 +248,20 @@ def test_an_append_cannot_open_an_object_by_changing_its_tags_or_acl(s3, bucket)
     publishing = {"Body": b"!", "WriteOffsetBytes": 6, "ACL": "public-read"}
     assert refusal(s3.put_object, Bucket=bucket, Key="k", **publishing) == DENIED
     assert anonymous(f"{bucket}/k", "PUT", data=b"!", headers=append) == 200
+    assert anonymous(f"{bucket}/k") == 403
+
+    # The node asks for the body once it has checked the request.
+    s3.put_object(Bucket=bucket, Key="k", Body=b"secret", Tagging="class=open")
+    with contextlib.closing(http.client.HTTPConnection(ENDPOINTS[0].split("//")[1])) as slow:
+        slow.putrequest("PUT", f"/{bucket}/k")
+        for header in (retagging | {"Content-Length": "1", "Expect": "100-continue"}).items():
+            slow.putheader(*header)
+        slow.endheaders()
+        assert slow.sock.recv(12, socket.MSG_PEEK | socket.MSG_WAITALL) == b"HTTP/1.1 100"
+        secret = {"TagSet": [{"Key": "class", "Value": "secret"}]}
+        s3.put_object_tagging(Bucket=bucket, Key="k", Tagging=secret)
+        slow.send(b"!")
+        assert slow.getresponse().status in (403, 412)
     assert anonymous(f"{bucket}/k") == 403
 
 

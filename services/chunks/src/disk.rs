@@ -2,7 +2,7 @@
 
 use rustix::buffer::spare_capacity;
 use rustix::io::{pread, retry_on_intr};
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
@@ -17,6 +17,10 @@ pub trait Disk: Send + Sync + 'static {
     /// Makes a file durable that this process has not written.
     fn sync(&self, name: &str) -> io::Result<()> {
         self.append_to(name)?.sync()
+    }
+    /// Keeps other processes from locking an existing file, for as long as the result is open.
+    fn lock(&self, _name: &str) -> io::Result<Option<File>> {
+        Ok(None)
     }
     /// Reads `length` bytes, or fewer at the end of the file.
     fn read(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>>;
@@ -73,6 +77,17 @@ impl Disk for Directory {
     fn sync(&self, name: &str) -> io::Result<()> {
         File::open(self.0.join(name))?.sync_data()?;
         File::open(&self.0)?.sync_all()
+    }
+
+    /// A file system without locks is used all the same.
+    fn lock(&self, name: &str) -> io::Result<Option<File>> {
+        let file = File::open(self.0.join(name))?;
+        match file.try_lock() {
+            Err(TryLockError::WouldBlock) => Err(io::Error::other(
+                "another process uses it; stop that one, or take the disk out of its settings",
+            )),
+            locked => Ok(locked.is_ok().then_some(file)),
+        }
     }
 
     fn read(&self, name: &str, offset: u64, length: usize) -> io::Result<Vec<u8>> {

@@ -12,7 +12,7 @@ mod balance;
 use crate::blob::{BlobId, Fragment, FragmentId};
 use crate::disk::Disk;
 use crate::generation::Generations;
-use crate::label::Labelled;
+use crate::label::{LABEL_FILE, Labelled};
 use crate::locked;
 use crate::message::DiskStatus;
 use crate::store::Options;
@@ -20,6 +20,8 @@ use crate::volume::VolumeId;
 use crate::volumes::Volumes;
 use base::Random;
 use rustix::io::Errno;
+use std::collections::BTreeMap;
+use std::fs::File;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
@@ -50,6 +52,8 @@ pub struct Disks {
     /// One for each of `configured`. A lookup holds the lock while it asks all disks, and a move
     /// while it forgets the original, so no lookup misses a fragment that is moving.
     states: Mutex<Vec<State>>,
+    /// The locks on the labels of the disks that are open.
+    locks: Mutex<BTreeMap<usize, File>>,
     random: Mutex<Random>,
     /// How often a disk has failed, or a disk or fragments have returned.
     changes: AtomicU64,
@@ -89,6 +93,7 @@ impl Disks {
             owner,
             generations,
             options,
+            locks: Mutex::default(),
             random: Mutex::new(Random::new(seed)),
             changes: 0.into(),
             past_damage: 0.into(),
@@ -187,10 +192,12 @@ impl Disks {
         locked(&self.states).iter_mut().filter_map(take).collect()
     }
 
-    /// Has [`Disks::take_changed`] return a disk again.
-    pub fn note_changed(&self, label: &str) {
-        for state in locked(&self.states).iter_mut() {
-            state.is_unchanged &= state.label.as_deref() != Some(label);
+    /// Has [`Disks::take_changed`] return a disk again, and has it inspected after an error.
+    pub fn note_changed(&self, label: &str, had_error: bool) {
+        let mut states = locked(&self.states);
+        for state in states.iter_mut().filter(|it| it.label.as_deref() == Some(label)) {
+            state.is_unchanged = false;
+            state.is_suspect |= had_error;
         }
     }
 
@@ -320,6 +327,9 @@ impl Disks {
                     let name = &self.configured[twin].name;
                     return Err(io::Error::other(format!("it has the same label as {name}")));
                 }
+                let mut locks = locked(&self.locks);
+                locks.remove(&disk);
+                locks.extend(self.configured[disk].disk.lock(LABEL_FILE)?.map(|it| (disk, it)));
             }
             let probed = if after_fault { self.probe(&*files) } else { Ok(()) };
             let volumes = Volumes::open(files, self.options.volume_bytes, seed)?;
@@ -337,6 +347,9 @@ impl Disks {
 
     fn set(&self, disk: usize, new: State) {
         assert!(new.volumes.is_some() || new.fault.is_some(), "a disk is closed without a fault");
+        if new.volumes.is_none() {
+            locked(&self.locks).remove(&disk);
+        }
         let (mut states, name) = (locked(&self.states), &self.configured[disk].name);
         let is_unique = |label| states.iter().filter(|it| it.label.as_ref() == Some(label)).count();
         let own = usize::from(states[disk].label == new.label);

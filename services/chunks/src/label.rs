@@ -64,7 +64,7 @@ impl Labelled {
                 Err(error) => Err(error),
                 Ok(_) => Err(io::Error::other(format!(
                     "it has a file {LABEL_FILE}, which only added disks have; mount that disk \
-                     elsewhere, and name it in files.disks if it is this node's"
+                     elsewhere and name it in files.disks, or delete the file if it was copied here"
                 ))),
             };
         };

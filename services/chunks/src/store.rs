@@ -241,6 +241,13 @@ impl Store {
         }
     }
 
+    /// Call this at a planned stop. No earlier copy of the rows can use the added disks after it.
+    pub async fn seal_disks(&self) {
+        if let Some(disks) = self.0.disks.get() {
+            generation::advance(self, disks).await;
+        }
+    }
+
     /// Starts the background tasks, unless they run.
     pub(crate) fn activate(&self) {
         if !self.0.active.swap(true, SeqCst) {

@@ -11,6 +11,11 @@ use std::time::Duration;
 pub fn start_store(context: &Context, options: Options) -> Result<Store, String> {
     let (links, disks) = (Links(context.peers()), crate::disks::configured(context)?);
     let store = Store::start(context.database().clone(), Arc::new(links), disks, options);
+    let stopping = store.clone();
+    context.before_stop(move || {
+        let store = stopping.clone();
+        async move { store.seal_disks().await }
+    });
     let served = store.clone();
     context.peers().serve(move |_, request| {
         let store = served.clone();

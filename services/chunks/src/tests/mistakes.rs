@@ -27,18 +27,20 @@ async fn go_back_to(db: &Database, rows: &[(bytes::Bytes, bytes::Bytes)]) {
 
 #[test]
 fn a_start_with_older_rows_leaves_an_added_disk_alone() {
-    for was_restarted in [false, true] {
+    for ending in ["a kill after a restart", "a while later", "a planned stop"] {
         run(1, 1, async |db, cluster| {
             let added = MemoryDisk::labelled();
             let mut store = start_with(&db, &cluster, 1, &added);
             let older = fill(&store, "1", 2).await;
             let old_rows = all_rows(&db).await;
-            if was_restarted {
+            if ending == "a kill after a restart" {
                 store = start_with(&db, &cluster, 1, &added);
             }
             let newer = fill(&store, "1", 8).await;
-            if !was_restarted {
-                settle(&db).await;
+            match ending {
+                "a while later" => settle(&db).await,
+                "a planned stop" => store.seal_disks().await,
+                _ => {}
             }
             cluster.kill(1);
             let new_rows = all_rows(&db).await;

@@ -39,6 +39,8 @@ pub struct Condition {
     pub absent: bool,
     /// It is the version with this sequence.
     pub sequence: Option<u64>,
+    /// It has these tags and this ACL, which a permission was checked for.
+    pub access: Option<(Pairs, Acl)>,
     /// If it exists, an upload takes over its headers, tags, ACL and most of its metadata, except
     /// for those that the upload sets itself.
     pub keeps_attributes: bool,
@@ -79,7 +81,10 @@ pub enum Download {
 
 impl Condition {
     pub fn check(&self, current: Option<&Object>) -> Result<()> {
-        if self.sequence.is_some() && self.sequence != current.map(|it| it.sequence) {
+        let access = || current.map(|it| (it.attributes.tags.clone(), it.attributes.acl));
+        if self.sequence.is_some() && self.sequence != current.map(|it| it.sequence)
+            || self.access.is_some() && self.access != access()
+        {
             return Err(Error::precondition_failed());
         }
         match (current, &self.matches) {

@@ -75,6 +75,7 @@ pub fn condition(headers: &HeaderMap) -> Result<Condition> {
         matches: header(headers, "if-match").map(str::to_owned),
         absent,
         sequence: None,
+        access: None,
         keeps_attributes,
         sets_acl: header(headers, "x-amz-acl").is_some_and(|name| !name.is_empty()),
     })

@@ -25,7 +25,14 @@ pub async fn get_object_attributes(
         Some(_) => ((READ, "s3:GetObjectVersion"), Some("s3:GetObjectVersionAttributes")),
         None => ((READ, "s3:GetObject"), Some("s3:GetObjectAttributes")),
     };
-    let object = visit.find(names, &input.key, Details { version, ..Details::default() }).await?;
+    let details = Details { version, ..Details::default() };
+    let object = visit.find(names, &input.key, details).await?;
+    for operation in ["s3:GetObject", "s3:GetObjectAttributes"] {
+        let details = Details { existing: Some(&object), ..details };
+        if visit.is_plain(details) {
+            visit.check_not_denied((READ, operation), &input.key, details)?;
+        }
+    }
     let asked = input.object_attributes.iter().flat_map(|list| list.as_str().split(','));
     let asked = Vec::from_iter(asked.map(str::trim));
     let why = "The attributes are Checksum, ETag, ObjectParts, ObjectSize and StorageClass.";

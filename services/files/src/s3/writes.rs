@@ -49,7 +49,7 @@ pub async fn put_object(
     let span = (input.write_offset_bytes, promise.length);
     let append = Append::begin(api, target, span, &mut condition).await?;
     if let Some(base) = append.base() {
-        admit_changes(&visit, &input.key, base, &attributes, condition.sets_acl)?;
+        admit_changes(&visit, &input.key, base, &attributes, &mut condition)?;
     }
     let (redundancy, is_inline) =
         (api.namespace.redundancy_of(bucket), append.is_inline(promise.length));
@@ -106,13 +106,17 @@ fn admit_changes(
     key: &str,
     base: &Object,
     given: &Attributes,
-    sets_acl: bool,
+    condition: &mut Condition,
 ) -> Result<()> {
+    let sets_acl = condition.sets_acl || given.acl != Acl::Private;
+    if sets_acl || !given.tags.is_empty() {
+        condition.access = Some((base.attributes.tags.clone(), base.attributes.acl));
+    }
     let details = Details { existing: Some(base), requested: Some(given), ..Details::default() };
     if !given.tags.is_empty() && given.tags != base.attributes.tags {
         visit.confirm(PUT_TAGS, key, details)?;
     }
-    if (sets_acl || given.acl != Acl::Private) && given.acl != base.attributes.acl {
+    if sets_acl && given.acl != base.attributes.acl {
         let permission = if given.acl == Acl::Private { (WRITE, PUT_ACL.1) } else { PUT_ACL };
         visit.confirm(permission, key, details)?;
     }
