@@ -180,6 +180,14 @@ pub struct ForeignKey {
     pub on_update: ReferentialAction,
 }
 
+impl ForeignKey {
+    /// Whether a change of the parent can change or delete children.
+    pub fn changes_rows(&self) -> bool {
+        let acts = |it| matches!(it, ReferentialAction::Cascade | ReferentialAction::SetNull);
+        acts(self.on_delete) || acts(self.on_update)
+    }
+}
+
 /// What happens to the children of a row that is deleted or whose key changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReferentialAction {

@@ -115,6 +115,24 @@ const ANY_SOURCE: &[Case] = &[
         Same("SELECT * FROM naming"),
     ),
     (
+        "CREATE TABLE ordered (a INT, FOREIGN KEY (a) REFERENCES named (id) ON DELETE SET NULL);
+        ALTER TABLE ordered ADD CONSTRAINT Z FOREIGN KEY (a) REFERENCES named (id) ON DELETE CASCADE;
+        INSERT INTO named VALUES (5);\nINSERT INTO ordered VALUES (5);\nDELETE FROM named",
+        Same("SELECT * FROM ordered"),
+    ),
+    (
+        "CREATE TABLE moving (id INT PRIMARY KEY, n INT);
+        CREATE TABLE staying (a INT, FOREIGN KEY (a) REFERENCES moving (id) ON DELETE CASCADE);
+        ALTER TABLE moving RENAME TO moved_away, MODIFY n BIGINT",
+        Stop("may run other cascades"),
+    ),
+    (
+        "CREATE TABLE ignoring (id INT PRIMARY KEY) ENGINE = MyISAM;\nSET foreign_key_checks = 0;
+        CREATE TABLE hoping (a INT, FOREIGN KEY (a) REFERENCES ignoring (id) ON DELETE CASCADE);
+        INSERT INTO ignoring VALUES (1)",
+        Stop("foreign key to a table whose engine ignores it"),
+    ),
+    (
         "CREATE TABLE skipping (id INT AUTO_INCREMENT PRIMARY KEY, u INT UNIQUE);
         SET binlog_format = STATEMENT;\nINSERT IGNORE INTO skipping (u) VALUES (1), (1), (4);
         INSERT IGNORE INTO skipping VALUES (NULL, 2), (100, 1), (NULL, 3)",
@@ -344,13 +362,14 @@ const MARIADB: &[Case] = &[
         SET binlog_alter_two_phase = ON;\nALTER TABLE naming CHANGE a b INT, CHANGE b a INT",
         Same("SELECT a, b FROM naming"),
     ),
+    ("ALTER TABLE ordered DROP CONSTRAINT Z, MODIFY a INT, FORCE", Stop("may run other cascades")),
     ("ALTER TABLE indexed ADD t DATETIME(6) DEFAULT (NOW())", Stop("DEFAULT (NOW())")),
     (
         "CREATE TABLE digits (s TEXT, n BIGINT);
         INSERT INTO digits VALUES ('1', 1234567890123456788), ('2', 1234567890123456789), ('3', 3);
         SET binlog_format = MIXED;
         DELETE FROM digits WHERE n = '1234567890123456789' OR n IN ('1234567890123456787', '4');
-        DELETE FROM digits WHERE s = 3",
+        DELETE FROM digits WHERE s = 3;\nSET @n = '4';\nDELETE FROM digits WHERE n = @n",
         Same("SELECT * FROM digits"),
     ),
     (

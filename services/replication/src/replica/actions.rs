@@ -90,9 +90,9 @@ pub fn read(
                 if !rows.is_empty() {
                     let no_map = || Error::new(1610, "a row event has no table map");
                     let map = maps.get(&rows.table_id).ok_or_else(no_map)?;
-                    if !SYSTEM_DATABASES.contains(&map.name.database.as_str())
-                        && filter.has_table(&map.name)
-                    {
+                    if !filter.has_table(&map.name) {
+                        filter.check_left_out(&map.name, facts)?;
+                    } else if !SYSTEM_DATABASES.contains(&map.name.database.as_str()) {
                         actions.push(Action::Rows((Arc::clone(map), rows)));
                     }
                 }
@@ -102,7 +102,7 @@ pub fn read(
                 let mut query = query(relayed, event)?;
                 if let Some(action) = control(&query.text) {
                     if let Action::RollbackTo(name) = &action {
-                        check_savepoint(&actions, name)?;
+                        check_savepoint(&actions, name, facts)?;
                         mark_rolled_back(&mut actions, name);
                     }
                     actions.push(action);
@@ -139,15 +139,18 @@ fn is_filtered(query: &Query, facts: &Facts, filter: &Filter) -> Result<bool> {
 }
 
 /// A trigger has savepoints of its own, and the source takes `é` and `e` as one name.
-fn check_savepoint(actions: &[Action<Encoded>], wanted: &[u8]) -> Result<()> {
+fn check_savepoint(actions: &[Action<Encoded>], wanted: &[u8], facts: &Facts) -> Result<()> {
+    let has_scopes = !facts.triggers().known.is_empty() || facts.functions.may_change_rows();
     let may_be_meant = |action: &&Action<Encoded>| {
         matches!(action, Action::Savepoint(name)
             if name == wanted || !name.is_ascii() || !wanted.is_ascii())
     };
-    if !wanted.is_empty() && actions.iter().filter(may_be_meant).count() > 1 {
+    let is_other = |it: &Action<Encoded>| matches!(it, Action::Savepoint(name) if name != wanted);
+    let meant = Vec::from_iter(actions.iter().filter(may_be_meant));
+    if !wanted.is_empty() && meant.len() > 1 && (has_scopes || meant.into_iter().any(is_other)) {
         return Err(Error::unsupported(
-            "a logged ROLLBACK TO that may mean several savepoints; use only InnoDB tables in \
-             such transactions",
+            "a logged ROLLBACK TO that may mean several savepoints; give each a name of its own, \
+             in ASCII",
         ));
     }
     Ok(())

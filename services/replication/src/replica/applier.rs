@@ -400,6 +400,7 @@ impl<'a> Applier<'a> {
             );
             return Ok(());
         }
+        self.facts.check_case(&query, &subject)?;
         self.session.define(&query, claim).await?;
         self.verifier.note(&subject);
         Ok(())

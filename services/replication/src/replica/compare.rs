@@ -160,8 +160,9 @@ impl Sides<'_> {
 /// The foreign keys that change rows, from the answer to SHOW CREATE TABLE and without their names.
 fn cascades(answer: &[String]) -> BTreeSet<String> {
     let key = |line: &str| {
-        let (_, key) = line.strip_prefix("  CONSTRAINT ")?.split_once("` FOREIGN KEY ")?;
-        let mut key = format!("foreign key {}", key.trim_end_matches(',').to_lowercase());
+        let (_, key) = line.strip_prefix("  CONSTRAINT ")?.rsplit_once(" FOREIGN KEY ")?;
+        let mut key =
+            format!("foreign key {}", key.trim_end_matches(',').replace('`', "").to_lowercase());
         for event in ["delete", "update"] {
             for refusal in ["restrict", "no action"] {
                 key = key.replace(&format!(" on {event} {refusal}"), "");

@@ -6,7 +6,7 @@
 
 use super::connection::Connection;
 use super::functions::Functions;
-use super::inventory::IS_USERS;
+use super::inventory::{IS_USERS, path};
 use super::relay::Relayed;
 use super::subject::{self, Program, Subject};
 use super::triggers::{self, Trigger, Triggers};
@@ -193,6 +193,28 @@ impl Facts {
             )));
         }
         self.functions.check(program)
+    }
+
+    /// Fails if a definition has a name that means another table here than on the source.
+    pub fn check_case(&self, query: &Query, subject: &Subject) -> Result<()> {
+        if !self.ignores_case {
+            return Ok(());
+        }
+        let mut names = match subject {
+            Subject::Database(name) => vec![name.clone()],
+            Subject::Tables(it) | Subject::Dropped(it) => it.names.iter().map(path).collect(),
+            _ => Vec::new(),
+        };
+        let words = subject::names(query);
+        for at in (0..words.len()).filter(|at| words[*at].eq_ignore_ascii_case("REFERENCES")) {
+            names.extend(words[at + 1..].iter().take_while(|it| *it != "(").take(3).cloned());
+        }
+        names.iter().find(|it| **it != it.to_lowercase()).map_or(Ok(()), |name| {
+            Err(Error::unsupported(format!(
+                "the name {name}, whose case the source ignores; run the statement here in lower \
+                 case, and skip it"
+            )))
+        })
     }
 
     /// Fails if a statement on a table that the filter leaves out may change other tables.

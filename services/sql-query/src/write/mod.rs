@@ -28,7 +28,7 @@ use crate::bind::copied_form;
 use crate::bind::row::{generated_columns, row_expression};
 use crate::expr::Expr;
 use crate::layout::{Decoder, Layout};
-use crate::schema::{ColumnDefault, ReferentialAction, Table, TableId};
+use crate::schema::{ColumnDefault, Table, TableId};
 use crate::session::Session;
 use foreign::{Child, Parent};
 
@@ -125,7 +125,7 @@ impl TableWriter {
         let mut pending = Vec::from_iter((changes_rows && !table.temporary).then_some(OWN));
         let mut targets = vec![Target { written: true, ..Target::new(table, session, cx)? }];
         while let Some(at) = pending.pop() {
-            let parent = targets[at].table().clone();
+            let (parent, mut links) = (targets[at].table().clone(), Vec::new());
             for child in session.children(&parent.name) {
                 let known = targets.iter().position(|target| target.table().id == child.id);
                 let target = known.unwrap_or(targets.len());
@@ -134,17 +134,18 @@ impl TableWriter {
                 }
                 let child = targets[target].table().clone();
                 for key in child.foreign_keys.iter().filter(|key| key.parent == parent.name) {
-                    let acts = |action| {
-                        matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull)
-                    };
-                    if (acts(key.on_delete) || acts(key.on_update)) && !targets[target].written {
+                    if key.changes_rows() && !targets[target].written {
                         targets[target].written = true;
                         pending.push(target);
                     }
                     let link = Child::new(&parent, key, target, &targets[target].layout);
-                    targets[at].children.extend(link);
+                    let name = format!("{}/{}", child.name.database, key.name);
+                    links.extend(link.map(|link| (name, link)));
                 }
             }
+            // InnoDB follows the keys in this order.
+            links.sort_by(|a, b| a.0.cmp(&b.0));
+            targets[at].children.extend(links.into_iter().map(|(_, link)| link));
         }
         Ok(TableWriter { view_checks: Vec::new(), replaceable: None, slot_count: 0, targets })
     }

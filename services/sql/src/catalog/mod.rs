@@ -81,6 +81,12 @@ impl Catalog {
         self.children.get(parent).into_iter().flatten().filter_map(|child| self.table(child))
     }
 
+    /// Whether a foreign key changes rows when those of this table change.
+    pub fn cascades_from(&self, parent: &TableName) -> bool {
+        let mut keys = self.children(parent).flat_map(|child| &child.table.foreign_keys);
+        keys.any(|key| key.parent == *parent && key.changes_rows())
+    }
+
     /// Sets or removes one entry.
     fn apply(&mut self, key: &Key, record: Option<Record>) -> Result<()> {
         match key {

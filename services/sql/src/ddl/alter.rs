@@ -183,6 +183,12 @@ async fn define(
     references::check(&op.session.catalog, &old.table, table, strict)?;
     conversion::check_added_dates(op, &old.table, table).await?;
     if switch::may_repeat(op, table) {
+        if breaks_cascades(&op.session.catalog, &old.table, table, changes) {
+            return Err(Error::unsupported(
+                "renaming and copying the parent of a cascading foreign key at once, after which a \
+                 MySQL replica would run no cascades; use RENAME TABLE for the new name",
+            ));
+        }
         let is_retyped = |it: &Column| conversion::retyped_input(&old.table, table, it).is_some();
         new.unlogged_defaults = defaults::added(&old.table, table);
         new.repeats_rows = !new.unlogged_defaults.is_empty()
@@ -334,6 +340,16 @@ pub fn mysql_may_copy(old: &Table, new: &Table, changes: &[Change]) -> bool {
         )
     };
     changes.iter().any(copies) || changes.len() > 1 && virtuals(old) != virtuals(new)
+}
+
+/// When MySQL copies a table under a new name, InnoDB lets its children refer to the old one.
+pub fn breaks_cascades(catalog: &Catalog, old: &Table, new: &Table, changes: &[Change]) -> bool {
+    let rebuilds = |it: &Change| matches!(it, Change::Engine(_));
+    changes.iter().any(|it| matches!(it, Change::Rename(_)))
+        && (mysql_may_copy(old, new, changes)
+            || !keeps_rows(old, new)
+            || changes.iter().any(rebuilds))
+        && catalog.cascades_from(&old.name)
 }
 
 fn keeps_rows(old: &Table, new: &Table) -> bool {

@@ -1,8 +1,8 @@
 //! The session in which the replica's applier runs.
 
 use super::{
-    collations, computed, definitions, determinism, engines, gaps, local_times, mariadb, row_order,
-    settings, warnings,
+    cascades, collations, computed, definitions, determinism, engines, gaps, local_times, mariadb,
+    row_order, settings, warnings,
 };
 use crate::catalog::metadata_lock;
 use crate::engine::Engine;
@@ -132,6 +132,7 @@ impl replica::Session for Applier {
             let (writer, session) = (self.writer(changes, &cx)?, &mut self.session);
             if changes.lacks_transactions {
                 engines::note_other(session, &changes.table).await?;
+                cascades::check_parent(&session.catalog, &changes.table)?;
             }
             let mut uncertain = computed::uncertain_virtuals(changes, &cx)?;
             // An update leaves out the columns that it has not changed.
@@ -316,6 +317,8 @@ impl Applier {
         let tokens = sql_query::syntax::tokenize(text, cx.mode)?;
         settings::check_change(&statement.query, &tokens, plan.tables())?;
         determinism::check(statement, &tokens, &written)?;
+        cascades::check_delete(&statement.query, &tokens, &written)?;
+        written.iter().try_for_each(|it| cascades::check_parent(&self.session.catalog, it))?;
         determinism::check_triggers(&tokens, &written, triggers)?;
         settings::check_calls(&statement.query, &plan)?;
         row_order::check(&mut self.session, &parsed, &tokens)?;

@@ -1,6 +1,6 @@
 //! Makes a replicated definition give the source's table and rows, or refuses it.
 
-use super::{collations, computed, determinism, engines, mariadb, row_order, settings};
+use super::{cascades, collations, computed, determinism, engines, mariadb, row_order, settings};
 use crate::binlog::generated;
 use crate::catalog::StoredTable;
 use crate::ddl::{alter, conversion, numbering, repeat};
@@ -178,6 +178,7 @@ pub async fn check(
             let new = schema::apply(&old, &session.new_context(), changes)?;
             let is_reported = query.settings.contains(&Setting::OtherEngine);
             engines::check_keys(new.has_other_engine || is_reported, changes)?;
+            cascades::check_change(&session.catalog, query, (&old, &new.table), changes)?;
             engines::check_conversion(session, query, &old, changes).await?;
             if query.is_mariadb {
                 check_on_update(&old.table, changes)?;
@@ -237,7 +238,9 @@ fn check_default_times(query: &Query, tokens: &[TokenWithSpan], has_fraction: bo
     let is_bare_now = |at: usize| {
         let opened = tokens[at..].iter().take_while(|it| it.token == Token::LParen).count();
         let Some((name, rest)) = tokens[at + opened..].split_first() else { return false };
-        let rest = Vec::from_iter(rest.iter().take(3).map(|it| &it.token));
+        let is_zero = |it: &&Token| matches!(it, Token::Number(digits, _) if digits == "0");
+        let rest = rest.iter().map(|it| &it.token).filter(|it| !is_zero(it));
+        let rest = Vec::from_iter(rest.take(3));
         opened > 0
             && NOW.iter().any(|it| determinism::is_word(name, it))
             && matches!(

@@ -4,15 +4,14 @@
 //! statements that are refused here.
 
 pub use crate::syntax::varying::{is_word, varying_part};
+use replication::Statement;
 use replication::replica::{Trigger, Triggers};
-use replication::{Query, Statement};
-use sql_query::schema::{ColumnDefault, ColumnId, ReferentialAction, Table};
+use sql_query::schema::{ColumnDefault, Table};
 use sql_query::syntax::tokenize;
 use sql_types::{Error, Result, SqlMode};
 use sqlparser::tokenizer::TokenWithSpan;
 
 const ORDER: &str = "the order of a query's rows";
-const CASCADE: &str = "the order in which the rows of a table that refers to itself are deleted";
 
 /// `written` are the tables that the statement may change.
 pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]) -> Result<()> {
@@ -26,11 +25,6 @@ pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]
     } else if is_word(&tokens[0], "UPDATE") && has("IGNORE") {
         reason = Some("the order in which rows are updated".into());
     }
-    if is_word(&tokens[0], "DELETE") && statement.query.foreign_key_checks {
-        let sees_cascade =
-            |table: &&Table| sees_own_cascade(&statement.query, table, has("IGNORE"));
-        reason = reason.or(written.iter().any(sees_cascade).then(|| CASCADE.into()));
-    }
     for column in
         written.iter().filter(|_| inserts || has("DEFAULT")).flat_map(|table| &table.columns)
     {
@@ -39,17 +33,6 @@ pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]
         }
     }
     refuse(reason)
-}
-
-/// The source looks at each row only after it has run the cascades of those before it.
-fn sees_own_cascade(query: &Query, table: &Table, ignores: bool) -> bool {
-    let text = String::from_utf8_lossy(&query.text).to_lowercase();
-    let is_read =
-        |id: &ColumnId| text.contains(&table.columns[table.position(*id)].name.to_lowercase());
-    let mut own = table.foreign_keys.iter().filter(|key| key.parent == table.name);
-    own.any(|key| {
-        ignores || key.on_delete == ReferentialAction::SetNull && key.columns.iter().any(is_read)
-    })
 }
 
 /// A statement event lacks what the source's triggers did, because a replica is to run its own.

@@ -13,7 +13,7 @@ use crate::syntax::change::Change;
 use crate::syntax::definition::Definition;
 use replication::replica::Probe;
 use replication::{Query, Setting};
-use sql_query::schema::{ReferentialAction, Table};
+use sql_query::schema::{ForeignKey, ReferentialAction, Table};
 use sql_types::{Error, Result, SqlMode};
 
 /// Leaves out the foreign keys of a new table whose statement names an engine that ignores them.
@@ -110,7 +110,7 @@ pub async fn note_other(session: &mut Session, table: &Table) -> Result<()> {
 }
 
 fn has_cascades(table: &Table) -> bool {
-    table.foreign_keys.iter().any(|key| writes(key.on_delete) || writes(key.on_update))
+    table.foreign_keys.iter().any(ForeignKey::changes_rows)
 }
 
 fn writes(action: ReferentialAction) -> bool {

@@ -106,7 +106,10 @@ fn rounds_text(arguments: &[Argument]) -> bool {
     let differs_from = |number: &Argument, Argument { ty, constant }: &Argument| {
         let is_read_as_integer = number.ty.is_integer() && number.constant.is_none();
         let is_long = |it: &Value| it.as_str().is_none_or(|it| it.len() > DIGITS);
-        ty.is_string() && constant.as_ref().is_none_or(|it| is_long(it) && !is_read_as_integer)
+        let is_short =
+            matches!(ty.kind, Kind::Char | Kind::VarChar) && ty.length as usize <= DIGITS;
+        ty.is_string()
+            && constant.as_ref().map_or(!is_short, |it| is_long(it) && !is_read_as_integer)
     };
     let mut wide = arguments.iter().filter(|it| is_wide(it));
     wide.any(|number| arguments.iter().any(|it| differs_from(number, it)))

@@ -13,10 +13,12 @@
 //! | `local_times` | resolves or refuses the times of the hour that the clocks repeat |
 //! | `computed` | checks computed columns against the source's values |
 //! | `engines` | refuses foreign keys and rollbacks that the source's engine ignores |
+//! | `cascades` | refuses what makes foreign keys change other rows than on the source |
 //! | `collations` | refuses comparisons under another default collation than the source's |
 //! | `definitions` | gives a schema change the meaning that it had on the source, or refuses it |
 
 pub mod applier;
+mod cascades;
 mod collations;
 mod computed;
 mod definitions;

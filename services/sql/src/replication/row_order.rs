@@ -2,6 +2,7 @@
 //! another order, or that reads a view whose result may differ from run to run.
 
 use super::determinism::{is_word, refuse, varying_part};
+use super::settings::catalog_part;
 use crate::catalog::Object;
 use crate::session::{Planning, Session};
 use sql_query::syntax::tokenize;
@@ -53,6 +54,7 @@ pub fn check(session: &mut Session, statement: &Statement, tokens: &[TokenWithSp
         if let Some(Object::View(stored)) = session.catalog.objects.get(name) {
             let tokens = tokenize(stored.view.query.as_bytes(), SqlMode::default())?;
             reason = reason.or(varying_part(&tokens)).or(ordered_part(&tokens));
+            reason = reason.or(catalog_part(&tokens));
         }
     }
     refuse(reason)

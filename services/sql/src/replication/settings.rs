@@ -17,8 +17,7 @@ use std::sync::Arc;
 
 /// The functions that write the names of days and months.
 const LOCALIZED: [&str; 4] = ["DATE_FORMAT", "DAYNAME", "FROM_UNIXTIME", "MONTHNAME"];
-/// The databases that describe a server.
-const CATALOGS: [&str; 2] = ["information_schema", "performance_schema"];
+const CATALOG: &str = "the source's own catalog";
 
 /// Checks that the text of any statement is read here as it was on the source.
 pub fn check_text(query: &Query) -> Result<()> {
@@ -80,20 +79,18 @@ pub fn check_expressions(query: &Query, tokens: &[TokenWithSpan]) -> Result<()> 
         return refuse(Some("MariaDB's own JSON_TABLE()".into()));
     }
     let lacks_escape = || {
+        let is_open = |pair: &[TokenWithSpan]| {
+            is_word(&pair[0], "ESCAPE")
+                && string_bytes(&pair[1].token).is_none_or(|it| it.is_empty())
+        };
         query.mode.has(SqlMode::NO_BACKSLASH_ESCAPES) && !has("ESCAPE")
-            || has("ESCAPE") && has_empty_string(tokens)
+            || tokens.windows(2).any(is_open)
     };
     if query.is_mariadb && has("LIKE") && lacks_escape() {
         return refuse(Some("MariaDB's own LIKE, which keeps the backslash as its escape".into()));
     }
-    let is_catalog = |name: &str| CATALOGS.iter().any(|it| it.eq_ignore_ascii_case(name));
-    let names_catalog =
-        |it: &TokenWithSpan| matches!(&it.token, Token::Word(word) if is_catalog(&word.value));
-    if tokens.iter().any(names_catalog)
-        || has("SELECT") && query.database.as_deref().is_some_and(is_catalog)
-    {
-        return refuse(Some("the source's own catalog".into()));
-    }
+    let is_in_catalog = has("SELECT") && query.database.as_deref().is_some_and(is_catalog);
+    refuse(catalog_part(tokens).or(is_in_catalog.then(|| CATALOG.into())))?;
     let tests_null = |pair: &[TokenWithSpan]| is_word(&pair[0], "IS") && is_word(&pair[1], "NULL");
     let matters = |setting: &Setting| match setting {
         Setting::ThreadSpecific => Some(
@@ -183,6 +180,17 @@ pub fn statement_dependency(
         return Ok(Some(format!("lc_time_names in the column {}", column.name)));
     }
     column_dependency(query.is_mariadb, table, column, cx)
+}
+
+/// Why a text that names a database which describes the server has another result here.
+pub fn catalog_part(tokens: &[TokenWithSpan]) -> Option<String> {
+    let names =
+        |it: &TokenWithSpan| matches!(&it.token, Token::Word(word) if is_catalog(&word.value));
+    tokens.iter().any(names).then(|| CATALOG.into())
+}
+
+fn is_catalog(name: &str) -> bool {
+    ["information_schema", "performance_schema"].iter().any(|it| it.eq_ignore_ascii_case(name))
 }
 
 pub fn has_empty_string(tokens: &[TokenWithSpan]) -> bool {

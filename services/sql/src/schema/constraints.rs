@@ -45,7 +45,9 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
             Change::AddForeignKey(spec) => {
                 let name = spec.name.clone().unwrap_or_else(|| {
                     let stem = format!("{}_ibfk_", draft.table.name.name);
-                    let name = generated_name(stem, numbered.iter());
+                    let padded = format!("{stem}0");
+                    let counted = numbered.iter().filter(|it| !it.starts_with(&padded));
+                    let name = generated_name(stem, counted);
                     numbered.push(name.clone());
                     name
                 });

@@ -1,0 +1,77 @@
+//! Refuses what makes a foreign key change other rows here than on another server. No binlog has
+//! the rows that InnoDB changes for one.
+
+use super::determinism::{is_word, refuse};
+use crate::catalog::{Catalog, StoredTable};
+use crate::ddl::alter;
+use crate::syntax::change::Change;
+use replication::Query;
+use sql_query::schema::{Column, ForeignKey, ReferentialAction, Table, same_name};
+use sql_types::{Error, Result};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+
+/// Checks an ALTER TABLE of the source.
+pub fn check_change(
+    catalog: &Catalog,
+    query: &Query,
+    (old, new): (&StoredTable, &Table),
+    changes: &[Change],
+) -> Result<()> {
+    let (old, may_copy) = (&*old.table, changes.len() > 1);
+    let own = || old.foreign_keys.iter().filter(|key| key.changes_rows());
+    let renames = changes.iter().any(|it| matches!(it, Change::Rename(_)));
+    let drops = |key: &ForeignKey| {
+        let is_dropped =
+            |it: &Change| matches!(it, Change::DropConstraint(name) if same_name(name, &key.name));
+        changes.iter().any(is_dropped)
+    };
+    let is_lost = renames && (catalog.cascades_from(&old.name) || own().next().is_some());
+    if alter::breaks_cascades(catalog, old, new, changes)
+        || query.is_mariadb && may_copy && (is_lost || own().any(drops))
+    {
+        return Err(Error::unsupported(
+            "RENAME or MariaDB's DROP CONSTRAINT together with other changes, after which the \
+             source may run other cascades than it shows; repair its foreign keys, make the \
+             changes here one by one, and skip the statement",
+        ));
+    }
+    Ok(())
+}
+
+/// Checks a table that the source has written.
+pub fn check_parent(catalog: &Catalog, table: &Table) -> Result<()> {
+    let has_other_engine = catalog.table(&table.name).is_some_and(|it| it.has_other_engine);
+    if has_other_engine && catalog.cascades_from(&table.name) {
+        return Err(Error::unsupported(
+            "a cascading foreign key to a table whose engine ignores it on the source; drop the \
+             key here",
+        ));
+    }
+    Ok(())
+}
+
+/// The source looks at each row of a DELETE only after it has run the cascades of those before it.
+/// `written` are the tables that the statement and its cascades may change.
+pub fn check_delete(query: &Query, tokens: &[TokenWithSpan], written: &[&Table]) -> Result<()> {
+    if !is_word(&tokens[0], "DELETE") || !query.foreign_key_checks {
+        return Ok(());
+    }
+    let is_named = |name: &str| {
+        tokens
+            .iter()
+            .any(|it| matches!(&it.token, Token::Word(word) if same_name(&word.value, name)))
+    };
+    let ignores = tokens.iter().any(|it| is_word(it, "IGNORE"));
+    let sees_cascade = |table: &&Table| {
+        let is_seen = |key: &ForeignKey| {
+            let may_change = |it: &&Column| key.columns.contains(&it.id) || it.generated.is_some();
+            ignores && key.parent == table.name
+                || key.on_delete == ReferentialAction::SetNull
+                    && written.iter().any(|it| it.name == key.parent)
+                    && table.columns.iter().filter(may_change).any(|it| is_named(&it.name))
+        };
+        is_named(&table.name.name) && table.foreign_keys.iter().any(is_seen)
+    };
+    let reason = "the order in which the rows of a table that refers to itself are deleted";
+    refuse(written.iter().any(sees_cascade).then(|| reason.into()))
+}
