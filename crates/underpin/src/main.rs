@@ -36,8 +36,8 @@ mod memory;
 mod node_command;
 mod rebalance;
 mod recover;
-#[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
 mod replicas;
+#[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
 mod resolver;
 mod ring;
 mod server;

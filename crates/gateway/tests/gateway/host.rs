@@ -251,6 +251,10 @@ impl Host {
             channel::Call::Events(_) | channel::Call::Cache(_) | channel::Call::CacheNext(_) => {
                 channel::Subscribed::default()
             }
+            channel::Call::RisksOfStopping(_) => {
+                let none = state::kv::Answer::List(Vec::new());
+                return Reply::Kv(state::kv::Outcome::Answers(vec![none]));
+            }
             channel::Call::Ask(ask) => {
                 let (resp, now) = (&mut self.resp, self.now);
                 let heard = self.channels.ask(&ask, |conn, position, told| {
@@ -382,6 +386,7 @@ impl Host {
             uptime_ms: 90_061_000,
             nodes: (1..=3).map(node).collect(),
             shards: vec![shard],
+            default_replicas: 3,
             disk_full: false,
             damaged_segments: 0,
             requests_waiting: 0,
