@@ -105,6 +105,7 @@ async fn delete(store: &Store, entries: &[(Bytes, Bytes)]) -> Result<(), Error> 
         let mut holders: BTreeMap<u64, Vec<BlobId>> = BTreeMap::new();
         for ((key, value), now) in entries.iter().zip(now) {
             if now.as_ref() == Some(value) {
+                assert_eq!(key[0], catalog::UNREFERENCED, "a referenced blob would be deleted");
                 txn.delete(&CHUNKS, key);
                 for node in Row::decode(value.clone())?.holders() {
                     holders.entry(node).or_default().push(catalog::blob_of(key)?);

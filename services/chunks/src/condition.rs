@@ -42,7 +42,7 @@ pub async fn conditions(store: &Store, blobs: &[BlobId]) -> Result<Vec<Condition
     Ok(conditions)
 }
 
-async fn judge(pass: &Pass<'_>, Checked { id, row, complete }: &Checked) -> Condition {
+pub(crate) async fn judge(pass: &Pass<'_>, Checked { id, row, complete }: &Checked) -> Condition {
     let needed = row.redundancy.data();
     if complete.len() >= row.redundancy.slots_wanted(pass.nodes.len()).max(1) || row.size == 0 {
         return Condition::Healthy;

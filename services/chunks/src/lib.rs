@@ -30,6 +30,7 @@
 //! | `maintenance` | the background tasks, which start at the first use |
 //! | `collector`, `repair`, `rebalance` | the tasks that one node runs for the whole cluster |
 //! | `condition` | whether given blobs are degraded or lost |
+//! | `safety` | whether a node may stop, and whether it has its fragments after a start |
 //! | `backup` | holds, and blobs in pieces for backups and restores |
 //! | [`testing`] | a cluster in memory whose disks lose, tear and corrupt writes |
 
@@ -50,6 +51,7 @@ mod placement;
 mod reader;
 mod rebalance;
 mod repair;
+mod safety;
 mod store;
 pub mod testing;
 #[cfg(test)]
@@ -68,6 +70,7 @@ pub use label::LABEL_FILE;
 pub use locations::bytes_by_node;
 pub use message::{DiskStatus, Health, NodeStatus};
 pub use reader::{READ_AHEAD, Reader};
+pub use safety::{Arrival, endangered_by_stop};
 pub use store::{Options, Store};
 pub use writer::{Writer, Written};
 

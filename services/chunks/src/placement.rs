@@ -101,6 +101,8 @@ pub fn fill(nodes: &[Node], slots: &mut [Option<u64>], random: &mut Random) {
         if slots[slot].is_none() {
             let taken = Vec::from_iter(slots.iter().flatten().copied());
             slots[slot] = choose(nodes, &taken, random).map(|node| node.member.id);
+            let is_new = slots[slot].is_none_or(|node| !taken.contains(&node));
+            assert!(is_new, "a node would have two slots of a blob: {slots:?}");
         }
     }
 }

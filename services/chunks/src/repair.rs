@@ -44,6 +44,7 @@ pub struct Outcome {
 }
 
 /// A blob with the slots that are complete on their nodes.
+#[derive(Clone)]
 pub struct Checked {
     pub id: BlobId,
     pub row: Row,
@@ -204,6 +205,7 @@ impl Pass<'_> {
         let before = blob.row.clone();
         self.update(blob, before.nodes.clone(), Some((slot, target))).await?;
         let paused = self.fill(target, blob.id, slot, pause).await?;
+        assert_eq!(blob.row.slot_of(target), Some(slot), "a sweep could have taken the fragments");
         let mut nodes = before.nodes.clone();
         nodes[usize::from(slot)] = Some(target);
         self.update(blob, nodes, None).await?;

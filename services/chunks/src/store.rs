@@ -150,6 +150,12 @@ impl Store {
         Ok(())
     }
 
+    /// Whether enough nodes are alive to store a blob with this redundancy.
+    pub async fn has_quorum(&self, redundancy: Redundancy) -> bool {
+        let members = self.members().await;
+        members.iter().filter(|member| member.alive).count() >= redundancy.quorum(members.len())
+    }
+
     /// Opens a range of the bytes of `extents`. Returns `None` if one of the blobs in it is no
     /// longer referenced: the caller's manifest is outdated then.
     pub async fn reader(

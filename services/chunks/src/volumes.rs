@@ -108,7 +108,9 @@ impl Volumes {
         };
         let synced = volume.sync_to(at.end());
         let mut index = locked(&self.index);
-        *index.unsynced.entry(volume.id).or_default() -= 1;
+        let unsynced = index.unsynced.entry(volume.id).or_default();
+        assert!(*unsynced > 0, "a record lost its protection from compaction before its sync");
+        *unsynced -= 1;
         index.unsynced.retain(|_, count| *count > 0);
         synced?;
         index.insert(fragment.id, at);

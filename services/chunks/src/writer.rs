@@ -94,6 +94,9 @@ impl Writer {
             self.send();
         }
         self.wait_until(0).await?;
+        let Writer { size, chunks, .. } = self;
+        let expected = Row { size, ..self.target.row.clone() }.chunks();
+        assert_eq!(chunks, expected, "readers would expect other chunks of {size} bytes");
         Ok(Written { target: self.target, size: self.size })
     }
 
@@ -150,6 +153,7 @@ impl Target {
     pub fn new(store: &Store, id: BlobId, row: Row, nodes: usize) -> Target {
         let placed = row.nodes.iter().flatten().count();
         let quorum = row.redundancy.quorum(nodes.max(placed));
+        assert!(quorum >= row.redundancy.data(), "{quorum} fragments would not be readable");
         let is_short = placed < row.redundancy.slots_wanted(nodes);
         let (lagging, _pin) = (Mutex::default(), store.pin(vec![id]));
         Target { store: store.clone(), id, row, quorum, is_short, lagging, _pin }
@@ -157,6 +161,7 @@ impl Target {
 
     pub async fn write_chunk(&self, chunk: u32, bytes: Bytes) -> Result<(), Error> {
         let fragments = erasure::split(self.row.redundancy, bytes)?;
+        assert_eq!(fragments.len(), self.row.nodes.len(), "each slot has one fragment of a chunk");
         let put = |(slot, node): (usize, u64)| {
             let id = FragmentId { blob: self.id, slot: slot as u8, chunk };
             let put = Request::Put(Fragment::new(id, fragments[slot].clone()));

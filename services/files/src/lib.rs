@@ -16,6 +16,7 @@
 //! | `pins`, `mount_routes` | what keeps the open files of mounts readable, and finds their links |
 //! | `degraded` | lists the objects that lack redundancy |
 //! | `peers`, `disks` | connect the chunk store to the other nodes and to this node's disks |
+//! | `health` | its probe, and its objections to a stop and to readiness |
 //! | `upgrade` | holds features back until all nodes have them |
 //! | `backup`, `drain` | its parts of `underpin backup` and `underpin node remove` |
 
@@ -25,6 +26,7 @@ mod degraded;
 mod disks;
 mod drain;
 mod error;
+mod health;
 mod leases;
 mod metrics;
 mod mount_routes;
@@ -79,6 +81,7 @@ fn start(context: &Context) -> Result<Started, String> {
         events: namespace::events::Events::new(context),
     };
     let metrics = metrics::Metrics::start(context, &namespace.chunks);
+    health::register(context, &namespace);
     pins::spawn_sweeper(context, &namespace);
     metrics::follow_quotas(context, &namespace);
     rules::lifecycle::spawn(context, &namespace);

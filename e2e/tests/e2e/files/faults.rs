@@ -8,7 +8,7 @@ use underpin_e2e::cluster::{self, Cluster};
 use underpin_e2e::files::{FileServers, succeed};
 use underpin_e2e::place::Folder;
 use underpin_e2e::process::Process;
-use underpin_e2e::wait;
+use underpin_e2e::{http, wait};
 
 const PATIENCE: Duration = Duration::from_secs(180);
 
@@ -75,6 +75,10 @@ fn survive(count: u16, redundancy: &str, proofs: &[&[usize]]) {
     cluster::ready(&nodes.servers);
     nodes.servers.bring_back(replaced, "replace");
     nodes.servers.start(replaced);
+    wait::until("the replaced node to be ready", PATIENCE, || {
+        http::get(nodes.servers.http(replaced), "/readyz").ok().filter(|it| it.contains(" 200 "))
+    });
+    assert!(!nodes.volume_files(replaced).is_empty(), "it is ready without its files");
     cluster::ready(&nodes.servers);
     nodes.key = nodes.create_key("default");
     verify(&nodes);

@@ -2,6 +2,7 @@
 
 mod growth;
 mod outages;
+mod safety;
 mod simulation;
 mod world;
 

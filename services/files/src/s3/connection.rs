@@ -70,12 +70,16 @@ async fn serve(mut stream: Box<dyn Stream>, connection: Connection, front: Front
 async fn answer(front: &Front, request: Request<s3s::Body>, connection: Connection) -> Response {
     let running = kit::http::begin(&connection.client, &request);
     let answer = running.run(pin!(front.call(request, connection, None))).await;
-    let answer = answer.unwrap_or_else(|why| {
+    let mut answer = answer.unwrap_or_else(|why| {
         let mut answer = Error::from(why).0.to_http_response().unwrap_or_else(failed);
         // The body may be unread.
         answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         answer
     });
+    // The client's retry then resolves the name again, or gets another node from its balancer.
+    if answer.status().is_server_error() && front.api.context.is_cut_off() {
+        answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
     let body = |body| match running.interruption() {
         Some(_) => axum::body::Body::new(body),
         None => kit::http::outgoing(axum::body::Body::new(body), running),
