@@ -21,16 +21,17 @@ impl Outages {
     /// The brokers that are down, but must still be listed.
     pub fn recent(&self, nodes: &[Node], now: Duration, tls: bool) -> Vec<BrokerMetadata> {
         let mut began = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let down = || nodes.iter().filter(|node| !node.alive);
+        let down = || nodes.iter().filter(|node| !node.is_up());
         *began = down().map(|node| (node.id, *began.get(&node.id).unwrap_or(&now))).collect();
         let recent = down().filter(|node| now < began[&node.id] + LISTED_WHILE_DOWN);
         recent.filter_map(|node| describe(node, tls)).collect()
     }
 }
 
-/// The brokers that a client can reach the way it reached us, with or without TLS.
+/// The brokers that a client can reach the way it reached us, with or without TLS. Those that are
+/// about to stop are left out, so that clients have moved by then.
 pub fn reachable(nodes: &[Node], tls: bool) -> Vec<BrokerMetadata> {
-    nodes.iter().filter(|node| node.alive).filter_map(|node| describe(node, tls)).collect()
+    nodes.iter().filter(|node| node.is_up()).filter_map(|node| describe(node, tls)).collect()
 }
 
 fn describe(node: &Node, tls: bool) -> Option<BrokerMetadata> {
@@ -49,7 +50,7 @@ pub fn coordinator(nodes: &[Node], key: &str) -> Option<u64> {
     let listens = |node: &Node| {
         node.listeners.contains_key(LISTENER.name) || node.tls_listeners.contains_key(LISTENER.name)
     };
-    let brokers = nodes.iter().filter(|node| node.alive && listens(node));
+    let brokers = nodes.iter().filter(|node| node.is_up() && listens(node));
     Some(brokers.max_by_key(|node| (!node.draining, rank(key, node.id)))?.id)
 }
 

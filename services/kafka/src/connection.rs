@@ -6,6 +6,9 @@
 //!
 //! A request beyond its user's quota is served, as in Kafka. Its answer has a throttle time, during
 //! which nothing more is read.
+//!
+//! A node that is cut off from the majority closes its connections. No error code makes every
+//! client refresh its metadata and leave, but a lost connection does.
 
 use crate::api::{self, Call, Reading, produce::Order};
 use crate::broker::Broker;
@@ -77,6 +80,9 @@ struct Session {
 
 /// Serves a connection until it ends.
 pub async fn serve(broker: Arc<Broker>, stream: Box<dyn Stream>, connection: Connection) {
+    if broker.db.is_cut_off() {
+        return;
+    }
     broker.first_client.notify_one();
     let mut session = Session {
         origin: Origin::new(&broker.db).await,
@@ -184,6 +190,9 @@ impl Session {
     ) -> Result<(), Close> {
         let (broker, connection) = (self.broker.clone(), self.connection.clone());
         broker.metrics.requests.add(1);
+        if broker.db.is_cut_off() {
+            return self.pause().await.and(Err(Close::Quietly));
+        }
         if self.login.expects_bare_token() {
             let answer = self.login.bare_token(&broker.context, &connection, &bytes).await;
             self.login.caller().map_or(Ok(()), |caller| self.connect(&caller))?;

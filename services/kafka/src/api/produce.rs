@@ -58,9 +58,12 @@ pub fn begin(
         let response = producing.run(turns).await;
         call.broker.metrics.produce_time.observe(call.broker.db.now().saturating_sub(began));
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        let has_failed = partitions.any(|partition| partition.error != Code::NONE);
         match request.acks {
+            // After REQUEST_TIMED_OUT, librdkafka would stay with this node.
+            _ if has_failed && call.broker.db.is_cut_off() => Err(Close::Quietly),
             // A closed connection is the only way to tell such a producer of an error.
-            0 if partitions.any(|partition| partition.error != Code::NONE) => Err(Close::Quietly),
+            0 if has_failed => Err(Close::Quietly),
             0 => Ok(Vec::new()),
             _ => Ok(call.header.answer(response)),
         }

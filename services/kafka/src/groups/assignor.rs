@@ -33,7 +33,14 @@ pub fn assign(assignor: &str, members: &mut [Subscriber]) {
             positions.push(position);
         }
     }
-    if assignor == "range" { range(&readers, members) } else { uniform(&readers, members) }
+    if assignor == "range" {
+        range(&readers, members)
+    } else {
+        uniform(&readers, members)
+    }
+    let wanted: usize = readers.values().map(|(partitions, _)| *partitions.max(&0) as usize).sum();
+    let given: usize = members.iter().map(|member| member.target.0.len()).sum();
+    assert!(given >= wanted, "{assignor} has assigned only {given} of {wanted} partitions");
 }
 
 /// Members that read the same topics get the same indexes of each, which joins rely on.

@@ -450,6 +450,8 @@ impl ClassicGroup {
                 effects.reply(ticket, Reply::Join(self.join_response(&id)));
             }
         }
+        let is_answered = self.members.values().all(|member| member.waiting.is_none());
+        assert!(is_answered, "a join outlives the start of generation {}", self.generation);
     }
 
     /// Each member votes for the first of its protocols that all members know.

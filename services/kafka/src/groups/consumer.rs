@@ -340,6 +340,8 @@ impl ConsumerGroup {
                     own.assigned.0.insert(partition);
                 }
             }
+            assert!(own.assigned.0.is_subset(&own.target.0), "{id} keeps what it should revoke");
+            assert_eq!(own.epoch, self.epoch, "{id} got partitions in an old epoch");
         }
         self.members.insert(id.into(), member);
     }

@@ -45,7 +45,7 @@ impl Presence {
     /// Notes the nodes that are present, and returns them.
     async fn look(&self) -> Vec<u64> {
         let (now, nodes) = (self.db.now(), self.peers.nodes().await);
-        let present = nodes.iter().filter(|node| node.alive && !node.draining);
+        let present = nodes.iter().filter(|node| node.is_up() && !node.draining);
         let present = Vec::from_iter(present.map(|node| node.id));
         let mut seen_at = self.seen_at.lock().unwrap_or_else(PoisonError::into_inner);
         seen_at.extend(present.iter().map(|node| (*node, now)));

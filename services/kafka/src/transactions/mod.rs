@@ -283,6 +283,7 @@ impl Transactions {
         if state == before {
             return Ok(());
         }
+        state.assert_follows(before);
         let now_ms = self.topics.now_ms().await?;
         let (row, deadline_ms) = (state.encode(), state.deadline_ms(now_ms));
         let ttl = deadline_ms.is_none().then_some(IDLE_ID_LASTS);

@@ -122,6 +122,7 @@ impl State {
 
     /// Gives that producer its epoch back. The partitions have never seen a higher one.
     pub fn forgive(&mut self) {
+        assert!(self.timed_out, "a producer that another has fenced would get its epoch back");
         (self.producer, self.timed_out) = (std::mem::take(&mut self.predecessor), false);
     }
 
@@ -162,6 +163,7 @@ impl State {
 
     /// What the partitions of a decided transaction must get.
     pub fn marker(&self) -> Marker {
+        assert!(self.phase.is_decided(), "a marker for a transaction in {:?}", self.phase);
         Marker {
             producer: self.producer.id as u64,
             epoch: if self.timed_out { self.predecessor.epoch } else { self.producer.epoch } as u16,
@@ -172,10 +174,27 @@ impl State {
 
     /// Notes that all partitions have their marker.
     pub fn complete(&mut self) {
+        assert!(self.phase.is_decided(), "a transaction completes from {:?}", self.phase);
         let is_commit = self.phase == Phase::PrepareCommit;
         self.phase = if is_commit { Phase::CompleteCommit } else { Phase::CompleteAbort };
         self.partitions.clear();
         self.groups.clear();
+    }
+
+    /// Asserts that this may be stored in place of `before`: no decision is ever reversed.
+    pub fn assert_follows(&self, before: &State) {
+        use Phase::*;
+        if self.producer.id != before.producer.id {
+            return;
+        }
+        let (from, to) = (before.number, self.number);
+        assert!(from <= to, "the transaction's number went back from {from} to {to}");
+        let is_reversed = matches!(
+            (before.phase, self.phase),
+            (PrepareCommit | CompleteCommit, Ongoing | PrepareAbort | CompleteAbort)
+                | (PrepareAbort | CompleteAbort, Ongoing | PrepareCommit | CompleteCommit)
+        );
+        assert!(from < to || !is_reversed, "{:?} became {:?}", before.phase, self.phase);
     }
 
     /// When the transaction needs the sweeper, if it is open. A decided one is left to its own node

@@ -72,6 +72,9 @@ async fn serve_greeted(
         let Ok(Response::Login(agreed, login)) = Response::parse(payload) else {
             return Err(bad_handshake());
         };
+        if engine.context.is_cut_off() {
+            return Err(reply::cut_off());
+        }
         Ok((open_session(&engine, &mut packets, (&peer, greeting, agreed), login).await?, agreed))
     };
     let late = |_| Error::new(1159, "Got timeout reading communication packets");
@@ -79,7 +82,7 @@ async fn serve_greeted(
     match tokio::time::timeout(time, log_in).await.map_err(late).flatten() {
         Ok((session, agreed)) => connection::run(packets, session, peer, greeting, agreed).await,
         Err(error) => {
-            reply::error(&mut packets.output, &error);
+            reply::error(&mut packets.output, &error, engine.context.is_cut_off());
             let _ = tokio::time::timeout(LOGIN_TIMEOUT, packets.output.flush()).await;
         }
     }

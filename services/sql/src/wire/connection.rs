@@ -91,7 +91,8 @@ pub async fn run(
             }
         };
         if let Err(error) = result {
-            reply::error(&mut connection.packets.output, &error);
+            let is_cut_off = connection.session.engine.context.is_cut_off();
+            reply::error(&mut connection.packets.output, &error, is_cut_off);
         }
     }
     // Dropping the session would leave the marks of LOCK TABLES behind.
@@ -157,6 +158,7 @@ impl Connection {
             command @ (COM_BINLOG_DUMP | COM_BINLOG_DUMP_GTID) => {
                 return Box::pin(self.dump(command, fields.rest())).await;
             }
+            PING if self.session.engine.context.is_cut_off() => return Err(reply::cut_off()),
             PING => self.session.ping().await?,
             REGISTER_REPLICA => {}
             INIT_DB => {

@@ -27,10 +27,6 @@ pub fn ok(output: &mut Output, outcome: &Outcome, status: Status) {
     output.write(|out| put_ok(out, 0x00, outcome, status));
 }
 
-pub fn error(output: &mut Output, error: &Error) {
-    output.write(|out| put_error(out, error));
-}
-
 /// What follows a list of column definitions.
 pub fn end_of_columns(output: &mut Output, agreed: Capabilities, status: Status) {
     if !agreed.has(Capabilities::DEPRECATE_EOF) {
@@ -49,11 +45,27 @@ pub fn end_of_rows(output: &mut Output, agreed: Capabilities, status: Status) {
     });
 }
 
+/// Sends an error. On a node that is cut off from the majority, a temporary error gets the
+/// SQLSTATE of a failed connection, on which drivers and pools change to another host.
+pub fn error(output: &mut Output, error: &Error, is_cut_off: bool) {
+    let state = if is_cut_off && error.code == 1297 { "08S01" } else { error.sqlstate() };
+    output.write(|out| put_error_with(out, error, state));
+}
+
+/// The answer to a login or a ping on a node that is cut off.
+pub fn cut_off() -> Error {
+    Error::new(1297, "Got temporary error: this node cannot reach a majority of the nodes")
+}
+
 pub fn put_error(out: &mut Vec<u8>, error: &Error) {
+    put_error_with(out, error, error.sqlstate());
+}
+
+fn put_error_with(out: &mut Vec<u8>, error: &Error, sqlstate: &str) {
     out.push(0xff);
     out.put_u16_le(error.code);
     out.push(b'#');
-    out.extend(error.sqlstate().bytes());
+    out.extend(sqlstate.bytes());
     out.extend(error.message[..error.message.floor_char_boundary(MESSAGE_MAX)].bytes());
 }
 
