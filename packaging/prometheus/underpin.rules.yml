@@ -50,6 +50,13 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} is down"
           description: "The cluster goes on without it. Start it again; if its disk is lost, `underpin node replace`."
+      - alert: UnderpinServiceDown
+        expr: max by (service) (underpin_monitor_service_up) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The service {{ $labels.service }} works on no node"
+          description: "`underpin status` shows why its probes fail."
       - alert: UnderpinFailures
         expr: sum(rate(underpin_failures_total[5m])) / sum(rate(underpin_answers_total[5m])) > 0.01
         for: 5m

@@ -1,4 +1,4 @@
-//! The part of `underpin status` that shows the cluster's availability.
+//! The part of `underpin status` that shows the availability of the cluster and of its services.
 
 use crate::status::{duration, list, word};
 use crate::table::Table;
@@ -24,11 +24,10 @@ pub fn text(report: &Value) -> String {
     let time = |ms: &Value| duration(ms.as_u64().unwrap_or_default());
     let mut windows = Table::new(["LAST", "AVAILABILITY", "NINES", "UNAVAILABLE", "OBSERVED"]);
     for window in list(&report["windows"]) {
-        let percent = |share: f64| format!("{} %", (share * 1e6).floor() / 1e4);
         let nines = |nines: f64| format!("{:.1}", (nines * 10.0).floor() / 10.0);
         windows.row([
             word(&window["window"]),
-            window["availability"].as_f64().map_or("-".into(), percent),
+            percent(window),
             window["nines"].as_f64().map_or("-".into(), nines),
             time(&window["unavailable_ms"]),
             time(&window["observed_ms"]),
@@ -41,8 +40,40 @@ pub fn text(report: &Value) -> String {
         let end = if outage["ongoing"] == true { " so far" } else { "" };
         outages.row([format!("{} ago", duration(ago)), time(&outage["duration_ms"]) + end]);
     }
-    match outages.is_empty() {
-        true => windows.text(),
-        false => format!("{}\n{}", windows.text(), outages.text()),
+    let tables = [windows, outages, services(report), failures(report), roles(report)];
+    Vec::from_iter(tables.iter().filter(|table| !table.is_empty()).map(Table::text)).join("\n")
+}
+
+fn services(report: &Value) -> Table {
+    let mut table = Table::new(["SERVICE", "HEALTH", "HOUR", "DAY", "MONTH", "OUTAGES"]);
+    for service in list(&report["services"]) {
+        let share = |window: usize| percent(&service["windows"][window]);
+        let (name, health) = (word(&service["service"]), word(&service["health"]));
+        let outages = list(&service["outages"]).len().to_string();
+        table.row([name, health, share(0), share(1), share(2), outages]);
     }
+    table
+}
+
+fn failures(report: &Value) -> Table {
+    let mut table = Table::new(["SERVICE", "FAILS ON", "REASON"]);
+    for service in list(&report["services"]) {
+        for it in list(&service["failing"]) {
+            table.row([word(&service["service"]), format!("n{}", it["node"]), word(&it["reason"])]);
+        }
+    }
+    table
+}
+
+fn roles(report: &Value) -> Table {
+    let mut table = Table::new(["ROLE", "NODE", "EPOCH"]);
+    for role in list(&report["roles"]).iter().filter(|role| !role["node"].is_null()) {
+        table.row([word(&role["role"]), format!("n{}", role["node"]), role["epoch"].to_string()]);
+    }
+    table
+}
+
+fn percent(window: &Value) -> String {
+    let share = window["availability"].as_f64();
+    share.map_or("-".into(), |share| format!("{} %", (share * 1e6).floor() / 1e4))
 }

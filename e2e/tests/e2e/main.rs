@@ -60,6 +60,7 @@ mod reference;
 mod replication;
 mod restores;
 mod rocketmq;
+mod roles;
 mod rpc;
 mod schemas;
 mod sdk;

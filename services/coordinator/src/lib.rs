@@ -79,6 +79,7 @@ fn start(context: &Context) -> Result<Started, String> {
     if scans {
         coordinator.scan();
     }
+    context.probe_bucket(store::BUCKET);
     let node = api::Node { context: context.clone(), coordinator };
     Ok(Started {
         grpc: api::grpc::routes(node.clone()),

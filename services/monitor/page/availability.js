@@ -13,10 +13,12 @@ function duration(ms) {
 /** Rounds down, so that a short outage never looks like none. */
 const floor = (number, digits) => Math.floor(number * 10 ** digits) / 10 ** digits;
 
+const percent = (one) => (one.availability === null ? "–" : `${floor(one.availability * 100, 4)} %`);
+
 function windows(report) {
   return table(["last", "availability", "nines", "unavailable", "observed"], report.windows.map((one) => [
     one.window,
-    one.availability === null ? "–" : `${floor(one.availability * 100, 4)} %`,
+    percent(one),
     one.nines === null ? "no outage" : floor(one.nines, 1).toFixed(1),
     duration(one.unavailable_ms),
     duration(one.observed_ms),
@@ -31,6 +33,26 @@ function outages(report) {
   ]));
 }
 
+function services({ services = [] }) {
+  if (services.length === 0) return h("p", { class: "faint" }, "No service has stored anything yet.");
+  return table(["service", "health", "hour", "day", "month", "outages", "failing on"], services.map((one) => [
+    one.service,
+    one.health === "up" ? one.health : h("span", { class: "bad" }, one.health),
+    ...one.windows.map(percent),
+    String(one.outages.length),
+    one.failing.map(({ node, reason }) => `n${node}: ${reason}`).join("; ") || "–",
+  ]));
+}
+
+function roles({ roles = [] }) {
+  if (roles.length === 0) return h("p", { class: "faint" }, "No node holds a role.");
+  return table(["role", "node", "epoch"], roles.map((one) => [
+    one.role,
+    one.node === null ? "unknown" : `n${one.node}`,
+    String(one.epoch ?? "–"),
+  ]));
+}
+
 export default function availability() {
   const content = h("div", { id: "availability" });
   const page = h("div", {},
@@ -38,7 +60,12 @@ export default function availability() {
     h("p", { class: "faint" }, "The cluster counts as available while any node's probes of a write and a read succeed within a second."),
     content);
   page.onstatus = () => ask("/v1/availability").then(
-    (report) => content.replaceChildren(windows(report), h("h2", {}, "Outages"), outages(report)),
+    (report) => content.replaceChildren(
+      windows(report),
+      h("h2", {}, "Outages"), outages(report),
+      h("h2", {}, "Services"), services(report),
+      h("h2", {}, "Roles"), roles(report),
+    ),
     (error) => content.replaceChildren(trouble(error)),
   );
   page.onstatus();

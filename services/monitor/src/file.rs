@@ -6,23 +6,25 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 
-const NAME: &str = "uptime";
 /// The size of the last span's end, which is all that most probes change.
 const END_BYTES: usize = 8;
 
 pub struct UptimeFile {
     context: Context,
+    name: String,
     /// The open file and what it holds.
     written: Option<(File, Vec<u8>)>,
 }
 
 impl UptimeFile {
-    pub fn new(context: &Context) -> UptimeFile {
-        UptimeFile { context: context.clone(), written: None }
+    /// The file of a service, or of the cluster as a whole.
+    pub fn new(context: &Context, service: Option<&str>) -> UptimeFile {
+        let name = service.map_or("uptime".into(), |service| format!("uptime-{service}"));
+        UptimeFile { context: context.clone(), name, written: None }
     }
 
     pub fn read(&self) -> Uptime {
-        let bytes = fs::read(self.context.directory_path().join(NAME)).unwrap_or_default();
+        let bytes = fs::read(self.context.directory_path().join(&self.name)).unwrap_or_default();
         Uptime::decode(&bytes).unwrap_or_default()
     }
 
@@ -35,7 +37,7 @@ impl UptimeFile {
                 file
             }
             _ => {
-                let path = self.context.directory()?.join(NAME);
+                let path = self.context.directory()?.join(&self.name);
                 let mut file = File::create(path.with_extension("new"))?;
                 file.write_all(&bytes)?;
                 file.sync_data()?;

@@ -2,13 +2,15 @@
 //!
 //! Every node probes a read and a write, and notes when its probes succeeded. The cluster was
 //! available whenever any node's did. The nodes therefore merge what they have noted, and the gaps
-//! that remain are the outages, including those during which no node was running.
+//! that remain are the outages, including those during which no node was running. The same is done
+//! for each service that has registered a probe.
 //!
 //! | module | what it is about |
 //! | --- | --- |
 //! | `uptime` | the spans of time in which probes succeeded |
 //! | `file` | keeping them on the node's disk, since an outage cannot be stored in the cluster |
 //! | `prober` | the probes, and the exchange with other nodes |
+//! | `services` | the health and availability of each service, and who holds each role |
 //! | `report` | the metrics and the HTTP route |
 //! | `requests`, `top` | list and end the running requests, over HTTP and as `underpin top` |
 
@@ -16,6 +18,7 @@ mod file;
 mod prober;
 mod report;
 mod requests;
+mod services;
 mod top;
 mod uptime;
 
@@ -48,6 +51,7 @@ pub const SERVICE: Service = Service {
 
 fn start(context: &Context) -> Result<Started, String> {
     let prober = prober::start(context);
-    let http = report::routes(context, prober).merge(requests::routes(context));
+    let services = services::Services::start(context, &prober);
+    let http = report::routes(context, prober, services).merge(requests::routes(context));
     Ok(Started { http, ..Started::default() })
 }

@@ -1,4 +1,4 @@
-//! The probes of one node, and its exchange with the others.
+//! One node's probes of the cluster or of one service, and its exchange with the others.
 
 use crate::file::UptimeFile;
 use crate::report::Metrics;
@@ -6,52 +6,95 @@ use crate::uptime::Uptime;
 use futures_util::future::join_all;
 use handle::db::{Bucket, Database, Error, Version, Write};
 use handle::peers::Peers;
-use kit::Context;
 use kit::resources::tasks::supervise;
+use kit::{Context, Probe, Probed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// A probe that takes longer has failed. An election normally fits.
-const DEADLINE: Duration = Duration::from_secs(1);
+pub const DEADLINE: Duration = Duration::from_secs(1);
 /// The pause after a probe that failed, which is short so that the end of an outage is exact.
 const RETRY: Duration = Duration::from_millis(100);
 /// How long a reading of the cluster's clock is carried forward on the monotonic clock.
 const CLOCK_READING_LASTS: Duration = Duration::from_secs(60);
+/// A service that nobody uses is probed this many times less often.
+const UNUSED_INTERVALS: u32 = 3;
 const KEY: &str = "underpin:probe";
 
 pub struct Prober {
+    /// `None` for the cluster as a whole.
+    pub service: Option<&'static str>,
+    probe: Probe,
+    latest: Mutex<Option<Probed>>,
     db: Database,
     peers: Peers,
-    interval: Duration,
+    pub interval: Duration,
     uptime: Mutex<Uptime>,
     /// A time of the cluster, and the monotonic time at which it was read.
     clock: Mutex<Option<(Duration, Duration)>>,
 }
 
+/// Starts the probes of the cluster as a whole.
 pub fn start(context: &Context) -> Arc<Prober> {
-    let file = UptimeFile::new(context);
-    let prober = Arc::new(Prober {
-        db: context.database().with_timeout(DEADLINE),
-        peers: context.peers(),
-        interval: Duration::from_secs(context.settings().number("probe_seconds")),
-        uptime: Mutex::new(file.read()),
-        clock: Mutex::default(),
-    });
+    let db = context.database().with_timeout(DEADLINE);
+    let probe = Arc::new(move || Box::pin(probe_keys(db.clone())) as handle::Later<Probed>);
+    let prober = Prober::new(context, context.peers(), None, probe);
     // A strong reference would keep the node's transport alive through its own handler.
     let weak = Arc::downgrade(&prober);
     prober.peers.serve(move |_, _| {
         std::future::ready(weak.upgrade().map(|it| it.uptime().encode()).unwrap_or_default().into())
     });
-    let metrics = Metrics::new(context.metrics());
-    if !prober.is_off() {
-        let (this, context) = (Arc::clone(&prober), context.clone());
-        let run = move || Arc::clone(&this).run(UptimeFile::new(&context), metrics.clone());
-        prober.db.spawn(supervise("monitor", run));
-    }
+    prober.spawn(context, Some(Metrics::new(context.metrics())));
     prober
 }
 
+/// Reads linearizably, and writes through the log of the databases' shard. The write's condition
+/// never holds, so it changes no key.
+async fn probe_keys(db: Database) -> Probed {
+    let bucket = Bucket::named("0").expect("a database");
+    let write = Write::Set { value: Default::default(), ttl: None };
+    match db.compare_and_set(&bucket, KEY, Version(1 << 62), write).await {
+        Ok(_) | Err(Error::Conflict) => Probed::of(db.get(&bucket, KEY).await.map(|_| true)),
+        Err(error) => Probed::Failing(error.to_string()),
+    }
+}
+
 impl Prober {
+    /// The handler of `peers` must answer the service's name with its uptime.
+    pub fn new(
+        context: &Context,
+        peers: Peers,
+        service: Option<&'static str>,
+        probe: Probe,
+    ) -> Arc<Prober> {
+        Arc::new(Prober {
+            service,
+            probe,
+            latest: Mutex::default(),
+            db: context.database().with_timeout(DEADLINE),
+            peers,
+            interval: Duration::from_secs(context.settings().number("probe_seconds")),
+            uptime: Mutex::new(UptimeFile::new(context, service).read()),
+            clock: Mutex::default(),
+        })
+    }
+
+    /// Begins to probe, unless that is turned off.
+    pub fn spawn(self: &Arc<Self>, context: &Context, metrics: Option<Metrics>) {
+        if !self.is_off() {
+            let (this, context) = (Arc::clone(self), context.clone());
+            let run = move || {
+                Arc::clone(&this).run(UptimeFile::new(&context, this.service), metrics.clone())
+            };
+            self.db.spawn(supervise("monitor", run));
+        }
+    }
+
+    /// What the last probe has found.
+    pub fn latest(&self) -> MutexGuard<'_, Option<Probed>> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub fn is_off(&self) -> bool {
         self.interval.is_zero()
     }
@@ -85,30 +128,26 @@ impl Prober {
     pub async fn gather(&self) {
         let nodes = self.peers.nodes().await;
         let others = nodes.iter().filter(|node| node.alive && node.id != self.peers.node());
-        let answers = join_all(others.map(|node| self.peers.call(node.id, Vec::new(), DEADLINE)));
+        let name = self.service.unwrap_or_default();
+        let answers = join_all(others.map(|node| self.peers.call(node.id, name, DEADLINE)));
         for uptime in answers.await.iter().flatten().filter_map(|bytes| Uptime::decode(bytes)) {
             self.uptime().merge(uptime);
         }
     }
 
-    /// Reads linearizably, and writes through the log of the databases' shard. The write's
-    /// condition never holds, so it changes no key.
-    async fn probe(&self) -> bool {
-        let bucket = Bucket::named("0").expect("a database");
-        let both = async {
-            let write = Write::Set { value: Default::default(), ttl: None };
-            let written = self.db.compare_and_set(&bucket, KEY, Version(1 << 62), write).await;
-            matches!(written, Err(Error::Conflict)) && self.db.get(&bucket, KEY).await.is_ok()
-        };
-        self.db.within(DEADLINE, both).await == Some(true)
-    }
-
-    async fn run(self: Arc<Self>, mut file: UptimeFile, metrics: Metrics) {
+    async fn run(self: Arc<Self>, mut file: UptimeFile, metrics: Option<Metrics>) {
         // The time of the last probe, if it succeeded, and how many have succeeded in a row.
         let (mut last, mut streak) = (None, 0_u64);
         loop {
-            let succeeded = self.probe().await;
-            metrics.count(succeeded);
+            let late = || Probed::Failing(format!("the probe took more than {DEADLINE:?}"));
+            let found = self.db.within(DEADLINE, (self.probe)()).await.unwrap_or_else(late);
+            *self.latest() = Some(found.clone());
+            if found == Probed::Unused {
+                self.db.sleep(self.interval * UNUSED_INTERVALS).await;
+                continue;
+            }
+            let succeeded = found == Probed::Working;
+            metrics.iter().for_each(|metrics| metrics.count(succeeded));
             let now = self.now_ms(succeeded).await;
             let since = last.filter(|last| now <= Some(last + self.patience_ms()));
             last = now.filter(|_| succeeded);
@@ -126,7 +165,7 @@ impl Prober {
             if streak <= 3 {
                 self.gather().await;
             }
-            if let Some(now) = now {
+            if let (Some(now), Some(metrics)) = (now, &metrics) {
                 metrics.update(&self.uptime(), now, self.patience_ms());
             }
             self.db.sleep(if succeeded { self.interval } else { RETRY }).await;

@@ -1,18 +1,21 @@
 //! Availability as metrics, and as the answer to `GET /v1/availability`.
 
 use crate::prober::Prober;
+use crate::services::Services;
 use crate::uptime::{MONTH_MS, Uptime};
 use axum::extract::State;
 use axum::http::{StatusCode, request::Parts};
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router, routing::get};
+use futures_util::future::join;
 use kit::Context;
 use kit::metrics::{Counter, GaugeSet, Registry};
 use serde_json::{Value, json};
 use std::ops::Range;
 use std::sync::Arc;
 
-const WINDOWS: [(&str, u64); 3] = [("hour", 3_600_000), ("day", 86_400_000), ("month", MONTH_MS)];
+pub const WINDOWS: [(&str, u64); 3] =
+    [("hour", 3_600_000), ("day", 86_400_000), ("month", MONTH_MS)];
 const OUTAGES_MAX: usize = 100;
 
 #[derive(Clone)]
@@ -51,11 +54,15 @@ impl Metrics {
     }
 }
 
-pub fn routes(context: &Context, prober: Arc<Prober>) -> Router {
-    Router::new().route("/v1/availability", get(show)).with_state((context.clone(), prober))
+pub fn routes(context: &Context, prober: Arc<Prober>, services: Arc<Services>) -> Router {
+    let state = (context.clone(), prober, services);
+    Router::new().route("/v1/availability", get(show)).with_state(state)
 }
 
-async fn show(State((context, prober)): State<(Context, Arc<Prober>)>, head: Parts) -> Response {
+async fn show(
+    State((context, prober, services)): State<(Context, Arc<Prober>, Arc<Services>)>,
+    head: Parts,
+) -> Response {
     if let Err(denied) = context.login_request(&head.headers, &head.extensions).await {
         return denied.into_response();
     }
@@ -63,14 +70,17 @@ async fn show(State((context, prober)): State<(Context, Arc<Prober>)>, head: Par
         let message = "this node sends no probes, because `monitor.probe_seconds` is 0";
         return (StatusCode::NOT_FOUND, message).into_response();
     }
-    prober.gather().await;
-    match prober.now_ms(false).await {
-        Some(now) => Json(report(&prober.uptime(), now, prober.patience_ms())).into_response(),
-        None => (StatusCode::SERVICE_UNAVAILABLE, "the node does not respond").into_response(),
-    }
+    let ((), gathered) = join(prober.gather(), services.gather()).await;
+    let Some(now) = prober.now_ms(false).await else {
+        return (StatusCode::SERVICE_UNAVAILABLE, "the node does not respond").into_response();
+    };
+    let mut report = report(&prober.uptime(), now, prober.patience_ms());
+    report["services"] = services.report(&gathered, now).into();
+    report["roles"] = gathered.roles.into();
+    Json(report).into_response()
 }
 
-fn report(uptime: &Uptime, now: u64, patience_ms: u64) -> Value {
+pub fn report(uptime: &Uptime, now: u64, patience_ms: u64) -> Value {
     let window = |(name, window_ms): (&str, u64)| {
         let found = uptime.availability(now, patience_ms, window_ms);
         json!({

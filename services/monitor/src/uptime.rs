@@ -47,6 +47,11 @@ impl Uptime {
         self.0.drain(..self.0.len().saturating_sub(SPANS_MAX));
     }
 
+    /// Whether no probe has ever succeeded.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn merge(&mut self, other: Uptime) {
         self.extend(other.0);
     }

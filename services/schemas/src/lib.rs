@@ -42,6 +42,9 @@ pub const SERVICE: Service = Service {
     openapi: include_str!("api/openapi.json"),
     commands: &[cli::SCHEMA],
     restore: registry::RESTORE,
-    start: |context| Ok(Started { http: api::routes(context), ..Started::default() }),
+    start: |context| {
+        context.probe_bucket(registry::BUCKET);
+        Ok(Started { http: api::routes(context), ..Started::default() })
+    },
     ..Service::EMPTY
 };

@@ -353,7 +353,9 @@ impl Catalog {
                 || is_changed("segment.ms")
                 || is_changed("segment.bytes");
             let after = Topic { partitions, config, has_active_segment, ahead_ms, ..before };
-            txn.set(&TOPICS, name_key(name), after.following(before.config_version).encode());
+            let after = after.following(before.config_version);
+            assert!(after.config_version > before.config_version, "the logs would ignore a change");
+            txn.set(&TOPICS, name_key(name), after.encode());
             txn.set(&TOPICS, CHANGED, encode_row(|row| row.u64(self.db.random())));
             Ok(())
         };

@@ -20,6 +20,7 @@
 //! | `compaction` | keeping only the last record of each key |
 //! | `lag` | how far groups are behind |
 //! | `janitor` | what runs in the background: compaction, the metrics of lag, unfinished changes |
+//! | `probe` | whether topics are available |
 //! | [`permissions`] | what users can be allowed |
 //! | `http`, `cli` | the HTTP API, and the commands that use it |
 //! | `backup` | the records in `underpin backup` and `underpin restore` |
@@ -38,6 +39,7 @@ mod lag;
 pub mod outbox;
 mod partition;
 pub mod permissions;
+mod probe;
 pub mod queue;
 mod quota;
 pub mod records;
@@ -83,5 +85,6 @@ pub const SERVICE: Service = Service {
 fn start(context: &Context) -> std::result::Result<Started, String> {
     let topics = Topics::new(context.database());
     janitor::start(context, &topics);
+    probe::register(context, &topics);
     Ok(Started { http: http::routes(context, &topics), ..Started::default() })
 }

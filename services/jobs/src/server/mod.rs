@@ -47,6 +47,7 @@ pub const SETTINGS: &[Setting] = &[
 ];
 
 pub fn start(context: &Context) -> Result<Started, String> {
+    context.probe_bucket(store::JOBS);
     let http = api::routes(context.clone(), store::Store::new(context));
     Ok(Started { http, ..Started::default() })
 }

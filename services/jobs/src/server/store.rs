@@ -21,7 +21,7 @@ use kit::restore::{Link, Rule, UNFINISHED, UNFINISHED_MESSAGE, Whole};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-const JOBS: Bucket = Bucket::system("_jobs");
+pub const JOBS: Bucket = Bucket::system("_jobs");
 const FORMAT: u8 = 1;
 const ACTIVE_MAX: usize = 1_000;
 

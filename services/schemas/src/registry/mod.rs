@@ -14,7 +14,7 @@ pub use settings::{Level, Mode, Setting};
 use crate::error::{Code, Result};
 use crate::formats::{Footprint, Format, Import, Schema};
 use handle::db::{Database, Range, Transaction};
-use rows::BUCKET;
+pub(crate) use rows::BUCKET;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -209,6 +209,9 @@ impl Pass<'_> {
             }
             bytes += batches.iter().filter(|stored| stored.end() <= until).map(size).sum::<u64>();
             let end = span.until;
+            let beyond = |stored: &&log::Batch| stored.end() > until;
+            let is_spared = batches.iter().filter(beyond).eq(span.batches.iter().filter(beyond));
+            assert!(is_spared, "compaction has changed records after offset {until}");
             if batches != span.batches {
                 match log.rewrite(log::Span { batches, ..span }).await {
                     // The last span has grown meanwhile, and waits for the next pass.

@@ -43,6 +43,7 @@ impl Held {
             });
             let (next, rest) = due.split_at(1 + more.count());
             let (release, is_ours) = self.claim(to, next).await?;
+            assert!(is_ours || !release.batch.is_empty(), "an empty release would block the rest");
             if !release.batch.is_empty() {
                 self.finish(to, &release).await?;
             }

@@ -77,7 +77,7 @@ impl Scanner {
     async fn run(&self, peers: &Peers) {
         let db = self.held.db();
         let is_in_charge = || async {
-            peers.nodes().await.iter().all(|node| !node.alive || node.id >= peers.node())
+            peers.nodes().await.iter().all(|node| !node.is_up() || node.id >= peers.node())
         };
         let until = |wanted: bool| async move {
             while is_in_charge().await != wanted {

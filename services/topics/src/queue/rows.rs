@@ -147,6 +147,8 @@ impl Keys {
 
     /// Writes an entry, and moves its timer.
     pub fn write(&self, txn: &Transaction, old: Option<&Entry>, new: &Entry) {
+        let is_same = old.is_none_or(|old| old.position == new.position);
+        assert!(is_same, "{new:?} would remove the timer of {old:?}");
         txn.set(&BUCKET, self.entry(new.position), new.encode());
         let (before, after) = (old.and_then(|old| self.timer(old)), self.timer(new));
         if before != after {

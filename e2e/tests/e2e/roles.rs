@@ -1,0 +1,77 @@
+//! Elected roles at planned stops and failures, and what `underpin status` says about services.
+
+use serde_json::Value;
+use underpin_e2e::cluster::{self, Cluster};
+use underpin_e2e::metrics::Metrics;
+use underpin_e2e::sql::SqlServers;
+use underpin_e2e::{http, wait};
+
+fn report(nodes: &SqlServers, node: usize) -> Option<Value> {
+    let answer = http::get(nodes.servers.http(node), "/v1/availability").ok()?;
+    serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()
+}
+
+/// The node that manages SQL's transactions, as `node` sees it.
+fn manager(nodes: &SqlServers, node: usize) -> usize {
+    wait::until("a manager", wait::READY, || {
+        let roles = report(nodes, node)?["roles"].as_array()?.clone();
+        Some(roles.iter().find(|it| it["role"] == "sql")?["node"].as_u64()? as usize - 1)
+    })
+}
+
+fn await_sql(nodes: &SqlServers, node: usize, health: &str) -> Value {
+    wait::until(&format!("SQL to be {health}"), wait::READY, || {
+        let services = report(nodes, node)?["services"].as_array()?.clone();
+        services.into_iter().find(|it| it["service"] == "sql" && it["health"] == health)
+    })
+}
+
+fn set(nodes: &SqlServers, node: usize, value: u32) {
+    let statements = format!("UPDATE shop.t SET v = {value}; SELECT v FROM shop.t");
+    let read = wait::until("a write", wait::READY, || nodes.try_query(node, &statements).ok());
+    assert_eq!(read.trim(), value.to_string());
+}
+
+#[test]
+fn the_manager_moves_at_a_stop_and_a_freeze_and_status_shows_the_outages_of_sql() {
+    let mut nodes = SqlServers::start(3);
+    nodes.query(0, "CREATE DATABASE shop; CREATE TABLE shop.t AS SELECT 0 AS v");
+    await_sql(&nodes, 0, "up");
+    let status = nodes.servers.tell(0, &["status"]);
+    assert!(status.contains("SERVICE  HEALTH") && status.contains("ROLE  NODE"), "{status}");
+
+    let stopped = manager(&nodes, 0);
+    nodes.servers.process(stopped).unwrap().signal("TERM");
+    let (exit, said) = nodes.servers.end_of(stopped);
+    assert!(exit.success(), "{said}");
+    set(&nodes, (stopped + 1) % 3, 1);
+    nodes.servers.start(stopped);
+    cluster::ready(&nodes.servers);
+
+    let frozen = manager(&nodes, stopped);
+    let other = (frozen + 1) % 3;
+    nodes.servers.freeze(frozen);
+    set(&nodes, other, 2);
+    nodes.servers.thaw(frozen);
+    set(&nodes, frozen, 3);
+    wait::until("the nodes to agree on one holder", wait::READY, || {
+        let held = |node| {
+            let metrics = Metrics::of(nodes.servers.http(node)).ok()?;
+            Some(metrics.labelled("underpin_monitor_role_held", "role", "sql"))
+        };
+        ((0..3).map(held).sum::<Option<f64>>()? == 1.0).then_some(())
+    });
+
+    let outages = await_sql(&nodes, 0, "up")["outages"].as_array().unwrap().len();
+    (1..3).for_each(|node| nodes.servers.kill(node));
+    assert_eq!(await_sql(&nodes, 0, "down")["failing"][0]["node"], 1);
+    let refusal = wait::until("the node to send its clients away", wait::READY, || {
+        nodes.try_query(0, "SELECT 1").err().filter(|error| error.contains("08S01"))
+    });
+    assert!(refusal.contains("1297"), "{refusal}");
+    (1..3).for_each(|node| nodes.servers.start(node));
+    set(&nodes, 0, 4);
+    wait::until("the outage in the report", wait::READY, || {
+        (await_sql(&nodes, 0, "up")["outages"].as_array()?.len() > outages).then_some(())
+    });
+}
