@@ -1,6 +1,6 @@
 //! Chaos: brings what the harness for real servers needs, and runs it.
 
-use crate::{cargo, debian, root, target};
+use crate::{cargo, debian, e2e, root, target};
 use std::process::{Command, ExitCode};
 
 /// What the harness says by its exit code when a machine does not let it make namespaces.
@@ -50,6 +50,13 @@ pub fn bring(words: &[&str]) -> Result<(), String> {
     Ok(())
 }
 
+/// Whether the run may have a workload whose clients are Python's libraries.
+fn needs_real_clients(words: &[&str]) -> bool {
+    let has_any = |of: &[&str]| words.iter().any(|word| of.contains(word));
+    has_any(&["--pauses", "sql", "kafka", "s3"])
+        || !has_any(&["--help", "--quick", "--cut", "--workload", "etcd", "redis"])
+}
+
 fn start(words: &[&str]) -> Result<i32, String> {
     if !words.contains(&"--help") {
         bring(words)?;
@@ -57,6 +64,9 @@ fn start(words: &[&str]) -> Result<i32, String> {
     let binaries = target().join("debug");
     let mut harness = Command::new(binaries.join("underpin-chaos"));
     harness.args(words).env("UNDERPIN_BIN", binaries.join("underpin")).current_dir(root());
+    if needs_real_clients(words) {
+        harness.env("UNDERPIN_PYTHON", e2e::python()?);
+    }
     let status = harness.status().map_err(|error| format!("{harness:?}: {error}"))?;
     Ok(status.code().unwrap_or(1))
 }

@@ -25,6 +25,8 @@
 //! | [`servers`] | Underpin; etcd and Redis for comparison; their processes |
 //! | [`connection`] | a client's connection: a command in, a reply or nothing out |
 //! | [`load`] | the simulator's clients in threads, and what they saw |
+//! | [`services`] | real clients of SQL, Kafka and S3, which check their own histories |
+//! | [`pauses`] | measures each protocol's longest pause and errors under each fault |
 //! | [`disk_filler`] | a client that fills disks |
 //! | [`nemesis`] | what is done to the servers, drawn from a seed |
 //! | [`run`] | one run from start to verdict |
@@ -50,10 +52,12 @@ pub mod nemesis;
 pub mod net;
 pub mod network_partition;
 pub mod options;
+pub mod pauses;
 pub mod relay;
 pub mod report;
 pub mod run;
 pub mod sandbox;
 pub mod servers;
+pub mod services;
 pub mod tun;
 pub mod verdict;

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::thread;
 use underpin_chaos::options::{Case, Fault, HELP, Kind, Options, Workload};
 use underpin_chaos::run::{self, Outcome};
-use underpin_chaos::{network_partition, report, sandbox};
+use underpin_chaos::{network_partition, pauses, report, sandbox};
 use underpin_e2e::place;
 
 /// This machine can't do it.
@@ -38,6 +38,7 @@ fn main() -> ExitCode {
     let ended = sandbox::furnish().and_then(|()| match options.quick {
         true => network_partition::run().and_then(|()| quick()),
         false if options.cut => network_partition::run(),
+        false if options.pauses => pauses::run(options.fault),
         false => full(&options),
     });
     match ended {

@@ -117,6 +117,13 @@ impl<'a, 'b> Nemesis<'a, 'b> {
             Fault::Kill => self.kill(hold),
             Fault::KillAll => self.kill_all(hold),
             Fault::Pause => self.pause(hold),
+            Fault::Rolling => {
+                self.note("a rolling restart");
+                self.servers.restart_in_turn(hold / 8)?;
+                // A majority has started within seconds.
+                self.fresh_starts.push(self.started.elapsed().as_nanos() as u64);
+                Ok(())
+            }
             Fault::Clock => self.bend(),
             Fault::Full => self.fill(hold),
             Fault::Delay | Fault::Loss => {
@@ -295,6 +302,11 @@ impl<'a, 'b> Nemesis<'a, 'b> {
                     1 => away.into_iter().map(|(a, b)| (b, a)).collect(),
                     _ => away.into_iter().take(1).collect(),
                 }
+            }
+            Fault::Link | Fault::LinkOneWay => {
+                let pair = some_of(&mut self.random, nodes, 2);
+                let links = between(&pair[..1], &pair[1..]).into_iter();
+                links.filter(|(from, _)| fault == Fault::Link || *from == pair[0]).collect()
             }
             Fault::Bridge => {
                 let bridge = self.random.below(nodes as u64) as usize;

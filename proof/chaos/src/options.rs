@@ -11,9 +11,11 @@ root, iproute2 and nftables.
 
   --server NAME     underpin; or etcd, or redis (a primary and replicas that follow when they
                     like, without a log: must be found out), for the register   [underpin]
-  --workload NAME   register counter bank session expiry scan ids serial spread, or all at once [the matrix]
-  --fault NAME      calm kill kill-all pause isolate halves one-way bridge ring delay loss clock
-                    full storm; wrong-clocks, which breaks what leases rest on    [the matrix]
+  --workload NAME   register counter bank session expiry scan ids serial spread, or all of these at
+                    once; sql kafka s3, with real clients               [the matrix]
+  --fault NAME      calm kill kill-all pause rolling isolate halves one-way link link-one-way bridge
+                    ring delay loss clock full storm; wrong-clocks, which breaks what leases rest on
+                                                                        [the matrix]
   --runs N          so many, from the matrix                            [each pair once]
   --seconds S       of faults in each run                               [60]
   --nodes 3|5       [3; 5 where a fault needs them, and in storms]
@@ -22,6 +24,8 @@ root, iproute2 and nftables.
   --record          keep the results in proof/chaos, as results.json and results.md
   --keep            keep logs, deeds and histories of runs without violations too
   --cut             only buckets without a leader, on both sides of a cut network, with disks that are lost
+  --pauses          only a table of each protocol's longest pause and errors under the faults rolling,
+                    kill, pause, isolate and link, or under the one that --fault names
   --quick           what CI does: that, two short storms hold, and a store that loses writes is found
 ";
 
@@ -48,10 +52,16 @@ pub enum Workload {
     Spread,
     /// All of these at once.
     All,
+    /// Transfers with a ledger, by PyMySQL; no money made, and no commit lost or invented.
+    Sql,
+    /// A producer, and a group that copies in transactions, by librdkafka; each record exactly once.
+    Kafka,
+    /// Overwrites, reads and conditional uploads, by boto3; whole, current, and granted once.
+    S3,
 }
 
 /// The workloads of the matrix.
-pub const WORKLOADS: [Workload; 9] = [
+pub const WORKLOADS: [Workload; 12] = [
     Workload::Register,
     Workload::Counter,
     Workload::Bank,
@@ -61,6 +71,9 @@ pub const WORKLOADS: [Workload; 9] = [
     Workload::Ids,
     Workload::Serial,
     Workload::Spread,
+    Workload::Sql,
+    Workload::Kafka,
+    Workload::S3,
 ];
 
 impl Workload {
@@ -77,6 +90,19 @@ impl Workload {
             Workload::Serial => "serial",
             Workload::Spread => "spread",
             Workload::All => "all",
+            Workload::Sql => "sql",
+            Workload::Kafka => "kafka",
+            Workload::S3 => "s3",
+        }
+    }
+
+    /// The script of its clients, unless they are the simulator's.
+    pub fn script(self) -> Option<&'static str> {
+        match self {
+            Workload::Sql => Some("sql.py"),
+            Workload::Kafka => Some("streams.py"),
+            Workload::S3 => Some("objects.py"),
+            _ => None,
         }
     }
 
@@ -97,12 +123,18 @@ pub enum Fault {
     KillAll,
     /// SIGSTOP for a while, mostly of the leader.
     Pause,
+    /// Each in turn is stopped by SIGTERM and started again.
+    Rolling,
     /// One is cut off from its peers, mostly the leader; its clients still reach it.
     Isolate,
     /// Two sides that do not hear each other.
     Halves,
     /// One hears nobody, or nobody hears it, or just one link is cut one way.
     OneWay,
+    /// One link is cut both ways.
+    Link,
+    /// One link loses all packets in one direction.
+    LinkOneWay,
     /// Two sides that both hear one node between them.
     Bridge,
     /// Each hears a majority, no two the same one.
@@ -122,14 +154,17 @@ pub enum Fault {
 }
 
 /// The faults of the matrix.
-pub const FAULTS: [Fault; 14] = [
+pub const FAULTS: [Fault; 17] = [
     Fault::Calm,
     Fault::Kill,
     Fault::KillAll,
     Fault::Pause,
+    Fault::Rolling,
     Fault::Isolate,
     Fault::Halves,
     Fault::OneWay,
+    Fault::Link,
+    Fault::LinkOneWay,
     Fault::Bridge,
     Fault::Ring,
     Fault::Delay,
@@ -150,6 +185,9 @@ impl Fault {
             Fault::Isolate => "isolate",
             Fault::Halves => "halves",
             Fault::OneWay => "one-way",
+            Fault::Rolling => "rolling",
+            Fault::Link => "link",
+            Fault::LinkOneWay => "link-one-way",
             Fault::Bridge => "bridge",
             Fault::Ring => "ring",
             Fault::Delay => "delay",
@@ -205,7 +243,8 @@ impl Kind {
     pub fn takes(self, workload: Workload, fault: Fault) -> bool {
         let clocks = fault.bends_clocks() || fault == Fault::WrongClocks;
         match self {
-            Kind::Underpin => true,
+            // The small disks have no room for files and topics.
+            Kind::Underpin => workload.script().is_none() || fault != Fault::Full,
             Kind::Etcd | Kind::Redis => {
                 workload == Workload::Register && !clocks && fault != Fault::Full
             }
@@ -257,6 +296,8 @@ pub struct Options {
     pub keep: bool,
     /// Only the story of a network that is cut in two.
     pub cut: bool,
+    /// Only the table of pauses.
+    pub pauses: bool,
     /// Only what CI does.
     pub quick: bool,
 }
@@ -275,6 +316,7 @@ impl Default for Options {
             record: false,
             keep: false,
             cut: false,
+            pauses: false,
             quick: false,
         }
     }
@@ -294,6 +336,7 @@ impl Options {
                 "--record" => options.record = true,
                 "--keep" => options.keep = true,
                 "--cut" => options.cut = true,
+                "--pauses" => options.pauses = true,
                 "--quick" => options.quick = true,
                 "--server" => {
                     let kinds = [Kind::Underpin, Kind::Etcd, Kind::Redis];
@@ -314,6 +357,9 @@ impl Options {
                 "--seed" => options.seed = number(value()?, 0, u64::MAX)?,
                 _ => return Err(format!("{word} is not an option\n\n{HELP}")),
             }
+        }
+        if let Some(fault) = options.fault.filter(|_| options.pauses) {
+            named(&crate::pauses::FAULTS, Fault::name, fault.name())?;
         }
         if options.cases().is_empty() {
             return Err(format!("{} can't take that", options.kind.name()));
@@ -371,11 +417,12 @@ mod tests {
     #[test]
     fn the_matrix_has_every_pair_once() {
         let cases = Options::default().cases();
-        assert_eq!(cases.len(), WORKLOADS.len() * FAULTS.len());
+        assert_eq!(cases.len(), WORKLOADS.len() * FAULTS.len() - 3);
         for workload in WORKLOADS {
             for fault in FAULTS {
                 let of = |case: &&Case| (case.workload, case.fault) == (workload, fault);
-                assert_eq!(cases.iter().filter(of).count(), 1, "{workload:?} {fault:?}");
+                let once = usize::from(workload.script().is_none() || fault != Fault::Full);
+                assert_eq!(cases.iter().filter(of).count(), once, "{workload:?} {fault:?}");
             }
         }
         assert_eq!(cases, Options::default().cases(), "the same seed is the same plan");

@@ -309,8 +309,8 @@ mod tests {
         ] });
         let all = [("underpin".to_owned(), ours), ("etcd".to_owned(), theirs)];
         let text = tables(&all.into_iter().collect());
-        let row = "| pause | 3 | 18 | 12,345 |  | 12,345, **1 violated** |  |  |  |  |  |  | 0.90, at most \
-                   1.10 | 0.04, at most 0.04 |";
+        let row = "| pause | 3 | 18 | 12,345 |  | 12,345, **1 violated** |  |  |  |  |  |  |  |  |  | \
+                   0.90, at most 1.10 | 0.04, at most 0.04 |";
         assert!(text.contains(row), "{text}");
         assert!(text.contains("2 runs of 60 s, 2 side by side: 18 faults; 24,690"), "{text}");
         assert!(text.contains("| pause | 12,345 | 0 | 0.90 | 12,345 | 0 | 1.50 |"), "{text}");

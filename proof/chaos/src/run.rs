@@ -6,6 +6,7 @@ use crate::net::Net;
 use crate::options::{Case, Fault};
 use crate::relay::{self, Relay};
 use crate::servers::{self, Place, Servers};
+use crate::services::{self, Clients};
 use crate::verdict::{self, Facts};
 use base::Random;
 use sim::workload::FinalReader;
@@ -41,7 +42,7 @@ pub struct Outcome {
     /// What the relay did.
     pub packets: relay::Counts,
     /// How much there was to check.
-    pub checked: Vec<(&'static str, u64)>,
+    pub checked: Vec<(String, u64)>,
     /// Histories too hard to check.
     pub unchecked: u64,
     /// What is wrong.
@@ -106,6 +107,12 @@ fn carry_out(
     Nemesis::first_clocks(case, &mut servers);
     (0..case.nodes).for_each(|node| servers.start(node));
     servers.ready(UP_MAX)?;
+    if let Some(script) = case.workload.script() {
+        let result = with_real_clients(outcome, &mut servers, relay.as_ref(), script, story);
+        drop(servers);
+        outcome.packets = relay.map(Relay::end).unwrap_or_default();
+        return result;
+    }
 
     let mut random = Random::new(case.seed);
     let load = Load::start(&target, &case, &mut random);
@@ -143,10 +150,50 @@ fn carry_out(
     };
     let verdict = verdict::check(&mut seen.histories, &facts);
     outcome.violations.extend(verdict.violations);
-    (outcome.checked, outcome.unchecked) = (verdict.checked, verdict.unchecked);
+    outcome.checked = verdict.checked.into_iter().map(|(what, it)| (what.into(), it)).collect();
+    outcome.unchecked = verdict.unchecked;
     let _ = writeln!(story, "{}\n\n{:#?}", actions.join("\n"), seen.histories);
     drop(servers);
     outcome.packets = relay.map(Relay::end).unwrap_or_default();
+    Ok(())
+}
+
+/// The same for a workload whose clients are a script.
+fn with_real_clients(
+    outcome: &mut Outcome,
+    servers: &mut Servers,
+    relay: Option<&Relay>,
+    script: &str,
+    story: &mut String,
+) -> Result<(), String> {
+    let login = servers::underpin::create_login(servers.place)?;
+    let mut clients = Clients::start(servers.place, &login, &[script]);
+    clients.await_ready()?;
+    let (case, started, began) = (outcome.case, Instant::now(), services::now());
+    let mut nemesis = Nemesis::new(case, servers, relay, started);
+    nemesis.rage(started + Duration::from_secs(case.seconds))?;
+    nemesis.mend()?;
+    let (until, actions) = (started.elapsed(), nemesis.actions);
+    outcome.faults = nemesis.faults;
+    story.push_str(&actions.join("\n"));
+    clients.make_peace();
+    let mut report = clients.report()?;
+    let _ = writeln!(story, "\n\nerrors: {:?}", report.errors);
+    let since_start = |at: &Duration| at.checked_sub(began);
+    let answered = report.answered.iter().flatten().filter_map(since_start);
+    let mut answered = Vec::from_iter(answered.map(|at| at.as_nanos() as u64));
+    answered.sort_unstable();
+    outcome.gap = longest_gap(&answered, until);
+    let back = |times: &Vec<Duration>| times.iter().find_map(|at| at.checked_sub(began + until));
+    outcome.recovery = report.answered.iter().filter_map(back).max().unwrap_or_default();
+    (outcome.counts, outcome.checked) = (report.counts, report.checked);
+    outcome.violations.append(&mut report.violations);
+    outcome.violations.extend(servers.deaths());
+    for node in 0..case.nodes {
+        let log = fs::read_to_string(servers.place.home(node).join("log")).unwrap_or_default();
+        let panic = log.lines().find(|line| line.contains("panicked"));
+        outcome.violations.extend(panic.map(|line| format!("node {}: {line}", node + 1)));
+    }
     Ok(())
 }
 

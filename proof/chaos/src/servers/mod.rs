@@ -95,6 +95,9 @@ impl Drop for Place {
     }
 }
 
+/// A node that is restarted must serve within this.
+const RESTART_MAX: Duration = Duration::from_secs(60);
+
 /// A disk of this size fills in a moment.
 const SMALL: &str = "size=96m";
 
@@ -131,6 +134,11 @@ pub trait Driver: Send + Sync {
 
     /// Who leads, as far as can be told.
     fn leader(&self, place: &Place) -> Option<usize>;
+
+    /// Whether a node that serves has also caught up, so that the next may be stopped.
+    fn is_ready(&self, _: &Place, _: usize) -> bool {
+        true
+    }
 
     /// How each node says that it is, for whoever looks into a violation.
     fn describe(&self, _: &Place) -> String {
@@ -226,6 +234,20 @@ impl<'a> Servers<'a> {
             process.signal("TERM");
             process.wait(Duration::from_secs(20));
         }
+    }
+
+    /// Stops and starts each node, the next one `calm` after the last has become ready.
+    pub fn restart_in_turn(&mut self, calm: Duration) -> Result<(), String> {
+        for node in 0..self.place.nodes {
+            self.stop(node);
+            self.start(node);
+            self.ready(RESTART_MAX)?;
+            let is_ready = || self.driver.is_ready(self.place, node).then_some(());
+            let late = || format!("node {} is not ready {RESTART_MAX:?} after a restart", node + 1);
+            underpin_e2e::wait::within(RESTART_MAX, is_ready).ok_or_else(late)?;
+            std::thread::sleep(calm);
+        }
+        Ok(())
     }
 
     /// Fills a node's disk, or gives the room back.

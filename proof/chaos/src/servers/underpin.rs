@@ -9,18 +9,59 @@ use std::io;
 use std::net::SocketAddr;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use underpin_e2e::{cluster, place};
+use underpin_e2e::{cluster, place, wait};
 use wire::resp::Value;
 
 /// `underpin server`.
 pub struct Underpin;
 
 const RESP: u16 = 6379;
+const LISTENERS: [(&str, u16); 5] =
+    [("zookeeper", 2181), ("mysql", 3306), ("grpc", 8081), ("s3", 9000), ("kafka", 9092)];
 const PEER: u16 = 7400;
 /// Clients have to say it, since nodes listen off loopback.
 const PASSWORD: &str = "chaos";
 const SETTINGS: &str = "[log]\nsegment_bytes = \"10 MiB\"\nretention_bytes = \"256 KiB\"\n\
                         [storage]\nmemtable_bytes = \"256 KiB\"\nflush_log_bytes = \"512 KiB\"\n";
+
+/// A user who may do everything, on every protocol.
+#[derive(Debug)]
+pub struct Login {
+    /// Its name.
+    pub user: &'static str,
+    /// Its password.
+    pub password: &'static str,
+    /// The ID of its access key.
+    pub key_id: String,
+    /// The secret of that key.
+    pub key_secret: String,
+}
+
+/// Creates that user. Other nodes may learn of it a moment later.
+pub fn create_login(place: &Place) -> Result<Login, String> {
+    let (user, password) = ("chaos", "chaos-password");
+    let create = || {
+        let mut conn = open(place, 0, Duration::from_secs(10)).ok()?;
+        conn.ask(&["ACL", "SETUSER", user, "on", &format!(">{password}"), "+@all", "~*"]).ok()?;
+        let mut command = Command::new(place::underpin());
+        let endpoint = format!("{}:{RESP}", place.net.client_address(0));
+        command.args(["user", "key", "create", user, "--endpoint", &endpoint]);
+        let output = command.env("UNDERPIN_PASSWORD", PASSWORD).output().ok()?;
+        let printed = String::from_utf8(output.stdout).ok()?;
+        let mut values = printed.lines().filter_map(|line| Some(line.split_once('=')?.1.into()));
+        Some(Login { user, password, key_id: values.next()?, key_secret: values.next()? })
+    };
+    wait::within(wait::READY, create).ok_or_else(|| "the clients' user cannot be created".into())
+}
+
+/// Takes the small memtables and the short log out of the nodes' configurations.
+pub fn use_default_storage(place: &Place) -> Result<(), String> {
+    (0..place.nodes).try_for_each(|node| {
+        let path = place.home(node).join("underpin.toml");
+        fs::write(&path, configuration(place, node).replace(SETTINGS, ""))
+            .map_err(|error| format!("{}: {error}", path.display()))
+    })
+}
 
 impl Driver for Underpin {
     fn prepare(&self, place: &Place) -> Result<(), String> {
@@ -64,6 +105,10 @@ impl Driver for Underpin {
         (0..place.nodes).filter_map(leads).max().map(|(_, node)| node)
     }
 
+    fn is_ready(&self, place: &Place, node: usize) -> bool {
+        crate::sandbox::run(&mut underpin(place, node, "health")).is_ok()
+    }
+
     fn describe(&self, place: &Place) -> String {
         let nodes = (0..place.nodes).filter_map(|node| status(place, node));
         nodes.map(|status| format!("{status}\n")).collect()
@@ -95,10 +140,13 @@ impl Driver for Underpin {
 fn configuration(place: &Place, node: usize) -> String {
     let peer = |node: usize| format!("{} = \"{}:{PEER}\"", node + 1, place.net.peer_address(node));
     let peers: Vec<String> = (0..place.nodes).map(peer).collect();
+    let host = place.net.client_address(node);
+    let listeners = LISTENERS.map(|(name, port)| format!("{name} = \"{host}:{port}\"\n")).concat();
     format!(
-        "[node]\nid = {}\ndata = \"disk/data\"\n\n[listen]\nresp = \"{}:{RESP}\"\n\
+        "[node]\nid = {}\ndata = \"disk/data\"\n\n[listen]\n{listeners}resp = \"{}:{RESP}\"\n\
          peer = \"{}:{PEER}\"\nhttp = \"127.0.0.1:7480\"\n\n[cluster]\nid = \"{:032x}\"\n\
-         peers = {{ {} }}\n\n[auth]\npassword = \"{PASSWORD}\"\n\n{SETTINGS}",
+         peers = {{ {} }}\n\n[auth]\npassword = \"{PASSWORD}\"\n\n\
+         [files]\nreserve_bytes = 0\n\n{SETTINGS}",
         node + 1,
         place.net.client_address(node),
         place.net.peer_address(node),
