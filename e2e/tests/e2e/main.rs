@@ -61,6 +61,7 @@ mod reference;
 mod replication;
 mod restores;
 mod rocketmq;
+mod roles;
 mod rpc;
 mod schemas;
 mod sdk;

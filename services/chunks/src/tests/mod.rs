@@ -3,6 +3,7 @@
 mod growth;
 mod mistakes;
 mod outages;
+mod safety;
 mod simulation;
 mod world;
 
