@@ -61,7 +61,9 @@ pub fn make(mutants: &[Mutant]) -> Result<Vec<Gone>, String> {
 /// Which mutants have no place in the sources as they are.
 pub fn gone(mutants: &[Mutant]) -> Result<Vec<Gone>, String> {
     let mut files = BTreeMap::new();
-    gather(&root(), Path::new("crates"), &mut files)?;
+    for part in ["crates", "services"] {
+        gather(&root(), Path::new(part), &mut files)?;
+    }
     Ok(mutate(mutants, &mut files))
 }
 

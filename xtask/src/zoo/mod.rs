@@ -372,12 +372,13 @@ fn run_tests(mutant: &Mutant, programs: &[(String, PathBuf)]) -> Result<Vec<Stri
         mutant.tests.contains(room) || mutant.world == World::Raft && room == "protocols"
     };
     for (room, program) in programs.iter().filter(|(room, _)| named(room)) {
-        let folder = copy::folder().join("crates").join(room);
+        let folders = ["crates", "services"].map(|part| copy::folder().join(part).join(room));
+        let folder = folders.iter().find(|it| it.is_dir()).ok_or(format!("no crate is {room}"))?;
         let mut child = Command::new(program)
             .args(["--test-threads", "1"])
             .current_dir(folder)
             .env("UNDERPIN_ZOO", mutant.number.to_string())
-            .env("CARGO_MANIFEST_DIR", copy::folder().join("crates").join(room))
+            .env("CARGO_MANIFEST_DIR", folder)
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()

@@ -334,8 +334,12 @@ fn every_instant_of_a_large_commit_restores_to_whole_transactions() {
             let restored = open(db);
             let rows = all(&restored.begin(RepeatableRead)).await;
             assert!(rows.len() == 40 && rows.iter().all(|(_, value)| *value == rows[0].1));
-            let feed = restored.read_feed(1, Duration::ZERO).await.unwrap();
-            assert_eq!(feed.last().unwrap().events, rows[0].1.repeat(100_000));
+            let last = restored.newest().await.unwrap().feed_sequence;
+            let feed = restored.read_feed(last, Duration::ZERO).await.unwrap();
+            assert!(
+                feed[0].events == rows[0].1.repeat(100_000),
+                "entry {last} is not of these rows"
+            );
             *seen.entry(rows[0].1.clone()).or_insert(0) += 1;
             sleep(2 * MINUTE).await;
             restored.trim_feed(u64::MAX).await.unwrap();
