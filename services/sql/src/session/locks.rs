@@ -5,7 +5,7 @@
 //! commits a mark, and a SELECT that finds the mark in its snapshot takes the metadata lock. A mark
 //! that a failure leaves behind only costs those queries a request.
 //!
-//! These locks are lost if the node that keeps them fails. In MySQL that means the end of the
+//! These locks are lost if the session's node is cut off. In MySQL that means the end of the
 //! connection, and programs rely on it. So each statement of a session first checks its locks, its
 //! writes commit only while it has them, and a session that has lost them is closed.
 

@@ -137,7 +137,7 @@ async fn a_session_that_has_lost_its_named_lock_cannot_write() {
     let survivor = engine(&cluster, 2);
     let (mut holder, mut rival) = (session(&survivor).await, session(&survivor).await);
     assert_eq!(run(&mut holder, "SELECT GET_LOCK('job', 0)").await.unwrap(), "1");
-    cluster.stop(1);
+    super::lost_locks::fail_over(&cluster).await;
     until(&mut rival, "SELECT GET_LOCK('job', 0)", "1").await;
     assert_eq!(run(&mut holder, "INSERT INTO t VALUES (1)").await.unwrap_err().code, 1213);
     assert!(holder.process.is_killed());

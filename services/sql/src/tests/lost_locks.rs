@@ -20,7 +20,7 @@ async fn pair() -> (Cluster, Session, Session) {
 }
 
 /// Node 2 is silent for so long that its locks are freed, and then it takes over.
-async fn fail_over(cluster: &Cluster) {
+pub async fn fail_over(cluster: &Cluster) {
     cluster.network().update(2, |node| node.alive = false);
     tokio::time::sleep(Duration::from_secs(15)).await;
     cluster.stop(1);

@@ -42,7 +42,7 @@ async fn a_branch_that_lost_its_locks_cannot_be_prepared() {
     run(&mut session(&engine(&cluster, 1)).await, TABLE).await.unwrap();
     let mut client = session(&engine(&cluster, 2)).await;
     run(&mut client, "XA START 'x'; DELETE FROM t WHERE id = 1; XA END 'x'").await.unwrap();
-    cluster.stop(1);
+    super::lost_locks::fail_over(&cluster).await;
     assert_eq!(run(&mut client, "XA PREPARE 'x'").await.unwrap_err().code, 1614);
     assert_eq!(run(&mut client, "XA RECOVER").await.unwrap(), "");
     assert_eq!(run(&mut client, "SELECT COUNT(*) FROM t FOR UPDATE").await.unwrap(), "3");
