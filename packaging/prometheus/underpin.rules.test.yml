@@ -39,3 +39,16 @@ tests:
             exp_annotations:
               summary: "Less than 10 % of the disk of n1 is free"
               description: "The node refuses writes when the disk is full. Delete keys or enlarge the disk."
+  - name: one archiver has died, and another goes on
+    interval: 1m
+    input_series:
+      - { series: 'underpin_archive_point_timestamp_seconds{location="a"}', values: 0+60x3 }
+      - { series: 'underpin_archive_point_timestamp_seconds{location="b"}', values: 0+60x30 }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: UnderpinArchiveBehind
+        exp_alerts:
+          - exp_labels: { severity: critical, location: a }
+            exp_annotations:
+              summary: "The newest point of the archive a is more than five minutes old"
+              description: "The archiver is down, cannot write, or is copying large shards. Its log says which."

@@ -186,3 +186,14 @@ groups:
         annotations:
           summary: "{{ $value }} changefeeds cannot publish"
           description: "SHOW CHANGEFEEDS has the errors."
+  # Each `underpin archive run --metrics ADDRESS` is a target of its own.
+  - name: underpin-archive
+    rules:
+      # It looks a day back, so it goes on firing when the archiver has died.
+      - alert: UnderpinArchiveBehind
+        expr: time() - max by (location) (max_over_time(underpin_archive_point_timestamp_seconds[1d])) > 300
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The newest point of the archive {{ $labels.location }} is more than five minutes old"
+          description: "The archiver is down, cannot write, or is copying large shards. Its log says which."

@@ -13,7 +13,8 @@ use kit::cli::report::{Exit, Failed};
 use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use tokio::net::TcpStream;
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 
 /// An idle connection is not watched, so one that has been idle for longer is not trusted.
@@ -51,6 +52,41 @@ impl Session {
     /// A session with the cluster that these options name. Nothing is contacted yet.
     pub fn new(options: Options) -> Session {
         Session { options, state: Mutex::default() }
+    }
+
+    /// Upgrades a connection to another protocol, and returns a socket that leads to it. Returns
+    /// `None` if the node lacks the route, or does not allow it.
+    pub fn upgrade(
+        &self,
+        path: &str,
+        protocol: &str,
+    ) -> Result<Option<std::net::TcpStream>, Failed> {
+        let Connection { mut sender, target, runtime } = self.connection()?;
+        let request = http::Request::post(path).header(header::CONTENT_TYPE, "application/json");
+        let request =
+            request.header(header::CONNECTION, "upgrade").header(header::UPGRADE, protocol);
+        let mut request = request.body(Bytes::from_static(b"{}")).expect("the path is valid");
+        self.address_and_login(&mut request, &target);
+        let upgraded = runtime.block_on(within(self.options.timeout, async {
+            sender.ready().await?;
+            let response = sender.send_request(request.map(Body::from)).await?;
+            match response.status() {
+                http::StatusCode::SWITCHING_PROTOCOLS => {}
+                status if status.is_server_error() => return Err(status.to_string().into()),
+                _ => return Ok(None),
+            }
+            Ok(Some((hyper::upgrade::on(response).await?, socket_pair().await?)))
+        }));
+        let upgraded = upgraded.map_err(|why| {
+            self.leave(&target);
+            Failed::new(Exit::Unavailable, format!("no answer from {}: {why}", target.address()))
+        })?;
+        Ok(upgraded.map(|(remote, (near, mut far))| {
+            // Both ends see a failure as the end of their connection.
+            let copy = async move { copy_bidirectional(&mut TokioIo::new(remote), &mut far).await };
+            std::thread::spawn(move || runtime.block_on(copy));
+            near
+        }))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -194,8 +230,21 @@ async fn dial(target: &Target, options: &Options) -> Result<SendRequest<Body>, B
         Box::new(socket)
     };
     let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
+    tokio::spawn(connection.with_upgrades());
     Ok(sender)
+}
+
+/// Two sockets that are connected to each other, and to no other process.
+async fn socket_pair() -> std::io::Result<(std::net::TcpStream, TcpStream)> {
+    let listener = TcpListener::bind((std::net::Ipv4Addr::LOCALHOST, 0)).await?;
+    let near = std::net::TcpStream::connect(listener.local_addr()?)?;
+    loop {
+        let (far, from) = listener.accept().await?;
+        if from == near.local_addr()? {
+            far.set_nodelay(true)?;
+            return Ok((near, far));
+        }
+    }
 }
 
 async fn exchange(

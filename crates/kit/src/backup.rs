@@ -4,16 +4,19 @@
 //! data elsewhere, in logs or on the nodes' disks, declares a [`Backup`]. Its functions run in the
 //! command's process, and reach the cluster through the service's own HTTP routes.
 //!
-//! A backup calls [`Backup::begin`], copies a snapshot of all buckets, and calls [`Saver::save`],
-//! which writes blocks. A restore stores the buckets' rows, passes the blocks to
-//! [`Restorer::store`] in the same order, and then stores the rows that must
-//! [follow them](Rows::AfterBlocks).
+//! A backup calls [`Backup::begin`], opens a snapshot of all buckets, and calls [`Saver::cut`] at
+//! once. It then copies the snapshot, and calls [`Saver::save`], which writes blocks. An archive
+//! does the same for each of its points, and keeps the blocks of the points before. A restore stores
+//! the buckets' rows, passes the blocks to [`Restorer::store`] in the order of their series, and then
+//! stores the rows that must [follow them](Rows::AfterBlocks).
 
 use crate::cli::report::Failed;
 use crate::cli::{Remote, Session};
 use base::Bytes;
 use base::codec::DecodeError;
 use handle::db::Bucket;
+use handle::db::log::LogId;
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// The kinds of blocks that services may use. The others belong to the file format.
@@ -35,6 +38,11 @@ pub struct Backup {
     pub begin: Begin,
     /// Checks that a block can be decoded, and returns how many bytes of users' data it holds.
     pub check_block: fn(Bytes) -> Result<u64, DecodeError>,
+    /// Takes the note that a point of an archive has for a series, and a block of that series which
+    /// may be from an earlier point. Returns the block as it is restored.
+    pub amend_block: fn(&[u8], Bytes) -> Result<Bytes, DecodeError>,
+    /// Says what the series with this name and note holds, such as `partition 0 of the topic "a"`.
+    pub describe_series: fn(&[u8], &[u8]) -> String,
     /// What follows the sum of those bytes in the summary of a backup, such as `in large files`.
     pub size_label: Option<&'static str>,
     /// Makes what stores the blocks of one restore.
@@ -49,6 +57,9 @@ pub type Begin = fn(&dyn Remote) -> Result<Box<dyn Saver>, Failed>;
 pub enum Rows {
     /// They list the data that the blocks hold, and mean nothing in another cluster. A backup
     /// passes them to [`Saver::index_row`] instead of writing them. The flag leaves the bucket out.
+    ///
+    /// A series must be named by the key of its row. An archive passes only the rows that have
+    /// changed, and removes a series with its row.
     Index {
         /// Checks a key and value that a backup has nevertheless, because an older version wrote
         /// it. Such a row is not restored.
@@ -65,8 +76,7 @@ pub enum Rows {
     /// They are positions in the blocks' data, such as a group's offsets. They are simply copied, but
     /// the flag leaves the bucket out, because a reader at an old position would skip new data.
     Positions,
-    /// They are restored after all blocks, and a backup shows them to [`Saver::see_row`]. The flag
-    /// does not leave them out.
+    /// They are restored after all blocks. The flag does not leave them out.
     AfterBlocks,
 }
 
@@ -82,11 +92,11 @@ pub trait Saver {
         Ok(())
     }
 
-    /// Sees a row of the snapshot that will be restored [after the blocks](Rows::AfterBlocks).
-    fn see_row(&mut self, _key: &[u8], _value: &Bytes) {}
-
-    /// Forgets all those rows, because the snapshot was lost and another one follows.
-    fn restart(&mut self) {}
+    /// Notes how far its data goes, right after the snapshot was opened. It must be quick: what
+    /// clients write until then may be saved although the snapshot lacks its causes.
+    fn cut(&mut self, _cluster: &dyn Remote, _snapshot: &mut dyn Snapshot) -> Result<(), Failed> {
+        Ok(())
+    }
 
     /// Writes the service's blocks, after the snapshot has been copied.
     fn save(&mut self, cluster: &dyn Remote, blocks: &mut dyn Blocks) -> Result<(), Failed>;
@@ -105,7 +115,60 @@ pub trait Restorer {
 }
 
 /// Where a service writes its blocks.
+///
+/// Blocks belong to *series*, such as the partitions of topics. An archive keeps a series from one
+/// point to the next, so that only new blocks are written. A backup file has no earlier point, and
+/// needs only [`put`](Blocks::put).
 pub trait Blocks {
-    /// Appends a block to the backup. A restore holds a whole block in memory.
+    /// Turns to a series, and returns the note with which it was last closed. If nothing is written
+    /// now, it stays as it is. A series that is not opened ends, unless it has a row in an index.
+    fn open(&mut self, _series: &[u8]) -> Option<Bytes> {
+        None
+    }
+
+    /// Drops the series' provisional blocks, and those that were settled up to this position.
+    fn rewind(&mut self, _position: u64) {}
+
+    /// Appends a provisional block. A restore holds a whole block in memory.
     fn put(&mut self, block: Bytes) -> Result<(), Failed>;
+
+    /// Makes the blocks so far final. They end at a position, which must not fall.
+    fn settle(&mut self, _position: u64) {}
+
+    /// Publishes the changes of the series, with a note for the next point and for a restore.
+    fn close(&mut self, _note: Bytes) {}
+}
+
+/// The system buckets as of a backup's snapshot. A bucket that does not exist is empty.
+pub trait Snapshot {
+    /// The first rows whose keys begin with a prefix, up to a number.
+    fn scan(&mut self, bucket: &Bucket, prefix: &[u8], limit: usize) -> Result<Vec<Row>, Failed>;
+
+    /// What all services know about their [producers](Producer).
+    fn producers(&mut self) -> Result<Vec<Producer>, Failed>;
+}
+
+/// Reads a service's producers from a snapshot.
+pub type Producers = fn(&mut dyn Snapshot) -> Result<Vec<Producer>, Failed>;
+
+/// How far a producer had come in a snapshot. Logs are not part of the snapshot, so a backup leaves
+/// out the batches that the restored service would abort, or append again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Producer {
+    /// One with transactions.
+    Transactional {
+        /// Its id.
+        id: u64,
+        /// The number of its last transaction that was decided.
+        decided: u64,
+        /// The logs of that transaction, if it is committed and they may still lack its marker.
+        committing: Vec<LogId>,
+    },
+    /// One that resumes at sequence numbers which it keeps in its rows.
+    Resuming {
+        /// Its id.
+        id: u64,
+        /// By partition, the sequence number at which it resumes. The default is 0.
+        sequences: BTreeMap<u32, u32>,
+    },
 }

@@ -21,6 +21,7 @@
 //! | [`quota`] | a user's limits on connections, requests and bytes |
 //! | [`backup`] | what a service adds to backups besides its system buckets |
 //! | [`restore`] | how a restore treats its rows in a cluster that has some already |
+//! | [`extract`] | how one of its tables, topics or other things is restored alone |
 //! | [`cli`] | commands of the `underpin` binary: errors, exit codes, tables, HTTP requests |
 //! | [`testing`] | nodes in memory, for a service's own tests |
 //!
@@ -31,6 +32,7 @@ pub mod backup;
 mod caller;
 pub mod cli;
 mod context;
+pub mod extract;
 pub mod http;
 pub mod metrics;
 pub mod quota;

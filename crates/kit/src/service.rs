@@ -1,6 +1,6 @@
 //! The declaration of a service.
 
-use crate::backup::Backup;
+use crate::backup::{Backup, Producers};
 use crate::caller::Connection;
 use crate::cli::report::Failed;
 use crate::cli::{self, Remote};
@@ -35,6 +35,10 @@ pub struct Service {
     pub backup: Option<&'static Backup>,
     /// How a restore treats those of its system buckets whose rows are not all independent data.
     pub restore: &'static [Rule],
+    /// How far its producers have come in a backup's snapshot, if it appends to topics.
+    pub producers: Option<Producers>,
+    /// What of it `restore --only` brings back.
+    pub extract: Option<&'static crate::extract::Kind>,
     /// What `underpin node remove` waits for, if the service keeps data on the nodes' disks.
     pub drain: Option<Drain>,
     /// Starts it on a node, inside the services' runtime. The cluster may have no quorum yet, so this
@@ -55,6 +59,8 @@ impl Service {
         commands: &[],
         backup: None,
         restore: &[],
+        producers: None,
+        extract: None,
         drain: None,
         start: |_| Ok(Started::default()),
     };

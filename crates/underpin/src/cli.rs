@@ -2,7 +2,7 @@
 
 use crate::grammar::{grammar, in_order};
 use crate::report::Exit;
-use crate::services::hooks::WithBackupHooks;
+use crate::services::hooks::{WithBackupHooks, all_backup_hooks};
 use crate::{
     bench, bucket, completions, config_command, dev, format, health, id, import, init, kv, levels,
     lock, manual, node_command, rebalance, recover, report, ring, server, shard, status, tls,
@@ -10,7 +10,7 @@ use crate::{
 };
 use clap::{FromArgMatches, Parser, Subcommand};
 use std::process::ExitCode;
-use tools::{backup, redis};
+use tools::{archive, backup, redis};
 
 pub use cmdline::Done;
 
@@ -36,6 +36,8 @@ enum Noun {
     Bench(bench::Args),
     Backup(WithBackupHooks<backup::Args>),
     Restore(WithBackupHooks<backup::Restore>),
+    #[command(subcommand)]
+    Archive(ArchiveVerb),
     Import(redis::Import),
     Export(redis::Export),
     #[command(subcommand)]
@@ -62,6 +64,15 @@ enum Noun {
     Completions(completions::Args),
     #[command(hide = true)]
     Manual(manual::Args),
+}
+
+/// Copy the cluster continuously to a directory or to S3, and restore any point in time
+#[derive(Debug, Subcommand)]
+enum ArchiveVerb {
+    Run(WithBackupHooks<archive::Run>),
+    Restore(WithBackupHooks<archive::Restore>),
+    List(archive::List),
+    Verify(archive::Verify),
 }
 
 /// Told wherever help is, since scripts rely on them.
@@ -122,7 +133,17 @@ fn run(noun: Noun) -> Done {
         Noun::Health(args) => health::run(&args),
         Noun::Bench(args) => bench::run(&args),
         Noun::Backup(WithBackupHooks { args, hooks }) => backup::run(&args, &hooks),
-        Noun::Restore(WithBackupHooks { args, hooks }) => backup::restore(&args, &hooks),
+        Noun::Restore(WithBackupHooks { args, hooks }) => {
+            backup::restore(&args, &hooks, dev::with_temporary_node)
+        }
+        Noun::Archive(verb) => match verb {
+            ArchiveVerb::Run(WithBackupHooks { args, hooks }) => archive::run(&args, &hooks),
+            ArchiveVerb::Restore(WithBackupHooks { args, hooks }) => {
+                archive::restore(&args, &hooks, dev::with_temporary_node)
+            }
+            ArchiveVerb::List(args) => archive::list(&args, &all_backup_hooks()),
+            ArchiveVerb::Verify(args) => archive::verify(&args, &all_backup_hooks()),
+        },
         Noun::Import(args) => import::run(&args),
         Noun::Export(args) => redis::export(&args),
         Noun::Node(verb) => node_command::run(&verb),

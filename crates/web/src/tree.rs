@@ -14,6 +14,9 @@
 //!
 //! It speaks to the gateway of ZooKeeper's clients, each time as a new one without a digest: access
 //! lists hold here as well, and nodes that are not for everybody are for a client of the tree.
+//!
+//! `POST /v1/tree/session` upgrades an administrator's connection to ZooKeeper's protocol, so that a
+//! backup needs no other port.
 
 use crate::password::permit;
 use crate::redis::{Unanswered, json_response, read, word, words};
@@ -22,10 +25,11 @@ use crate::{Client, Site};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Extension, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use base::Bytes;
+use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +44,7 @@ const WITHIN: Duration = Duration::from_secs(10);
 const CHILDREN: (usize, usize) = (100, 1_000);
 
 pub(crate) fn routes() -> Router<Arc<Site>> {
-    Router::new().route("/v1/tree", post(tree))
+    Router::new().route("/v1/tree", post(tree)).route("/v1/tree/session", post(session))
 }
 
 /// What is asked.
@@ -78,6 +82,29 @@ async fn tree(
         Unanswered(StatusCode::SERVICE_UNAVAILABLE, text.into()).into_response()
     })?;
     Ok(json_response(&told))
+}
+
+async fn session(
+    State(site): State<Arc<Site>>,
+    Extension(client): Extension<Client>,
+    mut request: axum::extract::Request,
+) -> Result<Response, Response> {
+    let upgraded = hyper::upgrade::on(&mut request);
+    let (head, body) = request.into_parts();
+    let (login, _) = read(&site, &head.headers, body).await?;
+    permit(&site, client, &login, words(["UNDERPIN.USERS"])).await?;
+    let protocol = [(header::CONNECTION, "upgrade"), (header::UPGRADE, "zookeeper")];
+    if head.headers.get(header::UPGRADE).is_none_or(|it| it != "zookeeper") {
+        let text = "this route needs HTTP/1.1 and the header `Upgrade: zookeeper`\n";
+        return Err((StatusCode::UPGRADE_REQUIRED, protocol, text).into_response());
+    }
+    let visitor = Visitor { user: Some(login.user()), ..login.visitor(&site, client) };
+    tokio::spawn(async move {
+        let stream = TokioIo::new(upgraded.await.ok()?);
+        // An error here is the client's: it broke off.
+        site.nodes[0].serve_stream(GATEWAY, visitor, client.from, stream).await.ok()
+    });
+    Ok((StatusCode::SWITCHING_PROTOCOLS, protocol).into_response())
 }
 
 impl Ask {

@@ -4,6 +4,7 @@
 
 mod address;
 mod agree;
+mod archives;
 mod audit;
 mod backups;
 mod balancing;

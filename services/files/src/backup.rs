@@ -5,6 +5,10 @@
 //! collected. A restore first sends the rows of objects, whose references the node counts, and
 //! then the blobs, which the node places in its own cluster.
 
+mod extract;
+
+pub use extract::EXTRACT;
+
 use crate::namespace::FILES;
 use crate::namespace::restore::is_counted_row;
 use axum::http::{Method, Request, StatusCode};
@@ -40,6 +44,13 @@ pub const BACKUP: Backup = Backup {
     ],
     begin,
     check_block: |block| Ok(Piece::decode(block)?.bytes.len() as u64),
+    amend_block: |_, block| Ok(block),
+    describe_series: |key, _| {
+        format!(
+            "the blob {} of a file",
+            BlobId(key.last_chunk().map_or(0, |id| u128::from_be_bytes(*id)))
+        )
+    },
     size_label: Some("in large files"),
     restorer: || Box::new(Pieces),
 };
@@ -76,7 +87,8 @@ impl Piece {
 
 /// The blobs that the snapshot lists.
 struct Blobs {
-    listed: Vec<BlobInfo>,
+    /// Each with the key of its row.
+    listed: Vec<(Box<[u8]>, BlobInfo)>,
     hold: Option<Hold>,
 }
 
@@ -89,12 +101,9 @@ fn begin(cluster: &dyn Remote) -> Result<Box<dyn Saver>, Failed> {
 impl Saver for Blobs {
     fn index_row(&mut self, key: &[u8], value: Bytes) -> Result<(), String> {
         let unreadable = |error| format!("the list of blobs cannot be read: {error}");
-        self.listed.extend(BlobInfo::of_entry(key, value).map_err(unreadable)?);
+        let info = BlobInfo::of_entry(key, value).map_err(unreadable)?;
+        self.listed.extend(info.map(|info| (key.into(), info)));
         Ok(())
-    }
-
-    fn restart(&mut self) {
-        self.listed.clear();
     }
 
     fn save(&mut self, cluster: &dyn Remote, blocks: &mut dyn Blocks) -> Result<(), Failed> {
@@ -103,7 +112,15 @@ impl Saver for Blobs {
         if self.hold.is_none() && !self.listed.is_empty() {
             self.hold = Some(Hold::take(Arc::clone(&session))?);
         }
-        self.listed.iter().try_for_each(|info| save_blob(&*session, *info, blocks))
+        for (key, info) in &self.listed {
+            // A blob never changes, so an archive saves it once.
+            if blocks.open(key).is_none() {
+                save_blob(&*session, *info, blocks)?;
+                blocks.settle(info.size);
+                blocks.close(Bytes::new());
+            }
+        }
+        Ok(())
     }
 }
 

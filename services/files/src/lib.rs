@@ -65,6 +65,7 @@ pub const SERVICE: Service = Service {
     openapi: include_str!("openapi.json"),
     backup: Some(&backup::BACKUP),
     restore: RESTORE,
+    extract: Some(&backup::EXTRACT),
     drain: Some(drain::wait_until_moved),
     start,
     ..Service::EMPTY

@@ -61,6 +61,7 @@ pub const SERVICE: Service = Service {
     listeners: &[LISTENER],
     start,
     restore: stored::RESTORE,
+    producers: Some(transactions::saved::producers),
     ..Service::EMPTY
 };
 

@@ -42,6 +42,7 @@ pub const SERVICE: Service = Service {
     openapi: include_str!("api/openapi.json"),
     commands: &[cli::SCHEMA],
     restore: registry::RESTORE,
+    extract: Some(&registry::EXTRACT),
     start: |context| Ok(Started { http: api::routes(context), ..Started::default() }),
     ..Service::EMPTY
 };

@@ -136,6 +136,8 @@ pub const SERVICE: Service = Service {
     openapi: include_str!("openapi.json"),
     commands: &[cli::SQL],
     restore: restore::RULES,
+    producers: Some(::replication::changefeed::producers),
+    extract: Some(&cli::extract::KIND),
     start,
     ..Service::EMPTY
 };

@@ -1,27 +1,32 @@
 //! Backups of the records of topics, which are not in any bucket.
 //!
-//! The snapshot has the catalog and the groups' offsets. The records are read afterwards through a
-//! node's HTTP port, so no offset in a backup lies beyond its records.
-//!
-//! Compaction goes on meanwhile. Where it may have removed a key's record before that was read, the
-//! backup reads on to the record that has superseded it. If that is not possible, it fails.
+//! | file | what it is about |
+//! | --- | --- |
+//! | `cut` | which records belong to a snapshot |
+//! | `export` | saving them, and continuing where an archive's last point has ended |
+//! | `compacted` | compaction that overtakes a backup |
+//! | `stale_keys` | deleted keys that a merge cannot remove |
+//! | `extract` | restoring one topic under a new name |
 
 mod compacted;
+mod cut;
+mod export;
+mod extract;
 mod stale_keys;
 #[cfg(test)]
 mod tests;
 
-use crate::{catalog, groups, held, queue};
+pub use extract::EXTRACT;
+
+use crate::{groups, held, queue};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, base64};
-use compacted::Compacted;
-use handle::db::log::LogId;
-use kit::backup::{Backup, Blocks, Restorer, Rows, Saver};
+use kit::backup::{Backup, Restorer, Rows};
 use kit::cli::report::{Exit, Failed};
-use kit::cli::{Remote, Session, escape};
+use kit::cli::{Session, escape};
 use serde_json::{Value, json};
 use stale_keys::StaleKeys;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// For how long a request is repeated while nodes are unavailable.
@@ -38,10 +43,12 @@ pub const BACKUP: Backup = Backup {
         (groups::GROUPS, Rows::Positions),
         (queue::BUCKET, Rows::Positions),
     ],
-    begin,
+    begin: export::begin,
     check_block: |block| {
         Ok(Page::decode(block)?.batches.iter().map(|(_, bytes)| bytes.len() as u64).sum())
     },
+    amend_block: export::amend,
+    describe_series: export::describe,
     size_label: None,
     restorer: || Box::<Import>::default(),
 };
@@ -62,100 +69,9 @@ struct Page {
 }
 
 #[derive(Default)]
-struct Export {
-    held: held::Snapshot,
-    /// The topics before the snapshot.
-    before: Vec<Value>,
-}
-
-#[derive(Default)]
 struct Import {
     /// By topic and partition.
     stale: BTreeMap<(String, u32), StaleKeys>,
-}
-
-fn begin(cluster: &dyn Remote) -> Result<Box<dyn Saver>, Failed> {
-    let is_used = cluster.has_bucket(&catalog::TOPICS)?;
-    let before = if is_used { list(&*cluster.session()?)? } else { Vec::new() };
-    Ok(Box::new(Export { before, ..Export::default() }))
-}
-
-impl Saver for Export {
-    fn see_row(&mut self, key: &[u8], value: &Bytes) {
-        self.held.add_row(key, value);
-    }
-
-    fn restart(&mut self) {
-        self.held = held::Snapshot::default();
-    }
-
-    fn save(&mut self, cluster: &dyn Remote, blocks: &mut dyn Blocks) -> Result<(), Failed> {
-        if !cluster.has_bucket(&catalog::TOPICS)? {
-            return Ok(());
-        }
-        self.save_all(&*cluster.session()?, blocks)
-    }
-}
-
-impl Export {
-    /// Writes the committed records of all topics. It fails if one was deleted before it was read.
-    fn save_all(&self, session: &dyn Session, blocks: &mut dyn Blocks) -> Result<(), Failed> {
-        let mut saved = BTreeSet::new();
-        for topic in list(session)? {
-            let mut is_whole = true;
-            for partition in 0..topic["partitions"].as_u64().unwrap_or(0) as u32 {
-                is_whole &= self.save_partition(session, &topic, partition, blocks)?;
-            }
-            saved.extend(is_whole.then(|| topic["id"].to_string()));
-        }
-        let missing = self.before.iter().find(|topic| !saved.contains(&topic["id"].to_string()));
-        missing.map_or(Ok(()), |topic| Err(deleted(&topic["name"])))
-    }
-
-    /// Returns `false` if the topic was deleted before the partition's end was reached.
-    fn save_partition(
-        &self,
-        session: &dyn Session,
-        listed: &Value,
-        partition: u32,
-        blocks: &mut dyn Blocks,
-    ) -> Result<bool, Failed> {
-        let topic = listed["name"].as_str().unwrap_or_default();
-        // The first answer says how far to read. An open transaction before that is waited for.
-        let (mut offset, mut end) = (0, None);
-        let mut compacted = Compacted::new(topic, partition);
-        while end.is_none_or(|end| offset < end) {
-            let found = match Page::read(session, topic, partition, offset) {
-                // A new topic of the same name does not have this offset.
-                Err(_) if list(session)?.iter().all(|it| it["id"] != listed["id"]) => None,
-                found => found?,
-            };
-            let Some((mut page, answer)) = found.filter(|(page, _)| listed["id"] == page.id) else {
-                return Ok(false);
-            };
-            end = end.or(answer["end"].as_u64()).or(Some(0));
-            end = end.max(answer["superseded_before"].as_u64());
-            let held = self.still_held(&page, &answer["released"]);
-            let is_undecided = page.topic_id().is_some_and(|id| self.held.has_undecided(id));
-            compacted.check(&answer, held.first().copied().filter(|_| is_undecided))?;
-            page.batches.retain(|(offset, _)| !held.contains(offset));
-            if std::mem::replace(&mut offset, page.next) < page.next {
-                blocks.put(page.encode())?;
-            }
-        }
-        Ok(true)
-    }
-
-    /// The offsets of the released batches that the snapshot would release again.
-    fn still_held(&self, page: &Page, released: &Value) -> BTreeSet<u64> {
-        let offset_if_held = |batch: &Value| {
-            let set = page.topic_id()?;
-            let (producer, sequence) = (batch[1].as_u64()?, batch[2].as_u64()? as u32);
-            let log = LogId { set, partition: page.partition };
-            batch[0].as_u64().filter(|_| self.held.may_hold(log, producer, sequence))
-        };
-        released.as_array().into_iter().flatten().filter_map(offset_if_held).collect()
-    }
 }
 
 impl Restorer for Import {
@@ -187,8 +103,8 @@ fn malformed(why: impl std::fmt::Display) -> Failed {
     Failed::new(Exit::No, format!("a block of records is malformed: {why}"))
 }
 
-fn deleted(name: &Value) -> Failed {
-    let what = format!("the topic {name} was deleted before its records were saved");
+fn deleted(name: &str) -> Failed {
+    let what = format!("the topic {name:?} was deleted before its records were saved");
     Failed::new(Exit::Unavailable, what).help("start the backup again")
 }
 
@@ -213,8 +129,14 @@ fn gap(topic: &str, partition: u32, until: u64) -> Failed {
 }
 
 impl Page {
-    fn topic_id(&self) -> Option<u128> {
-        u128::from_str_radix(&self.id, 16).ok()
+    /// Removes the batches from an offset on, and returns them as the next page.
+    fn split_off(&mut self, offset: u64) -> Page {
+        let batches = self.batches.split_off(self.batches.partition_point(|it| it.0 < offset));
+        let (topic, id) = (self.topic.clone(), self.id.clone());
+        let rest = Page { topic, id, batches, ..*self };
+        self.next = self.next.min(offset);
+        self.start = self.start.min(self.next);
+        rest
     }
 
     fn encode(&self) -> Bytes {
@@ -249,8 +171,10 @@ impl Page {
         topic: &str,
         partition: u32,
         offset: u64,
+        uncommitted: bool,
     ) -> Result<Option<(Page, Value)>, Failed> {
-        let target = format!("{}?offset={offset}", path(topic, partition));
+        let target =
+            format!("{}?offset={offset}&uncommitted={uncommitted}", path(topic, partition));
         let Some(answer) = send(session, "GET", &target, None)? else { return Ok(None) };
         let malformed = || Failed::new(Exit::No, "a node sent malformed batches");
         Ok(Some((Page::of(topic, partition, &answer).ok_or_else(malformed)?, answer)))

@@ -76,6 +76,7 @@ pub const SERVICE: Service = Service {
     commands: cli::COMMANDS,
     backup: Some(&backup::BACKUP),
     restore: restore::RULES,
+    extract: Some(&backup::EXTRACT),
     start,
     ..Service::EMPTY
 };

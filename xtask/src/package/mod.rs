@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Where things go, from the repository's root.
-const FILES: [(&str, &str); 5] = [
+const FILES: [(&str, &str); 6] = [
+    ("packaging/deb/underpin-archive@.service", "usr/lib/systemd/system/underpin-archive@.service"),
     ("packaging/deb/underpin@.service", "usr/lib/systemd/system/underpin@.service"),
     ("packaging/prometheus/underpin.rules.yml", "usr/share/underpin/underpin.rules.yml"),
     ("packaging/grafana/underpin.json", "usr/share/underpin/grafana.json"),

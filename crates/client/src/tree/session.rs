@@ -7,6 +7,7 @@ use super::{Event, TIMEOUT, TreeClient, TreeError, malformed, stat};
 use crate::tree::{Stat, code};
 use std::collections::VecDeque;
 use std::io::Write as _;
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 use wire::zookeeper::jute::{Malformed, Reader, Writer};
 use wire::zookeeper::{Connect, op};
@@ -43,6 +44,14 @@ impl TreeClient {
         let mut client = TreeClient::join(&Session::new(endpoints, lasting), lasting / 3)?;
         client.timeout = client.session.timeout / 3;
         Ok(client)
+    }
+
+    /// A session over a connection that leads to a server. It cannot be resumed.
+    pub fn over(stream: TcpStream, timeout: Duration) -> Result<TreeClient, TreeError> {
+        greet_over(stream, &Session::new(&[], timeout), timeout).map_err(|failed| match failed {
+            Failed::Expired => TreeError::Refused(code::SESSION_EXPIRED),
+            Failed::Here(why) => TreeError::Lost(why),
+        })
     }
 
     /// For how long the session lasts after it was last heard of.
@@ -116,9 +125,16 @@ impl TreeClient {
 
 /// Connects, and asks for the session or for a new one.
 fn greet(endpoint: &str, session: &Session, patience: Duration) -> Result<TreeClient, Failed> {
-    let failed = |error: std::io::Error| Failed::Here(error.to_string());
     let stream = crate::tcp::connect(endpoint, patience);
-    let stream = stream.map_err(|error| Failed::Here(error.to_string()))?;
+    greet_over(stream.map_err(|error| Failed::Here(error.to_string()))?, session, patience)
+}
+
+fn greet_over(
+    stream: TcpStream,
+    session: &Session,
+    patience: Duration,
+) -> Result<TreeClient, Failed> {
+    let failed = |error: std::io::Error| Failed::Here(error.to_string());
     stream.set_nodelay(true).map_err(failed)?;
     let (received, events) = (Vec::new(), VecDeque::new());
     let session = session.clone();

@@ -137,21 +137,46 @@ fn load_large(writing: &mut Writing, database: u32, row: &Key) -> Result<bool, F
     let (verb, expected) = length_of(&value);
     let length = Command::read([verb]).word(&row.key);
     let commands = of_whole(&row.key, value).into_iter().map(without_replacing);
+    if !send(writing, (database, &row.key), &length, commands, &mut 0)? {
+        return Ok(false);
+    }
+    finish(writing, database, row, &length, &expected)
+}
+
+/// Sends commands that add to a collection, which has `stored` elements so far. Returns `false` if
+/// a client's value is in the way.
+pub fn send(
+    writing: &mut Writing,
+    (database, key): (u32, &Bytes),
+    length: &Command,
+    commands: impl Iterator<Item = Words>,
+    stored: &mut usize,
+) -> Result<bool, Failed> {
     let refusal = match u8::try_from(database) {
         Ok(bucket) => send_once(&mut Ordered::new(writing.options.clone()), bucket, commands)?,
-        Err(_) => send_counting(client_of(writing, database)?, &length, commands)?,
+        Err(_) => send_counting(client_of(writing, database)?, length, commands, stored)?,
     };
     match refusal {
         // The key has another type, or the stream has a later entry.
-        Some(why) if why.contains("WRONGTYPE") || why.contains("smaller than") => return Ok(false),
+        Some(why) if why.contains("WRONGTYPE") || why.contains("smaller than") => Ok(false),
         Some(why) => {
-            let what = format!("`{}` can't be stored: {why}", String::from_utf8_lossy(&row.key));
-            return Err(Failed::new(Exit::Usage, what));
+            let what = format!("`{}` can't be stored: {why}", String::from_utf8_lossy(key));
+            Err(Failed::new(Exit::Usage, what))
         }
-        None => {}
+        None => Ok(true),
     }
+}
+
+/// Gives a collection its expiry, and returns whether it has the expected length.
+pub fn finish(
+    writing: &mut Writing,
+    database: u32,
+    row: &Key,
+    length: &Command,
+    expected: &RangeInclusive<usize>,
+) -> Result<bool, Failed> {
     let client = client_of(writing, database)?;
-    let is_whole = count(client, &length)?.is_some_and(|found| expected.contains(&found));
+    let is_whole = count(client, length)?.is_some_and(|found| expected.contains(&found));
     if let Some(end) = row.ends_at_ms.filter(|_| is_whole) {
         let expire = Command::repeatable(["PEXPIREAT"]).word(&row.key).word(end.to_string());
         client.call(&expire).map_err(Failed::call)?;
@@ -160,7 +185,7 @@ fn load_large(writing: &mut Writing, database: u32, row: &Key) -> Result<bool, F
 }
 
 /// The command that tells a value's length, and the answers that it can give.
-fn length_of(value: &rdb::Value) -> (&'static str, RangeInclusive<usize>) {
+pub fn length_of(value: &rdb::Value) -> (&'static str, RangeInclusive<usize>) {
     let (verb, length) = match value {
         rdb::Value::String(text) => ("STRLEN", text.len()),
         rdb::Value::List(all) => ("LLEN", all.len()),
@@ -184,7 +209,8 @@ fn count(client: &mut Client, length: &Command) -> Result<Option<usize>, Failed>
     }
 }
 
-fn without_replacing(mut words: Words) -> Words {
+/// The same command, which leaves a client's elements as they are.
+pub fn without_replacing(mut words: Words) -> Words {
     match &words[0][..] {
         b"SET" => words.push("NX".into()),
         b"ZADD" => words.insert(2, "NX".into()),
@@ -221,8 +247,8 @@ fn send_counting(
     client: &mut Client,
     length: &Command,
     commands: impl Iterator<Item = Words>,
+    stored: &mut usize,
 ) -> Result<Option<String>, Failed> {
-    let mut stored = 0;
     for words in commands {
         let appended = match &words[0][..] {
             b"RPUSH" => words.len() - 2,
@@ -233,7 +259,7 @@ fn send_counting(
         for repeats in 0.. {
             match client.call(&command) {
                 Err(Error::Unknown { .. }) if repeats < RESTARTS_MAX => {
-                    if appended == 0 || count(client, length)? == Some(stored) {
+                    if appended == 0 || count(client, length)? == Some(*stored) {
                         continue;
                     }
                 }
@@ -245,7 +271,7 @@ fn send_counting(
             }
             break;
         }
-        stored += appended;
+        *stored += appended;
     }
     Ok(None)
 }

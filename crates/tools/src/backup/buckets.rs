@@ -5,6 +5,7 @@
 
 use super::file::{Bucket, DUMP, Key, Output, Part, VERSIONS};
 use super::hooks::Hooks;
+use super::snapshot_read::Take;
 use super::{keys, rows, snapshot_read, written};
 use client::{Client, Command, Error, Options, Value};
 use cmdline::progress::Progress;
@@ -13,6 +14,8 @@ use kit::backup::Rows;
 use kit::cli::report::{Exit, Failed, say};
 use kit::restore::{Link, Role};
 
+/// See [`open_own`].
+pub const OWN: &str = "_archive";
 const SETTINGS: [&str; 5] = ["copies", "read", "write", "shards", "split"];
 
 /// The buckets that users have created.
@@ -30,7 +33,7 @@ pub fn system(client: &mut Client) -> Result<Option<Vec<Bucket>>, Failed> {
 pub fn with_system(client: &mut Client) -> Result<Vec<Bucket>, Failed> {
     let mut all = all(client)?;
     match system(client)? {
-        Some(system) => all.extend(system),
+        Some(system) => all.extend(system.into_iter().filter(|bucket| bucket.name != OWN)),
         None => say("warning: the state of services is left out; it needs `+@all ~*`"),
     }
     Ok(all)
@@ -69,6 +72,36 @@ pub fn selected(options: &Options, bucket: &Bucket) -> Options {
     Options { made: Some(bucket.name.clone()), ..options.clone() }
 }
 
+/// Whether a bucket has no shards with a leader, and so no part in a snapshot.
+pub fn is_leaderless(bucket: &Bucket) -> bool {
+    ["leaderless", "paxos"].contains(&&bucket.kind[..])
+}
+
+/// Reads the keys of such a bucket.
+pub fn copy(options: &Options, bucket: &Bucket, take: Take) -> Result<(), Failed> {
+    let mut client = Client::new(selected(options, bucket));
+    let mut cursor = "0".to_owned();
+    loop {
+        let ask = Command::read(["UNDERPIN.COPY", &cursor, "0"]);
+        let answer = client.call(&ask).map_err(Failed::call)?;
+        let page = match answer.items() {
+            Some([_, _, next, found]) => next.text().zip(snapshot_read::keys(found)),
+            _ => None,
+        };
+        let (next, found) = page.ok_or_else(|| {
+            Failed::new(Exit::Usage, format!("bucket {} can't be read", bucket.name))
+        })?;
+        for key in found {
+            let has_versions = bucket.kind == "leaderless" && key.kind == DUMP;
+            take(if has_versions { Key { kind: VERSIONS, ..key } } else { key })?;
+        }
+        cursor = next.to_owned();
+        if cursor == "0" {
+            return Ok(());
+        }
+    }
+}
+
 /// Copies the keys of all buckets without a leader.
 pub fn save(
     options: &Options,
@@ -76,39 +109,25 @@ pub fn save(
     output: &mut Output,
     progress: &mut Progress,
 ) -> Result<(), Failed> {
-    for bucket in buckets.iter().filter(|it| ["leaderless", "paxos"].contains(&&it.kind[..])) {
-        let mut client = Client::new(selected(options, bucket));
-        let mut cursor = "0".to_owned();
-        loop {
-            let ask = Command::read(["UNDERPIN.COPY", &cursor, "0"]);
-            let answer = client.call(&ask).map_err(Failed::call)?;
-            let page = match answer.items() {
-                Some([_, _, next, found]) => next.text().zip(snapshot_read::keys(found)),
-                _ => None,
-            };
-            let (next, mut found) = page.ok_or_else(|| {
-                Failed::new(Exit::Usage, format!("bucket {} can't be read", bucket.name))
-            })?;
-            if bucket.kind == "leaderless" {
-                let versions = |key: &mut Key| key.kind = VERSIONS;
-                found.iter_mut().filter(|key| key.kind == DUMP).for_each(versions);
-            }
-            progress.add(found.len() as u64, 0);
-            keys::put(output, bucket.number, found)?;
-            cursor = next.to_owned();
-            if cursor == "0" {
-                break;
-            }
-        }
+    for bucket in buckets.iter().filter(|bucket| is_leaderless(bucket)) {
+        let mut block = keys::Block::default();
+        let mut write = |keys: Vec<Key>| {
+            progress.add(keys.len() as u64, 0);
+            output.put(&Part::Keys { database: bucket.number, keys }).map_err(written)
+        };
+        copy(options, bucket, &mut |key| block.push(key).map_or(Ok(()), &mut write))?;
+        block.take().map_or(Ok(()), write)?;
     }
     Ok(())
 }
 
-/// Writes the settings of those that were not written yet.
-pub fn put(output: &mut Output, mut buckets: Vec<Bucket>) -> Result<(), Failed> {
-    // A restore can give buckets their numbers only in ascending order.
-    buckets.sort_by_key(|bucket| bucket.number);
-    buckets.into_iter().try_for_each(|it| output.put(&Part::Bucket(it)).map_err(written))
+/// A client of the system bucket in which the commands for archives keep their own state. No backup
+/// has that bucket.
+pub fn open_own(options: &Options) -> Result<Client, Failed> {
+    let (name, kind) = (OWN.to_owned(), "ordered".to_owned());
+    let bucket = Bucket { number: 0, name, kind, settings: Vec::new() };
+    make(&mut Client::new(options.clone()), &bucket)?;
+    Ok(Client::new(selected(options, &bucket)))
 }
 
 /// Fails if the user may not restore these buckets, if one is of another kind in the cluster, or,
@@ -155,7 +174,7 @@ fn check_kind(known: &Bucket, Bucket { name, kind, .. }: &Bucket) -> Result<(), 
     Err(Failed::new(Exit::Conflict, what).help(help))
 }
 
-/// Makes a bucket as it was, unless there is one.
+/// Makes a bucket as it was, unless there is one. With the number 0, it gets any.
 pub fn make(client: &mut Client, bucket: &Bucket) -> Result<(), Failed> {
     let Bucket { number, name, kind, settings } = bucket;
     if let Some(known) = existing(client, bucket)? {
@@ -183,7 +202,7 @@ pub fn make(client: &mut Client, bucket: &Bucket) -> Result<(), Failed> {
         return client.call(&Command::repeatable(words)).map(drop).map_err(Failed::call);
     }
     let made = create_with_number(client, &words, *number)?;
-    if made != *number {
+    if made != *number && *number != 0 {
         say(&format!(
             "warning: bucket {name} had the number {number}, which this cluster has used before; \
              it now has {made}"

@@ -113,7 +113,7 @@ fn set(txn: &mut Transaction<'_>, (key, value): &Row) {
 }
 
 /// Runs a transaction that is safe to repeat.
-pub(super) fn transact<T>(
+pub fn transact<T>(
     client: &mut Client,
     mut work: impl FnMut(&mut Transaction<'_>) -> Result<T, Error>,
 ) -> Result<T, Failed> {

@@ -29,6 +29,10 @@ const BLOCK_BYTES_MAX: u32 = 160 << 20;
 const PIECE_BYTES: usize = 16 << 20;
 const PIECE: u8 = 255;
 const LAST_PIECE: u8 = 254;
+/// The kind of a block of keys that has slices. Earlier versions refuse it before they store anything.
+const KEYS_WITH_SLICES: u8 = 8;
+/// The kind of a block of users.
+pub const USERS: u8 = 7;
 const WITH_BLOCKS: &str = "with-blocks";
 
 /// What a block holds.
@@ -107,7 +111,8 @@ impl Bucket {
 pub struct Key {
     /// The key.
     pub key: Bytes,
-    /// What its value is: [`STRING`] as it stands, [`DUMP`] in the form of Redis' DUMP, or [`VERSIONS`].
+    /// What its value is: [`STRING`] as it stands, [`DUMP`] in the form of Redis' DUMP, [`VERSIONS`],
+    /// or a [`SLICE`].
     pub kind: u8,
     /// When it ends, in milliseconds since the Unix epoch.
     pub ends_at_ms: Option<u64>,
@@ -121,6 +126,20 @@ pub const STRING: u8 = 0;
 pub const DUMP: u8 = 1;
 /// All versions that have not seen each other, as a bucket without a leader has them.
 pub const VERSIONS: u8 = 2;
+/// Some elements of a collection that is too large for one value, in the form of DUMP. The next
+/// entry is of the same key. Only the first slice of a stream has its groups.
+pub const SLICE: u8 = 3;
+/// Follows the last slice, and has no value.
+pub const SLICES_END: u8 = 4;
+/// In an archive, a key that is gone since an earlier point.
+pub const TOMBSTONE: u8 = 5;
+/// In an archive, a key whose value the node would not give out.
+pub const UNREADABLE: u8 = 6;
+
+/// How many keys these entries complete.
+pub fn count_keys(keys: &[Key]) -> u64 {
+    keys.iter().filter(|key| key.kind != SLICE).count() as u64
+}
 
 /// A namespace of ids.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -183,7 +202,7 @@ impl Totals {
     fn count(&mut self, part: &Part) {
         match part {
             Part::Bucket(_) => self.buckets += 1,
-            Part::Keys { keys, .. } => self.keys += keys.len() as u64,
+            Part::Keys { keys, .. } => self.keys += count_keys(keys),
             Part::Namespace(_) => self.namespaces += 1,
             Part::Nodes(nodes) => self.nodes += nodes.len() as u64,
             Part::Head { .. }
@@ -195,15 +214,18 @@ impl Totals {
     }
 }
 
-fn text(out: &mut Writer, text: &str) {
+/// Appends a text.
+pub fn text(out: &mut Writer, text: &str) {
     out.blob(text.as_bytes());
 }
 
-fn read_text(from: &mut Reader) -> Result<String, DecodeError> {
+/// Reads what `text` wrote.
+pub fn read_text(from: &mut Reader) -> Result<String, DecodeError> {
     String::from_utf8(from.blob()?.to_vec()).map_err(|_| DecodeError::Invalid("text: not UTF-8"))
 }
 
-fn many<T>(
+/// Reads a count, and then so many items.
+pub fn many<T>(
     from: &mut Reader,
     read: impl Fn(&mut Reader) -> Result<T, DecodeError>,
 ) -> Result<Vec<T>, DecodeError> {
@@ -215,7 +237,19 @@ fn many<T>(
 }
 
 impl Part {
-    fn encode(&self) -> Bytes {
+    /// What the part holds whose encoding begins with this byte, if it is neither keys nor blocks.
+    pub fn describe(kind: u8) -> &'static str {
+        match kind {
+            2 => "namespaces of ids",
+            3 => "the tree",
+            6 => "functions",
+            USERS => "users",
+            _ => "other data",
+        }
+    }
+
+    /// Archives store this form too.
+    pub fn encode(&self) -> Bytes {
         let mut out = Writer::new();
         match self {
             Part::Head { cluster, version, unix_ms } => {
@@ -225,7 +259,8 @@ impl Part {
                 out.u64(*unix_ms);
             }
             Part::Keys { database, keys } => {
-                out.u8(1);
+                let has_slices = keys.iter().any(|key| matches!(key.kind, SLICE | SLICES_END));
+                out.u8(if has_slices { KEYS_WITH_SLICES } else { 1 });
                 out.u32(*database);
                 out.varint(keys.len() as u64);
                 for key in keys {
@@ -265,7 +300,7 @@ impl Part {
                 out.blob(source);
             }
             Part::Users(lines) => {
-                out.u8(7);
+                out.u8(USERS);
                 out.varint(lines.len() as u64);
                 lines.iter().for_each(|line| out.blob(line));
             }
@@ -293,7 +328,8 @@ impl Part {
         out.finish()
     }
 
-    fn decode(body: Bytes) -> Result<Part, DecodeError> {
+    /// Reads what `encode` wrote.
+    pub fn decode(body: Bytes) -> Result<Part, DecodeError> {
         let mut from = Reader::new(body);
         let part = match from.u8()? {
             0 => Part::Head {
@@ -301,7 +337,7 @@ impl Part {
                 version: read_text(&mut from)?,
                 unix_ms: from.u64()?,
             },
-            1 => {
+            1 | KEYS_WITH_SLICES => {
                 let database = from.u32()?;
                 let keys = many(&mut from, |from| {
                     let (kind, key) = (from.u8()?, from.blob()?);
@@ -341,7 +377,7 @@ impl Part {
                 settings: many(&mut from, |from| Ok((read_text(from)?, from.u64()?)))?,
             }),
             6 => Part::Library(from.blob()?),
-            7 => Part::Users(many(&mut from, Reader::blob)?),
+            USERS => Part::Users(many(&mut from, Reader::blob)?),
             kind if BLOCK_KINDS.contains(&kind) => Part::Service { kind, content: from.rest() },
             seen => return Err(DecodeError::unknown("block", seen)),
         };

@@ -1,7 +1,6 @@
 //! Libraries of functions. Programs load their scripts again when a server lacks them; these they don't.
 
-use super::file::{Output, Part};
-use super::written;
+use super::file::Part;
 use base::Bytes;
 use client::{Client, Command, Error, Value};
 use kit::cli::report::{Failed, say};
@@ -14,7 +13,7 @@ pub fn libraries(client: &mut Client) -> Result<Vec<Bytes>, Error> {
 }
 
 /// Copies them, if the user may see them.
-pub fn save(client: &mut Client, output: &mut Output) -> Result<(), Failed> {
+pub fn save(client: &mut Client) -> Result<Vec<Part>, Failed> {
     let all = match libraries(client) {
         Err(Error::Denied { .. }) => {
             say("functions are left out: the user lacks +function|list");
@@ -22,7 +21,7 @@ pub fn save(client: &mut Client, output: &mut Output) -> Result<(), Failed> {
         }
         all => all.map_err(Failed::call)?,
     };
-    all.into_iter().try_for_each(|source| output.put(&Part::Library(source)).map_err(written))
+    Ok(all.into_iter().map(Part::Library).collect())
 }
 
 /// Stores one. An existing library of the same name stays unless `replaces` is set.

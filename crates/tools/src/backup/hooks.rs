@@ -3,9 +3,10 @@
 use super::file::{Key, Part};
 use base::codec::DecodeError;
 use kit::Service;
-use kit::backup::{BLOCK_KINDS, Backup, Restorer, Rows};
+use kit::backup::{BLOCK_KINDS, Backup, Producers, Restorer, Rows};
 use kit::cli::Session;
 use kit::cli::report::Failed;
+use kit::extract::Kind;
 use kit::handle::db::Bucket;
 use kit::restore::{Conflicts, Mixed, Role, Rule, Whole};
 use std::collections::BTreeMap;
@@ -24,6 +25,8 @@ pub struct Hooks {
     /// Those that are not left out.
     rules: Vec<&'static Rule>,
     left_out: Vec<&'static Whole>,
+    producers: Vec<Producers>,
+    kinds: Vec<&'static Kind>,
 }
 
 #[derive(Debug)]
@@ -45,26 +48,57 @@ impl Hooks {
 
     /// Reads those flags.
     pub fn from_flags(services: &[Service], matches: &clap::ArgMatches) -> Hooks {
-        let hook =
-            |backup: &'static Backup| Hook { backup, is_wanted: !matches.get_flag(backup.flag) };
+        Hooks::new(services, &|flag| matches.get_flag(flag))
+    }
+
+    /// The hooks with nothing left out.
+    pub fn all(services: &[Service]) -> Hooks {
+        Hooks::new(services, &|_| false)
+    }
+
+    fn new(services: &[Service], is_set: &dyn Fn(&str) -> bool) -> Hooks {
+        let hook = |backup: &'static Backup| Hook { backup, is_wanted: !is_set(backup.flag) };
         let (left_out, rules): (Vec<_>, _) = rules(services)
-            .partition(|rule| as_whole(rule).is_some_and(|whole| matches.get_flag(whole.flag)));
+            .partition(|rule| as_whole(rule).is_some_and(|whole| is_set(whole.flag)));
         let left_out = left_out.into_iter().filter_map(as_whole).collect();
-        Hooks { backups: declared(services).into_iter().map(hook).collect(), rules, left_out }
+        let backups = declared(services).into_iter().map(hook).collect();
+        let producers = services.iter().filter_map(|service| service.producers).collect();
+        let kinds = services.iter().filter_map(|service| service.extract).collect();
+        Hooks { backups, rules, left_out, producers, kinds }
+    }
+
+    /// What reads the services' producers.
+    pub(crate) fn producers(&self) -> Vec<Producers> {
+        self.producers.clone()
+    }
+
+    /// The services' kinds of things that can be restored alone.
+    pub(crate) fn kinds(&self) -> &[&'static Kind] {
+        &self.kinds
+    }
+
+    /// The service that has blocks of this kind, even if it is left out.
+    pub(crate) fn backup(&self, kind: u8) -> Option<&'static Backup> {
+        Some(self.of_kind(kind)?.backup)
+    }
+
+    /// Whether a bucket has only the leases of elections, which change all the time.
+    pub(crate) fn has_only_leases(bucket: &str) -> bool {
+        matches!(&ELECTIONS, Rule::Mixed(rule) if rule.bucket.name() == bucket)
     }
 
     /// The rules for the buckets that are not left out.
-    pub(super) fn rules(&self) -> impl Iterator<Item = &'static Rule> {
+    pub(crate) fn rules(&self) -> impl Iterator<Item = &'static Rule> {
         self.rules.iter().copied()
     }
 
     /// The linked buckets that this one is among.
-    pub(super) fn whole(&self, bucket: &str) -> Option<&'static Whole> {
+    pub(crate) fn whole(&self, bucket: &str) -> Option<&'static Whole> {
         self.rules().filter_map(as_whole).find(|whole| includes(whole, bucket))
     }
 
     /// What tells the roles of this bucket's rows, if they can be mixed and are not all data.
-    pub(super) fn role(&self, bucket: &str) -> Option<fn(&[u8]) -> Role> {
+    pub(crate) fn role(&self, bucket: &str) -> Option<fn(&[u8]) -> Role> {
         self.rules().find_map(|rule| match rule {
             Rule::Mixed(mixed) if mixed.bucket.name() == bucket => Some(mixed.role),
             _ => None,
@@ -72,7 +106,7 @@ impl Hooks {
     }
 
     /// What decides about this bucket's rows if the cluster has them in another state.
-    pub(super) fn conflicts(&self, bucket: &str) -> Option<Conflicts> {
+    pub(crate) fn conflicts(&self, bucket: &str) -> Option<Conflicts> {
         self.rules().find_map(|rule| match rule {
             Rule::Mixed(mixed) if mixed.bucket.name() == bucket => mixed.conflicts,
             _ => None,
@@ -80,12 +114,12 @@ impl Hooks {
     }
 
     /// Those that are not left out, in the order of their blocks.
-    pub(super) fn wanted(&self) -> impl Iterator<Item = &'static Backup> {
+    pub(crate) fn wanted(&self) -> impl Iterator<Item = &'static Backup> {
         self.backups.iter().filter(|hook| hook.is_wanted).map(|hook| hook.backup)
     }
 
     /// Whether a flag leaves this bucket out.
-    pub(super) fn leaves_out(&self, bucket: &str) -> bool {
+    pub(crate) fn leaves_out(&self, bucket: &str) -> bool {
         let needs_blocks = |hook: &Hook| {
             matches!(
                 rows(hook.backup, bucket),
@@ -97,23 +131,23 @@ impl Hooks {
     }
 
     /// What happens to the rows of this bucket, unless they are simply copied.
-    pub(super) fn rows(&self, bucket: &str) -> Option<Rows> {
+    pub(crate) fn rows(&self, bucket: &str) -> Option<Rows> {
         self.backups.iter().find_map(|hook| rows(hook.backup, bucket))
     }
 
     /// The service whose blocks the rows of this bucket are positions in.
-    pub(super) fn with_positions_in(&self, bucket: &str) -> Option<&'static Backup> {
+    pub(crate) fn with_positions_in(&self, bucket: &str) -> Option<&'static Backup> {
         self.wanted().find(|backup| matches!(rows(backup, bucket), Some(Rows::Positions)))
     }
 
     /// Checks keys of this bucket that a backup has.
-    pub(super) fn check_keys(&self, bucket: &str, keys: &[Key]) -> Result<(), Failed> {
+    pub(crate) fn check_keys(&self, bucket: &str, keys: &[Key]) -> Result<(), Failed> {
         let Some(Rows::Index { check }) = self.rows(bucket) else { return Ok(()) };
         keys.iter().try_for_each(|key| check(&key.key, key.value.clone()))
     }
 
     /// Lets a service restore the keys that are its business, and leaves the others in `keys`.
-    pub(super) fn restore_keys(
+    pub(crate) fn restore_keys(
         &self,
         session: &dyn Session,
         bucket: &str,
@@ -131,19 +165,19 @@ impl Hooks {
 
     /// Lets a service check its block, and returns how many bytes of users' data it holds. Any
     /// other part has none.
-    pub(super) fn check_block(&self, part: &Part) -> Result<u64, DecodeError> {
+    pub(crate) fn check_block(&self, part: &Part) -> Result<u64, DecodeError> {
         let Part::Service { kind, content } = part else { return Ok(0) };
         let hook = self.of_kind(*kind).ok_or_else(|| DecodeError::unknown("block", *kind))?;
         (hook.backup.check_block)(content.clone())
     }
 
     /// What stores the blocks that are not left out, by their kinds.
-    pub(super) fn restorers(&self) -> BTreeMap<u8, Box<dyn Restorer>> {
+    pub(crate) fn restorers(&self) -> BTreeMap<u8, Box<dyn Restorer>> {
         self.wanted().map(|backup| (backup.block_kind, (backup.restorer)())).collect()
     }
 
     /// What the summary of a backup calls the data in blocks of this kind.
-    pub(super) fn size_label(&self, kind: u8) -> Option<&'static str> {
+    pub(crate) fn size_label(&self, kind: u8) -> Option<&'static str> {
         self.of_kind(kind)?.backup.size_label
     }
 

@@ -4,24 +4,18 @@
 //! moved on, and the cluster's epoch, which is a part of them, is raised. Numbers of ranges go on where they
 //! were, and whoever took some after the backup has to say so.
 
-use super::file::{Ids, Namespace, Output, Part};
-use super::written;
+use super::file::{Ids, Namespace, Part};
 use base::Bytes;
 use client::snowflake::{Layout, Policy, Recipe};
 use client::{Client, Command, Error, Value};
 use kit::cli::report::{Exit, Failed, say};
 
 /// Copies all namespaces.
-pub fn save(client: &mut Client, output: &mut Output) -> Result<u64, Failed> {
+pub fn save(client: &mut Client) -> Result<Vec<Part>, Failed> {
     let names = client.call(&Command::read(["ID.NAMES"])).map_err(Failed::call)?;
-    let names: Vec<&str> =
-        names.items().unwrap_or_default().iter().filter_map(Value::text).collect();
-    for name in &names {
-        let ids = ids(client, name)?;
-        let namespace = Namespace { name: (*name).to_owned(), ids };
-        output.put(&Part::Namespace(namespace)).map_err(written)?;
-    }
-    Ok(names.len() as u64)
+    let names = names.items().unwrap_or_default().iter().filter_map(Value::text);
+    let read = |name: &str| Ok(Namespace { name: name.to_owned(), ids: ids(client, name)? });
+    names.map(read).map(|namespace| namespace.map(Part::Namespace)).collect()
 }
 
 fn ids(client: &mut Client, name: &str) -> Result<Ids, Failed> {

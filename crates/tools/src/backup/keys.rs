@@ -1,8 +1,8 @@
 //! Keys of all databases and buckets with shards, as of one moment.
 
 use super::buckets::selected;
-use super::file::{DUMP, Key, STRING, VERSIONS};
-use super::snapshot_read::SnapshotRead;
+use super::file::{Bucket, DUMP, Key, STRING, UNREADABLE, VERSIONS, count_keys};
+use super::snapshot_read::{Shard, SnapshotRead};
 use super::{Writing, written};
 use crate::redis::ordered::{Complaints, Ordered};
 use crate::redis::pieces::of_whole;
@@ -34,11 +34,6 @@ pub trait Sink {
     /// Forgets what was written after `place`; false if it is out of reach.
     fn go_back(&mut self, place: Self::Place) -> io::Result<bool>;
 
-    /// Buckets that were made and are wanted besides the databases; their numbers.
-    fn buckets(&mut self, _: &mut Client) -> Result<Vec<u32>, Failed> {
-        Ok(Vec::new())
-    }
-
     /// Some more of a database or bucket.
     fn keys(&mut self, database: u32, keys: Vec<Key>) -> io::Result<()>;
 }
@@ -46,9 +41,8 @@ pub trait Sink {
 /// What became of a copy.
 #[must_use]
 pub struct Saved {
-    /// The buckets that were made which it tells of.
-    pub buckets: Vec<u32>,
-    left_out: Vec<Bytes>,
+    /// The keys that could not be read.
+    pub left_out: Vec<Bytes>,
 }
 
 impl Saved {
@@ -67,71 +61,100 @@ impl Saved {
     }
 }
 
-/// Copies all keys that lie on shards with a leader, as of one moment.
+/// Copies the keys of all databases as of one snapshot, with whole values.
 pub fn save<S: Sink>(
     options: &Options,
     output: &mut S,
     progress: &mut Progress,
 ) -> Result<Saved, Failed> {
     let mut client = Client::new(options.clone());
-    let place = output.place();
-    for _ in 0..=RESTARTS_MAX {
-        let mut snapshot_read = SnapshotRead::open(&mut client)?;
-        // Whatever the moment has, its bucket is there by now, or gone for good.
-        let buckets = output.buckets(&mut client)?;
-        let (mut keys, mut whole) = (0, true);
-        for shard in snapshot_read.shards.clone() {
-            let databases = match shard.2 {
-                0 => 0..DATABASES.into(),
-                made => made..made + 1,
-            };
-            for bucket in databases {
-                let wanted = bucket < DATABASES.into() || buckets.contains(&bucket.into());
-                let mut from = wanted.then(Bytes::new);
-                while let Some(place) = from.take()
-                    && whole
-                {
-                    let Some((found, next)) =
-                        snapshot_read.page(&mut client, shard, bucket, &place)?
-                    else {
-                        whole = false;
-                        break;
-                    };
-                    keys += found.len() as u64;
-                    progress.add(found.len() as u64, 0);
-                    put(output, bucket.into(), found)?;
-                    from = next;
-                }
-            }
+    let (place, mut restarts) = (output.place(), 0);
+    loop {
+        let mut snapshot = SnapshotRead::open(&mut client)?;
+        snapshot.joins_slices = true;
+        let copied = copy(&mut snapshot, &mut client, &[], output, progress);
+        snapshot.end(&mut client);
+        if !snapshot.is_lost || !restart(output, place, &mut restarts)? {
+            return copied.map(|()| Saved { left_out: snapshot.left_out });
         }
-        let left_out = std::mem::take(&mut snapshot_read.left_out);
-        snapshot_read.end(&mut client);
-        if whole {
-            return Ok(Saved { buckets, left_out });
-        }
-        if !output.go_back(place).map_err(written)? {
-            break;
-        }
-        say("a node was lost: reading the keys again");
-        progress.take_back(keys);
     }
-    Err(Failed::new(Exit::Unavailable, "a node was lost while its keys were read")
-        .help("start the backup again; a backup to a file retries automatically"))
 }
 
-/// Writes keys, some in a block.
-pub fn put(output: &mut impl Sink, database: u32, keys: Vec<Key>) -> Result<(), Failed> {
-    let (mut block, mut bytes) = (Vec::new(), 0);
-    let mut write = |keys: Vec<Key>| output.keys(database, keys).map_err(written);
-    for key in keys {
-        bytes += key.key.len() + key.value.len();
-        block.push(key);
-        if bytes >= BLOCK_BYTES {
-            write(std::mem::take(&mut block))?;
-            bytes = 0;
-        }
+/// Prepares another try after a snapshot was lost, if there can be one.
+pub fn restart<S: Sink>(
+    output: &mut S,
+    place: S::Place,
+    count: &mut usize,
+) -> Result<bool, Failed> {
+    *count += 1;
+    let is_possible = *count <= RESTARTS_MAX && output.go_back(place).map_err(written)?;
+    if is_possible {
+        say("a node was lost: reading the keys again");
     }
-    if block.is_empty() { Ok(()) } else { write(block) }
+    Ok(is_possible)
+}
+
+/// Each shard of a snapshot with each of its databases, or with its bucket if that is one of these.
+pub fn shards(snapshot: &SnapshotRead, buckets: &[Bucket]) -> Vec<(Shard, u16)> {
+    let of_shard = |shard: &Shard| {
+        let numbers = match shard.2 {
+            0 => 0..DATABASES.into(),
+            made if buckets.iter().any(|bucket| bucket.number == u32::from(made)) => made..made + 1,
+            _ => 0..0,
+        };
+        std::iter::repeat(*shard).zip(numbers)
+    };
+    snapshot.shards.iter().flat_map(of_shard).collect()
+}
+
+/// Copies what a snapshot has of the databases and of these buckets.
+pub fn copy(
+    snapshot: &mut SnapshotRead,
+    client: &mut Client,
+    buckets: &[Bucket],
+    output: &mut impl Sink,
+    progress: &mut Progress,
+) -> Result<(), Failed> {
+    let mut count = 0;
+    for (shard, bucket) in shards(snapshot, buckets) {
+        let mut block = Block::default();
+        let mut write = |keys: Vec<Key>| {
+            count += count_keys(&keys);
+            progress.add(count_keys(&keys), 0);
+            output.keys(bucket.into(), keys).map_err(written)
+        };
+        let mut take = |key: Key| match key.kind {
+            UNREADABLE => Ok(()),
+            _ => block.push(key).map_or(Ok(()), &mut write),
+        };
+        if let Err(failed) = snapshot.copy(client, (shard, bucket), &mut take) {
+            progress.take_back(count);
+            return Err(failed);
+        }
+        block.take().map_or(Ok(()), write)?;
+    }
+    Ok(())
+}
+
+/// Collects keys until they fill a block.
+#[derive(Default)]
+pub struct Block {
+    keys: Vec<Key>,
+    bytes: usize,
+}
+
+impl Block {
+    /// Returns the keys if this one has filled the block.
+    pub fn push(&mut self, key: Key) -> Option<Vec<Key>> {
+        self.bytes += key.key.len() + key.value.len();
+        self.keys.push(key);
+        if self.bytes >= BLOCK_BYTES { self.take() } else { None }
+    }
+
+    /// Returns the keys, if there are any.
+    pub fn take(&mut self) -> Option<Vec<Key>> {
+        Some(std::mem::take(self).keys).filter(|keys| !keys.is_empty())
+    }
 }
 
 /// Whether some database has a key.

@@ -18,6 +18,7 @@ use kit::restore::{Choice, Conflicts, Difference, Link, Role, Rule, UNFINISHED, 
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What the cluster has that a backup may conflict with.
+#[derive(Default)]
 pub struct Comparison {
     /// Each with the name of the backup whose restore of it is unfinished.
     in_use: Vec<(&'static Whole, Option<Bytes>)>,

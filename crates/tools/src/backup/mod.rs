@@ -1,29 +1,35 @@
 //! `underpin backup` and `underpin restore`: a whole cluster in one file, while it goes on working.
 //!
 //! The file has every key of every database and bucket, functions, namespaces of ids, users, and the
-//! tree. All that lies on shards with a leader is in it as of one [`snapshot_read`]; [`buckets`] without one, and the tree, are read
-//! afterwards. Services add what they keep outside of buckets through their [`Hooks`]. [`file`] says how it is
-//! written. A [`restore`](mod@restore) first compares it with the cluster ([`merge`]).
+//! tree, as of one [`cut`]; only [`buckets`] without a leader are read afterwards. Services add what
+//! they keep outside of buckets through their [`Hooks`]. [`file`] says how it is written. A
+//! [`restore`](mod@restore) first compares it with the cluster ([`merge`]), and then stores it in its
+//! [`target`], or [`only`] one thing of it.
 
 mod absent;
-mod buckets;
+pub(crate) mod buckets;
 mod claim;
 mod concurrent;
-mod file;
+pub(crate) mod cut;
+pub(crate) mod file;
 mod functions;
-mod hooks;
+pub(crate) mod hooks;
 mod ids;
-mod keys;
+pub(crate) mod keys;
 mod leaderless;
 mod merge;
+mod only;
 mod restore;
-mod rows;
+pub(crate) mod rows;
+mod sliced;
 mod snapshot;
-mod snapshot_read;
-mod tree;
+pub(crate) mod snapshot_read;
+pub(crate) mod target;
+pub(crate) mod tree;
 mod tree_restore;
 mod users;
 
+pub(crate) use claim::transact;
 use client::{Client, Command, Options};
 use cmdline::Done;
 use cmdline::connect::{Connect, listener_port};
@@ -34,6 +40,7 @@ pub(crate) use functions::libraries;
 pub use hooks::Hooks;
 pub(crate) use keys::{DATABASES, Sink, any as has_keys};
 use kit::cli::report::{Exit, Failed, put, say};
+pub use only::{Only, StartNode};
 pub use restore::restore;
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};
@@ -42,6 +49,9 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// The least time that a request gets. An election may take its time; a backup need not end for it.
+const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Save the whole cluster to a file: databases, buckets, services, ids, users and the tree
 ///
@@ -56,7 +66,7 @@ pub struct Args {
     connect: ConnectArgs,
 }
 
-/// Store a backup's content in a cluster that has none yet
+/// Store a backup's content in a cluster that has none yet, or one thing of it in any cluster
 ///
 /// The whole file is read over before anything is stored.
 #[derive(Debug, clap::Args)]
@@ -68,40 +78,44 @@ pub struct Restore {
     check: bool,
     /// Restore into a cluster that has data: what is in the backup replaces what has the same name,
     /// and the rest stays. It is refused if both have SQL data, both have schemas, or both have jobs
-    #[arg(long)]
+    #[arg(long, conflicts_with = "only")]
     merge: bool,
+    #[command(flatten)]
+    only: Only,
     #[command(flatten)]
     connect: ConnectArgs,
 }
 
 /// How a cluster's content is reached.
 #[derive(Debug, clap::Args)]
-struct ConnectArgs {
+pub(crate) struct ConnectArgs {
     /// Leave the coordination tree out
     #[arg(long)]
     without_tree: bool,
     /// Leave users out
     #[arg(long)]
-    without_users: bool,
+    pub without_users: bool,
     #[command(flatten)]
     connect: Connect,
     /// A node's address for ZooKeeper's clients; several may be split by commas [default:
-    /// UNDERPIN_ZOOKEEPER, or the port that the endpoint reports]
+    /// UNDERPIN_ZOOKEEPER, or the HTTP port, or else the port that the endpoint reports]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     zookeeper: Vec<String>,
     /// Prove to the tree to be somebody who may read and write it all: digest:super:PASSWORD
     #[arg(long, value_name = "PROOF")]
     auth: Vec<String>,
+    /// A file with such a proof on each line, which keeps the password off the command line
+    #[arg(long, value_name = "FILE")]
+    auth_file: Option<PathBuf>,
 }
 
 impl ConnectArgs {
-    fn options(&self) -> Result<Options, Failed> {
+    pub fn options(&self) -> Result<Options, Failed> {
         let options = self.connect.options(0)?;
-        // An election may take its time; a backup need not end for it.
-        Ok(Options { timeout: options.timeout.max(Duration::from_secs(30)), ..options })
+        Ok(Options { timeout: options.timeout.max(PATIENCE), ..options })
     }
 
-    fn tree(&self, options: &Options) -> Result<Option<tree::Access>, Failed> {
+    pub fn tree(&self, options: &Options) -> Result<Option<tree::Access>, Failed> {
         if self.without_tree {
             return Ok(None);
         }
@@ -112,7 +126,8 @@ impl ConnectArgs {
             let named = variable.split(',').map(str::trim).filter(|name| !name.is_empty());
             endpoints = named.map(str::to_owned).collect();
         }
-        if endpoints.is_empty() {
+        let is_upgraded = endpoints.is_empty() && matches!(tree::upgrade(options), Ok(Some(_)));
+        if endpoints.is_empty() && !is_upgraded {
             let at = |endpoint: &str, port: u16| {
                 let endpoint = endpoint.trim_start_matches("rediss://");
                 format!("{}:{port}", endpoint.rsplit_once(':').map_or(endpoint, |(host, _)| host))
@@ -128,8 +143,15 @@ impl ConnectArgs {
             endpoints = options.endpoints.iter().filter_map(ask).collect();
             endpoints.dedup();
         }
+        let mut proofs = self.auth.clone();
+        if let Some(path) = &self.auth_file {
+            let text =
+                cmdline::text::read(path).map_err(|error| Failed::file("read", path, &error))?;
+            proofs.extend(text.lines().filter(|line| !line.is_empty()).map(str::to_owned));
+        }
+        let through_http = is_upgraded.then(|| options.clone());
         let tree_access =
-            tree::Access { endpoints, proofs: self.auth.clone(), timeout: options.timeout };
+            tree::Access { through_http, endpoints, proofs, timeout: options.timeout };
         tree_access.check_cluster(&cluster)?;
         Ok(Some(tree_access))
     }
@@ -164,7 +186,7 @@ pub fn run(args: &Args, hooks: &Hooks) -> Done {
             say(&format!("warning: others may be able to read the backup: {error}"));
         }
         let output = Output::begin(stdout, false, &head).map_err(written)?;
-        let (totals, _, saved) = save(args, hooks, &options, &mut client, output)?;
+        let (totals, _, saved) = save(args, hooks, &options, output)?;
         say(&told(totals));
         return saved.whole();
     }
@@ -181,7 +203,7 @@ pub fn run(args: &Args, hooks: &Hooks) -> Done {
         .open(&partial.0)
         .map_err(|error| Failed::file("write", &partial.0, &error))?;
     let output = Output::begin(file, true, &head).map_err(written)?;
-    let (totals, bytes, saved) = save(args, hooks, &options, &mut client, output)?;
+    let (totals, bytes, saved) = save(args, hooks, &options, output)?;
     std::fs::rename(&partial.0, &args.file)
         .map_err(|error| Failed::file("write", &args.file, &error))?;
     put(&format!("{}: {}, {} bytes", args.file.display(), told(totals), bytes))?;
@@ -210,7 +232,8 @@ fn replaceable(path: &Path) -> Done {
     }
 }
 
-fn cluster_id(client: &mut Client) -> Result<String, Failed> {
+/// The id of the cluster that a client reaches.
+pub(crate) fn cluster_id(client: &mut Client) -> Result<String, Failed> {
     let answer = client.call(&Command::read(["UNDERPIN.STATUS", "JSON"])).map_err(Failed::call)?;
     let status: Option<serde_json::Value> =
         answer.text().and_then(|text| serde_json::from_str(text).ok());
@@ -218,13 +241,16 @@ fn cluster_id(client: &mut Client) -> Result<String, Failed> {
     Ok(cluster.unwrap_or_default().to_owned())
 }
 
+/// This machine's time, in milliseconds since the Unix epoch.
+pub(crate) fn now_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+}
+
 fn head(client: &mut Client) -> Result<Part, Failed> {
-    let unix_ms =
-        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
     Ok(Part::Head {
         cluster: cluster_id(client)?,
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        unix_ms,
+        unix_ms: now_ms(),
     })
 }
 
@@ -232,28 +258,10 @@ fn save(
     args: &Args,
     hooks: &Hooks,
     options: &Options,
-    client: &mut Client,
     mut output: Output,
 ) -> Result<(Totals, u64, keys::Saved), Failed> {
-    let tree = args.connect.tree(options)?;
-    if let Some(tree_access) = &tree {
-        tree_access.open()?; // Nobody waits for the keys to be told that it can't be reached.
-    }
-    let mut progress = Progress::new("saved", None);
-    let saved = snapshot::save(options, hooks, &mut output, &mut progress)?;
-    let mut made = buckets::all(client)?;
-    made.retain(|bucket| saved.buckets.contains(&bucket.number));
-    buckets::save(options, &made, &mut output, &mut progress)?;
-    progress.finish();
-    functions::save(client, &mut output)?;
-    // Later than the moment, so that no key has an id that would be given out again.
-    ids::save(client, &mut output)?;
-    if let Some(tree_access) = &tree {
-        tree::save(tree_access, &mut output)?;
-    }
-    if !args.connect.without_users {
-        users::save(client, &mut output)?;
-    }
+    let tree = args.connect.tree(options)?.map(tree::Mirror::new);
+    let saved = snapshot::save(options, hooks, (tree, !args.connect.without_users), &mut output)?;
     let bytes = output.bytes();
     Ok((output.finish().map_err(written)?, bytes, saved))
 }
@@ -288,4 +296,12 @@ struct Writing {
     buckets: BTreeMap<u32, Bucket>,
     /// The database or bucket that was written last, and its client.
     client: Option<(u32, Client)>,
+    /// The collection whose slices are being stored.
+    sliced: Option<sliced::Sliced>,
+}
+
+impl Writing {
+    fn new(options: Options) -> Writing {
+        Writing { options, buckets: BTreeMap::new(), client: None, sliced: None }
+    }
 }

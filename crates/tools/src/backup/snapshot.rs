@@ -1,47 +1,72 @@
-//! Writes the snapshot of all buckets into a backup, and then the services' blocks.
+//! Writes a [cut](super::cut) into a backup file.
 
-use super::file::{Bucket, Key, Output, Part, Place};
+use super::cut::Cut;
+use super::file::{Key, Output, Part, Place};
 use super::hooks::{Hooks, rows};
 use super::keys::{self, Saved, Sink};
+use super::tree::Mirror;
 use super::{buckets, written};
 use base::Bytes;
-use client::{Client, Options};
+use client::Options;
 use cmdline::progress::Progress;
-use cmdline::remote::Remote;
-use kit::backup::{Backup, Blocks, Rows, Saver};
+use kit::backup::{Blocks, Rows, Saver};
 use kit::cli::report::Failed;
 use std::collections::BTreeMap;
 use std::io;
 
-/// Copies the snapshot, and lets each service add its blocks.
+/// Copies the snapshot, lets each service add its blocks, and adds the rest.
 pub fn save(
     options: &Options,
     hooks: &Hooks,
+    (mut tree, with_users): (Option<Mirror>, bool),
     output: &mut Output,
-    progress: &mut Progress,
 ) -> Result<Saved, Failed> {
-    let cluster = Remote::with_options(options.clone());
-    let begin = |backup: &'static Backup| Ok((backup, (backup.begin)(&cluster)?));
-    let savers = hooks.wanted().map(begin).collect::<Result<_, Failed>>()?;
-    let mut snapshot = Snapshot { output, hooks, savers, declared: BTreeMap::new() };
-    let saved = keys::save(options, &mut snapshot, progress)?;
-    let Snapshot { output, savers, .. } = snapshot;
-    for (backup, mut saver) in savers {
-        saver.save(&cluster, &mut ServiceBlocks { kind: backup.block_kind, output, progress })?;
+    let (place, mut restarts) = (output.place(), 0);
+    let mut progress = Progress::new("saved", None);
+    let mut cut = loop {
+        let mut cut = Cut::open(options, hooks, tree.as_mut())?;
+        let copied = cut.complete(hooks, tree.as_mut(), with_users);
+        let copied = copied.and_then(|()| copy_keys(&mut cut, output, &mut progress));
+        if !cut.snapshot.is_lost || !keys::restart(output, place, &mut restarts)? {
+            break copied.map(|()| cut)?;
+        }
+    };
+    cut.release();
+    for (backup, mut saver) in std::mem::take(&mut cut.savers) {
+        let mut blocks = ServiceBlocks { kind: backup.block_kind, output, progress: &mut progress };
+        saver.save(&cut.cluster, &mut blocks)?;
     }
-    Ok(saved)
+    buckets::save(options, &cut.buckets, output, &mut progress)?;
+    progress.finish();
+    cut.parts.iter().try_for_each(|part| output.put(part)).map_err(written)?;
+    Ok(Saved { left_out: std::mem::take(&mut cut.snapshot.left_out) })
+}
+
+fn copy_keys(cut: &mut Cut, output: &mut Output, progress: &mut Progress) -> Result<(), Failed> {
+    let mut indexes: BTreeMap<u32, &mut dyn Saver> = BTreeMap::new();
+    for (backup, saver) in &mut cut.savers {
+        let mut all = cut.buckets.iter();
+        if let Some(index) =
+            all.find(|it| matches!(rows(backup, &it.name), Some(Rows::Index { .. })))
+        {
+            indexes.insert(index.number, &mut **saver);
+        }
+    }
+    for bucket in &cut.buckets {
+        output.put(&Part::Bucket(bucket.clone())).map_err(written)?;
+    }
+    let mut sink = WithIndexes { output, indexes };
+    keys::copy(&mut cut.snapshot, &mut cut.client, &cut.buckets, &mut sink, progress)
 }
 
 /// Passes keys on to the backup, and the rows of an index to its service.
-struct Snapshot<'a> {
+struct WithIndexes<'a> {
     output: &'a mut Output,
-    hooks: &'a Hooks,
-    savers: Vec<(&'static Backup, Box<dyn Saver>)>,
-    /// For each bucket that a service declares, by its number: the position of its saver.
-    declared: BTreeMap<u32, (usize, Rows)>,
+    /// By the numbers of their buckets.
+    indexes: BTreeMap<u32, &'a mut dyn Saver>,
 }
 
-impl Sink for Snapshot<'_> {
+impl Sink for WithIndexes<'_> {
     type Place = Place;
 
     fn place(&self) -> Place {
@@ -49,42 +74,15 @@ impl Sink for Snapshot<'_> {
     }
 
     fn go_back(&mut self, place: Place) -> io::Result<bool> {
-        self.savers.iter_mut().for_each(|(_, saver)| saver.restart());
         self.output.go_back(place)
     }
 
-    fn buckets(&mut self, client: &mut Client) -> Result<Vec<u32>, Failed> {
-        let mut all = buckets::with_system(client)?;
-        all.retain(|bucket| !self.hooks.leaves_out(&bucket.name));
-        let positions =
-            all.iter_mut().filter(|it| self.hooks.with_positions_in(&it.name).is_some());
-        positions.for_each(Bucket::mark_saved_with_blocks);
-        let saver_of = |name: &str| {
-            let mut savers = self.savers.iter().enumerate();
-            savers.find_map(|(at, (backup, _))| Some((at, rows(backup, name)?)))
-        };
-        self.declared =
-            all.iter().filter_map(|it| Some((it.number, saver_of(&it.name)?))).collect();
-        let numbers = all.iter().map(|bucket| bucket.number).collect();
-        buckets::put(self.output, all)?;
-        Ok(numbers)
-    }
-
     fn keys(&mut self, database: u32, keys: Vec<Key>) -> io::Result<()> {
-        match self.declared.get(&database) {
-            Some(&(at, Rows::Index { .. })) => {
-                let (_, saver) = &mut self.savers[at];
-                let taken =
-                    keys.into_iter().try_for_each(|key| saver.index_row(&key.key, key.value));
-                return taken.map_err(io::Error::other);
-            }
-            Some(&(at, Rows::AfterBlocks)) => {
-                let (_, saver) = &mut self.savers[at];
-                keys.iter().for_each(|key| saver.see_row(&key.key, &key.value));
-            }
-            Some((_, Rows::References { .. } | Rows::Positions)) | None => {}
-        }
-        self.output.keys(database, keys)
+        let Some(saver) = self.indexes.get_mut(&database) else {
+            return self.output.keys(database, keys);
+        };
+        let taken = keys.into_iter().try_for_each(|key| saver.index_row(&key.key, key.value));
+        taken.map_err(io::Error::other)
     }
 }
 

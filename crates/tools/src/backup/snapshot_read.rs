@@ -3,10 +3,11 @@
 //! Nodes keep the snapshot as long as the client keeps renewing it. If a node loses its part,
 //! everything must be read again from a later snapshot.
 
-use super::file::{DUMP, Key, STRING};
+use super::file::{DUMP, Key, SLICE, SLICES_END, STRING, UNREADABLE};
 use base::Bytes;
 use client::{Client, Command, Error, ErrorReason, Value};
 use kit::cli::report::{Exit, Failed};
+use state::keyspace::row;
 use state::redis::rdb;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -18,11 +19,23 @@ const VALUES: usize = 4;
 /// Slices of one that is too large for that have about so many bytes.
 const SLICE_BYTES: usize = 2 << 20;
 
+/// A collection with fewer elements comes with the first request for its key.
+const FIRST_ELEMENTS: usize = 1_000;
+
+/// A shard, the node that keeps it, and its bucket.
+pub type Shard = (i64, i64, u16);
+/// What takes keys, in the order in which their shard stores them.
+pub type Take<'a> = &'a mut dyn FnMut(Key) -> Result<(), Failed>;
+
 /// See the [module](self).
 pub struct SnapshotRead {
     name: String,
-    /// Shards, each with the node that keeps it and its bucket; 0 stands for all databases.
-    pub shards: Vec<(i64, i64, u16)>,
+    /// Its shards. The bucket 0 stands for all databases.
+    pub shards: Vec<Shard>,
+    /// Whether the slices of a collection are joined in memory.
+    pub joins_slices: bool,
+    /// Whether a node has lost its part.
+    pub is_lost: bool,
     /// Keys whose values a node gives out neither at once nor in slices.
     pub left_out: Vec<Bytes>,
     kept: Instant,
@@ -51,6 +64,8 @@ impl SnapshotRead {
             Some(SnapshotRead {
                 name: name.text()?.to_owned(),
                 shards,
+                joins_slices: false,
+                is_lost: false,
                 left_out: Vec::new(),
                 kept: Instant::now(),
             })
@@ -67,117 +82,201 @@ impl SnapshotRead {
         Command::read(["UNDERPIN.MOMENT", word, &self.name, &node.to_string()])
     }
 
-    /// Says that somebody still reads, if it is time; false if some of it is lost.
-    fn keep(&mut self, client: &mut Client) -> Result<bool, Failed> {
+    /// Says that somebody still reads, if it is time.
+    fn keep(&mut self, client: &mut Client) -> Result<(), Failed> {
         if self.kept.elapsed() < KEEP {
-            return Ok(true);
+            return Ok(());
         }
         self.kept = Instant::now();
         for node in self.nodes() {
             let there = client.call(&self.of_node("KEEP", node)).map_err(Failed::call)?;
             let count = self.shards.iter().filter(|(_, of, _)| *of == node).count();
             if there.integer() != Some(count as i64) {
-                return Ok(false);
+                return Err(self.lost());
             }
         }
-        Ok(true)
+        Ok(())
+    }
+
+    fn lost(&mut self) -> Failed {
+        self.is_lost = true;
+        Failed::new(Exit::Unavailable, "a node was lost while its keys were read")
+            .help("start the backup again; a backup to a file retries automatically")
     }
 
     /// Nobody reads any more.
-    pub fn end(self, client: &mut Client) {
+    pub fn end(&self, client: &mut Client) {
         for node in self.nodes() {
             // It would forget by itself.
             drop(client.call(&self.of_node("END", node)));
         }
     }
 
-    /// The keys of a bucket that a shard has from a place on; `None` if some of the moment is lost.
+    fn ask(&self, word: &str, (shard, node, _): Shard, bucket: u16, what: &[u8]) -> Command {
+        let numbers = [node, shard, bucket.into()].map(|number| number.to_string());
+        let command = Command::read(["UNDERPIN.MOMENT", word, &self.name]);
+        numbers.into_iter().fold(command, Command::word).word(Bytes::copy_from_slice(what))
+    }
+
+    fn understand(&mut self, answer: Result<Value, Error>) -> Result<Page, Failed> {
+        page(&answer.map_err(Failed::call)?).ok_or_else(|| self.lost())
+    }
+
+    /// The keys of a shard from one on. Large collections come without their values.
+    pub fn page_at(
+        &mut self,
+        client: &mut Client,
+        (shard, bucket): (Shard, u16),
+        key: &[u8],
+    ) -> Result<Page, Failed> {
+        self.page(client, (shard, bucket), &place(bucket, key))
+    }
+
+    /// The same from the place at which a page has ended, or from the beginning if that is empty.
     pub fn page(
         &mut self,
         client: &mut Client,
-        (shard, node, _): (i64, i64, u16),
-        bucket: u16,
+        (shard, bucket): (Shard, u16),
         from: &[u8],
-    ) -> Result<Option<Page>, Failed> {
-        if !self.keep(client)? {
-            return Ok(None);
-        }
-        let name = self.name.clone();
-        let ask = |word: &str, what: &[u8]| {
-            let words = ["UNDERPIN.MOMENT", word, &name];
-            let numbers =
-                [node, shard, bucket.into()].map(|number| Bytes::from(number.to_string()));
-            let words = words.map(|word| Bytes::copy_from_slice(word.as_bytes())).into_iter();
-            Command::read(words.chain(numbers).chain([Bytes::copy_from_slice(what)]))
-        };
-        let answer = client.call(&ask("PAGE", from)).map_err(Failed::call)?;
-        let Some((mut found, next)) = page(&answer) else { return Ok(None) };
+    ) -> Result<Page, Failed> {
+        self.keep(client)?;
+        let answer = client.call(&self.ask("PAGE", shard, bucket, from));
+        self.understand(answer)
+    }
+
+    /// Reads all keys that a shard has of a bucket.
+    pub fn copy(
+        &mut self,
+        client: &mut Client,
+        of: (Shard, u16),
+        take: Take,
+    ) -> Result<(), Failed> {
         // No value of DUMP is empty.
-        let is_bare = |key: &mut Key| key.kind != STRING && key.value.is_empty();
-        let bare: Vec<Key> = found.extract_if(.., is_bare).collect();
-        for keys in bare.chunks(VALUES) {
-            let commands: Vec<Command> = keys.iter().map(|key| ask("VALUE", &key.key)).collect();
-            for (asked, answer) in keys.iter().zip(client.pipeline(&commands)) {
-                let key = match Told::of(answer)? {
-                    Told::TooLarge => self.in_slices(client, &ask("VALUE", &asked.key))?,
-                    told => told,
+        let is_bare = |key: &Key| key.kind != STRING && key.value.is_empty();
+        let mut from = Some(Bytes::new());
+        while let Some(place) = from {
+            let found;
+            (found, from) = self.page(client, of, &place)?;
+            let bare = found.iter().filter(|key| is_bare(key));
+            let asks = Vec::from_iter(bare.map(|key| self.ask("VALUE", of.0, of.1, &key.key)));
+            let (mut asks, mut answers) = (asks.chunks(VALUES), Vec::new().into_iter());
+            for key in found {
+                if !is_bare(&key) {
+                    take(key)?;
+                    continue;
+                }
+                if answers.len() == 0 {
+                    self.keep(client)?;
+                    answers = client.pipeline(asks.next().expect("each has one")).into_iter();
+                }
+                match self.understand(answers.next().expect("each has one"))?.0.pop() {
+                    Some(whole) => take(whole)?,
+                    None => self.in_slices(client, of, &key.key, take)?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks for keys, each in one shard. A collection with many elements comes without its value.
+    pub fn look_up(
+        &mut self,
+        client: &mut Client,
+        bucket: u16,
+        keys: &[(Shard, &Bytes)],
+    ) -> Result<Vec<Option<Key>>, Failed> {
+        self.keep(client)?;
+        let ask = |(shard, key): &(Shard, &Bytes)| {
+            self.ask("VALUE", *shard, bucket, key).word("0").word(FIRST_ELEMENTS.to_string())
+        };
+        let (asks, mut all) = (Vec::from_iter(keys.iter().map(ask)), Vec::new());
+        for answer in client.pipeline(&asks) {
+            all.push(match self.understand(answer)?.0.pop() {
+                Some(key) => {
+                    Some(match rdb::Value::restore(key.value.clone()).map_err(|_| odd())? {
+                        rdb::Value::String(value) => Key { kind: STRING, value, ..key },
+                        value if value.elements() < FIRST_ELEMENTS => key,
+                        _ => Key { value: Bytes::new(), ..key },
+                    })
+                }
+                None => None,
+            });
+        }
+        Ok(all)
+    }
+
+    /// Reads a collection that exists.
+    pub fn collection(
+        &mut self,
+        client: &mut Client,
+        of: (Shard, u16),
+        key: &Bytes,
+        take: Take,
+    ) -> Result<(), Failed> {
+        self.keep(client)?;
+        let answer = client.call(&self.ask("VALUE", of.0, of.1, key));
+        match self.understand(answer)?.0.pop() {
+            Some(whole) => take(whole),
+            None => self.in_slices(client, of, key, take),
+        }
+    }
+
+    /// Notes that a key cannot be read, and returns the entry that says so.
+    pub fn leave_out(&mut self, key: &Bytes) -> Key {
+        self.left_out.push(key.clone());
+        Key { key: key.clone(), kind: UNREADABLE, ends_at_ms: None, value: Bytes::new() }
+    }
+
+    /// Reads a value that is more than a node gives out at once.
+    fn in_slices(
+        &mut self,
+        client: &mut Client,
+        (shard, bucket): (Shard, u16),
+        key: &Bytes,
+        take: Take,
+    ) -> Result<(), Failed> {
+        let (mut whole, mut from, mut count): (Option<rdb::Value>, usize, usize) = (None, 0, 1);
+        loop {
+            self.keep(client)?;
+            let ask = self.ask("VALUE", shard, bucket, key);
+            let found = match client.call(&ask.word(from.to_string()).word(count.to_string())) {
+                Err(Error::Refused { .. }) => None, // Some node is of an earlier version.
+                answer => self.understand(answer)?.0.pop(),
+            };
+            let Some(slice) = found else {
+                match (from, std::mem::replace(&mut count, 1)) {
+                    (0, 1) => return take(self.leave_out(key)),
+                    (_, 1) => return Err(odd()),
+                    _ => continue,
+                }
+            };
+            if slice.value.is_empty() {
+                break match whole {
+                    Some(whole) => take(Key { value: whole.dump(), ..slice })?,
+                    None => take(Key { kind: SLICES_END, ..slice })?,
                 };
-                match key {
-                    Told::Key(key) => found.push(key),
-                    Told::TooLarge => self.left_out.push(asked.key.clone()),
-                    Told::Lost => return Ok(None),
-                }
+            }
+            count = (count * SLICE_BYTES / slice.value.len()).clamp(1, 4 * count);
+            let more = rdb::Value::restore(slice.value.clone()).ok().filter(|it| it.elements() > 0);
+            let more = more.ok_or_else(odd)?;
+            from += more.elements();
+            match whole.take() {
+                Some(start) => whole = Some(start.join(more).ok_or_else(odd)?),
+                None if self.joins_slices => whole = Some(more),
+                None => take(Key { kind: SLICE, ..slice })?,
             }
         }
-        Ok(Some((found, next)))
-    }
-
-    /// A value that is more than a node gives out at once.
-    fn in_slices(&mut self, client: &mut Client, ask: &Command) -> Result<Told, Failed> {
-        let (mut whole, mut count): (Option<rdb::Value>, usize) = (None, 1);
-        let odd = || Failed::new(Exit::Usage, "a slice of a value can't be understood");
-        while self.keep(client)? {
-            let from = whole.as_ref().map_or(0, rdb::Value::elements);
-            let answer = client.call(&ask.clone().word(from.to_string()).word(count.to_string()));
-            if matches!(answer, Err(Error::Refused { .. })) {
-                return Ok(Told::TooLarge); // Some node is of an earlier version.
-            }
-            match Told::of(answer)? {
-                Told::TooLarge if count > 1 => count = 1,
-                Told::Key(key) if key.value.is_empty() => {
-                    return Ok(Told::Key(Key { value: whole.ok_or_else(odd)?.dump(), ..key }));
-                }
-                Told::Key(Key { value, .. }) => {
-                    count = (count * SLICE_BYTES / value.len()).clamp(1, 4 * count);
-                    let more = rdb::Value::restore(value).ok().filter(|it| it.elements() > 0);
-                    let more = more.ok_or_else(odd)?;
-                    whole = Some(match whole {
-                        Some(whole) => whole.join(more).ok_or_else(odd)?,
-                        None => more,
-                    });
-                }
-                told => return Ok(told),
-            }
-        }
-        Ok(Told::Lost)
+        Ok(())
     }
 }
 
-/// What a node says of one key.
-enum Told {
-    Key(Key),
-    TooLarge,
-    /// It has the moment no more.
-    Lost,
+/// Where a shard stores a key. Pages are in this order.
+pub fn place(bucket: u16, key: &[u8]) -> Bytes {
+    row::place(state::kv::Bucket(bucket), key).key
 }
 
-impl Told {
-    fn of(answer: Result<Value, Error>) -> Result<Told, Failed> {
-        Ok(match page(&answer.map_err(Failed::call)?) {
-            Some((mut keys, _)) => keys.pop().map_or(Told::TooLarge, Told::Key),
-            None => Told::Lost,
-        })
-    }
+fn odd() -> Failed {
+    Failed::new(Exit::Usage, "a slice of a value can't be understood")
 }
 
 fn page(answer: &Value) -> Option<Page> {

@@ -7,10 +7,12 @@
 //!
 //! Nodes that go with a session are left out: their owners are gone when a backup is needed.
 
-use super::file::{Node, Output, Part};
-use super::written;
+use super::file::{Node, Part};
+use base::checksum::hash64;
+use client::Options;
 use client::tree::{Lifetime, TreeClient, TreeError, code, four_letters};
 use cmdline::progress::Progress;
+use cmdline::session::Session;
 use kit::cli::report::{Exit, Failed, say};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -18,6 +20,8 @@ use std::time::{Duration, Instant};
 /// How the tree is reached.
 #[derive(Clone, Debug)]
 pub struct Access {
+    /// The cluster, if its HTTP port leads to the tree. The endpoints are then not needed.
+    pub through_http: Option<Options>,
     /// Where, in the order in which it is tried.
     pub endpoints: Vec<String>,
     /// Who one is: `digest:USER:PASSWORD`.
@@ -26,8 +30,12 @@ pub struct Access {
     pub timeout: Duration,
 }
 
-/// Nodes in one block, at most.
-const BLOCK_NODES: usize = 1_000;
+/// Nodes in one block, on average.
+const BLOCK_NODES: u64 = 256;
+/// A tree that takes longer to read is not read anew for every point of an archive.
+const QUICK: Duration = Duration::from_millis(500);
+/// It is then read anew after this many times as long.
+const REST_FACTOR: u32 = 50;
 /// Bytes after which a block ends.
 const BLOCK_BYTES: usize = 1 << 20;
 /// Once it was read whole, so long a tree may change faster than it can be read.
@@ -60,15 +68,26 @@ impl Access {
 
     /// Connects and logs in.
     pub fn open(&self) -> Result<TreeClient, Failed> {
-        let mut client = TreeClient::open(&self.endpoints, self.timeout).map_err(|error| {
+        let client = match &self.through_http {
+            Some(options) => {
+                let refused =
+                    || Failed::new(Exit::Unavailable, "the node does not lead to the tree");
+                TreeClient::over(upgrade(options)?.ok_or_else(refused)?, self.timeout)
+            }
+            None => TreeClient::open(&self.endpoints, self.timeout),
+        };
+        let mut client = client.map_err(|error| {
             failed("/", error).help(
                 "name its nodes with --zookeeper or UNDERPIN_ZOOKEEPER, or leave it out: --without-tree",
             )
         })?;
         for proof in &self.proofs {
             let parts = proof.split_once(':').ok_or_else(|| {
-                Failed::new(Exit::Usage, "--auth must have the form SCHEME:CREDENTIALS")
-                    .help("write, for example, digest:super:secret")
+                Failed::new(
+                    Exit::Usage,
+                    "a login to the tree must have the form SCHEME:CREDENTIALS",
+                )
+                .help("write, for example, digest:super:secret")
             })?;
             client.add_auth(parts.0, parts.1).map_err(|error| failed("/", error))?;
         }
@@ -87,12 +106,18 @@ impl Access {
     }
 }
 
+/// A connection to the tree through the HTTP port, if the node and the user's rights allow it.
+pub fn upgrade(options: &Options) -> Result<Option<std::net::TcpStream>, Failed> {
+    Session::new(options.clone()).upgrade("/v1/tree/session", "zookeeper")
+}
+
 /// What a request about a node came to.
 pub fn failed(path: &str, error: TreeError) -> Failed {
     match error {
         TreeError::Refused(code::NO_AUTH) => {
-            Failed::new(Exit::Denied, format!("the access list of {path} does not allow it"))
-                .help("authenticate as a user with all rights: --auth digest:super:PASSWORD")
+            Failed::new(Exit::Denied, format!("the access list of {path} does not allow it")).help(
+                "authenticate as a user with all rights: digest:super:PASSWORD in --auth-file",
+            )
         }
         TreeError::Refused(code) => {
             Failed::new(Exit::Usage, format!("{path}: refused with ZooKeeper's code {code}"))
@@ -112,66 +137,133 @@ struct Copy {
     sees_lifetimes: bool,
 }
 
-/// Copies the tree.
-pub fn save(tree_access: &Access, output: &mut Output) -> Result<(), Failed> {
-    let mut progress = Progress::new("saved", None).of("node");
-    let (mut client, sees_lifetimes) = tree_access.open_and_probe()?;
-    if !sees_lifetimes {
-        say(
-            "warning: this server is too old to show container and TTL znodes, so any that it has \
-             are saved as persistent ones",
-        );
+/// A copy that follows the tree.
+pub struct Mirror {
+    access: Access,
+    /// It watches all nodes.
+    client: Option<TreeClient>,
+    copy: Copy,
+    /// When it is read anew, to find changed access lists.
+    stale_at: Instant,
+    has_warned: bool,
+}
+
+impl Mirror {
+    /// It reads nothing yet.
+    pub fn new(access: Access) -> Mirror {
+        let (client, copy, has_warned) = Default::default();
+        Mirror { access, client, copy, stale_at: Instant::now(), has_warned }
     }
-    client.watch("/", true).and_then(|()| client.sync()).map_err(|error| failed("/", error))?;
-    let mut copy = Copy { sees_lifetimes, ..Copy::default() };
-    copy.left.insert("/".to_owned());
-    let mut whole_at = None;
-    loop {
-        if let Some(path) = copy.left.pop_first() {
-            let before = copy.nodes.len();
-            copy.read(&mut client, &path).map_err(|error| failed(&path, error))?;
-            progress.add(copy.nodes.len().saturating_sub(before) as u64, 0);
-        } else if let Some(path) = copy.numbers.pop_first() {
-            copy.count(&mut client, &path).map_err(|error| failed(&path, error))?;
-        } else {
-            break;
-        }
-        copy.heed(&mut client);
-        if copy.left.is_empty()
-            && whole_at.get_or_insert_with(Instant::now).elapsed() > RESTLESS_MAX
+
+    /// Reads the whole tree if that is due, so that the next [`follow`](Mirror::follow) is quick.
+    pub fn prepare(&mut self) -> Result<(), Failed> {
+        if self.stale_at <= Instant::now()
+            && let Some(client) = &mut self.client
         {
-            let what = "the tree changes faster than it can be read";
-            return Err(
-                Failed::new(Exit::Unavailable, what).help("try again when there are fewer writes")
+            let began = Instant::now();
+            self.copy.left.extend(self.copy.nodes.keys().cloned());
+            match self.copy.catch_up(client) {
+                Ok(()) => self.rest(began),
+                Err(_) => self.client = None,
+            }
+        }
+        self.follow()
+    }
+
+    /// Keeps the session and the watches alive between two points.
+    pub fn keep(&mut self) {
+        self.client.take_if(|client| self.copy.catch_up(client).is_err());
+    }
+
+    /// Makes the copy equal to the tree as it is at some instant of this call.
+    pub fn follow(&mut self) -> Result<(), Failed> {
+        self.keep();
+        if self.client.is_some() {
+            return Ok(());
+        }
+        let began = Instant::now();
+        let (mut client, sees_lifetimes) = self.access.open_and_probe()?;
+        client.watch("/", true).map_err(|error| failed("/", error))?;
+        self.copy = Copy { sees_lifetimes, left: ["/".to_owned()].into(), ..Copy::default() };
+        self.copy.catch_up(&mut client)?;
+        self.client = Some(client);
+        self.rest(began);
+        Ok(())
+    }
+
+    fn rest(&mut self, began: Instant) {
+        let took = began.elapsed();
+        self.stale_at = if took < QUICK { began } else { began + took * REST_FACTOR };
+    }
+
+    /// The copy in blocks, parents first. A block ends after certain paths, so a change leaves the
+    /// other blocks as they are.
+    pub fn parts(&mut self) -> Vec<Part> {
+        self.warn();
+        let (mut parts, mut block, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for node in self.copy.nodes.values() {
+            bytes += node.path.len() + node.data.as_ref().map_or(0, |data| data.len());
+            block.push(node.clone());
+            if hash64(node.path.as_bytes(), 0).is_multiple_of(BLOCK_NODES) || bytes >= BLOCK_BYTES {
+                parts.push(Part::Nodes(std::mem::take(&mut block)));
+                bytes = 0;
+            }
+        }
+        parts.extend((!block.is_empty()).then_some(Part::Nodes(block)));
+        parts
+    }
+
+    fn warn(&mut self) {
+        // ZooKeeper shows the hashes in an access list only to those who may change it.
+        let is_masked = |acl: &client::tree::Acl| acl.scheme == "digest" && acl.id.ends_with(":x");
+        let masked = self.copy.nodes.values().find(|node| node.acls.iter().any(is_masked));
+        let is_incomplete = masked.is_some() || !self.copy.sees_lifetimes;
+        if std::mem::replace(&mut self.has_warned, is_incomplete) {
+            return;
+        }
+        if !self.copy.sees_lifetimes {
+            say(
+                "warning: this server is too old to show container and TTL znodes, so any that it \
+                 has are saved as persistent ones",
             );
         }
-    }
-    // ZooKeeper shows the hashes in an access list only to those who may change it.
-    let is_masked = |acl: &client::tree::Acl| acl.scheme == "digest" && acl.id.ends_with(":x");
-    if let Some(node) = copy.nodes.values().find(|node| node.acls.iter().any(is_masked)) {
-        say(&format!(
-            "warning: access lists such as that of {} are saved without their passwords, so those \
-             users lose their rights in a restore; add --auth digest:super:PASSWORD",
-            node.path
-        ));
-    }
-    let (mut block, mut bytes) = (Vec::new(), 0);
-    for node in copy.nodes.into_values() {
-        bytes += node.path.len() + node.data.as_ref().map_or(0, |data| data.len());
-        block.push(node);
-        if block.len() == BLOCK_NODES || bytes >= BLOCK_BYTES {
-            output.put(&Part::Nodes(std::mem::take(&mut block))).map_err(written)?;
-            bytes = 0;
+        if let Some(node) = masked {
+            say(&format!(
+                "warning: access lists such as that of {} are saved without their passwords, so \
+                 those users lose their rights in a restore; add digest:super:PASSWORD with \
+                 --auth-file",
+                node.path
+            ));
         }
     }
-    if !block.is_empty() {
-        output.put(&Part::Nodes(block)).map_err(written)?;
-    }
-    progress.finish();
-    Ok(())
 }
 
 impl Copy {
+    /// Reads until nothing is left that it was told of.
+    fn catch_up(&mut self, client: &mut TreeClient) -> Result<(), Failed> {
+        let (mut progress, mut whole_at) = (Progress::new("saved", None).of("node"), None);
+        client.sync().map_err(|error| failed("/", error))?;
+        loop {
+            self.heed(client);
+            if let Some(path) = self.left.pop_first() {
+                self.read(client, &path).map_err(|error| failed(&path, error))?;
+                progress.add(1, 0);
+            } else if let Some(path) = self.numbers.pop_first() {
+                self.count(client, &path).map_err(|error| failed(&path, error))?;
+            } else {
+                progress.clear();
+                return Ok(());
+            }
+            if self.left.is_empty()
+                && whole_at.get_or_insert_with(Instant::now).elapsed() > RESTLESS_MAX
+            {
+                let what = "the tree changes faster than it can be read";
+                let failed = Failed::new(Exit::Unavailable, what);
+                return Err(failed.help("try again when there are fewer writes"));
+            }
+        }
+    }
+
     fn read(&mut self, client: &mut TreeClient, path: &str) -> Result<(), TreeError> {
         match self.look(client, path) {
             // Whoever took it away meanwhile had that told.

@@ -1,7 +1,6 @@
 //! Users, with their rules and the hashes of their passwords.
 
-use super::file::{Output, Part};
-use super::written;
+use super::file::Part;
 use base::Bytes;
 use client::{Client, Command, Error};
 use kit::cli::report::{Failed, say};
@@ -13,20 +12,17 @@ fn all(client: &mut Client) -> Result<Users, Error> {
     Ok(decode(&Bytes::copy_from_slice(row.bytes().unwrap_or_default())))
 }
 
-/// Saves the users, if the user who makes the backup may read them.
-pub fn save(client: &mut Client, output: &mut Output) -> Result<(), Failed> {
+/// The users, if there are any and the user who makes the backup may read them.
+pub fn save(client: &mut Client) -> Result<Option<Part>, Failed> {
     let users = match all(client) {
         Err(Error::Denied { .. }) => {
             say("warning: users are left out, because only an administrator may read them");
-            return Ok(());
+            return Ok(None);
         }
         users => users.map_err(Failed::call)?,
     };
-    if !users.is_empty() {
-        let lines = users.values().map(|user| user.line().into()).collect();
-        output.put(&Part::Users(lines)).map_err(written)?;
-    }
-    Ok(())
+    let lines = users.values().map(|user| user.line().into()).collect();
+    Ok((!users.is_empty()).then_some(Part::Users(lines)))
 }
 
 /// Fails unless the user who restores may manage users.

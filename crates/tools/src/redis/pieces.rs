@@ -25,6 +25,13 @@ pub fn of_whole(key: &Bytes, value: Value) -> Vec<Words> {
     stream.entries.extend(gone.iter().map(|id| (*id, vec![Bytes::new(), Bytes::new()])));
     stream.entries.sort_by_key(|entry| entry.0);
     let mut found = of_stream(key, *stream, true);
+    found.extend(removal(key, gone, first, length));
+    found
+}
+
+/// The commands that remove the placeholders from a stream with this first real entry and length.
+pub fn removal(key: &Bytes, gone: BTreeSet<Id>, first: Option<Id>, length: usize) -> Vec<Words> {
+    let mut found = Vec::new();
     // Those at the front are trimmed, since XDEL would change the stream's highest deleted ID.
     let (front, inside): (Vec<Id>, Vec<Id>) =
         gone.into_iter().partition(|id| first.is_none_or(|first| *id < first));

@@ -11,6 +11,9 @@ mod events;
 mod keys;
 mod place;
 mod ports;
+mod temporary;
+
+pub use temporary::with_temporary_node;
 
 use crate::cli::Done;
 use crate::logs::Tape;

@@ -13,6 +13,11 @@ pub fn wait_until_drained(connect: &Connect, node: u64) -> Done {
     ALL.iter().filter_map(|service| service.drain).try_for_each(|drain| drain(&cluster, node))
 }
 
+/// The hooks of a command that has no flags to leave parts out.
+pub fn all_backup_hooks() -> Hooks {
+    Hooks::all(ALL)
+}
+
 /// The arguments of `backup` or `restore`, with the flags that leave services' parts out.
 #[derive(Debug)]
 pub struct WithBackupHooks<T> {

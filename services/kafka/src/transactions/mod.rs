@@ -13,8 +13,10 @@
 //! | `state` | the row and its transitions |
 //! | `channel` | the defence against late requests |
 //! | `staged` | the offsets of open transactions |
+//! | `saved` | which transactions a backup has |
 
 pub mod channel;
+pub mod saved;
 pub mod staged;
 pub mod state;
 

@@ -6,7 +6,7 @@
 //! | `reader` | from the binlog to a numbered stream of records |
 //! | `publisher` | from that stream to the topic, exactly once |
 //! | `snapshot` | the rows that exist when a changefeed begins |
-//! | `restored` | notices that a restored topic is ahead of its tables |
+//! | `restored` | keeps a restored topic in step with its tables |
 
 mod envelope;
 mod publisher;
@@ -14,6 +14,7 @@ mod reader;
 mod restored;
 mod snapshot;
 
+pub use restored::producers;
 pub use snapshot::Snapshot;
 
 use crate::duty::Duty;

@@ -52,6 +52,12 @@ impl Progress {
         Progress { done: start, until: start, ..Progress::default() }
     }
 
+    /// Where a publisher with this progress resumes.
+    pub fn resumption(self) -> kit::backup::Producer {
+        let id = self.producer.cast_unsigned();
+        kit::backup::Producer::Resuming { id, sequences: self.sequences }
+    }
+
     /// Goes on as a producer that the topic does not know yet.
     pub fn renew_producer(&mut self, feeds: &Changefeeds, topic: &Topic) {
         self.producer = 1 << 62 | (feeds.db.random() >> 2) as i64;
@@ -84,10 +90,13 @@ impl Publisher<'_> {
     async fn publish(&mut self, identity: &Identity) -> Result<()> {
         let (feeds, feed) = (self.feeds, self.feed.clone());
         // The cached topic may be one of the same name that was just deleted.
-        feeds.topics.catalog().get(&feed.topic).await.map_err(topic_error)?;
+        let topic = feeds.topics.catalog().get(&feed.topic).await.map_err(topic_error)?;
         if feed.restores < identity.restores() {
             restored::check(&feeds.topics, &feed.topic, identity, feed.next_transaction()).await?;
-            self.store(Changefeed { restores: identity.restores(), ..feed.clone() }).await?;
+            // Restored logs know no producer. Some would accept the old one, and get the round twice.
+            let mut restored = Changefeed { restores: identity.restores(), ..feed.clone() };
+            restored.progress.renew_producer(feeds, &topic);
+            self.store(restored).await?;
         }
         let mut reader = Reader::new(&feeds.store, &feed, identity, feed.progress.done);
         let mut records = reader.read_until(feed.progress.until).await?;

@@ -1,15 +1,27 @@
-//! Notices that a restored topic is ahead of its tables.
+//! Keeps a restored topic in step with its tables.
 //!
-//! A backup reads a topic after the snapshot of the tables, so the topic may have changes that were
-//! committed in between. The restored tables never had these, and no later record takes them back.
+//! A backup leaves out the batches of the round that its snapshot has begun, and of all later ones.
+//! An earlier version did not, so its topic may have changes that the restored tables never had. No
+//! later record takes these back, and the changefeed stops.
 
-use super::topic_error;
+use super::{BUCKET, Changefeed, topic_error};
 use crate::{Identity, Uuid};
+use kit::backup::{Producer, Snapshot};
+use kit::cli::report::{Exit, Failed};
 use sql_types::{Error, Result};
 use topics::{Record, Topics};
 
 /// How many offsets at the end of a partition are read. Tombstones and markers have no GTID.
 const TAIL: u64 = 16;
+
+/// Where the changefeeds of a snapshot resume.
+pub fn producers(snapshot: &mut dyn Snapshot) -> std::result::Result<Vec<Producer>, Failed> {
+    let resumption = |(_, row): kit::backup::Row| match crate::decode::<Changefeed>(&row) {
+        Ok(feed) => Ok(feed.progress.resumption()),
+        Err(error) => Err(Failed::new(Exit::No, error.message)),
+    };
+    snapshot.scan(&BUCKET, b"", usize::MAX)?.into_iter().map(resumption).collect()
+}
 
 /// Fails if a partition of the topic ends with a change that the tables do not have.
 pub async fn check(topics: &Topics, name: &str, identity: &Identity, next: u64) -> Result<()> {

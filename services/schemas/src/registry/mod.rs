@@ -1,12 +1,14 @@
 //! Subjects, versions and ids. This file reads them; `register` and `delete` change them.
 
 mod delete;
+mod extract;
 mod register;
 mod rows;
 mod settings;
 #[cfg(test)]
 mod tests;
 
+pub use extract::EXTRACT;
 pub use register::Draft;
 pub use rows::{RESTORE, Reference, Stored, Subject, Version};
 pub use settings::{Level, Mode, Setting};

@@ -5,9 +5,11 @@
 //! | `reader` | splits standard input into statements |
 //! | `dump`, `utf16` | recognise dumps, and decode files from Windows |
 //! | `output` | prints results |
+//! | `extract` | `underpin restore --only sql:…` |
 //! | `import` | `underpin import mysql://…` |
 
 mod dump;
+pub mod extract;
 pub mod import;
 mod output;
 mod reader;

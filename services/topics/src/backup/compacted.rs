@@ -4,8 +4,8 @@
 //! `delete.retention.ms` from when the value was still there, and as long as the backup asks for the
 //! next page within some minutes.
 //!
-//! A half message that was released after the snapshot is left out, and a restored cluster may roll
-//! it back. The key then needs its older value, which the message may have superseded.
+//! A half message or a transaction that was committed after the snapshot is left out, and a restored
+//! cluster may roll it back. The key then needs its older value, which it may have superseded.
 
 use kit::cli::report::{Exit, Failed};
 use serde_json::Value;
@@ -27,7 +27,7 @@ impl<'a> Compacted<'a> {
     }
 
     /// Takes the answer with the next page. `left_out` is the first offset in it that may have a
-    /// half message of the snapshot.
+    /// record which the snapshot has not committed.
     pub fn check(&mut self, answer: &Value, left_out: Option<u64>) -> Result<(), Failed> {
         let number = |name: &str| answer["compaction"][name].as_u64();
         let Some(ended_ms) = number("ended_ms") else { return Ok(()) };
@@ -43,8 +43,8 @@ impl<'a> Compacted<'a> {
         self.has_empty_offsets |= answer["superseded_before"].is_u64();
         if self.has_empty_offsets && left_out.is_some_and(|at| Some(at) < number("spared_from")) {
             let failed = self.failure(
-                "a half message that was committed during the backup may have replaced its key's \
-                 value",
+                "a half message or a transaction that was committed during the backup may have \
+                 replaced its key's value",
             );
             return Err(failed.help("start the backup again, or raise the topic's segment.ms"));
         }

@@ -74,7 +74,7 @@ impl StaleKeys {
         until: u64,
     ) -> Result<(), Failed> {
         while from < until
-            && let Some((own, _)) = Page::read(session, topic, *partition, from)?
+            && let Some((own, _)) = Page::read(session, topic, *partition, from, false)?
         {
             each_record(&own, |Record { offset, key, value, .. }| match (key, value) {
                 _ if !(from..until).contains(&offset) => {}

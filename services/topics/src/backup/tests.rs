@@ -1,11 +1,16 @@
+use super::export::Export;
 use super::*;
+use crate::catalog::TOPICS;
 use crate::compaction::compact;
 use crate::held::{CheckPolicy, Checker, Decision, Held, Waiting};
+use crate::records::{self, Batch, Compression};
 use crate::tests::{partition, record};
 use crate::{Partition, Record, SERVICE, Topic, Topics};
 use axum::http::{Request, Response};
 use futures_util::future::BoxFuture;
-use handle::db::Range;
+use handle::db::log::Marker;
+use handle::db::{Bucket, Range};
+use kit::backup::{Blocks, Producer, Row, Snapshot};
 use kit::cli::HttpAccess;
 use std::sync::Arc;
 use tokio::runtime::{Builder, Runtime};
@@ -71,13 +76,23 @@ impl Node {
         held
     }
 
-    /// The rows of held messages, and a backup whose snapshot has them.
-    fn snapshot(&self) -> (Vec<(Bytes, Bytes)>, Export) {
-        let (db, all) = (self.topics.database(), Range::prefix(""));
-        let rows = self.runtime.block_on(db.range(&held::BUCKET, &all)).unwrap();
-        let mut export = Export::default();
-        rows.iter().for_each(|(key, value)| export.see_row(key, value));
-        (rows, export)
+    /// The rows of held messages, and a backup whose snapshot has them and these producers. The
+    /// ends of the logs are read after `meanwhile`.
+    fn cut(&self, producers: &[Producer], meanwhile: impl FnOnce()) -> (Vec<Row>, Export) {
+        let rows = |bucket: Bucket| {
+            let found =
+                self.runtime.block_on(self.topics.database().range(&bucket, &Range::prefix("")));
+            (bucket.name().to_owned(), found.unwrap())
+        };
+        let mut export = Export::begin(self).unwrap();
+        let mut snapshot = Rows([TOPICS, held::BUCKET].map(rows).into(), producers.to_vec());
+        meanwhile();
+        export.cut_with(self, &mut snapshot).unwrap();
+        (snapshot.0.remove(held::BUCKET.name()).unwrap(), export)
+    }
+
+    fn export(&self) -> Export {
+        self.cut(&[], || ()).1
     }
 
     fn empty(&self) {
@@ -120,6 +135,19 @@ impl Session for Node {
     }
 }
 
+struct Rows(BTreeMap<String, Vec<Row>>, Vec<Producer>);
+
+impl Snapshot for Rows {
+    fn scan(&mut self, bucket: &Bucket, prefix: &[u8], limit: usize) -> Result<Vec<Row>, Failed> {
+        let found = self.0[bucket.name()].iter().filter(|row| row.0.starts_with(prefix));
+        Ok(found.take(limit).cloned().collect())
+    }
+
+    fn producers(&mut self) -> Result<Vec<Producer>, Failed> {
+        Ok(self.1.clone())
+    }
+}
+
 struct Saved<F>(Vec<Bytes>, Option<F>);
 
 impl<F: FnOnce()> Blocks for Saved<F> {
@@ -145,7 +173,7 @@ fn a_key_that_is_overwritten_and_compacted_during_a_backup_is_saved() {
     // Each of these values fills a page.
     let (node, large) = (Node::new(COMPACTED), &"x".repeat(1_200_000)[..]);
     node.produce(&[("a", large), ("b", large), ("k", "old"), ("c", large)]);
-    let blocks = node.save(&Export::default(), || {
+    let blocks = node.save(&node.export(), || {
         node.produce(&[("d", large), ("k", "new")]);
         node.compact();
     });
@@ -158,7 +186,7 @@ fn a_key_that_is_overwritten_and_compacted_during_a_backup_is_saved() {
 fn a_key_that_is_deleted_during_a_backup_is_saved_with_its_tombstone() {
     let (node, large) = (Node::new(COMPACTED), &"x".repeat(1_200_000)[..]);
     node.produce(&[("k", "old"), ("a", large), ("b", large), ("k", ""), ("c", "last")]);
-    let blocks = node.save(&Export::default(), || node.compact());
+    let blocks = node.save(&node.export(), || node.compact());
     node.wait(300);
     node.compact();
     assert_eq!(node.keys(), "abc");
@@ -175,7 +203,7 @@ fn a_merge_names_the_keys_whose_tombstones_have_expired() {
         [("g", "gone"), ("o", "old"), ("a", large), ("b", large), ("g", ""), ("o", "new")];
     node.produce(&history);
     node.compact();
-    let blocks = node.save(&Export::default(), || ());
+    let blocks = node.save(&node.export(), || ());
     assert_eq!((node.keys(), blocks.len()), ("abo".into(), 2));
     for (own_records, is_stale) in [(0, false), (1, true), (4, true), (5, false), (6, false)] {
         node.empty();
@@ -209,9 +237,10 @@ fn a_message_that_is_released_during_a_backup_is_released_once_after_the_restore
         }
         delay(2, "m", 60_000);
         node.wait(30);
-        let (rows, export) = node.snapshot();
-        node.wait(60);
-        node.produce(&[("p", "plain")]);
+        let (rows, export) = node.cut(&[], || {
+            node.wait(60);
+            node.produce(&[("p", "plain")]);
+        });
         assert_eq!(node.keys(), format!("{earlier}mp"));
         let blocks = node.save(&export, || ());
 
@@ -235,7 +264,7 @@ fn a_backup_fails_if_it_stalls_for_longer_than_tombstones_stay() {
         let node = Node::new(&[COMPACTED, &[("delete.retention.ms", retention_ms)]].concat());
         let large = &"x".repeat(1_200_000)[..];
         node.produce(&[("k", "old"), ("a", large), ("b", large), ("k", ""), ("c", "last")]);
-        let saved = node.try_save(&Export::default(), || {
+        let saved = node.try_save(&node.export(), || {
             node.wait(seconds);
             node.compact();
         });
@@ -252,9 +281,10 @@ fn a_backup_fails_if_a_half_message_of_its_snapshot_has_superseded_a_value() {
     node.compact();
     let (to, half) = (&node.partition, record("k", "new", 0));
     node.runtime.block_on(held.prepare(to, 1, &half, 3_600_000, "")).unwrap();
-    let (_, export) = node.snapshot();
-    node.runtime.block_on(held.decide(to.topic(), 1, Decision::Commit)).unwrap();
-    node.wait(30);
+    let (_, export) = node.cut(&[], || {
+        node.runtime.block_on(held.decide(to.topic(), 1, Decision::Commit)).unwrap();
+        node.wait(30);
+    });
     assert_eq!(node.keys(), "akk");
     node.save(&export, || ());
     node.compact();
@@ -267,7 +297,7 @@ fn a_backup_fails_if_a_topic_is_deleted_before_its_records_are_saved() {
     for (count, is_replaced, succeeds) in [(1, false, true), (3, false, false), (3, true, false)] {
         let node = Node::new(&[]);
         node.produce(&[("a", large)].repeat(count));
-        let export = Export { before: list(&node).unwrap(), ..Export::default() };
+        let export = node.export();
         let catalog = node.topics.catalog();
         let saved = node.try_save(&export, || {
             node.runtime.block_on(catalog.delete("orders", None)).unwrap();
@@ -278,4 +308,41 @@ fn a_backup_fails_if_a_topic_is_deleted_before_its_records_are_saved() {
         assert_eq!(saved.is_ok(), succeeds, "{count} records");
         assert!(saved.err().is_none_or(|failed| failed.what.contains("was deleted")));
     }
+}
+
+#[test]
+fn a_backup_has_the_transactions_and_rounds_that_its_snapshot_has() {
+    let node = Node::new(&[]);
+    let append = |key: &str, id, sequence, transaction: Option<u64>| {
+        let batch = Batch::encode(&[record(key, "v", 0)], Compression::None);
+        let batch =
+            batch.produced_by(records::Producer { id, epoch: 0, sequence }, transaction.is_some());
+        node.runtime.block_on(node.partition.append(batch, transaction)).unwrap();
+    };
+    let commit = |producer, transaction| {
+        let marker = Marker { producer, epoch: 0, transaction, commit: true };
+        node.runtime.block_on(node.partition.log().end_transaction(marker)).unwrap();
+    };
+    // The snapshot has decided the first transaction of 1, none of 2, and one round of 3.
+    append("a", 1, 0, Some(1));
+    append("x", 2, 0, Some(1));
+    append("b", 3, 0, None);
+    append("y", 3, 1, None);
+    let producers = [
+        Producer::Transactional { id: 1, decided: 1, committing: vec![node.partition.id()] },
+        Producer::Transactional { id: 2, decided: 0, committing: Vec::new() },
+        Producer::Resuming { id: 3, sequences: [(0, 1)].into() },
+    ];
+    let (_, export) = node.cut(&producers, || {
+        commit(1, 1);
+        commit(2, 1);
+        append("z", 1, 1, Some(2));
+        commit(1, 2);
+        node.produce(&[("c", "plain")]);
+    });
+    node.produce(&[("w", "late")]);
+    let blocks = node.save(&export, || ());
+    node.empty();
+    node.restore(&blocks);
+    assert_eq!(node.keys(), "abc");
 }

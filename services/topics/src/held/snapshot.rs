@@ -6,15 +6,17 @@
 
 use super::State;
 use super::release::Release;
-use super::rows::{BODY, RELEASE};
+use super::rows::{self, BODY, BUCKET, RELEASE};
+use crate::Topic;
 use bytes::Bytes;
 use handle::db::log::LogId;
+use kit::cli::report::Failed;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The rows of `_held` in a snapshot, as far as they concern releases.
 #[derive(Debug, Default)]
 pub struct Snapshot {
-    /// The topics that have held messages.
+    /// The topics whose later releases are left out.
     holding: BTreeSet<u128>,
     /// The topics that have half or parked messages.
     undecided: BTreeSet<u128>,
@@ -23,7 +25,28 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    pub fn add_row(&mut self, key: &[u8], value: &Bytes) {
+    /// Reads what concerns these topics.
+    pub fn read(
+        snapshot: &mut dyn kit::backup::Snapshot,
+        topics: &[Topic],
+    ) -> Result<Snapshot, Failed> {
+        let mut held = Snapshot::default();
+        let mut found = snapshot.scan(&BUCKET, &[RELEASE], usize::MAX)?;
+        for topic in topics {
+            if !topic.config.is_compacted() {
+                held.holding.insert(topic.id);
+                continue;
+            }
+            // A release may supersede a value there, so it is kept unless the snapshot may hold it.
+            for tag in [BODY, State::Half.tag(), State::Parked.tag()] {
+                found.extend(snapshot.scan(&BUCKET, &rows::prefix(tag, topic.id), 1)?);
+            }
+        }
+        found.iter().for_each(|(key, value)| held.add_row(key, value));
+        Ok(held)
+    }
+
+    fn add_row(&mut self, key: &[u8], value: &Bytes) {
         let Some((&tag, ids)) = key.split_first() else { return };
         let [topic, second, ..] = ids.as_chunks().0 else { return };
         let set = u128::from_be_bytes(*topic);

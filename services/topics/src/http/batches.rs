@@ -15,6 +15,7 @@ use axum::body::Body;
 use axum::extract::{Path, Query};
 use base::base64;
 use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use handle::db::log::{Append, Bounds, Content, LogError, Read, Records, Rejection};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -24,11 +25,15 @@ use std::ops::Range;
 const NOBODY: Producer = Producer { id: -1, epoch: -1, sequence: -1 };
 /// How long an export waits for an open transaction that is in its way.
 const WAIT_MS: u32 = 2_000;
+const BOUNDS_AT_ONCE: usize = 256;
 
 #[derive(Deserialize)]
 pub(super) struct From {
     #[serde(default)]
     offset: u64,
+    /// Whether the batches of all transactions are wanted, also of open and aborted ones.
+    #[serde(default)]
+    uncommitted: bool,
 }
 
 /// What an export returns and an import takes.
@@ -44,11 +49,39 @@ struct Page {
     next: u64,
 }
 
+/// The first offset, the last stable offset and the end of every partition that the caller may see.
+/// They are read at once, so that a backup can take them for one instant.
+pub(super) async fn bounds(session: Session) -> Answer {
+    let (topics, mut partitions) = (session.topics.catalog().list().await?, Vec::new());
+    for topic in topics.iter().filter(|topic| session.may_see(&topic.name)) {
+        partitions.extend(session.topics.partitions(topic));
+    }
+    let read = |partition: Partition| async move {
+        let Bounds { start, stable, end, bytes } = match partition.log().bounds().await {
+            // It is being created or deleted.
+            Err(LogError::Rejected(Rejection::NoSuchLog)) => return Ok(Value::Null),
+            bounds => bounds?,
+        };
+        let id = format!("{:032x}", partition.topic().id);
+        Ok::<_, LogError>(json!({
+            "id": id, "partition": partition.index(),
+            "start": start, "stable": stable, "end": end, "bytes": bytes,
+        }))
+    };
+    let all = stream::iter(partitions).map(read).buffer_unordered(BOUNDS_AT_ONCE);
+    let mut all: Vec<Value> = all.try_collect().await?;
+    all.retain(|bounds| !bounds.is_null());
+    Ok(Json(json!({"partitions": all})))
+}
+
 /// Besides a page, the answer has what a backup must know about it:
 ///
 /// - `superseded_before`, if compaction may have removed records from the page. The records that
 ///   have superseded them lie before this offset.
 /// - `released`, with the offset, producer and sequence number of each batch of held messages.
+/// - `producers`, with the offset, producer, epoch and sequence number of each batch that has a
+///   producer, and whether it is transactional.
+/// - `markers`, with the offset, producer and transaction number of each, and whether it commits.
 /// - `compaction`, for a compacted topic: when the read began and ended, for how long tombstones
 ///   stay, and the offset from which records have superseded nothing yet.
 pub(super) async fn export(
@@ -60,15 +93,22 @@ pub(super) async fn export(
     let bounds = partition.bounds().await?;
     let offset = from.offset.max(bounds.start);
     let wait_ms = if offset < bounds.end { WAIT_MS } else { 0 };
-    let read = Read { offset, bytes_max: 2 << 20, committed: true, wait_ms };
+    let read = Read { offset, bytes_max: 2 << 20, committed: !from.uncommitted, wait_ms };
     let (found, compaction) = match partition.topic().config.is_compacted() {
         true => read_compacted(&session.topics, &partition, read, from.offset == 0).await?,
         false => (partition.read(read).await?, Value::Null),
     };
     let releaser = Held::new(&session.topics).releasing_producer(&partition).await?;
     let (mut batches, mut released) = (Vec::new(), Vec::new());
+    let (mut producers, mut markers) = (Vec::new(), Vec::new());
     for stored in &found.batches {
+        if let Content::Marker(marker) = &stored.content {
+            markers.push((stored.offset, marker.producer, marker.transaction, marker.commit));
+        }
         if let Some(batch) = committed(stored, &found.aborted)? {
+            let (offset, is_transactional) = (stored.offset, batch.is_transactional());
+            let facts = |by: Producer| (offset, by.id, by.epoch, by.sequence, is_transactional);
+            producers.extend(batch.producer().map(facts));
             let by = batch.producer().filter(|by| Some(by.id.cast_unsigned()) == releaser);
             released.extend(by.map(|by| (stored.offset, by.id, by.sequence)));
             batches.push((stored.offset, base64::encode(batch.produced_by(NOBODY, false).bytes())));
@@ -80,6 +120,7 @@ pub(super) async fn export(
     Ok(Json(json!({
         "id": id, "batches": batches, "start": start, "next": next, "end": end,
         "superseded_before": superseded_before, "released": released, "compaction": compaction,
+        "producers": producers, "markers": markers,
     })))
 }
 

@@ -69,6 +69,7 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
             get(batches::export).post(batches::import),
         )
         .route("/v1/topics/{topic}/outbox", post(outbox::deliver))
+        .route("/v1/partition-bounds", get(batches::bounds))
         .route("/v1/consumer-groups", get(groups::list))
         .route("/v1/consumer-groups/{group}", get(groups::show).delete(groups::delete))
         .route("/v1/consumer-groups/{group}/offsets", post(groups::reset))

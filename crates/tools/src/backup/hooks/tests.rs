@@ -14,6 +14,8 @@ const PHOTOS: Backup = Backup {
         0 => Err(DecodeError::Invalid("photo: it is empty")),
         bytes => Ok(bytes as u64),
     },
+    amend_block: |_, block| Ok(block),
+    describe_series: |_, _| String::new(),
     size_label: None,
     restorer: || unreachable!("these tests restore no backup"),
 };

@@ -1,0 +1,154 @@
+//! `underpin archive`: a continuous copy of a cluster, from which any of its points can be restored.
+//!
+//! A *point* is a [cut](crate::backup::cut), as a backup is. It writes only what has changed since
+//! the point before: watches say which keys those are, and the snapshot has their values.
+//! `docs/design/archive.md` has the format and the reasons.
+//!
+//! | module | what it is about |
+//! | --- | --- |
+//! | `location`, `s3` | a directory or a bucket, as a set of immutable files |
+//! | `frames` | checksums, compression and encryption |
+//! | `catalog`, `point` | what a point consists of, and its file |
+//! | `store` | reading, publishing and pruning points |
+//! | `packs` | writing and reading the files with the data |
+//! | `layers`, `series` | a shard's keys, and a service's blocks, from one point to the next |
+//! | `tracker`, `shards` | which keys have changed, and copying those |
+//! | `archiver` | making one point |
+//! | `lease`, `metrics`, `run` | `archive run` |
+//! | `restore`, `inspect` | `archive restore`; `list` and `verify` |
+
+mod archiver;
+mod catalog;
+mod frames;
+mod inspect;
+mod layers;
+mod lease;
+mod location;
+mod metrics;
+mod packs;
+mod point;
+mod restore;
+mod run;
+mod s3;
+mod series;
+mod shards;
+mod store;
+#[cfg(test)]
+mod tests;
+mod tracker;
+
+pub use inspect::{list, verify};
+pub use restore::restore;
+pub use run::run;
+
+use crate::backup::{ConnectArgs, Only};
+use cmdline::connect::duration;
+use jiff::Timestamp;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// Copy the cluster to an archive, and keep adding what changes
+///
+/// It continues an existing archive. A second one for the same archive stands by until the first
+/// ends. It needs an administrator.
+#[derive(Debug, clap::Args)]
+pub struct Run {
+    #[command(flatten)]
+    location: LocationArgs,
+    /// How often a point is made while data changes
+    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = duration)]
+    every: Duration,
+    /// How far back a restore must be possible; older points are deleted [default: all stay]
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    keep: Option<Duration>,
+    /// Bring the archive up to date, and exit
+    #[arg(long)]
+    once: bool,
+    /// Begin with a point that needs no earlier file, such as after `verify` has found damage
+    #[arg(long)]
+    new_base: bool,
+    /// Serve metrics for Prometheus on this address
+    #[arg(long, value_name = "IP:PORT")]
+    metrics: Option<SocketAddr>,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+/// Fill an empty cluster from a point, or restore one thing of it into any cluster
+///
+/// If the restore of a whole cluster is interrupted, the same command continues it.
+#[derive(Debug, clap::Args)]
+pub struct Restore {
+    #[command(flatten)]
+    location: LocationArgs,
+    /// Use the last point at or before this time: 2026-05-01T14:30:00Z, or `latest`
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    time: u64,
+    #[command(flatten)]
+    only: Only,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+/// Show an archive's points, or what one of them contains
+#[derive(Debug, clap::Args)]
+pub struct List {
+    #[command(flatten)]
+    location: LocationArgs,
+    /// Show what the last point at or before this time contains: 2026-05-01T14:30:00Z, or `latest`
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    time: Option<u64>,
+    /// Show all points, not only the oldest and the newest twenty
+    #[arg(long, conflicts_with = "time")]
+    all: bool,
+    /// Print each point as a line of JSON
+    #[arg(long, conflicts_with = "time")]
+    json: bool,
+}
+
+/// Read and check all of an archive, and name what any damage affects; no cluster is needed
+#[derive(Debug, clap::Args)]
+pub struct Verify {
+    #[command(flatten)]
+    location: LocationArgs,
+}
+
+/// Where an archive is.
+#[derive(Debug, clap::Args)]
+struct LocationArgs {
+    /// A directory, or s3://BUCKET[/PREFIX] with the keys in AWS_ACCESS_KEY_ID and
+    /// AWS_SECRET_ACCESS_KEY
+    location: String,
+    /// The S3 server, such as https://s3.example.com [default: AWS_ENDPOINT_URL_S3, or
+    /// AWS_ENDPOINT_URL]
+    #[arg(long, value_name = "URL")]
+    s3_endpoint: Option<String>,
+    /// A file with at least 32 random bytes, with which the archive is encrypted
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+}
+
+/// The time that `latest` stands for.
+const LATEST: u64 = u64::MAX;
+
+/// Returns milliseconds since the Unix epoch.
+fn parse_time(text: &str) -> Result<u64, String> {
+    if text == "latest" {
+        return Ok(LATEST);
+    }
+    let expected = "write `latest`, or a time with its zone such as 2026-05-01T14:30:00Z";
+    let time: Timestamp = text.parse().map_err(|_| expected)?;
+    Ok(time.as_millisecond().try_into().unwrap_or(0))
+}
+
+fn show_time(unix_ms: u64) -> String {
+    let time = Timestamp::from_millisecond(unix_ms.cast_signed());
+    format!("{:.3}", time.unwrap_or(Timestamp::MAX))
+}
+
+/// Shared state stays usable when a thread has panicked.
+fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}

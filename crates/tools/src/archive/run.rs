@@ -1,0 +1,238 @@
+//! `underpin archive run`: makes points for as long as it holds the lease.
+//!
+//! Only a wrong setup ends it. If the cluster or the location fails later, it says so and tries again.
+//! The cluster keeps nothing for it meanwhile.
+
+use super::archiver::{Archiver, Settings};
+use super::frames::is_damage;
+use super::lease::{self, Lease};
+use super::locked;
+use super::metrics::{self, Metrics};
+use super::point::Point;
+use super::store::{Archive, State};
+use super::{Run, show_time};
+use crate::backup::tree::{Access, Mirror};
+use crate::backup::{Hooks, buckets, cluster_id, now_ms};
+use client::Client;
+use cmdline::Done;
+use cmdline::signals::{self, Hangups};
+use kit::cli::report::{Exit, Failed, print, put, say};
+use kit::cli::units::size;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, Receiver};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+/// How often the watches are asked while keys change, and otherwise.
+const POLL_BUSY: Duration = Duration::from_millis(20);
+const POLL_IDLE: Duration = Duration::from_millis(200);
+/// The longest pause after a failure, and between two looks at the lease or the tree.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+const TICK: Duration = Duration::from_secs(1);
+
+struct Runner<'a> {
+    args: &'a Run,
+    settings: &'a Settings<'a>,
+    tree: Option<Access>,
+    lease: Lease,
+    metrics: Arc<Mutex<Metrics>>,
+    signals: Receiver<()>,
+    /// With the term in which it is known to have the last point.
+    archiver: Option<(Archiver<'a>, Option<u64>)>,
+    wants_new_base: bool,
+    is_pruning_due: bool,
+}
+
+/// Runs until it is told to stop.
+pub fn run(args: &Run, hooks: &Hooks) -> Done {
+    let (archive, options) = (Archive::new(&args.location)?, args.connect.options()?);
+    let mut client = Client::new(options.clone());
+    let cluster = cluster_id(&mut client)?;
+    if buckets::system(&mut client)?.is_none() {
+        return Err(Failed::new(Exit::Denied, "an archive needs a user who may read everything")
+            .help("use one with `+@all ~*`"));
+    }
+    let tree = args.connect.tree(&options)?;
+    let id = archive.claim(&cluster)?;
+    let metrics = Arc::<Mutex<Metrics>>::default();
+    if let Some(address) = args.metrics {
+        metrics::serve(address, &archive.name, Arc::clone(&metrics))?;
+    }
+    let (is_stopped, (sender, signals)) = (Arc::<AtomicBool>::default(), mpsc::channel());
+    let flag = Arc::clone(&is_stopped);
+    signals::watch(sender, Hangups::AsInherited, move || flag.store(true, Ordering::Relaxed))?;
+    let lease = Lease::start(buckets::open_own(&options)?, &id)?;
+    let (with_users, keep) = (!args.connect.without_users, args.keep);
+    let (archive, is_stopped) = (&archive, &*is_stopped);
+    let settings = &Settings { archive, options, hooks, cluster, with_users, keep, is_stopped };
+    let (archiver, wants_new_base, is_pruning_due) = (None, args.new_base, true);
+    let mut runner = Runner {
+        args,
+        settings,
+        tree,
+        lease,
+        metrics,
+        signals,
+        archiver,
+        wants_new_base,
+        is_pruning_due,
+    };
+    if args.once { runner.run_once() } else { runner.run() }
+}
+
+impl Runner<'_> {
+    fn run_once(&mut self) -> Done {
+        let until = Instant::now() + 2 * lease::TTL;
+        while Instant::now() < until && !self.is_stopped() {
+            if let Some(term) = self.lease.term() {
+                return self.step(term);
+            }
+            self.wait(Instant::now() + TICK);
+        }
+        Err(Failed::new(Exit::Conflict, "another `underpin archive run` is writing this archive"))
+    }
+
+    fn run(&mut self) -> Done {
+        let (mut was_active, mut last_failure) = (None, None);
+        let mut has_begun = false;
+        while !self.is_stopped() {
+            let (began, term) = (Instant::now(), self.lease.term());
+            locked(&self.metrics).is_active = term.is_some();
+            if was_active.replace(term.is_some()) != Some(term.is_some()) {
+                say(&match term {
+                    Some(_) => format!("archiving to {}", self.settings.archive.name),
+                    None => {
+                        "standing by: another archiver is active, or the cluster is down".into()
+                    }
+                });
+            }
+            let next = match term.map(|term| self.step(term)) {
+                None => began + TICK,
+                Some(Ok(())) => {
+                    (has_begun, last_failure) = (true, None);
+                    began + self.args.every
+                }
+                // A wrong key or a foreign archive does not go away.
+                Some(Err(failed))
+                    if !has_begun
+                        && self.archiver.is_none()
+                        && failed.exit != Exit::Unavailable =>
+                {
+                    return Err(failed);
+                }
+                Some(Err(failed)) => {
+                    locked(&self.metrics).failures += 1;
+                    if last_failure.replace(failed.what.clone()).as_ref() != Some(&failed.what) {
+                        let lines = failed.lines.into_iter().filter(|line| line.0 != "help");
+                        let failed = Failed { lines: lines.collect(), ..failed };
+                        print(&failed.line("note", "the archive falls behind until this is over"));
+                    }
+                    Instant::now() + self.args.every.min(RETRY_AFTER)
+                }
+            };
+            self.wait(next);
+        }
+        Ok(())
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.settings.is_stopped.load(Ordering::Relaxed)
+    }
+
+    fn wait(&mut self, until: Instant) {
+        while let Some(left) = until.checked_duration_since(Instant::now())
+            && !self.is_stopped()
+            && self.signals.recv_timeout(left.min(TICK)).is_err()
+        {
+            let tree = self.archiver.as_mut().and_then(|(archiver, _)| archiver.tree.as_mut());
+            tree.into_iter().for_each(Mirror::keep);
+        }
+    }
+
+    /// Makes a point if anything has changed, and prunes.
+    fn step(&mut self, term: u64) -> Done {
+        self.take_over(term)?;
+        let (archiver, known_in) = self.archiver.as_mut().expect("it has just taken over");
+        let prepared = archiver.prepare()?;
+        if let Some(point) = prepared.point {
+            let lost = || Failed::new(Exit::Unavailable, "another archiver may have taken over");
+            let Point { number, ended_ms, written_bytes, .. } = point;
+            self.is_pruning_due |= point.is_checkpoint();
+            // If this fails, the point may exist all the same.
+            let term =
+                known_in.take().filter(|term| self.lease.term() == Some(*term)).ok_or_else(lost)?;
+            let bytes = written_bytes + archiver.publish(point)?.ok_or_else(lost)?;
+            (*known_in, self.wants_new_base) = (Some(term), false);
+            let mut metrics = locked(&self.metrics);
+            metrics.points += 1;
+            metrics.bases += prepared.bases as u64;
+            metrics.written_bytes += bytes;
+            drop(metrics);
+            let (time, bytes, bases) = (show_time(ended_ms), size(bytes), prepared.bases);
+            put(&format!(
+                "point {number} of {time}: {bytes} written, {bases} shards copied whole"
+            ))?;
+        } else if self.args.once {
+            put(&format!("point {} is up to date", archiver.head.point.number))?;
+        }
+        let mut metrics = locked(&self.metrics);
+        metrics.current_ms = prepared.began_ms;
+        metrics.pause_ms_max = metrics.pause_ms_max.max(prepared.pause_ms);
+        drop(metrics);
+        self.prune()
+    }
+
+    fn prune(&mut self) -> Done {
+        let Some(keep) = self.args.keep.filter(|_| self.is_pruning_due) else { return Ok(()) };
+        self.settings.archive.prune(now_ms().saturating_sub(keep.as_millis() as u64))?;
+        self.is_pruning_due = false;
+        Ok(())
+    }
+
+    /// Makes sure that the archiver builds on the last point.
+    fn take_over(&mut self, term: u64) -> Done {
+        let archive = self.settings.archive;
+        if self.archiver.as_ref().is_some_and(|(_, known_in)| *known_in == Some(term)) {
+            return Ok(());
+        }
+        let last = archive.numbers()?.pop().unwrap_or(0);
+        if let Some((archiver, known_in)) = &mut self.archiver
+            && archiver.head.point.number == last
+        {
+            *known_in = Some(term);
+            return Ok(());
+        }
+        let after = |ended_ms| State {
+            point: Point { number: last, ended_ms, ..Point::default() },
+            ..State::default()
+        };
+        let head = match (last > 0).then(|| archive.state(last)) {
+            None => after(0),
+            Some(Ok(head)) => {
+                archive.check_cluster(&head.point.cluster, &self.settings.cluster)?;
+                locked(&self.metrics).current_ms = head.point.began_ms;
+                if self.wants_new_base { after(head.point.ended_ms) } else { head }
+            }
+            Some(Err(failed)) if is_damage(&failed) => {
+                // A wrong key must not begin a second archive in the same place.
+                archive
+                    .find(super::LATEST)
+                    .map(drop)
+                    .or_else(|it| if is_damage(&it) { Ok(()) } else { Err(it) })?;
+                say(&format!("warning: {}; everything is copied again", failed.what));
+                after(0)
+            }
+            Some(Err(failed)) => return Err(failed),
+        };
+        let archiver = Archiver::new(self.settings, head, self.tree.clone().map(Mirror::new));
+        // Nodes keep few changes, so they are fetched all the time. The thread ends with the archiver.
+        let tracker = Arc::downgrade(&archiver.tracker);
+        std::thread::spawn(move || {
+            while let Some(has_news) = tracker.upgrade().map(|tracker| locked(&tracker).poll()) {
+                std::thread::sleep(if has_news { POLL_BUSY } else { POLL_IDLE });
+            }
+        });
+        self.archiver = Some((archiver, Some(term)));
+        Ok(())
+    }
+}

@@ -1,0 +1,194 @@
+//! An archive at its location: finding, reading, publishing and pruning points.
+
+use super::catalog::{self, Catalog};
+use super::frames::{Secret, check_key, damaged, is_damage};
+use super::location::{Directory, Location};
+use super::point::{self, FORMAT, Point};
+use super::s3::S3;
+use super::{LocationArgs, packs, show_time};
+use kit::cli::report::{Exit, Failed, say};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// Says whose archive it is. Only a writer needs it.
+const LABEL: &str = "archive.json";
+
+pub struct Archive {
+    pub location: Box<dyn Location>,
+    pub secret: Option<Secret>,
+    /// The location as the user has named it.
+    pub name: String,
+}
+
+/// A point with all its streams.
+#[derive(Clone, Default)]
+pub struct State {
+    /// Without its changes.
+    pub point: Point,
+    pub catalog: Catalog,
+    /// The time of its checkpoint.
+    pub checkpoint_ms: u64,
+    /// The size of that checkpoint's file, and of the points' files since.
+    pub checkpoint_bytes: u64,
+    pub later_bytes: u64,
+}
+
+impl State {
+    /// Goes on to the next point, whose file has this size.
+    pub fn advance(&mut self, mut point: Point, bytes: u64) -> Result<(), Failed> {
+        let name = point::file_name(point.number);
+        if point.is_checkpoint() {
+            let (checkpoint_ms, checkpoint_bytes) = (point.ended_ms, bytes);
+            *self = State { checkpoint_ms, checkpoint_bytes, ..State::default() };
+        } else if point.parent != self.point.id {
+            return Err(damaged(&name, "it does not follow the point before it"));
+        } else {
+            self.later_bytes += bytes;
+        }
+        let applied = catalog::apply(&mut self.catalog, &std::mem::take(&mut point.changes));
+        self.point = point;
+        applied.map_err(|why| damaged(&name, &why.to_string()))
+    }
+}
+
+impl Archive {
+    /// It touches nothing yet.
+    pub fn new(args: &LocationArgs) -> Result<Archive, Failed> {
+        let name = args.location.clone();
+        let location: Box<dyn Location> = match name.split_once("://") {
+            Some(("s3", place)) => Box::new(S3::new(place, args.s3_endpoint.clone())?),
+            None if !name.is_empty() => Box::new(Directory(name.clone().into())),
+            _ => {
+                let what = format!("got `{name}`, expected a directory or s3://BUCKET[/PREFIX]");
+                return Err(Failed::new(Exit::Usage, what));
+            }
+        };
+        let secret = args.key_file.as_deref().map(Secret::read).transpose()?;
+        Ok(Archive { location, secret, name })
+    }
+
+    /// Creates the archive for a cluster, or checks that it is that cluster's. Returns its id.
+    pub fn claim(&self, cluster: &str) -> Result<String, Failed> {
+        self.location.prepare(&[point::FOLDER, packs::FOLDER])?;
+        let (id, is_encrypted) = (uuid::Uuid::new_v4().to_string(), self.secret.is_some());
+        let label =
+            json!({"format": FORMAT, "id": id, "cluster": cluster, "encrypted": is_encrypted});
+        self.location.create(LABEL, format!("{label:#}\n").as_bytes())?;
+        let label = self.location.get(LABEL, None)?.unwrap_or_default();
+        let label: Value = serde_json::from_slice(&label).unwrap_or_default();
+        let (Some(format), Some(id), Some(owner)) =
+            (label["format"].as_u64(), label["id"].as_str(), label["cluster"].as_str())
+        else {
+            return Err(
+                damaged(LABEL, "it lacks a field").help("delete it, and it is written anew")
+            );
+        };
+        if format > FORMAT {
+            return Err(point::too_new(&self.name, format));
+        }
+        check_key(label["encrypted"] == true, is_encrypted)?;
+        self.check_cluster(owner, cluster).map(|()| id.to_owned())
+    }
+
+    pub fn check_cluster(&self, owner: &str, cluster: &str) -> Result<(), Failed> {
+        if owner == cluster {
+            return Ok(());
+        }
+        let what = format!("{} is the archive of cluster {owner}, not of {cluster}", self.name);
+        Err(Failed::new(Exit::Conflict, what)
+            .help("a new or restored cluster needs a new location"))
+    }
+
+    /// The numbers of the points, in ascending order.
+    pub fn numbers(&self) -> Result<Vec<u64>, Failed> {
+        let names = self.location.list(point::FOLDER)?;
+        let numbers = BTreeSet::from_iter(names.iter().filter_map(|name| name.parse().ok()));
+        Ok(numbers.into_iter().collect())
+    }
+
+    /// The same, if there are any.
+    pub fn some_numbers(&self) -> Result<Vec<u64>, Failed> {
+        let none = || Failed::new(Exit::No, format!("{} has no restore point", self.name));
+        Some(self.numbers()?).filter(|numbers| !numbers.is_empty()).ok_or_else(none)
+    }
+
+    /// A point with the size of its file.
+    pub fn point(&self, number: u64) -> Result<(Point, u64), Failed> {
+        let name = point::file_name(number);
+        let file =
+            self.location.get(&name, None)?.ok_or_else(|| damaged(&name, "it is missing"))?;
+        Ok((Point::of_file(number, &file, self.secret.as_ref())?, file.len() as u64))
+    }
+
+    /// Reads a point and those since its checkpoint.
+    pub fn state(&self, number: u64) -> Result<State, Failed> {
+        let ((last, bytes), mut state) = (self.point(number)?, State::default());
+        for number in last.checkpoint..number {
+            let (point, bytes) = self.point(number)?;
+            state.advance(point, bytes)?;
+        }
+        state.advance(last, bytes).map(|()| state)
+    }
+
+    /// The last of these points at or before a time. It warns of damaged ones that it passes over.
+    fn search(&self, mut numbers: Vec<u64>, time_ms: u64) -> Result<Option<Point>, Failed> {
+        let mut found = None;
+        while !numbers.is_empty() {
+            let middle =
+                if time_ms == super::LATEST { numbers.len() - 1 } else { numbers.len() / 2 };
+            match self.point(numbers[middle]) {
+                Ok((point, _)) if point.ended_ms <= time_ms => {
+                    found = Some(point);
+                    numbers.drain(..=middle);
+                }
+                Ok(_) => numbers.truncate(middle),
+                Err(failed) if is_damage(&failed) => {
+                    say(&format!("warning: {}", failed.what));
+                    numbers.remove(middle);
+                }
+                Err(failed) => return Err(failed),
+            }
+        }
+        Ok(found)
+    }
+
+    /// The last point at or before a time.
+    pub fn find(&self, time_ms: u64) -> Result<State, Failed> {
+        let numbers = self.some_numbers()?;
+        let first = numbers[0];
+        let Some(point) = self.search(numbers, time_ms)? else {
+            let oldest = show_time(self.point(first)?.0.ended_ms);
+            let what = format!("the oldest point is of {oldest}, after {}", show_time(time_ms));
+            return Err(Failed::new(Exit::No, what));
+        };
+        self.state(point.number)
+    }
+
+    /// Returns the size of the point's file, or `None` if another point has its number.
+    pub fn publish(&self, point: &Point) -> Result<Option<u64>, Failed> {
+        let file = point.to_file(self.secret.as_ref());
+        let is_ours = self.location.create(&point::file_name(point.number), &file)?;
+        Ok(is_ours.then_some(file.len() as u64))
+    }
+
+    /// Deletes the files that no restore to this time or a later one needs, and returns how many.
+    ///
+    /// A point can only use the packs of the point before it, and its own. So a pack that is older
+    /// than a checkpoint, and not in it, is used by no later point, whoever writes that.
+    pub fn prune(&self, time_ms: u64) -> Result<usize, Failed> {
+        let numbers = self.numbers()?;
+        let Some(oldest) = self.search(numbers.clone(), time_ms)? else { return Ok(0) };
+        let State { point, catalog, .. } = self.state(oldest.checkpoint)?;
+        // Newest first, so that those which an interruption leaves can still be restored.
+        let points = numbers.into_iter().rev().filter(|number| *number < point.number);
+        let mut names = Vec::from_iter(points.map(point::file_name));
+        let used =
+            BTreeSet::from_iter(catalog.values().flat_map(|it| it.extents()).map(|it| it.pack));
+        let packs = self.location.list(packs::FOLDER)?;
+        let packs = packs.iter().filter_map(|name| packs::parse(name));
+        let unused = packs.filter(|pack| pack.point <= point.number && !used.contains(pack));
+        names.extend(unused.map(packs::file_name));
+        names.iter().try_for_each(|name| self.location.delete(name))?;
+        Ok(names.len())
+    }
+}

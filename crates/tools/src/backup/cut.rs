@@ -1,0 +1,156 @@
+//! One cut through all services, for a backup or for a point of an archive.
+//!
+//! The snapshot has all buckets with a leader at one instant. Logs and the tree take no part in it,
+//! so their ends and their last changes are read right after it, at the same time. All that takes
+//! long is done before or afterwards.
+
+use super::file::{Bucket, Part};
+use super::hooks::Hooks;
+use super::snapshot_read::SnapshotRead;
+use super::tree::Mirror;
+use super::{buckets, functions, ids, now_ms, users};
+use client::{Client, Options};
+use cmdline::remote::Remote;
+use kit::backup::{Backup, Producer, Row, Saver, Snapshot};
+use kit::cli::report::Failed;
+
+/// A cut whose keys and blocks are still to be copied.
+pub struct Cut {
+    /// The snapshot, which ends when this is dropped.
+    pub snapshot: SnapshotRead,
+    /// The client that reads it.
+    pub client: Client,
+    /// The cluster, as services reach it.
+    pub cluster: Remote,
+    /// The buckets that are wanted, in the order in which a restore can give them their numbers.
+    pub buckets: Vec<Bucket>,
+    /// The services that write blocks.
+    pub savers: Vec<(&'static Backup, Box<dyn Saver>)>,
+    /// Functions, namespaces of ids, the tree and users.
+    pub parts: Vec<Part>,
+    /// It has all that was acknowledged before this time.
+    pub began_ms: u64,
+    /// It has nothing that began after this time.
+    pub ended_ms: u64,
+    /// How long the snapshot took to open. Writes have paused for no longer.
+    pub pause_ms: u64,
+}
+
+impl Cut {
+    /// Opens the snapshot. [`complete`](Cut::complete) must follow at once.
+    pub fn open(
+        options: &Options,
+        hooks: &Hooks,
+        tree: Option<&mut Mirror>,
+    ) -> Result<Cut, Failed> {
+        tree.map(Mirror::prepare).transpose()?;
+        let (mut client, cluster) =
+            (Client::new(options.clone()), Remote::with_options(options.clone()));
+        let begin = |backup: &'static Backup| Ok((backup, (backup.begin)(&cluster)?));
+        let savers = hooks.wanted().map(begin).collect::<Result<_, Failed>>()?;
+        let began_ms = now_ms();
+        let snapshot = SnapshotRead::open(&mut client)?;
+        let ((buckets, parts), ended_ms) = (Default::default(), now_ms());
+        let pause_ms = ended_ms.saturating_sub(began_ms);
+        Ok(Cut { snapshot, client, cluster, buckets, savers, parts, began_ms, ended_ms, pause_ms })
+    }
+
+    /// Notes where all the rest stands.
+    pub fn complete(
+        &mut self,
+        hooks: &Hooks,
+        tree: Option<&mut Mirror>,
+        with_users: bool,
+    ) -> Result<(), Failed> {
+        let Cut { snapshot, client, cluster, savers, .. } = self;
+        let mut rows = SystemRows { snapshot, client, hooks, buckets: None };
+        let nodes = std::thread::scope(|scope| {
+            let tree = tree.map(|tree| scope.spawn(|| tree.follow().map(|()| tree.parts())));
+            savers.iter_mut().try_for_each(|(_, saver)| saver.cut(cluster, &mut rows))?;
+            tree.map(|it| it.join().expect("reading the tree does not panic")).transpose()
+        })?;
+        self.buckets = rows.buckets()?.clone();
+        self.parts = functions::save(&mut self.client)?;
+        // Later than the snapshot, so that no key has an id that would be given out again.
+        self.parts.extend(ids::save(&mut self.client)?);
+        self.parts.extend(nodes.into_iter().flatten());
+        self.parts.extend(if with_users { users::save(&mut self.client)? } else { None });
+        self.ended_ms = now_ms();
+        Ok(())
+    }
+
+    /// Lets the nodes forget the snapshot.
+    pub fn release(&mut self) {
+        self.snapshot.end(&mut self.client);
+        self.snapshot.shards.clear();
+    }
+}
+
+impl Drop for Cut {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
+/// The snapshot as services see it.
+struct SystemRows<'a> {
+    snapshot: &'a mut SnapshotRead,
+    client: &'a mut Client,
+    hooks: &'a Hooks,
+    /// They are listed late, so that the services can read their ends first.
+    buckets: Option<Vec<Bucket>>,
+}
+
+impl SystemRows<'_> {
+    /// Whatever the snapshot has, its bucket is there by now, or gone for good.
+    fn buckets(&mut self) -> Result<&Vec<Bucket>, Failed> {
+        if self.buckets.is_none() {
+            let mut all = buckets::with_system(self.client)?;
+            all.retain(|bucket| !self.hooks.leaves_out(&bucket.name));
+            let has_positions = |it: &&mut Bucket| self.hooks.with_positions_in(&it.name).is_some();
+            all.iter_mut().filter(has_positions).for_each(Bucket::mark_saved_with_blocks);
+            all.sort_by_key(|bucket| bucket.number);
+            self.buckets = Some(all);
+        }
+        Ok(self.buckets.as_ref().expect("they were just listed"))
+    }
+}
+
+impl Snapshot for SystemRows<'_> {
+    fn scan(
+        &mut self,
+        bucket: &kit::handle::db::Bucket,
+        prefix: &[u8],
+        limit: usize,
+    ) -> Result<Vec<Row>, Failed> {
+        let number = self.buckets()?.iter().find(|it| it.name == bucket.name()).map(|it| it.number);
+        let mut rows = Vec::new();
+        for shard in self.snapshot.shards.clone() {
+            if number != Some(shard.2.into()) {
+                continue;
+            }
+            let (of, before) = ((shard, shard.2), rows.len());
+            let mut page = self.snapshot.page_at(self.client, of, prefix)?;
+            loop {
+                let is_last = page.0.last().is_some_and(|key| !key.key.starts_with(prefix));
+                let found = page.0.into_iter().take_while(|key| key.key.starts_with(prefix));
+                rows.extend(found.map(|key| (key.key, key.value)));
+                let Some(next) = page.1.filter(|_| !is_last && rows.len() - before < limit) else {
+                    break;
+                };
+                page = self.snapshot.page(self.client, of, &next)?;
+            }
+        }
+        rows.sort();
+        rows.truncate(limit);
+        Ok(rows)
+    }
+
+    fn producers(&mut self) -> Result<Vec<Producer>, Failed> {
+        let mut all = Vec::new();
+        for read in self.hooks.producers() {
+            all.extend(read(self)?);
+        }
+        Ok(all)
+    }
+}

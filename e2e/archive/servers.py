@@ -1,0 +1,173 @@
+"""Clusters, archivers and clients for the tests of archives."""
+
+import itertools
+import json
+import os
+import subprocess
+import time
+import urllib.error
+import urllib.request
+import uuid
+from pathlib import Path
+
+import pymysql
+import redis
+from kazoo.client import KazooClient
+
+BINARY = os.environ["UNDERPIN_BIN"]
+DEADLINE = 180
+LISTENERS = ["resp", "peer", "http", "zookeeper", "kafka", "mysql"]
+# Each block has the ports of one node.
+FREE_BLOCKS = [int(os.environ["UNDERPIN_FIRST_PORT"]) + 6 * block for block in range(10)]
+ENVIRONMENT = {
+    name: value for name, value in os.environ.items() if not name.startswith(("UNDERPIN_", "AWS_"))
+}
+
+
+def until(what, condition, pause=0.05):
+    deadline = time.monotonic() + DEADLINE
+    while not (result := condition()):
+        assert time.monotonic() < deadline, f"waited in vain for {what}"
+        time.sleep(pause)
+    return result
+
+
+def underpin(*words, code=0, env=None):
+    """Runs a command that must end with this exit code, and returns all that it printed."""
+    command = [BINARY, *map(str, words)]
+    done = subprocess.run(command, capture_output=True, text=True, env=ENVIRONMENT | (env or {}))
+    assert code in (None, done.returncode), f"{command}: {done.returncode}\n{done.stderr}"
+    return done.stdout + done.stderr
+
+
+def points(*location, env=None):
+    lines = underpin("archive", "list", *location, "--all", "--json", code=None, env=env)
+    return [json.loads(line) for line in lines.splitlines() if line.startswith("{")]
+
+
+class Background:
+    """A command whose output goes to a file. It is killed at the end of a `with` block."""
+
+    def __init__(self, log: Path, *words, env=None, cwd=None):
+        self.log = log
+        with log.open("a") as file:
+            command, env = [BINARY, *map(str, words)], ENVIRONMENT | (env or {})
+            self.process = subprocess.Popen(command, stdout=file, stderr=file, env=env, cwd=cwd)
+
+    def wait_for(self, text):
+        def has_said():
+            has_ended = self.process.poll() is not None
+            is_said = text in self.log.read_text()
+            assert is_said or not has_ended, self.log.read_text()
+            return is_said
+
+        until(text, has_said)
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.kill()
+
+
+class Cluster:
+    """`underpin server` processes. They are killed at the end of a `with` block."""
+
+    numbers = itertools.count()
+
+    def __init__(self, parent: Path, nodes=1):
+        self.folder = parent / f"cluster-{next(self.numbers)}"
+        self.blocks = [FREE_BLOCKS.pop(0) for _ in range(nodes)]
+        self.processes = {}
+        peers = ", ".join(f'{n + 1} = "{self.address("peer", n)}"' for n in range(nodes))
+        cluster = f'[cluster]\nid = "{uuid.uuid4().hex}"\npeers = {{ {peers} }}\n'
+        rest = '[files]\nreserve_bytes = 0\n[storage]\nmemory_bytes = "512 MiB"\n'
+        rest += "[kafka]\ninitial_rebalance_delay_ms = 0\n"
+        for node in range(nodes):
+            home = self.folder / str(node)
+            home.mkdir(parents=True)
+            listen = "".join(f'{name} = "{self.address(name, node)}"\n' for name in LISTENERS)
+            own = f'[node]\nid = {node + 1}\ndata = "data"\n[listen]\n{listen}'
+            (home / "underpin.toml").write_text(own + cluster + rest)
+            (home / "underpin.secret").write_text("e2e, not a secret: 0123456789abcdef\n")
+            command = [BINARY, "format", "--config", "underpin.toml"]
+            subprocess.run(command, cwd=home, env=ENVIRONMENT, check=True, capture_output=True)
+        for node in range(nodes):
+            self.start(node)
+        self.flags = ["--endpoint", self.addresses("resp")]
+
+    def __enter__(self):
+        try:
+            until("a cluster", self.is_ready)
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        for process in self.processes.values():
+            process.kill()
+        FREE_BLOCKS.extend(self.blocks)
+
+    def is_ready(self):
+        try:
+            return self.redis().execute_command("UNDERPIN.MOMENT", "OPEN")
+        except redis.RedisError:
+            return False
+
+    def start(self, node):
+        home, words = self.folder / str(node), ["server", "--config", "underpin.toml"]
+        self.processes[node] = Background(home / "log", *words, cwd=home)
+
+    def port(self, listener, node=0):
+        return self.blocks[node] + LISTENERS.index(listener)
+
+    def address(self, listener, node=0):
+        return f"127.0.0.1:{self.port(listener, node)}"
+
+    def addresses(self, listener):
+        return ",".join(self.address(listener, node) for node in range(len(self.blocks)))
+
+    def run(self, *words, code=0, env=None):
+        return underpin(*words, *self.flags, "--timeout=30s", code=code, env=env)
+
+    def redis(self, bucket=0, node=0):
+        return redis.Redis("127.0.0.1", self.port("resp", node), db=bucket, socket_timeout=60)
+
+    def mysql(self, node=0):
+        port = self.port("mysql", node)
+        return pymysql.connect(host="127.0.0.1", port=port, user="default", autocommit=True)
+
+    def sql(self, *statements):
+        """Returns the rows of the last statement."""
+        with self.mysql() as connection, connection.cursor() as cursor:
+            for statement in statements:
+                cursor.execute(statement)
+            return list(cursor.fetchall())
+
+    def tree(self):
+        client = KazooClient(self.addresses("zookeeper"), timeout=30)
+        client.start(DEADLINE)
+        return client
+
+    def http(self, method, path, body=None, headers=None, node=0):
+        """Returns the status, the headers and the body."""
+        headers = headers or {"content-type": "application/json"}
+        body = json.dumps(body).encode() if isinstance(body, dict) else body
+        url = f"http://{self.address('http', node)}{path}"
+        request = urllib.request.Request(url, body, headers, method=method)
+        try:
+            with urllib.request.urlopen(request, timeout=60) as answer:
+                return answer.status, answer.headers, answer.read()
+        except urllib.error.HTTPError as answer:
+            return answer.code, answer.headers, answer.read()
+
+    def s3(self, method, path, body=None, headers=None, node=0):
+        return self.http(method, f"/v1/files/s3/{path}", body, headers, node)
+
+    def values(self, topic):
+        return self.run("topic", "consume", topic).splitlines()

@@ -1,0 +1,34 @@
+//! Archives and restores of single things. The checks are in the programs of `e2e/archive`.
+
+use std::process::Command;
+use underpin_e2e::files::{minio, succeed};
+use underpin_e2e::place;
+
+/// How many ports the programs may use for their servers.
+const PORTS: u16 = 64;
+
+fn pytest(arguments: &[&str]) -> Command {
+    let mut command = Command::new(place::python());
+    command.args(["-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider"]);
+    command.args(arguments).current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/archive"));
+    command.env("UNDERPIN_BIN", place::underpin()).env("PYTHONDONTWRITEBYTECODE", "1");
+    command.env("UNDERPIN_FIRST_PORT", place::ports(PORTS).to_string());
+    command
+}
+
+#[test]
+fn an_archive_restores_a_cluster_or_one_thing_and_finds_damage() {
+    succeed(&mut pytest(&["test_archive.py", "test_only.py"]));
+}
+
+#[test]
+fn a_point_and_a_backup_are_one_cut_through_all_services() {
+    succeed(&mut pytest(&["test_cut.py"]));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_archive_survives_faults_of_nodes_archivers_and_its_location() {
+    let mut command = pytest(&["-s", "deep_faults.py", "deep_large.py"]);
+    println!("{}", succeed(command.env("UNDERPIN_MINIO", minio())));
+}

@@ -1,0 +1,103 @@
+//! `underpin restore --only schema:SUBJECT`.
+//!
+//! The saved versions are registered in their order. A schema that the registry has ever had keeps
+//! its id, so the records that name it stay readable.
+
+use super::rows::{BUCKET, SUBJECTS, Stored, Subject, decode, schema_key};
+use base::Bytes;
+use kit::cli::report::{Exit, Failed, say};
+use kit::cli::{Response, escape};
+use kit::extract::{Kind, Method, Reader, Request};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub const EXTRACT: Kind =
+    Kind { name: "schema", forms: "SUBJECT", buckets: &[BUCKET], block_kind: None, begin };
+
+struct Extraction {
+    request: Request,
+    /// Those of all schemas, and those of the subject.
+    rows: BTreeMap<Vec<u8>, Vec<u8>>,
+}
+
+fn begin(request: Request) -> Result<Method, Failed> {
+    let extraction = Extraction { request, rows: BTreeMap::new() };
+    if !extraction.request.overwrites && extraction.exists()? {
+        return Err(extraction.request.taken("subject"));
+    }
+    Ok(Method::Read(Box::new(extraction)))
+}
+
+impl Reader for Extraction {
+    fn row(&mut self, key: &[u8], value: Bytes) -> Result<(), Failed> {
+        if key.starts_with(b"i/") || key.get(2..) == Some(self.request.name.as_bytes()) {
+            self.rows.insert(key.to_vec(), value.to_vec());
+        }
+        Ok(())
+    }
+
+    fn finish(self: Box<Self>) -> Result<String, Failed> {
+        let Request { name, new_name, .. } = &self.request;
+        let subject: Subject = self.saved(&format!("{SUBJECTS}{name}"))?.unwrap_or_default();
+        if subject.visible(false).next().is_none() {
+            return Err(self.request.missing("subject"));
+        }
+        if self.exists()? {
+            if !self.request.overwrites {
+                return Err(self.request.taken("subject"));
+            }
+            self.send("DELETE", "subjects", "", None)?.json()?;
+        }
+        // The versions may have been registered under other levels than today's.
+        self.send("PUT", "config", "", Some(json!({"compatibility": "NONE"})))?.json()?;
+        let registered = self.register(&subject);
+        match self.saved::<Value>(&format!("c/{name}"))? {
+            Some(level) => self.send("PUT", "config", "", Some(json!({"compatibility": level})))?,
+            None => self.send("DELETE", "config", "", None)?,
+        }
+        .json()?;
+        registered?;
+        let count = subject.visible(false).count();
+        Ok(format!("restored the subject {new_name} with {count} versions"))
+    }
+}
+
+impl Extraction {
+    fn register(&self, subject: &Subject) -> Result<(), Failed> {
+        for version in subject.visible(false) {
+            let stored: Option<Stored> = self.saved(&schema_key(version.id))?;
+            let stored = stored.ok_or_else(|| self.request.missing("schema of the subject"))?;
+            let references = Vec::from_iter(stored.references.iter().map(|it| &it.0));
+            let body = json!({"schemaType": stored.format, "schema": stored.text, "references": references});
+            let answer = self.send("POST", "subjects", "/versions", Some(body))?.json()?;
+            if answer["id"] != version.id {
+                say(&format!("warning: the schema {} now has the id {}", version.id, answer["id"]));
+            }
+        }
+        Ok(())
+    }
+
+    fn saved<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, Failed> {
+        let unreadable = |_| Failed::new(Exit::No, format!("the saved row {key} cannot be read"));
+        self.rows.get(key.as_bytes()).map(|row| decode(row).map_err(unreadable)).transpose()
+    }
+
+    fn exists(&self) -> Result<bool, Failed> {
+        let answer = self.send("GET", "subjects", "/versions", None)?;
+        if answer.status == 404 { Ok(false) } else { answer.json().map(|_| true) }
+    }
+
+    /// Sends a request about the new subject.
+    fn send(
+        &self,
+        method: &str,
+        root: &str,
+        rest: &str,
+        body: Option<Value>,
+    ) -> Result<Response, Failed> {
+        let target = format!("/{root}/{}{rest}", escape(&self.request.new_name));
+        self.request.cluster.json(method, &target, body.as_ref(), Duration::ZERO)
+    }
+}

@@ -1,0 +1,168 @@
+//! A saved table's definition and values, as the statements that create a copy.
+
+use crate::http::is_binary;
+use crate::text::quote_name;
+use mysql::Value;
+use std::fmt::Write;
+
+/// The answer to SHOW CREATE TABLE, which has a line for each column, index and constraint.
+pub struct Definition {
+    /// The columns and indexes.
+    elements: Vec<String>,
+    /// Each with its quoted name, and what follows that.
+    constraints: Vec<(String, String)>,
+    options: String,
+}
+
+/// A column that is not generated.
+pub struct Column {
+    name: String,
+    data_type: String,
+}
+
+impl Definition {
+    pub fn parse(text: &str) -> Definition {
+        let (mut elements, mut constraints) = (Vec::new(), Vec::new());
+        let mut lines = Vec::from_iter(split_outside_quotes(text, '\n').into_iter().skip(1));
+        let options = lines.split_off(lines.partition_point(|line| line.starts_with("  ")));
+        for line in lines.iter().map(|line| line.trim_start().trim_end_matches(',')) {
+            match split_outside_quotes(line, ' ')[..] {
+                ["CONSTRAINT", name, ref rest @ ..] => {
+                    constraints.push((name.to_owned(), rest.join(" ")));
+                }
+                _ => elements.push(line.to_owned()),
+            }
+        }
+        Definition { elements, constraints, options: options.join("\n") }
+    }
+
+    /// The statement that creates the table without its constraints.
+    pub fn create(&self, table: &str) -> String {
+        format!("CREATE TABLE {table} (\n{}\n{}", self.elements.join(",\n"), self.options)
+    }
+
+    pub fn has_foreign_keys(&self) -> bool {
+        self.constraints.iter().any(|(_, body)| is_foreign_key(body))
+    }
+
+    /// The statements that add the constraints. A copy gets only the checks, under new names.
+    pub fn constraints(&self, table: &str, is_copy: bool) -> Vec<String> {
+        let add = |(name, body): &(String, String)| match is_copy {
+            true if is_foreign_key(body) => None,
+            true => Some(format!("ALTER TABLE {table} ADD {body}")),
+            false => Some(format!("ALTER TABLE {table} ADD CONSTRAINT {name} {body}")),
+        };
+        self.constraints.iter().filter_map(add).collect()
+    }
+}
+
+fn is_foreign_key(body: &str) -> bool {
+    body.starts_with("FOREIGN KEY")
+}
+
+/// A view's definition with another database in place of its own. A name is that of a database if
+/// two more follow it, or if it follows FROM or JOIN.
+pub fn moved(view: &str, from: &str, to: &str) -> String {
+    let (from, to) = (quote_name(from) + ".", quote_name(to) + ".");
+    let (mut moved, mut copied) = (String::new(), 0);
+    for (at, _) in unquoted(view).filter(|(_, character)| *character == '`') {
+        let (before, Some(rest)) = (&view[..at], view[at..].strip_prefix(&from)) else { continue };
+        let word = before.trim_end_matches([' ', '(']).to_ascii_lowercase();
+        let is_table = word.ends_with(" from") || word.ends_with("join");
+        let has_two_more = unquoted(rest).nth(1).is_some_and(|(_, next)| next == '.');
+        if !before.ends_with('.') && (is_table || has_two_more) {
+            moved += &view[copied..at];
+            moved += &to;
+            copied = at + from.len();
+        }
+    }
+    moved + &view[copied..]
+}
+
+/// The characters outside of names and strings, and the quotes that open those.
+fn unquoted(text: &str) -> impl Iterator<Item = (usize, char)> {
+    let mut characters = text.char_indices().peekable();
+    std::iter::from_fn(move || {
+        let (at, first) = characters.next()?;
+        while matches!(first, '`' | '\'')
+            && let Some((_, next)) = characters.next()
+        {
+            if next == '\\' && first == '\'' {
+                characters.next();
+            } else if next == first && characters.next_if(|it| it.1 == first).is_none() {
+                break;
+            }
+        }
+        Some((at, first))
+    })
+}
+
+fn split_outside_quotes(text: &str, separator: char) -> Vec<&str> {
+    let ends = unquoted(text).filter(|it| it.1 == separator).map(|it| it.0).chain([text.len()]);
+    let mut start = 0;
+    ends.map(|end| &text[std::mem::replace(&mut start, end + 1)..end]).collect()
+}
+
+impl Column {
+    pub fn new((name, data_type): (String, String)) -> Column {
+        Column { name, data_type }
+    }
+
+    pub fn name(&self) -> String {
+        quote_name(&self.name)
+    }
+
+    /// What selects its value without loss. A FLOAT is shown with six digits only, and a member of
+    /// an ENUM may look like the number of another.
+    pub fn expression(&self) -> String {
+        match &self.data_type[..] {
+            "float" | "double" => format!("CAST({} AS DOUBLE)", self.name()),
+            "enum" | "set" | "bit" => format!("CAST({} + 0 AS UNSIGNED)", self.name()),
+            _ => self.name(),
+        }
+    }
+
+    /// A selected value as SQL.
+    pub fn literal(&self, value: &Value) -> String {
+        let Value::Bytes(bytes) = value else { return "NULL".into() };
+        let is_plain = |byte: &u8| matches!(byte, b' '..=b'~') && !b"'\\".contains(byte);
+        let text = || String::from_utf8_lossy(bytes);
+        match &self.data_type[..] {
+            "enum" | "set" | "bit" | "year" => text().into_owned(),
+            _ if bytes.iter().all(is_plain) => format!("'{}'", text()),
+            other => {
+                let start = if is_binary(other) { "X'" } else { "_utf8mb4 X'" };
+                let digits = |mut all: String, byte| {
+                    write!(all, "{byte:02X}").expect("a string takes any text");
+                    all
+                };
+                bytes.iter().fold(start.to_owned(), digits) + "'"
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn constraints_are_told_from_names_and_strings_that_look_like_them() {
+        let definition = Definition::parse(
+            "CREATE TABLE `t` (\n  `a\n  CONSTRAINT b` int COMMENT 'it''s',\n  \
+             CONSTRAINT `f k` FOREIGN KEY (`a`) REFERENCES `p` (`id`),\n  \
+             CONSTRAINT `c` CHECK ((`a` > 0))\n) ENGINE=InnoDB",
+        );
+        let create = "CREATE TABLE u (\n`a\n  CONSTRAINT b` int COMMENT 'it''s'\n) ENGINE=InnoDB";
+        assert_eq!(definition.create("u"), create);
+        assert_eq!(definition.constraints("u", true), ["ALTER TABLE u ADD CHECK ((`a` > 0))"]);
+        assert!(definition.constraints("u", false)[0].contains("CONSTRAINT `f k` FOREIGN KEY"));
+    }
+
+    #[test]
+    fn a_view_moves_with_its_database() {
+        let view = "select `a`.`t`.`x`,`a`.`y`,'`a`.`t`.`x`' from (`a`.`t` join `b`.`a` `a`)";
+        let expected = "select `n`.`t`.`x`,`a`.`y`,'`a`.`t`.`x`' from (`n`.`t` join `b`.`a` `a`)";
+        assert_eq!(moved(view, "a", "n"), expected);
+    }
+}

@@ -1,0 +1,242 @@
+//! Which records belong to a backup's snapshot.
+//!
+//! Logs do not pause for the snapshot, so their bounds are read just before and just after it.
+//!
+//! ```text
+//!          decided before the snapshot       the tail
+//! ──────────────────────────────────────┼────────────────┼──────────────▶ offsets
+//!                         stable offset before it    end after it
+//! ```
+//!
+//! Nothing behind the end is saved, and no offset in the snapshot lies there. A transaction in the
+//! tail is saved if the snapshot has committed it, which its marker's number tells. The batches that
+//! a service would append again after a restore are left out wherever they lie.
+
+use super::{Page, deleted, list, path, send};
+use crate::catalog::TOPICS;
+use crate::{Topic, held};
+use handle::db::log::{Bounds, LogId};
+use kit::backup::{Producer, Snapshot};
+use kit::cli::Session;
+use kit::cli::report::{Exit, Failed, say};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+/// How long the marker of a committed transaction may take.
+const MARKER_WAIT: Duration = Duration::from_secs(30);
+/// Sequence numbers wrap around at twice this.
+const HALF_OF_SEQUENCES: u32 = 1 << 30;
+/// A transactional id gets a new producer after this epoch, once the old one has no open transaction.
+const LAST_EPOCH: i64 = i16::MAX as i64 - 1;
+
+/// The bounds of all partitions.
+#[derive(Default)]
+pub struct AllBounds {
+    by_log: BTreeMap<LogId, Bounds>,
+    /// Whether a node of an earlier version has answered, which names no producers.
+    is_outdated: bool,
+}
+
+/// The topics of a snapshot.
+#[derive(Default)]
+pub struct Cut {
+    pub topics: Vec<Topic>,
+    pub partitions: BTreeMap<LogId, PartitionCut>,
+    held: held::Snapshot,
+    producers: BTreeMap<u64, Producer>,
+    is_outdated: bool,
+}
+
+/// One partition of a snapshot.
+pub struct PartitionCut {
+    /// As they were right after the snapshot.
+    pub bounds: Bounds,
+    /// Where the tail begins.
+    pub tail: u64,
+    /// The offsets of the tail's transactional batches that are committed in the snapshot.
+    committed: BTreeSet<u64>,
+}
+
+/// The batches of a page that are not saved, by their offsets.
+#[derive(Default)]
+pub struct LeftOut {
+    pub offsets: BTreeSet<u64>,
+    /// The first one that a restored cluster may never append.
+    pub first_undecided: Option<u64>,
+}
+
+/// Who has appended a batch.
+struct Origin {
+    offset: u64,
+    producer: u64,
+    epoch: i64,
+    sequence: u32,
+    is_transactional: bool,
+}
+
+impl AllBounds {
+    pub fn read(session: &dyn Session) -> Result<AllBounds, Failed> {
+        let mut all = AllBounds::default();
+        if let Some(answer) = send(session, "GET", "/v1/partition-bounds", None)? {
+            items(&answer["partitions"]).for_each(|it| all.add(&it["id"], it));
+            return Ok(all);
+        }
+        all.is_outdated = true;
+        for listed in list(session)? {
+            let name = kit::cli::escape(listed["name"].as_str().unwrap_or_default());
+            let topic = send(session, "GET", &format!("/v1/topics/{name}"), None)?;
+            let topic = topic.unwrap_or_default();
+            items(&topic["logs"]).for_each(|it| all.add(&topic["id"], it));
+        }
+        Ok(all)
+    }
+
+    fn add(&mut self, id: &Value, facts: &Value) {
+        let set = id.as_str().and_then(|id| u128::from_str_radix(id, 16).ok());
+        let [partition, start, stable, end, bytes] =
+            ["partition", "start", "stable", "end", "bytes"]
+                .map(|name| facts[name].as_u64().unwrap_or(0));
+        let log = set.map(|set| LogId { set, partition: partition as u32 });
+        self.by_log.extend(log.map(|log| (log, Bounds { start, stable, end, bytes })));
+    }
+}
+
+impl Cut {
+    /// `before` was read before the snapshot was opened, and `after` afterwards.
+    pub fn take(
+        session: &dyn Session,
+        snapshot: &mut dyn Snapshot,
+        (before, after): (&AllBounds, &AllBounds),
+    ) -> Result<Cut, Failed> {
+        let rows = snapshot.scan(&TOPICS, b"name/", usize::MAX)?.into_iter();
+        let topics: crate::Result<Vec<Topic>> = rows.map(|(_, row)| Topic::decode(row)).collect();
+        let topics = topics.map_err(|error| Failed::new(Exit::No, error.to_string()))?;
+        let with_id = |producer: Producer| match producer {
+            Producer::Transactional { id, .. } | Producer::Resuming { id, .. } => (id, producer),
+        };
+        let mut cut = Cut {
+            held: held::Snapshot::read(snapshot, &topics)?,
+            producers: snapshot.producers()?.into_iter().map(with_id).collect(),
+            is_outdated: before.is_outdated || after.is_outdated,
+            ..Cut::default()
+        };
+        if cut.is_outdated && !topics.is_empty() {
+            say("warning: the node is of an earlier version, so topics may be ahead of the rest");
+        }
+        for topic in &topics {
+            for log in (0..topic.partitions).map(|partition| LogId { set: topic.id, partition }) {
+                let bounds = match after.by_log.get(&log) {
+                    Some(bounds) => *bounds,
+                    None if topic.pending => continue,
+                    None => return Err(deleted(&topic.name)),
+                };
+                let stable = before.by_log.get(&log).map_or(0, |bounds| bounds.stable);
+                let tail = if cut.is_outdated { bounds.end } else { stable.min(bounds.end) };
+                let committed = cut.find_committed(session, topic, log, tail..bounds.end)?;
+                cut.partitions.insert(log, PartitionCut { bounds, tail, committed });
+            }
+        }
+        Ok(Cut { topics, ..cut })
+    }
+
+    /// Reads a tail with its markers.
+    fn find_committed(
+        &self,
+        session: &dyn Session,
+        topic: &Topic,
+        log: LogId,
+        tail: std::ops::Range<u64>,
+    ) -> Result<BTreeSet<u64>, Failed> {
+        let (mut committed, mut offset) = (BTreeSet::new(), tail.start);
+        if !self.producers.values().any(|it| matches!(it, Producer::Transactional { .. })) {
+            return Ok(committed);
+        }
+        // The batches that have no marker yet, and the producers whose last decision has been seen.
+        let (mut open, mut done) = (BTreeMap::<u64, Vec<Origin>>::new(), BTreeSet::new());
+        let mut deadline = None;
+        while offset < tail.end || open.keys().any(|id| self.is_committing(*id, log)) {
+            let found = Page::read(session, &topic.name, log.partition, offset, true)?;
+            let (page, answer) = found.ok_or_else(|| deleted(&topic.name))?;
+            for origin in self.origins(&answer)? {
+                if origin.is_transactional && tail.contains(&origin.offset) {
+                    open.entry(origin.producer).or_default().push(origin);
+                }
+            }
+            for marker in items(&answer["markers"]) {
+                let [at, id, number] = [0, 1, 2].map(|at| marker[at].as_u64().unwrap_or(0));
+                let decided = match self.producers.get(&id) {
+                    Some(Producer::Transactional { decided, .. }) => Some(*decided),
+                    _ => None,
+                };
+                for batch in open.entry(id).or_default().extract_if(.., |it| it.offset < at) {
+                    let is_decided = decided.map_or(batch.epoch >= LAST_EPOCH, |it| number <= it);
+                    committed.extend((is_decided && marker[3] == true).then_some(batch.offset));
+                }
+                done.extend(decided.is_some_and(|it| number >= it).then_some(id));
+            }
+            open.retain(|id, batches| !batches.is_empty() && !done.contains(id));
+            if offset >= tail.end {
+                if *deadline.get_or_insert(Instant::now() + MARKER_WAIT) < Instant::now() {
+                    let place = path(&topic.name, log.partition);
+                    let what = format!("a committed transaction has not ended in {place}");
+                    return Err(Failed::new(Exit::Unavailable, what).help("start again"));
+                }
+                std::thread::sleep(Duration::from_millis(if page.next > offset { 0 } else { 20 }));
+            }
+            offset = page.next;
+        }
+        Ok(committed)
+    }
+
+    fn is_committing(&self, producer: u64, log: LogId) -> bool {
+        let found = self.producers.get(&producer);
+        matches!(found, Some(Producer::Transactional { committing, .. }) if committing.contains(&log))
+    }
+
+    /// Judges the answer with a page. `is_tail` says that it has the batches of all transactions.
+    pub fn left_out(&self, log: LogId, answer: &Value, is_tail: bool) -> Result<LeftOut, Failed> {
+        let (partition, mut left_out) = (&self.partitions[&log], LeftOut::default());
+        let mut undecided = BTreeSet::new();
+        for Origin { offset, producer, sequence, is_transactional, .. } in self.origins(answer)? {
+            if is_tail && is_transactional && !partition.committed.contains(&offset) {
+                undecided.insert(offset);
+            } else if let Some(Producer::Resuming { sequences, .. }) = self.producers.get(&producer)
+            {
+                let ahead = sequence.wrapping_sub(*sequences.get(&log.partition).unwrap_or(&0));
+                let is_recent = offset + u64::from(HALF_OF_SEQUENCES) > partition.bounds.end;
+                let is_later = is_recent && ahead & HALF_OF_SEQUENCES == 0;
+                left_out.offsets.extend(is_later.then_some(offset));
+            }
+        }
+        for batch in items(&answer["released"]) {
+            let [offset, producer, sequence] = [0, 1, 2].map(|at| batch[at].as_u64().unwrap_or(0));
+            if self.held.may_hold(log, producer, sequence as u32) {
+                left_out.offsets.insert(offset);
+                undecided.extend(self.held.has_undecided(log.set).then_some(offset));
+            }
+        }
+        left_out.first_undecided = undecided.first().copied();
+        left_out.offsets.extend(undecided);
+        Ok(left_out)
+    }
+
+    fn origins(&self, answer: &Value) -> Result<Vec<Origin>, Failed> {
+        if !self.is_outdated && answer["producers"].is_null() {
+            let what = "a node of an earlier version has taken over while records were saved";
+            return Err(Failed::new(Exit::Unavailable, what).help("start again"));
+        }
+        let origin = |batch: &Value| {
+            let [offset, producer, epoch, sequence] =
+                [0, 1, 2, 3].map(|at| batch[at].as_i64().unwrap_or(0));
+            let (offset, producer) = (offset.cast_unsigned(), producer.cast_unsigned());
+            let (sequence, is_transactional) = (sequence as u32, batch[4] == true);
+            Origin { offset, producer, epoch, sequence, is_transactional }
+        };
+        Ok(items(&answer["producers"]).map(origin).collect())
+    }
+}
+
+pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}

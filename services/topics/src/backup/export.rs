@@ -1,0 +1,233 @@
+//! Saves the records of a [cut](super::cut).
+//!
+//! Each partition is a series. Its pages are settled up to the first batch that is left out, since a
+//! later point of an archive may have that one. The next point reads on from there.
+//!
+//! Compaction goes on meanwhile. Where it may have removed a key's record before that was read, the
+//! backup reads on to the record that has superseded it. If that is not possible, it fails.
+
+use super::compacted::Compacted;
+use super::cut::{AllBounds, Cut, items};
+use super::{Page, deleted, list};
+use crate::Topic;
+use crate::catalog::TOPICS;
+use base::Bytes;
+use base::codec::{DecodeError, Reader, Writer};
+use handle::db::log::LogId;
+use kit::backup::{Blocks, Saver, Snapshot};
+use kit::cli::report::{Failed, say};
+use kit::cli::{Remote, Session};
+use serde_json::Value;
+
+/// A compacted partition is saved anew once an archive has twice its size, and this much more.
+const SLACK_BYTES: u64 = 16 << 20;
+
+#[derive(Default)]
+pub struct Export {
+    /// Unless no topic had ever been created then.
+    before: Option<AllBounds>,
+    cut: Cut,
+}
+
+/// What a point of an archive has of a partition.
+#[derive(Clone, Debug, Default)]
+struct Note {
+    topic: String,
+    /// The partition's first offset.
+    start: u64,
+    /// The offset behind the settled pages.
+    settled: u64,
+    /// The size of all batches that were ever settled.
+    bytes: u64,
+    /// When a compacted partition was last read, by the cluster's clock.
+    read_ms: u64,
+}
+
+pub fn begin(cluster: &dyn Remote) -> Result<Box<dyn Saver>, Failed> {
+    let session = cluster.has_bucket(&TOPICS)?.then(|| cluster.session()).transpose()?;
+    Ok(Box::new(session.map_or(Ok(Export::default()), |it| Export::begin(&*it))?))
+}
+
+/// Gives a page the first offset that its partition has in a later point.
+pub fn amend(note: &[u8], block: Bytes) -> Result<Bytes, DecodeError> {
+    let (note, mut page) = (Note::decode(note)?, Page::decode(block)?);
+    page.start = note.start.min(page.next);
+    let ends = page.batches.iter().skip(1).map(|(offset, _)| *offset).chain([page.next]);
+    let expired = ends.take_while(|end| *end <= page.start).count();
+    page.batches.drain(..expired.min(page.batches.len()));
+    Ok(page.encode())
+}
+
+pub fn describe(series: &[u8], note: &[u8]) -> String {
+    let partition = series.last_chunk().map_or(0, |bytes| u32::from_be_bytes(*bytes));
+    format!("partition {partition} of the topic {:?}", Note::decode(note).unwrap_or_default().topic)
+}
+
+/// The name of a partition's series. It begins with the topic's id.
+fn series(log: LogId) -> Vec<u8> {
+    [&log.set.to_be_bytes()[..], &log.partition.to_be_bytes()].concat()
+}
+
+impl Saver for Export {
+    fn cut(&mut self, cluster: &dyn Remote, snapshot: &mut dyn Snapshot) -> Result<(), Failed> {
+        if self.before.is_none() && snapshot.scan(&TOPICS, b"name/", 1)?.is_empty() {
+            return Ok(());
+        }
+        self.cut_with(&*cluster.session()?, snapshot)
+    }
+
+    fn save(&mut self, cluster: &dyn Remote, blocks: &mut dyn Blocks) -> Result<(), Failed> {
+        if self.cut.topics.is_empty() {
+            return Ok(());
+        }
+        self.save_all(&*cluster.session()?, blocks)
+    }
+}
+
+impl Export {
+    pub fn begin(session: &dyn Session) -> Result<Export, Failed> {
+        Ok(Export { before: Some(AllBounds::read(session)?), cut: Cut::default() })
+    }
+
+    pub fn cut_with(
+        &mut self,
+        session: &dyn Session,
+        snapshot: &mut dyn Snapshot,
+    ) -> Result<(), Failed> {
+        let (after, before) = (AllBounds::read(session)?, self.before.take().unwrap_or_default());
+        self.cut = Cut::take(session, snapshot, (&before, &after))?;
+        Ok(())
+    }
+
+    /// Writes the records of all topics. It fails if one was deleted before it was read.
+    pub fn save_all(&self, session: &dyn Session, blocks: &mut dyn Blocks) -> Result<(), Failed> {
+        for topic in &self.cut.topics {
+            let [first, last] = [0, u32::MAX].map(|partition| LogId { set: topic.id, partition });
+            for (log, partition) in self.cut.partitions.range(first..=last) {
+                let (bounds, known) = (partition.bounds, blocks.open(&series(*log)));
+                let known = known.and_then(|note| Note::decode(&note).ok());
+                if known
+                    .as_ref()
+                    .is_some_and(|it| (it.start, it.settled) == (bounds.start, bounds.end))
+                {
+                    continue;
+                }
+                let is_of_use = |note: &Note| {
+                    (bounds.start + 1..=bounds.end).contains(&note.settled)
+                        && (!topic.config.is_compacted()
+                            || note.bytes < 2 * bounds.bytes + SLACK_BYTES)
+                };
+                self.save_partition(session, topic, *log, known.filter(is_of_use), blocks)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Continues after the settled pages of `known`, or begins anew.
+    fn save_partition(
+        &self,
+        session: &dyn Session,
+        topic: &Topic,
+        log: LogId,
+        known: Option<Note>,
+        blocks: &mut dyn Blocks,
+    ) -> Result<(), Failed> {
+        let partition = &self.cut.partitions[&log];
+        let (start, mut tail, mut end) =
+            (partition.bounds.start, partition.tail, partition.bounds.end);
+        blocks.rewind(if known.is_some() { start } else { u64::MAX });
+        let mut note =
+            Note { topic: topic.name.clone(), start, ..known.clone().unwrap_or_default() };
+        let (mut offset, mut compacted) =
+            (note.settled, Compacted::new(&topic.name, log.partition));
+        let mut is_straddled = false;
+        while offset < end {
+            let is_tail = offset >= tail;
+            let (mut page, answer) = read(session, topic, log, offset, is_tail)?;
+            let number = |name: &str| answer["compaction"][name].as_u64();
+            if let Some(stable) = answer["superseded_before"].as_u64() {
+                let retention_ms = number("delete_retention_ms").unwrap_or(0);
+                // The tombstone of a value that an earlier point has saved may be gone.
+                if known
+                    .as_ref()
+                    .is_some_and(|it| number("ended_ms") > Some(it.read_ms + retention_ms))
+                {
+                    return self.save_partition(session, topic, log, None, blocks);
+                } else if number("spared_from") > Some(tail) && stable > tail {
+                    (tail, end) = (stable.max(end), stable.max(end));
+                }
+            }
+            // A page with uncommitted batches ends with the cut, even if more is read afterwards.
+            page.split_off(if is_tail { partition.bounds.end } else { tail });
+            let mut left_out = self.cut.left_out(log, &answer, is_tail)?;
+            left_out.offsets.split_off(&page.next);
+            compacted.check(&answer, left_out.first_undecided.filter(|at| *at < page.next))?;
+            page.batches.retain(|(offset, _)| !left_out.offsets.contains(offset));
+            let is_late = |it: &Value| it[4] == true && it[0].as_u64() >= Some(partition.tail);
+            is_straddled |= tail > partition.tail && items(&answer["producers"]).any(is_late);
+            if page.start > offset {
+                // Retention has overtaken it, and the older pages would leave a gap.
+                note.start = note.start.max(page.start);
+            }
+            let is_settled = note.settled == offset;
+            if is_settled {
+                note.read_ms = number("began_ms").unwrap_or(0);
+            }
+            if std::mem::replace(&mut offset, page.next) >= page.next {
+                continue;
+            }
+            let rest =
+                left_out.offsets.first().filter(|_| is_settled).map(|at| page.split_off(*at));
+            blocks.put(page.encode())?;
+            if is_settled {
+                note.settled = page.next;
+                note.bytes += page.batches.iter().map(|it| it.1.len() as u64).sum::<u64>();
+                blocks.settle(page.next);
+            }
+            rest.map_or(Ok(()), |rest| blocks.put(rest.encode()))?;
+        }
+        if is_straddled {
+            say(&format!(
+                "warning: compaction has overtaken the copy of the topic {:?}, so it has later \
+                 transactions than the rest; a larger segment.ms prevents that",
+                topic.name
+            ));
+        }
+        blocks.close(note.encode());
+        Ok(())
+    }
+}
+
+/// A page of this very topic, with the whole answer.
+fn read(
+    session: &dyn Session,
+    topic: &Topic,
+    log: LogId,
+    offset: u64,
+    uncommitted: bool,
+) -> Result<(Page, Value), Failed> {
+    let id = format!("{:032x}", topic.id);
+    let found = match Page::read(session, &topic.name, log.partition, offset, uncommitted) {
+        // A new topic of the same name does not have this offset.
+        Err(_) if list(session)?.iter().all(|it| it["id"] != id) => None,
+        found => found?,
+    };
+    found.filter(|(page, _)| page.id == id).ok_or_else(|| deleted(&topic.name))
+}
+
+impl Note {
+    fn encode(&self) -> Bytes {
+        let mut out = Writer::new();
+        out.blob(self.topic.as_bytes());
+        [self.start, self.settled, self.bytes, self.read_ms].iter().for_each(|it| out.varint(*it));
+        out.finish()
+    }
+
+    /// A later version may add fields.
+    fn decode(note: &[u8]) -> Result<Note, DecodeError> {
+        let mut from = Reader::new(Bytes::copy_from_slice(note));
+        let topic = crate::catalog::text(&mut from)?;
+        let (start, settled) = (from.varint()?, from.varint()?);
+        Ok(Note { topic, start, settled, bytes: from.varint()?, read_ms: from.varint()? })
+    }
+}
