@@ -29,7 +29,7 @@ def fill(cluster):
     cluster.run("topic", "create", "events", "--partitions", "1")
     cluster.run("topic", "produce", "events", "first")
     for path, body in [("photos", None), ("photos/a/large", PHOTO), ("photos/a/small", b"s")]:
-        headers = {"content-type": "image/png", "x-amz-meta-by": "ann"}
+        headers = {"content-type": "image/png", "content-language": "de", "x-amz-meta-by": "ann"}
         assert cluster.s3("PUT", path, body, headers)[0] == 200
     assert cluster.http("POST", "/subjects/a/versions", {"schema": SCHEMA % ""})[0] == 200
     tree = cluster.tree()

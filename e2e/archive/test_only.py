@@ -7,8 +7,8 @@ from servers import Cluster, points
 KINDS = """CREATE TABLE shop.kinds (
     id INT AUTO_INCREMENT PRIMARY KEY, f FLOAT, d DOUBLE, n DECIMAL(30,10), b BIT(64), y YEAR,
     e ENUM('2','1'), s SET('b','a'), t TIMESTAMP(6) NULL, z DATE, l VARCHAR(9) CHARSET latin1,
-    x BLOB, j JSON, `a b` TEXT, g INT AS (id + 1) STORED, o INT,
-    CONSTRAINT small CHECK (id < 99), CONSTRAINT of_order FOREIGN KEY (o) REFERENCES orders (id))"""
+    x BLOB, j JSON, `a b` TEXT, g INT AS (y + 1) STORED, o INT,
+    CONSTRAINT small CHECK (f < 99), CONSTRAINT of_order FOREIGN KEY (o) REFERENCES orders (id))"""
 ROWS = r"""INSERT INTO shop.kinds (id, f, d, n, b, y, e, s, t, z, l, x, j, `a b`, o) VALUES
     (0, 1.2345678, 0.1e0 + 0.2e0, -1.0000000001, 0xFFFFFFFFFFFFFFFF, 0, '1', 'a',
     FROM_UNIXTIME(1.5), '0000-00-00', 'é', 0x00FF275C, '{"a": [1.5, "é"]}', 'it''s \\ 🙂', 2),
@@ -77,9 +77,9 @@ def test_files(restoring):
     cluster, restore, name = restoring
     restore("files:photos/a/", "--as", f"{name}/old/")
     _, headers, body = cluster.s3("GET", f"{name}/old/large")
-    assert (body, headers["content-type"], headers["x-amz-meta-by"]) == (
+    assert (body, headers["content-language"], headers["x-amz-meta-by"]) == (
         sample.PHOTO,
-        "image/png",
+        "de",
         "ann",
     )
     cluster.s3("PUT", f"{name}/old/small", b"mine")

@@ -17,8 +17,13 @@ fn pytest(arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn an_archive_restores_a_cluster_or_one_thing_and_finds_damage() {
-    succeed(&mut pytest(&["test_archive.py", "test_only.py"]));
+fn an_archive_restores_a_cluster_and_finds_damage() {
+    succeed(&mut pytest(&["test_archive.py"]));
+}
+
+#[test]
+fn one_thing_is_restored_into_a_cluster_in_use() {
+    succeed(&mut pytest(&["test_only.py"]));
 }
 
 #[test]

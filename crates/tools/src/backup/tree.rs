@@ -5,6 +5,9 @@
 //! as the last answer found it. Only access lists have no watches: one that is changed meanwhile may be in
 //! the copy as before or as after.
 //!
+//! A tree may change faster than it can be read. Its copy then has each node as it was at some time
+//! after the copy began.
+//!
 //! Nodes that go with a session are left out: their owners are gone when a backup is needed.
 
 use super::file::{Node, Part};
@@ -39,7 +42,9 @@ const REST_FACTOR: u32 = 50;
 /// Bytes after which a block ends.
 const BLOCK_BYTES: usize = 1 << 20;
 /// Once it was read whole, so long a tree may change faster than it can be read.
-const RESTLESS_MAX: Duration = Duration::from_secs(60);
+const RESTLESS_MAX: Duration = Duration::from_secs(2);
+/// The kind of event that says that a node's data has changed.
+const DATA_CHANGED: i32 = 3;
 
 impl Access {
     /// Fails if an endpoint belongs to another cluster, or to a real ZooKeeper.
@@ -130,11 +135,16 @@ pub fn failed(path: &str, error: TreeError) -> Failed {
 #[derive(Default)]
 struct Copy {
     nodes: BTreeMap<String, Node>,
-    /// To be read.
+    /// To be read in this round, and in the next.
     left: BTreeSet<String>,
+    next: BTreeSet<String>,
+    /// Of these only the data has changed.
+    changed: BTreeSet<String>,
     /// Of these only the number of children has changed.
     numbers: BTreeSet<String>,
     sees_lifetimes: bool,
+    /// Whether it is not of one instant.
+    is_behind: bool,
 }
 
 /// A copy that follows the tree.
@@ -201,7 +211,13 @@ impl Mirror {
     pub fn parts(&mut self) -> Vec<Part> {
         self.warn();
         let (mut parts, mut block, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut paths = BTreeSet::from(["/"]);
         for node in self.copy.nodes.values() {
+            // A copy that is behind may have a node whose parent has been deleted or is new.
+            if !paths.contains(parent(&node.path)) {
+                continue;
+            }
+            paths.insert(&node.path);
             bytes += node.path.len() + node.data.as_ref().map_or(0, |data| data.len());
             block.push(node.clone());
             if hash64(node.path.as_bytes(), 0).is_multiple_of(BLOCK_NODES) || bytes >= BLOCK_BYTES {
@@ -217,9 +233,14 @@ impl Mirror {
         // ZooKeeper shows the hashes in an access list only to those who may change it.
         let is_masked = |acl: &client::tree::Acl| acl.scheme == "digest" && acl.id.ends_with(":x");
         let masked = self.copy.nodes.values().find(|node| node.acls.iter().any(is_masked));
-        let is_incomplete = masked.is_some() || !self.copy.sees_lifetimes;
+        let is_incomplete = masked.is_some() || !self.copy.sees_lifetimes || self.copy.is_behind;
         if std::mem::replace(&mut self.has_warned, is_incomplete) {
             return;
+        }
+        if self.copy.is_behind {
+            say(
+                "warning: the tree changes faster than it can be read, so it is not of one instant",
+            );
         }
         if !self.copy.sees_lifetimes {
             say(
@@ -239,29 +260,43 @@ impl Mirror {
 }
 
 impl Copy {
-    /// Reads until nothing is left that it was told of.
+    /// Reads in rounds until nothing is left that it was told of, or until that takes too long.
     fn catch_up(&mut self, client: &mut TreeClient) -> Result<(), Failed> {
         let (mut progress, mut whole_at) = (Progress::new("saved", None).of("node"), None);
         client.sync().map_err(|error| failed("/", error))?;
         loop {
             self.heed(client);
-            if let Some(path) = self.left.pop_first() {
-                self.read(client, &path).map_err(|error| failed(&path, error))?;
-                progress.add(1, 0);
-            } else if let Some(path) = self.numbers.pop_first() {
-                self.count(client, &path).map_err(|error| failed(&path, error))?;
-            } else {
+            let pending = [&self.left, &self.next, &self.numbers, &self.changed];
+            self.is_behind = pending.iter().any(|paths| !paths.is_empty());
+            if !self.is_behind || whole_at.is_some_and(|at: Instant| at.elapsed() > RESTLESS_MAX) {
                 progress.clear();
                 return Ok(());
             }
-            if self.left.is_empty()
-                && whole_at.get_or_insert_with(Instant::now).elapsed() > RESTLESS_MAX
-            {
-                let what = "the tree changes faster than it can be read";
-                let failed = Failed::new(Exit::Unavailable, what);
-                return Err(failed.help("try again when there are fewer writes"));
+            self.left.append(&mut self.next);
+            while let Some(path) = self.left.pop_first() {
+                self.read(client, &path).map_err(|error| failed(&path, error))?;
+                progress.add(1, 0);
             }
+            for path in std::mem::take(&mut self.numbers) {
+                self.count(client, &path).map_err(|error| failed(&path, error))?;
+            }
+            for path in self.changed.clone() {
+                self.read_data(client, &path).map_err(|error| failed(&path, error))?;
+            }
+            whole_at.get_or_insert_with(Instant::now);
         }
+    }
+
+    fn read_data(&mut self, client: &mut TreeClient, path: &str) -> Result<(), TreeError> {
+        match self.nodes.get_mut(path).map(|node| (node, client.read(path))) {
+            Some((node, Ok((data, _)))) => node.data = data.map(Into::into),
+            Some((_, Err(TreeError::Refused(code::NO_NODE)))) | None => {}
+            Some((_, Err(error))) => return Err(error),
+        }
+        // The answer shows every change that was told before it.
+        self.heed(client);
+        self.changed.remove(path);
+        Ok(())
     }
 
     fn read(&mut self, client: &mut TreeClient, path: &str) -> Result<(), TreeError> {
@@ -309,11 +344,18 @@ impl Copy {
     /// Takes note of what was told.
     fn heed(&mut self, client: &mut TreeClient) {
         for event in client.take_events() {
-            let parent = event.path.rfind('/').map_or("/", |slash| &event.path[..slash.max(1)]);
-            self.numbers.insert(parent.to_owned());
-            self.left.insert(event.path);
+            if event.what == DATA_CHANGED {
+                self.changed.insert(event.path);
+                continue;
+            }
+            self.numbers.insert(parent(&event.path).to_owned());
+            self.next.insert(event.path);
         }
     }
+}
+
+fn parent(path: &str) -> &str {
+    path.rfind('/').map_or("/", |slash| &path[..slash.max(1)])
 }
 
 /// How many children a node ever had, which is what a numbered one is called by. Its stat counts them when

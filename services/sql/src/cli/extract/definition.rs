@@ -60,23 +60,26 @@ fn is_foreign_key(body: &str) -> bool {
     body.starts_with("FOREIGN KEY")
 }
 
-/// A view's definition with another database in place of its own. A name is that of a database if
-/// two more follow it, or if it follows FROM or JOIN.
-pub fn moved(view: &str, from: &str, to: &str) -> String {
-    let (from, to) = (quote_name(from) + ".", quote_name(to) + ".");
-    let (mut moved, mut copied) = (String::new(), 0);
-    for (at, _) in unquoted(view).filter(|(_, character)| *character == '`') {
-        let (before, Some(rest)) = (&view[..at], view[at..].strip_prefix(&from)) else { continue };
-        let word = before.trim_end_matches([' ', '(']).to_ascii_lowercase();
-        let is_table = word.ends_with(" from") || word.ends_with("join");
-        let has_two_more = unquoted(rest).nth(1).is_some_and(|(_, next)| next == '.');
-        if !before.ends_with('.') && (is_table || has_two_more) {
-            moved += &view[copied..at];
-            moved += &to;
-            copied = at + from.len();
+/// A view's definition, which is stored as it was written, with another database in place of its
+/// own. A name is that of the database if a dot and one of its `objects` follow.
+pub fn moved(view: &str, (from, to): (&str, &str), objects: &[String]) -> String {
+    let is_word = |character: char| character.is_alphanumeric() || "_$".contains(character);
+    let mut starts = Vec::from_iter(unquoted(view));
+    starts.dedup_by(|next, first| is_word(next.1) && is_word(first.1));
+    let ends = starts.iter().skip(1).map(|next| next.0).chain([view.len()]);
+    let mut tokens =
+        Vec::from_iter(starts.iter().zip(ends).map(|(start, end)| &view[start.0..end]));
+    let words = Vec::from_iter((0..tokens.len()).filter(|at| !tokens[*at].trim().is_empty()));
+    let (is, to) =
+        (|token: &str, name: &str| token == name || token == quote_name(name), quote_name(to));
+    for window in words.windows(4) {
+        let [before, name, dot, object] = [0, 1, 2, 3].map(|at| tokens[window[at]]);
+        if before != "." && is(name, from) && dot == "." && objects.iter().any(|it| is(object, it))
+        {
+            tokens[window[1]] = &to;
         }
     }
-    moved + &view[copied..]
+    tokens.concat()
 }
 
 /// The characters outside of names and strings, and the quotes that open those.
@@ -161,8 +164,8 @@ mod tests {
 
     #[test]
     fn a_view_moves_with_its_database() {
-        let view = "select `a`.`t`.`x`,`a`.`y`,'`a`.`t`.`x`' from (`a`.`t` join `b`.`a` `a`)";
-        let expected = "select `n`.`t`.`x`,`a`.`y`,'`a`.`t`.`x`' from (`n`.`t` join `b`.`a` `a`)";
-        assert_eq!(moved(view, "a", "n"), expected);
+        let view = "select shop.t.x, shop.y, 'shop.t' from `shop` . t join workshop.t shop";
+        let expected = "select `n`.t.x, shop.y, 'shop.t' from `n` . t join workshop.t shop";
+        assert_eq!(moved(view, ("shop", "n"), &["t".into()]), expected);
     }
 }

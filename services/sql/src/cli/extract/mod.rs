@@ -131,6 +131,7 @@ impl Extraction {
                 self.from.condition()
             ))
             .map_err(unreadable)?;
+        let names = Vec::from_iter(objects.iter().map(|object| object.0.clone()));
         let (views, tables): (Vec<_>, Vec<_>) = objects.into_iter().partition(|it| it.1 == "VIEW");
         let collation = collation.filter(|_| self.from.table.is_none() || !tables.is_empty());
         let collation = collation.ok_or_else(|| self.request.missing(self.from.kind()))?;
@@ -153,7 +154,7 @@ impl Extraction {
         for statement in constraints {
             self.live.run(&format!("USE {database}; {statement}"))?;
         }
-        self.copy_views(views.into_iter().map(|view| view.0).collect())?;
+        self.copy_views(views.into_iter().map(|view| view.0).collect(), &names)?;
         let new_name = &self.request.new_name;
         Ok(match self.from.table {
             Some(_) => format!("restored the table {new_name} with {rows} rows"),
@@ -228,14 +229,15 @@ impl Extraction {
     }
 
     /// A view may need another, so those that fail are tried again while any succeeds.
-    fn copy_views(&mut self, mut views: Vec<String>) -> Result<(), Failed> {
+    fn copy_views(&mut self, mut views: Vec<String>, objects: &[String]) -> Result<(), Failed> {
         let database = quote_name(&self.to.database);
         let replace = if self.request.overwrites { "CREATE OR REPLACE" } else { "CREATE" };
         while !views.is_empty() {
             let (before, mut failure) = (views.len(), None);
             for view in std::mem::take(&mut views) {
                 let create = self.show("VIEW", &view)?.replacen("CREATE", replace, 1);
-                let create = definition::moved(&create, &self.from.database, &self.to.database);
+                let create =
+                    definition::moved(&create, (&self.from.database, &self.to.database), objects);
                 if let Err(failed) = self.live.run(&format!("USE {database}; {create}")) {
                     failure = Some(failed.line("view", &view));
                     views.push(view);
