@@ -56,6 +56,8 @@ impl Controller {
         self.plans_at = now + PERIOD;
         self.merge(cx);
         let copies = cx.cluster.map.replica_counts();
+        // A planner without shards would still count its last steps as done when it is next needed.
+        self.planners.retain(|count, _| copies.contains(count));
         for copies in copies {
             let shown = cx.view().planner_input(copies);
             let planner = self.planners.entry(copies).or_default();
