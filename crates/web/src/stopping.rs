@@ -34,7 +34,17 @@ pub(crate) async fn safe_to_stop(
     let listed = one(&site, client, &login, command).await?;
     let mut risks: Vec<Value> = listed.items().unwrap_or_default().iter().map(object).collect();
     risks.iter_mut().for_each(|risk| risk["drainable"] = json!(risk["drainable"] == 1));
+    // The services read the database, which may take long if it is in trouble itself.
+    if risks.iter().all(|risk| risk["drainable"] == true) {
+        risks.extend(risks_of_services(&site, number).await);
+    }
     let status = if risks.is_empty() { StatusCode::OK } else { StatusCode::CONFLICT };
     let answer = json!({ "node": number, "safe": risks.is_empty(), "risks": risks });
     Ok((status, json_response(&answer)).into_response())
+}
+
+async fn risks_of_services(site: &Site, node: u64) -> Vec<Value> {
+    let Some(context) = &site.context else { return Vec::new() };
+    let reasons = context.objections_to_stopping(node).await.into_iter().map(|it| it.to_string());
+    reasons.map(|why| json!({ "kind": "service", "reason": why, "drainable": false })).collect()
 }
