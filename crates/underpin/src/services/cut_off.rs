@@ -1,8 +1,8 @@
-//! Sends gRPC's clients, among them RocketMQ's, away from a node that is cut off from the majority.
+//! Sends RocketMQ's clients away from a node that is cut off from the majority.
 //!
-//! These clients stay with an address for as long as they can connect to it, whatever its calls
-//! return. So a call that needs a majority fails with UNAVAILABLE, its connection is closed, and its
-//! client's host is refused for a while. Clients that ask for a weaker consistency are left alone.
+//! They stay with an address for as long as they can connect to it, whatever its calls return. So
+//! their call fails with UNAVAILABLE, its connection is closed, and their host is refused for a
+//! while. The other gRPC services say in their own errors and health checks that the node is cut off.
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -52,7 +52,7 @@ pub fn grpc_handler(db: &Database, routes: Router) -> StreamHandler {
 
 async fn screen(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
     let client = request.extensions().get::<Connection>().map(|connection| connection.address);
-    let Some(client) = client.filter(|_| guard.db.is_cut_off() && needs_majority(&request)) else {
+    let Some(client) = client.filter(|_| guard.db.is_cut_off() && is_rocketmq(&request)) else {
         return next.run(request).await;
     };
     guard.dismissed.send_modify(|all| {
@@ -62,10 +62,8 @@ async fn screen(State(guard): State<Arc<Guard>>, request: Request, next: Next) -
     kit::http::failure(true, true, WHY)
 }
 
-/// gRPC's own services, for health and reflection, work on any node.
-fn needs_majority(request: &Request) -> bool {
-    let level = request.headers().get("underpin-consistency");
-    !request.uri().path().starts_with("/grpc.") && level.is_none_or(|level| level == "strong")
+fn is_rocketmq(request: &Request) -> bool {
+    request.uri().path().starts_with("/apache.rocketmq.")
 }
 
 impl Guard {
