@@ -56,7 +56,7 @@ class Pipeline:
 
     def step(self):
         """Returns the last input that it has copied."""
-        messages = [message for message in self.reader.consume(5, 0.05) if not message.error()]
+        messages = [message for message in self.reader.consume(200, 0.05) if not message.error()]
         if not messages:
             return None
         if random.random() < 0.1:
