@@ -43,6 +43,7 @@ const FOLDERS: [Layered; 4] = [
         prefix: "crate::replica::",
         layers: &[
             "timed",
+            "catch_up",
             "member",
             "scan",
             "history",

@@ -1,6 +1,7 @@
 //! One replica, which owns its parts and passes events between them. No part knows [`Replica`].
 
 use super::apply::Applier;
+use super::catch_up::CatchUp;
 use super::context::Context;
 use super::data::Data;
 use super::inquiry;
@@ -9,7 +10,6 @@ use super::listings;
 use super::member::{Member, not_done, role_word};
 use super::read::{Log, Reader};
 use super::scan::Scans;
-use super::snapshot::CatchUp;
 use super::waiters::{Inbox, Waiter, Walk};
 use super::write::Writer;
 use crate::core::descriptor::Descriptor;

@@ -7,6 +7,7 @@
 //! | --- | --- | --- |
 //! | `Member` | `member`, `timed` | Raft: the role, the leader and the commit index |
 //! | `Data` | `data`, `rows`, `fetches`, `history`, `listings` | the applied rows, their newest changes and the state machine |
+//! | `CatchUp` | `catch_up` | the log that is kept for followers that got a snapshot |
 //! | `Inbox` | `waiters` | the reads that have just arrived |
 //! | `Writer` | `write/`, `kv/` | commands on their way into the log, and key locks |
 //! | `Applier` | `apply/`, `multipart` | committed entries become rows and answers |
@@ -21,6 +22,7 @@
 //! | `scan/`, `snapshot/`, `segments/` | long reads, state transfer, and the files of topics |
 
 mod apply;
+mod catch_up;
 mod cold_reads;
 mod context;
 mod data;

@@ -24,12 +24,10 @@
 //! Format of a chunk: format, whether it is the last, then in the first chunk the `LogStart` of
 //! the state, in the last one the hash, in all of them rows: space, key, row.
 
-mod catch_up;
 mod chunk;
 mod receive;
 mod send;
 
-pub(crate) use catch_up::CatchUp;
 pub use chunk::rewrite_chunk;
 pub(crate) use receive::{ChunkMessage, Context, Receiver};
 pub(crate) use send::Sender;
