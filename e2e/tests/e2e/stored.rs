@@ -105,6 +105,14 @@
 //! underpin topic create events; the S3 bucket vault with Object Lock and notifications into that topic;
 //! in it the object kept, with the bytes "tea\n", the ACL public-read and COMPLIANCE until 2100
 //! ```
+//!
+//! Format 2 of SQL's catalog and feed, with numbers of replicas (`sql-2`), what the first had and:
+//!
+//! ```text
+//! underpin replicas 5; the topic single with replication.factor=1 and the record tea
+//! shop.items (id INT PRIMARY KEY, n INT, note TEXT), and in one INSERT (<i>, <i>, <4,000 x>) from 1 to 100;
+//! ALTER TABLE shop.items MODIFY n BIGINT NOT NULL, whose last step waits for an open transaction
+//! ```
 
 use std::path::Path;
 use std::process::Command;
@@ -112,6 +120,19 @@ use std::time::Duration;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Conn};
 use underpin_e2e::{http, place, wait};
+
+#[test]
+fn a_large_transaction_a_rebuild_and_numbers_of_replicas_open_whole() {
+    let dev = opened("sql-2.tar.gz", 2_004);
+    let sql = |query: &str| output_of(&dev, &["sql", query]);
+    wait::until("the rebuild to be finished", wait::READY, || {
+        sql("SHOW CREATE TABLE shop.items").contains("`n` bigint NOT NULL").then_some(())
+    });
+    assert!(sql("SELECT SUM(n) + SUM(LENGTH(note)) FROM shop.items").contains("405050"));
+    assert!(sql("SELECT @@gtid_executed").contains(":1-4"));
+    assert!(output_of(&dev, &["replicas"]).contains("(cluster)   5"));
+    assert_eq!(output_of(&dev, &["topic", "consume", "single"]), "tea\n");
+}
 
 #[test]
 fn locks_acls_and_notifications_of_files_open_whole() {
