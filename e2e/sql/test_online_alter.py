@@ -83,3 +83,15 @@ def test_what_makes_writers_wait_refuses_lock_none(db, change):
     rows(db, "CREATE TABLE t (id INT PRIMARY KEY, a INT)")
     rows(db, "INSERT INTO t VALUES (1, 1)")
     assert error_of(rows, db, f"ALTER TABLE t {change}, LOCK=NONE") == 1846
+
+
+def test_a_foreign_key_to_the_table_itself_follows_swapped_names(db):
+    rows(
+        db,
+        """CREATE TABLE s (a INT PRIMARY KEY, b INT NOT NULL UNIQUE, p INT, n INT,
+        FOREIGN KEY (p) REFERENCES s (a) ON DELETE CASCADE)""",
+    )
+    rows(db, "INSERT INTO s VALUES (1, 2, NULL, 0), (2, 1, NULL, 0), (3, 3, 1, 0)")
+    rows(db, "ALTER TABLE s RENAME COLUMN a TO b, RENAME COLUMN b TO a, MODIFY n INT NOT NULL")
+    rows(db, "DELETE FROM s WHERE b = 2")
+    assert rows(db, "SELECT b FROM s ORDER BY b") == [(1,), (3,)]

@@ -45,11 +45,22 @@ impl Operation<'_> {
             None if stored.repeats_rows => Some("Waiting for rows to be logged"),
             None => stored.build.is_some().then_some("Waiting for an index build"),
         };
-        let mut held = BTreeSet::new();
+        let (mut held, mut waited) = (BTreeSet::new(), Duration::ZERO);
         loop {
             let names = wanted(&self.session.catalog);
             let catalog = &self.session.catalog;
             if let Some(state) = names.iter().find_map(|name| awaited(catalog.table(name)?)) {
+                let is_rebuilt = |name| catalog.table(name).is_some_and(|it| it.rebuild.is_some());
+                if own.is_none() && self.session.locks.has_tables() && names.iter().any(is_rebuilt)
+                {
+                    // The rebuild cannot end before this session's UNLOCK TABLES.
+                    let message = "The table is being altered by another session, which waits for \
+                                   this one's locks; run UNLOCK TABLES, and try again";
+                    return Err(Error::new(1192, message));
+                } else if waited > self.session.variables.metadata_lock_wait() {
+                    return Err(store_error(sql_store::Error::LockTimeout));
+                }
+                waited += BUILD_POLL;
                 self.session.process.set_state(state);
                 // The build needs these locks to finish.
                 self.restart().await;

@@ -15,7 +15,8 @@
 //! Whoever rebuilds holds a named lock. Each node that sees the rebuild waits for that lock, and
 //! carries on if the rebuild is still there. Two at once do no harm, because each batch locks the
 //! record of the progress. A replicated statement is taken back instead: its applier runs it again,
-//! and must not apply later changes before it.
+//! and must not apply later changes before it. So is one that a restore has brought, since the backup
+//! may have been chosen to undo it.
 
 mod batches;
 
@@ -30,6 +31,7 @@ use crate::session::Session;
 use crate::util::locked;
 use batches::{TAKEN_OVER, Worker, lock_progress};
 use kit::resources::tasks::supervise;
+use kit::role::BUCKET as MARKS;
 use sql_query::schema::{Table, TableId};
 use sql_query::{layout, store_error};
 use sql_store::{Isolation, Mode, NamedLock, Wait};
@@ -40,6 +42,8 @@ use tokio::time::sleep;
 
 /// Statements queue behind a request for the metadata lock, so a removal waits only briefly.
 const REMOVAL_WAIT: Duration = Duration::from_millis(200);
+/// That time doubles with each attempt up to this, because other DDL waits for the removal.
+const REMOVAL_WAIT_MAX: Duration = Duration::from_secs(60);
 /// The pause before a node tries again to finish or remove a rebuild.
 const TAKEOVER_PAUSE: Duration = Duration::from_secs(2);
 
@@ -69,6 +73,8 @@ pub async fn start(
     };
     let rebuild = Rebuild { id, rows, alteration, checks_generated, statement, has_failed: false };
     let _owner = lock_as_owner(&op.session.store, id).await?;
+    let marked = op.session.engine.store.database().set(&MARKS, mark(id), "").await;
+    marked.map_err(|error| store_error(error.into()))?;
     let mut edit = op.edit().await?;
     if rebuild.alteration.name != old.table.name {
         edit.check_vacant(&rebuild.alteration.name)?;
@@ -92,23 +98,31 @@ pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
         let (engine, table) = (Arc::clone(engine), Arc::clone(&stored.table));
         engine.store.database().clone().spawn(async move {
             let finish = || async {
+                let mut removal_wait = REMOVAL_WAIT;
                 loop {
-                    match take_over(&engine, &table, id).await {
+                    match take_over(&engine, &table, id, removal_wait).await {
                         Ok(true) => return,
                         Ok(false) => {}
                         Err(error) => tracing::debug!(%error, "a rebuild cannot be resumed yet"),
                     }
+                    removal_wait = (removal_wait * 2).min(REMOVAL_WAIT_MAX);
                     sleep(TAKEOVER_PAUSE).await;
                 }
             };
             supervise("sql-rebuild", finish).await;
+            drop(engine.store.database().delete(&MARKS, mark(id)).await);
             locked(&engine.watched_rebuilds).remove(&id);
         });
     }
 }
 
 /// Returns whether the rebuild has left the catalog.
-async fn take_over(engine: &Arc<Engine>, old: &Arc<Table>, id: TableId) -> Result<bool> {
+async fn take_over(
+    engine: &Arc<Engine>,
+    old: &Arc<Table>,
+    id: TableId,
+    removal_wait: Duration,
+) -> Result<bool> {
     let _owner = lock_as_owner(&engine.store.session(), id).await?;
     let Some(rebuild) = find(&*engine.newest_catalog().await?, old, id).cloned() else {
         return Ok(true);
@@ -125,9 +139,11 @@ async fn take_over(engine: &Arc<Engine>, old: &Arc<Table>, id: TableId) -> Resul
     let txn = session.store.begin(Isolation::ReadCommitted);
     let op = &mut Operation { session: &mut session, cx: &mut cx, txn, text };
     let table = format!("{}.{}", old.name.database, old.name.name);
-    if rebuild.has_failed || statement.is_replicated {
+    let marked = engine.store.database().get(&MARKS, mark(id)).await;
+    let is_restored = marked.map_err(|error| store_error(error.into()))?.is_none();
+    if rebuild.has_failed || statement.is_replicated || is_restored {
         mark_failed(op, old, id).await?;
-        remove(op, old, id).await?;
+        remove(op, old, id, removal_wait).await?;
     } else {
         tracing::info!(table, "resuming an ALTER TABLE");
         if let Err(error) = run(op, old, &rebuild).await {
@@ -189,14 +205,21 @@ async fn finish(
     old: &Table,
     rebuild: &Rebuild,
 ) -> Result<u64> {
-    let (id, mut alteration) = (rebuild.id, rebuild.alteration.clone());
-    let (new, txn) = (&mut alteration.new, op.txn.clone());
+    let (id, alteration, txn) = (rebuild.id, &rebuild.alteration, op.txn.clone());
+    let new = &alteration.new;
     lock_progress(op, &txn, old, rebuild).await?;
     // The tables that foreign keys connect with this one may have changed meanwhile.
     let strict = rebuild.statement.foreign_key_checks;
-    references::check(&op.session.catalog, old, Arc::make_mut(&mut new.table), strict)?;
+    let mut checked = Table::clone(&new.table);
+    checked.foreign_keys.retain(|key| key.parent != old.name);
+    references::check(&op.session.catalog, old, &mut checked, strict)?;
     worker.empty_log(op).await?;
     let progress = lock_progress(op, &txn, old, rebuild).await?;
+    let is_read_only = op.session.catalog.globals.get("super_read_only") == Some(&true.into());
+    if is_read_only && !rebuild.statement.is_replicated {
+        let message = "The server was made read-only before this ALTER TABLE had ended";
+        return Err(Error::new(1290, message));
+    }
     txn.delete(progress_key(id)).map_err(store_error)?;
     txn.destroy_range(layout::copy_ranges(id).1);
     if rebuild.rows != RowWork::Check {
@@ -204,7 +227,7 @@ async fn finish(
     }
     let stored = Arc::clone(op.session.catalog.base_table(&old.name)?);
     let is_converted = rebuild.rows == RowWork::Convert;
-    switch::run(op, &stored, alteration, progress.findings, is_converted).await?;
+    switch::run(op, &stored, alteration.clone(), progress.findings, is_converted).await?;
     Ok(if is_converted { progress.rows } else { 0 })
 }
 
@@ -234,7 +257,7 @@ async fn give_up(op: &mut Operation<'_>, old: &Table, id: TableId, error: Error)
     if tables.any(|stored| stored.last_rebuild == Some(id)) {
         return Ok(0);
     }
-    if let Err(error) = remove(op, old, id).await {
+    if let Err(error) = remove(op, old, id, REMOVAL_WAIT).await {
         tracing::debug!(%error, "a failed rebuild is removed later");
     }
     op.restart().await;
@@ -258,8 +281,8 @@ async fn mark_failed(op: &mut Operation<'_>, old: &Table, id: TableId) -> Result
 }
 
 /// Removes a failed rebuild with its data.
-async fn remove(op: &mut Operation<'_>, old: &Table, id: TableId) -> Result<()> {
-    let (lock, key, wait) = (metadata_lock(&old.name), progress_key(id), Wait::For(REMOVAL_WAIT));
+async fn remove(op: &mut Operation<'_>, old: &Table, id: TableId, wait: Duration) -> Result<()> {
+    let (lock, key, wait) = (metadata_lock(&old.name), progress_key(id), Wait::For(wait));
     op.txn.lock_name(&lock, Mode::Exclusive, wait).await.map_err(store_error)?;
     op.txn.lock(std::slice::from_ref(&key), Mode::Exclusive, wait).await.map_err(store_error)?;
     let mut edit = op.edit().await?;
@@ -275,6 +298,11 @@ async fn remove(op: &mut Operation<'_>, old: &Table, id: TableId) -> Result<()> 
         op.txn.set_counter(&counter, 0).await.map_err(store_error)?;
     }
     edit.commit().await
+}
+
+/// The key of a row which says that a rebuild was begun in this cluster. No restore brings it back.
+fn mark(id: TableId) -> String {
+    format!("local/sql-rebuild/{}", id.0)
 }
 
 fn find<'a>(catalog: &'a Catalog, old: &Table, id: TableId) -> Option<&'a Rebuild> {
