@@ -29,8 +29,10 @@ pub fn choose_timestamp(head: &Head, staged: Staged, options: &Options) -> u64 {
     let chunks = (staged.write_chunks + staged.event_chunks).min(1 << 14);
     let wanted = head.applied.timestamp + 1 + chunks * chunks * options.timestamps_ahead;
     let mut timestamp = wanted.next_multiple_of(RESERVED_STRIDE);
-    while head.reserved.iter().any(|other| other.timestamp == timestamp) {
-        timestamp += RESERVED_STRIDE;
+    // One of about the same size must leave as many timestamps for the time after its publication.
+    let distance = (wanted - head.applied.timestamp).next_multiple_of(RESERVED_STRIDE);
+    while head.reserved.iter().any(|other| other.timestamp.abs_diff(timestamp) < distance / 2) {
+        timestamp += distance;
     }
     timestamp
 }
