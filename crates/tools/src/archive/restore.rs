@@ -51,6 +51,7 @@ pub struct PointSource<'a> {
     left_out: Vec<Bytes>,
 }
 
+#[expect(clippy::large_enum_variant, reason = "there is one at a time")]
 enum Reading<'a> {
     Keys(u32, Merge<'a>),
     Frames(Frames<'a>),
@@ -74,7 +75,8 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode) -> Done {
     let size = Some(state.catalog.values().map(|stream| stream.bytes()).sum());
     let mut source = PointSource::new(&archive, &state, hooks);
     if args.only.is_given() {
-        return args.only.restore(&mut source, size, (&args.connect, hooks), start_node);
+        args.only.restore(&mut source, size, (&args.connect, hooks), start_node)?;
+        return Saved { left_out: source.left_out }.whole();
     }
     let mode = match stopped_at {
         None => Mode::Empty,

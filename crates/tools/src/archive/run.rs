@@ -12,8 +12,8 @@ use super::point::Point;
 use super::store::{Archive, State};
 use super::{Run, show_time};
 use crate::backup::tree::{Access, Mirror};
-use crate::backup::{Hooks, buckets, cluster_id, now_ms};
-use client::Client;
+use crate::backup::{Hooks, buckets, cluster_id, now_ms, transact};
+use client::{Client, Command};
 use cmdline::Done;
 use cmdline::signals::{self, Hangups};
 use kit::cli::report::{Exit, Failed, print, put, say};
@@ -35,6 +35,10 @@ struct Runner<'a> {
     settings: &'a Settings<'a>,
     tree: Option<Access>,
     lease: Lease,
+    /// It has the commands' own bucket selected.
+    client: Client,
+    /// The key of the number of the last point that was taken of the cluster.
+    last_key: String,
     metrics: Arc<Mutex<Metrics>>,
     signals: Receiver<()>,
     /// With the term in which it is known to have the last point.
@@ -62,6 +66,7 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
     let flag = Arc::clone(&is_stopped);
     signals::watch(sender, Hangups::AsInherited, move || flag.store(true, Ordering::Relaxed))?;
     let lease = Lease::start(buckets::open_own(&options)?, &id)?;
+    let (client, last_key) = (buckets::open_own(&options)?, format!("last/{id}"));
     let (with_users, keep) = (!args.connect.without_users, args.keep);
     let (archive, is_stopped) = (&archive, &*is_stopped);
     let settings = &Settings { archive, options, hooks, cluster, with_users, keep, is_stopped };
@@ -71,6 +76,8 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
         settings,
         tree,
         lease,
+        client,
+        last_key,
         metrics,
         signals,
         archiver,
@@ -78,6 +85,24 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
         is_pruning_due,
     };
     if args.once { runner.run_once() } else { runner.run() }
+}
+
+/// Whether the cluster's history includes a point, which it does not after a return to a snapshot
+/// of its disks. If so, the number of the next point is noted in it.
+fn follows(
+    client: &mut Client,
+    key: &str,
+    last: &Point,
+    next: Option<u64>,
+) -> Result<bool, Failed> {
+    transact(client, |txn| {
+        let noted = txn.get(key)?.and_then(|it| str::from_utf8(&it).ok()?.parse::<u64>().ok());
+        let follows = last.id == 0 || noted >= Some(last.number);
+        if let Some(next) = next.filter(|_| follows) {
+            txn.write(Command::write(["SET", key, &next.to_string()]));
+        }
+        Ok(follows)
+    })
 }
 
 impl Runner<'_> {
@@ -123,7 +148,10 @@ impl Runner<'_> {
                 Some(Err(failed)) => {
                     locked(&self.metrics).failures += 1;
                     if last_failure.replace(failed.what.clone()).as_ref() != Some(&failed.what) {
-                        let lines = failed.lines.into_iter().filter(|line| line.0 != "help");
+                        // Other advice is to run the command again, which is not needed.
+                        let is_denied = failed.exit == Exit::Denied;
+                        let lines = failed.lines.into_iter();
+                        let lines = lines.filter(|line| is_denied || line.0 != "help");
                         let failed = Failed { lines: lines.collect(), ..failed };
                         print(&failed.line("note", "the archive falls behind until this is over"));
                     }
@@ -152,12 +180,21 @@ impl Runner<'_> {
     /// Makes a point if anything has changed, and prunes.
     fn step(&mut self, term: u64) -> Done {
         self.take_over(term)?;
+        let head = &self.archiver.as_ref().expect("it has just taken over").0.head.point;
+        if !follows(&mut self.client, &self.last_key, head, None)? {
+            say("warning: the cluster is older than the last point; everything is copied again");
+            (self.archiver, self.wants_new_base) = (None, true);
+            self.take_over(term)?;
+        }
         let (archiver, known_in) = self.archiver.as_mut().expect("it has just taken over");
         let prepared = archiver.prepare()?;
         if let Some(point) = prepared.point {
             let lost = || Failed::new(Exit::Unavailable, "another archiver may have taken over");
             let Point { number, ended_ms, written_bytes, .. } = point;
             self.is_pruning_due |= point.is_checkpoint();
+            if !follows(&mut self.client, &self.last_key, &archiver.head.point, Some(number))? {
+                return Err(Failed::new(Exit::Unavailable, "the cluster has gone back in time"));
+            }
             // If this fails, the point may exist all the same.
             let term =
                 known_in.take().filter(|term| self.lease.term() == Some(*term)).ok_or_else(lost)?;

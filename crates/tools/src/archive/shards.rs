@@ -129,11 +129,12 @@ impl Copier<'_, '_> {
         }
         let Copier { snapshot, client, packs, progress, observe, .. } = self;
         for Lookup { key, hint, holders, rounds, mut found } in batch {
-            // A stream with very many pending entries cannot be read, and looks like no key.
-            for at in rounds.into_iter().flatten().filter(|_| hint.was_stream) {
-                let mut first = || snapshot.page_at(client, (lanes[at].shard, bucket), &key);
-                if found.is_none() && first()?.0.first().is_some_and(|first| first.key == key) {
-                    found = Some((at, snapshot.leave_out(&key)));
+            // A collection whose first elements are more than a node gives out looks like no key.
+            for at in rounds.into_iter().flatten().filter(|_| hint.was_collection) {
+                if found.is_none() {
+                    let (page, _) = snapshot.page_at(client, (lanes[at].shard, bucket), &key)?;
+                    let first = page.into_iter().next().filter(|first| first.key == key);
+                    found = first.map(|first| (at, first));
                 }
             }
             let finder = found.as_ref().map(|(at, _)| *at);
@@ -149,10 +150,7 @@ impl Copier<'_, '_> {
             let Some((at, found)) = found else { continue };
             let of = (lanes[at].shard, bucket);
             let mut take = |key| lanes[at].push(bucket, key, packs, progress, observe);
-            match found.kind != STRING
-                && found.value.is_empty()
-                && !snapshot.left_out.contains(&key)
-            {
+            match found.kind != STRING && found.value.is_empty() {
                 true => snapshot.collection(client, of, &key, &mut take)?,
                 false => take(found)?,
             }

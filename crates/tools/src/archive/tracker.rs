@@ -51,7 +51,6 @@ pub struct Hint {
     /// The size of the largest string.
     pub bytes: usize,
     pub was_collection: bool,
-    pub was_stream: bool,
 }
 
 pub struct Tracker {
@@ -100,7 +99,6 @@ impl Changes {
             let all = known.entry(place).or_default();
             all.bytes = all.bytes.max(hint.bytes);
             all.was_collection |= hint.was_collection;
-            all.was_stream |= hint.was_stream;
         }
         while self.bytes > CHANGES_BYTES_MAX
             && let Some((&largest, keys)) = self.keys.iter_mut().max_by_key(|(_, keys)| keys.len())
@@ -302,7 +300,7 @@ fn parse(database: u32, answer: &Value) -> Option<Seen> {
         let [key, _, value, kind] = change.items()? else { return None };
         let (bytes, kind) = (value.bytes().map_or(0, <[u8]>::len), kind.text()?);
         let was_collection = !matches!(kind, "string" | "none");
-        let hint = Hint { bytes, was_collection, was_stream: kind == "stream" };
+        let hint = Hint { bytes, was_collection };
         Some((place(database as u16, key.bytes()?), hint))
     };
     Some(Seen {
