@@ -13,6 +13,7 @@ ROWS = r"""INSERT INTO shop.kinds (id, f, d, n, b, y, e, s, t, z, l, x, j, `a b`
     (0, 1.2345678, 0.1e0 + 0.2e0, -1.0000000001, 0xFFFFFFFFFFFFFFFF, 0, '1', 'a',
     FROM_UNIXTIME(1.5), '0000-00-00', 'é', 0x00FF275C, '{"a": [1.5, "é"]}', 'it''s \\ 🙂', 2),
     (5, NULL, NULL, NULL, NULL, NULL, NULL, '', NULL, NULL, '', '', NULL, NULL, NULL)"""
+MEMBERS = ",".join(f"'m{n}'" for n in range(64))
 
 
 @pytest.fixture(scope="module")
@@ -23,8 +24,15 @@ def saved(tmp_path_factory):
         sample.fill(cluster)
         view = "CREATE VIEW shop.items AS SELECT item FROM shop.orders"
         cluster.sql("SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO'", "USE shop", KINDS, ROWS, view)
+        cluster.sql(
+            "CREATE DATABASE wide",
+            f"CREATE TABLE wide.sets (s SET({MEMBERS}))",
+            "INSERT INTO wide.sets VALUES ('m1,m54,m55'), ('m0,m63')",
+            "SET GLOBAL sql_select_limit = 1",
+        )
         cluster.run("archive", "run", folder / "archive", "--once")
         cluster.run("backup", folder / "backup")
+        cluster.sql("SET GLOBAL sql_select_limit = 18446744073709551615")
         sample.change(cluster)
         time = points(folder / "archive")[0]["time"]
         archive = ["archive", "restore", folder / "archive", "--time", time]
@@ -39,6 +47,12 @@ def restoring(request, saved):
         return cluster.run(*commands[request.param], "--only", only, *more, code=code)
 
     return cluster, restore, request.param
+
+
+def test_all_rows_and_all_members_of_a_set_come_back(saved):
+    cluster, commands = saved
+    cluster.run(*commands["file"], "--only=sql:wide.sets", "--as=wide.again")
+    assert sorted(cluster.sql("SELECT s FROM wide.again")) == [("m0,m63",), ("m1,m54,m55",)]
 
 
 def test_a_table_and_a_database(saved):

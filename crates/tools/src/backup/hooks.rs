@@ -12,9 +12,10 @@ use kit::restore::{Conflicts, Mixed, Role, Rule, Whole};
 use std::collections::BTreeMap;
 
 /// The leases of all services' elections. Replacing one would end it while its holder relies on it.
+/// The rows below `local/` say what was begun in one cluster, and must not go on in another.
 static ELECTIONS: Rule = Rule::Mixed(Mixed {
     bucket: Bucket::system("_elections"),
-    role: |_| Role::IfAbsent,
+    role: |key| if key.starts_with(b"local/") { Role::Local } else { Role::IfAbsent },
     conflicts: None,
 });
 

@@ -12,7 +12,7 @@ use client::{Client, Options};
 use cmdline::Done;
 use cmdline::progress::Progress;
 use cmdline::session::Session;
-use kit::cli::report::{Exit, Failed, put};
+use kit::cli::report::{Exit, Failed, put, say};
 use kit::extract::{Kind, Method, Reader, Request, TemporaryNode};
 use std::sync::Arc;
 
@@ -195,7 +195,7 @@ fn restore_keys(
     }
     let (mut number, mut saved) = (database(from), None);
     let (mut writing, mut target) = (Writing::new(options), None);
-    let (mut count, mut kept) = (0, Staying::default());
+    let (mut count, mut kept, mut expired, now) = (0, Staying::default(), 0, super::now_ms());
     while let Some(part) =
         source.next(&|item| matches!(item, Item::Keys(it) if number == Some(it)))?
     {
@@ -203,6 +203,9 @@ fn restore_keys(
             Part::Bucket(it) if it.name == from => (number, saved) = (Some(it.number), Some(it)),
             Part::Keys { database, mut keys } if number == Some(database) => {
                 keys.retain(|key| key.key.starts_with(prefix.as_bytes()));
+                // Restoring one would only delete the key that has its name by now.
+                let ended = keys.extract_if(.., |key| key.ends_at_ms.is_some_and(|it| it <= now));
+                expired += count_keys(&Vec::from_iter(ended));
                 for key in &mut keys {
                     key.key = [new_prefix.as_bytes(), &key.key[prefix.len()..]].concat().into();
                 }
@@ -220,7 +223,9 @@ fn restore_keys(
             _ => {}
         }
     }
-    if count == 0 {
+    if expired > 0 {
+        say(&format!("warning: {expired} keys have expired since they were saved"));
+    } else if count == 0 {
         return Err(request.missing("key in"));
     }
     kept.report(count, "keys", request)

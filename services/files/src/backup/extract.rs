@@ -117,7 +117,14 @@ impl Reader for Extraction {
         }
         let (mut kept, mut reported) = (Vec::new(), Instant::now());
         for (count, (rest, object)) in self.objects.iter().enumerate() {
-            let key = format!("{prefix}{rest}");
+            let mut key = format!("{prefix}{rest}");
+            if key.is_empty() {
+                // The prefix is a whole key, or the marker of a folder.
+                key = self.request.name.rsplit('/').next().unwrap_or_default().to_owned();
+            }
+            if key.is_empty() {
+                continue;
+            }
             let path = Vec::from_iter(key.split('/').map(escape)).join("/");
             if !self.upload(&format!("{bucket}/{path}"), object)? {
                 kept.push(key);

@@ -69,6 +69,12 @@ impl Reader for Extraction {
     }
 
     fn finish(mut self: Box<Self>) -> Result<String, Failed> {
+        if self.id.is_none() && self.saved.is_some() && self.request.overwrites {
+            let what = "the backup has no records of this topic, so it would only be emptied";
+            return Err(Failed::new(Exit::Conflict, what).help(
+                "to get the empty topic, delete the one that exists and leave --overwrite out",
+            ));
+        }
         let id = self.create()?;
         // An import skips the pages of a topic that is gone.
         let found = send(&*self.request.cluster, "GET", &target(&self.request), None)?;

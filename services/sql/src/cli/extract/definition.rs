@@ -45,12 +45,24 @@ impl Definition {
         self.constraints.iter().any(|(_, body)| is_foreign_key(body))
     }
 
-    /// The statements that add the constraints. A copy gets only the checks, under new names.
-    pub fn constraints(&self, table: &str, is_copy: bool) -> Vec<String> {
-        let add = |(name, body): &(String, String)| match is_copy {
-            true if is_foreign_key(body) => None,
-            true => Some(format!("ALTER TABLE {table} ADD {body}")),
-            false => Some(format!("ALTER TABLE {table} ADD CONSTRAINT {name} {body}")),
+    /// Returns whether it had any.
+    pub fn remove_keys_to_other_databases(&mut self) -> bool {
+        let leaves = |body: &str| is_foreign_key(body) && unquoted(body).any(|it| it.1 == '.');
+        self.constraints.extract_if(.., |(_, body)| leaves(body)).count() > 0
+    }
+
+    /// The statements that add the constraints, with their names and without. A copy gets only the
+    /// checks, under new names.
+    pub fn constraints(&self, table: &str, is_copy: bool) -> Vec<(String, String)> {
+        let add = |(name, body): &(String, String)| {
+            let unnamed = format!("ALTER TABLE {table} ADD {body}");
+            match is_copy {
+                true if is_foreign_key(body) => None,
+                true => Some((unnamed.clone(), unnamed)),
+                false => {
+                    Some((format!("ALTER TABLE {table} ADD CONSTRAINT {name} {body}"), unnamed))
+                }
+            }
         };
         self.constraints.iter().filter_map(add).collect()
     }
@@ -87,10 +99,10 @@ fn unquoted(text: &str) -> impl Iterator<Item = (usize, char)> {
     let mut characters = text.char_indices().peekable();
     std::iter::from_fn(move || {
         let (at, first) = characters.next()?;
-        while matches!(first, '`' | '\'')
+        while matches!(first, '`' | '\'' | '"')
             && let Some((_, next)) = characters.next()
         {
-            if next == '\\' && first == '\'' {
+            if next == '\\' && first != '`' {
                 characters.next();
             } else if next == first && characters.next_if(|it| it.1 == first).is_none() {
                 break;
@@ -120,7 +132,8 @@ impl Column {
     pub fn expression(&self) -> String {
         match &self.data_type[..] {
             "float" | "double" => format!("CAST({} AS DOUBLE)", self.name()),
-            "enum" | "set" | "bit" => format!("CAST({} + 0 AS UNSIGNED)", self.name()),
+            "enum" | "bit" => format!("CAST({} + 0 AS UNSIGNED)", self.name()),
+            "set" => format!("{} | 0", self.name()),
             _ => self.name(),
         }
     }
@@ -158,8 +171,9 @@ mod tests {
         );
         let create = "CREATE TABLE u (\n`a\n  CONSTRAINT b` int COMMENT 'it''s'\n) ENGINE=InnoDB";
         assert_eq!(definition.create("u"), create);
-        assert_eq!(definition.constraints("u", true), ["ALTER TABLE u ADD CHECK ((`a` > 0))"]);
-        assert!(definition.constraints("u", false)[0].contains("CONSTRAINT `f k` FOREIGN KEY"));
+        let [(check, _)] = &definition.constraints("u", true)[..] else { panic!() };
+        assert_eq!(check, "ALTER TABLE u ADD CHECK ((`a` > 0))");
+        assert!(definition.constraints("u", false)[0].0.contains("CONSTRAINT `f k` FOREIGN KEY"));
     }
 
     #[test]

@@ -21,7 +21,8 @@ const INSERT_BYTES: usize = 1 << 20;
 const REPORT_AFTER: Duration = Duration::from_secs(5);
 /// The settings of both sides, under which every stored value passes unchanged.
 const SETTINGS: &str = "SET NAMES utf8mb4; SET time_zone = '+00:00', foreign_key_checks = 0, \
-    sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', autocommit = 1";
+    sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', autocommit = 1, \
+    sql_select_limit = 18446744073709551615, max_execution_time = 0";
 
 pub const KIND: Kind = Kind {
     name: "sql",
@@ -142,17 +143,24 @@ impl Extraction {
         let (mut rows, mut constraints) = (0, Vec::new());
         for (table, _) in &tables {
             let new_name = self.to.table.clone().unwrap_or_else(|| table.clone());
-            let definition = Definition::parse(&self.show("TABLE", table)?);
+            let mut definition = Definition::parse(&self.show("TABLE", table)?);
             rows += self.copy_table(table, &new_name, &definition)?;
             // A copy beside its original must neither hold back nor follow the parents' deletions.
             let is_copy = self.to.table.is_some() && self.to != self.from;
+            if self.to != self.from && definition.remove_keys_to_other_databases() {
+                say("warning: a copy is restored without its foreign keys to other databases");
+            }
             if is_copy && definition.has_foreign_keys() {
                 say("warning: a table under a new name is restored without its foreign keys");
             }
             constraints.extend(definition.constraints(&self.to.quote(&new_name), is_copy));
         }
-        for statement in constraints {
-            self.live.run(&format!("USE {database}; {statement}"))?;
+        for (named, unnamed) in constraints {
+            // A table that was renamed out of the way still has the name.
+            if let Err(failed) = self.live.run(&format!("USE {database}; {named}")) {
+                self.live.run(&format!("USE {database}; {unnamed}"))?;
+                say(&format!("warning: a constraint has got another name: {}", failed.what));
+            }
         }
         self.copy_views(views.into_iter().map(|view| view.0).collect(), &names)?;
         let new_name = &self.request.new_name;
