@@ -90,10 +90,13 @@ impl View<'_> {
         Answer::Integer(self.leader_of(shard).map_or(0, |(node, _)| node.0 as i64))
     }
 
-    /// Whether a shard's leader is unknown, or says that it has other members than it is to have.
+    /// Whether a shard's leader is unknown, or says that it has other members or voters than it is to have.
     pub fn is_moving(&self, span: &SpanRecord) -> bool {
+        // The number of voters is odd, and at most five.
+        let voters = (span.copies.len().clamp(1, 5) - 1) | 1;
         self.lead_of(span.shard).is_none_or(|lead| {
             lead.members.len() != span.copies.len()
+                || lead.voters.len() < voters
                 || lead.members.iter().any(|replica| !span.copies.contains_key(replica))
         })
     }

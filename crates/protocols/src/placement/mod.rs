@@ -135,7 +135,8 @@ impl Move {
         let has = |node: &NodeId| info.replicas.contains(node);
         match self {
             Move::Copy { from, to, .. } => to.iter().all(has) && !from.iter().any(has),
-            Move::Lead { to, .. } => info.leader == Some(*to),
+            // If the replica has been lost since, the step must not hold up the shard's repair.
+            Move::Lead { to, .. } => info.leader == Some(*to) || !has(to),
         }
     }
 }

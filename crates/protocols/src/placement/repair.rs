@@ -88,7 +88,8 @@ impl Constraints {
         }
         let (crowd, from) = self.crowded(projection, place)?;
         if staying > projection.wanted {
-            let why = Why::Spare(staying);
+            let silent = replicas.iter().copied().find(|host| !projection.hosts[*host].takes);
+            let (from, why) = (silent.unwrap_or(from), Why::Spare(staying));
             return Some((staying, Need { from: Some(from), makes: false, beside: 0, why }));
         }
         let better = |host: &usize| projection.neighbours(replicas, *host) + 2 <= crowd;

@@ -323,3 +323,20 @@ fn a_strained_machine_is_filled_only_for_a_repair_that_no_other_can_take() {
     cluster.settle();
     assert_eq!(cluster.counts().0, [0, 8, 8, 8]);
 }
+
+#[test]
+fn a_lead_that_was_ordered_for_a_lost_replica_does_not_delay_the_repair() {
+    let mut cluster = Cluster::new("abc", &["123"; 6]);
+    let Move::Lead { shard, to, .. } = cluster.plan()[0].step else { panic!("all are led by 1") };
+    cluster.shard_infos.get_mut(&shard).unwrap().replicas.retain(|node| *node != to);
+    let repair = Move::Copy { shard, from: None, to: Some(to) };
+    assert!(cluster.plan().iter().any(|planned| planned.step == repair));
+}
+
+#[test]
+fn a_silent_replica_is_the_first_to_be_dropped() {
+    let mut cluster = Cluster::new("abc", &["123"]);
+    (cluster.replicas, cluster.machine(2).takes) = (1, false);
+    let step = Move::Copy { shard: ShardId(1), from: Some(NodeId(2)), to: None };
+    assert_eq!(cluster.plan()[0].step, step);
+}
