@@ -16,7 +16,9 @@ use crate::{Client, Site};
 use axum::extract::{Extension, Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use node::Cluster;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(crate) async fn safe_to_stop(
@@ -34,6 +36,7 @@ pub(crate) async fn safe_to_stop(
     let listed = one(&site, client, &login, command).await?;
     let mut risks: Vec<Value> = listed.items().unwrap_or_default().iter().map(object).collect();
     risks.iter_mut().for_each(|risk| risk["drainable"] = json!(risk["drainable"] == 1));
+    risks.extend(site.nodes.iter().find_map(|cluster| risk_of_tunnels(cluster, number)));
     // The services read the database, which may take long if it is in trouble itself.
     if risks.iter().all(|risk| risk["drainable"] == true) {
         risks.extend(risks_of_services(&site, number).await);
@@ -41,6 +44,17 @@ pub(crate) async fn safe_to_stop(
     let status = if risks.is_empty() { StatusCode::OK } else { StatusCode::CONFLICT };
     let answer = json!({ "node": number, "safe": risks.is_empty(), "risks": risks });
     Ok((status, json_response(&answer)).into_response())
+}
+
+/// Of three nodes, each is an end of a tunnel or carries it. With more, another can take it over.
+fn risk_of_tunnels(cluster: &Cluster, node: u64) -> Option<Value> {
+    let links = cluster.links();
+    let peers = BTreeSet::from_iter(links.iter().filter(|it| it.up).map(|it| it.peer));
+    let carries = links.iter().any(|link| link.via.is_some_and(|relay| relay.0 == node))
+        || cluster.node().0 == node && cluster.metrics().tunnels_carried.get() > 0;
+    let reason = format!("the other nodes reach each other only through n{node}");
+    (carries && peers.len() == 2)
+        .then(|| json!({ "kind": "quorum", "reason": reason, "drainable": false }))
 }
 
 async fn risks_of_services(site: &Site, node: u64) -> Vec<Value> {

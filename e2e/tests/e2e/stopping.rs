@@ -72,3 +72,27 @@ fn the_last_copy_and_the_quorum_are_protected() {
         assert!(words.windows(2).any(|it| it == row), "{shown}");
     }
 }
+
+#[test]
+fn no_other_node_may_stop_until_a_rebuilt_one_has_its_leaderless_keys() {
+    const KEYS: i64 = 300;
+    let mut servers = Servers::start(3);
+    expect(&servers, 0, "bucket create carts --leaderless", 0, "");
+    let ask = |servers: &Servers, node: usize, command: &[&str]| {
+        let mut connection = resp::Conn::open(servers.address(node), wait::READY).ok()?;
+        connection.call(&["SELECT", "carts"]).ok()?;
+        connection.call(command).ok()
+    };
+    for key in 0..KEYS {
+        wait::until("a write", wait::READY, || {
+            ask(&servers, 0, &["SET", &key.to_string(), "v"]).filter(|it| it.text() == "OK")
+        });
+    }
+    let held = |servers: &Servers, node| ask(servers, node, &["UNDERPIN.BUCKET", "HELD"])?.number();
+    wait::until("all copies", wait::READY, || (held(&servers, 0)? == KEYS).then_some(()));
+    servers.kill(0);
+    expect(&servers, 0, "node rebuild --config underpin.toml --force", 0, "");
+    servers.start(0);
+    expect(&servers, 1, "node safe-to-stop 2 --wait 120", 0, "is safe to stop");
+    assert_eq!(held(&servers, 0), Some(KEYS));
+}

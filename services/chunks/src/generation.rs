@@ -43,7 +43,7 @@ struct History(Vec<Generation>);
 impl Generations {
     /// Reads the rows of all labels that begin with `prefix`.
     pub async fn read(db: &Database, prefix: &str) -> Result<Generations, Error> {
-        let (mut all, mut range) = (BTreeMap::new(), Range::prefix(&key(prefix)));
+        let (mut all, mut range) = (BTreeMap::new(), Range::prefix(key(prefix)));
         loop {
             let page = db.range(&CHUNKS, &range).await?;
             let Some((last, _)) = page.last() else { break };

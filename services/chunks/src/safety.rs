@@ -10,7 +10,8 @@ use handle::db::Range;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-/// How many blobs can be read now, but not without `node`. It asks the nodes about every blob.
+/// How many blobs can be read now but not without `node`, or may need it back if it is down. It asks
+/// the nodes about every blob.
 pub async fn endangered_by_stop(store: &Store, node: u64) -> Result<u64, Error> {
     let (mut range, mut endangered) = (referenced(), 0);
     let mut blobs = next_page(store, &mut range).await?;
@@ -24,6 +25,7 @@ pub async fn endangered_by_stop(store: &Store, node: u64) -> Result<u64, Error> 
     if now.nodes.iter().filter(is_silent).any(|it| it.member.id == node) {
         return Err(Error::Unavailable(format!("node {node} does not say which files it has")));
     }
+    let is_down = now.nodes.iter().any(|it| it.member.id == node && it.status.is_none());
     while !blobs.is_empty() {
         blobs.retain(|blob| blob.row.nodes.contains(&Some(node)));
         if !now.check(&mut blobs).await {
@@ -33,7 +35,8 @@ pub async fn endangered_by_stop(store: &Store, node: u64) -> Result<u64, Error> 
             let mut without = blob.clone();
             without.complete.retain(|slot| blob.row.nodes[usize::from(*slot)] != Some(node));
             let is_lost = judge(&then, &without).await > Condition::Degraded;
-            endangered += u64::from(is_lost && judge(&now, blob).await <= Condition::Degraded);
+            let bearable = if is_down { Condition::Unavailable } else { Condition::Degraded };
+            endangered += u64::from(is_lost && judge(&now, blob).await <= bearable);
         }
         blobs = next_page(store, &mut range).await?;
     }

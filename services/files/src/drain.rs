@@ -27,7 +27,7 @@ pub fn wait_until_moved(cluster: &dyn Remote, node: u64) -> Result<(), Failed> {
             say(
                 "some files cannot move yet: they need one more live node with free space, or are \
                  on a disk that has failed. See `underpin fs status`, or stop this node first to \
-                 accept less redundancy and the loss of what only it has",
+                 accept less redundancy; --force then gives up what only it has",
             );
         }
         std::thread::sleep(Duration::from_millis(500));

@@ -53,6 +53,8 @@ pub(crate) struct Cluster {
     /// For each leaderless bucket that was counted since the ring last changed: the parts that are
     /// still being handed over, and the nodes that may hold keys of each.
     pub holders: BTreeMap<Bucket, BTreeMap<u16, Vec<NodeId>>>,
+    /// For each leaderless bucket, the owners that have yet to get keys since the ring changed.
+    pub incomplete: BTreeMap<Bucket, BTreeSet<NodeId>>,
     /// In how many shards each draining node may still vote, according to the controller.
     pub shards_left: BTreeMap<NodeId, u64>,
     /// The nodes that have asked for a replica of the databases or of the tree.

@@ -7,7 +7,7 @@
 use super::View;
 use api::recover::{Copy, has_majority};
 use base::{NodeId, ReplicaId, ShardId};
-use state::kv::Answer;
+use state::kv::{Answer, Bucket};
 use state::meta::BucketRecord;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -90,7 +90,11 @@ impl View<'_> {
             }
             false => self.map.active().map(|record| record.node).chain([node]).collect(),
         };
-        let is_missing = |holder: &NodeId| *holder != node && !up.contains(holder);
+        // A node with a new disk answers long before it has its keys.
+        let incomplete = self.cluster.incomplete.get(&Bucket(bucket.number));
+        let is_behind = |holder| incomplete.is_some_and(|nodes| nodes.contains(&holder));
+        let is_missing =
+            |holder: &NodeId| *holder != node && (!up.contains(holder) || is_behind(*holder));
         let missing: BTreeSet<NodeId> = holders.iter().copied().filter(is_missing).collect();
         let replicas = holders.len().min(bucket.copies.into());
         let left = replicas.saturating_sub(missing.len() + 1);

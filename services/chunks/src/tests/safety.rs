@@ -22,6 +22,16 @@ fn a_stop_is_refused_exactly_when_it_would_leave_too_few_fragments() {
 }
 
 #[test]
+fn a_node_that_is_down_is_needed_for_the_blobs_that_only_it_has() {
+    run(1, 1, async |db, cluster| {
+        put(&cluster.store(1), "1", b"only copy").await.unwrap();
+        cluster.start(&db, 2, MemoryDisk::default());
+        cluster.kill(1);
+        assert_eq!(endangered_by_stop(&cluster.store(2), 1).await, Ok(1));
+    });
+}
+
+#[test]
 fn nodes_with_new_disks_do_not_count_as_copies() {
     run(1, 3, async |db, cluster| {
         put(&cluster.store(1), "3", &bytes(1, 50_000)).await.unwrap();

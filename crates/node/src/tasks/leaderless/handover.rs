@@ -10,7 +10,7 @@ use base::{Failure, Mono, NodeId};
 use state::kv::{Batch, Bucket, Op};
 use state::leaderless::merkle::{self, PARTS, Sum};
 use state::meta::Members;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Between two counts; and before the first, so that all nodes write by the new ring.
@@ -38,6 +38,16 @@ impl Handover {
     pub(super) fn follow_ring(&mut self, cx: &mut Context) {
         let (ring, at) = (cx.cluster.map.members(), cx.core.now.mono + PAUSE);
         if ring != self.ring {
+            // After a start, this node's own disk is the one that may be new.
+            let is_new = |node: &NodeId| match self.ring.is_empty() {
+                true => *node == cx.core.me,
+                false => ring.get(node) != self.ring.get(node),
+            };
+            let new: Vec<NodeId> = ring.keys().copied().filter(is_new).collect();
+            let buckets: Vec<Bucket> = cx.view().leaderless().map(|it| Bucket(it.number)).collect();
+            for bucket in buckets {
+                cx.cluster.incomplete.entry(bucket).or_default().extend(&new);
+            }
             *self = Handover { ring, at, counts: BTreeMap::new() };
             cx.cluster.holders.clear();
         }
@@ -53,6 +63,7 @@ impl Handover {
         let buckets: BTreeMap<Bucket, usize> =
             cx.view().leaderless().map(|it| (Bucket(it.number), it.copies.into())).collect();
         cx.cluster.holders.retain(|bucket, _| buckets.contains_key(bucket));
+        cx.cluster.incomplete.retain(|bucket, _| buckets.contains_key(bucket));
         let nodes = cx.cluster.map.nodes.keys().copied().filter(|node| cx.core.is_reachable(*node));
         let nodes: Vec<NodeId> = nodes.collect();
         for (bucket, copies) in buckets {
@@ -91,15 +102,19 @@ impl Handover {
     fn settle_parts(&mut self, cx: &mut Context, count: &Count) {
         let parts = cx.cluster.holders.remove(&count.bucket);
         let mut parts = parts.unwrap_or_else(|| (0..PARTS).map(|it| (it, Vec::new())).collect());
+        let mut incomplete = BTreeSet::new();
         parts.retain(|part, holders| {
             let mut homes = cx.cluster.preference_list(cx.core, *part);
             homes.truncate(count.copies);
             let held = |node: &NodeId| Some(count.told.get(node)?.get(usize::from(*part))?.count);
             *holders =
                 cx.cluster.map.nodes.keys().copied().filter(|it| held(it) != Some(0)).collect();
+            let most = holders.iter().filter_map(held).max().unwrap_or(0);
+            incomplete.extend(homes.iter().filter(|it| held(it) < Some(most)));
             let alike = homes.iter().all(|it| held(it).is_some() && held(it) == held(&homes[0]));
             !alike || holders.iter().any(|node| !homes.contains(node))
         });
         cx.cluster.holders.insert(count.bucket, parts);
+        cx.cluster.incomplete.insert(count.bucket, incomplete);
     }
 }
