@@ -610,7 +610,7 @@ const PAST: &[Case] = &[
     (
         "SET default_storage_engine = MyISAM;
         CREATE TABLE gone (a INT, FOREIGN KEY (a) REFERENCES top (id) ON DELETE CASCADE);
-        INSERT INTO gone VALUES (3);\nRENAME TABLE gone TO ignoring",
+        INSERT INTO gone VALUES (3);\nRENAME TABLE gone TO renamed_away",
         Stop("whose engine ignores it"),
     ),
     (
