@@ -16,7 +16,7 @@ use crate::{Client, Site};
 use axum::extract::{Extension, Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use node::Cluster;
+use runtime::Cluster;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
