@@ -125,7 +125,8 @@ fn run(page: &str) -> Vec<String> {
     let mut complaints = Vec::new();
     for (index, Step { command, expected, line }) in steps.iter().enumerate() {
         let Some(stdout) = read(index, "out") else { break };
-        let printed: Vec<&str> = stdout.lines().map(str::trim).collect();
+        let printed: Vec<&str> =
+            stdout.lines().map(str::trim).filter(|it| !is_timing(it)).collect();
         let failed = !status.success() && read(index + 1, "out").is_none();
         if failed || !(expected.is_empty() || lines_match(expected, &printed)) {
             let status = if failed { status.to_string() } else { "other output".to_owned() };
@@ -138,6 +139,12 @@ fn run(page: &str) -> Vec<String> {
     }
     assert!(status.success() || !complaints.is_empty(), "bash could not run the page: {status}");
     complaints
+}
+
+/// redis-cli adds a line such as `(0.52s)` to a slow answer.
+fn is_timing(line: &str) -> bool {
+    let seconds = line.strip_prefix('(').and_then(|line| line.strip_suffix("s)"));
+    seconds.is_some_and(|seconds| seconds.parse::<f64>().is_ok())
 }
 
 /// Splits a page's `sh` blocks into commands.

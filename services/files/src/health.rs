@@ -7,8 +7,8 @@ use handle::db::Database;
 use kit::{Context, Probed};
 use std::time::Duration;
 
-/// Right after a start, a question about readiness waits this long for the check of the files.
-const CHECK_WAIT: Duration = Duration::from_millis(500);
+/// Until this long after a start, a question about readiness waits for the check of the files.
+const CHECK_WAIT: Duration = Duration::from_secs(4);
 const CHECK_POLL: Duration = Duration::from_millis(20);
 
 pub fn register(context: &Context, namespace: &Namespace) {
@@ -18,7 +18,8 @@ pub fn register(context: &Context, namespace: &Namespace) {
     let store = namespace.chunks.clone();
     context.object_to_stopping(move |node| objection_to_stopping(store.clone(), node));
     let (db, arrival) = (namespace.db.clone(), Arrival::start(&namespace.chunks));
-    context.object_to_readiness(move || objection_to_readiness(db.clone(), arrival.clone()));
+    let until = db.now() + CHECK_WAIT;
+    context.object_to_readiness(move || objection_to_readiness(db.clone(), arrival.clone(), until));
 }
 
 async fn probe(db: Database, store: Store, redundancy: Redundancy) -> Probed {
@@ -46,8 +47,7 @@ async fn objection_to_stopping(store: Store, node: u64) -> Option<String> {
     }
 }
 
-async fn objection_to_readiness(db: Database, arrival: Arrival) -> Option<String> {
-    let until = db.now() + CHECK_WAIT;
+async fn objection_to_readiness(db: Database, arrival: Arrival, until: Duration) -> Option<String> {
     while arrival.pending().is_some() && db.now() < until {
         db.sleep(CHECK_POLL).await;
     }
