@@ -172,8 +172,7 @@ async fn campaign(seed: u64) {
     }
     stop.store(true, Relaxed);
     let during: u32 = futures_util::future::join_all(writers).await.into_iter().sum();
-    println!("seed {seed}: {resumed} rebuilds resumed, {during} transactions during rebuilds");
-    assert!(during > 0 && (resumed > 0 || seed > 0));
+    assert!(during > 0 && (resumed > 0 || seed > 0), "seed {seed}: {during}, {resumed} resumed");
     check(&mut observer, "at the end").await;
     let wrong = run(&mut observer, "SELECT COUNT(*) FROM t WHERE g <> a + 1").await;
     assert_eq!(wrong.unwrap(), "0");
