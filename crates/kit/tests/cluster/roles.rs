@@ -91,7 +91,10 @@ impl Scene {
 async fn a_planned_stop_runs_the_hooks_and_then_hands_over() {
     let scene = Scene::new().await;
     let (context, events) = (scene.cluster.context(&SERVICE, 1), scene.events.clone());
-    context.before_stop(move || ready(events.lock().unwrap().push("hook".into())));
+    context.before_stop(move || {
+        events.lock().unwrap().push("hook".into());
+        ready(())
+    });
     scene.cluster.stop_in_order(1).await;
     assert_eq!(scene.events(), ["hook", "finish 1", "begin 2"]);
 }
