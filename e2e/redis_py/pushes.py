@@ -125,6 +125,19 @@ def a_key_that_is_rewritten_after_its_expiry_has_expired_once() -> None:
         assert heard.count("expired") == 1, (words, heard)
 
 
+def a_key_that_had_several_expiry_times_expires_once() -> None:
+    subscriber = near.pubsub()
+    subscriber.subscribe("__keyspace@0__:renewed")
+    assert subscriber.get_message(timeout=PATIENCE)
+    for milliseconds in [100, 101, 102]:
+        writer.set("renewed", 1, px=milliseconds)
+    heard: list[str] = []
+    while heard.count("set") < 3 or heard[-1] != "expired":
+        heard.append(subscriber.get_message(timeout=PATIENCE)["data"])
+    writer.rpush("renewed", 1)
+    assert subscriber.get_message(timeout=PATIENCE)["data"] == "rpush"
+
+
 def a_script_that_writes_after_its_limit_keeps_nothing() -> None:
     if "underpin" not in str(near.info()).lower():
         return
@@ -162,5 +175,6 @@ invalidations_pass_a_blocked_read("ON", "BCAST")
 undeclared_keys_are_invalidated()
 large_requests_send_every_event()
 a_key_that_is_rewritten_after_its_expiry_has_expired_once()
+a_key_that_had_several_expiry_times_expires_once()
 a_script_that_writes_after_its_limit_keeps_nothing()
 blocked_clients_are_unblocked()

@@ -110,8 +110,13 @@ pub(crate) fn apply(stamp: Stamp, index: &Bytes, rows: &dyn Rows, changes: &mut 
     let at = row::place(bucket, &key);
     let row = rows.get(&at).map(|bytes| Row::of_table(&at, bytes));
     if let Some(row) = row.filter(|row| !row.live(stamp)) {
-        changes.push(Change::Delete(at));
-        events::publish_expiry(rows.events(), stamp, ((bucket, &key), &row), changes);
+        // A key that was written several times has several index rows, perhaps in one command.
+        let deletion = Change::Delete(at);
+        let is_news = rows.events().any() && !changes.contains(&deletion);
+        changes.push(deletion);
+        if is_news {
+            events::publish_expiry(rows.events(), stamp, ((bucket, &key), &row), changes);
+        }
         if let Some(LargeValue { value_id, .. }) = LargeValue::of(&row) {
             changes.extend([0, 1].map(|root| put(row::page_tombstone(bucket, value_id, root))));
         }
