@@ -45,8 +45,11 @@ pub(crate) async fn live(State(site): State<Arc<Site>>, uri: Uri) -> Response {
 pub(crate) async fn ready(State(site): State<Arc<Site>>, uri: Uri) -> Response {
     let mut checks = look(&site).await;
     if let Some(context) = &site.context {
-        let objections = context.objections_to_readiness().await.into_iter();
-        checks.extend(objections.map(|it| Check::Bad(format!("n{} {it}", context.node()))));
+        let objections = context.objections_to_readiness().await;
+        if !objections.is_empty() && !awaits_a_founder(&site).await {
+            let node = context.node();
+            checks.extend(objections.iter().map(|it| Check::Bad(format!("n{node} {it}"))));
+        }
     }
     respond("readyz", &checks, &uri)
 }
@@ -57,6 +60,13 @@ pub(crate) async fn started(State(site): State<Arc<Site>>, uri: Uri) -> Response
     }
     let checks = look(&site).await;
     respond("startupz", &checks, &uri)
+}
+
+/// Until every founder has started once, the services have no data and cannot check it either.
+pub(crate) async fn awaits_a_founder(site: &Site) -> bool {
+    let Some(cluster) = site.nodes.first() else { return false };
+    let status = cluster.status(ANSWER_MAX).await;
+    status.is_some_and(|status| status.nodes.iter().any(|node| node.incarnation.0 == 0))
 }
 
 async fn look(site: &Site) -> Vec<Check> {

@@ -10,6 +10,7 @@
 //! the right to run `UNDERPIN.NODE`.
 
 use crate::buckets::{object, one};
+use crate::health::awaits_a_founder;
 use crate::password::admit;
 use crate::redis::{json_response, words};
 use crate::{Client, Site};
@@ -38,7 +39,7 @@ pub(crate) async fn safe_to_stop(
     risks.iter_mut().for_each(|risk| risk["drainable"] = json!(risk["drainable"] == 1));
     risks.extend(site.nodes.iter().find_map(|cluster| risk_of_tunnels(cluster, number)));
     // The services read the database, which may take long if it is in trouble itself.
-    if risks.iter().all(|risk| risk["drainable"] == true) {
+    if risks.iter().all(|risk| risk["drainable"] == true) && !awaits_a_founder(&site).await {
         risks.extend(risks_of_services(&site, number).await);
     }
     let status = if risks.is_empty() { StatusCode::OK } else { StatusCode::CONFLICT };
