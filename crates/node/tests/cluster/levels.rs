@@ -187,6 +187,8 @@ fn a_token_stays_good_when_its_key_goes_to_another_shard() {
         assert_eq!(stored(&mut cluster, reader, bucket, level), None, "{level:?}");
     }
     cluster.mend(behind);
+    // It counts as cut off until it has heard the others again.
+    cluster.run_until(cluster.now + 500 * MILLISECOND);
     for node in [1, 2, 3].map(NodeId) {
         trade(&mut cluster, node, ConnId(8), Some(token.clone()));
         let seen = stored(&mut cluster, (node, ConnId(8)), bucket, Consistency::Session);

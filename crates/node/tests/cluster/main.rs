@@ -902,7 +902,15 @@ fn a_write_whose_entry_another_leader_cut_is_sent_to_that_leader() {
     let (seq, consistency) = (1000, Consistency::Strong);
     let request = Request { conn: CONN, seq, deadline, consistency, call: put(1) };
     cluster.send(cluster.now, former, Input::Client(FromConn::Request(request)));
-    cluster.run_until(cluster.now + 10_000 * MILLISECOND);
+    // The partition ends before the node counts as cut off, which would fail the write.
+    let has_successor = |cluster: &Cluster| {
+        let others = [1, 2, 3].map(NodeId).into_iter().filter(|node| *node != former);
+        let mut shards = others.flat_map(|node| cluster.status(node).shards);
+        shards.any(|it| it.kind == "kv" && it.role == "leader" && it.commit == it.last)
+    };
+    while !has_successor(&cluster) && cluster.answers.is_empty() {
+        cluster.run_until(cluster.now + 10 * MILLISECOND);
+    }
     assert!(cluster.answers.is_empty(), "{:?}", cluster.answers);
     cluster.mend(former);
     cluster.run_until(cluster.now + 2_000 * MILLISECOND);
