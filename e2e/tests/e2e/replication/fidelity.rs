@@ -369,8 +369,13 @@ const MARIADB: &[Case] = &[
         INSERT INTO digits VALUES ('1', 1234567890123456788), ('2', 1234567890123456789), ('3', 3);
         SET binlog_format = MIXED;
         DELETE FROM digits WHERE n = '1234567890123456789' OR n IN ('1234567890123456787', '4');
-        DELETE FROM digits WHERE s = 3;\nSET @n = '4';\nDELETE FROM digits WHERE n = @n",
+        DELETE FROM digits WHERE s = 3",
         Same("SELECT * FROM digits"),
+    ),
+    // The length of a variable's text is not known when the statement is checked.
+    (
+        "SET binlog_format = MIXED, @n = '4';\nDELETE FROM digits WHERE n = @n",
+        Stop("MariaDB's own =()"),
     ),
     (
         "SET binlog_format = MIXED;\nDELETE FROM digits WHERE s = 1234567890123456789",
