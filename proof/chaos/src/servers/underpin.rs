@@ -144,7 +144,8 @@ fn configuration(place: &Place, node: usize) -> String {
     let listeners = LISTENERS.map(|(name, port)| format!("{name} = \"{host}:{port}\"\n")).concat();
     format!(
         "[node]\nid = {}\ndata = \"disk/data\"\n\n[listen]\n{listeners}resp = \"{}:{RESP}\"\n\
-         peer = \"{}:{PEER}\"\nhttp = \"127.0.0.1:7480\"\n\n[cluster]\nid = \"{:032x}\"\n\
+         peer = \"{}:{PEER}\"\nhttp = \"127.0.0.1:7480\"\nzookeeper_open_to = \"anyone\"\n\n\
+         [cluster]\nid = \"{:032x}\"\n\
          peers = {{ {} }}\n\n[auth]\npassword = \"{PASSWORD}\"\n\n\
          [files]\nreserve_bytes = 0\n\n{SETTINGS}",
         node + 1,
