@@ -85,7 +85,9 @@ def kafka(node: int) -> Write:
 def grpc(node: int) -> Write:
     from grpc import insecure_channel
 
-    channel = insecure_channel("ipv4:" + ",".join(addresses(node, 8081)))
+    # The default authority is the whole list, which is no valid host name.
+    authority = [("grpc.default_authority", HOSTS[node])]
+    channel = insecure_channel("ipv4:" + ",".join(addresses(node, 8081)), authority)
     put = channel.unary_unary("/underpin.v1.Underpin/Put")
     # A PutRequest with the key "k" in field 2 and the value "v" in field 3.
     request = b"\x12\x01k\x1a\x01v"
@@ -95,7 +97,7 @@ def grpc(node: int) -> Write:
 def rocketmq(node: int) -> Write:
     import rocketmq as mq
 
-    settings = mq.ClientConfiguration(";".join(addresses(node, 8081)), mq.Credentials(*KEY))
+    settings = mq.ClientConfiguration(f"{HOSTS[node]}:8081", mq.Credentials(*KEY))
     producer = mq.Producer(settings, ("messages",))
     producer.startup()
 
@@ -115,7 +117,7 @@ PROTOCOLS: dict[str, tuple[Callable[[int], Write], bool, Callable[[], None]]] = 
     "S3": (s3, False, prepare_s3),
     "Kafka": (kafka, True, lambda: create_kafka_topic("pauses", len(HOSTS))),
     "gRPC": (grpc, True, lambda: None),
-    "RocketMQ": (rocketmq, True, lambda: create_kafka_topic("messages", len(HOSTS))),
+    "RocketMQ": (rocketmq, False, lambda: create_kafka_topic("messages", len(HOSTS))),
 }
 connect, knows_all_nodes, prepare = PROTOCOLS[sys.argv[1]]
 
