@@ -1,4 +1,4 @@
-"""ALTER TABLE beside a writer. MySQL 8.4 passes these tests too."""
+"""ALTER TABLE beside a writer. The deep tier runs these tests on MySQL 8.4 too."""
 
 from concurrent.futures import ThreadPoolExecutor
 

@@ -67,7 +67,7 @@ enum Noun {
     Manual(manual::Args),
 }
 
-/// Copy the cluster continuously to a directory or to S3, and restore any point in time
+/// Copy the cluster continuously to a directory or to S3, and restore an earlier point
 #[derive(Debug, Subcommand)]
 enum ArchiveVerb {
     Run(WithBackupHooks<archive::Run>),
