@@ -82,6 +82,7 @@ mod variables;
 mod views;
 mod wire;
 
+pub use crate::cli::extract::saved_binlog;
 pub use crate::cli::import::Import;
 
 use engine::Engine;

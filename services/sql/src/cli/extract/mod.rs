@@ -6,6 +6,7 @@
 
 mod definition;
 mod live;
+pub mod saved_binlog;
 
 use crate::text::{quote_name, quote_string};
 use definition::{Column, Definition};
