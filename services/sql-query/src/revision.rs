@@ -6,10 +6,9 @@
 //! and reads avoid it.
 
 use sql_types::{Kind, SqlMode, Type};
-use sqlparser::tokenizer::Token;
 
 use crate::schema::{Column, Index, Table};
-use crate::syntax::tokenize;
+use crate::syntax::{Token, tokenize};
 
 /// The revision of this evaluator. Raise it in a release that changes the result of an expression,
 /// and check [`STABLE_WORDS`].

@@ -9,16 +9,18 @@ use resources::compute;
 use resources::memory::charge;
 use sql_types::work::spend;
 use sql_types::{Context, Error, Level, Result, SqlMode, Type, Value};
-use sqlparser::ast::SetExpr;
 
-use crate::bind::{Binder, Bindings, BoundCall, parameter_type, with_stack};
+use crate::bind::{Binder, Bindings, BoundCall, parameter_type, undeclared, with_stack};
 use crate::exec::{Cursor, Run};
 use crate::explain;
 use crate::expr::Expr;
 use crate::plan::{Limit, Lock, Rows, plan_block};
 use crate::schema::Table;
 use crate::session::{Environment, Outcome, ResultColumn, RowSink, Session};
-use crate::syntax::statement::{Body, Explain, Syntax, parse_expression, parse_statement};
+use crate::syntax::statement::{
+    Body, Explain, IntoTarget, Syntax, parse_expression, parse_statement,
+};
+use crate::syntax::tree::QueryBody;
 use crate::write::{ChangePlan, InsertPlan, OnDuplicate, TableWriter};
 
 const LARGE_ROW_BYTES: usize = 64 << 10;
@@ -187,8 +189,13 @@ impl Statement {
                 exprs.iter().map(|expr| binder.lone_expression(expr)).collect::<Result<_>>()?,
             ),
             Body::Query(query) => {
+                let into = self.0.into.iter().map(|target| match target {
+                    IntoTarget::User(name) => Ok(name.clone()),
+                    IntoTarget::Local(name) => Err(undeclared(name)),
+                });
+                let into = into.collect::<Result<Vec<String>>>()?;
                 let mut block = binder.query(query)?;
-                let (into, limited) = (self.0.into.clone(), block.limit.is_some());
+                let limited = block.limit.is_some();
                 if !into.is_empty() && into.len() != block.items.len() {
                     let message = "The used SELECT statements have a different number of columns";
                     return Err(Error::new(1222, message));
@@ -206,17 +213,12 @@ fn parameter_types(parameters: &[Value], cx: &Context) -> Vec<Type> {
     parameters.iter().map(|value| parameter_type(value, cx.collation)).collect()
 }
 
-fn counts_found_rows(mut body: &SetExpr) -> bool {
+fn counts_found_rows(mut body: &QueryBody) -> bool {
     loop {
         body = match body {
-            SetExpr::SetOperation { left, .. } => left,
-            SetExpr::Query(query) => &query.body,
-            SetExpr::Select(select) => {
-                return select
-                    .select_modifiers
-                    .as_ref()
-                    .is_some_and(|given| given.sql_calc_found_rows);
-            }
+            QueryBody::Set(operands) => &operands[0].body,
+            QueryBody::Nested(query) => &query.body,
+            QueryBody::Select(select) => return select.counts_found_rows,
             _ => return false,
         };
     }

@@ -1,17 +1,16 @@
 //! Binds calls of aggregate functions.
 
 use sql_types::{Aggregate, Error, Result, Type, Value};
-use sqlparser::ast::{self, DuplicateTreatment, FunctionArgumentClause, FunctionArguments};
 
 use super::Binder;
 use super::literal::literal_value;
-use super::select::{is_descending, position};
+use super::select::position;
 use crate::expr::{Expr, all_same};
 use crate::plan::{AggregateCall, SortKey};
-use crate::syntax::tree::{arguments_of, name_of};
+use crate::syntax::tree as ast;
 
 impl<'a> Binder<'a> {
-    pub(super) fn aggregate(&mut self, call: &'a ast::Function) -> Result<Expr> {
+    pub(super) fn aggregate(&mut self, call: &'a ast::Call) -> Result<Expr> {
         let invalid = || Error::new(1111, "Invalid use of group function");
         let before: Vec<usize> = self.scopes.iter().map(|scope| scope.references).collect();
         let resolved = self.bindings.resolved.len();
@@ -50,13 +49,9 @@ impl<'a> Binder<'a> {
     }
 
     /// Binds the arguments. The caller gives the call its slot.
-    pub(super) fn aggregate_call(&mut self, call: &'a ast::Function) -> Result<AggregateCall> {
-        let name = name_of(call).to_owned();
-        let FunctionArguments::List(list) = &call.args else {
-            return Err(super::call::wrong_count(&name));
-        };
-        let distinct = list.duplicate_treatment == Some(DuplicateTreatment::Distinct);
-        let mut args = self.expressions(&arguments_of(call))?;
+    pub(super) fn aggregate_call(&mut self, call: &'a ast::Call) -> Result<AggregateCall> {
+        let (name, distinct) = (call.name.to_string(), call.distinct);
+        let mut args = self.expressions(&call.args)?;
         self.record(&name, &args);
         if distinct && self.cx.lacks_collation {
             self.record_keys("distinct", &args);
@@ -64,24 +59,17 @@ impl<'a> Binder<'a> {
         if matches!(name.as_str(), "min" | "max" | "group_concat") {
             args = args.iter().map(|arg| arg.clone().converted(&arg.ty)).collect();
         }
-        let (mut order, mut separator) = (Vec::new(), Value::from(","));
-        for clause in &list.clauses {
-            match clause {
-                FunctionArgumentClause::OrderBy(keys) => {
-                    for key in keys {
-                        let expr = match position(&key.expr, args.len(), "order clause")? {
-                            Some(at) => args[at].clone(),
-                            None => self.expression(&key.expr)?,
-                        };
-                        self.record("order", [&expr]);
-                        order.push(SortKey { expr, descending: is_descending(key)? });
-                    }
-                }
-                FunctionArgumentClause::Separator(text) => separator = literal_value(&text.value)?,
-                other => return Err(Error::unsupported(other)),
-            }
+        let mut order = Vec::new();
+        for key in &call.order {
+            let expr = match position(&key.expr, args.len(), "order clause")? {
+                Some(at) => args[at].clone(),
+                None => self.expression(&key.expr)?,
+            };
+            self.record("order", [&expr]);
+            order.push(SortKey { expr, descending: key.descending });
         }
         if name == "group_concat" {
+            let separator = call.separator.as_ref().map_or(Ok(Value::from(",")), literal_value)?;
             args = self.convertible(&name, args)?;
             args.push(self.constant(separator));
             args = super::charsets::unmix(&name, args)?;

@@ -3,7 +3,6 @@
 use sql_types::{
     Aggregate, Argument, Cast, Charset, Error, Function, Result, SqlMode, Type, Value,
 };
-use sqlparser::ast;
 
 use super::Binder;
 use super::branches::{as_key, branches_for_call, deliver, for_condition};
@@ -15,21 +14,20 @@ use super::variables::read_for_call;
 use crate::expr::{Expr, Op};
 use crate::schema::ColumnDefault;
 use crate::statement::Call;
-use crate::syntax::tree::{self, arguments_of, as_call, as_text, name_of};
+use crate::syntax::tree as ast;
 
 /// Functions whose result may differ between two calls in one statement.
 const VOLATILE: [&str; 4] = ["rand", "uuid", "sysdate", "random_bytes"];
 
 impl<'a> Binder<'a> {
-    pub(super) fn call(&mut self, call: &'a ast::Function) -> Result<Expr> {
-        let (name, args) = (name_of(call), arguments_of(call));
+    pub(super) fn call(&mut self, call: &'a ast::Call) -> Result<Expr> {
+        let (name, args) = (&*call.name, &call.args[..]);
         if let Some(over) = &call.over {
             return self.window_call(call, over);
         }
-        let text = |expr| as_text(expr).unwrap_or_default();
-        match (name, &args[..]) {
+        match (name, args) {
             ("and" | "or", _) => {
-                let operands = self.expressions(&args)?.into_iter().map(for_condition);
+                let operands = self.expressions(args)?.into_iter().map(for_condition);
                 Ok(Expr::logical(if name == "and" { Op::And } else { Op::Or }, operands.collect()))
             }
             ("=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>", [left, right]) => {
@@ -37,14 +35,10 @@ impl<'a> Binder<'a> {
                 self.compare(name, left, right)
             }
             ("between", _) => {
-                let args = without_json(self.expressions(&args)?);
+                let args = without_json(self.expressions(args)?);
                 self.comparison(name, args)
             }
             ("in", [left, items @ ..]) => self.in_list(left, items),
-            (tree::ANY | tree::ALL, [operator, left, ast::Expr::Subquery(query)]) => {
-                self.quantified(text(operator), name == tree::ALL, left, query)
-            }
-            ("exists", [ast::Expr::Subquery(query)]) => self.exists(query),
             ("+", [date, step] | [step, date]) | ("date_add" | "adddate", [date, step])
                 if is_interval(step) =>
             {
@@ -55,27 +49,15 @@ impl<'a> Binder<'a> {
             }
             ("adddate", [date, days]) => self.add_interval("date_add", date, days),
             ("subdate", [date, days]) => self.add_interval("date_sub", date, days),
-            (tree::INTERVAL | "date_add" | "date_sub", _) => {
-                Err(Error::syntax("an INTERVAL must be added to a date or subtracted from one"))
-            }
-            (tree::DEFAULT, _) => Err(Error::syntax("DEFAULT can only be assigned to a column")),
-            (tree::CAST, [value, target @ ..]) => self.cast(value, target),
-            (tree::SYSTEM_VARIABLE, path) => self.system_variable(path),
-            (tree::TEMPORAL_LITERAL, [kind, value]) => {
-                self.temporal_literal(text(kind), text(value))
-            }
-            (tree::ASSIGN, [variable, value]) => {
-                let value = self.expression(value)?;
-                self.assignment(text(variable), value)
-            }
+            ("date_add" | "date_sub", _) => Err(stray_interval()),
             ("default" | "values", [column]) if let Some(path) = column_path(column) => {
                 if name == "default" { self.default_of(path) } else { self.inserted_value(path) }
             }
-            ("if", [_, _, _]) => self.expressions(&args).and_then(|it| self.conditional(it, name)),
+            ("if", [_, _, _]) => self.expressions(args).and_then(|it| self.conditional(it, name)),
             ("ifnull", [_, _]) | ("coalesce", [_, ..]) => {
-                self.expressions(&args).and_then(|it| self.coalesce(it, name))
+                self.expressions(args).and_then(|it| self.coalesce(it, name))
             }
-            ("like", [_, _, _]) => self.like_with_escape(&args),
+            ("like", [_, _, _]) => self.like_with_escape(args),
             // It is bound without the session too, because a column's default may call it.
             ("uuid_short", []) => {
                 self.bindings.volatile_count += 1;
@@ -88,7 +70,7 @@ impl<'a> Binder<'a> {
                 Ok(super::expression::without_labels(Expr::new(Op::AnyValue, vec![value], ty)))
             }
             ("grouping", [_, ..]) if self.scope().clause.allows_aggregates() => {
-                let keys = self.expressions(&args)?.into_iter().map(as_key);
+                let keys = self.expressions(args)?.into_iter().map(as_key);
                 Ok(Expr::new(Op::Grouping, keys.collect(), Type::bigint().not_null()))
             }
             ("grouping", [_, ..]) => Err(Error::new(1111, "Invalid use of group function")),
@@ -102,7 +84,7 @@ impl<'a> Binder<'a> {
             }
             _ if Aggregate::exists(name) => self.aggregate(call),
             _ => {
-                let args = self.expressions(&args)?;
+                let args = self.expressions(args)?;
                 match self.session_function(name, &args)? {
                     Some(call) => Ok(call),
                     None => self.function(name, args),
@@ -156,7 +138,7 @@ impl<'a> Binder<'a> {
     }
 
     /// As in MySQL, an escape character that is NULL stands for the backslash.
-    fn like_with_escape(&mut self, args: &[&'a ast::Expr]) -> Result<Expr> {
+    fn like_with_escape(&mut self, args: &'a [ast::Expr]) -> Result<Expr> {
         let mut args = self.expressions(args)?;
         if args[2].ty.nullable {
             args[2] = self.coalesce(vec![args[2].clone(), self.constant("\\".into())], "like")?;
@@ -181,30 +163,32 @@ impl<'a> Binder<'a> {
         date: Expr,
         step: &'a ast::Expr,
     ) -> Result<Expr> {
-        let mut args = vec![date];
-        match as_call(step, tree::INTERVAL) {
-            Some(interval) => args.extend(self.expressions(&interval)?),
-            None => args.extend([self.expression(step)?, self.constant(Value::from("DAY"))]),
-        }
+        let (amount, unit) = match step {
+            ast::Expr::Interval(amount, unit) => (&**amount, *unit),
+            days => (days, "DAY"),
+        };
+        let args = vec![date, self.expression(amount)?, self.constant(Value::from(unit))];
         self.function(name, args)
     }
 
-    fn cast(&mut self, value: &'a ast::Expr, target: &[&ast::Expr]) -> Result<Expr> {
-        let part = |at: usize| target.get(at).and_then(|part| as_text(part));
-        let number = |at| part(at).map(|digits| digits.parse().unwrap_or(u32::MAX));
-        let small = |at| number(at).map_or(0, |number| u8::try_from(number).unwrap_or(u8::MAX));
-        let cast = match part(0).unwrap_or_default() {
-            "BINARY" => Cast::Binary(number(1)),
+    pub(super) fn cast(&mut self, value: &'a ast::Expr, target: &ast::CastType) -> Result<Expr> {
+        let ast::CastType { name, length, scale, ref charset } = *target;
+        let small = |number: Option<u32>| number.map_or(0, |it| it.try_into().unwrap_or(u8::MAX));
+        let cast = match name {
+            "BINARY" => Cast::Binary(length),
             "CHAR" => {
                 let of_view = self.in_view.then(|| self.collation.charset());
-                Cast::Char(number(1), part(3).map(Charset::from_name).transpose()?.or(of_view))
+                Cast::Char(
+                    length,
+                    charset.as_deref().map(Charset::from_name).transpose()?.or(of_view),
+                )
             }
-            "NCHAR" => Cast::Char(number(1), Some(Charset::Utf8mb3)),
+            "NCHAR" => Cast::Char(length, Some(Charset::Utf8mb3)),
             "DATE" => Cast::Date,
-            "DATETIME" => Cast::DateTime(small(1)),
-            "TIME" => Cast::Time(small(1)),
-            "DEC" | "DECIMAL" => Cast::Decimal(number(1).unwrap_or(10), small(2)),
-            "FLOAT" if small(1) <= 24 => Cast::Float,
+            "DATETIME" => Cast::DateTime(small(length)),
+            "TIME" => Cast::Time(small(length)),
+            "DEC" | "DECIMAL" => Cast::Decimal(length.unwrap_or(10), small(scale)),
+            "FLOAT" if small(length) <= 24 => Cast::Float,
             "REAL" if self.cx.mode.has(SqlMode::REAL_AS_FLOAT) => Cast::Float,
             "FLOAT" | "DOUBLE" | "REAL" => Cast::Double,
             "JSON" => Cast::Json,
@@ -215,7 +199,7 @@ impl<'a> Binder<'a> {
         };
         let value = self.expression(value)?;
         let mut function = Function::cast(&value.ty, cast, self.cx)?;
-        if let Some((tree::RETURNING_JSON | tree::RETURNING_TEXT, _)) = value.as_call() {
+        if let Some((ast::RETURNING_JSON | ast::RETURNING_TEXT, _)) = value.as_call() {
             function = function.returning();
         }
         let ty = self.as_of_connection(function.ty.clone());
@@ -278,9 +262,13 @@ pub(super) fn dependent_call(name: &str, args: &[Expr]) -> Option<Call> {
 }
 
 pub(super) fn is_interval(expr: &ast::Expr) -> bool {
-    as_call(expr, tree::INTERVAL).is_some()
+    matches!(expr, ast::Expr::Interval(..))
 }
 
-pub(super) fn wrong_count(name: &str) -> Error {
+pub(super) fn stray_interval() -> Error {
+    Error::syntax("an INTERVAL must be added to a date or subtracted from one")
+}
+
+fn wrong_count(name: &str) -> Error {
     Error::new(1582, format!("Incorrect parameter count in the call to native function '{name}'"))
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use sql_types::{Comparator, Error, Kind, Result, Type};
-use sqlparser::ast;
 
 use super::Binder;
 use super::branches::deliver;
@@ -15,6 +14,7 @@ use crate::expr::{CacheId, Comparison, Expr, InList, Op};
 use crate::plan::Limit;
 use crate::plan::logical::{Block, Item, SourceKind};
 use crate::syntax::too_deep;
+use crate::syntax::tree as ast;
 
 /// A longer list of constants is searched through a hash table.
 const SHORT_LIST_MAX: usize = 8;
@@ -55,7 +55,7 @@ impl<'a> Binder<'a> {
         Ok(Expr::logical(Op::Or, alternatives))
     }
 
-    pub(super) fn in_list(&mut self, left: &'a ast::Expr, items: &[&'a ast::Expr]) -> Result<Expr> {
+    pub(super) fn in_list(&mut self, left: &'a ast::Expr, items: &'a [ast::Expr]) -> Result<Expr> {
         let mut left = self.row(left)?;
         let (mut values, mut alternatives) = (Vec::new(), Vec::new());
         for item in items {
@@ -113,13 +113,8 @@ impl<'a> Binder<'a> {
     }
 
     /// Binds `left operator ANY (query)`, which includes IN, or the same with ALL.
-    pub(super) fn quantified(
-        &mut self,
-        operator: &str,
-        all: bool,
-        left: &'a ast::Expr,
-        query: &'a ast::Query,
-    ) -> Result<Expr> {
+    pub(super) fn quantified(&mut self, test: &'a ast::Quantified) -> Result<Expr> {
+        let ast::Quantified { ref left, operator, all, ref query } = *test;
         self.session("a subquery")?;
         let comparison = Comparison::named(operator);
         let comparison = comparison.ok_or_else(|| Error::syntax("<=> cannot take ANY or ALL"))?;

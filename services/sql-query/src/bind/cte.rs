@@ -6,10 +6,9 @@
 use std::sync::Arc;
 
 use sql_types::{Error, Result};
-use sqlparser::ast::{self, SetOperator};
 
 use super::Binder;
-use super::query::{Filled, append, common_types, different_widths, operands_of, tail_of};
+use super::query::{Filled, append, common_types, different_widths, tail_of};
 use super::scope::{Clause, Scope};
 use super::select::Tail;
 use super::table::rename;
@@ -17,6 +16,7 @@ use crate::expr::{CacheId, Expr, Op, Subquery};
 use crate::plan::logical::{Block, Item, Joined};
 use crate::plan::{Node, Operator, Recursive, Rows};
 use crate::session::ResultColumn;
+use crate::syntax::tree::{self as ast, SetOperator};
 
 pub(super) struct Cte<'a> {
     definition: &'a ast::Cte,
@@ -43,9 +43,9 @@ impl<'a> Binder<'a> {
     pub(super) fn declare_ctes(&mut self, with: Option<&'a ast::With>) -> Result<()> {
         let Some(with) = with else { return Ok(()) };
         let (first, depth) = (self.ctes.len(), self.scopes.len());
-        for definition in &with.cte_tables {
-            let name = &definition.alias.name.value;
-            if self.ctes[first..].iter().any(|cte| cte.definition.alias.name.value == *name) {
+        for definition in &with.tables {
+            let name = &definition.alias.name;
+            if self.ctes[first..].iter().any(|cte| cte.definition.alias.name == *name) {
                 return Err(super::from::duplicate_alias(name));
             }
             self.ctes.push(Cte {
@@ -60,7 +60,7 @@ impl<'a> Binder<'a> {
 
     /// Binds a reference to the common table expression `name`, if there is one.
     pub(super) fn cte_reference(&mut self, name: &str, alias: &str) -> Result<Option<Joined>> {
-        let named = |cte: &Cte| cte.definition.alias.name.value == name;
+        let named = |cte: &Cte| cte.definition.alias.name == name;
         let Some(at) = self.ctes.iter().rposition(named) else { return Ok(None) };
         if let State::Unbound = self.ctes[at].state {
             let (block, dependencies) = self.tracked(|binder| binder.definition(at))?;
@@ -92,7 +92,7 @@ impl<'a> Binder<'a> {
                 ));
             }
             State::Unbound | State::Anchoring => {
-                let has_union = operands_of(&self.ctes[at].definition.query.body).len() > 1;
+                let has_union = !self.ctes[at].definition.query.body.operands().is_empty();
                 return Err(match has_union {
                     true => misordered(name),
                     false => fault(3573, name, "should contain a UNION"),
@@ -125,15 +125,15 @@ impl<'a> Binder<'a> {
         self.scopes.extend(scopes);
         self.ctes.extend(ctes);
         self.ctes[at].state = State::Unbound;
-        rename(&mut block.items, definition.alias.columns.iter().map(|column| &column.name.value))?;
+        rename(&mut block.items, definition.alias.columns.iter())?;
         Ok(block)
     }
 
     fn recursive_definition(&mut self, at: usize) -> Result<Block> {
         let ast::Cte { alias, query, .. } = self.ctes[at].definition;
-        let (name, operands) = (&alias.name.value, operands_of(&query.body));
+        let (name, operands) = (&alias.name, query.body.operands());
         self.ctes[at].state = State::Anchoring;
-        if operands.len() == 1 || operands.iter().any(|part| part.operator != SetOperator::Union) {
+        if operands.is_empty() || operands.iter().any(|part| part.operator != SetOperator::Union) {
             return self.query(query);
         }
         let (id, known) = (CacheId::new(), self.ctes.len());
@@ -141,11 +141,11 @@ impl<'a> Binder<'a> {
         let (mut anchors, mut steps): (Vec<Rows>, Vec<Rows>) = (Vec::new(), Vec::new());
         let mut items = Vec::new();
         let ((), dependencies) = self.tracked(|binder| {
-            for operand in &operands {
+            for operand in operands {
                 let mut grouped = false;
                 let part = binder.planned(|binder| {
                     let bound = binder
-                        .body(operand.body, Tail { locks: &query.locks, ..Tail::default() })?;
+                        .body(&operand.body, Tail { locks: &query.locks, ..Tail::default() })?;
                     grouped = bound.0.grouping.is_some() || !bound.0.windows.is_empty();
                     Ok(bound)
                 })?;
@@ -169,14 +169,14 @@ impl<'a> Binder<'a> {
                 items = named
                     .map(|(ty, column)| Item::computed(null(ty), column.name.clone()))
                     .collect();
-                rename(&mut items, alias.columns.iter().map(|column| &column.name.value))?;
+                rename(&mut items, alias.columns.iter())?;
                 let columns = items.iter().cloned().map(Item::into_column).collect();
                 binder.ctes[at].state = State::Recursing { id, columns, references: 0 };
             }
             Ok(())
         })?;
         self.ctes.truncate(known);
-        let tail = tail_of(query)?;
+        let tail = tail_of(query);
         if steps.is_empty() {
             return self.query(query);
         }

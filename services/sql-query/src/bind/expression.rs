@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use sql_types::work::spend;
 use sql_types::{Collation, Error, Kind, Result, Type};
-use sqlparser::ast::{self, CaseWhen, SetExpr};
 
 use super::branches::{as_text, for_condition};
 use super::{Binder, with_stack};
 use crate::expr::{CacheId, Expr, Op, Subquery};
-use crate::syntax::tree::{USER_VARIABLE, parts_of};
+use crate::syntax::tree::{self as ast, Factor, QueryBody};
 use crate::syntax::{DEPTH_MAX, too_deep};
 
 /// Merged views and aliases can make an expression larger than the parser saw it.
@@ -21,7 +20,7 @@ impl<'a> Binder<'a> {
     pub(super) fn expression(&mut self, expr: &'a ast::Expr) -> Result<Expr> {
         spend(BIND_WORK)?;
         let bound = match expr {
-            ast::Expr::Value(literal) => return self.literal(&literal.value),
+            ast::Expr::Literal(literal) => return self.literal(literal),
             _ => with_stack(|| self.compound(expr))?,
         };
         if bound.height > HEIGHT_MAX {
@@ -33,40 +32,47 @@ impl<'a> Binder<'a> {
         Ok(bound)
     }
 
-    pub(super) fn expressions(&mut self, exprs: &[&'a ast::Expr]) -> Result<Vec<Expr>> {
+    pub(super) fn expressions(&mut self, exprs: &'a [ast::Expr]) -> Result<Vec<Expr>> {
         exprs.iter().map(|expr| self.expression(expr)).collect()
     }
 
     fn compound(&mut self, expr: &'a ast::Expr) -> Result<Expr> {
-        if let Some(path) = column_path(expr) {
-            return Ok(self.column(path)?.expr);
-        }
         match expr {
-            ast::Expr::Identifier(variable) => self.user_variable(&variable.value),
-            ast::Expr::Function(function) => self.call(function),
-            ast::Expr::Named { expr, .. } => self.expression(expr),
-            ast::Expr::Prefixed { prefix, value } => self.introduced(&prefix.value, value),
-            ast::Expr::Collate { expr, collation } => {
-                let operand = self.expression(expr)?;
-                let ty =
-                    operand.ty.collate(Collation::from_name(&parts_of(collation).join("."))?)?;
+            ast::Expr::Literal(literal) => self.literal(literal),
+            ast::Expr::Introduced(introduced) => self.introduced(&introduced.0, &introduced.1),
+            ast::Expr::Temporal(literal) => self.temporal_literal(literal),
+            ast::Expr::Column(path) => Ok(self.column(path)?.expr),
+            ast::Expr::UserVariable(name) => self.user_variable(name),
+            ast::Expr::SystemVariable(path) => self.system_variable(path),
+            ast::Expr::Assign(assignment) => {
+                let value = self.expression(&assignment.1)?;
+                self.assignment(&assignment.0, value)
+            }
+            ast::Expr::Default => Err(Error::syntax("DEFAULT can only be assigned to a column")),
+            ast::Expr::Call(call) => self.call(call),
+            ast::Expr::StoredCall(_call) => Err(Error::unsupported("stored functions")),
+            ast::Expr::Cast(cast) => self.cast(&cast.0, &cast.1),
+            ast::Expr::Collate(collate) => {
+                let operand = self.expression(&collate.0)?;
+                let ty = operand.ty.collate(Collation::from_name(&collate.1)?)?;
                 Ok(Expr::new(Op::Retype, vec![operand], ty))
             }
-            ast::Expr::Case { operand, conditions, else_result, .. } => {
-                self.case(operand.as_deref(), conditions, else_result.as_deref())
-            }
-            ast::Expr::Subquery(_) | ast::Expr::Tuple(_) => {
+            ast::Expr::Interval(..) => Err(super::call::stray_interval()),
+            ast::Expr::Case(case) => self.case(case),
+            ast::Expr::Match(_search) => Err(Error::unsupported("full-text search")),
+            ast::Expr::Subquery(_) | ast::Expr::Row(_) => {
                 let mut columns = self.row(expr)?;
                 if columns.len() == 1 { Ok(columns.remove(0)) } else { Err(wrong_width(1)) }
             }
-            _ => Err(Error::syntax("an expression has a form that MySQL does not have")),
+            ast::Expr::Exists(query) => self.exists(query),
+            ast::Expr::Quantified(test) => self.quantified(test),
         }
     }
 
     /// Binds something that may have several columns.
     pub(super) fn row(&mut self, expr: &'a ast::Expr) -> Result<Vec<Expr>> {
         match expr {
-            ast::Expr::Tuple(parts) => {
+            ast::Expr::Row(parts) => {
                 let parts = parts.iter().map(|part| with_stack(|| self.row(part)));
                 Ok(parts.collect::<Result<Vec<_>>>()?.concat())
             }
@@ -74,7 +80,7 @@ impl<'a> Binder<'a> {
                 let subquery = self.subquery(query)?;
                 // MySQL replaces a subquery without tables by its expression.
                 let is_bare =
-                    matches!(&*query.body, SetExpr::Select(it) if it.from.iter().all(is_dual));
+                    matches!(&query.body, QueryBody::Select(it) if it.from.iter().all(is_dual));
                 let columns = subquery.rows.outputs.iter().enumerate().map(|(at, output)| {
                     let ty = output.ty.clone().with_nullable(true);
                     let column = Expr::new(Op::Scalar(subquery.clone(), at), Vec::new(), ty);
@@ -92,30 +98,25 @@ impl<'a> Binder<'a> {
         Ok(self.plan_subquery(block, dependencies))
     }
 
-    fn case(
-        &mut self,
-        operand: Option<&'a ast::Expr>,
-        branches: &'a [CaseWhen],
-        otherwise: Option<&'a ast::Expr>,
-    ) -> Result<Expr> {
+    fn case(&mut self, case: &'a ast::Case) -> Result<Expr> {
+        let (operand, otherwise) = (case.operand.as_ref(), case.otherwise.as_ref());
         let mut operand = operand.map(|operand| self.expression(operand)).transpose()?.map(once);
         let mut args = Vec::new();
-        for branch in branches {
-            let mut condition = self.expression(&branch.condition)?;
+        for (condition, result) in &case.branches {
+            let mut condition = self.expression(condition)?;
             if let Some((next, later)) = &mut operand {
                 let operand = std::mem::replace(next, later.clone());
                 condition = self.function("=", without_json(vec![operand, condition]))?;
             }
-            args.extend([condition, self.expression(&branch.result)?]);
+            args.extend([condition, self.expression(result)?]);
         }
         args.push(otherwise.map_or(Ok(Expr::null()), |result| self.expression(result))?);
         self.conditional(args, "case")
     }
 }
 
-fn is_dual(from: &ast::TableWithJoins) -> bool {
-    let ast::TableFactor::Table { name, .. } = &from.relation else { return false };
-    from.joins.is_empty() && name.to_string().eq_ignore_ascii_case("dual")
+fn is_dual(from: &ast::Joins) -> bool {
+    from.joins.is_empty() && matches!(from.first, Factor::Dual)
 }
 
 /// An ENUM or a SET as a plain string, which stands for the number in its text and not its index.
@@ -129,13 +130,7 @@ pub(super) fn without_labels(value: Expr) -> Expr {
 
 /// Returns the name of the column that `expr` is.
 pub(super) fn column_path(expr: &ast::Expr) -> Option<&[ast::Ident]> {
-    match expr {
-        ast::Expr::Identifier(name) if name.quote_style != Some(USER_VARIABLE) => {
-            Some(std::slice::from_ref(name))
-        }
-        ast::Expr::CompoundIdentifier(path) => Some(path),
-        _ => None,
-    }
+    if let ast::Expr::Column(path) = expr { Some(path) } else { None }
 }
 
 pub(super) fn wrong_width(expected: usize) -> Error {

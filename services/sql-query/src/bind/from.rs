@@ -1,31 +1,22 @@
 //! Binds the FROM clause and its joins.
 
 use sql_types::{Error, Result, Type};
-use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableFactor};
 
 use super::branches::for_condition;
-use super::scope::{Clause, Field, ambiguous};
-use super::view::place_of;
+use super::scope::{Clause, Field, ambiguous, names};
 use super::{Binder, with_stack};
 use crate::expr::{Expr, Op};
 use crate::plan::logical::{Joined, Member};
 use crate::schema::same_name;
 use crate::syntax::rewrite::Edit;
-use crate::syntax::tree::parts_of;
+use crate::syntax::tree::{self as ast, Factor, JoinCondition, JoinKind};
 
 /// MySQL's limit. The planner keeps sets of tables in 64 bits.
 const TABLES_MAX: usize = 61;
 
-#[derive(Clone, Copy, PartialEq)]
-enum Kind {
-    Inner,
-    Left,
-    Right,
-}
-
 impl<'a> Binder<'a> {
     /// Binds the tables, and adds their columns to the current scope.
-    pub(super) fn from(&mut self, tables: &'a [ast::TableWithJoins]) -> Result<Joined> {
+    pub(super) fn from(&mut self, tables: &'a [ast::Joins]) -> Result<Joined> {
         let mut joined = Joined::default();
         for table in tables {
             joined.absorb(self.joins(table)?);
@@ -52,30 +43,20 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
-    fn joins(&mut self, tables: &'a ast::TableWithJoins) -> Result<Joined> {
+    fn joins(&mut self, tables: &'a ast::Joins) -> Result<Joined> {
         let start = self.scope().fields.len();
-        let mut left = self.factor(&tables.relation)?;
+        let mut left = self.factor(&tables.first)?;
         for join in &tables.joins {
-            let (kind, constraint) = match &join.join_operator {
-                JoinOperator::Join(on) | JoinOperator::Inner(on) | JoinOperator::CrossJoin(on) => {
-                    (Kind::Inner, on)
-                }
-                JoinOperator::StraightJoin(on) => {
-                    left.straight = true;
-                    (Kind::Inner, on)
-                }
-                JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => (Kind::Left, on),
-                JoinOperator::Right(on) | JoinOperator::RightOuter(on) => (Kind::Right, on),
-                _ => return Err(Error::syntax("a join has a form that MySQL does not have")),
-            };
+            let (kind, constraint) = (join.kind, &join.condition);
+            left.straight |= kind == JoinKind::Straight;
             let middle = self.scope().fields.len();
-            let (right, dependencies) = self.tracked(|binder| binder.factor(&join.relation))?;
-            if kind == Kind::Right && dependencies.outer.iter().any(|&slot| left.owns(slot)) {
+            let (right, dependencies) = self.tracked(|binder| binder.factor(&join.table))?;
+            if kind == JoinKind::Right && dependencies.outer.iter().any(|&slot| left.owns(slot)) {
                 return Err(Error::unsupported("a lateral reference to the left of a RIGHT JOIN"));
             }
-            if matches!(constraint, JoinConstraint::Natural) {
+            if let JoinCondition::Natural(place) = *constraint {
                 let names = self.common_names(start, middle);
-                self.edit(place_of(&join.relation), |_| Edit::Using(names));
+                self.edit(place, |_| Edit::Using(names, place.end));
             }
             left = self.join(left, right, kind, constraint, start, middle)?;
             check_size(&left)?;
@@ -88,14 +69,14 @@ impl<'a> Binder<'a> {
         &mut self,
         left: Joined,
         right: Joined,
-        kind: Kind,
-        constraint: &'a JoinConstraint,
+        kind: JoinKind,
+        constraint: &'a JoinCondition,
         start: usize,
         middle: usize,
     ) -> Result<Joined> {
         let mut conditions = Vec::new();
         let common = match constraint {
-            JoinConstraint::On(condition) => {
+            JoinCondition::On(condition) => {
                 let scope = self.scope();
                 (scope.first_visible, scope.clause) = (start, Clause::On);
                 for_condition(self.expression(condition)?).split_into(&mut conditions);
@@ -103,17 +84,14 @@ impl<'a> Binder<'a> {
                 (scope.first_visible, scope.clause) = (0, Clause::From);
                 None
             }
-            JoinConstraint::Using(names) => {
-                Some(names.iter().map(|name| parts_of(name).join(".")).collect())
-            }
-            JoinConstraint::Natural => Some(self.common_names(start, middle)),
-            JoinConstraint::None if kind == Kind::Inner => None,
-            _ => return Err(Error::syntax("an outer join needs ON or USING")),
+            JoinCondition::Using(names) => Some(names.clone()),
+            JoinCondition::Natural(_) => Some(self.common_names(start, middle)),
+            JoinCondition::None => None,
         };
         let mut fields = self.scope().fields.split_off(start);
         let mut right_fields = fields.split_off(middle - start);
         let (mut joined, mut other) = (left, right);
-        if kind == Kind::Right {
+        if kind == JoinKind::Right {
             std::mem::swap(&mut joined, &mut other);
             std::mem::swap(&mut fields, &mut right_fields);
         }
@@ -122,14 +100,14 @@ impl<'a> Binder<'a> {
             conditions = self.merge_columns(names, &mut fields, &mut other_fields)?;
         }
         other.conditions.extend(conditions);
-        if kind == Kind::Inner {
+        if matches!(kind, JoinKind::Inner | JoinKind::Straight) {
             joined.absorb(other);
         } else {
             let matched = self.bindings.slots.allocate(1).start;
             other_fields.iter_mut().for_each(|field| pad(&mut field.item.expr, &other, matched));
             joined.members.push(Member::Outer { inner: other, matched });
         }
-        if kind == Kind::Right && common.is_none() {
+        if kind == JoinKind::Right && common.is_none() {
             std::mem::swap(&mut fields, &mut other_fields);
         }
         self.scope().fields.extend(fields.into_iter().chain(other_fields));
@@ -177,37 +155,24 @@ impl<'a> Binder<'a> {
         Ok(conditions)
     }
 
-    fn factor(&mut self, factor: &'a TableFactor) -> Result<Joined> {
+    fn factor(&mut self, factor: &'a Factor) -> Result<Joined> {
         let no_alias = || Error::new(1248, "Every derived table must have its own alias");
         match factor {
-            TableFactor::Table { partitions, .. } if !partitions.is_empty() => {
+            Factor::Dual => Ok(Joined::default()),
+            Factor::Table(table) if !table.partitions.is_empty() => {
                 Err(Error::unsupported("PARTITION"))
             }
-            TableFactor::Table {
-                name, alias, args: None, with_hints, index_directives, ..
-            } if with_hints.is_empty() && alias.iter().all(|alias| alias.columns.is_empty()) => {
-                match &name.0[..] {
-                    [only] if only.to_string().eq_ignore_ascii_case("dual") => {
-                        Ok(Joined::default())
-                    }
-                    _ => {
-                        let alias = alias.as_ref().map(|alias| alias.name.value.as_str());
-                        self.named_table(&parts_of(name), alias, index_directives)
-                    }
-                }
+            Factor::Table(table) => {
+                self.named_table(&names(&table.path), table.alias.as_deref(), &table.hints)
             }
-            TableFactor::Derived { lateral, subquery, alias, .. } => {
-                self.derived_table(subquery, alias.as_ref().ok_or_else(no_alias)?, *lateral)
+            Factor::Derived { query, alias, lateral } => {
+                self.derived_table(query, alias.as_ref().ok_or_else(no_alias)?, *lateral)
             }
-            TableFactor::NestedJoin { table_with_joins, alias: None } => {
-                with_stack(|| self.joins(table_with_joins))
-            }
-            TableFactor::JsonTable { json_expr, json_path, columns, alias } => {
+            Factor::Nested(joins) => with_stack(|| self.joins(joins)),
+            Factor::JsonTable { document, rows, alias } => {
                 let unnamed = || Error::new(3667, "Every table function must have an alias");
-                let alias = &alias.as_ref().ok_or_else(unnamed)?.name.value;
-                self.json_table(json_expr, &json_path.value, columns, alias)
+                self.json_table(document, rows, alias.as_ref().ok_or_else(unnamed)?)
             }
-            _ => Err(Error::syntax("a table reference has a form that MySQL does not have")),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Binds JSON_TABLE.
 
-use sql_types::{Argument, Collation, Declaration, Error, Function, Kind, Result, Type, Value};
-use sqlparser::ast::{self, JsonTableColumn, JsonTableColumnErrorHandling};
+use sql_types::{
+    Argument, Charset, Collation, Declaration, Error, Function, Kind, Result, Type, Value,
+};
 
 use super::literal::literal_value;
 use super::query::Filled;
@@ -9,6 +10,7 @@ use super::{Binder, with_stack};
 use crate::expr::Expr;
 use crate::plan::logical::{Item, Joined};
 use crate::plan::{JsonColumn, JsonContent, JsonRows, JsonTable, Node, Operator};
+use crate::syntax::tree::{self as ast, Fallback};
 
 #[rustfmt::skip]
 const KINDS: [(&str, Kind); 25] = [
@@ -26,13 +28,12 @@ impl<'a> Binder<'a> {
     pub(super) fn json_table(
         &mut self,
         document: &'a ast::Expr,
-        path: &ast::Value,
-        columns: &[JsonTableColumn],
+        given: &ast::JsonRows,
         alias: &str,
     ) -> Result<Joined> {
         let (document, dependencies) = self.tracked(|binder| binder.expression(document))?;
         let (first, mut items) = (self.bindings.slots.count(), Vec::new());
-        let rows = self.json_rows(path, columns, &mut items)?;
+        let rows = self.json_rows(given, &mut items)?;
         super::table::rename(&mut items, [].iter())?;
         let arguments = [Type::json(), Type::new(Kind::Text)].map(Argument::from);
         let extract = Function::resolve("json_extract", &arguments, self.cx)?;
@@ -45,36 +46,32 @@ impl<'a> Binder<'a> {
         Ok(Joined::of(source))
     }
 
-    fn json_rows(
-        &mut self,
-        path: &ast::Value,
-        columns: &[JsonTableColumn],
-        items: &mut Vec<Item>,
-    ) -> Result<JsonRows> {
-        let text = |path: &ast::Value| literal_value(path).map(|path| path.to_text(self.cx));
-        let mut rows = JsonRows { path: text(path)?, columns: Vec::new(), nested: Vec::new() };
-        for column in columns {
+    fn json_rows(&mut self, given: &ast::JsonRows, items: &mut Vec<Item>) -> Result<JsonRows> {
+        let text = |path: &ast::Literal| literal_value(path).map(|path| path.to_text(self.cx));
+        let mut rows =
+            JsonRows { path: text(&given.path)?, columns: Vec::new(), nested: Vec::new() };
+        for column in &given.columns {
             let (name, ty, content) = match column {
-                JsonTableColumn::Nested(nested) => {
-                    let bind = || self.json_rows(&nested.path.value, &nested.columns, items);
+                ast::JsonColumn::Nested(nested) => {
+                    let bind = || self.json_rows(nested, items);
                     rows.nested.push(with_stack(bind)?);
                     continue;
                 }
-                JsonTableColumn::ForOrdinality(name) => {
+                ast::JsonColumn::Ordinality(name) => {
                     (name, Type::unsigned_bigint(), JsonContent::Ordinal)
                 }
-                JsonTableColumn::Named(column) => {
-                    let path = literal_value(&column.path.value)?.to_text(self.cx);
+                ast::JsonColumn::Value(column) => {
+                    let path = literal_value(&column.path)?.to_text(self.cx);
                     let (on_empty, on_error) =
                         (fallback(&column.on_empty)?, fallback(&column.on_error)?);
                     let content = match column.exists {
                         true => JsonContent::Exists(path),
                         false => JsonContent::Value { path, on_empty, on_error },
                     };
-                    (&column.name, column_type(&column.name.value, &column.r#type)?, content)
+                    (&column.name, column_type(&column.name, &column.ty)?, content)
                 }
             };
-            let (name, slot) = (name.value.clone(), self.bindings.slots.allocate(1).start);
+            let (name, slot) = (name.clone(), self.bindings.slots.allocate(1).start);
             items.push(Item::computed(Expr::slot(slot, ty.clone()), name.clone()));
             rows.columns.push(JsonColumn { name, slot, ty, content });
         }
@@ -82,29 +79,32 @@ impl<'a> Binder<'a> {
     }
 }
 
-fn fallback(clause: &Option<JsonTableColumnErrorHandling>) -> Result<Option<Value>> {
+fn fallback(clause: &Fallback) -> Result<Option<Value>> {
     Ok(match clause {
-        None | Some(JsonTableColumnErrorHandling::Null) => Some(Value::Null),
-        Some(JsonTableColumnErrorHandling::Default(text)) => {
-            let text = literal_value(&text.value)?;
+        Fallback::Null => Some(Value::Null),
+        Fallback::Default(text) => {
+            let text = literal_value(text)?;
             Some(sql_types::Json::parse(text.as_str().unwrap_or_default())?.into())
         }
-        Some(JsonTableColumnErrorHandling::Error) => None,
+        Fallback::Error => None,
     })
 }
 
-fn column_type(name: &str, declared: &ast::DataType) -> Result<Type> {
-    let text = declared.to_string().to_lowercase();
-    let words: Vec<&str> = text.split(['(', ')', ',', ' ']).filter(|w| !w.is_empty()).collect();
-    let kind = KINDS.iter().find(|(known, _)| words.first() == Some(known));
-    let (_, kind) = kind.ok_or_else(|| Error::unsupported(format_args!("{text} in JSON_TABLE")))?;
-    let mut numbers = words.iter().filter_map(|word| word.parse().ok());
+fn column_type(name: &str, declared: &ast::ColumnType) -> Result<Type> {
+    let unknown = || Error::unsupported(format_args!("{} in JSON_TABLE", declared.name));
+    let (_, kind) = KINDS.iter().find(|(known, _)| *known == declared.name).ok_or_else(unknown)?;
+    let mut numbers = declared.arguments.iter().filter_map(|it| it.as_text()?.parse().ok());
+    let collation = match (&declared.collation, &declared.charset) {
+        (Some(collation), _) => Collation::from_name(collation)?,
+        (None, Some(charset)) => Charset::from_name(charset)?.default_collation(),
+        (None, None) => Collation::DEFAULT,
+    };
     let declaration = Declaration {
         kind: *kind,
         length: numbers.next(),
         scale: numbers.next(),
-        unsigned: words.contains(&"unsigned"),
-        collation: Collation::DEFAULT,
+        unsigned: declared.unsigned,
+        collation,
         ..Declaration::default()
     };
     Type::declare(name, declaration)

@@ -4,12 +4,11 @@ use bytes::Bytes;
 use sql_types::{
     Cast, Charset, Coercibility, Collation, Context, Error, Function, Kind, Result, Type, Value,
 };
-use sqlparser::ast;
 
 use super::Binder;
 use crate::expr::{Expr, Op};
 use crate::session::VariableScope;
-use crate::syntax::tree::as_text;
+use crate::syntax::tree::{self as ast, Literal};
 
 /// Returns the type of a parameter. It does not depend on the value's size, so that a plan can be
 /// reused with other values.
@@ -36,26 +35,22 @@ impl<'a> Binder<'a> {
         Expr::constant(value, ty)
     }
 
-    pub(super) fn literal(&self, literal: &ast::Value) -> Result<Expr> {
-        if let ast::Value::Placeholder(name) = literal {
-            let at: usize = name[1..].parse().map_err(Error::internal)?;
+    pub(super) fn literal(&self, literal: &Literal) -> Result<Expr> {
+        if let Literal::Parameter(at) = *literal {
             let ty = self.bindings.parameters.get(at);
             let ty = ty.ok_or_else(|| Error::syntax("a parameter (?) has no value"))?;
             return Ok(Expr::new(Op::Parameter(at), Vec::new(), ty.clone()));
         }
-        if let ast::Value::Boolean(truth) = literal {
+        if let Literal::Boolean(truth) = literal {
             return Ok(Expr::constant(Value::from(*truth), Type::boolean().not_null()));
         }
         Ok(self.constant(literal_value(literal)?))
     }
 
     /// Binds a string with an introducer, such as `_binary'…'`.
-    pub(super) fn introduced(&self, charset: &str, literal: &ast::Expr) -> Result<Expr> {
-        let ast::Expr::Value(literal) = literal else {
-            return Err(Error::syntax(format_args!("a string must follow _{charset}")));
-        };
+    pub(super) fn introduced(&self, charset: &str, literal: &Literal) -> Result<Expr> {
         let charset = Charset::from_name(charset)?;
-        let bytes = literal_value(&literal.value)?.to_bytes(self.cx);
+        let bytes = literal_value(literal)?.to_bytes(self.cx);
         let value = match charset {
             Charset::Binary => Value::Binary(bytes),
             _ => Value::string(Bytes::copy_from_slice(&charset.decode(&bytes))),
@@ -65,7 +60,8 @@ impl<'a> Binder<'a> {
     }
 
     /// Binds `DATE '…'`, `TIME '…'` or `TIMESTAMP '…'`.
-    pub(super) fn temporal_literal(&self, kind: &str, text: &str) -> Result<Expr> {
+    pub(super) fn temporal_literal(&self, literal: &ast::Temporal) -> Result<Expr> {
+        let (kind, text) = (literal.kind, &*literal.text);
         let digits = text.rsplit_once('.').map_or(0, |(_, fraction)| fraction.len().min(6) as u8);
         let (cast, name) = match kind {
             "date" => (Cast::Date, "DATE"),
@@ -77,13 +73,13 @@ impl<'a> Binder<'a> {
         let function = Function::cast(&Type::new(Kind::Text), cast, &strict)?;
         match function.call(&[Value::from(text)], &strict) {
             Ok(value) if !value.is_null() => Ok(Expr::constant(value, function.ty.not_null())),
+            _ if literal.is_escape => Ok(self.constant(Value::from(text))),
             _ => Err(Error::new(1525, format!("Incorrect {name} value: '{text}'"))),
         }
     }
 
-    pub(super) fn system_variable(&mut self, path: &[&ast::Expr]) -> Result<Expr> {
-        let path: Vec<String> =
-            path.iter().filter_map(|part| as_text(part)).map(str::to_lowercase).collect();
+    pub(super) fn system_variable(&mut self, path: &[String]) -> Result<Expr> {
+        let path: Vec<String> = path.iter().map(|part| part.to_lowercase()).collect();
         let (scope, name) = match &path[..] {
             [scope, name] if scope == "global" => (VariableScope::Global, name.clone()),
             [scope, name] if scope == "session" || scope == "local" => {
@@ -101,17 +97,15 @@ impl<'a> Binder<'a> {
     }
 }
 
-pub(super) fn literal_value(literal: &ast::Value) -> Result<Value> {
+pub(super) fn literal_value(literal: &Literal) -> Result<Value> {
     Ok(match literal {
-        ast::Value::Null => Value::Null,
-        ast::Value::Boolean(truth) => Value::from(*truth),
-        ast::Value::Number(digits, _) => Value::number(digits)?,
-        ast::Value::SingleQuotedString(text) => Value::from(text.as_str()),
-        ast::Value::SingleQuotedByteStringLiteral(bytes) => {
-            Value::Binary(bytes.chars().map(|byte| byte as u8).collect())
-        }
-        ast::Value::HexStringLiteral(digits) => Value::hex_literal(digits)?,
-        ast::Value::SingleQuotedRawStringLiteral(digits) => Value::bit_literal(digits)?,
-        other => return Err(Error::syntax(format_args!("{other} is not a literal"))),
+        Literal::Null => Value::Null,
+        Literal::Boolean(truth) => Value::from(*truth),
+        Literal::Number(digits) => Value::number(digits)?,
+        Literal::Text(text) => Value::from(&**text),
+        Literal::Bytes(bytes) => Value::Binary(Bytes::copy_from_slice(bytes)),
+        Literal::Hex(digits) => Value::hex_literal(digits)?,
+        Literal::Bits(digits) => Value::bit_literal(digits)?,
+        Literal::Parameter(_) => return Err(Error::syntax("a parameter (?) is not a literal")),
     })
 }

@@ -44,12 +44,13 @@ use crate::schema::{Table, TableId, TableName};
 use crate::session::Session;
 use crate::statement::Call;
 use crate::syntax::rewrite::Edits;
-use crate::syntax::too_deep;
+use crate::syntax::{too_deep, tree};
 
 pub use calls_seen::BoundCall;
 pub(crate) use convertible::check_charset;
 pub(crate) use literal::parameter_type;
 pub(crate) use scope::Clause;
+pub(crate) use select::undeclared;
 pub use variables::variable_content;
 pub(crate) use variables::without_padding;
 pub use view::{expand_stored_view, expand_view, restate_view};
@@ -177,7 +178,7 @@ impl<'a> Binder<'a> {
     }
 
     /// Binds an expression that belongs to no query.
-    pub fn lone_expression(&mut self, expr: &'a sqlparser::ast::Expr) -> Result<Expr> {
+    pub fn lone_expression(&mut self, expr: &'a tree::Expr) -> Result<Expr> {
         self.scopes.push(scope::Scope::new(Clause::Assignment));
         let bound = self.expression(expr)?;
         self.scopes.pop();

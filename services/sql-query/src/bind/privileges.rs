@@ -4,14 +4,13 @@
 use std::ops::Range;
 
 use sql_types::{Error, Result};
-use sqlparser::ast::{LockClause, LockType, TableFactor};
 
 use super::Binder;
 use crate::expr::{Expr, Slot};
 use crate::schema::{Table, TableName};
 use crate::session::Privilege;
 use crate::syntax::statement::{Action, Change};
-use crate::syntax::tree::parts_of;
+use crate::syntax::tree::{Factor, LockClause};
 
 /// What is known of the tables of an UPDATE or DELETE.
 #[derive(Default)]
@@ -33,7 +32,7 @@ pub(super) struct Locking<'a> {
 impl Changed {
     pub fn of(change: &Change) -> Changed {
         let is_single = matches!(&change.from[..], [only]
-            if only.joins.is_empty() && matches!(only.relation, TableFactor::Table { .. }));
+            if only.joins.is_empty() && matches!(only.first, Factor::Table(_)));
         let needed = match (&change.action, is_single) {
             (Action::Update(_), true) => Privilege::Update,
             (Action::Update(_), false) => Privilege::SelectOrUpdate,
@@ -46,10 +45,7 @@ impl Changed {
 
 impl Locking<'_> {
     fn is_exclusive(&self, alias: &str) -> bool {
-        self.clauses.iter().any(|clause| {
-            let named = clause.of.as_ref().and_then(|name| parts_of(name).pop());
-            clause.lock_type == LockType::Update && named.is_none_or(|name| name == alias)
-        })
+        self.clauses.iter().any(|clause| clause.exclusive && clause.applies_to(alias))
     }
 }
 

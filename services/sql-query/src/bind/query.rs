@@ -1,27 +1,19 @@
 //! Binds whole queries: WITH, set operations, VALUES and TABLE.
 
 use sql_types::{Error, Kind, Result, Type};
-use sqlparser::ast::{self, OrderByKind, SetExpr, SetOperator, SetQuantifier};
 
 use super::Binder;
-use super::scope::{Clause, Field, Scope};
+use super::scope::{Clause, Field, Scope, names};
 use super::select::Tail;
-use super::view::start_of_name;
 use crate::expr::{Expr, Slot};
 use crate::plan::logical::{Block, Item, Joined, Source, SourceKind};
 use crate::plan::{Difference, Node, Operator, Rows, plan_block};
 use crate::syntax::rewrite::Edit;
 use crate::syntax::too_deep;
+use crate::syntax::tree::{self as ast, Operand, QueryBody, SetOperator};
 
 /// How often the kind of operator may change in one chain of set operations.
 const SET_LEVELS_MAX: usize = 32;
-
-/// An operand of a chain of set operations, with the operator before it.
-pub(super) struct Operand<'a> {
-    pub operator: SetOperator,
-    pub all: bool,
-    pub body: &'a SetExpr,
-}
 
 /// The rows of an operator that fills consecutive slots.
 pub(super) struct Filled {
@@ -42,7 +34,7 @@ impl<'a> Binder<'a> {
         query: &'a ast::Query,
         outer: Tail<'a>,
     ) -> Result<(Block, Vec<Field>)> {
-        let mut tail = tail_of(query)?;
+        let mut tail = tail_of(query);
         if tail.locks.is_empty() {
             tail.locks = outer.locks;
         }
@@ -61,28 +53,26 @@ impl<'a> Binder<'a> {
 
     pub(super) fn body(
         &mut self,
-        body: &'a SetExpr,
+        body: &'a QueryBody,
         tail: Tail<'a>,
     ) -> Result<(Block, Vec<Field>)> {
         let locks = Tail { locks: tail.locks, ..Tail::default() };
         let (filled, dependencies) = match body {
-            SetExpr::Select(select) => return self.select(select, tail),
-            SetExpr::Table(table) => return self.table_statement(table, tail),
-            SetExpr::Query(inner)
-                if inner.limit_clause.is_none()
-                    || (tail.order.is_empty() && tail.limit.is_none()) =>
+            QueryBody::Select(select) => return self.select(select, tail),
+            QueryBody::Table(table) => return self.table_statement(table, tail),
+            QueryBody::Nested(inner)
+                if inner.limit.is_none() || (tail.order.is_empty() && tail.limit.is_none()) =>
             {
                 return self.query_with_fields(inner, tail);
             }
-            SetExpr::Query(inner) => self.tracked(|binder| {
+            QueryBody::Nested(inner) => self.tracked(|binder| {
                 let rows = binder.planned(|binder| binder.query_with_fields(inner, locks))?;
                 Ok(binder.fill(rows))
             })?,
-            SetExpr::SetOperation { .. } => {
-                self.tracked(|binder| binder.set_operation(body, locks))?
+            QueryBody::Set(operands) => {
+                self.tracked(|binder| binder.set_operation(operands, locks))?
             }
-            SetExpr::Values(values) => self.tracked(|binder| binder.values(values))?,
-            _ => return Err(Error::syntax("a query cannot contain a statement that writes")),
+            QueryBody::Values(values) => self.tracked(|binder| binder.values(values))?,
         };
         let (source, fields) = filled.into_source(String::new(), dependencies.outer, false);
         self.scopes.push(Scope { fields, ..Scope::new(Clause::Items) });
@@ -120,10 +110,9 @@ impl<'a> Binder<'a> {
         }
     }
 
-    fn set_operation(&mut self, body: &'a SetExpr, locks: Tail<'a>) -> Result<Filled> {
-        let operands = operands_of(body);
+    fn set_operation(&mut self, operands: &'a [Operand], locks: Tail<'a>) -> Result<Filled> {
         let parts =
-            operands.iter().map(|operand| self.planned(|binder| binder.body(operand.body, locks)));
+            operands.iter().map(|operand| self.planned(|binder| binder.body(&operand.body, locks)));
         let parts = parts.collect::<Result<Vec<Rows>>>()?;
         let types = common_types(parts.iter().map(|part| &part.outputs[..]), "UNION")?;
         let (first, items) =
@@ -163,13 +152,13 @@ impl<'a> Binder<'a> {
         (slots.start, exprs.zip(names).map(|(expr, name)| Item::computed(expr, name)).collect())
     }
 
-    fn values(&mut self, values: &'a ast::Values) -> Result<Filled> {
+    fn values(&mut self, values: &'a [Vec<ast::Expr>]) -> Result<Filled> {
         self.scopes.push(Scope::new(Clause::Assignment));
         let mut rows: Vec<Vec<Expr>> = Vec::new();
-        for (number, row) in (1..).zip(&values.rows) {
-            let row = self.expressions(&row.content.iter().collect::<Vec<_>>())?;
-            if row.is_empty() || !values.explicit_row {
-                return Err(Error::syntax("each row of VALUES needs ROW and at least one value"));
+        for (number, row) in (1..).zip(values) {
+            let row = self.expressions(row)?;
+            if row.is_empty() {
+                return Err(Error::syntax("each row of VALUES needs at least one value"));
             }
             if rows.first().is_some_and(|first| first.len() != row.len()) {
                 return Err(super::write::wrong_value_count(number));
@@ -189,17 +178,15 @@ impl<'a> Binder<'a> {
     /// Binds `TABLE name`.
     fn table_statement(
         &mut self,
-        table: &'a ast::Table,
+        table: &'a [ast::Ident],
         tail: Tail<'a>,
     ) -> Result<(Block, Vec<Field>)> {
-        let parts = table.schema_name.iter().chain(&table.table_name);
-        let path: Vec<&str> = parts.map(|part| part.value.as_str()).collect();
         self.scopes.push(Scope::new(Clause::From));
         self.scope().locking.clauses = tail.locks;
-        let mut from = self.named_table(&path, None, &[])?;
+        let mut from = self.named_table(&names(table), None, &[])?;
         self.lock(&mut from, tail.locks)?;
         let fields = self.wildcard(&[])?;
-        self.edit(start_of_name(table), |binder| Edit::Table(binder.full_names(&fields)));
+        self.edit(table[0].span, |binder| Edit::Table(binder.full_names(&fields)));
         self.finish(Block { from, ..Block::default() }, false, tail)
     }
 }
@@ -265,26 +252,8 @@ pub(super) fn append(mut inputs: Vec<Node>) -> Node {
     Node::new(Operator::Append(inputs), rows)
 }
 
-pub(super) fn tail_of(query: &ast::Query) -> Result<Tail<'_>> {
-    let order = match query.order_by.as_ref().map(|order| &order.kind) {
-        None => &[][..],
-        Some(OrderByKind::Expressions(keys)) => keys,
-        Some(OrderByKind::All(_)) => return Err(Error::syntax("MySQL has no ORDER BY ALL")),
-    };
-    Ok(Tail { order, limit: query.limit_clause.as_ref(), locks: &query.locks })
-}
-
-/// Lists the operands from left to right. The first has UNION ALL as its operator.
-pub(super) fn operands_of(mut body: &SetExpr) -> Vec<Operand<'_>> {
-    let mut operands = Vec::new();
-    while let SetExpr::SetOperation { left, op, set_quantifier, right } = body {
-        let all = *set_quantifier == SetQuantifier::All;
-        operands.push(Operand { operator: *op, all, body: right });
-        body = left;
-    }
-    operands.push(Operand { operator: SetOperator::Union, all: true, body });
-    operands.reverse();
-    operands
+pub(super) fn tail_of(query: &ast::Query) -> Tail<'_> {
+    Tail { order: &query.order, limit: query.limit.as_ref(), locks: &query.locks }
 }
 
 pub(super) fn different_widths() -> Error {

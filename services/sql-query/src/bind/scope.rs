@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 
 use sql_types::{Error, Result};
-use sqlparser::ast::{Ident, NamedWindowDefinition};
-use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use super::branches::as_kept;
@@ -12,6 +10,7 @@ use crate::expr::{Expr, Slot};
 use crate::plan::logical::Item;
 use crate::plan::{AggregateCall, WindowCalls};
 use crate::schema::same_name;
+use crate::syntax::tree::{Ident, Span, Window};
 
 /// The clause that is being bound.
 #[derive(Clone, Copy, PartialEq)]
@@ -97,7 +96,7 @@ pub(super) struct Scope<'a> {
     pub in_aggregate: bool,
     /// How often a name has resolved to this scope.
     pub references: usize,
-    pub named_windows: &'a [NamedWindowDefinition],
+    pub named_windows: &'a [(String, Window)],
     pub windows: Vec<WindowCalls>,
     pub in_window: bool,
     pub early: Vec<(Slot, Expr)>,

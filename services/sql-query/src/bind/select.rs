@@ -1,29 +1,24 @@
 //! Binds one SELECT.
 
 use sql_types::{Error, Kind, Result, Type, Value};
-use sqlparser::ast::{
-    self, Distinct, GroupByExpr, GroupByWithModifier, LimitClause, LockType, NonBlock, OrderByExpr,
-    OrderBySort, SelectItem, SelectItemQualifiedWildcardKind,
-};
 
 use super::Binder;
 use super::branches::for_condition;
 use super::expression::column_path;
-use super::scope::{Clause, Field, Scope};
-use super::view::star_of;
+use super::scope::{Clause, Field, Scope, names};
 use crate::expr::{Expr, Op};
 use crate::plan::logical::{Block, Item, Joined, SourceKind};
 use crate::plan::{Grouping, Limit, Lock, OnConflict, SortKey, Strength};
 use crate::syntax::rewrite::Edit;
-use crate::syntax::tree::{as_text, parts_of};
+use crate::syntax::tree::{self as ast, ItemName, Literal, OrderKey, SelectItem, Span, Waiting};
 
 const COLUMNS_MAX: usize = 4096;
 
 /// The clauses that follow the body of a query.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Tail<'a> {
-    pub order: &'a [OrderByExpr],
-    pub limit: Option<&'a LimitClause>,
+    pub order: &'a [OrderKey],
+    pub limit: Option<&'a ast::Limit>,
     pub locks: &'a [ast::LockClause],
 }
 
@@ -34,33 +29,23 @@ impl<'a> Binder<'a> {
         select: &'a ast::Select,
         tail: Tail<'a>,
     ) -> Result<(Block, Vec<Field>)> {
-        if select.into.is_some() {
-            return Err(Error::new(
-                3954,
-                "Misplaced INTO clause: it must be in the outermost query",
-            ));
-        }
-        self.scopes.push(Scope { named_windows: &select.named_window, ..Scope::new(Clause::From) });
+        self.scopes.push(Scope { named_windows: &select.windows, ..Scope::new(Clause::From) });
         self.scope().locking.clauses = tail.locks;
         let mut from = self.from(&select.from)?;
-        from.straight |= select.select_modifiers.as_ref().is_some_and(|given| given.straight_join);
+        from.straight |= select.straight_join;
         self.lock(&mut from, tail.locks)?;
         self.scope().clause = Clause::Items;
-        select.projection.iter().try_for_each(|item| self.item(item))?;
+        select.items.iter().try_for_each(|item| self.item(item))?;
         if self.scope().items.len() > COLUMNS_MAX {
             return Err(Error::new(1117, "Too many columns"));
         }
-        self.condition(select.selection.as_ref(), &mut from)?;
-        let rollup = self.group_by(&select.group_by)?;
+        self.condition(select.condition.as_ref(), &mut from)?;
+        self.group_by(&select.group_by)?;
         self.scope().clause = Clause::Having;
         let having = select.having.as_ref().map(|having| self.expression(having)).transpose()?;
         let having = having.map(for_condition);
-        let distinct = match select.distinct {
-            None | Some(Distinct::All) => false,
-            Some(Distinct::Distinct) => true,
-            Some(Distinct::On(_)) => return Err(Error::syntax("MySQL has no DISTINCT ON")),
-        };
-        self.finish(Block { from, having, distinct, ..Block::default() }, rollup, tail)
+        let block = Block { from, having, distinct: select.distinct, ..Block::default() };
+        self.finish(block, select.rollup, tail)
     }
 
     /// Binds ORDER BY and LIMIT, leaves the scope, and completes `block` from it.
@@ -72,7 +57,7 @@ impl<'a> Binder<'a> {
     ) -> Result<(Block, Vec<Field>)> {
         let aggregated = !self.scope().aggregates.is_empty() || !self.scope().group_keys.is_empty();
         block.order = self.order_by(tail.order)?;
-        block.limit = self.limit_clause(tail.limit)?;
+        block.limit = tail.limit.map(|it| self.limit(&it.count, it.offset.as_ref())).transpose()?;
         let scope = self.scopes.pop().expect("the caller has entered a scope");
         if !aggregated && !scope.aggregates.is_empty() {
             let message = "An expression of ORDER BY contains aggregate function and applies to \
@@ -132,39 +117,25 @@ impl<'a> Binder<'a> {
     }
 
     fn item(&mut self, item: &'a SelectItem) -> Result<()> {
-        let (expr, alias) = match item {
-            SelectItem::UnnamedExpr(expr) => (expr, None),
-            SelectItem::ExprWithAlias { expr, alias } => (expr, Some(&alias.value)),
-            SelectItem::Wildcard(_) => return self.star(item, &[]),
-            SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
-                return self.star(item, &parts_of(name));
-            }
-            _ => return Err(Error::syntax("a select item has a form that MySQL does not have")),
-        };
-        let (expr, typed, span) = match expr {
-            ast::Expr::Named { expr, name } => (&**expr, name.value.as_str(), Some(name.span)),
-            unnamed => (unnamed, "", None),
+        let (expr, name, span) = match item {
+            SelectItem::Value(expr, name, span) => (expr, name, *span),
+            SelectItem::Star(table, star) => return self.star(&names(table), *star),
         };
         let mut item = match column_path(expr) {
             Some(path) => self.column(path)?,
-            None => {
-                let literal =
-                    if let ast::Expr::Prefixed { value, .. } = expr { value } else { expr };
-                let name = as_text(literal).unwrap_or(typed).trim_start();
-                let name = if name.eq_ignore_ascii_case("null") && as_text(literal).is_none() {
-                    "NULL"
-                } else {
-                    name
-                };
-                Item::computed(self.expression(expr)?, name.chars().take(255).collect())
-            }
+            None => Item::computed(self.expression(expr)?, String::new()),
         };
-        if let Some(alias) = alias {
-            item.name = alias.trim_start().to_owned();
-        } else if let (Some(edits), Some(span), None) = (&mut self.edits, span, column_path(expr)) {
-            edits.keep_name(span, &item.name);
+        match name {
+            ItemName::Alias(alias) => item.name = alias.trim_start().to_owned(),
+            ItemName::Typed(_) if column_path(expr).is_some() => {}
+            ItemName::Typed(typed) => {
+                item.name = computed_name(expr, typed).chars().take(255).collect();
+                if let Some(edits) = &mut self.edits {
+                    edits.keep_name(span, &item.name);
+                }
+            }
         }
-        if let Some(span) = span.filter(|_| self.edits.is_some()) {
+        if self.edits.is_some() {
             let at = self.scope().items.len();
             self.scope().item_spans.insert(at, span);
         }
@@ -172,9 +143,9 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
-    fn star(&mut self, item: &SelectItem, table: &[&str]) -> Result<()> {
+    fn star(&mut self, table: &[&str], star: Span) -> Result<()> {
         let fields = self.wildcard(table)?;
-        self.edit(star_of(item), |binder| Edit::Star(binder.full_names(&fields)));
+        self.edit(star, |binder| Edit::Star(binder.full_names(&fields)));
         Ok(())
     }
 
@@ -196,11 +167,7 @@ impl<'a> Binder<'a> {
         Ok(visible)
     }
 
-    /// Returns whether the query has ROLLUP.
-    fn group_by(&mut self, clause: &'a GroupByExpr) -> Result<bool> {
-        let GroupByExpr::Expressions(keys, modifiers) = clause else {
-            return Err(Error::syntax("MySQL has no GROUP BY ALL"));
-        };
+    fn group_by(&mut self, keys: &'a [ast::Expr]) -> Result<()> {
         self.scope().clause = Clause::Group;
         for key in keys {
             let key = match position(key, self.scope().items.len(), Clause::Group.name())? {
@@ -209,14 +176,10 @@ impl<'a> Binder<'a> {
             };
             self.scope().group_keys.push(key);
         }
-        match modifiers[..] {
-            [] => Ok(false),
-            [GroupByWithModifier::Rollup] => Ok(true),
-            _ => Err(Error::unsupported("CUBE and GROUPING SETS")),
-        }
+        Ok(())
     }
 
-    pub(super) fn order_by(&mut self, keys: &'a [OrderByExpr]) -> Result<Vec<SortKey>> {
+    pub(super) fn order_by(&mut self, keys: &'a [OrderKey]) -> Result<Vec<SortKey>> {
         self.scope().clause = Clause::Order;
         let mut order = Vec::new();
         for key in keys {
@@ -230,97 +193,93 @@ impl<'a> Binder<'a> {
                 None => self.expression(&key.expr)?,
             };
             self.record("order", [&expr]);
-            order.push(SortKey { expr, descending: is_descending(key)? });
+            order.push(SortKey { expr, descending: key.descending });
         }
         Ok(order)
     }
 
-    fn limit_clause(&self, clause: Option<&LimitClause>) -> Result<Option<Limit>> {
-        let (count, offset) = match clause {
-            None => return Ok(None),
-            Some(LimitClause::OffsetCommaLimit { offset, limit }) => (limit, Some(offset)),
-            Some(LimitClause::LimitOffset { limit: Some(limit), offset, .. }) => {
-                (limit, offset.as_ref().map(|offset| &offset.value))
-            }
-            Some(_) => return Err(Error::syntax("OFFSET needs a LIMIT")),
-        };
-        self.limit(count, offset).map(Some)
-    }
-
     pub(super) fn limit(&self, count: &ast::Expr, offset: Option<&ast::Expr>) -> Result<Limit> {
-        let number = |expr: &ast::Expr| {
-            let ast::Expr::Value(literal) = expr else { return None };
-            match &literal.value {
-                ast::Value::Number(digits, _) => {
-                    Some(Expr::constant(Value::UInt(digits.parse().ok()?), Type::unsigned_bigint()))
-                }
-                other => self.literal(other).ok().filter(|at| matches!(at.op, Op::Parameter(_))),
+        let number = |expr: &ast::Expr| match expr {
+            ast::Expr::Literal(Literal::Number(digits)) if let Ok(number) = digits.parse() => {
+                Ok(Expr::constant(Value::UInt(number), Type::unsigned_bigint()))
             }
+            ast::Expr::Literal(parameter @ Literal::Parameter(_)) => self.literal(parameter),
+            _ if let Some([variable]) = column_path(expr) => Err(undeclared(&variable.value)),
+            _ => Err(Error::syntax("LIMIT takes whole numbers")),
         };
-        let number = |expr| number(expr).ok_or_else(|| Error::syntax("LIMIT takes whole numbers"));
         Ok(Limit { count: number(count)?, offset: offset.map(number).transpose()? })
     }
 
     pub(super) fn lock(&mut self, from: &mut Joined, clauses: &[ast::LockClause]) -> Result<()> {
-        // In `FOR UPDATE OF a, b NOWAIT`, each table has become a clause, and the last has NOWAIT.
-        let mut later = None;
+        // If two clauses name a table, the first counts.
         for clause in clauses.iter().rev() {
-            let strength = match clause.lock_type {
-                LockType::Share => Strength::Shared,
-                LockType::Update => Strength::Exclusive,
+            let strength = if clause.exclusive { Strength::Exclusive } else { Strength::Shared };
+            let conflict = match clause.waiting {
+                Waiting::Wait => OnConflict::Wait,
+                Waiting::NoWait => OnConflict::Fail,
+                Waiting::SkipLocked => OnConflict::Skip,
             };
-            let same = later.filter(|later: &Lock| later.strength == strength);
-            let conflict = match clause.nonblock {
-                Some(NonBlock::Nowait) => OnConflict::Fail,
-                Some(NonBlock::SkipLocked) => OnConflict::Skip,
-                None => same.map_or(OnConflict::Wait, |later| later.conflict),
-            };
-            later = Some(Lock { strength, conflict });
-            let named = clause.of.as_ref().and_then(|name| parts_of(name).pop());
-            let mut sources = from.sources_mut();
-            sources.retain(|source| named.is_none_or(|name| source.alias == name));
-            if let Some(name) = named.filter(|_| sources.is_empty()) {
-                let message = format!("Unresolved table name `{name}` in locking clause.");
-                return Err(Error::new(3568, message));
+            let lock = Lock { strength, conflict };
+            if clause.tables.is_empty() {
+                self.lock_tables(from, None, lock)?;
             }
-            while let Some(source) = sources.pop() {
-                match &mut source.kind {
-                    SourceKind::Stored(table) if table.inherits_lock || named.is_some() => {
-                        table.lock = later;
-                        if strength == Strength::Exclusive {
-                            self.check_locked(&table.layout.table, source.slots.start)?;
-                        }
-                        self.bindings.locks_for_update |=
-                            strength == Strength::Exclusive && !table.layout.table.temporary;
+            clause.tables.iter().try_for_each(|name| self.lock_tables(from, Some(name), lock))?;
+        }
+        Ok(())
+    }
+
+    /// Locks the table with the alias `named`, or all of them.
+    fn lock_tables(&mut self, from: &mut Joined, named: Option<&str>, lock: Lock) -> Result<()> {
+        let strength = lock.strength;
+        let mut sources = from.sources_mut();
+        sources.retain(|source| named.is_none_or(|name| source.alias == name));
+        if let Some(name) = named.filter(|_| sources.is_empty()) {
+            let message = format!("Unresolved table name `{name}` in locking clause.");
+            return Err(Error::new(3568, message));
+        }
+        while let Some(source) = sources.pop() {
+            match &mut source.kind {
+                SourceKind::Stored(table) if table.inherits_lock || named.is_some() => {
+                    table.lock = Some(lock);
+                    if strength == Strength::Exclusive {
+                        self.check_locked(&table.layout.table, source.slots.start)?;
                     }
-                    // MySQL merges more views than we do, and locks the rows of those that it does.
-                    SourceKind::Derived(block) => {
-                        let simple = block.is_simple();
-                        sources.extend(block.from.sources_mut().into_iter().filter(|_| simple));
-                    }
-                    _ => {}
+                    self.bindings.locks_for_update |=
+                        strength == Strength::Exclusive && !table.layout.table.temporary;
                 }
+                // MySQL merges more views than we do, and locks the rows of those that it does.
+                SourceKind::Derived(block) => {
+                    let simple = block.is_simple();
+                    sources.extend(block.from.sources_mut().into_iter().filter(|_| simple));
+                }
+                _ => {}
             }
         }
         Ok(())
     }
 }
 
+/// Returns the name of a select item that is no column and has no alias.
+fn computed_name<'e>(expr: &'e ast::Expr, typed: &'e str) -> &'e str {
+    let text = match expr {
+        ast::Expr::Literal(literal) => literal.as_text(),
+        ast::Expr::Introduced(introduced) => introduced.1.as_text(),
+        _ => None,
+    };
+    text.unwrap_or(if typed.eq_ignore_ascii_case("null") { "NULL" } else { typed }).trim_start()
+}
+
+/// Returns the error for a name in INTO or LIMIT that is no local variable.
+pub(crate) fn undeclared(name: &str) -> Error {
+    Error::new(1327, format!("Undeclared variable: {name}"))
+}
+
 /// Returns the index that a number in ORDER BY or GROUP BY stands for.
 pub(super) fn position(expr: &ast::Expr, count: usize, clause: &str) -> Result<Option<usize>> {
-    let ast::Expr::Value(literal) = expr else { return Ok(None) };
-    let ast::Value::Number(digits, _) = &literal.value else { return Ok(None) };
+    let ast::Expr::Literal(Literal::Number(digits)) = expr else { return Ok(None) };
     match digits.parse::<usize>() {
         Ok(number) if (1..=count).contains(&number) => Ok(Some(number - 1)),
         Ok(_) => Err(Error::unknown_column(digits, clause)),
         Err(_) => Ok(None),
-    }
-}
-
-pub(super) fn is_descending(key: &OrderByExpr) -> Result<bool> {
-    match key.options.sort {
-        None | Some(OrderBySort::Asc) => Ok(false),
-        Some(OrderBySort::Desc) => Ok(true),
-        Some(OrderBySort::Using(_)) => Err(Error::syntax("MySQL has no ORDER BY … USING")),
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use sql_types::{Error, Result};
-use sqlparser::ast::{self, TableIndexDirective, TableIndexHintType};
 
 use super::scope::Field;
 use super::{Binder, Dependencies};
@@ -12,6 +11,7 @@ use crate::layout::Layout;
 use crate::plan::logical::{Block, Item, Joined, Source, SourceKind, Stored};
 use crate::schema::{IndexState, Table, TableName, same_name};
 use crate::session::{Privilege, Relation};
+use crate::syntax::tree::{self as ast, HintKind, IndexHint};
 
 /// Each use of a merged item repeats its expression, so larger ones are computed once instead.
 const MERGED_SIZE_MAX: usize = 200;
@@ -51,7 +51,7 @@ impl<'a> Binder<'a> {
         &mut self,
         path: &[&str],
         alias: Option<&str>,
-        hints: &[TableIndexDirective],
+        hints: &[IndexHint],
     ) -> Result<Joined> {
         let alias = alias.or(path.last().copied()).unwrap_or_default();
         if let [name] = path
@@ -99,7 +99,7 @@ impl<'a> Binder<'a> {
         &mut self,
         table: Arc<Table>,
         alias: &str,
-        hints: &[TableIndexDirective],
+        hints: &[IndexHint],
     ) -> Result<Joined> {
         let conflicts =
             |(id, name): &&(_, String)| *id == table.id && (!self.inserts_one_row || name == alias);
@@ -140,15 +140,15 @@ impl<'a> Binder<'a> {
     pub(super) fn derived_table(
         &mut self,
         query: &'a ast::Query,
-        alias: &ast::TableAlias,
+        alias: &ast::Alias,
         lateral: bool,
     ) -> Result<Joined> {
         let scope = self.scope();
         scope.first_visible = if lateral { 0 } else { scope.fields.len() };
         let (mut block, dependencies) = self.tracked(|binder| binder.apart(|b| b.query(query)))?;
         self.scope().first_visible = 0;
-        rename(&mut block.items, alias.columns.iter().map(|column| &column.name.value))?;
-        self.derived(block, dependencies, &alias.name.value, "")
+        rename(&mut block.items, alias.columns.iter())?;
+        self.derived(block, dependencies, &alias.name, "")
     }
 
     /// Binds a query that may read the tables that the statement changes.
@@ -248,25 +248,20 @@ pub(super) fn table_fields(table: &Arc<Table>, alias: &str, first: Slot) -> Vec<
 }
 
 /// Returns which indexes may be used, and whether one of them must be.
-fn apply_hints(
-    layout: &Layout,
-    alias: &str,
-    hints: &[TableIndexDirective],
-) -> Result<(Vec<bool>, bool)> {
+fn apply_hints(layout: &Layout, alias: &str, hints: &[IndexHint]) -> Result<(Vec<bool>, bool)> {
     let (mut listed, mut ignored, mut forced) = (None, Vec::new(), false);
     for hint in hints {
-        let TableIndexDirective::MySql(hint) = hint else { continue };
-        let list = match hint.hint_type {
-            TableIndexHintType::Ignore => &mut ignored,
+        let list = match hint.kind {
+            HintKind::Ignore => &mut ignored,
             _ => listed.get_or_insert_with(Vec::new),
         };
-        forced |= hint.hint_type == TableIndexHintType::Force;
-        for name in &hint.index_names {
+        forced |= hint.kind == HintKind::Force;
+        for name in &hint.indexes {
             let found = layout.indexes.iter().position(|index| {
                 let exists = !index.parts.is_empty() && index.state == IndexState::Public;
-                exists && !index.invisible && same_name(&index.name, &name.value)
+                exists && !index.invisible && same_name(&index.name, name)
             });
-            let message = || format!("Key '{}' doesn't exist in table '{alias}'", name.value);
+            let message = || format!("Key '{name}' doesn't exist in table '{alias}'");
             list.push(found.ok_or_else(|| Error::new(1176, message()))?);
         }
     }

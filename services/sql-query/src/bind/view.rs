@@ -12,8 +12,6 @@
 //! Earlier releases stored the text as it was written. Such a view is not [`View::expanded`].
 
 use sql_types::{Charset, Collation, Context, Result, SqlMode, Type, Value};
-use sqlparser::ast::{self, SelectItem, SetExpr, TableFactor};
-use sqlparser::tokenizer::Span;
 
 use super::scope::Field;
 use super::table::rename;
@@ -22,8 +20,9 @@ use crate::expr::Expr;
 use crate::plan::logical::{Item, Joined};
 use crate::schema::{Table, View, same_name};
 use crate::session::Session;
-use crate::syntax::rewrite::{ColumnName, Edit, Edits, offsets};
+use crate::syntax::rewrite::{ColumnName, Edit, Edits};
 use crate::syntax::statement::parse_query;
+use crate::syntax::tree::{self as ast, QueryBody, SelectItem, Span};
 use crate::write::ViewCheck;
 
 /// Returns the expanded query of a view that has just been defined. `session` must have the view's
@@ -46,7 +45,7 @@ pub fn expand_stored_view(view: &View, session: &mut dyn Session) -> Result<Stri
     };
     for star in outer_stars(&query.body) {
         if let Some(Edit::Star(columns) | Edit::Table(columns)) =
-            edits.at_tokens.get_mut(&offsets(star).start)
+            edits.at_tokens.get_mut(&star.start)
         {
             columns.retain(|column| position(column).is_some());
             columns.sort_by_key(position);
@@ -111,11 +110,15 @@ fn has_names(items: &[Item], names: &[String]) -> bool {
 }
 
 /// Returns the places of the stars in the outermost select list.
-fn outer_stars(body: &SetExpr) -> Vec<Span> {
+fn outer_stars(body: &QueryBody) -> Vec<Span> {
+    let star_of = |item: &SelectItem| match item {
+        SelectItem::Star(_, star) => Some(*star),
+        SelectItem::Value(..) => None,
+    };
     match body {
-        SetExpr::Select(select) => select.projection.iter().filter_map(star_of).collect(),
-        SetExpr::Table(table) => Vec::from_iter(start_of_name(table)),
-        SetExpr::Query(query) => outer_stars(&query.body),
+        QueryBody::Select(select) => select.items.iter().filter_map(star_of).collect(),
+        QueryBody::Table(path) => vec![path[0].span],
+        QueryBody::Nested(query) => outer_stars(&query.body),
         _ => Vec::new(),
     }
 }
@@ -123,34 +126,7 @@ fn outer_stars(body: &SetExpr) -> Vec<Span> {
 /// The columns of EXISTS do not matter, so its stars stay, and the view survives the loss of one.
 pub(super) fn keep_stars(edits: &mut Edits, exists: &ast::Query) {
     for star in outer_stars(&exists.body) {
-        edits.at_tokens.remove(&offsets(star).start);
-    }
-}
-
-pub(super) fn star_of(item: &SelectItem) -> Option<Span> {
-    match item {
-        SelectItem::Wildcard(star) | SelectItem::QualifiedWildcard(_, star) => {
-            Some(star.wildcard_token.0.span)
-        }
-        _ => None,
-    }
-}
-
-pub(super) fn start_of_name(table: &ast::Table) -> Option<Span> {
-    table.schema_name.as_ref().or(table.table_name.as_ref()).map(|name| name.span)
-}
-
-/// Returns the place of a name in a table reference, outside of any join within it.
-pub(super) fn place_of(mut factor: &TableFactor) -> Option<Span> {
-    loop {
-        factor = match factor {
-            TableFactor::NestedJoin { table_with_joins, .. } => &table_with_joins.relation,
-            TableFactor::Table { name, .. } => return Some(name.0.first()?.as_ident()?.span),
-            TableFactor::Derived { alias, .. } | TableFactor::JsonTable { alias, .. } => {
-                return alias.as_ref().map(|alias| alias.name.span);
-            }
-            _ => return None,
-        };
+        edits.at_tokens.remove(&star.start);
     }
 }
 
@@ -197,8 +173,8 @@ impl Binder<'_> {
     }
 
     /// While a view is expanded, notes a change of its text.
-    pub(super) fn edit(&mut self, token: Option<Span>, edit: impl FnOnce(&Self) -> Edit) {
-        if let Some(token) = token.filter(|_| self.edits.is_some()) {
+    pub(super) fn edit(&mut self, token: Span, edit: impl FnOnce(&Self) -> Edit) {
+        if self.edits.is_some() {
             let edit = edit(self);
             self.edits.get_or_insert_default().add(token, edit);
         }
@@ -220,7 +196,7 @@ impl Binder<'_> {
             && !field.item.table_alias.is_empty()
             && (hides_alias || self.scopes.iter().flat_map(|scope| &scope.fields).any(is_other))
         {
-            self.edit(Some(token), |binder| Edit::Qualify(binder.qualifiers(field)));
+            self.edit(token, |binder| Edit::Qualify(binder.qualifiers(field)));
         }
     }
 

@@ -1,19 +1,15 @@
 //! Binds calls of window functions.
 
 use sql_types::{Aggregate, Comparator, Error, Kind, Result, Type};
-use sqlparser::ast::{
-    self, NamedWindowExpr, WindowFrame, WindowFrameBound, WindowFrameUnits, WindowSpec, WindowType,
-};
 
 use super::Binder;
 use super::call::is_interval;
 use super::scope::Clause;
-use super::select::is_descending;
 use crate::expr::{Expr, Op, all_same};
 use crate::plan::{Edge, SortKey, WindowCall, WindowCalls, WindowFunction};
 use crate::schema::same_name;
 use crate::syntax::too_deep;
-use crate::syntax::tree::{arguments_of, name_of};
+use crate::syntax::tree::{self as ast, Bound, Frame, FrameUnits, Over, Window};
 
 const WINDOWS_MAX: usize = 32;
 
@@ -26,17 +22,13 @@ pub(super) fn is_window_function(name: &str) -> bool {
 #[derive(Default)]
 struct Specification<'a> {
     partition: &'a [ast::Expr],
-    order: &'a [ast::OrderByExpr],
-    frame: Option<&'a WindowFrame>,
+    order: &'a [ast::OrderKey],
+    frame: Option<&'a Frame>,
 }
 
 impl<'a> Binder<'a> {
-    pub(super) fn window_call(
-        &mut self,
-        call: &'a ast::Function,
-        over: &'a WindowType,
-    ) -> Result<Expr> {
-        let (name, scope) = (name_of(call), self.scope());
+    pub(super) fn window_call(&mut self, call: &'a ast::Call, over: &'a Over) -> Result<Expr> {
+        let (name, scope) = (&*call.name, self.scope());
         if !matches!(scope.clause, Clause::Items | Clause::Order)
             || scope.in_aggregate
             || scope.in_window
@@ -46,17 +38,14 @@ impl<'a> Binder<'a> {
         }
         scope.in_window = true;
         let window = match over {
-            WindowType::WindowSpec(spec) => self.specification(spec, 0)?,
-            WindowType::NamedWindow(name) => self.named_window(&name.value, 0)?,
+            Over::Window(spec) => self.specification(spec, 0)?,
+            Over::Named(name) => self.named_window(name, 0)?,
         };
         let (function, args, ty) = self.window_function(call)?;
-        let partition = self.expressions(&window.partition.iter().collect::<Vec<_>>())?;
+        let partition = self.expressions(window.partition)?;
         let mut order = Vec::new();
         for key in window.order {
-            order.push(SortKey {
-                expr: self.expression(&key.expr)?,
-                descending: is_descending(key)?,
-            });
+            order.push(SortKey { expr: self.expression(&key.expr)?, descending: key.descending });
         }
         self.record_keys("order", partition.iter().chain(order.iter().map(|key| &key.expr)));
         let (start, end) = self.frame(window.frame, &order)?;
@@ -90,50 +79,46 @@ impl<'a> Binder<'a> {
         if depth > WINDOWS_MAX {
             return Err(Error::new(3580, "There is a circularity in the window dependency graph."));
         }
-        match windows.iter().find(|window| same_name(&window.0.value, name)).map(|found| &found.1) {
-            Some(NamedWindowExpr::WindowSpec(spec)) => self.specification(spec, depth + 1),
-            Some(NamedWindowExpr::NamedWindow(other)) => self.named_window(&other.value, depth + 1),
+        match windows.iter().find(|(known, _)| same_name(known, name)) {
+            Some((_, spec)) => self.specification(spec, depth + 1),
             None => Err(Error::new(3579, format!("Window name '{name}' is not defined."))),
         }
     }
 
-    fn specification(&mut self, spec: &'a WindowSpec, depth: usize) -> Result<Specification<'a>> {
-        let mut window =
-            Specification { partition: &spec.partition_by, ..Specification::default() };
-        if let Some(base) = &spec.window_name {
-            window = self.named_window(&base.value, depth)?;
-            if !spec.partition_by.is_empty() {
+    fn specification(&mut self, spec: &'a Window, depth: usize) -> Result<Specification<'a>> {
+        let mut window = Specification { partition: &spec.partition, ..Specification::default() };
+        if let Some(base) = &spec.base {
+            window = self.named_window(base, depth)?;
+            if !spec.partition.is_empty() {
                 let message = "A window which depends on another cannot define partitioning.";
                 return Err(Error::new(3581, message));
             }
             if window.frame.is_some() {
                 let message = format!(
-                    "Window '{}' has a frame definition, so cannot be referenced by another \
-                     window.",
-                    base.value
+                    "Window '{base}' has a frame definition, so cannot be referenced by another \
+                     window."
                 );
                 return Err(Error::new(3582, message));
             }
-            if !window.order.is_empty() && !spec.order_by.is_empty() {
+            if !window.order.is_empty() && !spec.order.is_empty() {
                 let message = format!(
-                    "A window cannot inherit '{}' since both contain an ORDER BY clause.",
-                    base.value
+                    "A window cannot inherit '{base}' since both contain an ORDER BY clause."
                 );
                 return Err(Error::new(3583, message));
             }
         }
-        if !spec.order_by.is_empty() {
-            window.order = &spec.order_by;
+        if !spec.order.is_empty() {
+            window.order = &spec.order;
         }
-        window.frame = spec.window_frame.as_ref();
+        window.frame = spec.frame.as_ref();
         Ok(window)
     }
 
     fn window_function(
         &mut self,
-        call: &'a ast::Function,
+        call: &'a ast::Call,
     ) -> Result<(WindowFunction, Vec<Expr>, Type)> {
-        let name = name_of(call);
+        let name = &*call.name;
         if Aggregate::exists(name) {
             let call = self.aggregate_call(call)?;
             if name == "group_concat" {
@@ -145,7 +130,7 @@ impl<'a> Binder<'a> {
             let ty = call.aggregate.ty.clone();
             return Ok((WindowFunction::Aggregate(call.aggregate), call.args, ty));
         }
-        let mut args = self.expressions(&arguments_of(call))?;
+        let mut args = self.expressions(&call.args)?;
         self.record(name, &args);
         let is_count = |arg: &Expr| arg.is_fixed() && !arg.waits;
         let (count, fraction) = (Type::unsigned_bigint().not_null(), Type::double().not_null());
@@ -180,49 +165,41 @@ impl<'a> Binder<'a> {
         Ok((function, args, ty))
     }
 
-    fn frame(&mut self, frame: Option<&'a WindowFrame>, order: &[SortKey]) -> Result<(Edge, Edge)> {
+    fn frame(&mut self, frame: Option<&'a Frame>, order: &[SortKey]) -> Result<(Edge, Edge)> {
         let Some(frame) = frame else { return Ok((Edge::Unbounded, Edge::Peers)) };
-        let (start, end) = (&frame.start_bound, frame.end_bound.as_ref());
-        let end = end.unwrap_or(&WindowFrameBound::CurrentRow);
+        let (start, end) = (&frame.start, &frame.end);
         let fault =
             |code, text| Err(Error::new(code, format!("Window '<unnamed window>': {text}")));
         match (start, end) {
-            (WindowFrameBound::Following(None), _) => {
+            (Bound::Following(None), _) => {
                 fault(3584, "frame start cannot be UNBOUNDED FOLLOWING.")
             }
-            (_, WindowFrameBound::Preceding(None)) => {
-                fault(3585, "frame end cannot be UNBOUNDED PRECEDING.")
-            }
-            (WindowFrameBound::CurrentRow, WindowFrameBound::Preceding(_))
-            | (WindowFrameBound::Following(_), WindowFrameBound::CurrentRow)
-            | (WindowFrameBound::Following(_), WindowFrameBound::Preceding(_)) => {
+            (_, Bound::Preceding(None)) => fault(3585, "frame end cannot be UNBOUNDED PRECEDING."),
+            (Bound::CurrentRow, Bound::Preceding(_))
+            | (Bound::Following(_), Bound::CurrentRow)
+            | (Bound::Following(_), Bound::Preceding(_)) => {
                 fault(3586, "frame start or end is negative, NULL or of non-integral type")
             }
             _ => Ok((self.edge(frame.units, start, order)?, self.edge(frame.units, end, order)?)),
         }
     }
 
-    fn edge(
-        &mut self,
-        units: WindowFrameUnits,
-        bound: &'a WindowFrameBound,
-        order: &[SortKey],
-    ) -> Result<Edge> {
+    fn edge(&mut self, units: FrameUnits, bound: &'a Bound, order: &[SortKey]) -> Result<Edge> {
         let rows = match units {
-            WindowFrameUnits::Rows => true,
-            WindowFrameUnits::Range => false,
-            WindowFrameUnits::Groups => return Err(Error::unsupported("GROUPS")),
+            FrameUnits::Rows => true,
+            FrameUnits::Range => false,
+            FrameUnits::Groups => return Err(Error::unsupported("GROUPS")),
         };
         let (distance, preceding) = match bound {
-            WindowFrameBound::CurrentRow if rows => {
+            Bound::CurrentRow if rows => {
                 return Ok(Edge::Rows { count: Expr::integer(0), preceding: true });
             }
-            WindowFrameBound::CurrentRow => return Ok(Edge::Peers),
-            WindowFrameBound::Preceding(Some(distance)) => (&**distance, true),
-            WindowFrameBound::Following(Some(distance)) => (&**distance, false),
+            Bound::CurrentRow => return Ok(Edge::Peers),
+            Bound::Preceding(Some(distance)) => (distance, true),
+            Bound::Following(Some(distance)) => (distance, false),
             _ => return Ok(Edge::Unbounded),
         };
-        if !is_interval(distance) && !matches!(distance, ast::Expr::Value(_)) {
+        if !is_interval(distance) && !matches!(distance, ast::Expr::Literal(_)) {
             return Err(Error::syntax("the bound of a frame must be a number or an INTERVAL"));
         }
         if rows {

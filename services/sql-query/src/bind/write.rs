@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use resources::memory::Charge;
 use sql_types::{Context, Error, Kind, Result, SqlMode, Type};
-use sqlparser::ast;
 
 use super::scope::{Clause, Field, Scope, names};
 use super::select::Tail;
@@ -15,8 +14,8 @@ use crate::plan::logical::{Block, Item, Joined, SourceKind};
 use crate::plan::{Lock, OnConflict, Strength, plan_block};
 use crate::schema::{Table, TableName};
 use crate::session::Privilege;
-use crate::syntax::statement::{Action, Change, Insert, InsertSource, Path, parse_rows};
-use crate::syntax::tree::{self, as_call};
+use crate::syntax::statement::{Action, Change, Insert, InsertSource, parse_rows};
+use crate::syntax::tree::{self as ast, Path};
 use crate::write::{
     Assignment, ChangePlan, ChangeTarget, InsertPlan, NewRows, OnDuplicate, TableWriter, Upsert,
     ViewCheck,
@@ -31,6 +30,9 @@ struct Written {
 
 impl<'a> Binder<'a> {
     pub(crate) fn insert(&mut self, insert: &'a Insert) -> Result<InsertPlan> {
+        if !insert.partitions.is_empty() {
+            return Err(Error::unsupported("PARTITION"));
+        }
         let selects = matches!(insert.source, InsertSource::Query(_));
         self.bindings.default_lock = Some(if selects { Lock::SOURCE } else { Lock::SHARED });
         self.scopes.push(Scope::new(Clause::Assignment));
@@ -188,9 +190,9 @@ impl<'a> Binder<'a> {
         target: &Written,
     ) -> Result<()> {
         let Some((alias, renamed)) = &insert.alias else { return Ok(()) };
-        let all = super::table::table_fields(&target.table, &alias.value, existing.end);
+        let all = super::table::table_fields(&target.table, alias, existing.end);
         let mut items: Vec<Item> = columns.iter().map(|&at| all[at].item.clone()).collect();
-        super::table::rename(&mut items, renamed.iter().map(|path| &path[0].value))?;
+        super::table::rename(&mut items, renamed.iter())?;
         let fields = items.into_iter().enumerate().map(|(at, item)| Field::new(item, "", at));
         self.add_fields(fields.collect())
     }
@@ -234,7 +236,7 @@ impl<'a> Binder<'a> {
         target: &Written,
         at: usize,
     ) -> Result<Option<Expr>> {
-        if as_call(value, tree::DEFAULT).is_some() {
+        if matches!(value, ast::Expr::Default) {
             return Ok(None);
         }
         if target.table.columns[at].generated.is_some() {

@@ -1,6 +1,6 @@
 //! Long INSERT statements whose rows are all literals, as dumps have them.
 //!
-//! Tokens, a syntax tree and a plan take over a hundred times the memory of such a text. So only the
+//! A syntax tree and a plan take dozens of times the memory of such a text. So only the
 //! first two rows are parsed with the statement. The others stay text, and are parsed and bound a
 //! few at a time while the statement runs.
 
@@ -9,9 +9,9 @@ use std::ops::Range;
 use resources::memory::{self, Charge};
 use sql_types::work::spend;
 use sql_types::{Charset, Result, SqlMode};
-use sqlparser::tokenizer::Token;
 
-use super::lexer::{Tokens, byte_range, is_word, tokens};
+use super::lexer::{Tokens, tokens};
+use super::token::{Token, byte_range, is_word};
 
 /// Shorter statements are parsed as a whole.
 const STATEMENT_BYTES_MIN: usize = 32 << 10;
@@ -116,8 +116,8 @@ fn literal(tokens: &mut Tokens) -> Option<()> {
         matches!(
             token,
             Token::SingleQuotedString(_)
-                | Token::SingleQuotedByteStringLiteral(_)
-                | Token::SingleQuotedRawStringLiteral(_)
+                | Token::ByteString(_)
+                | Token::BitStringLiteral(_)
                 | Token::HexStringLiteral(_)
         )
     };

@@ -1,14 +1,22 @@
 //! Calls of functions, some of which have their own syntax between the parentheses.
 
-use sql_types::Error;
-use sqlparser::ast::{DuplicateTreatment, Expr, FunctionArgumentClause, Ident, Value, WindowType};
-use sqlparser::parser::Parser;
-use sqlparser::tokenizer::Token;
+use sql_types::{Aggregate, Error, Result};
 
-use super::MySql;
-use super::expression::{Level, Parsed, eat, expect, unexpected};
-use super::lexer::is_word;
-use super::tree::{self, call, text};
+use super::expression::{Level, above, expression};
+use super::is_reserved;
+use super::parser::Parser;
+use super::query::order_by;
+use super::token::{Token, bare_word};
+use super::tree::{
+    self, Bound, Call, CastType, Expr, Frame, FrameUnits, Match, Over, Path, SearchMode,
+    StoredCall, Window,
+};
+
+#[rustfmt::skip]
+const CAST_TYPES: [&str; 15] = [
+    "BINARY", "CHAR", "DATE", "DATETIME", "DEC", "DECIMAL", "DOUBLE", "FLOAT", "JSON", "NCHAR",
+    "REAL", "SIGNED", "TIME", "UNSIGNED", "YEAR",
+];
 
 #[rustfmt::skip]
 const UNITS: [&str; 20] = [
@@ -18,10 +26,10 @@ const UNITS: [&str; 20] = [
 ];
 
 #[rustfmt::skip]
-const RESERVED_FUNCTIONS: [&str; 35] = [
+const RESERVED_FUNCTIONS: [&str; 34] = [
     "char", "convert", "cume_dist", "current_date", "current_time", "current_timestamp",
     "current_user", "database", "default", "dense_rank", "first_value", "grouping", "if", "insert",
-    "lag", "last_value", "lead", "left", "localtime", "localtimestamp", "match", "mod", "nth_value",
+    "lag", "last_value", "lead", "left", "localtime", "localtimestamp", "mod", "nth_value",
     "ntile", "percent_rank", "rank", "repeat", "replace", "right", "row_number", "schema", "values",
     "utc_date", "utc_time", "utc_timestamp",
 ];
@@ -31,196 +39,268 @@ pub(super) fn is_reserved_function(name: &str) -> bool {
     RESERVED_FUNCTIONS.contains(&name)
 }
 
-/// Parses a call from after its opening parenthesis.
-pub(super) fn parse(dialect: &MySql, parser: &mut Parser, name: String) -> Parsed {
-    let special = match name.as_str() {
-        "cast" => {
-            let value = dialect.expression(parser)?;
-            if eat(parser, "AT") {
-                return dialect.fail(Error::unsupported("CAST with AT TIME ZONE"));
-            }
-            expect(parser, "AS")?;
-            cast_type(dialect, parser, value)?
-        }
-        "convert" => {
-            let value = dialect.expression(parser)?;
-            if eat(parser, "USING") {
-                using_charset(parser, value)?
-            } else {
-                parser.expect_token(&Token::Comma)?;
-                cast_type(dialect, parser, value)?
-            }
-        }
-        "char" => {
-            let numbers = dialect.expressions(parser)?;
-            match eat(parser, "USING") {
-                true if eat(parser, "UTF16") => call("char using utf16", numbers),
-                true => using_charset(parser, call("char", numbers))?,
-                false => call("char", numbers),
-            }
-        }
-        "extract" => {
-            let unit = unit(parser)?;
-            expect(parser, "FROM")?;
-            call("extract", vec![unit, dialect.expression(parser)?])
-        }
-        "timestampadd" | "timestampdiff" | "get_format" => {
-            let first = if name == "get_format" { upper_word(parser)? } else { unit(parser)? };
-            parser.expect_token(&Token::Comma)?;
-            call(&name, [first].into_iter().chain(dialect.expressions(parser)?).collect())
-        }
-        "position" => {
-            let needle = dialect.above(parser, Level::Predicate)?;
-            expect(parser, "IN")?;
-            call("locate", vec![needle, dialect.expression(parser)?])
-        }
-        "substring" | "substr" | "mid" => {
-            let mut arguments = dialect.expressions(parser)?;
-            for (keyword, position) in [("FROM", 1), ("FOR", 2)] {
-                if arguments.len() == position && eat(parser, keyword) {
-                    arguments.push(dialect.expression(parser)?);
-                }
-            }
-            call("substring", arguments)
-        }
-        "trim" => trim(dialect, parser)?,
-        "json_value" => json_value(dialect, parser)?,
-        "match" => return dialect.fail(Error::unsupported("full-text search")),
-        _ => return ordinary(dialect, parser, name),
+/// Parses a call of the function `path`, from its opening parenthesis.
+pub(super) fn call(parser: &mut Parser, mut path: Path) -> Result<Expr> {
+    let (Some(name), database, None) = (path.pop(), path.pop(), path.pop()) else {
+        return Err(parser.error());
     };
-    parser.expect_token(&Token::RParen)?;
-    Ok(special)
+    let lower = name.value.to_lowercase();
+    // In quotes, a name could be that of an operator.
+    let is_plain = lower.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        && (!is_reserved(&lower) || is_reserved_function(&lower));
+    if database.is_some() || !is_plain {
+        let (database, name) = (database.map(|database| database.value), name.value);
+        let args = parser.group_or_empty(expression)?;
+        return Ok(Expr::StoredCall(Box::new(StoredCall { database, name, args })));
+    }
+    let special: fn(&mut Parser) -> Result<Expr> = match lower.as_str() {
+        "cast" => cast,
+        "convert" => convert,
+        "char" => characters,
+        "extract" => |parser| {
+            let unit = Expr::text(unit(parser)?);
+            parser.expect("FROM")?;
+            Ok(Expr::call("extract", vec![unit, expression(parser)?]))
+        },
+        "timestampadd" => |parser| after_keyword("timestampadd", unit(parser)?, parser),
+        "timestampdiff" => |parser| after_keyword("timestampdiff", unit(parser)?, parser),
+        "get_format" => {
+            |parser| after_keyword("get_format", &parser.word()?.to_ascii_uppercase(), parser)
+        }
+        "position" => |parser| {
+            let needle = above(parser, Level::Predicate)?;
+            parser.expect("IN")?;
+            Ok(Expr::call("locate", vec![needle, expression(parser)?]))
+        },
+        "substring" | "substr" | "mid" => substring,
+        "trim" => trim,
+        "json_value" => json_value,
+        _ => return ordinary(parser, lower),
+    };
+    parser.in_parentheses(special)
 }
 
-/// Parses the unit of an interval, and returns it as a string.
-pub(super) fn unit(parser: &mut Parser) -> Parsed {
-    if let Token::Word(word) = &parser.peek_token_ref().token {
-        let upper = word.value.to_ascii_uppercase();
-        let name = upper.strip_prefix("SQL_TSI_").unwrap_or(&upper);
-        if word.quote_style.is_none() && UNITS.contains(&name) {
-            parser.advance_token();
-            return Ok(text(name));
-        }
-    }
-    unexpected(parser)
+/// Parses the unit of an interval.
+pub(super) fn unit(parser: &mut Parser) -> Result<&'static str> {
+    let upper = bare_word(parser.peek()).unwrap_or_default().to_ascii_uppercase();
+    let name = upper.strip_prefix("SQL_TSI_").unwrap_or(&upper);
+    let unit = UNITS.into_iter().find(|unit| *unit == name).ok_or_else(|| parser.error())?;
+    parser.advance();
+    Ok(unit)
 }
 
-fn upper_word(parser: &mut Parser) -> Parsed {
-    Ok(text(parser.parse_identifier()?.value.to_ascii_uppercase()))
-}
-
-fn ordinary(dialect: &MySql, parser: &mut Parser, name: String) -> Parsed {
-    let aggregate = sql_types::Aggregate::exists(&name);
-    let distinct = aggregate && !eat(parser, "ALL") && eat(parser, "DISTINCT");
-    let all_rows = name == "count" && !distinct && parser.consume_token(&Token::Mul);
-    let none = all_rows || (!aggregate && parser.peek_token_ref().token == Token::RParen);
-    let mut list =
-        tree::argument_list(if none { Vec::new() } else { dialect.expressions(parser)? });
-    list.duplicate_treatment = distinct.then_some(DuplicateTreatment::Distinct);
-    if name == "group_concat" {
-        if eat(parser, "ORDER") {
-            expect(parser, "BY")?;
-            let order = parser.parse_comma_separated(Parser::parse_order_by_expr)?;
-            list.clauses.push(FunctionArgumentClause::OrderBy(order));
-        }
-        if eat(parser, "SEPARATOR") {
-            list.clauses.push(FunctionArgumentClause::Separator(parser.parse_value()?));
-        }
-    }
-    parser.expect_token(&Token::RParen)?;
-    let mut function = tree::function(Ident::new(name), list);
-    if is_word(&parser.peek_nth_token_ref(1).token, "NULLS") {
-        if eat(parser, "IGNORE") {
-            return dialect.fail(Error::unsupported("IGNORE NULLS"));
-        }
-        if eat(parser, "RESPECT") {
-            parser.advance_token();
-        }
-    }
-    if eat(parser, "OVER") {
-        function.over = Some(if parser.consume_token(&Token::LParen) {
-            WindowType::WindowSpec(parser.parse_window_spec()?)
+/// Parses what follows MATCH.
+pub(super) fn search(parser: &mut Parser) -> Result<Expr> {
+    let columns = match parser.peek() {
+        Token::LParen => parser.group(Parser::path)?,
+        _ => parser.list(Parser::path)?,
+    };
+    parser.expect("AGAINST")?;
+    parser.in_parentheses(|parser| {
+        let against = above(parser, Level::Predicate)?;
+        let mut mode = SearchMode::NaturalLanguage;
+        if parser.take("IN BOOLEAN") {
+            parser.expect("MODE")?;
+            mode = SearchMode::Boolean;
         } else {
-            WindowType::NamedWindow(parser.parse_identifier()?)
-        });
-    }
-    Ok(Expr::Function(function))
+            parser.after("IN", |parser| parser.expect("NATURAL LANGUAGE MODE"))?;
+            if parser.after("WITH", |parser| parser.expect("QUERY EXPANSION"))?.is_some() {
+                mode = SearchMode::QueryExpansion;
+            }
+        }
+        Ok(Expr::Match(Box::new(Match { columns, against, mode })))
+    })
 }
 
-fn trim(dialect: &MySql, parser: &mut Parser) -> Parsed {
-    let sides = [("BOTH", "trim"), ("LEADING", "ltrim"), ("TRAILING", "rtrim")];
-    let side = sides.into_iter().find(|(word, _)| eat(parser, word)).map(|(_, name)| name);
-    if let Some(name) = side.filter(|_| eat(parser, "FROM")) {
-        return Ok(call(name, vec![dialect.expression(parser)?]));
-    }
-    let mut arguments = vec![dialect.expression(parser)?];
-    if eat(parser, "FROM") {
-        arguments.insert(0, dialect.expression(parser)?);
-    } else if side.is_some() {
-        return unexpected(parser);
-    }
-    Ok(call(side.unwrap_or("trim"), arguments))
+/// Parses the definition of a window, with its parentheses.
+pub(super) fn window(parser: &mut Parser) -> Result<Window> {
+    parser.in_parentheses(|parser| {
+        let has_base = matches!(parser.peek(), Token::Word(_))
+            && !parser.sees_any(&["PARTITION", "ORDER", "ROWS", "RANGE", "GROUPS"]);
+        let base = has_base.then(|| parser.word()).transpose()?;
+        let partition = parser.after("PARTITION BY", |it| it.list(expression))?.unwrap_or_default();
+        Ok(Window { base, partition, order: order_by(parser)?, frame: frame(parser)? })
+    })
 }
 
-fn json_value(dialect: &MySql, parser: &mut Parser) -> Parsed {
-    let mut arguments = vec![dialect.expression(parser)?];
+/// Parses `CHARACTER SET name` or its equivalent, if that comes next.
+pub(super) fn charset(parser: &mut Parser) -> Result<Option<String>> {
+    match parser.take_any(&["CHARSET", "CHARACTER SET", "CHAR SET", "ASCII"]) {
+        Some("ASCII") => Ok(Some("latin1".into())),
+        Some(_) => parser.word().map(Some),
+        None => Ok(None),
+    }
+}
+
+fn frame(parser: &mut Parser) -> Result<Option<Frame>> {
+    let all =
+        [("ROWS", FrameUnits::Rows), ("RANGE", FrameUnits::Range), ("GROUPS", FrameUnits::Groups)];
+    let Some(units) = parser.choose(&all) else { return Ok(None) };
+    let has_end = parser.take("BETWEEN");
+    let (start, mut end) = (bound(parser)?, Bound::CurrentRow);
+    if has_end {
+        parser.expect("AND")?;
+        end = bound(parser)?;
+    }
+    if parser.sees("EXCLUDE") && !parser.take("EXCLUDE NO OTHERS") {
+        return Err(Error::unsupported("EXCLUDE"));
+    }
+    Ok(Some(Frame { units, start, end }))
+}
+
+fn bound(parser: &mut Parser) -> Result<Bound> {
+    if parser.take("CURRENT ROW") {
+        return Ok(Bound::CurrentRow);
+    } else if parser.sees_string() {
+        return Err(parser.error());
+    }
+    let distance = if parser.take("UNBOUNDED") { None } else { Some(expression(parser)?) };
+    if parser.take("PRECEDING") {
+        return Ok(Bound::Preceding(distance));
+    }
+    parser.expect("FOLLOWING").map(|()| Bound::Following(distance))
+}
+
+fn ordinary(parser: &mut Parser, name: String) -> Result<Expr> {
+    let mut call = Box::new(Call { name: name.into(), ..Call::default() });
+    parser.in_parentheses(|parser| arguments(parser, &mut call))?;
+    if call.name == "nth_value"
+        && parser.take_any(&["FROM FIRST", "FROM LAST"]) == Some("FROM LAST")
+    {
+        return Err(Error::unsupported("FROM LAST"));
+    }
+    if parser.take_any(&["RESPECT NULLS", "IGNORE NULLS"]) == Some("IGNORE NULLS") {
+        return Err(Error::unsupported("IGNORE NULLS"));
+    }
+    call.over = parser.after("OVER", |parser| match parser.peek() {
+        Token::LParen => Ok(Box::new(Over::Window(window(parser)?))),
+        _ => Ok(Box::new(Over::Named(parser.word()?))),
+    })?;
+    Ok(Expr::Call(call))
+}
+
+fn arguments(parser: &mut Parser, call: &mut Call) -> Result<()> {
+    let is_aggregate = Aggregate::exists(&call.name);
+    call.distinct = is_aggregate
+        && parser.take_any(&["ALL", "DISTINCT", "DISTINCTROW"]).is_some_and(|word| word != "ALL");
+    let all_rows = call.name == "count" && !call.distinct && parser.take_token(&Token::Mul);
+    if !all_rows && (is_aggregate || *parser.peek() != Token::RParen) {
+        call.args = parser.list(expression)?;
+    }
+    if call.name == "group_concat" {
+        call.order = order_by(parser)?;
+        call.separator = parser.after("SEPARATOR", Parser::literal)?;
+    }
+    Ok(())
+}
+
+/// Parses the other arguments of a function whose first is a keyword.
+fn after_keyword(name: &'static str, keyword: &str, parser: &mut Parser) -> Result<Expr> {
     parser.expect_token(&Token::Comma)?;
-    arguments.push(dialect.expression(parser)?);
-    let null = Expr::value(Value::Null);
-    let cast = eat(parser, "RETURNING").then(|| cast_type(dialect, parser, null)).transpose()?;
-    if is_word(&parser.peek_nth_token_ref(3).token, "EMPTY") && eat(parser, "DEFAULT") {
-        arguments.push(dialect.expression(parser)?);
-        ["ON", "EMPTY"].into_iter().try_for_each(|word| expect(parser, word))?;
-    }
-    while eat(parser, "NULL") {
-        expect(parser, "ON")?;
-        if !eat(parser, "EMPTY") {
-            expect(parser, "ERROR")?;
-        }
-    }
-    if parser.peek_token_ref().token != Token::RParen {
-        return dialect.fail(Error::unsupported("JSON_VALUE with ERROR, or with DEFAULT ON ERROR"));
-    }
-    let Some(Expr::Function(cast)) = cast else { return Ok(call("json_value", arguments)) };
-    let target: Vec<Expr> = tree::arguments_of(&cast).into_iter().skip(1).cloned().collect();
-    let value = match tree::as_text(&target[0]).unwrap_or_default() {
-        "BINARY" | "CHAR" | "NCHAR" | "DATE" | "DATETIME" | "TIME" => {
-            call(tree::RETURNING_TEXT, arguments)
-        }
-        _ => call(tree::RETURNING_JSON, arguments),
-    };
-    Ok(call(tree::CAST, [value].into_iter().chain(target).collect()))
+    let mut args = parser.list(expression)?;
+    args.insert(0, Expr::text(keyword));
+    Ok(Expr::call(name, args))
 }
 
-fn using_charset(parser: &mut Parser, value: Expr) -> Parsed {
-    let null = || Expr::value(Value::Null);
-    let charset = text(parser.parse_identifier()?.value);
-    Ok(call(tree::CAST, vec![value, text("CHAR"), null(), null(), charset]))
+fn cast(parser: &mut Parser) -> Result<Expr> {
+    let value = expression(parser)?;
+    if parser.take("AT") {
+        return Err(Error::unsupported("CAST with AT TIME ZONE"));
+    }
+    parser.expect("AS")?;
+    Ok(value.cast(cast_type(parser)?))
 }
 
-fn cast_type(dialect: &MySql, parser: &mut Parser, value: Expr) -> Parsed {
-    const TYPES: &str = "BINARY CHAR DATE DATETIME DEC DECIMAL DOUBLE FLOAT JSON NCHAR REAL SIGNED \
-                         TIME UNSIGNED YEAR";
-    let Some(name) = TYPES.split(' ').find(|name| eat(parser, name)) else {
-        return unexpected(parser);
-    };
-    let _ = eat(parser, "INTEGER") || eat(parser, "INT") || eat(parser, "PRECISION");
-    let mut arguments = vec![value, text(name)];
-    if parser.consume_token(&Token::LParen) {
-        arguments.push(text(parser.parse_literal_uint()?.to_string()));
-        if parser.consume_token(&Token::Comma) {
-            arguments.push(text(parser.parse_literal_uint()?.to_string()));
+fn convert(parser: &mut Parser) -> Result<Expr> {
+    let value = expression(parser)?;
+    if parser.take("USING") {
+        return using_charset(parser, value);
+    }
+    parser.expect_token(&Token::Comma)?;
+    Ok(value.cast(cast_type(parser)?))
+}
+
+/// Parses the arguments of CHAR.
+fn characters(parser: &mut Parser) -> Result<Expr> {
+    let numbers = parser.list(expression)?;
+    match parser.take_any(&["USING UTF16", "USING"]) {
+        Some("USING") => using_charset(parser, Expr::call("char", numbers)),
+        Some(_) => Ok(Expr::call("char using utf16", numbers)),
+        None => Ok(Expr::call("char", numbers)),
+    }
+}
+
+fn substring(parser: &mut Parser) -> Result<Expr> {
+    let mut args = parser.list(expression)?;
+    for (keyword, position) in [("FROM", 1), ("FOR", 2)] {
+        if args.len() == position {
+            args.extend(parser.after(keyword, expression)?);
         }
+    }
+    Ok(Expr::call("substring", args))
+}
+
+fn trim(parser: &mut Parser) -> Result<Expr> {
+    let side = parser.choose(&[("BOTH", "trim"), ("LEADING", "ltrim"), ("TRAILING", "rtrim")]);
+    if let Some(name) = side.filter(|_| parser.take("FROM")) {
+        return Ok(Expr::call(name, vec![expression(parser)?]));
+    }
+    let mut args = vec![expression(parser)?];
+    if parser.take("FROM") {
+        args.insert(0, expression(parser)?);
+    } else if side.is_some() {
+        return Err(parser.error());
+    }
+    Ok(Expr::call(side.unwrap_or("trim"), args))
+}
+
+fn json_value(parser: &mut Parser) -> Result<Expr> {
+    let mut args = vec![expression(parser)?];
+    parser.expect_token(&Token::Comma)?;
+    args.push(expression(parser)?);
+    let target = parser.after("RETURNING", cast_type)?;
+    while let Some(word) = parser.take_any(&["NULL", "ERROR", "DEFAULT"]) {
+        let default = (word == "DEFAULT").then(|| expression(parser)).transpose()?;
+        parser.expect("ON")?;
+        let event = parser.take_any(&["EMPTY", "ERROR"]).ok_or_else(|| parser.error())?;
+        if word != "NULL" && (word, event, args.len()) != ("DEFAULT", "EMPTY", 2) {
+            return Err(Error::unsupported("JSON_VALUE with ERROR, or with DEFAULT ON ERROR"));
+        }
+        args.extend(default);
+    }
+    let Some(target) = target else { return Ok(Expr::call("json_value", args)) };
+    let name = match target.name {
+        "BINARY" | "CHAR" | "NCHAR" | "DATE" | "DATETIME" | "TIME" => tree::RETURNING_TEXT,
+        _ => tree::RETURNING_JSON,
+    };
+    Ok(Expr::call(name, args).cast(target))
+}
+
+fn using_charset(parser: &mut Parser, value: Expr) -> Result<Expr> {
+    Ok(value.cast(CastType { name: "CHAR", charset: Some(parser.word()?), ..CastType::default() }))
+}
+
+fn cast_type(parser: &mut Parser) -> Result<CastType> {
+    let synonyms = [("CHARACTER", "CHAR"), ("NATIONAL CHAR", "NCHAR")];
+    let name = parser.take_any(&CAST_TYPES).or_else(|| parser.choose(&synonyms));
+    let mut target = CastType { name: name.ok_or_else(|| parser.error())?, ..CastType::default() };
+    parser.take_any(&["INTEGER", "INT", "PRECISION"]);
+    if parser.take_token(&Token::LParen) {
+        target.length = Some(size(parser)?);
+        target.scale = parser.take_token(&Token::Comma).then(|| size(parser)).transpose()?;
         parser.expect_token(&Token::RParen)?;
     }
-    arguments.resize(4, Expr::value(Value::Null));
-    if eat(parser, "CHARSET") || (eat(parser, "CHARACTER") && eat(parser, "SET")) {
-        arguments.push(text(parser.parse_identifier()?.value));
-    } else if eat(parser, "ASCII") {
-        arguments.push(text("latin1"));
+    target.charset = charset(parser)?;
+    if parser.take("ARRAY") {
+        return Err(Error::unsupported("multi-valued indexes"));
     }
-    if eat(parser, "ARRAY") {
-        return dialect.fail(Error::unsupported("multi-valued indexes"));
-    }
-    Ok(call(tree::CAST, arguments))
+    Ok(target)
+}
+
+/// Parses a length or a scale. The binder refuses those that are too large.
+fn size(parser: &mut Parser) -> Result<u32> {
+    let Token::Number(digits) = parser.peek() else { return Err(parser.error()) };
+    let number: u64 = digits.parse().map_err(|_| parser.error())?;
+    parser.advance();
+    Ok(number.try_into().unwrap_or(u32::MAX))
 }

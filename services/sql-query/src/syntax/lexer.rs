@@ -1,19 +1,11 @@
-//! Turns the bytes of a statement into `sqlparser`'s tokens.
-
-use std::ops::Range;
+//! Turns the bytes of a statement into tokens.
 
 use resources::memory::Charge;
 use sql_types::work::{report, spend};
 use sql_types::{Error, Result, SqlMode};
-use sqlparser::keywords::Keyword;
-use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Word};
 
 use super::syntax_error;
-
-/// The `quote_style` of a word that names a user variable.
-pub(crate) const USER_VARIABLE: char = '@';
-/// The `quote_style` of a word that names a system variable or its scope.
-pub(crate) const SYSTEM_VARIABLE: char = '$';
+use super::token::{SYSTEM_VARIABLE, Span, Token, TokenWithSpan, USER_VARIABLE, Word};
 
 /// Comments such as `/*!80400 … */` are code up to this version.
 pub const VERSION: u32 = 80499;
@@ -22,7 +14,7 @@ const TOKEN_WORK: usize = 50;
 const TOKEN_BATCH: usize = 8192;
 
 /// Longer operators come before their prefixes.
-static OPERATORS: [(&str, Token); 31] = [
+static OPERATORS: [(&str, Token); 33] = [
     (",", Token::Comma),
     ("(", Token::LParen),
     (")", Token::RParen),
@@ -37,8 +29,8 @@ static OPERATORS: [(&str, Token); 31] = [
     ("!=", Token::Neq),
     ("<<", Token::ShiftLeft),
     (">>", Token::ShiftRight),
-    ("&&", Token::Overlap),
-    ("||", Token::StringConcat),
+    ("&&", Token::DoubleAmpersand),
+    ("||", Token::DoublePipe),
     (":=", Token::Assignment),
     ("<", Token::Lt),
     (">", Token::Gt),
@@ -54,15 +46,22 @@ static OPERATORS: [(&str, Token); 31] = [
     ("!", Token::ExclamationMark),
     (";", Token::SemiColon),
     (":", Token::Colon),
+    ("{", Token::LBrace),
+    ("}", Token::RBrace),
 ];
 
 /// Splits `sql` into tokens, without whitespace and comments.
-///
-/// A string that is not UTF-8 becomes a `SingleQuotedByteStringLiteral` with one character for each
-/// byte, and a bit literal a `SingleQuotedRawStringLiteral`. Parameters are numbered from `?0`.
-/// `@name` is one word with the quote style `@`, and `@@name` one with the quote style `$`.
+/// If they are many, that can be interrupted and must fit the node's budget.
 pub fn tokenize(sql: &[u8], mode: SqlMode) -> Result<Vec<TokenWithSpan>> {
-    collect(tokens(sql, mode))
+    let (mut all, mut charge) = (Vec::new(), None::<Charge>);
+    for token in tokens(sql, mode) {
+        all.push(token?);
+        if all.len() % TOKEN_BATCH == 0 {
+            spend(0)?;
+            charge.get_or_insert_default().grow(TOKEN_BATCH * 2 * size_of::<TokenWithSpan>())?;
+        }
+    }
+    Ok(all)
 }
 
 /// The same tokens one at a time, which takes no memory. Only a syntax error can end them early.
@@ -124,8 +123,7 @@ impl Tokens<'_> {
             }
             _ => Previous::Other,
         };
-        let location = |offset: usize| Location { line: 1, column: offset as u64 + 1 };
-        Ok(Some(TokenWithSpan::new(token, Span::new(location(start), location(lexer.at)))))
+        Ok(Some(TokenWithSpan { token, span: Span { start, end: lexer.at } }))
     }
 }
 
@@ -141,50 +139,15 @@ impl Iterator for Tokens<'_> {
     }
 }
 
-/// Keeps tokens. If they are many, that can be interrupted and must fit the node's budget.
-pub(super) fn collect(
-    source: impl Iterator<Item = Result<TokenWithSpan>>,
-) -> Result<Vec<TokenWithSpan>> {
-    let (mut tokens, mut charge) = (Vec::new(), None::<Charge>);
-    for token in source {
-        tokens.push(token?);
-        if tokens.len() % TOKEN_BATCH == 0 {
-            spend(0)?;
-            charge.get_or_insert_default().grow(TOKEN_BATCH * 2 * size_of::<TokenWithSpan>())?;
-        }
-    }
-    Ok(tokens)
-}
-
-/// Returns where a token of [`tokenize`] stands in the statement.
-pub fn byte_range(token: &TokenWithSpan) -> Range<usize> {
-    let offset = |location: Location| (location.column as usize).saturating_sub(1);
-    offset(token.span.start)..offset(token.span.end)
-}
-
-/// Returns the bytes of a string literal.
-pub fn string_bytes(token: &Token) -> Option<Vec<u8>> {
-    match token {
-        Token::SingleQuotedString(text) => Some(text.clone().into_bytes()),
-        Token::SingleQuotedByteStringLiteral(text) => Some(text.chars().map(|c| c as u8).collect()),
-        _ => None,
-    }
-}
-
-pub(super) fn string_token(bytes: Vec<u8>) -> Token {
+fn string_token(bytes: Vec<u8>) -> Token {
     match String::from_utf8(bytes) {
         Ok(text) => Token::SingleQuotedString(text),
-        Err(error) => {
-            let text = error.as_bytes().iter().map(|&byte| char::from(byte)).collect();
-            Token::SingleQuotedByteStringLiteral(text)
-        }
+        Err(error) => Token::ByteString(error.into_bytes()),
     }
 }
 
-/// Returns whether `token` is this keyword, without quotes.
-pub(super) fn is_word(token: &Token, keyword: &str) -> bool {
-    matches!(token, Token::Word(Word { value, quote_style: None, .. })
-        if value.eq_ignore_ascii_case(keyword))
+fn bare(word: &str) -> Token {
+    Token::Word(Word { value: word.to_owned(), quote_style: None })
 }
 
 struct Lexer<'a> {
@@ -262,16 +225,16 @@ impl<'a> Lexer<'a> {
             [b'\'' | b'"', ..] => self.string().map(string_token),
             [b'`', ..] => self.quoted_name('`'),
             [b'x' | b'X', b'\'', ..] => self.digits(16).map(Token::HexStringLiteral),
-            [b'b' | b'B', b'\'', ..] => self.digits(2).map(Token::SingleQuotedRawStringLiteral),
+            [b'b' | b'B', b'\'', ..] => self.digits(2).map(Token::BitStringLiteral),
             [b'n' | b'N', b'\'', ..] => {
                 self.at += 1;
-                Ok(Token::make_word("_utf8mb3", None))
+                Ok(bare("_utf8mb3"))
             }
             [b'@', ..] => self.variable(),
             [b'?', ..] => {
                 self.at += 1;
                 self.parameters += 1;
-                Ok(Token::Placeholder(format!("?{}", self.parameters - 1)))
+                Ok(Token::Placeholder(self.parameters - 1))
             }
             [b'0'..=b'9', ..] => self.number_or_word(),
             [b'.', b'0'..=b'9', ..] if previous != Previous::Name => self.number_or_word(),
@@ -296,12 +259,12 @@ impl<'a> Lexer<'a> {
     fn word(&mut self) -> Result<Token> {
         let start = self.at;
         let word = std::str::from_utf8(self.take_while(is_name_byte));
-        Ok(Token::make_word(word.map_err(|_| syntax_error(self.sql, start))?, None))
+        Ok(bare(word.map_err(|_| syntax_error(self.sql, start))?))
     }
 
     fn quoted_word(&self, name: Vec<u8>, style: char) -> Result<Token> {
         let value = String::from_utf8(name).map_err(|_| syntax_error(self.sql, self.at))?;
-        Ok(Token::Word(Word { value, quote_style: Some(style), keyword: Keyword::NoKeyword }))
+        Ok(Token::Word(Word { value, quote_style: Some(style) }))
     }
 
     fn quoted_name(&mut self, style: char) -> Result<Token> {
@@ -376,7 +339,7 @@ impl<'a> Lexer<'a> {
                 return Ok(Token::HexStringLiteral(format!("{padding}{}", text(digits))));
             }
             [b'0', b'b', digits @ ..] if all_digits(digits, 2) => {
-                return Ok(Token::SingleQuotedRawStringLiteral(text(digits)));
+                return Ok(Token::BitStringLiteral(text(digits)));
             }
             _ => self.at = start,
         }
@@ -396,7 +359,7 @@ impl<'a> Lexer<'a> {
             self.at = start;
             return self.word();
         }
-        Ok(Token::Number(text(&self.sql[start..self.at]), false))
+        Ok(Token::Number(text(&self.sql[start..self.at])))
     }
 }
 

@@ -1,31 +1,35 @@
-//! MySQL's syntax on top of `sqlparser`.
+//! The lexer of all statements, and the parser of queries and changes of rows.
 //!
-//! `sqlparser` reads text and knows many databases. Statements of MySQL's clients are bytes, and
-//! MySQL has its own operator precedence. So `lexer` makes the tokens, `clauses` adjusts them where
-//! `sqlparser` lacks a form, and the dialect in `expression` parses expressions. `statement` puts
-//! the library's queries and table references together into INSERT, UPDATE and DELETE.
+//! `lexer` turns a client's bytes into `token`s. `parser` holds the position among them, and
+//! `statement`, `query`, `tables`, `expression` and `calls` descend from there and build the `tree`.
+//! The grammar is that of MySQL 8.4. It also has a few forms that MySQL refuses but earlier releases
+//! accepted, such as `LIMIT ALL` or a reserved word as a table's name, because views and the
+//! expressions of tables are stored as text.
 //!
 //! Every kind of nesting is bounded, so that no statement can overflow the stack.
 
 pub(crate) mod bulk;
 mod calls;
-mod clauses;
 mod expression;
 mod hints;
 mod lexer;
+mod parser;
 mod portable;
+mod query;
 mod reserved;
 pub(crate) mod rewrite;
 pub(crate) mod statement;
+mod tables;
+mod token;
 mod transcode;
 pub(crate) mod tree;
 
 use sql_types::Error;
 
-pub use expression::MySql;
-pub use lexer::{Tokens, VERSION, byte_range, comment_starts, string_bytes, tokenize, tokens};
+pub use lexer::{Tokens, VERSION, comment_starts, tokenize, tokens};
 pub use portable::portable;
 pub use reserved::is_reserved;
+pub use token::{Token, TokenWithSpan, Word, byte_range, string_bytes};
 pub use transcode::{ascii_outline, transcode};
 
 /// How deep parentheses and expressions may nest. Chains of AND or OR count as one level.

@@ -1,10 +1,9 @@
 //! Rewrites SQL text that is stored, so that its meaning does not depend on `sql_mode`.
 
 use sql_types::{Error, Result, SqlMode};
-use sqlparser::tokenizer::Token;
 
-use super::lexer::is_word;
-use super::{byte_range, string_bytes, tokenize};
+use super::token::{Token, is_word};
+use super::{byte_range, tokenize};
 
 /// Returns text that means in the default mode what `sql` means in `mode`. The expressions of
 /// tables and the queries of views are parsed in the default mode.
@@ -13,7 +12,7 @@ pub fn portable(sql: &[u8], mode: SqlMode) -> Result<String> {
     for token in tokenize(sql, mode)? {
         let range = byte_range(&token);
         let replacement = match &token.token {
-            Token::StringConcat if mode.has(SqlMode::PIPES_AS_CONCAT) => {
+            Token::DoublePipe if mode.has(SqlMode::PIPES_AS_CONCAT) => {
                 return Err(Error::unsupported("|| in a definition under PIPES_AS_CONCAT"));
             }
             not if is_word(not, "NOT") && mode.has(SqlMode::HIGH_NOT_PRECEDENCE) => {
@@ -25,8 +24,7 @@ pub fn portable(sql: &[u8], mode: SqlMode) -> Result<String> {
             Token::SingleQuotedString(string) if mode.has(SqlMode::NO_BACKSLASH_ESCAPES) => {
                 format!("'{}'", string.replace('\\', "\\\\").replace('\'', "''"))
             }
-            bytes @ Token::SingleQuotedByteStringLiteral(_) => {
-                let bytes = string_bytes(bytes).unwrap_or_default();
+            Token::ByteString(bytes) => {
                 let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
                 format!(" x'{digits}'")
             }

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use sql_types::{Error, Result, SqlMode};
-use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
-use super::lexer::is_word;
+use super::token::{Span, Token};
 use super::{byte_range, tokenize};
 
 /// A change of the text, at a token.
@@ -18,8 +17,8 @@ pub(crate) enum Edit {
     Table(Vec<ColumnName>),
     /// The token is a column's name, and gets these qualifiers.
     Qualify(Vec<String>),
-    /// The token is on the right side of a NATURAL JOIN, which gets USING with these columns.
-    Using(Vec<String>),
+    /// The token is NATURAL. Its join gets USING with these columns, at the offset of its end.
+    Using(Vec<String>, usize),
 }
 
 /// A column's qualifiers, and then its name.
@@ -42,32 +41,21 @@ const ALIAS_MAX: usize = 64;
 /// The longest text that replacing aliases may give. Nested queries can double it at each level.
 const INLINED_BYTES_MAX: usize = 64 << 20;
 
-/// The words that end a table reference which has no condition.
-const AFTER_TABLE: &str = "CROSS EXCEPT FOR GROUP HAVING INNER INTERSECT JOIN LEFT LIMIT LOCK \
-    NATURAL ON ORDER RIGHT STRAIGHT_JOIN UNION USING WHERE WINDOW";
-
-/// Returns where a part of the syntax tree stands in the statement.
-pub(crate) fn offsets(span: Span) -> Range<usize> {
-    byte_range(&TokenWithSpan::new(Token::EOF, span))
-}
-
 impl Edits {
     pub fn add(&mut self, token: Span, edit: Edit) {
-        self.at_tokens.insert(offsets(token).start, edit);
+        self.at_tokens.insert(token.start, edit);
     }
 
     /// A select item without an alias is named after its text. It keeps that name if it is edited.
     pub fn keep_name(&mut self, item: Span, name: &str) {
-        let item = offsets(item);
-        if self.at_tokens.range(item.clone()).next().is_some() {
+        if self.at_tokens.range(item.start..item.end).next().is_some() {
             self.aliases.insert(item.end, name.to_owned());
         }
     }
 
     /// Notes that the name `token` means the select item `item`, although a column has that name.
     pub fn add_hidden_alias(&mut self, token: Span, item: Span) {
-        let token = offsets(token);
-        self.hidden.insert(token.start, (token.end, offsets(item)));
+        self.hidden.insert(token.start, (token.end, item.start..item.end));
     }
 
     /// Appends a part of `sql`, with each hidden alias replaced by its select item.
@@ -113,14 +101,13 @@ impl Edits {
                     changes.push((place(at), quoted(&path, ".")));
                 }
                 Edit::Qualify(path) => changes.push((offset..offset, quoted(&path, ".") + ".")),
-                Edit::Using(names) => {
-                    let (natural, last) = natural_join(&tokens, at).ok_or_else(lost)?;
+                Edit::Using(names, end) => {
                     let condition = match names.is_empty() {
                         true => " ON TRUE".to_owned(),
                         false => format!(" USING ({})", quoted(&names, ", ")),
                     };
-                    changes.push((place(natural).start..place(natural + 1).start, String::new()));
-                    changes.push((place(last).end..place(last).end, condition));
+                    changes.push((offset..place(at + 1).start, String::new()));
+                    changes.push((end..end, condition));
                 }
             }
         }
@@ -140,34 +127,6 @@ impl Edits {
         }
         Ok(text + &sql[copied..])
     }
-}
-
-/// Finds the NATURAL JOIN whose right side has the token `inside`. Returns the positions of its
-/// first token and of its last.
-fn natural_join(tokens: &[TokenWithSpan], inside: usize) -> Option<(usize, usize)> {
-    let mut naturals = (0..inside).rev().filter(|&at| is_word(&tokens[at].token, "NATURAL"));
-    naturals.find_map(|natural| {
-        let join = (natural..inside).find(|&at| is_word(&tokens[at].token, "JOIN"))?;
-        let last = join + table_length(&tokens[join + 1..]);
-        (inside <= last).then_some((natural, last))
-    })
-}
-
-/// Returns the number of tokens of the table reference with which `tokens` begin.
-fn table_length(tokens: &[TokenWithSpan]) -> usize {
-    let (mut depth, mut in_hint) = (0, false);
-    let end = tokens.iter().position(|TokenWithSpan { token, .. }| {
-        match token {
-            Token::RParen | Token::Comma | Token::SemiColon if depth == 0 => return true,
-            Token::LParen => (depth, in_hint) = (depth + 1, false),
-            Token::RParen => depth -= 1,
-            // An index hint may go on with FOR JOIN or FOR ORDER BY.
-            _ if is_word(token, "INDEX") || is_word(token, "KEY") => in_hint = true,
-            _ => {}
-        }
-        depth == 0 && !in_hint && AFTER_TABLE.split(' ').any(|word| is_word(token, word))
-    });
-    end.unwrap_or(tokens.len())
 }
 
 fn list(columns: &[ColumnName]) -> String {

@@ -3,9 +3,8 @@
 use std::borrow::Cow;
 
 use sql_types::{Charset, SqlMode};
-use sqlparser::tokenizer::{Token, Word};
 
-use super::lexer::is_word;
+use super::token::{Token, Word, is_word};
 use super::{byte_range, tokens};
 
 /// Converts one statement of a client in `charset`. Strings that MySQL takes as bytes stay as they
@@ -43,6 +42,6 @@ pub fn ascii_outline(sql: &[u8]) -> Vec<u8> {
 }
 
 fn is_introducer(token: &Token) -> bool {
-    let Token::Word(Word { value, quote_style: None, .. }) = token else { return false };
+    let Token::Word(Word { value, quote_style: None }) = token else { return false };
     value.strip_prefix('_').is_some_and(|name| Charset::from_name(name).is_ok())
 }

@@ -11,10 +11,9 @@ use bytes::Bytes;
 use replication::Query;
 use replication::source::{Audience, Dump, DumpSettings, Recorder, RowSettings};
 use sql_query::schema::Table;
-use sql_query::syntax::{byte_range, tokenize};
+use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_store::Transaction;
 use sql_types::{Collation, Context, Result, SqlMode, Value};
-use sqlparser::tokenizer::Token;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -6,9 +6,8 @@
 use crate::syntax::varying::{is_word, varying_part};
 use crate::text::{quote_name, quote_names};
 use sql_query::schema::{Column, ColumnDefault, ColumnId, Table};
-use sql_query::syntax::{byte_range, tokenize};
+use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_types::{Result, SqlMode};
-use sqlparser::tokenizer::Token;
 
 /// The columns with such a default that `new` has and `old` does not.
 pub fn added(old: &Table, new: &Table) -> Vec<ColumnId> {

@@ -10,9 +10,8 @@ use crate::session::{Prepared, Session};
 use crate::syntax::{self, Statement};
 use kit::resources::memory;
 use sql_query::ResultColumn;
-use sql_query::syntax::{byte_range, tokenize};
+use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_types::{Charset, Context, Error, Result, SqlMode, Value};
-use sqlparser::tokenizer::Token;
 use std::ops::Range;
 
 /// About what a prepared statement takes besides its text and a query's tree, and for each token.

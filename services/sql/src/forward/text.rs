@@ -7,10 +7,9 @@ use crate::syntax::cursor::bare_word;
 use crate::text::{quote_name, quote_string};
 use bytes::Bytes;
 use sql_query::ResultColumn;
-use sql_query::syntax::{byte_range, tokenize};
+use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_store::Isolation;
 use sql_types::{Charset, Collation, Context, Error, Kind, Result, SqlMode, Type, Value};
-use sqlparser::tokenizer::Token;
 
 /// The variables that the source's session takes over, besides the mode and the zone.
 const NUMBERS: [&str; 7] = [

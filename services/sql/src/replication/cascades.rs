@@ -7,8 +7,8 @@ use crate::ddl::alter;
 use crate::syntax::change::Change;
 use replication::Query;
 use sql_query::schema::{Column, ForeignKey, ReferentialAction, Table, same_name};
+use sql_query::syntax::{Token, TokenWithSpan};
 use sql_types::{Error, Result};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// Checks an ALTER TABLE of the source.
 pub fn check_change(

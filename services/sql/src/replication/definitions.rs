@@ -18,9 +18,8 @@ use replication::replica::{Probe, dialect};
 use replication::{Query, Setting};
 use sql_query::Call;
 use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Table, same_name};
-use sql_query::syntax::{byte_range, tokenize};
+use sql_query::syntax::{Token, TokenWithSpan, byte_range, tokenize};
 use sql_types::{Charset, Error, Kind, Result, SqlMode, Type};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::sync::Arc;
 
 /// What the type JSON is another name for on MariaDB.
@@ -238,7 +237,7 @@ fn check_default_times(query: &Query, tokens: &[TokenWithSpan], has_fraction: bo
     let is_bare_now = |at: usize| {
         let opened = tokens[at..].iter().take_while(|it| it.token == Token::LParen).count();
         let Some((name, rest)) = tokens[at + opened..].split_first() else { return false };
-        let is_zero = |it: &&Token| matches!(it, Token::Number(digits, _) if digits == "0");
+        let is_zero = |it: &&Token| matches!(it, Token::Number(digits) if digits == "0");
         let rest = rest.iter().map(|it| &it.token).filter(|it| !is_zero(it));
         let rest = Vec::from_iter(rest.take(3));
         opened > 0

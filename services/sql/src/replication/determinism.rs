@@ -7,9 +7,8 @@ pub use crate::syntax::varying::{is_word, varying_part};
 use replication::Statement;
 use replication::replica::{Trigger, Triggers};
 use sql_query::schema::{ColumnDefault, Table};
-use sql_query::syntax::tokenize;
+use sql_query::syntax::{TokenWithSpan, tokenize};
 use sql_types::{Error, Result, SqlMode};
-use sqlparser::tokenizer::TokenWithSpan;
 
 const ORDER: &str = "the order of a query's rows";
 

@@ -5,9 +5,8 @@
 //! An argument must belong to one of the classes whose letters its word has: see [`is_in`].
 
 use sql_query::BoundCall;
-use sql_query::syntax::byte_range;
+use sql_query::syntax::{TokenWithSpan, byte_range};
 use sql_types::{Argument, Kind, Value};
-use sqlparser::tokenizer::TokenWithSpan;
 
 const ANY: &str = "idftbDTo";
 const COMPARISONS: &str = "=,<>,<,<=,>,>=,<=>,between,in,nullif";

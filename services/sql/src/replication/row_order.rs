@@ -5,10 +5,9 @@ use super::determinism::{is_word, refuse, varying_part};
 use super::settings::catalog_part;
 use crate::catalog::Object;
 use crate::session::{Planning, Session};
-use sql_query::syntax::tokenize;
+use sql_query::syntax::{Token, TokenWithSpan, tokenize};
 use sql_query::{BoundCall, Statement};
 use sql_types::{Argument, Coercibility, Kind, Result, SqlMode, Value};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// The functions that choose among rows that tie, or that round after each row.
 const FUNCTIONS: &[&str] = &[

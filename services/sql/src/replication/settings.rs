@@ -9,10 +9,9 @@ use crate::schema::expression;
 use crate::syntax::cursor::is_string;
 use replication::{Query, Setting};
 use sql_query::schema::{Column, ColumnDefault, Table};
-use sql_query::syntax::string_bytes;
+use sql_query::syntax::{Token, TokenWithSpan, string_bytes};
 use sql_query::{BoundCall, Call, Plan, expression_calls};
 use sql_types::{Collation, Context, Error, Kind, Result, SqlMode, Value};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::sync::Arc;
 
 /// The functions that write the names of days and months.

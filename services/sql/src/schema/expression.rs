@@ -8,10 +8,11 @@
 use crate::syntax::cursor::{bare_word, is_string};
 use crate::text::{quote_name, quote_string};
 use sql_query::schema::{ColumnDefault, Table, TableName, same_name};
-use sql_query::syntax::{byte_range, is_reserved, portable, string_bytes, tokenize};
+use sql_query::syntax::{
+    Token, TokenWithSpan, byte_range, is_reserved, portable, string_bytes, tokenize,
+};
 use sql_query::{BoundCall, expression_calls};
 use sql_types::{Argument, Charset, Context, Error, Kind, Result, SqlMode, Value};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::sync::Arc;
 
 /// The `div_precision_increment` with which all definitions divide, so that every session computes
@@ -52,7 +53,7 @@ pub fn normalize(source: &[u8], table: &Table, cx: &Context) -> Result<String> {
                 (literal(before, string, cx.collation.charset()), true)
             }
             Token::Neq => ("<>".into(), false),
-            Token::StringConcat => ("or".into(), false),
+            Token::DoublePipe => ("or".into(), false),
             other => (typed.to_string(), matches!(other, Token::Number(..) | Token::RParen)),
         };
         if !glued && !matches!(token.token, Token::Comma | Token::RParen | Token::Period) {
@@ -153,6 +154,8 @@ fn is_keyword_position(before: &[TokenWithSpan]) -> bool {
         [.., call, open] if open.token == Token::LParen => {
             is_one_of(call, &["extract", "timestampdiff", "timestampadd", "get_format"])
         }
+        // The first word of an escape of ODBC.
+        [.., open] if open.token == Token::LBrace => true,
         [.., last] => is_one_of(last, &["as", "collate", "using"]),
         [] => false,
     }

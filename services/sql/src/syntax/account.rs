@@ -1,8 +1,8 @@
 //! The statements about users and their privileges.
 
 use super::cursor::Cursor;
+use sql_query::syntax::Token;
 use sql_types::{Error, Result};
-use sqlparser::tokenizer::Token;
 
 pub enum Account {
     Create {

@@ -4,8 +4,8 @@
 use super::column::{CollationSpec, ColumnSpec, DefaultSpec};
 use super::cursor::{Cursor, Name};
 use sql_query::schema::ReferentialAction;
+use sql_query::syntax::Token;
 use sql_types::{Error, Result};
-use sqlparser::tokenizer::Token;
 
 /// One clause of ALTER TABLE, or one element or option of CREATE TABLE.
 pub enum Change {

@@ -2,8 +2,8 @@
 
 use super::cursor::Cursor;
 use sql_query::schema::AutoIncrement;
+use sql_query::syntax::Token;
 use sql_types::{Charset, Collation, Declaration, Error, Kind, Result, SqlMode, Value};
-use sqlparser::tokenizer::Token;
 
 /// A column as it was written.
 #[derive(Default)]

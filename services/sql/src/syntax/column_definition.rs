@@ -4,8 +4,8 @@ use super::change::{self, Change, IndexKind, IndexSpec};
 use super::column::{ColumnSpec, DefaultSpec, TypeSpec, data_type};
 use super::cursor::Cursor;
 use sql_query::schema::AutoIncrement;
+use sql_query::syntax::Token;
 use sql_types::{Kind, Result, SqlMode};
-use sqlparser::tokenizer::Token;
 
 /// Reads a column. The keys and checks that are written with it go to `constraints`.
 pub fn parse(

@@ -1,9 +1,10 @@
 //! A position in the tokens of one statement.
 
 use bytes::Bytes;
-use sql_query::syntax::{byte_range, is_reserved, string_bytes, syntax_error};
+use sql_query::syntax::{
+    Token, TokenWithSpan, byte_range, is_reserved, string_bytes, syntax_error,
+};
 use sql_types::{Error, Result, Value};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// The longest name of a database, table, column, index or constraint, in characters.
 pub const NAME_MAX: usize = 64;
@@ -185,7 +186,7 @@ impl<'a> Cursor<'a> {
     }
 
     pub fn number(&mut self) -> Result<u64> {
-        let Token::Number(digits, _) = self.peek() else { return Err(self.error()) };
+        let Token::Number(digits) = self.peek() else { return Err(self.error()) };
         let number = digits.parse().map_err(|_| self.error())?;
         self.advance();
         Ok(number)
@@ -207,11 +208,11 @@ impl<'a> Cursor<'a> {
             self.take_token(&Token::Plus);
         }
         let value = match self.peek() {
-            Token::Number(digits, _) if negative => Value::number(&format!("-{digits}"))?,
-            Token::Number(digits, _) => Value::number(digits)?,
+            Token::Number(digits) if negative => Value::number(&format!("-{digits}"))?,
+            Token::Number(digits) => Value::number(digits)?,
             _ if negative => return Err(self.error()),
             Token::HexStringLiteral(digits) => Value::hex_literal(digits)?,
-            Token::SingleQuotedRawStringLiteral(digits) => Value::bit_literal(digits)?,
+            Token::BitStringLiteral(digits) => Value::bit_literal(digits)?,
             _ if self.sees("NULL") => Value::Null,
             _ if self.sees("TRUE") => Value::Int(1),
             _ if self.sees("FALSE") => Value::Int(0),
@@ -305,10 +306,5 @@ pub fn bare_word(token: &Token) -> Option<&str> {
 }
 
 pub fn is_string(token: &Token) -> bool {
-    matches!(
-        token,
-        Token::SingleQuotedString(_)
-            | Token::SingleQuotedByteStringLiteral(_)
-            | Token::NationalStringLiteral(_)
-    )
+    matches!(token, Token::SingleQuotedString(_) | Token::ByteString(_))
 }

@@ -5,8 +5,8 @@ use super::change::{Change, IndexKind};
 use super::column::CollationSpec;
 use super::cursor::{Cursor, Name};
 use super::table::{self, CreateTable};
+use sql_query::syntax::Token;
 use sql_types::{Collation, Error, Result, SqlMode};
-use sqlparser::tokenizer::Token;
 
 pub enum Definition {
     CreateDatabase { name: String, if_not_exists: bool, collation: Option<Collation> },

@@ -2,8 +2,8 @@
 
 use super::column::CollationSpec;
 use super::cursor::{Cursor, Name};
+use sql_query::syntax::Token;
 use sql_types::{Charset, Error, Result};
-use sqlparser::tokenizer::Token;
 
 pub struct LoadData {
     pub file: Vec<u8>,

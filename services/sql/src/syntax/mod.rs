@@ -21,9 +21,8 @@ pub mod xa;
 use account::Account;
 use cursor::{Cursor, Name};
 use definition::Definition;
-use sql_query::syntax::tokenize;
+use sql_query::syntax::{Token, tokenize};
 use sql_types::{Error, Result, SqlMode};
-use sqlparser::tokenizer::Token;
 
 /// One statement.
 pub enum Statement {

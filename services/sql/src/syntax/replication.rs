@@ -5,8 +5,8 @@ use super::cursor::Cursor;
 use replication::changefeed::Start;
 use replication::replica::Roles;
 use sql_query::schema::TableName;
+use sql_query::syntax::Token;
 use sql_types::{Error, Result, Value};
-use sqlparser::tokenizer::Token;
 use std::collections::BTreeSet;
 
 pub enum Command {

@@ -2,9 +2,8 @@
 
 use crate::syntax;
 use kit::resources::Request;
-use sql_query::syntax::{ascii_outline, byte_range, tokens};
+use sql_query::syntax::{Token, ascii_outline, byte_range, tokens};
 use sql_types::SqlMode;
-use sqlparser::tokenizer::Token;
 use std::borrow::Cow;
 
 /// A longer text is read as a part of its session's request, so that the work can leave the thread.

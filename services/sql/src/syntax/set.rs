@@ -1,8 +1,8 @@
 //! The SET statement.
 
 use super::cursor::{Cursor, bare_word};
+use sql_query::syntax::Token;
 use sql_types::{Charset, Collation, Error, Result, Value};
-use sqlparser::tokenizer::Token;
 
 pub enum Assignment {
     User(String, Vec<u8>),

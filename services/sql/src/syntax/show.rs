@@ -2,8 +2,8 @@
 
 use super::account::{self, User};
 use super::cursor::{Cursor, Name};
+use sql_query::syntax::Token;
 use sql_types::{Error, Result};
-use sqlparser::tokenizer::Token;
 
 pub struct Show {
     pub subject: Subject,

@@ -8,8 +8,8 @@ use super::column::CollationSpec;
 use super::column_definition;
 use super::cursor::{Cursor, Name};
 use sql_query::OnDuplicate;
+use sql_query::syntax::Token;
 use sql_types::{Error, Result, SqlMode};
-use sqlparser::tokenizer::Token;
 
 pub struct CreateTable {
     pub name: Name,

@@ -1,7 +1,7 @@
 //! Finds the parts of a text that may have another value each time that it runs.
 
 use super::cursor::bare_word;
-use sqlparser::tokenizer::{Token, TokenWithSpan};
+use sql_query::syntax::{Token, TokenWithSpan};
 
 /// The functions whose results depend on the server, the session or chance.
 const FUNCTIONS: &[&str] = &[

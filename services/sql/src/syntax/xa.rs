@@ -2,8 +2,8 @@
 
 use super::cursor::Cursor;
 use bytes::Bytes;
+use sql_query::syntax::Token;
 use sql_types::{Context, Error, Result};
-use sqlparser::tokenizer::Token;
 
 const ID_BYTES_MAX: usize = 64;
 
@@ -65,10 +65,8 @@ fn xid(cursor: &mut Cursor) -> Result<Xid> {
 
 fn part(cursor: &mut Cursor) -> Result<Bytes> {
     let error = cursor.error();
-    let is_binary = matches!(
-        cursor.peek(),
-        Token::HexStringLiteral(_) | Token::SingleQuotedRawStringLiteral(_)
-    );
+    let is_binary =
+        matches!(cursor.peek(), Token::HexStringLiteral(_) | Token::BitStringLiteral(_));
     let bytes = match is_binary {
         true => cursor.literal()?.to_bytes(&Context::default()),
         false => cursor.bytes()?.into(),
