@@ -94,11 +94,16 @@ fn column_type(name: &str, declared: &ast::ColumnType) -> Result<Type> {
     let unknown = || Error::unsupported(format_args!("{} in JSON_TABLE", declared.name));
     let (_, kind) = KINDS.iter().find(|(known, _)| *known == declared.name).ok_or_else(unknown)?;
     let mut numbers = declared.arguments.iter().filter_map(|it| it.as_text()?.parse().ok());
-    let collation = match (&declared.collation, &declared.charset) {
-        (Some(collation), _) => Collation::from_name(collation)?,
-        (None, Some(charset)) => Charset::from_name(charset)?.default_collation(),
-        (None, None) => Collation::DEFAULT,
+    let charset = declared.charset.as_deref().map(Charset::from_name).transpose()?;
+    let collation = match &declared.collation {
+        Some(name) => Collation::from_name(name)?,
+        None => charset.map_or(Collation::DEFAULT, Charset::default_collation),
     };
+    if let Some(charset) = charset.filter(|charset| *charset != collation.charset()) {
+        let (collation, charset) = (collation.name(), charset.name());
+        let message = format!("COLLATION '{collation}' is not valid for CHARACTER SET '{charset}'");
+        return Err(Error::new(1253, message));
+    }
     let declaration = Declaration {
         kind: *kind,
         length: numbers.next(),

@@ -62,6 +62,9 @@ impl<'a> Binder<'a> {
     /// Binds `DATE '…'`, `TIME '…'` or `TIMESTAMP '…'`.
     pub(super) fn temporal_literal(&self, literal: &ast::Temporal) -> Result<Expr> {
         let (kind, text) = (literal.kind, &*literal.text);
+        if literal.is_escape && !has_form_of(kind, text) {
+            return Ok(self.constant(Value::from(text)));
+        }
         let digits = text.rsplit_once('.').map_or(0, |(_, fraction)| fraction.len().min(6) as u8);
         let (cast, name) = match kind {
             "date" => (Cast::Date, "DATE"),
@@ -94,6 +97,17 @@ impl<'a> Binder<'a> {
             ty.coercibility = Coercibility::System;
         }
         Ok(Expr::constant(value, ty))
+    }
+}
+
+/// Returns whether `text` has the parts of a date, a time or a timestamp, and no others.
+fn has_form_of(kind: &str, text: &str) -> bool {
+    let numbers = || text.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty());
+    let is_packed = numbers().next().is_some_and(|first| first.len() > 8);
+    match kind {
+        "date" => !is_packed && numbers().count() <= 3,
+        "time" => !is_packed && !text.trim_start().trim_start_matches('-').contains(['-', '/']),
+        _ => is_packed || numbers().count() > 3,
     }
 }
 

@@ -129,7 +129,7 @@ impl<'a> Binder<'a> {
             ItemName::Alias(alias) => item.name = alias.trim_start().to_owned(),
             ItemName::Typed(_) if column_path(expr).is_some() => {}
             ItemName::Typed(typed) => {
-                item.name = computed_name(expr, typed).chars().take(255).collect();
+                item.name = computed_name(expr, &item.expr.ty, typed).chars().take(255).collect();
                 if let Some(edits) = &mut self.edits {
                     edits.keep_name(span, &item.name);
                 }
@@ -260,10 +260,11 @@ impl<'a> Binder<'a> {
 }
 
 /// Returns the name of a select item that is no column and has no alias.
-fn computed_name<'e>(expr: &'e ast::Expr, typed: &'e str) -> &'e str {
+fn computed_name<'e>(expr: &'e ast::Expr, ty: &Type, typed: &'e str) -> &'e str {
     let text = match expr {
         ast::Expr::Literal(literal) => literal.as_text(),
         ast::Expr::Introduced(introduced) => introduced.1.as_text(),
+        ast::Expr::Temporal(escape) if ty.is_string() => Some(&*escape.text),
         _ => None,
     };
     text.unwrap_or(if typed.eq_ignore_ascii_case("null") { "NULL" } else { typed }).trim_start()

@@ -125,7 +125,8 @@ pub(super) fn window(parser: &mut Parser) -> Result<Window> {
 
 /// Parses `CHARACTER SET name` or its equivalent, if that comes next.
 pub(super) fn charset(parser: &mut Parser) -> Result<Option<String>> {
-    match parser.take_any(&["CHARSET", "CHARACTER SET", "CHAR SET", "ASCII"]) {
+    match parser.take_any(&["CHARSET", "CHARACTER SET", "CHAR SET", "ASCII", "BYTE"]) {
+        Some("BYTE") => Ok(Some("binary".into())),
         Some("ASCII") => Ok(Some("latin1".into())),
         Some(_) => parser.word().map(Some),
         None => Ok(None),
@@ -142,7 +143,7 @@ fn frame(parser: &mut Parser) -> Result<Option<Frame>> {
         parser.expect("AND")?;
         end = bound(parser)?;
     }
-    if parser.sees("EXCLUDE") && !parser.take("EXCLUDE NO OTHERS") {
+    if parser.sees("EXCLUDE") {
         return Err(Error::unsupported("EXCLUDE"));
     }
     Ok(Some(Frame { units, start, end }))
@@ -281,7 +282,12 @@ fn using_charset(parser: &mut Parser, value: Expr) -> Result<Expr> {
 }
 
 fn cast_type(parser: &mut Parser) -> Result<CastType> {
-    let synonyms = [("CHARACTER", "CHAR"), ("NATIONAL CHAR", "NCHAR")];
+    let synonyms = [
+        ("CHARACTER", "CHAR"),
+        ("NATIONAL CHAR", "NCHAR"),
+        ("FLOAT4", "FLOAT"),
+        ("FLOAT8", "DOUBLE"),
+    ];
     let name = parser.take_any(&CAST_TYPES).or_else(|| parser.choose(&synonyms));
     let mut target = CastType { name: name.ok_or_else(|| parser.error())?, ..CastType::default() };
     parser.take_any(&["INTEGER", "INT", "PRECISION"]);
@@ -291,7 +297,9 @@ fn cast_type(parser: &mut Parser) -> Result<CastType> {
         parser.expect_token(&Token::RParen)?;
     }
     target.charset = charset(parser)?;
-    if parser.take("ARRAY") {
+    if target.name == "CHAR" && parser.take("BINARY") {
+        return Err(Error::unsupported("CAST AS CHAR BINARY; use COLLATE"));
+    } else if parser.take("ARRAY") {
         return Err(Error::unsupported("multi-valued indexes"));
     }
     Ok(target)

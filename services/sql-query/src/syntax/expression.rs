@@ -71,14 +71,14 @@ pub(super) fn above(parser: &mut Parser, level: Level) -> Result<Expr> {
     }
     let siblings = std::mem::take(&mut parser.counts.height);
     parser.counts.expressions += 1;
-    let expr = with_stack(|| operators(parser, level));
+    let expr = with_stack(|| prefix(parser).and_then(|first| operators(parser, first, level)));
     parser.counts.expressions -= 1;
     parser.counts.height = parser.counts.height.max(siblings);
     expr
 }
 
-fn operators(parser: &mut Parser, above: Level) -> Result<Expr> {
-    let mut left = prefix(parser)?;
+/// Parses the operators that follow `left` and bind tighter than `above`.
+fn operators(parser: &mut Parser, mut left: Expr, above: Level) -> Result<Expr> {
     loop {
         parser.counts.height += 1;
         if parser.counts.height > DEPTH_MAX {
@@ -118,6 +118,9 @@ fn peek_operator(parser: &Parser) -> Option<(&'static str, Level)> {
         Token::Caret => ("^", Level::BitXor),
         Token::Arrow => ("->", Level::Collate),
         Token::LongArrow => ("->>", Level::Collate),
+        Token::Word(_) if parser.sees("MEMBER") && *parser.peek_at(1) == Token::LParen => {
+            ("member of", Level::Predicate)
+        }
         Token::Word(_) => {
             let (_, name, level) = WORD_OPERATORS.iter().find(|(words, ..)| parser.sees(words))?;
             (*name, *level)
@@ -155,7 +158,7 @@ fn infix(parser: &mut Parser, left: Expr, name: &'static str, level: Level) -> R
             operands
         }
         "member of" => {
-            parser.advance();
+            parser.take("OF");
             vec![left, above(parser, Level::Collate)?]
         }
         "sounds like" => {
@@ -282,10 +285,7 @@ fn bare_word(parser: &mut Parser, word: &str) -> Result<Expr> {
         "binary" => |parser| {
             Ok(above(parser, Level::Unary)?.cast(CastType { name: "BINARY", ..Default::default() }))
         },
-        "interval" => |parser| match expression(parser)? {
-            Expr::Row(arguments) => Ok(Expr::call("interval", arguments)),
-            amount => Ok(Expr::Interval(Box::new(amount), calls::unit(parser)?)),
-        },
+        "interval" => interval,
         "match" => calls::search,
         "row" if opens => parenthesized,
         "default" if !opens => |_| Ok(Expr::Default),
@@ -317,6 +317,18 @@ fn column_or_call(parser: &mut Parser) -> Result<Expr> {
         Token::LParen => calls::call(parser, path),
         _ => Ok(Expr::Column(path)),
     }
+}
+
+/// Parses what follows INTERVAL: an amount with its unit, or the arguments of the function.
+fn interval(parser: &mut Parser) -> Result<Expr> {
+    let amount = match parser.peek() {
+        Token::LParen => match parenthesized(parser)? {
+            Expr::Row(arguments) => return Ok(Expr::call("interval", arguments)),
+            first => operators(parser, first, Level::Lowest)?,
+        },
+        _ => expression(parser)?,
+    };
+    Ok(Expr::Interval(Box::new(amount), calls::unit(parser)?))
 }
 
 fn temporal(parser: &mut Parser, kind: &'static str) -> Result<Expr> {

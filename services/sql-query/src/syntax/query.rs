@@ -100,9 +100,6 @@ fn rest_of_query(parser: &mut Parser, with: Option<With>, first: QueryBody) -> R
     let body = set_operations(parser, first)?;
     into(parser)?;
     let order = order_by(parser)?;
-    if !order.is_empty() && parser.sees("WITH ROLLUP") {
-        return Err(Error::unsupported("ORDER BY … WITH ROLLUP"));
-    }
     into(parser)?;
     let mut query = Box::new(Query { with, body, order, limit: limit(parser)?, locks: Vec::new() });
     into(parser)?;
@@ -314,12 +311,14 @@ fn into(parser: &mut Parser) -> Result<()> {
     if parser.counts.subqueries > 0 {
         return Err(misplaced_into());
     } else if !parser.found.into.is_empty() {
-        return Err(Error::new(3955, "Multiple INTO clauses in one query block."));
+        return Err(Error::new(3953, "Multiple INTO clauses in one query block."));
     }
     parser.found.into = targets;
     Ok(())
 }
 
 fn misplaced_into() -> Error {
-    Error::new(3954, "Misplaced INTO clause: it must be in the outermost query")
+    let message = "Misplaced INTO clause, INTO is not allowed inside subqueries, and must be placed \
+                   at end of UNION clauses.";
+    Error::new(3954, message)
 }

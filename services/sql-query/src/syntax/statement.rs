@@ -147,7 +147,7 @@ fn explain(parser: &mut Parser) -> Result<Option<Explain>> {
 
 fn body(parser: &mut Parser) -> Result<Body> {
     if parser.take("DO") {
-        return Ok(Body::Do(parser.list(expression)?));
+        return Ok(Body::Do(parser.list(value_without_alias)?));
     } else if let Some(verb) = parser.take_any(&["INSERT", "REPLACE"]) {
         return Ok(Body::Insert(Box::new(insert(parser, verb == "REPLACE")?)));
     }
@@ -156,6 +156,14 @@ fn body(parser: &mut Parser) -> Result<Body> {
         Some(verb) => Ok(Body::Change(Box::new(change(parser, with, verb == "UPDATE")?))),
         None => query_after(parser, with).map(Body::Query),
     }
+}
+
+fn value_without_alias(parser: &mut Parser) -> Result<Expr> {
+    let value = expression(parser)?;
+    if parser.take("AS") || parser.sees_name() {
+        parser.word()?;
+    }
+    Ok(value)
 }
 
 fn insert(parser: &mut Parser, replace: bool) -> Result<Insert> {

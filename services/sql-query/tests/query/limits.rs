@@ -151,6 +151,14 @@ async fn no_nesting_overflows_the_stack() {
         ("", "WITH c AS (", "SELECT 1", ") TABLE c"),
         ("SELECT 1 FROM ", "(", "t", ")"),
         ("SELECT 1 FROM ", "t # LEFT JOIN ", "t", " ON 1"),
+        ("SELECT 1 FROM ", "{OJ ", "t", "}"),
+        ("SELECT 1 FROM ", "(t #, ", "t", ")"),
+        ("", "SELECT 1 FROM ((", "SELECT 1", ") UNION SELECT 2) d"),
+        ("SELECT ", "{fn ", "1", "}"),
+        ("SELECT ", "((", "SELECT 1", ") LIMIT 1)"),
+        ("SELECT ", "+", "1", ""),
+        ("SELECT ", "INTERVAL(1, ", "1", ")"),
+        ("SELECT ", "SUM(1) OVER (ORDER BY (SELECT ", "1", "))"),
     ] {
         for depth in [10, 60, 250, 2100] {
             let opening = (0..depth).map(|at| open.replace('#', &format!("a{at}")));
@@ -159,6 +167,21 @@ async fn no_nesting_overflows_the_stack() {
             let refused = depth > 10 && matches!(code, 1116 | 1436 | 1473);
             assert!(code == 0 || refused, "{open} {depth} times gave error {code}");
         }
+    }
+}
+
+/// The parser reports each token that it consumes, so one that went back would report more.
+#[test]
+fn parentheses_are_read_once() {
+    let list = vec!["1"; 2000].join(",");
+    let work = |head: &str, depth: usize, tail: &str| {
+        let sql = format!("{head}{}SELECT {list}{}{tail}", "(".repeat(depth), ")".repeat(depth));
+        let before = compute::spent();
+        underpin_sql_query::parse(sql.as_bytes(), SqlMode::default()).unwrap();
+        compute::spent() - before
+    };
+    for (head, tail) in [("", ""), ("DO ", ""), ("DO 1 IN ", ""), ("SELECT 1 FROM ", " t")] {
+        assert!(work(head, 200, tail) < 2 * work(head, 1, tail), "{head}");
     }
 }
 
