@@ -137,6 +137,14 @@ fn describe(node: &Node) -> (String, Vec<&Node>, Vec<&Expr>) {
         Operator::Virtual { alias, .. } => {
             return (format!("Table scan on {alias}"), Vec::new(), Vec::new());
         }
+        Operator::Topic(scan) => {
+            let names = scan.narrowings.iter().map(|(at, _)| &*scan.table.columns[*at].name);
+            let mut names: Vec<&str> = names.collect();
+            names.dedup();
+            let using = if names.is_empty() { "" } else { " using " };
+            let text = format!("Topic scan on {}{using}{}", scan.alias, names.join(", "));
+            return (text, Vec::new(), Vec::new());
+        }
         Operator::Shared { alias, .. } => {
             return (format!("Read CTE {alias}"), Vec::new(), Vec::new());
         }
@@ -287,6 +295,7 @@ fn table(lines: &[Line]) -> Vec<Vec<Value>> {
         let Some(node) = node else { continue };
         let (alias, scan) = match &node.operator {
             Operator::Scan(scan) => (&scan.alias, Some(scan)),
+            Operator::Topic(scan) => (&scan.alias, None),
             Operator::Virtual { alias, .. } | Operator::Shared { alias, .. } => (alias, None),
             other => {
                 extra.extend(match other {

@@ -28,6 +28,7 @@ pub mod schema;
 mod session;
 mod statement;
 pub mod syntax;
+pub mod topics;
 mod write;
 
 pub use bind::row::{ExpressionInfo, check_new_expression, describe_expression, expression_calls};

@@ -41,6 +41,9 @@ pub struct Table {
     pub id: TableId,
     /// Its name.
     pub name: TableName,
+    /// Where its rows are. The catalog has only stored tables.
+    #[serde(skip)]
+    pub kind: TableKind,
     /// The columns in the order of `SELECT *`. A row is a `Vec<Value>` in this order.
     pub columns: Vec<Column>,
     /// The indexes, the primary key among them. Unique keys are checked in this order.
@@ -59,6 +62,21 @@ pub struct Table {
     pub next_column_id: u32,
     /// The id that the next new secondary index gets; at least 1.
     pub next_index_id: u32,
+}
+
+/// Where the rows of a table are. See [`crate::topics`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TableKind {
+    /// In the store.
+    #[default]
+    Stored,
+    /// In a topic.
+    Topic {
+        /// The id of the schema whose fields are columns.
+        schema: Option<u32>,
+    },
+    /// In the store, and they are the offsets of consumer groups.
+    Offsets,
 }
 
 /// The definition of a column.

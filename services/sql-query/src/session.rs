@@ -74,6 +74,11 @@ pub trait Session: Send {
         equal: &'a [(usize, Value)],
     ) -> BoxFuture<'a, Result<Vec<Vec<Value>>, Error>>;
 
+    /// Returns the topics and consumer groups, for a statement that uses their tables.
+    fn topics(&self) -> Result<Arc<dyn crate::topics::Topics>, Error> {
+        Err(Error::unsupported("topics in this session"))
+    }
+
     /// Returns a system variable, whose name is in lower case. It is called while planning.
     fn system_variable(&mut self, scope: VariableScope, name: &str) -> Result<Value, Error>;
 

@@ -19,6 +19,7 @@ mod simple;
 pub(crate) mod sorter;
 mod spill;
 mod subquery;
+mod topic;
 mod window;
 
 use std::collections::HashMap;
@@ -237,6 +238,7 @@ fn open<'p>(node: &'p Node) -> Box<dyn Advance + 'p> {
         Operator::Virtual { table, first, equal, .. } => {
             Box::new(Virtual { table, first: *first, equal, rows: None })
         }
+        Operator::Topic(scan) => Box::new(topic::TopicCursor { scan, rows: None }),
         Operator::JsonTable(table) => Box::new(json_table::JsonCursor::new(table)),
         Operator::Shared { query, first, .. } => Box::new(lookup::SharedCursor::new(query, *first)),
         Operator::Working { id, first, .. } => {

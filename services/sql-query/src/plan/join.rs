@@ -8,9 +8,10 @@ use sql_types::Comparator;
 
 use super::access::{Access, Request, SORT_COST};
 use super::logical::{Joined, Member, Source, SourceKind, Stored};
-use super::{JoinKey, Limit, Lookup, Node, Operator, Scan, Slots, SortKey};
+use super::{JoinKey, Limit, Lookup, Node, Operator, Scan, Slots, SortKey, topic};
 use crate::expr::{CacheId, Expr, Slot};
 use crate::layout::{Decoder, PRIMARY};
+use crate::schema::TableKind;
 
 /// With more members than this, only one first table is tried.
 const STARTS_MAX: usize = 10;
@@ -33,6 +34,7 @@ type Members = u64;
 /// Plans the joins. Also returns whether the rows come in the order of the goal.
 pub(super) fn plan_joins(mut joined: Joined, goal: Goal, slots: &Slots) -> (Node, bool) {
     simplify_outer_joins(&mut joined, slots);
+    topic::separate_topics(&mut joined.members);
     let Joined { members, conditions, straight } = joined;
     if members.is_empty() {
         return (Node::single().filter(conditions), true);
@@ -282,6 +284,7 @@ fn plan_source(source: Source, conditions: &[&Expr], goal: Goal, slots: &Slots) 
         keep = false;
     }
     let own = source.slots.clone();
+    keep &= !topic::is_looked_up(&source.kind, &own, conditions);
     let (local, others): (Vec<&Expr>, Vec<&Expr>) = conditions.iter().partition(|condition| {
         !keep || !(condition.volatile || condition.reads(|slot| !own.contains(&slot)))
     });
@@ -290,6 +293,9 @@ fn plan_source(source: Source, conditions: &[&Expr], goal: Goal, slots: &Slots) 
         SourceKind::Stored(ref table) => {
             let access = choose_access(&source, table, &local, Goal::default(), slots);
             scan(&source, table, access, owned(&local), None, slots)
+        }
+        SourceKind::Virtual(table) if matches!(table.kind, TableKind::Topic { .. }) => {
+            topic::scan((table, source.alias), &own, &local, slots).filter(owned(&local))
         }
         SourceKind::Virtual(table) => {
             let equal =
@@ -321,11 +327,14 @@ fn scan(
     source: &Source,
     table: &Stored,
     access: Access,
-    conditions: Vec<Expr>,
+    mut conditions: Vec<Expr>,
     limit: Option<Limit>,
     slots: &Slots,
 ) -> Node {
     let first = source.slots.start;
+    let visible = topic::visible_offsets(&table.layout.table, first);
+    let is_filtered = visible.is_some();
+    conditions.splice(..0, visible);
     // A lock is taken on the row itself, so the row is read anyway.
     let covering = access.covering && table.lock.is_none();
     // The executor may have to check that an index entry still belongs to its row.
@@ -333,7 +342,7 @@ fn scan(
     let parts = secondary.flat_map(|probe| &table.layout.indexes[probe.index].parts);
     let is_read = |at| slots.is_used(first + at) || parts.clone().any(|part| part.column == at);
     let computes = table.computed.iter().any(|(at, _)| is_read(*at));
-    let decoder = Decoder::new(&table.layout.table, |at| computes || is_read(at));
+    let decoder = Decoder::new(&table.layout.table, |at| computes || is_filtered || is_read(at));
     // MySQL's read is not semi-consistent if its rows are sorted.
     let lock = table.lock.map(|lock| match (lock.conflict, access.backward) {
         (super::OnConflict::WaitIfMatching, None) => {

@@ -13,6 +13,7 @@ mod block;
 mod derived;
 mod join;
 pub(crate) mod logical;
+mod topic;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use crate::schema::Table;
 use crate::session::ResultColumn;
 
 pub(crate) use block::plan_block;
+pub(crate) use topic::TopicScan;
 
 /// The slots of a statement, and which of them an expression reads.
 #[derive(Default)]
@@ -88,6 +90,7 @@ pub(crate) enum Operator {
         first: Slot,
         equal: Vec<(usize, Expr)>,
     },
+    Topic(Box<TopicScan>),
     JsonTable(Box<JsonTable>),
     /// Reads a common table expression.
     Shared {

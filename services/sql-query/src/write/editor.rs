@@ -17,7 +17,7 @@ use super::{OWN, StoredRow, TableWriter, Target, foreign};
 use crate::errors::store_error;
 use crate::exec::Run;
 use crate::layout::{CHANGE_LOG, Entry, PRIMARY, locate, moved_key, spanning};
-use crate::schema::IndexState;
+use crate::schema::{IndexState, TableKind};
 
 /// What a write takes in a transaction beyond its key and value.
 const ENTRY_BYTES: usize = 160;
@@ -311,6 +311,7 @@ impl<'w> Editor<'w> {
         let target = self.writer.own();
         let is_free = |key: &Bytes| matches!(self.known.get(key), Some(None));
         let is_plain = new.unenforceable.is_empty()
+            && target.table().kind == TableKind::Stored
             && (target.layout.has_row_ids() || is_free(&new.row.key))
             && new.entries.iter().all(|entry| !entry.unique || is_free(&entry.key))
             && (target.parents.is_empty() || !run.settings.foreign_key_checks);
@@ -368,6 +369,11 @@ impl<'w> Editor<'w> {
                 && self.newer.remove(&old.row.key)
             {
                 self.rewrite_entries(target, old, new, run).await?;
+            }
+            if target.table().kind == TableKind::Offsets {
+                let [old, new] = [change.old, change.new].map(|it| Some(&it?.row.values[..]));
+                let topics = run.session.topics()?;
+                topics.change_offset(run.transaction, old, new).await?;
             }
             self.write(target, change, run)?;
             report(target, change, depth, run)?;
@@ -448,7 +454,8 @@ impl<'w> Editor<'w> {
 
 /// Tells the session of a change. `depth` counts the cascades before it.
 fn report(target: &Target, change: Change<'_>, depth: usize, run: &mut Run<'_>) -> Result<()> {
-    if run.settings.report_changes && !target.table().temporary {
+    let is_logged = !target.table().temporary && target.table().kind == TableKind::Stored;
+    if run.settings.report_changes && is_logged {
         let [old, new] = [change.old, change.new].map(|it| Some(&it?.row.values[..]));
         match depth {
             0 => run.session.row_changed(run.transaction, target.table(), old, new)?,

@@ -8,6 +8,7 @@ use sql_types::{Error, Result, Value};
 
 use super::editor::{Change, Editor, Image};
 use super::ids::Ids;
+use super::messages::Messages;
 use super::values::{Place, forgive};
 use super::{Assignment, BATCH_ROWS, OWN, OnDuplicate, TableWriter, Target};
 use crate::bind::{Bindings, bulk_rows};
@@ -17,6 +18,7 @@ use crate::exec::{Cursor, Run};
 use crate::expr::{Expr, Slot};
 use crate::layout::row_id_counter;
 use crate::plan::Rows;
+use crate::schema::TableKind;
 use crate::session::Outcome;
 use crate::syntax::bulk::BulkRows;
 
@@ -165,6 +167,8 @@ pub(super) struct Inserter<'w> {
     /// How many rows the statement has, if that is known.
     pub row_count: Option<u64>,
     pending: Vec<Pending>,
+    /// The rows for a topic, in place of `pending`.
+    messages: Messages,
     /// Generated ids of rows that were not inserted. Later rows take them, as in MySQL.
     spare_ids: VecDeque<Value>,
     records: u64,
@@ -196,6 +200,7 @@ impl<'w> Inserter<'w> {
             ids: Ids::new(writer.own().table()),
             row_count: None,
             pending: Vec::new(),
+            messages: Messages::default(),
             spare_ids: VecDeque::new(),
             records: 0,
             duplicates: 0,
@@ -235,6 +240,11 @@ impl<'w> Inserter<'w> {
         run: &mut Run<'_>,
     ) -> Result<()> {
         let (target, ignores) = (self.target(), self.ignores());
+        if matches!(target.table().kind, TableKind::Topic { .. }) {
+            self.records += 1;
+            self.outcome.affected_rows += 1;
+            return Box::pin(self.messages.push(target.table(), given, run)).await;
+        }
         let mut values = target.complete(given, place, run).await?;
         let checked = target.check(&mut values, run);
         if forgive(checked, ignores, run)?.is_none() {
@@ -269,6 +279,10 @@ impl<'w> Inserter<'w> {
         }
         self.flush(run).await?;
         fed?;
+        let table = self.target().table();
+        if matches!(table.kind, TableKind::Topic { .. }) {
+            Box::pin(self.messages.flush(table, run)).await?;
+        }
         // MySQL takes back the effect of a skipped row's id, but these are given out in advance.
         let follows_explicit = self.ids.as_ref().is_some_and(|ids| ids.follows_explicit);
         if run.settings.refuses_ambiguous_updates && self.has_skipped && follows_explicit {

@@ -13,6 +13,7 @@ mod foreign;
 mod ids;
 mod insert;
 mod maintenance;
+mod messages;
 mod rebuild;
 mod repair;
 mod safe_updates;

@@ -37,6 +37,7 @@ pub fn create(sql: &str, number: usize, hides_indexes: bool) -> (String, Relatio
         comment: String::new(),
         next_column_id: 0,
         next_index_id: 0,
+        kind: Default::default(),
     };
     for item in list(sql, "TABLE") {
         let first = item.split(' ').next().unwrap();

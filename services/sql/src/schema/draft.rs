@@ -21,6 +21,7 @@ pub fn empty(name: TableName, collation: Collation, temporary: bool, cx: &Contex
     let table = Table {
         id: TableId(0),
         name,
+        kind: Default::default(),
         columns: Vec::new(),
         indexes: Vec::new(),
         foreign_keys: Vec::new(),
