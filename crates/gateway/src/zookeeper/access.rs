@@ -160,6 +160,12 @@ impl Identity {
         }
     }
 
+    /// Whether it may ask to pass all access lists, as a backup does. Clients of ZooKeeper's own port
+    /// may not, because `default` is often an administrator without a password there.
+    pub(super) fn is_administrator_over_http(&self, guard: &Guard) -> bool {
+        self.http && self.user(guard).is_some_and(|user| user.is_administrator())
+    }
+
     /// Whether it is some user, if only `default` without a login.
     pub(super) fn is_admitted(&self, guard: &Guard) -> bool {
         guard.knows() && self.user(guard).is_some()

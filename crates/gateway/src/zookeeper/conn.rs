@@ -447,6 +447,9 @@ impl Conn {
         let ids = match scheme {
             // The address is known already.
             "ip" => vec![],
+            "underpin-administrator" if self.who.is_administrator_over_http(&shared.guard) => {
+                vec![Id::new("super", "")]
+            }
             "digest" => {
                 let id = digest(proof);
                 let is_super = shared.options.super_digest.as_deref() == Some(&id);
