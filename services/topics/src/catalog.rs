@@ -13,6 +13,8 @@
 //! so any node can finish what a crashed one began. Each change raises the version of the topic's
 //! settings, and a log refuses a lower version than it has seen.
 
+mod staged;
+
 use crate::{Config, Error, Result};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;

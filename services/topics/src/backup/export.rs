@@ -4,7 +4,9 @@
 //! later point of an archive may have that one. The next point reads on from there.
 //!
 //! Compaction goes on meanwhile. Where it may have removed a key's record before that was read, the
-//! backup reads on to the record that has superseded it. If that is not possible, it fails.
+//! backup reads on to the record that has superseded it. If that is not possible, it fails. If it
+//! has thereby saved later transactions, or anything later in an archive, it saves all the rest and
+//! reports a conflict. An archive then takes a new cut, which has those records.
 
 use super::compacted::Compacted;
 use super::cut::{AllBounds, Cut, items};
@@ -15,7 +17,7 @@ use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
 use handle::db::log::LogId;
 use kit::backup::{Blocks, Saver, Snapshot};
-use kit::cli::report::{Failed, say};
+use kit::cli::report::{Exit, Failed};
 use kit::cli::{Remote, Session};
 use serde_json::Value;
 
@@ -48,10 +50,10 @@ pub fn begin(cluster: &dyn Remote) -> Result<Box<dyn Saver>, Failed> {
     Ok(Box::new(session.map_or(Ok(Export::default()), |it| Export::begin(&*it))?))
 }
 
-/// Gives a page the first offset that its partition has in a later point.
+/// Gives a page the first offset and the topic's name that its partition has in a later point.
 pub fn amend(note: &[u8], block: Bytes) -> Result<Bytes, DecodeError> {
     let (note, mut page) = (Note::decode(note)?, Page::decode(block)?);
-    page.start = note.start.min(page.next);
+    (page.topic, page.start) = (note.topic, note.start.min(page.next));
     let ends = page.batches.iter().skip(1).map(|(offset, _)| *offset).chain([page.next]);
     let expired = ends.take_while(|end| *end <= page.start).count();
     page.batches.drain(..expired.min(page.batches.len()));
@@ -101,15 +103,15 @@ impl Export {
 
     /// Writes the records of all topics. It fails if one was deleted before it was read.
     pub fn save_all(&self, session: &dyn Session, blocks: &mut dyn Blocks) -> Result<(), Failed> {
+        let mut ahead = None;
         for topic in &self.cut.topics {
             let [first, last] = [0, u32::MAX].map(|partition| LogId { set: topic.id, partition });
             for (log, partition) in self.cut.partitions.range(first..=last) {
                 let (bounds, known) = (partition.bounds, blocks.open(&series(*log)));
                 let known = known.and_then(|note| Note::decode(&note).ok());
-                if known
-                    .as_ref()
-                    .is_some_and(|it| (it.start, it.settled) == (bounds.start, bounds.end))
-                {
+                if known.as_ref().is_some_and(|it| {
+                    (&it.topic, it.start, it.settled) == (&topic.name, bounds.start, bounds.end)
+                }) {
                     continue;
                 }
                 let is_of_use = |note: &Note| {
@@ -117,13 +119,16 @@ impl Export {
                         && (!topic.config.is_compacted()
                             || note.bytes < 2 * bounds.bytes + SLACK_BYTES)
                 };
-                self.save_partition(session, topic, *log, known.filter(is_of_use), blocks)?;
+                if !self.save_partition(session, topic, *log, known.filter(is_of_use), blocks)? {
+                    ahead = Some(topic);
+                }
             }
         }
-        Ok(())
+        ahead.map_or(Ok(()), |topic| Err(overtaken(topic)))
     }
 
-    /// Continues after the settled pages of `known`, or begins anew.
+    /// Continues after the settled pages of `known`, or begins anew. Returns whether what it has
+    /// saved agrees with the cut.
     fn save_partition(
         &self,
         session: &dyn Session,
@@ -131,7 +136,7 @@ impl Export {
         log: LogId,
         known: Option<Note>,
         blocks: &mut dyn Blocks,
-    ) -> Result<(), Failed> {
+    ) -> Result<bool, Failed> {
         let partition = &self.cut.partitions[&log];
         let (start, mut tail, mut end) =
             (partition.bounds.start, partition.tail, partition.bounds.end);
@@ -186,16 +191,21 @@ impl Export {
             }
             rest.map_or(Ok(()), |rest| blocks.put(rest.encode()))?;
         }
-        if is_straddled {
-            say(&format!(
-                "warning: compaction has overtaken the copy of the topic {:?}, so it has later \
-                 transactions than the rest; a larger segment.ms prevents that",
-                topic.name
-            ));
-        }
         blocks.close(note.encode());
-        Ok(())
+        // Only an archive remembers a series. Its points have a time, after which nothing counts.
+        let is_late = tail > partition.tail && blocks.open(&series(log)).is_some();
+        Ok(!is_straddled && !is_late)
     }
+}
+
+fn overtaken(topic: &Topic) -> Failed {
+    let what = format!(
+        "compaction has overtaken the copy of the topic {:?}, so it has later transactions than \
+         the rest",
+        topic.name
+    );
+    Failed::new(Exit::Conflict, what)
+        .help("start again, raise the topic's segment.ms and segment.bytes, or use an archive")
 }
 
 /// A page of this very topic, with the whole answer.

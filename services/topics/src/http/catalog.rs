@@ -21,6 +21,15 @@ struct Wanted {
     config: BTreeMap<String, Option<String>>,
 }
 
+/// The body that gives a restored topic its name.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NewName {
+    name: String,
+    #[serde(default)]
+    replace: bool,
+}
+
 pub(super) async fn list(session: Session) -> Answer {
     let topics = session.topics.catalog().list().await?;
     let visible = topics.iter().filter(|topic| session.may_see(&topic.name));
@@ -80,6 +89,13 @@ pub(super) async fn change(session: Session, Path(name): Path<String>, body: Bod
 pub(super) async fn delete(session: Session, Path(name): Path<String>) -> Answer {
     session.authorize(&MANAGE, &name)?;
     Ok(Json(summary(&session.topics.catalog().delete(&name, None).await?)))
+}
+
+pub(super) async fn publish(session: Session, Path(staged): Path<String>, body: Body) -> Answer {
+    let NewName { name, replace } = parse(body).await?;
+    session.authorize(&MANAGE, &staged)?;
+    session.authorize(&MANAGE, &name)?;
+    Ok(Json(summary(&session.topics.catalog().publish(&staged, &name, replace).await?)))
 }
 
 impl Wanted {

@@ -62,6 +62,7 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
             "/v1/topics/{topic}",
             get(catalog::show).patch(catalog::change).delete(catalog::delete),
         )
+        .route("/v1/topics/{topic}/name", post(catalog::publish))
         .route("/v1/topics/{topic}/records", post(records::produce))
         .route("/v1/topics/{topic}/partitions/{partition}/records", get(records::read))
         .route(
