@@ -1,17 +1,20 @@
 //! `underpin restore --only files:BUCKET[/PREFIX]`.
 //!
 //! The current version of each saved object is uploaded through S3. Blobs do not come in the order
-//! of their objects, so they wait in a temporary file.
+//! of their objects, so they wait in a temporary file. An object whose bytes the cluster has is not
+//! uploaded again, so a repeated restore continues an interrupted one.
 
 use super::{BACKUP, Piece, RETRY_MAX};
+use crate::checksum::hex;
 use crate::namespace::rows::Row;
 use crate::namespace::{Bucket, Content, FILES, Head, Object, head_key};
-use axum::http::{self, Method as Verb, StatusCode, header};
+use axum::http::{self, HeaderMap, Method as Verb, StatusCode, header};
 use base::Bytes;
 use chunks::BlobId;
 use kit::cli::escape;
 use kit::cli::report::{Exit, Failed, say};
 use kit::extract::{Kind, Method, Reader, Request};
+use md5::{Digest, Md5};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::ops::Range;
@@ -149,8 +152,11 @@ impl Extraction {
     /// Returns `false` if the cluster keeps an object of its own.
     fn upload(&self, path: &str, object: &Object) -> Result<bool, Failed> {
         let (size, mut condition) = (object.size(), Headers::new());
-        if !self.request.overwrites {
-            if self.send(Verb::HEAD, path, &[], Bytes::new())?.status().is_success() {
+        let found = self.send(Verb::HEAD, path, &[], Bytes::new())?;
+        if found.status().is_success() && self.is_there(path, found.headers(), object)? {
+            return Ok(true);
+        } else if !self.request.overwrites {
+            if found.status().is_success() {
                 return Ok(false);
             }
             condition.push((header::IF_NONE_MATCH.to_string(), "*".into()));
@@ -176,12 +182,50 @@ impl Extraction {
         succeed(answer).map(|_| true)
     }
 
+    /// Whether the object that has answered a HEAD with these headers is the saved one. If only its
+    /// bytes are, `--overwrite` gives it the rest by copying it onto itself.
+    fn is_there(&self, path: &str, found: &HeaderMap, object: &Object) -> Result<bool, Failed> {
+        let value = |name: &str| found.get(name).map_or(&[][..], |value| value.as_bytes());
+        let etag = String::from_utf8_lossy(value("etag")).into_owned();
+        let has_bytes = value("content-length") == object.size().to_string().as_bytes()
+            && (etag.trim_matches('"') == object.etag
+                || etag.trim_matches('"') == self.etag(object)?);
+        if !has_bytes || !self.request.overwrites {
+            let saved = &object.attributes.metadata;
+            let count =
+                found.keys().filter(|name| name.as_str().starts_with("x-amz-meta-")).count();
+            return Ok(has_bytes
+                && count == saved.len()
+                && saved
+                    .iter()
+                    .all(|(key, it)| value(&format!("x-amz-meta-{key}")) == it.as_bytes()));
+        }
+        let copy = [
+            ("x-amz-copy-source", path),
+            ("x-amz-copy-source-if-match", &etag),
+            ("x-amz-metadata-directive", "REPLACE"),
+            ("x-amz-tagging-directive", "REPLACE"),
+        ];
+        let mut headers = headers_of(object);
+        headers.extend(copy.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        Ok(succeed(self.send(Verb::PUT, path, &headers, Bytes::new())?).is_ok())
+    }
+
+    /// The ETag that an upload gives an object.
+    fn etag(&self, object: &Object) -> Result<String, Failed> {
+        let digest = |part| self.read(object, part).map(|bytes| Md5::digest(bytes).to_vec());
+        if object.size() <= PART_BYTES {
+            return Ok(hex(&digest(0..object.size())?));
+        }
+        let digests = parts_of(object).map(digest).collect::<Result<Vec<_>, _>>()?;
+        Ok(format!("{}-{}", hex(&Md5::digest(digests.concat())), digests.len()))
+    }
+
     /// Returns the body that completes the upload.
     fn upload_parts(&self, upload: &str, object: &Object) -> Result<Bytes, Failed> {
-        let (size, mut parts) = (object.size(), String::new());
-        let step = PART_BYTES.max(size.div_ceil(PARTS_MAX));
-        for (number, start) in (1..).zip((0..size).step_by(step as usize)) {
-            let bytes = self.read(object, start..size.min(start + step))?;
+        let mut parts = String::new();
+        for (number, part) in (1..).zip(parts_of(object)) {
+            let bytes = self.read(object, part)?;
             let target = format!("{upload}&partNumber={number}");
             let answer = succeed(self.send(Verb::PUT, &target, &[], bytes)?)?;
             let etag = answer.headers().get(header::ETAG).and_then(|it| it.to_str().ok());
@@ -220,6 +264,13 @@ impl Extraction {
         let request = request.header(header::CONTENT_LENGTH, body.len()).body(body);
         self.request.cluster.send(request.map_err(malformed)?, RETRY_MAX)
     }
+}
+
+/// The parts in which a large object is uploaded.
+fn parts_of(object: &Object) -> impl Iterator<Item = Range<u64>> {
+    let size = object.size();
+    let step = PART_BYTES.max(size.div_ceil(PARTS_MAX));
+    (0..size).step_by(step as usize).map(move |start| start..size.min(start + step))
 }
 
 /// The object's type, metadata and tags.

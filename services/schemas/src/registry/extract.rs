@@ -1,7 +1,8 @@
 //! `underpin restore --only schema:SUBJECT`.
 //!
 //! The saved versions are registered in their order. A schema that the registry has ever had keeps
-//! its id, so the records that name it stay readable.
+//! its id, so the records that name it stay readable. Meanwhile the subject has the level `NONE`. So
+//! one with that level and the first of the saved versions is what an interrupted restore has left.
 
 use super::rows::{BUCKET, SUBJECTS, Stored, Subject, decode, schema_key};
 use base::Bytes;
@@ -24,7 +25,7 @@ struct Extraction {
 
 fn begin(request: Request) -> Result<Method, Failed> {
     let extraction = Extraction { request, rows: BTreeMap::new() };
-    if !extraction.request.overwrites && extraction.exists()? {
+    if !extraction.request.overwrites && extraction.exists()? && !extraction.is_unchecked()? {
         return Err(extraction.request.taken("subject"));
     }
     Ok(Method::Read(Box::new(extraction)))
@@ -44,7 +45,7 @@ impl Reader for Extraction {
         if subject.visible(false).next().is_none() {
             return Err(self.request.missing("subject"));
         }
-        if self.exists()? {
+        if self.exists()? && !self.is_begun(&subject)? {
             if !self.request.overwrites {
                 return Err(self.request.taken("subject"));
             }
@@ -67,16 +68,43 @@ impl Reader for Extraction {
 impl Extraction {
     fn register(&self, subject: &Subject) -> Result<(), Failed> {
         for version in subject.visible(false) {
-            let stored: Option<Stored> = self.saved(&schema_key(version.id))?;
-            let stored = stored.ok_or_else(|| self.request.missing("schema of the subject"))?;
-            let references = Vec::from_iter(stored.references.iter().map(|it| &it.0));
-            let body = json!({"schemaType": stored.format, "schema": stored.text, "references": references});
+            let body = self.schema(schema_key(version.id))?;
             let answer = self.send("POST", "subjects", "/versions", Some(body))?.json()?;
             if answer["id"] != version.id {
                 say(&format!("warning: the schema {} now has the id {}", version.id, answer["id"]));
             }
         }
         Ok(())
+    }
+
+    /// The body that registers the saved schema with this key, or looks it up.
+    fn schema(&self, key: String) -> Result<Value, Failed> {
+        let stored: Option<Stored> = self.saved(&key)?;
+        let stored = stored.ok_or_else(|| self.request.missing("schema of the subject"))?;
+        let references = Vec::from_iter(stored.references.iter().map(|it| &it.0));
+        Ok(json!({"schemaType": stored.format, "schema": stored.text, "references": references}))
+    }
+
+    /// Whether the cluster's subject has the level `NONE` of its own.
+    fn is_unchecked(&self) -> Result<bool, Failed> {
+        let level = self.send("GET", "config", "", None)?.json();
+        Ok(level.is_ok_and(|level| level["compatibilityLevel"] == "NONE"))
+    }
+
+    /// Whether it is unchecked, and has nothing but the first versions of a saved subject.
+    fn is_begun(&self, subject: &Subject) -> Result<bool, Failed> {
+        let own = self.send("GET", "subjects", "/versions", None)?.json()?;
+        let (own, mut saved) =
+            (own.as_array().cloned().unwrap_or_default(), subject.visible(false));
+        for number in own {
+            let Some(version) = saved.next() else { return Ok(false) };
+            let body = self.schema(schema_key(version.id))?;
+            let found = self.send("POST", "subjects", "", Some(body))?.json();
+            if !found.is_ok_and(|found| found["version"] == number) {
+                return Ok(false);
+            }
+        }
+        self.is_unchecked()
     }
 
     fn saved<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, Failed> {
