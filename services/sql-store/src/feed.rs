@@ -1,6 +1,8 @@
 //! Reads and trims the change feed. An entry is stored in chunks below its sequence number.
 //! That of a large transaction is numbered after its events are stored, and only points to them.
 
+mod saved;
+
 use crate::layout::{self, BUCKET, EVENTS, FEED, FEED_START, FeedChunk, Field};
 use crate::manager::collector::delete_keys;
 use crate::{Error, FeedEntry, Result};

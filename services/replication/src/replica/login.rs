@@ -32,6 +32,9 @@ struct Greeting {
 
 /// `wanted` are further capabilities.
 pub async fn connect(source: &Source, wanted: u32) -> Result<Connection> {
+    if source.host.is_empty() {
+        return Err(Error::new(2003, "no source is configured"));
+    }
     let connecting =
         tokio::time::timeout(TIMEOUT, TcpStream::connect((&*source.host, source.port)));
     let stream = connecting.await.map_err(unreachable)?.map_err(unreachable)?;

@@ -23,6 +23,7 @@
 //! | `probe` | lets the applier look at a table of the source |
 //! | `dialect` | spells out what a definition means on another server |
 //! | `relay` | the relay log |
+//! | `replay` | a saved binlog as a relay log |
 //! | `applier`, `actions` | from the relay log to tables |
 //! | `subject` | what a statement of the source is about |
 //! | `verifier` | compares a table's definition with the source's before it gets rows |
@@ -45,7 +46,7 @@ mod copy;
 mod coverage;
 pub mod dialect;
 mod digest;
-mod documents;
+pub mod documents;
 mod downstream;
 mod facts;
 mod failover;
@@ -63,6 +64,7 @@ mod progress;
 mod receiver;
 mod relay;
 mod renames;
+pub mod replay;
 mod snapshot;
 mod state;
 mod subject;

@@ -107,30 +107,15 @@ pub async fn append(
     end: &Received,
     transactions: &[Relayed],
 ) -> Result<Received> {
-    let (mut out, mut next) = (Writer::new(), end.clone());
-    for transaction in transactions {
-        transaction.write(&mut out);
-        transaction.advance(&mut next.coordinates);
-    }
+    let mut next = end.clone();
+    transactions.iter().for_each(|transaction| transaction.advance(&mut next.coordinates));
     next.next_segment += 1;
-    let mut events = transactions.iter().flat_map(|transaction| &transaction.events);
-    // Chunks of different attempts have different keys. The first chunk names the right ones.
-    let (bytes, time, attempt) = (out.finish(), events.next().map_or(0, |it| it.time), db.random());
-    let segment = segment_key(end.epoch, end.next_segment);
-    let chunks: Vec<&[u8]> = bytes.chunks(CHUNK_BYTES).collect();
-    for (index, chunk) in chunks.iter().enumerate().skip(1) {
-        let value = [&[crate::FORMAT], *chunk].concat();
-        db.set(&BUCKET, chunk_key(&segment, attempt, index as u64), value)
-            .await
-            .map_err(database_error)?;
+    let mut rows = rows((end.epoch, end.next_segment), db.random(), transactions);
+    let (segment, first) = rows.pop().expect("a segment has a first chunk");
+    for (key, chunk) in rows {
+        db.set(&BUCKET, key, chunk).await.map_err(database_error)?;
     }
-    let mut first = Writer::new();
-    first.u8(crate::FORMAT);
-    first.u32(time);
-    first.u64(attempt);
-    first.u64(chunks.len() as u64);
-    first.raw(chunks[0]);
-    let (segment, first, new_end) = (&segment, &first.finish(), &crate::encode(&next));
+    let (segment, first, new_end) = (&segment, &first, &crate::encode(&next));
     let written = db.transact(|txn| async move {
         let found = txn.get_many(&BUCKET, vec![CONFIG.into(), RECEIVED.into()]).await?;
         let config: Option<Config> = found[0].as_deref().map(crate::decode).transpose()?;
@@ -145,6 +130,31 @@ pub async fn append(
         Ok(())
     });
     written.await.map(|()| next).map_err(|Failure(error)| error)
+}
+
+/// The rows of a segment. Chunks of different attempts have different keys. The first chunk names
+/// the right ones, and so it comes last.
+pub fn rows((epoch, number): (u64, u64), attempt: u64, all: &[Relayed]) -> Vec<(Bytes, Bytes)> {
+    let (mut out, segment) = (Writer::new(), segment_key(epoch, number));
+    all.iter().for_each(|transaction| transaction.write(&mut out));
+    let bytes = out.finish();
+    let chunks: Vec<&[u8]> = bytes.chunks(CHUNK_BYTES).collect();
+    let mut first = Writer::new();
+    first.u8(crate::FORMAT);
+    first
+        .u32(all.iter().flat_map(|transaction| &transaction.events).next().map_or(0, |it| it.time));
+    first.u64(attempt);
+    first.u64(chunks.len() as u64);
+    first.raw(chunks[0]);
+    let row = |(index, chunk): (usize, &&[u8])| {
+        (
+            chunk_key(&segment, attempt, index as u64).into(),
+            [&[crate::FORMAT], *chunk].concat().into(),
+        )
+    };
+    let mut rows: Vec<(Bytes, Bytes)> = chunks.iter().enumerate().skip(1).map(row).collect();
+    rows.push((segment, first.finish()));
+    rows
 }
 
 /// The transactions of consecutive segments from `first` on: at most `count`, and none if the first
