@@ -9,6 +9,7 @@ use crate::{
     tls, traces, tree, users,
 };
 use clap::{FromArgMatches, Parser, Subcommand};
+use sql::saved_binlog;
 use std::process::ExitCode;
 use tools::{archive, backup, redis};
 
@@ -76,6 +77,18 @@ enum ArchiveVerb {
     Verify(archive::Verify),
 }
 
+/// How an archive's commands read the transactions of SQL.
+const BINLOG: archive::TransactionLog = archive::TransactionLog {
+    kind: saved_binlog::KIND,
+    bucket: saved_binlog::BUCKET,
+    last: saved_binlog::last,
+    list: saved_binlog::list,
+    is_continued_by: saved_binlog::is_continued_by,
+    replay_bucket: saved_binlog::REPLAY_BUCKET,
+    replay: saved_binlog::replay,
+    await_replay: saved_binlog::await_replay,
+};
+
 /// Told wherever help is, since scripts rely on them.
 const EXIT_CODES: &str = "\
 Data goes to stdout, everything else to stderr.
@@ -140,9 +153,9 @@ fn run(noun: Noun) -> Done {
         Noun::Archive(verb) => match verb {
             ArchiveVerb::Run(WithBackupHooks { args, hooks }) => archive::run(&args, &hooks),
             ArchiveVerb::Restore(WithBackupHooks { args, hooks }) => {
-                archive::restore(&args, &hooks, dev::with_temporary_node)
+                archive::restore(&args, &hooks, dev::with_temporary_node, &BINLOG)
             }
-            ArchiveVerb::List(args) => archive::list(&args, &all_backup_hooks()),
+            ArchiveVerb::List(args) => archive::list(&args, &all_backup_hooks(), &BINLOG),
             ArchiveVerb::Verify(args) => archive::verify(&args, &all_backup_hooks()),
         },
         Noun::Import(args) => import::run(&args),

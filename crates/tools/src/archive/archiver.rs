@@ -17,7 +17,7 @@ use crate::backup::cut::Cut;
 use crate::backup::file::{Bucket, Key, Part, TOMBSTONE};
 use crate::backup::snapshot_read::Shard;
 use crate::backup::tree::Mirror;
-use crate::backup::{Hooks, buckets, hooks, keys};
+use crate::backup::{Hooks, buckets, hooks, keys, now_ms};
 use base::Bytes;
 use base::checksum::hash64;
 use client::{Client, Options};
@@ -66,8 +66,8 @@ pub struct Archiver<'a> {
     changes: Changes,
     /// The lost shards that have a base in the draft, and were not lost again.
     based: BTreeSet<(u32, u64)>,
-    /// The leaderless buckets that are not read before some time.
-    resting: BTreeMap<u32, Instant>,
+    /// The slow leaderless buckets, each with when it was last read, and until when it rests.
+    resting: BTreeMap<u32, (u64, Instant)>,
 }
 
 /// A point that is ready to be published.
@@ -76,6 +76,8 @@ pub struct Prepared {
     pub point: Option<Point>,
     /// The archive has, or will have, all that was acknowledged before this time.
     pub began_ms: u64,
+    /// The same for what was not read again.
+    pub oldest_ms: u64,
     pub pause_ms: u64,
     /// How many shards were copied whole.
     pub bases: usize,
@@ -108,15 +110,24 @@ impl<'a> Archiver<'a> {
     /// Takes a cut, and writes its packs.
     pub fn prepare(&mut self) -> Result<Prepared, Failed> {
         let Settings { options, hooks, with_users, .. } = self.settings;
-        let mut all = buckets::with_system(&mut Client::new(options.clone()))?;
-        all.retain(|bucket| !hooks.leaves_out(&bucket.name));
-        locked(&self.tracker).follow(&all);
+        let list = || {
+            let mut all = buckets::with_system(&mut Client::new(options.clone()))?;
+            all.retain(|bucket| !hooks.leaves_out(&bucket.name));
+            Ok::<_, Failed>(all)
+        };
+        locked(&self.tracker).follow(&list()?);
         // While the location refuses packs, the cluster is left alone.
         self.packs.flush()?;
         self.merge_segments()?;
+        let began_ms = now_ms();
+        // They come before the snapshot, so that the point has nothing that began after its time.
+        for bucket in list()?.iter().filter(|bucket| buckets::is_leaderless(bucket)) {
+            self.copy_leaderless(bucket)?;
+        }
         let (earlier, cursors) = locked(&self.tracker).take()?;
         self.note(earlier);
         let mut cut = Cut::open(options, hooks, self.tree.as_mut())?;
+        cut.began_ms = began_ms;
         cut.complete(hooks, self.tree.as_mut(), *with_users)?;
         let mut shards = BTreeMap::<u32, Vec<Shard>>::new();
         for (shard, database) in keys::shards(&cut.snapshot, &cut.buckets) {
@@ -139,14 +150,27 @@ impl<'a> Archiver<'a> {
         let copied = self.copy(&mut cut, &shards, &mut progress);
         progress.clear();
         copied?;
-        let (began_ms, pause_ms, bases) = (cut.began_ms, cut.pause_ms, self.based.len());
-        if self.is_unchanged(&cut) {
+        let (older, pause_ms, bases) = (self.older(&cut), cut.pause_ms, self.based.len());
+        let oldest_ms = older.iter().map(|(_, time_ms)| *time_ms).min().unwrap_or(began_ms);
+        let point = if self.is_unchanged(&cut) {
             self.draft = self.head.catalog.clone();
             self.packs.restart(self.head.point.number + 1);
-            return Ok(Prepared { point: None, began_ms, pause_ms, bases });
-        }
-        self.packs.flush()?;
-        Ok(Prepared { point: Some(self.point(&cut, cursors)), began_ms, pause_ms, bases })
+            None
+        } else {
+            self.packs.flush()?;
+            Some(self.point(&cut, cursors, older))
+        };
+        Ok(Prepared { point, began_ms, oldest_ms, pause_ms, bases })
+    }
+
+    /// What was last read before a cut began, and when.
+    fn older(&self, cut: &Cut) -> Vec<(String, u64)> {
+        let resting = |Bucket { number, name, .. }: &Bucket| {
+            Some((format!("the leaderless bucket {name}"), self.resting.get(number)?.0))
+        };
+        let acls = self.tree.iter().map(|tree| ("the znodes' ACLs".to_owned(), tree.acls_ms));
+        let all = cut.buckets.iter().filter_map(resting).chain(acls);
+        all.filter(|(_, time_ms)| *time_ms < cut.began_ms).collect()
     }
 
     /// Returns the size of the point's file, or `None` if another archiver was first.
@@ -195,9 +219,6 @@ impl<'a> Archiver<'a> {
                     }
                 }
             }
-        }
-        for bucket in cut.buckets.iter().filter(|bucket| buckets::is_leaderless(bucket)) {
-            self.copy_leaderless(bucket)?;
         }
         let name = |body: &[u8], digest| Name::Part { kind: body[0], digest };
         let names = cut.parts.iter().map(|part| self.copy_part(part, &name));
@@ -262,8 +283,8 @@ impl<'a> Archiver<'a> {
     /// Such a bucket has no watches, so all of it is read. Blocks end after certain keys, so only
     /// those with a change are written.
     fn copy_leaderless(&mut self, bucket: &Bucket) -> Result<(), Failed> {
-        let (database, began) = (bucket.number, Instant::now());
-        if self.resting.get(&database).is_some_and(|until| began < *until) {
+        let (database, began, began_ms) = (bucket.number, Instant::now(), now_ms());
+        if self.resting.get(&database).is_some_and(|(_, until)| began < *until) {
             return Ok(());
         }
         let (settings, mut block, mut names) =
@@ -283,8 +304,15 @@ impl<'a> Archiver<'a> {
             !matches!(name, Name::Leaderless { database: of, .. } if *of == database)
                 || names.contains(name)
         });
-        if began.elapsed() > QUICK {
-            self.resting.insert(database, began + began.elapsed() * REST_FACTOR);
+        let (took, rest) = (began.elapsed(), began.elapsed() * REST_FACTOR);
+        if took <= QUICK {
+            self.resting.remove(&database);
+        } else if self.resting.insert(database, (began_ms, began + rest)).is_none() {
+            say(&format!(
+                "warning: reading the leaderless bucket {} takes {took:.0?}, so it is read only \
+                 every {rest:.0?}; the points in between have its older state",
+                bucket.name
+            ));
         }
         Ok(())
     }
@@ -365,7 +393,7 @@ impl<'a> Archiver<'a> {
                 .all(|it| is_of_noise(&it.0))
     }
 
-    fn point(&self, cut: &Cut, cursors: Cursors) -> Point {
+    fn point(&self, cut: &Cut, cursors: Cursors, older: Vec<(String, u64)>) -> Point {
         let State { point: last, catalog, checkpoint_ms, checkpoint_bytes, later_bytes } =
             &self.head;
         let (number, length) = (last.number + 1, last.number - last.checkpoint);
@@ -391,6 +419,7 @@ impl<'a> Archiver<'a> {
             stored_bytes: self.draft.values().map(|stream| stream.stored_bytes()).sum(),
             buckets: cut.buckets.clone(),
             cursors,
+            older,
             changes: catalog::difference(if is_checkpoint { &none } else { catalog }, &self.draft),
         }
     }

@@ -5,7 +5,7 @@ use super::frames::{damaged, is_damage};
 use super::packs::Frames;
 use super::point::{self, Point};
 use super::store::{Archive, State};
-use super::{List, Verify, show_time};
+use super::{LATEST, List, TransactionLog, Verify, show_time, transactions};
 use crate::backup::Hooks;
 use crate::backup::file::Part;
 use base::codec::DecodeError;
@@ -22,10 +22,13 @@ const LISTED: usize = 20;
 /// How many of the things that one damage affects are named.
 const NAMED_MAX: usize = 20;
 
-/// Lists the points, or what one contains.
-pub fn list(args: &List, hooks: &Hooks) -> Done {
+/// Lists the points, what one contains, or its transactions.
+pub fn list(args: &List, hooks: &Hooks, log: &TransactionLog) -> Done {
     let archive = Archive::new(&args.location)?;
-    if let Some(time_ms) = args.time {
+    if let Some(text) = &args.transactions {
+        let state = archive.find(args.time.unwrap_or(LATEST))?;
+        return transactions::list((&archive, log), &state, args.since, text);
+    } else if let Some(time_ms) = args.time {
         return show(&archive.find(time_ms)?, hooks);
     }
     let mut numbers = archive.some_numbers()?;
@@ -42,9 +45,11 @@ pub fn list(args: &List, hooks: &Hooks) -> Done {
         };
         let (time, written) = (show_time(point.ended_ms), point.written_bytes + bytes);
         if args.json {
+            let older = point.older.iter().map(|(what, ms)| (what.clone(), show_time(*ms).into()));
             let line = json!({
                 "point": number, "began": show_time(point.began_ms), "time": time,
                 "written_bytes": written, "bytes": point.stored_bytes,
+                "older": serde_json::Map::from_iter(older),
             });
             put_line(&line.to_string())?;
         }
@@ -65,6 +70,7 @@ fn show(State { point, catalog, .. }: &State, hooks: &Hooks) -> Done {
         "point {number} of {}, cluster {cluster}, version {version}",
         show_time(point.ended_ms)
     ))?;
+    point.warn_of_older();
     let mut sizes = BTreeMap::<String, u64>::new();
     for (name, stream) in catalog.iter().filter(|(_, stream)| stream.stored_bytes() > 0) {
         let label = match name {

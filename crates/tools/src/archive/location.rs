@@ -68,6 +68,13 @@ impl Directory {
     }
 }
 
+/// Renames a file unless the name is taken. An empty file takes the name first, so a crash in between
+/// leaves a damaged file, but nothing is ever replaced.
+pub fn rename_to_new(from: &Path, to: &Path) -> io::Result<()> {
+    File::options().write(true).create_new(true).mode(0o600).open(to)?;
+    fs::rename(from, to).inspect_err(|_| drop(fs::remove_file(to)))
+}
+
 impl Location for Directory {
     fn prepare(&self, folders: &[&str]) -> Result<(), Failed> {
         for folder in folders.iter().chain([&UNFINISHED]) {
@@ -106,10 +113,13 @@ impl Location for Directory {
 
     fn create(&self, name: &str, bytes: &[u8]) -> Result<bool, Failed> {
         let link = |from: &Path, to: &Path| match fs::hard_link(from, to) {
-            Err(_) if to.try_exists()? => Err(ErrorKind::AlreadyExists.into()),
-            // The file system has no hard links, so only the lease keeps two writers apart.
-            Err(_) => fs::rename(from, to),
-            Ok(()) => Ok(()),
+            // This is what file systems without hard links answer.
+            Err(why)
+                if [ErrorKind::Unsupported, ErrorKind::PermissionDenied].contains(&why.kind()) =>
+            {
+                rename_to_new(from, to)
+            }
+            linked => linked,
         };
         match self.write(name, bytes, link) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),

@@ -15,6 +15,8 @@ pub struct Metrics {
     pub is_active: bool,
     /// The archive has all that was acknowledged before this time.
     pub current_ms: u64,
+    /// The same for what is not read for every point.
+    pub oldest_ms: u64,
     pub pause_ms_max: u64,
     pub points: u64,
     pub bases: u64,
@@ -62,6 +64,11 @@ impl Metrics {
                 "point_timestamp_seconds",
                 "The archive has all that was acknowledged before this time.",
                 seconds(self.current_ms),
+            ),
+            (
+                "oldest_timestamp_seconds",
+                "The same for the slow parts that are not read for every point.",
+                seconds(self.oldest_ms),
             ),
             ("pause_max_seconds", "The longest opening of a snapshot.", seconds(self.pause_ms_max)),
             ("points_total", "Points that were published.", self.points as f64),

@@ -16,6 +16,7 @@
 //! | `archiver` | making one point |
 //! | `lease`, `metrics`, `run` | `archive run` |
 //! | `restore`, `inspect` | `archive restore`; `list` and `verify` |
+//! | `transactions` | listing transactions, and restoring to just before one |
 
 mod archiver;
 mod catalog;
@@ -36,15 +37,18 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod tracker;
+mod transactions;
 
 pub use inspect::{list, verify};
 pub use restore::restore;
 pub use run::run;
+pub use transactions::{Scan, TakeRow, TakeTransaction, TransactionLog};
 
 use crate::backup::{ConnectArgs, Only};
 use cmdline::connect::duration;
 use jiff::Timestamp;
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -78,21 +82,25 @@ pub struct Run {
 
 /// Fill an empty cluster from a point, or restore one thing of it into any cluster
 ///
-/// If the restore of a whole cluster is interrupted, the same command continues it.
+/// If it is interrupted, the same command continues it.
 #[derive(Debug, clap::Args)]
 pub struct Restore {
     #[command(flatten)]
     location: LocationArgs,
     /// Use the last point at or before this time: 2026-05-01T14:30:00Z, or `latest`
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    time: u64,
+    #[arg(long, value_name = "TIME", value_parser = parse_time, required_unless_present = "before")]
+    time: Option<u64>,
+    /// Restore tables to just before the transaction with this number, which is looked for in the
+    /// point of --time; `archive list --transactions` shows the numbers
+    #[arg(long, value_name = "NUMBER", requires = "only")]
+    before: Option<NonZeroU64>,
     #[command(flatten)]
     only: Only,
     #[command(flatten)]
     connect: ConnectArgs,
 }
 
-/// Show an archive's points, or what one of them contains
+/// Show an archive's points, what one of them contains, or its SQL transactions
 #[derive(Debug, clap::Args)]
 pub struct List {
     #[command(flatten)]
@@ -106,6 +114,13 @@ pub struct List {
     /// Print each point as a line of JSON
     #[arg(long, conflicts_with = "time")]
     json: bool,
+    /// Show the SQL transactions up to the point of --time, or only those that mention TEXT, such
+    /// as shop.orders or DROP
+    #[arg(long, value_name = "TEXT", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["all", "json"])]
+    transactions: Option<String>,
+    /// Begin with the transactions of this time [default: an hour before that point]
+    #[arg(long, value_name = "TIME", value_parser = parse_time, requires = "transactions")]
+    since: Option<u64>,
 }
 
 /// Read and check all of an archive, and name what any damage affects; no cluster is needed

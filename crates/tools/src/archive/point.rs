@@ -10,10 +10,11 @@
 
 use super::catalog::{Change, Name};
 use super::frames::{Framer, Secret, damaged};
+use super::show_time;
 use crate::backup::file::{Bucket, Part, many, read_text, text};
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
-use kit::cli::report::{Exit, Failed};
+use kit::cli::report::{Exit, Failed, say};
 use std::collections::BTreeMap;
 
 pub const FOLDER: &str = "points";
@@ -45,6 +46,8 @@ pub struct Point {
     pub buckets: Vec<Bucket>,
     pub cursors: Cursors,
     pub changes: Vec<(Name, Change)>,
+    /// What was not read again for this point, each with the time that stands in for `began_ms`.
+    pub older: Vec<(String, u64)>,
 }
 
 pub fn file_name(number: u64) -> String {
@@ -60,6 +63,14 @@ pub fn too_new(name: &str, format: u64) -> Failed {
 impl Point {
     pub fn is_checkpoint(&self) -> bool {
         self.checkpoint == self.number
+    }
+
+    /// Names what it has only as of an earlier time.
+    pub fn warn_of_older(&self) {
+        for (what, time_ms) in &self.older {
+            let time = show_time(*time_ms);
+            say(&format!("warning: the point may lack the changes of {what} since {time}"));
+        }
     }
 
     pub fn to_file(&self, secret: Option<&Secret>) -> Vec<u8> {
@@ -107,6 +118,11 @@ impl Point {
             name.encode(&mut out);
             change.encode(&mut out);
         }
+        out.varint(self.older.len() as u64);
+        for (what, time_ms) in &self.older {
+            text(&mut out, what);
+            out.varint(*time_ms);
+        }
         out.finish()
     }
 
@@ -131,6 +147,10 @@ impl Point {
             buckets: many(from, bucket)?,
             cursors: many(from, cursor)?.into_iter().collect(),
             changes: many(from, |from| Ok((Name::decode(from)?, Change::decode(from)?)))?,
+            older: match from.left() {
+                0 => Vec::new(),
+                _ => many(from, |from| Ok((read_text(from)?, from.varint()?)))?,
+            },
             ..Point::default()
         })
     }

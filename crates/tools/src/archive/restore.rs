@@ -7,25 +7,24 @@ use super::frames::is_damage;
 use super::layers::Merge;
 use super::packs::Frames;
 use super::store::{Archive, State};
-use super::{LATEST, Restore, show_time};
+use super::transactions::Replay;
+use super::{LATEST, Restore, TransactionLog, show_time};
 use crate::backup::file::{Part, SLICE, TOMBSTONE, UNREADABLE, USERS};
+use crate::backup::journal::Journal;
 use crate::backup::keys::{Block, Saved};
-use crate::backup::rows::SystemBuckets;
-use crate::backup::target::{Contents, Item, Mode, Source, Stage, Target, compare};
-use crate::backup::{Hooks, StartNode, buckets};
+use crate::backup::target::{Contents, Item, Mode, Origin, Source, Stage, Target, compare};
+use crate::backup::{Hooks, StartNode};
 use base::Bytes;
-use client::{Client, Command, Options};
+use client::Options;
 use cmdline::Done;
 use kit::backup::Rows;
 use kit::cli::report::{Exit, Failed, put};
+use kit::extract::TemporaryNode;
 use serde_json::{Value, json};
 use std::collections::btree_map;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 const JOURNAL: &str = "restore";
-/// How often the position is saved.
-const SAVE_AFTER: Duration = Duration::from_secs(1);
 
 /// How many streams are stored, and how many parts of the next one.
 type Position = (u64, u64);
@@ -57,69 +56,83 @@ enum Reading<'a> {
     Frames(Frames<'a>),
 }
 
-/// The key that says how far a restore has come.
-struct Journal {
-    options: Options,
-    client: Option<(Client, Instant)>,
-}
-
 /// Restores a point, or one thing of it.
-pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode) -> Done {
+pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode, log: &TransactionLog) -> Done {
     let (archive, options) = (Archive::new(&args.location)?, args.connect.options()?);
-    let (state, stopped_at) = match args.only.is_given() {
-        true => (archive.find(args.time)?, None),
-        false => choose(&archive, args.time, &options)?,
-    };
-    let verb = if stopped_at.is_some() { "continuing with" } else { "using" };
-    put(&format!("{verb} point {} of {}", state.point.number, show_time(state.point.ended_ms)))?;
-    let size = Some(state.catalog.values().map(|stream| stream.bytes()).sum());
-    let mut source = PointSource::new(&archive, &state, hooks);
     if args.only.is_given() {
-        args.only.restore(&mut source, size, (&args.connect, hooks), start_node)?;
-        return Saved { left_out: source.left_out }.whole();
+        return restore_one(args, (&archive, &options), hooks, start_node, log);
     }
+    let (journal, entry) = Journal::open(&options, JOURNAL, None)?;
+    let (state, stopped_at) = choose(&archive, args.time.unwrap_or(LATEST), hooks, entry)?;
+    announce(if stopped_at.is_some() { "continuing with" } else { "using" }, &state)?;
     let mode = match stopped_at {
         None => Mode::Empty,
         Some(FINISHING) => Mode::Resume(Stage::Finishing),
         Some(_) => Mode::Resume(Stage::Stored),
     };
     let rest = (args.connect.tree(&options)?, !args.connect.without_users);
-    let with_own_help = |failed: Failed| match failed.exit {
-        Exit::Conflict if mentions_merge(&failed) => Failed { lines: Vec::new(), ..failed }
-            .help("restore into a new cluster, or bring one thing back with --only"),
-        _ => failed,
-    };
-    let (target, mut comparison) =
-        Target::open(options.clone(), hooks, rest, mode).map_err(with_own_help)?;
+    let (target, mut comparison) = Target::open(options, hooks, rest, (mode, Origin::Archive))?;
     if comparison.is_needed() {
-        compare(&mut comparison, &mut PointSource::new(&archive, &state, hooks))
-            .map_err(with_own_help)?;
+        compare(&mut comparison, &mut PointSource::new(&archive, &state, hooks))?;
     }
     let mut buckets = state.point.buckets.clone();
     buckets.retain(|bucket| !hooks.leaves_out(&bucket.name));
     let has_users = state.catalog.keys().any(|name| matches!(name, Name::Part { kind: USERS, .. }));
-    source.stopped_at = stopped_at.unwrap_or_default();
-    source.journal = Some(Journal { options, client: None });
-    let contents = Contents { buckets, has_users, size };
-    target.load(&mut source, &contents, comparison.finish()).map_err(with_own_help)?;
-    Saved { left_out: source.left_out }.whole()
+    let mut source = PointSource::new(&archive, &state, hooks);
+    (source.stopped_at, source.journal) = (stopped_at.unwrap_or_default(), Some(journal));
+    let contents = Contents { buckets, has_users, size: size(&state) };
+    target.load(&mut source, &contents, comparison.finish())?;
+    Saved::except(source.left_out).whole()
 }
 
-/// Whether the advice is about a flag that only the restore of a file has.
-fn mentions_merge(failed: &Failed) -> bool {
-    failed.lines.iter().any(|(_, text)| text.contains("--merge"))
+fn restore_one(
+    args: &Restore,
+    (archive, options): (&Archive, &Options),
+    hooks: &Hooks,
+    start_node: StartNode,
+    log: &TransactionLog,
+) -> Done {
+    if args.before.is_some() && !args.only.is_of(log.kind) {
+        let what = format!("--before needs --only {}:…", log.kind);
+        return Err(Failed::new(Exit::Usage, what).help("restore anything else with --time"));
+    }
+    let (mut attempt, time_ms) = (args.only.attempt(options)?, args.time.unwrap_or(LATEST));
+    let (mut state, mut replay) = (archive.find(time_ms)?, None);
+    if let Some(number) = args.before {
+        let (base, rest) = Replay::before((archive, log), state, number.get())?;
+        (state, replay) = (base, Some(rest));
+    } else if let Some((cluster, time)) = attempt.interrupted().filter(|_| time_ms == LATEST) {
+        // `latest` may mean a later point by now.
+        let is_same = |it: &State| it.point.cluster == cluster && it.point.ended_ms == time;
+        state = archive.try_find(time)?.filter(is_same).unwrap_or(state);
+    }
+    announce("using", &state)?;
+    attempt.choose(&state.point.cluster, state.point.ended_ms)?;
+    let amend = |node: &TemporaryNode, options: Options| {
+        replay.as_ref().map_or(Ok(()), |replay| replay.run(node, options))
+    };
+    let (mut source, cluster) = (PointSource::new(archive, &state, hooks), (&args.connect, hooks));
+    args.only.restore((&mut source, size(&state)), attempt, cluster, (start_node, &amend))?;
+    Saved::except(source.left_out).whole()
 }
 
-/// The point to restore, with the position of an interrupted restore in this cluster.
+fn announce(verb: &str, State { point, .. }: &State) -> Done {
+    put(&format!("{verb} point {} of {}", point.number, show_time(point.ended_ms)))?;
+    point.warn_of_older();
+    Ok(())
+}
+
+fn size(state: &State) -> Option<u64> {
+    Some(state.catalog.values().map(|stream| stream.bytes()).sum())
+}
+
+/// The point to restore, with the position of the interrupted restore whose journal this is.
 fn choose(
     archive: &Archive,
     time_ms: u64,
-    options: &Options,
+    hooks: &Hooks,
+    journal: Option<Value>,
 ) -> Result<(State, Option<Position>), Failed> {
-    let get =
-        |mut client: Client| client.call(&Command::read(["GET", JOURNAL])).map_err(Failed::call);
-    let journal = SystemBuckets::list(options)?.open(buckets::OWN).map(get).transpose()?;
-    let journal = journal.and_then(|it| serde_json::from_slice::<Value>(it.bytes()?).ok());
     let Some(journal) = journal else { return Ok((archive.find(time_ms)?, None)) };
     let number = |name: &str| journal[name].as_u64().unwrap_or(0);
     // `latest` may mean a later point by now.
@@ -132,6 +145,10 @@ fn choose(
         Failed::new(Exit::Conflict, "the cluster has the unfinished restore of another point")
             .help(format!("continue it with its archive and --time {time}, or use a new cluster"))
     })?;
+    // What other flags have left out is not stored.
+    if !journal["flags"].is_null() && journal["flags"] != json!(hooks.set_flags()) {
+        return Ok((state, Some((0, 0))));
+    }
     // Another version may cut the keys into other parts.
     let parts = if journal["version"] == env!("CARGO_PKG_VERSION") { number("parts") } else { 0 };
     Ok((state, Some((number("streams"), parts))))
@@ -234,8 +251,9 @@ impl Source for PointSource<'_> {
                 self.read().map_err(|it| if is_damage(&it) { it.help(help) } else { it })?
             {
                 self.position.1 += 1;
-                // A series, and a collection in slices, can only be stored from their beginning.
+                // A collection in slices can only be stored from its beginning.
                 match &part {
+                    Part::Service { .. } => self.resumable = self.position,
                     Part::Keys { keys, .. } if keys.last().is_some_and(|key| key.kind != SLICE) => {
                         self.resumable = self.position;
                     }
@@ -265,23 +283,18 @@ impl Source for PointSource<'_> {
     }
 
     fn reach(&mut self, stage: Stage) -> Done {
-        let Some(Journal { options, client }) = &mut self.journal else { return Ok(()) };
-        let (client, saved_at) = match client {
-            Some((_, at)) if stage == Stage::Stored && at.elapsed() < SAVE_AFTER => return Ok(()),
-            Some(open) => open,
-            None => client.insert((buckets::open_own(options)?, Instant::now())),
+        let Some(journal) = &mut self.journal else { return Ok(()) };
+        let position = match stage {
+            Stage::Stored if !journal.is_due() => return Ok(()),
+            Stage::Stored => self.resumable,
+            Stage::Finishing => FINISHING,
+            Stage::Finished => return journal.remove(),
         };
-        let position = if stage == Stage::Stored { self.resumable } else { FINISHING };
         let ((streams, parts), point) = (position.max(self.stopped_at), &self.state.point);
-        let journal = json!({
+        journal.save(&json!({
             "point": format!("{:032x}", point.id), "time_ms": point.ended_ms,
-            "version": env!("CARGO_PKG_VERSION"), "streams": streams, "parts": parts,
-        });
-        let command = match stage {
-            Stage::Finished => Command::repeatable(["DEL", JOURNAL]),
-            _ => Command::repeatable(["SET", JOURNAL, &journal.to_string()]),
-        };
-        *saved_at = Instant::now();
-        client.call(&command).map(drop).map_err(Failed::call)
+            "version": env!("CARGO_PKG_VERSION"), "flags": self.hooks.set_flags(),
+            "streams": streams, "parts": parts,
+        }))
     }
 }

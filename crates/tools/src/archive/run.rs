@@ -3,7 +3,7 @@
 //! Only a wrong setup ends it. If the cluster or the location fails later, it says so and tries again.
 //! The cluster keeps nothing for it meanwhile.
 
-use super::archiver::{Archiver, Settings};
+use super::archiver::{Archiver, Prepared, Settings};
 use super::frames::is_damage;
 use super::lease::{self, Lease};
 use super::locked;
@@ -11,7 +11,7 @@ use super::metrics::{self, Metrics};
 use super::point::Point;
 use super::store::{Archive, State};
 use super::{Run, show_time};
-use crate::backup::tree::{Access, Mirror};
+use crate::backup::tree::{Access, Mirror, upgrade};
 use crate::backup::{Hooks, buckets, cluster_id, now_ms, transact};
 use client::{Client, Command};
 use cmdline::Done;
@@ -29,6 +29,8 @@ const POLL_IDLE: Duration = Duration::from_millis(200);
 /// The longest pause after a failure, and between two looks at the lease or the tree.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 const TICK: Duration = Duration::from_secs(1);
+/// How many cuts one attempt takes at most.
+const CUTS_MAX: usize = 5;
 
 struct Runner<'a> {
     args: &'a Run,
@@ -56,7 +58,11 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
         return Err(Failed::new(Exit::Denied, "an archive needs a user who may read everything")
             .help("use one with `+@all ~*`"));
     }
-    let tree = args.connect.tree(&options)?;
+    let mut tree = args.connect.tree(&options)?;
+    // Only there can it read every znode without a password.
+    if let Some(access) = tree.as_mut().filter(|_| matches!(upgrade(&options), Ok(Some(_)))) {
+        access.through_http = Some(options.clone());
+    }
     let id = archive.claim(&cluster)?;
     let metrics = Arc::<Mutex<Metrics>>::default();
     if let Some(address) = args.metrics {
@@ -103,6 +109,18 @@ fn follows(
         }
         Ok(follows)
     })
+}
+
+/// A service reports a conflict if it had to save data that is newer than the cut. The draft keeps
+/// that data, so the next cut is quickly complete.
+fn prepare(archiver: &mut Archiver) -> Result<Prepared, Failed> {
+    for _ in 1..CUTS_MAX {
+        match archiver.prepare() {
+            Err(failed) if failed.exit == Exit::Conflict => {}
+            prepared => return prepared,
+        }
+    }
+    archiver.prepare()
 }
 
 impl Runner<'_> {
@@ -187,7 +205,7 @@ impl Runner<'_> {
             self.take_over(term)?;
         }
         let (archiver, known_in) = self.archiver.as_mut().expect("it has just taken over");
-        let prepared = archiver.prepare()?;
+        let prepared = prepare(archiver)?;
         if let Some(point) = prepared.point {
             let lost = || Failed::new(Exit::Unavailable, "another archiver may have taken over");
             let Point { number, ended_ms, written_bytes, .. } = point;
@@ -213,7 +231,7 @@ impl Runner<'_> {
             put(&format!("point {} is up to date", archiver.head.point.number))?;
         }
         let mut metrics = locked(&self.metrics);
-        metrics.current_ms = prepared.began_ms;
+        (metrics.current_ms, metrics.oldest_ms) = (prepared.began_ms, prepared.oldest_ms);
         metrics.pause_ms_max = metrics.pause_ms_max.max(prepared.pause_ms);
         drop(metrics);
         self.prune()

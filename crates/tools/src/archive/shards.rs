@@ -65,6 +65,12 @@ pub fn number((shard, _, bucket): Shard) -> u64 {
     if bucket == 0 { 0 } else { shard as u64 }
 }
 
+/// The places of the first and the last key in a shard's layers, if they have any.
+pub fn hull(stream: &Stream) -> Option<RangeInclusive<Bytes>> {
+    let mut note = Reader::new(stream.note.clone());
+    note.blob().ok().zip(note.blob().ok()).map(|(first, last)| first..=last)
+}
+
 /// Whether a restore would read more for the layers than a new base costs.
 pub fn is_outgrown(stream: &Stream) -> bool {
     let base = stream.segments.first().map_or(0, |base| base.bytes);
@@ -163,9 +169,7 @@ impl Copier<'_, '_> {
     }
 
     fn lane(&self, shard: Shard, is_written: bool) -> Lane {
-        let note = self.catalog.get(&self.name(shard)).map(|stream| stream.note.clone());
-        let mut note = Reader::new(note.unwrap_or_default());
-        let hull = note.blob().ok().zip(note.blob().ok()).map(|(first, last)| first..=last);
+        let hull = self.catalog.get(&self.name(shard)).and_then(|stream| hull(stream));
         Lane {
             shard,
             hull,

@@ -154,14 +154,18 @@ impl Archive {
 
     /// The last point at or before a time.
     pub fn find(&self, time_ms: u64) -> Result<State, Failed> {
-        let numbers = self.some_numbers()?;
-        let first = numbers[0];
-        let Some(point) = self.search(numbers, time_ms)? else {
-            let oldest = show_time(self.point(first)?.0.ended_ms);
+        let Some(state) = self.try_find(time_ms)? else {
+            let oldest = show_time(self.point(self.some_numbers()?[0])?.0.ended_ms);
             let what = format!("the oldest point is of {oldest}, after {}", show_time(time_ms));
             return Err(Failed::new(Exit::No, what));
         };
-        self.state(point.number)
+        Ok(state)
+    }
+
+    /// The same, unless all points are later.
+    pub fn try_find(&self, time_ms: u64) -> Result<Option<State>, Failed> {
+        let point = self.search(self.some_numbers()?, time_ms)?;
+        point.map(|point| self.state(point.number)).transpose()
     }
 
     /// Returns the size of the point's file, or `None` if another point has its number.

@@ -1,7 +1,9 @@
 use super::LocationArgs;
 use super::catalog::{self, Catalog, Name, Segment, Stream};
 use super::layers::{self, LayerWriter, Merge};
+use super::location::{Directory, Location, rename_to_new};
 use super::packs::Packs;
+use super::point::Point;
 use super::store::Archive;
 use crate::backup::file::{Key, SLICE, SLICES_END, STRING, TOMBSTONE};
 use crate::backup::snapshot_read::place;
@@ -71,4 +73,26 @@ fn the_difference_of_two_catalogs_leads_from_one_to_the_other() {
     assert_eq!(changes.len(), 4);
     catalog::apply(&mut old, &changes).unwrap();
     assert_eq!(old, new);
+}
+
+#[test]
+fn a_directory_never_replaces_a_file_with_or_without_hard_links() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = Directory(folder.path().into());
+    directory.prepare(&[]).unwrap();
+    assert!(directory.create("a", b"first").unwrap() && !directory.create("a", b"other").unwrap());
+    directory.put("b", b"second").unwrap();
+    let [a, b, c] = ["a", "b", "c"].map(|name| folder.path().join(name));
+    assert_eq!(rename_to_new(&b, &a).unwrap_err().kind(), std::io::ErrorKind::AlreadyExists);
+    rename_to_new(&b, &c).unwrap();
+    assert!(rename_to_new(&b, &folder.path().join("d")).is_err());
+    let found = ["a", "b", "c", "d"].map(|name| directory.get(name, None).unwrap());
+    assert_eq!(found, [Some("first".into()), None, Some("second".into()), None]);
+}
+
+#[test]
+fn a_point_says_what_it_has_only_as_of_an_earlier_time() {
+    let older = vec![("the leaderless bucket carts".to_owned(), 5)];
+    let point = Point { number: 1, id: 7, began_ms: 9, older, ..Point::default() };
+    assert_eq!(Point::of_file(1, &point.to_file(None).into(), None).unwrap(), point);
 }

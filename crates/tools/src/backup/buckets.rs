@@ -6,6 +6,7 @@
 use super::file::{Bucket, DUMP, Key, Output, Part, VERSIONS};
 use super::hooks::Hooks;
 use super::snapshot_read::Take;
+use super::target::Origin;
 use super::{keys, rows, snapshot_read, written};
 use client::{Client, Command, Error, Options, Value};
 use cmdline::progress::Progress;
@@ -124,10 +125,14 @@ pub fn save(
 /// A client of the system bucket in which the commands for archives keep their own state. No backup
 /// has that bucket.
 pub fn open_own(options: &Options) -> Result<Client, Failed> {
-    let (name, kind) = (OWN.to_owned(), "ordered".to_owned());
-    let bucket = Bucket { number: 0, name, kind, settings: Vec::new() };
+    let bucket = of_service(OWN);
     make(&mut Client::new(options.clone()), &bucket)?;
     Ok(Client::new(selected(options, &bucket)))
+}
+
+/// A system bucket that no backup describes. Its number is that of no other bucket.
+pub fn of_service(name: &str) -> Bucket {
+    Bucket { number: u32::MAX, name: name.to_owned(), kind: "ordered".into(), settings: Vec::new() }
 }
 
 /// Fails if the user may not restore these buckets, if one is of another kind in the cluster, or,
@@ -136,7 +141,7 @@ pub fn check_free(
     options: &Options,
     hooks: &Hooks,
     buckets: &[Bucket],
-    merges: bool,
+    (merges, origin): (bool, Origin),
 ) -> Result<(), Failed> {
     let mut lister = Client::new(options.clone());
     // A restore writes no keys into an index, which may keep a marker once it has been used.
@@ -146,7 +151,8 @@ pub fn check_free(
         check_kind(&known, bucket)?;
         if !merges && has_data(options, hooks, &known)? {
             let what = format!("the cluster has a bucket `{}` already, with keys", known.name);
-            let help = "restore into a new cluster, or add --merge to overwrite its keys";
+            let help =
+                origin.help("restore into a new cluster, or add --merge to overwrite its keys");
             return Err(Failed::new(Exit::Conflict, what).help(help));
         }
     }

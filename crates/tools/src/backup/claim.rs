@@ -8,6 +8,7 @@
 use super::file::Key;
 use super::merge::{both_have, check_finished};
 use super::rows::{SystemBuckets, link};
+use super::target::Origin;
 use base::Bytes;
 use client::{Client, Command, Error, Options, Transaction};
 use kit::backup::Row;
@@ -22,6 +23,7 @@ pub struct Claim {
     whole: &'static Whole,
     /// The name of the backup.
     backup: Bytes,
+    origin: Origin,
     /// Set once the buckets are claimed. It has the first one selected.
     client: Option<Client>,
     bookkeeping: Vec<Row>,
@@ -29,8 +31,8 @@ pub struct Claim {
 
 impl Claim {
     /// Claims nothing yet.
-    pub fn new(whole: &'static Whole, backup: Bytes) -> Claim {
-        Claim { whole, backup, client: None, bookkeeping: Vec::new() }
+    pub fn new(whole: &'static Whole, backup: Bytes, origin: Origin) -> Claim {
+        Claim { whole, backup, origin, client: None, bookkeeping: Vec::new() }
     }
 
     /// Takes some of the backup's rows, and returns those that can be stored now.
@@ -77,11 +79,11 @@ impl Claim {
             set(txn, &(UNFINISHED.into(), self.backup.clone()));
             raise_fence(txn, whole, &[]).map(Some)
         })?;
-        let was_running = was_running.ok_or_else(|| both_have(whole, true))?;
+        let was_running = was_running.ok_or_else(|| both_have(whole, true, self.origin))?;
         // A client may have created something since the comparison.
         if !is_repeat && SystemBuckets::list(options)?.have_linked(whole)? {
             client.call(&Command::repeatable(["DEL", UNFINISHED])).map_err(Failed::call)?;
-            return Err(both_have(whole, false));
+            return Err(both_have(whole, false, self.origin));
         }
         if let Some(fence) = whole.fence.filter(|_| was_running) {
             std::thread::sleep(fence.takes);

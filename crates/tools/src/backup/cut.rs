@@ -2,7 +2,8 @@
 //!
 //! The snapshot has all buckets with a leader at one instant. Logs and the tree take no part in it,
 //! so their ends and their last changes are read right after it, at the same time. All that takes
-//! long is done before or afterwards.
+//! long is done before or afterwards. So a cut has two times: it has all that was acknowledged
+//! before the first, and nothing that began after the second.
 
 use super::file::{Bucket, Part};
 use super::hooks::Hooks;

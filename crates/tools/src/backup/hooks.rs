@@ -68,6 +68,12 @@ impl Hooks {
         Hooks { backups, rules, left_out, producers, kinds }
     }
 
+    /// The flags that are set.
+    pub(crate) fn set_flags(&self) -> Vec<&'static str> {
+        let of_backups = self.backups.iter().filter(|it| !it.is_wanted).map(|it| it.backup.flag);
+        of_backups.chain(self.left_out.iter().map(|whole| whole.flag)).collect()
+    }
+
     /// What reads the services' producers.
     pub(crate) fn producers(&self) -> Vec<Producers> {
         self.producers.clone()

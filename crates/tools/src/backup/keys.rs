@@ -9,7 +9,7 @@ use crate::redis::pieces::of_whole;
 use base::Bytes;
 use client::{Client, Command, Error, Options, Value};
 use cmdline::progress::Progress;
-use kit::cli::report::{Exit, Failed, say};
+use kit::cli::report::{Exit, Failed, print, say};
 use state::redis::rdb;
 use std::io;
 
@@ -43,13 +43,23 @@ pub trait Sink {
 pub struct Saved {
     /// The keys that could not be read.
     pub left_out: Vec<Bytes>,
+    /// About services' data that is newer than the rest.
+    pub ahead: Vec<Failed>,
 }
 
 impl Saved {
-    /// An error if keys are missing.
-    pub fn whole(self) -> Result<(), Failed> {
+    /// All but these keys were copied.
+    pub fn except(left_out: Vec<Bytes>) -> Saved {
+        Saved { left_out, ahead: Vec::new() }
+    }
+
+    /// An error if keys are missing, or if it is not one cut.
+    pub fn whole(mut self) -> Result<(), Failed> {
+        let last = self.left_out.is_empty().then(|| self.ahead.pop()).flatten();
+        self.ahead.iter().for_each(print);
         if self.left_out.is_empty() {
-            return Ok(());
+            let note = "the backup was written, and can be restored as it is";
+            return last.map_or(Ok(()), |failed| Err(failed.line("note", note)));
         }
         let failed =
             Failed::new(Exit::No, "everything was written except some values of more than 64 MiB");
@@ -75,7 +85,7 @@ pub fn save<S: Sink>(
         let copied = copy(&mut snapshot, &mut client, &[], output, progress);
         snapshot.end(&mut client);
         if !snapshot.is_lost || !restart(output, place, &mut restarts)? {
-            return copied.map(|()| Saved { left_out: snapshot.left_out });
+            return copied.map(|()| Saved::except(snapshot.left_out));
         }
     }
 }
@@ -200,7 +210,7 @@ pub(super) fn load_if_absent(
 }
 
 /// Stores keys where they were.
-pub(super) fn load(writing: &mut Writing, database: u32, keys: Vec<Key>) -> Result<(), Failed> {
+pub(crate) fn load(writing: &mut Writing, database: u32, keys: Vec<Key>) -> Result<(), Failed> {
     let (large, keys): (Vec<Key>, Vec<Key>) = keys.into_iter().partition(is_large);
     for key in large {
         match u8::try_from(database) {

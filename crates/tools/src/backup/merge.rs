@@ -11,6 +11,7 @@ use super::claim::transact;
 use super::file::Key;
 use super::hooks::Hooks;
 use super::rows::{SystemBuckets, any_key, link};
+use super::target::Origin;
 use base::Bytes;
 use client::{Client, Command, Options};
 use kit::cli::report::{Exit, Failed, say};
@@ -23,6 +24,7 @@ pub struct Comparison {
     /// Each with the name of the backup whose restore of it is unfinished.
     in_use: Vec<(&'static Whole, Option<Bytes>)>,
     mixed: BTreeMap<&'static str, MixedBucket>,
+    origin: Origin,
 }
 
 /// The rows that the cluster keeps, by bucket.
@@ -54,7 +56,7 @@ struct KeptRows {
 
 impl Comparison {
     /// Looks at the cluster.
-    pub fn begin(options: &Options, hooks: &Hooks) -> Result<Comparison, Failed> {
+    pub fn begin(options: &Options, hooks: &Hooks, origin: Origin) -> Result<Comparison, Failed> {
         let (buckets, mut in_use, mut mixed) =
             (SystemBuckets::list(options)?, Vec::new(), BTreeMap::new());
         for rule in hooks.rules() {
@@ -74,7 +76,7 @@ impl Comparison {
             }
         }
         mixed.retain(|_, bucket| !bucket.unmatched.is_empty());
-        Ok(Comparison { in_use, mixed })
+        Ok(Comparison { in_use, mixed, origin })
     }
 
     /// Whether it must see the backup's rows.
@@ -89,7 +91,8 @@ impl Comparison {
                 && whole.buckets.iter().any(|known| known.name() == bucket)
                 && rows.iter().any(|row| link(whole, bucket, &row.key) == Link::Linked)
             {
-                return Err(both_have(whole, unfinished.is_some()).line("note", NOTHING_CHANGED));
+                let refusal = both_have(whole, unfinished.is_some(), self.origin);
+                return Err(refusal.line("note", NOTHING_CHANGED));
             }
         }
         self.mixed.get_mut(bucket).map_or(Ok(()), |bucket| bucket.compare(rows))
@@ -222,7 +225,7 @@ pub fn combine(
 const NOTHING_CHANGED: &str = "nothing was changed";
 
 /// The refusal to mix linked rows.
-pub fn both_have(Whole { what, flag, .. }: &Whole, is_unfinished: bool) -> Failed {
+pub fn both_have(Whole { what, flag, .. }: &Whole, is_unfinished: bool, origin: Origin) -> Failed {
     let message = match is_unfinished {
         true => format!("the cluster has {what} from the unfinished restore of another backup"),
         false => format!(
@@ -233,7 +236,7 @@ pub fn both_have(Whole { what, flag, .. }: &Whole, is_unfinished: bool) -> Faile
     let first = if is_unfinished { "repeat that restore with --merge, " } else { "" };
     let help =
         format!("{first}restore into a new cluster, or restore the rest with --merge --{flag}");
-    Failed::new(Exit::Conflict, message).help(help)
+    Failed::new(Exit::Conflict, message).help(origin.help(&help))
 }
 
 /// Refuses the rows of a service that was half restored when they were saved.

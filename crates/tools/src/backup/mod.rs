@@ -15,10 +15,12 @@ pub(crate) mod file;
 mod functions;
 pub(crate) mod hooks;
 mod ids;
+pub(crate) mod journal;
 pub(crate) mod keys;
 mod leaderless;
 mod merge;
 mod only;
+mod only_keys;
 mod restore;
 pub(crate) mod rows;
 mod sliced;
@@ -68,7 +70,8 @@ pub struct Args {
 
 /// Store a backup's content in a cluster that has none yet, or one thing of it in any cluster
 ///
-/// The whole file is read over before anything is stored.
+/// The whole file is read over before anything is stored. If the restore is interrupted, the same
+/// command continues it.
 #[derive(Debug, clap::Args)]
 pub struct Restore {
     /// The backup; - is stdin
@@ -290,10 +293,10 @@ fn told(totals: Totals) -> String {
 }
 
 /// What a restore writes with.
-struct Writing {
+pub(crate) struct Writing {
     options: Options,
     /// Buckets that were made, by their numbers in the backup.
-    buckets: BTreeMap<u32, Bucket>,
+    pub buckets: BTreeMap<u32, Bucket>,
     /// The database or bucket that was written last, and its client.
     client: Option<(u32, Client)>,
     /// The collection whose slices are being stored.
@@ -301,7 +304,7 @@ struct Writing {
 }
 
 impl Writing {
-    fn new(options: Options) -> Writing {
+    pub fn new(options: Options) -> Writing {
         Writing { options, buckets: BTreeMap::new(), client: None, sliced: None }
     }
 }

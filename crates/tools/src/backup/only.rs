@@ -1,19 +1,25 @@
 //! `--only`: restores one thing into a cluster that is in use.
 //!
-//! Keys and subtrees are stored here. Services declare their own kinds in [`kit::extract`].
+//! Subtrees are stored here, and keys in [`only_keys`]. Services declare their own kinds in
+//! [`kit::extract`].
+//!
+//! A journal in the cluster names the backup or point, so that a repeated command uses the same. A
+//! service finds by itself what an interrupted restore has left. For that, the first row that its
+//! [`Reader`] gets has the key [`UNFINISHED`], and the name of the backup as its value.
 
-use super::file::{Bucket, Node, Part, count_keys};
-use super::keys::DATABASES;
-use super::target::{Contents, Item, Mode, Source, Target};
-use super::{ConnectArgs, Hooks, Writing, buckets, sliced, tree, tree_restore};
-use base::Bytes;
+use super::file::{Node, Part, count_keys};
+use super::journal::{DAY, Journal};
+use super::target::{Contents, Item, Mode, Origin, Source, Target, backup_name};
+use super::{ConnectArgs, Hooks, only_keys, tree, tree_restore};
+use client::Options;
 use client::tree::{self as znodes, Acl, TreeError, code};
-use client::{Client, Options};
 use cmdline::Done;
 use cmdline::progress::Progress;
 use cmdline::session::Session;
 use kit::cli::report::{Exit, Failed, put, say};
 use kit::extract::{Kind, Method, Reader, Request, TemporaryNode};
+use kit::restore::UNFINISHED;
+use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// How many of the keys or znodes that stay are named.
@@ -21,6 +27,9 @@ const NAMED_MAX: usize = 20;
 
 /// Starts an empty node, runs a function with it, and removes it.
 pub type StartNode = fn(&mut dyn FnMut(&TemporaryNode) -> Done) -> Done;
+
+/// Changes a temporary node that has been filled. The options lead to it.
+pub(crate) type Amend<'a> = &'a dyn Fn(&TemporaryNode, Options) -> Done;
 
 /// The flags that choose one thing.
 #[derive(Debug, clap::Args)]
@@ -38,20 +47,97 @@ pub struct Only {
     overwrite: bool,
 }
 
+/// One run of a command that may have been interrupted before.
+pub(crate) struct Attempt {
+    journal: Journal,
+    entry: Value,
+}
+
+impl Attempt {
+    /// The cluster and the time of the backup from which an interrupted run has restored.
+    pub fn interrupted(&self) -> Option<(&str, u64)> {
+        self.entry["cluster"].as_str().zip(self.entry["time_ms"].as_u64())
+    }
+
+    /// Says which backup this run restores from.
+    pub fn choose(&mut self, cluster: &str, time_ms: u64) -> Done {
+        // Another version may cut the keys into other blocks.
+        let version = env!("CARGO_PKG_VERSION");
+        if self.interrupted() == Some((cluster, time_ms)) && self.entry["version"] == version {
+            say("continuing an interrupted restore");
+            return Ok(());
+        }
+        self.entry = json!({"cluster": cluster, "time_ms": time_ms, "version": version});
+        self.journal.save(&self.entry)
+    }
+
+    /// What was last [saved](Attempt::save), or null.
+    pub fn position(&self) -> Value {
+        self.entry["position"].clone()
+    }
+
+    /// Whether it is time to save a position.
+    pub fn is_due(&self) -> bool {
+        self.journal.is_due()
+    }
+
+    /// Notes how far it has come.
+    pub fn save(&mut self, position: Value) -> Done {
+        self.entry["position"] = position;
+        self.journal.save(&self.entry)
+    }
+
+    /// Keeps the journal only after a failure that a repetition may get past.
+    fn end(mut self, result: Result<String, Failed>) -> Done {
+        let stays = result.as_ref().is_err_and(|failed| match failed.exit {
+            Exit::Unavailable | Exit::Unknown => true,
+            Exit::No => !self.position().is_null(),
+            _ => false,
+        });
+        let removed = if stays { Ok(()) } else { self.journal.remove() };
+        put(&result?).and(removed)
+    }
+}
+
 impl Only {
     /// Whether one thing was chosen.
     pub(crate) fn is_given(&self) -> bool {
         self.only.is_some()
     }
 
+    /// Whether that is of this kind.
+    pub(crate) fn is_of(&self, kind: &str) -> bool {
+        self.only.as_deref().and_then(|only| only.split_once(':')).is_some_and(|it| it.0 == kind)
+    }
+
+    /// Looks for an interrupted run with the same flags.
+    pub(crate) fn attempt(&self, options: &Options) -> Result<Attempt, Failed> {
+        let key = format!("only/{}", json!([self.only, self.new_name, self.overwrite]));
+        let (journal, entry) = Journal::open(options, &key, Some(DAY))?;
+        Ok(Attempt { journal, entry: entry.unwrap_or_default() })
+    }
+
     /// Restores it from a source of this size.
     pub(crate) fn restore(
         &self,
-        source: &mut dyn Source,
-        size: Option<u64>,
-        (connect, hooks): (&ConnectArgs, &Hooks),
-        start_node: StartNode,
+        (source, size): (&mut dyn Source, Option<u64>),
+        mut attempt: Attempt,
+        cluster: (&ConnectArgs, &Hooks),
+        node: (StartNode, Amend),
     ) -> Done {
+        let source = &mut Shown { source, progress: Some(Progress::new("read", size)), read: 0 };
+        let result = self.store(source, &mut attempt, cluster, node);
+        attempt.end(result)
+    }
+
+    /// Returns the line that says what was restored.
+    fn store(
+        &self,
+        source: &mut dyn Source,
+        attempt: &mut Attempt,
+        (connect, hooks): (&ConnectArgs, &Hooks),
+        (start_node, amend): (StartNode, Amend),
+    ) -> Result<String, Failed> {
         let only = self.only.as_deref().unwrap_or_default();
         let (kind, name) = only.split_once(':').filter(|it| !it.1.is_empty()).unwrap_or_default();
         let options = connect.options()?;
@@ -61,16 +147,15 @@ impl Only {
             overwrites: self.overwrite,
             cluster: Arc::new(Session::new(options.clone())),
         };
-        let source = &mut Shown { source, progress: Some(Progress::new("read", size)), read: 0 };
-        let done = match (kind, hooks.kinds().iter().find(|known| known.name == kind)) {
-            ("keys", _) => restore_keys(source, options, &request)?,
+        Ok(match (kind, hooks.kinds().iter().find(|known| known.name == kind)) {
+            ("keys", _) => only_keys::restore(source, options, &request, attempt)?,
             ("tree", _) => restore_subtree(source, connect.tree(&options)?, &request)?,
             (_, Some(kind)) => match (kind.begin)(request)? {
                 Method::Read(reader) => read(&mut OfKind::new(source, kind), reader)?,
                 Method::Copy(copy) => {
                     let (mut copy, mut done) = (Some(copy), String::new());
                     start_node(&mut |node| {
-                        fill(node, &mut OfKind::new(source, kind), hooks)?;
+                        amend(node, fill(node, &mut OfKind::new(source, kind), hooks)?)?;
                         done = copy.take().expect("it is called once")(node)?;
                         Ok(())
                     })?;
@@ -86,8 +171,7 @@ impl Only {
                 );
                 return Err(Failed::new(Exit::Usage, what));
             }
-        };
-        put(&done)
+        })
     }
 }
 
@@ -161,6 +245,9 @@ fn read(source: &mut dyn Source, mut reader: Box<dyn Reader>) -> Result<String, 
         source.next(&|item| matches!(item, Item::Series(_, name) if reader.wants(name)))?
     {
         match part {
+            Part::Head { cluster, unix_ms, .. } => {
+                reader.row(UNFINISHED.as_bytes(), backup_name(&cluster, unix_ms))?;
+            }
             Part::Keys { keys, .. } => {
                 keys.into_iter().try_for_each(|key| reader.row(&key.key, key.value))?;
             }
@@ -171,93 +258,16 @@ fn read(source: &mut dyn Source, mut reader: Box<dyn Reader>) -> Result<String, 
     reader.finish()
 }
 
-/// Restores a source into a temporary node.
-fn fill(node: &TemporaryNode, source: &mut dyn Source, hooks: &Hooks) -> Done {
+/// Restores a source into a temporary node, and returns the options that lead there.
+fn fill(node: &TemporaryNode, source: &mut dyn Source, hooks: &Hooks) -> Result<Options, Failed> {
     let options = Options {
         password: Some(node.password.clone()),
         timeout: super::PATIENCE,
         ..Options::new([node.address("resp").to_string()])
     };
-    let (target, comparison) = Target::open(options, hooks, (None, false), Mode::Merge)?;
-    target.load(source, &Contents::default(), comparison.finish())
-}
-
-fn restore_keys(
-    source: &mut dyn Source,
-    options: Options,
-    request: &Request,
-) -> Result<String, Failed> {
-    let [(from, prefix), (to, new_prefix)] =
-        [&request.name, &request.new_name].map(|name| name.split_once('/').unwrap_or((name, "")));
-    if [from, to].iter().any(|bucket| bucket.is_empty() || bucket.starts_with('_')) {
-        let what = "expected keys:BUCKET[/PREFIX], with a database from 0 to 15 or a user's bucket";
-        return Err(Failed::new(Exit::Usage, what));
-    }
-    let (mut number, mut saved) = (database(from), None);
-    let (mut writing, mut target) = (Writing::new(options), None);
-    let (mut count, mut kept, mut expired, now) = (0, Staying::default(), 0, super::now_ms());
-    while let Some(part) =
-        source.next(&|item| matches!(item, Item::Keys(it) if number == Some(it)))?
-    {
-        match part {
-            Part::Bucket(it) if it.name == from => (number, saved) = (Some(it.number), Some(it)),
-            Part::Keys { database, mut keys } if number == Some(database) => {
-                keys.retain(|key| key.key.starts_with(prefix.as_bytes()));
-                // Restoring one would only delete the key that has its name by now.
-                let ended = keys.extract_if(.., |key| key.ends_at_ms.is_some_and(|it| it <= now));
-                expired += count_keys(&Vec::from_iter(ended));
-                for key in &mut keys {
-                    key.key = [new_prefix.as_bytes(), &key.key[prefix.len()..]].concat().into();
-                }
-                if keys.is_empty() {
-                    continue;
-                }
-                let to = match target {
-                    Some(to) => to,
-                    None => *target.insert(open_bucket(&mut writing, saved.as_ref(), to)?),
-                };
-                count += count_keys(&keys);
-                let taken = sliced::load(&mut writing, to, keys, request.overwrites)?;
-                taken.iter().for_each(|key: &Bytes| kept.add(key.escape_ascii().to_string()));
-            }
-            _ => {}
-        }
-    }
-    if expired > 0 {
-        say(&format!("warning: {expired} keys have expired since they were saved"));
-    } else if count == 0 {
-        return Err(request.missing("key in"));
-    }
-    kept.report(count, "keys", request)
-}
-
-fn database(name: &str) -> Option<u32> {
-    name.parse().ok().filter(|number| *number < u32::from(DATABASES))
-}
-
-/// Finds the bucket that gets the keys, or creates it like the saved one. Returns its number.
-fn open_bucket(writing: &mut Writing, saved: Option<&Bucket>, name: &str) -> Result<u32, Failed> {
-    let mut client = Client::new(writing.options.clone());
-    let find = |client: &mut Client| {
-        buckets::all(client).map(|all| all.into_iter().find(|bucket| bucket.name == name))
-    };
-    if let (None, Some(saved)) = (database(name), saved)
-        && find(&mut client)?.is_none()
-    {
-        buckets::make(&mut client, &Bucket { number: 0, name: name.to_owned(), ..saved.clone() })?;
-    }
-    let found = find(&mut client)?;
-    let Some(number) = database(name).or(found.as_ref().map(|bucket| bucket.number)) else {
-        return Err(Failed::new(Exit::Usage, format!("there is no bucket `{name}`"))
-            .help("create it with `underpin bucket create`, or name a database from 0 to 15"));
-    };
-    let [from, to] = [saved, found.as_ref()].map(|it| it.filter(|it| buckets::is_leaderless(it)));
-    if from.map(|bucket| &bucket.kind) != to.map(|bucket| &bucket.kind) {
-        let what = "keys cannot move between a leaderless or Paxos bucket and one of another kind";
-        return Err(Failed::new(Exit::Conflict, what).help("name a new bucket with --as"));
-    }
-    writing.buckets.extend(found.map(|bucket| (bucket.number, bucket)));
-    Ok(number)
+    let (target, comparison) =
+        Target::open(options.clone(), hooks, (None, false), (Mode::Merge, Origin::File))?;
+    target.load(source, &Contents::default(), comparison.finish()).map(|()| options)
 }
 
 fn restore_subtree(
@@ -305,19 +315,19 @@ fn restore_subtree(
 }
 
 /// The keys or znodes that the cluster has with other values.
-#[derive(Default)]
-struct Staying {
-    names: Vec<String>,
-    count: u64,
+#[derive(Clone, Default)]
+pub(super) struct Staying {
+    pub names: Vec<String>,
+    pub count: u64,
 }
 
 impl Staying {
-    fn add(&mut self, name: String) {
+    pub fn add(&mut self, name: String) {
         self.count += 1;
         self.names.extend((self.names.len() < NAMED_MAX).then_some(name));
     }
 
-    fn report(self, all: u64, what: &str, request: &Request) -> Result<String, Failed> {
+    pub fn report(self, all: u64, what: &str, request: &Request) -> Result<String, Failed> {
         let done = format!("restored {} {what} into {}", all - self.count, request.new_name);
         if self.count == 0 {
             return Ok(done);

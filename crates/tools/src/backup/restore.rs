@@ -1,18 +1,29 @@
 //! `underpin restore`: verifies a backup, compares it with the cluster, and stores it.
+//!
+//! A journal in the cluster counts the parts that are stored, so the same command continues it.
 
-use super::file::{Input, Part, Totals, count_keys};
+use super::file::{Input, Part, SLICE, Totals, count_keys};
+use super::journal::{DAY, Journal};
 use super::merge::{Comparison, check_finished};
 use super::only::StartNode;
-use super::target::{Contents, Item, Mode, Source, Target, compare};
+use super::target::{Contents, Item, Mode, Origin, Source, Stage, Target, compare};
 use super::{Hooks, Restore, told};
 use cmdline::Done;
 use cmdline::progress::Progress;
-use kit::cli::report::{Exit, Failed, put};
+use kit::cli::report::{Exit, Failed, put, say};
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+
+const JOURNAL: &str = "restore-file";
+/// The position of a restore that has stored all parts.
+const FINISHING: u64 = u64::MAX;
+
+/// The cluster and the time of a backup.
+type Head = (String, u64);
 
 /// Reads a backup over and stores it.
 pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode) -> Done {
@@ -28,35 +39,71 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode) -> Done {
     let contents = check(args, hooks, &mut open(path, hooks, first)?.input, Some(size))?;
     if args.check {
         return Ok(());
-    } else if args.only.is_given() {
-        let source = &mut open(path, hooks, file()?)?;
-        return args.only.restore(source, Some(size), (&args.connect, hooks), start_node);
     }
-    let (target, mut comparison) = open_target(args, hooks)?;
+    let head = open(path, hooks, file()?)?.head()?;
+    if args.only.is_given() {
+        let source = &mut open(path, hooks, file()?)?;
+        return restore_one(args, hooks, start_node, &head, (source, Some(size)));
+    }
+    let (target, mut comparison, position) = open_target(args, hooks, &head)?;
     if comparison.is_needed() {
         compare(&mut comparison, &mut open(path, hooks, file()?)?)?;
     }
-    target.load(&mut open(path, hooks, file()?)?, &contents, comparison.finish())
+    target.load(&mut open(path, hooks, file()?)?.at(position), &contents, comparison.finish())
 }
 
-fn open_target<'a>(args: &Restore, hooks: &'a Hooks) -> Result<(Target<'a>, Comparison), Failed> {
+fn restore_one(
+    args: &Restore,
+    hooks: &Hooks,
+    start_node: StartNode,
+    (cluster, time_ms): &Head,
+    source: (&mut dyn Source, Option<u64>),
+) -> Done {
+    let mut attempt = args.only.attempt(&args.connect.options()?)?;
+    attempt.choose(cluster, *time_ms)?;
+    args.only.restore(source, attempt, (&args.connect, hooks), (start_node, &|_, _| Ok(())))
+}
+
+fn open_target<'a>(
+    args: &Restore,
+    hooks: &'a Hooks,
+    head: &Head,
+) -> Result<(Target<'a>, Comparison, Position), Failed> {
     let options = args.connect.options()?;
     let rest = (args.connect.tree(&options)?, !args.connect.without_users);
-    Target::open(options, hooks, rest, if args.merge { Mode::Merge } else { Mode::Empty })
+    let (journal, entry) = Journal::open(&options, JOURNAL, Some(DAY))?;
+    let command = json!({"backup": head, "merge": args.merge, "flags": hooks.set_flags()});
+    let stopped_at =
+        entry.filter(|it| it["command"] == command).and_then(|it| it["parts"].as_u64());
+    let mode = match stopped_at {
+        _ if args.merge => Mode::Merge,
+        None => Mode::Empty,
+        Some(FINISHING) => Mode::Resume(Stage::Finishing),
+        Some(_) => Mode::Resume(Stage::Stored),
+    };
+    if stopped_at.is_some() {
+        say("continuing an interrupted restore");
+    }
+    let (target, comparison) = Target::open(options, hooks, rest, (mode, Origin::File))?;
+    let stopped_at = stopped_at.unwrap_or(0);
+    Ok((target, comparison, Position { journal, command, stopped_at, read: 0, resumable: 0 }))
 }
 
 /// A stream can be read only once, so what the comparison reads is kept in a temporary file.
 fn restore_stream(args: &Restore, hooks: &Hooks, start: StartNode, mut stream: impl Read) -> Done {
-    let (path, contents) = (&args.file, Contents::default());
+    let (path, contents, mut beginning) = (&args.file, Contents::default(), Vec::new());
     if args.check {
         return check(args, hooks, &mut open(path, hooks, stream)?.input, None).map(drop);
-    } else if args.only.is_given() {
-        let source = &mut open(path, hooks, stream)?;
-        return args.only.restore(source, None, (&args.connect, hooks), start);
     }
-    let (target, mut comparison) = open_target(args, hooks)?;
+    let head = open(path, hooks, Tee { from: &mut stream, to: &mut beginning })?.head()?;
+    let mut stream = beginning.as_slice().chain(stream);
+    if args.only.is_given() {
+        return restore_one(args, hooks, start, &head, (&mut open(path, hooks, stream)?, None));
+    }
+    let (target, mut comparison, position) = open_target(args, hooks, &head)?;
     if !comparison.is_needed() {
-        return target.load(&mut open(path, hooks, stream)?, &contents, comparison.finish());
+        let source = &mut open(path, hooks, stream)?.at(position);
+        return target.load(source, &contents, comparison.finish());
     }
     let name = std::env::temp_dir().join(format!("underpin-restore-{}", uuid::Uuid::new_v4()));
     let unusable = |error| Failed::file("write", &name, &error);
@@ -65,13 +112,14 @@ fn restore_stream(args: &Restore, hooks: &Hooks, start: StartNode, mut stream: i
     std::fs::remove_file(&name).map_err(unusable)?;
     compare(&mut comparison, &mut open(path, hooks, Tee { from: &mut stream, to: &mut copy })?)?;
     copy.rewind().map_err(unusable)?;
-    target.load(&mut open(path, hooks, copy.chain(stream))?, &contents, comparison.finish())
+    let source = &mut open(path, hooks, copy.chain(stream))?.at(position);
+    target.load(source, &contents, comparison.finish())
 }
 
 /// Writes down what is read.
 struct Tee<'a, R> {
     from: R,
-    to: &'a mut File,
+    to: &'a mut dyn Write,
 }
 
 impl<R: Read> Read for Tee<'_, R> {
@@ -91,7 +139,7 @@ fn open<'a, R: Read>(path: &'a Path, hooks: &'a Hooks, from: R) -> Result<Opened
     let input = Input::open(from).map_err(|why| {
         wrong(path, why).help("keys from `kv export` are stored by `underpin kv import`")
     })?;
-    Ok(Opened { path, hooks, input })
+    Ok(Opened { path, hooks, input, position: None })
 }
 
 /// A backup that is being read.
@@ -99,15 +147,74 @@ struct Opened<'a, R> {
     path: &'a Path,
     hooks: &'a Hooks,
     input: Input<R>,
+    /// Set while it is being stored.
+    position: Option<Position>,
+}
+
+/// How far a restore has come, in parts.
+struct Position {
+    journal: Journal,
+    /// What a restore must have in common with this one to continue it.
+    command: Value,
+    /// Where an interrupted restore has stopped.
+    stopped_at: u64,
+    read: u64,
+    /// The last position at which a restore can continue.
+    resumable: u64,
+}
+
+impl Position {
+    fn save(&mut self) -> Done {
+        let parts = self.resumable.max(self.stopped_at);
+        self.journal.save(&json!({"command": self.command, "parts": parts}))
+    }
+}
+
+impl<R: Read> Opened<'_, R> {
+    fn head(mut self) -> Result<Head, Failed> {
+        match self.input.next().map_err(|why| wrong(self.path, why))? {
+            Some(Part::Head { cluster, unix_ms, .. }) => Ok((cluster, unix_ms)),
+            _ => Err(wrong(self.path, "does not begin like a backup".into())),
+        }
+    }
+
+    fn at(self, position: Position) -> Self {
+        Opened { position: Some(position), ..self }
+    }
 }
 
 impl<R: Read> Source for Opened<'_, R> {
     fn next(&mut self, _: &dyn Fn(Item) -> bool) -> Result<Option<Part>, Failed> {
         let next = next_part(&mut self.input, self.hooks).map_err(|why| {
-            let help = "the restore is incomplete; repeat it with --merge and an intact copy";
+            // If this fails too, the journal has an earlier position.
+            drop(self.position.as_mut().filter(|it| it.read > 0).map(Position::save));
+            let help = "the restore is incomplete; repeat it with an intact copy";
             wrong(self.path, why).help(help)
         })?;
+        if let (Some((part, _)), Some(position)) = (&next, &mut self.position) {
+            position.read += 1;
+            // A collection in slices can only be stored from its beginning.
+            if !matches!(part, Part::Keys { keys, .. } if keys.last().is_some_and(|it| it.kind == SLICE))
+            {
+                position.resumable = position.read;
+            }
+        }
         Ok(next.map(|(part, _)| part))
+    }
+
+    fn is_repeated(&self) -> bool {
+        self.position.as_ref().is_some_and(|position| position.read <= position.stopped_at)
+    }
+
+    fn reach(&mut self, stage: Stage) -> Done {
+        let Some(position) = &mut self.position else { return Ok(()) };
+        match stage {
+            Stage::Stored if !position.journal.is_due() => return Ok(()),
+            Stage::Stored => {}
+            Stage::Finishing => position.resumable = FINISHING,
+            Stage::Finished => return position.journal.remove(),
+        }
+        position.save()
     }
 
     fn bytes(&self) -> u64 {

@@ -10,7 +10,7 @@ use base::Bytes;
 use client::Options;
 use cmdline::progress::Progress;
 use kit::backup::{Blocks, Rows, Saver};
-use kit::cli::report::Failed;
+use kit::cli::report::{Exit, Failed};
 use std::collections::BTreeMap;
 use std::io;
 
@@ -32,14 +32,19 @@ pub fn save(
         }
     };
     cut.release();
+    let mut ahead = Vec::new();
     for (backup, mut saver) in std::mem::take(&mut cut.savers) {
         let mut blocks = ServiceBlocks { kind: backup.block_kind, output, progress: &mut progress };
-        saver.save(&cut.cluster, &mut blocks)?;
+        match saver.save(&cut.cluster, &mut blocks) {
+            // It has written all its blocks, but some are newer than the snapshot.
+            Err(failed) if failed.exit == Exit::Conflict => ahead.push(failed),
+            saved => saved?,
+        }
     }
     buckets::save(options, &cut.buckets, output, &mut progress)?;
     progress.finish();
     cut.parts.iter().try_for_each(|part| output.put(part)).map_err(written)?;
-    Ok(Saved { left_out: std::mem::take(&mut cut.snapshot.left_out) })
+    Ok(Saved { left_out: std::mem::take(&mut cut.snapshot.left_out), ahead })
 }
 
 fn copy_keys(cut: &mut Cut, output: &mut Output, progress: &mut Progress) -> Result<(), Failed> {

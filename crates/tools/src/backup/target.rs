@@ -72,6 +72,26 @@ pub enum Mode {
     Resume(Stage),
 }
 
+/// What a restore reads from, which decides what its user can do about a refusal.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Origin {
+    /// A backup file.
+    #[default]
+    File,
+    /// A point of an archive, which cannot be merged.
+    Archive,
+}
+
+impl Origin {
+    /// The advice if the cluster has data, given that for a file.
+    pub fn help(self, for_file: &str) -> &str {
+        match self {
+            Origin::File => for_file,
+            Origin::Archive => "restore into a new cluster, or bring one thing back with --only",
+        }
+    }
+}
+
 /// What must be known about a backup before anything is stored.
 #[derive(Default)]
 pub struct Contents {
@@ -105,13 +125,14 @@ pub fn compare(comparison: &mut Comparison, source: &mut dyn Source) -> Done {
 }
 
 /// Tells one backup from all others.
-fn backup_name(cluster: &str, unix_ms: u64) -> Bytes {
+pub fn backup_name(cluster: &str, unix_ms: u64) -> Bytes {
     format!("{cluster}/{unix_ms}").into()
 }
 
 /// The cluster that a backup is stored in.
 pub struct Target<'a> {
     mode: Mode,
+    origin: Origin,
     with_users: bool,
     hooks: &'a Hooks,
     client: Client,
@@ -133,20 +154,21 @@ impl<'a> Target<'a> {
         options: Options,
         hooks: &'a Hooks,
         (tree_access, with_users): (Option<tree::Access>, bool),
-        mode: Mode,
+        (mode, origin): (Mode, Origin),
     ) -> Result<(Target<'a>, Comparison), Failed> {
         let mut tree = tree_access.as_ref().map(tree::Access::open).transpose()?;
         if mode == Mode::Empty {
-            check_empty(&options, tree.as_mut())?;
+            check_empty(&options, tree.as_mut(), origin)?;
         }
         let comparison = match mode {
             Mode::Resume(Stage::Finishing) => Comparison::default(),
-            _ => Comparison::begin(&options, hooks)?,
+            _ => Comparison::begin(&options, hooks, origin)?,
         };
         let (client, session) = (Client::new(options.clone()), Session::new(options.clone()));
         let (backup, claims, deferred, begun) = Default::default();
         let target = Target {
             mode,
+            origin,
             with_users,
             hooks,
             client,
@@ -169,7 +191,12 @@ impl<'a> Target<'a> {
     /// Stores everything.
     pub fn load(mut self, source: &mut dyn Source, contents: &Contents, mut kept: Kept) -> Done {
         let (hooks, is_merge) = (self.hooks, self.mode == Mode::Merge);
-        buckets::check_free(&self.writing.options, hooks, &contents.buckets, self.replaces())?;
+        buckets::check_free(
+            &self.writing.options,
+            hooks,
+            &contents.buckets,
+            (self.replaces(), self.origin),
+        )?;
         if contents.has_users && self.with_users {
             users::check_allowed(&mut self.client)?;
         }
@@ -194,7 +221,9 @@ impl<'a> Target<'a> {
                 }
                 Part::Service { kind, content } => {
                     kinds.insert(kind);
-                    if let Some(restorer) = restorers.get_mut(&kind) {
+                    // A merge needs every block to find its conflicts.
+                    let is_stored = source.is_repeated() && !is_merge;
+                    if let Some(restorer) = restorers.get_mut(&kind).filter(|_| !is_stored) {
                         refused.defer(Exit::Conflict, restorer.store(&self.session, content))?;
                     }
                 }
@@ -210,7 +239,10 @@ impl<'a> Target<'a> {
             progress.add(count, source.bytes() - read);
             read = source.bytes();
         }
-        refused.0.extend(restorers.values().flat_map(|restorer| restorer.conflicts()));
+        // A continued restore finds the data that it has stored itself.
+        if !matches!(self.mode, Mode::Resume(_)) {
+            refused.0.extend(restorers.values().flat_map(|restorer| restorer.conflicts()));
+        }
         if self.mode != Mode::Resume(Stage::Finishing) {
             self.write_deferred(&kinds, &kept)?;
             // An archive has its blocks in any order.
@@ -226,7 +258,12 @@ impl<'a> Target<'a> {
     fn make_bucket(&mut self, bucket: Bucket, is_checked: bool) -> Done {
         if !is_checked {
             let one = std::slice::from_ref(&bucket);
-            buckets::check_free(&self.writing.options, self.hooks, one, self.replaces())?;
+            buckets::check_free(
+                &self.writing.options,
+                self.hooks,
+                one,
+                (self.replaces(), self.origin),
+            )?;
         }
         buckets::make(&mut self.client, &bucket)?;
         self.writing.buckets.insert(bucket.number, bucket);
@@ -287,7 +324,8 @@ impl<'a> Target<'a> {
                 return Ok(());
             }
             let claim = self.claims.entry(whole.flag);
-            let claim = claim.or_insert_with(|| Claim::new(whole, self.backup.clone()));
+            let claim =
+                claim.or_insert_with(|| Claim::new(whole, self.backup.clone(), self.origin));
             rows = claim.admit(&self.writing.options, &name, rows)?;
         }
         let is_deferred =
@@ -389,12 +427,12 @@ impl Drop for Refusals {
     }
 }
 
-fn check_empty(options: &Options, tree: Option<&mut TreeClient>) -> Done {
+fn check_empty(options: &Options, tree: Option<&mut TreeClient>, origin: Origin) -> Done {
     let nodes = tree.map(tree::any).transpose()?.unwrap_or_default();
     if !nodes && !keys::any(options)? {
         return Ok(());
     }
     let what = if nodes { "the tree has nodes already" } else { "the cluster has keys already" };
     Err(Failed::new(Exit::Conflict, what)
-        .help("restore into a new cluster, or over the existing data with --merge"))
+        .help(origin.help("restore into a new cluster, or over the existing data with --merge")))
 }

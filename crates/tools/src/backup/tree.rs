@@ -11,6 +11,7 @@
 //! Nodes that go with a session are left out: their owners are gone when a backup is needed.
 
 use super::file::{Node, Part};
+use super::now_ms;
 use base::checksum::hash64;
 use client::Options;
 use client::tree::{Lifetime, TreeClient, TreeError, code, four_letters};
@@ -45,6 +46,8 @@ const BLOCK_BYTES: usize = 1 << 20;
 const RESTLESS_MAX: Duration = Duration::from_secs(2);
 /// The kind of event that says that a node's data has changed.
 const DATA_CHANGED: i32 = 3;
+/// The scheme with which an administrator of the cluster passes all access lists.
+const ADMINISTRATOR: &str = "underpin-administrator";
 
 impl Access {
     /// Fails if an endpoint belongs to another cluster, or to a real ZooKeeper.
@@ -109,6 +112,17 @@ impl Access {
             Err(error) => Err(failed("/", error)),
         }
     }
+
+    /// The same for reading all nodes. Over HTTP, no access list holds an administrator back.
+    fn open_to_read(&self) -> Result<(TreeClient, bool), Failed> {
+        let (mut client, sees_lifetimes) = self.open_and_probe()?;
+        match self.through_http.is_some().then(|| client.add_auth(ADMINISTRATOR, "")) {
+            None | Some(Ok(())) => Ok((client, sees_lifetimes)),
+            // An earlier version ends the connection.
+            Some(Err(TreeError::Refused(_))) => self.open_and_probe(),
+            Some(Err(error)) => Err(failed("/", error)),
+        }
+    }
 }
 
 /// A connection to the tree through the HTTP port, if the node and the user's rights allow it.
@@ -155,6 +169,8 @@ pub struct Mirror {
     copy: Copy,
     /// When it is read anew, to find changed access lists.
     stale_at: Instant,
+    /// It has the changes of access lists up to this time.
+    pub acls_ms: u64,
     has_warned: bool,
 }
 
@@ -162,7 +178,7 @@ impl Mirror {
     /// It reads nothing yet.
     pub fn new(access: Access) -> Mirror {
         let (client, copy, has_warned) = Default::default();
-        Mirror { access, client, copy, stale_at: Instant::now(), has_warned }
+        Mirror { access, client, copy, stale_at: Instant::now(), acls_ms: 0, has_warned }
     }
 
     /// Reads the whole tree if that is due, so that the next [`follow`](Mirror::follow) is quick.
@@ -170,7 +186,7 @@ impl Mirror {
         if self.stale_at <= Instant::now()
             && let Some(client) = &mut self.client
         {
-            let began = Instant::now();
+            let began = (Instant::now(), now_ms());
             self.copy.left.extend(self.copy.nodes.keys().cloned());
             match self.copy.catch_up(client) {
                 Ok(()) => self.rest(began),
@@ -191,8 +207,8 @@ impl Mirror {
         if self.client.is_some() {
             return Ok(());
         }
-        let began = Instant::now();
-        let (mut client, sees_lifetimes) = self.access.open_and_probe()?;
+        let began = (Instant::now(), now_ms());
+        let (mut client, sees_lifetimes) = self.access.open_to_read()?;
         client.watch("/", true).map_err(|error| failed("/", error))?;
         self.copy = Copy { sees_lifetimes, left: ["/".to_owned()].into(), ..Copy::default() };
         self.copy.catch_up(&mut client)?;
@@ -201,8 +217,9 @@ impl Mirror {
         Ok(())
     }
 
-    fn rest(&mut self, began: Instant) {
+    fn rest(&mut self, (began, began_ms): (Instant, u64)) {
         let took = began.elapsed();
+        self.acls_ms = began_ms;
         self.stale_at = if took < QUICK { began } else { began + took * REST_FACTOR };
     }
 

@@ -114,6 +114,14 @@ impl<'a> Restore<'a> {
                 return Ok(true);
             }
             self.compare_lifetime(node)?;
+            // Only an interrupted restore of the same nodes has given it this list.
+            if !replaces
+                && is_protected(node)
+                && self.client.acls(&node.path).is_ok_and(|it| it.contains(&self.own))
+            {
+                self.written.push(node);
+                return Ok(true);
+            }
             if replaces {
                 self.replace(node, |client| client.set_with(&node.path, data, -1).map(drop))?;
             }

@@ -1,8 +1,11 @@
 //! A saved table's definition and values, as the statements that create a copy.
 
+use super::document;
 use crate::http::is_binary;
 use crate::text::quote_name;
+use kit::cli::report::{Exit, Failed};
 use mysql::Value;
+use replication::replica::documents;
 use std::fmt::Write;
 
 /// The answer to SHOW CREATE TABLE, which has a line for each column, index and constraint.
@@ -39,6 +42,10 @@ impl Definition {
     /// The statement that creates the table without its constraints.
     pub fn create(&self, table: &str) -> String {
         format!("CREATE TABLE {table} (\n{}\n{}", self.elements.join(",\n"), self.options)
+    }
+
+    pub fn constraint_count(&self) -> usize {
+        self.constraints.len()
     }
 
     pub fn has_foreign_keys(&self) -> bool {
@@ -138,8 +145,26 @@ impl Column {
         }
     }
 
-    /// A selected value as SQL.
-    pub fn literal(&self, value: &Value) -> String {
+    /// What selects it from the table `t`. The types of a document's values follow its text.
+    pub fn selection(&self) -> impl Iterator<Item = String> + use<> {
+        let types = (self.data_type == "json").then(|| documents::types_of(&self.name()));
+        std::iter::once(self.expression()).chain(types)
+    }
+
+    /// Takes that from a row, and returns it as SQL.
+    pub fn take_literal(&self, row: &mut impl Iterator<Item = Value>) -> Result<String, Failed> {
+        let value = row.next().unwrap_or(Value::NULL);
+        let (literal, types) =
+            (self.literal(&value), (self.data_type == "json").then(|| row.next()));
+        let (Value::Bytes(text), Some(Some(Value::Bytes(types)))) = (value, types) else {
+            return Ok(literal);
+        };
+        let typed = documents::restore(&text, Some(&types))
+            .map_err(|why| Failed::new(Exit::No, format!("{}: {}", self.name(), why.message)))?;
+        Ok(typed.map(|typed| document::expression(&typed, &literal)).unwrap_or(literal))
+    }
+
+    fn literal(&self, value: &Value) -> String {
         let Value::Bytes(bytes) = value else { return "NULL".into() };
         let is_plain = |byte: &u8| matches!(byte, b' '..=b'~') && !b"'\\".contains(byte);
         let text = || String::from_utf8_lossy(bytes);

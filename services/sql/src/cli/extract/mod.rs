@@ -1,29 +1,31 @@
 //! `underpin restore --only sql:DATABASE[.TABLE]`.
 //!
 //! A temporary node serves the backup's tables. Each is copied with INSERT into a table of another
-//! name, counted, and then renamed, so clients never see half of it. Constraints come last, because
-//! their names are unique in a database.
+//! name, and then all are renamed at once, so clients never see half of them. If tables are replaced,
+//! constraints come last, because their names are unique in a database.
 
 mod definition;
+mod document;
 mod live;
 pub mod saved_binlog;
+mod staging;
 
 use crate::text::{quote_name, quote_string};
-use definition::{Column, Definition};
+use definition::Definition;
 use kit::cli::report::{Exit, Failed, say};
 use kit::extract::{Kind, Method, Request, TemporaryNode};
 use live::Live;
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
-use std::time::{Duration, Instant};
+use staging::{STAGED, Table};
+use std::time::Duration;
 
-/// An INSERT takes no more rows once it has this size.
-const INSERT_BYTES: usize = 1 << 20;
 const REPORT_AFTER: Duration = Duration::from_secs(5);
 /// The settings of both sides, under which every stored value passes unchanged.
 const SETTINGS: &str = "SET NAMES utf8mb4; SET time_zone = '+00:00', foreign_key_checks = 0, \
     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', autocommit = 1, \
-    sql_select_limit = 18446744073709551615, max_execution_time = 0";
+    sql_select_limit = 18446744073709551615, max_execution_time = 0, \
+    group_concat_max_len = 4294967295";
 
 pub const KIND: Kind = Kind {
     name: "sql",
@@ -110,9 +112,10 @@ impl Name {
         format!("TABLE_SCHEMA = {}{table}", quote_string(&self.database))
     }
 
-    /// The query that counts its tables and views.
+    /// The query that counts its tables and views, except for those that a restore has left.
     fn count(&self) -> String {
-        format!("SELECT COUNT(*) FROM information_schema.TABLES WHERE {}", self.condition())
+        let condition = format!("{} AND LOCATE('{STAGED}', TABLE_NAME) <> 1", self.condition());
+        format!("SELECT COUNT(*) FROM information_schema.TABLES WHERE {condition}")
     }
 }
 
@@ -141,28 +144,9 @@ impl Extraction {
         self.live.run(&format!("CREATE DATABASE IF NOT EXISTS {database} COLLATE {collation}"))?;
         self.saved.select_db(&self.from.database).map_err(unreadable)?;
 
-        let (mut rows, mut constraints) = (0, Vec::new());
-        for (table, _) in &tables {
-            let new_name = self.to.table.clone().unwrap_or_else(|| table.clone());
-            let mut definition = Definition::parse(&self.show("TABLE", table)?);
-            rows += self.copy_table(table, &new_name, &definition)?;
-            // A copy beside its original must neither hold back nor follow the parents' deletions.
-            let is_copy = self.to.table.is_some() && self.to != self.from;
-            if self.to != self.from && definition.remove_keys_to_other_databases() {
-                say("warning: a copy is restored without its foreign keys to other databases");
-            }
-            if is_copy && definition.has_foreign_keys() {
-                say("warning: a table under a new name is restored without its foreign keys");
-            }
-            constraints.extend(definition.constraints(&self.to.quote(&new_name), is_copy));
-        }
-        for (named, unnamed) in constraints {
-            // A table that was renamed out of the way still has the name.
-            if let Err(failed) = self.live.run(&format!("USE {database}; {named}")) {
-                self.live.run(&format!("USE {database}; {unnamed}"))?;
-                say(&format!("warning: a constraint has got another name: {}", failed.what));
-            }
-        }
+        let tables = tables.into_iter().map(|(table, _)| self.plan(table));
+        let tables = tables.collect::<Result<Vec<_>, _>>()?;
+        let rows = if tables.is_empty() { 0 } else { self.copy_tables(&tables)? };
         self.copy_views(views.into_iter().map(|view| view.0).collect(), &names)?;
         let new_name = &self.request.new_name;
         Ok(match self.from.table {
@@ -183,58 +167,78 @@ impl Extraction {
         })
     }
 
-    /// Returns the number of rows.
-    fn copy_table(&mut self, table: &str, name: &str, saved: &Definition) -> Result<u64, Failed> {
-        let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
-        // A repeated restore finds what an interrupted one has left.
-        let staged = format!("_restoring_{}", &crate::text::hex(&digest.as_ref()[..8])[2..]);
-        let (staged, target) = (self.to.quote(&staged), self.to.quote(name));
-        self.live.run(&format!("DROP TABLE IF EXISTS {staged}; {}", saved.create(&staged)))?;
-        let copied = self.copy_rows(table, &staged).and_then(|rows| {
-            let drop = format!("DROP TABLE IF EXISTS {target}; ");
-            let drop = if self.request.overwrites { &drop } else { "" };
-            self.live.run(&format!("{drop}RENAME TABLE {staged} TO {target}")).map(|_| rows)
-        });
-        if copied.is_err() {
-            let _ = self.live.run(&format!("DROP TABLE IF EXISTS {staged}"));
-        }
-        copied
+    /// Whether it is one table under another name. Beside its original, such a copy must neither
+    /// hold back nor follow the parents' deletions.
+    fn is_copy(&self) -> bool {
+        self.to.table.is_some() && self.to != self.from
     }
 
-    fn copy_rows(&mut self, table: &str, target: &str) -> Result<u64, Failed> {
-        let name = Name { table: Some(table.to_owned()), ..self.from.clone() };
-        let query = format!(
-            "SELECT COLUMN_NAME, DATA_TYPE FROM information_schema.COLUMNS WHERE {} \
-             AND COALESCE(GENERATION_EXPRESSION, '') = '' ORDER BY ORDINAL_POSITION",
-            name.condition()
-        );
-        let columns = self.saved.query_map(query, Column::new).map_err(unreadable)?;
-        let list =
-            |part: fn(&Column) -> String| Vec::from_iter(columns.iter().map(part)).join(", ");
-        let head = format!("INSERT INTO {target} ({}) VALUES ", list(Column::name));
-        let query = format!("SELECT {} FROM {}", list(Column::expression), name.quote(table));
-        let (mut values, mut count, mut reported) = (String::new(), 0, Instant::now());
-        let mut rows = self.saved.query_iter(query).map_err(unreadable)?.peekable();
-        while let Some(row) = rows.next() {
-            let row = row.map_err(unreadable)?.unwrap();
-            let literals = columns.iter().zip(&row).map(|(column, value)| column.literal(value));
-            let separator = if values.is_empty() { "" } else { "," };
-            values += &format!("{separator}({})", Vec::from_iter(literals).join(","));
-            count += 1;
-            if values.len() >= INSERT_BYTES || rows.peek().is_none() {
-                self.live.run(&(head.clone() + &std::mem::take(&mut values)))?;
-            }
-            if reported.elapsed() > REPORT_AFTER {
-                say(&format!("{table}: {count} rows so far"));
-                reported = Instant::now();
+    /// Decides how a saved table is restored.
+    fn plan(&mut self, saved: String) -> Result<Table, Failed> {
+        let (text, name) = (self.show("TABLE", &saved)?, self.to.table.clone());
+        let mut table = Table::new(saved.clone(), name.unwrap_or(saved), &text);
+        if self.to != self.from && table.definition.remove_keys_to_other_databases() {
+            say("warning: a copy is restored without its foreign keys to other databases");
+        }
+        if self.is_copy() && table.definition.has_foreign_keys() {
+            say("warning: a table under a new name is restored without its foreign keys");
+        }
+        Ok(table)
+    }
+
+    /// Returns the number of rows.
+    fn copy_tables(&mut self, tables: &[Table]) -> Result<u64, Failed> {
+        let (existing, mut rows) = (self.live_tables()?, 0);
+        for (at, table) in tables.iter().enumerate() {
+            rows += self.stage(table, &existing).map_err(|it| self.staying(it, &tables[..=at]))?;
+        }
+        let has_replaced = self.publish(tables).map_err(|it| self.staying(it, tables))?;
+        for table in tables.iter().filter(|_| has_replaced) {
+            self.add_constraints(table, &table.name)?;
+        }
+        Ok(rows)
+    }
+
+    /// Gives the staged tables their names. If that replaces any, they still lack their constraints,
+    /// and it returns `true`.
+    fn publish(&mut self, tables: &[Table]) -> Result<bool, Failed> {
+        let (existing, names) = (self.live_tables()?, tables.iter().map(|table| &table.name));
+        let old = Vec::from_iter(names.filter(|it| existing.contains(it)).map(String::as_str));
+        if !old.is_empty() && !self.request.overwrites {
+            return Err(self.request.taken(self.to.kind()));
+        }
+        for table in tables.iter().filter(|_| old.is_empty()) {
+            self.add_constraints(table, &table.staged)?;
+        }
+        self.swap(tables, &old).map(|()| !old.is_empty())
+    }
+
+    /// Adds to a failure where the rows are.
+    fn staying(&self, failed: Failed, tables: &[Table]) -> Failed {
+        let add = |failed: Failed, Table { saved, staged, .. }: &Table| {
+            failed.line("copy", format!("of {saved} in {}", self.to.quote(staged)))
+        };
+        let note = "what was copied stays there, and a repeated restore continues with it";
+        tables.iter().fold(failed, add).line("note", note)
+    }
+
+    /// Adds those that the table, which has this name now, has not got from an interrupted restore.
+    fn add_constraints(&mut self, table: &Table, name: &str) -> Result<(), Failed> {
+        let (database, name) = (quote_name(&self.to.database), self.to.quote(name));
+        let statements = table.definition.constraints(&name, self.is_copy());
+        if statements.is_empty() {
+            return Ok(());
+        }
+        let shown = self.live.run(&format!("SHOW CREATE TABLE {name}"))?;
+        let present = Definition::parse(&super::cell(&shown["rows"][0][1])).constraint_count();
+        for (named, unnamed) in statements.into_iter().skip(present) {
+            // A table that was renamed out of the way still has the name.
+            if let Err(failed) = self.live.run(&format!("USE {database}; {named}")) {
+                self.live.run(&format!("USE {database}; {unnamed}"))?;
+                say(&format!("warning: a constraint has got another name: {}", failed.what));
             }
         }
-        let found = self.live.value(&format!("SELECT COUNT(*) FROM {target}"))?;
-        if found != count.to_string() {
-            let what = format!("the copy of {table} has {found} rows, expected {count}");
-            return Err(Failed::new(Exit::Conflict, what).help("repeat the restore"));
-        }
-        Ok(count)
+        Ok(())
     }
 
     /// A view may need another, so those that fail are tried again while any succeeds.

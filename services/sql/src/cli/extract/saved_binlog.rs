@@ -1,4 +1,126 @@
 //! The binlog in a point of an archive, for `archive list --transactions` and `restore --before`.
 
+use super::{connect, unreadable};
+use crate::redaction::without_passwords;
+use crate::text::hex;
+use bytes::Bytes;
+use kit::cli::report::{Exit, Failed, say};
+use kit::extract::TemporaryNode;
+use kit::handle::db::Bucket;
+use mysql::prelude::Queryable;
+use replication::replica::replay::{Replay, summarize};
+use sql_store::{FeedEntry, Snapshot};
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
 /// The kind of things that its transactions change.
 pub const KIND: &str = super::KIND.name;
+/// The bucket that has it.
+pub const BUCKET: &Bucket = &sql_store::restore::BUCKET;
+/// The bucket of the rows that [`replay`] makes.
+pub const REPLAY_BUCKET: &Bucket = &replication::replica::BUCKET;
+
+/// How much of a definition a summary shows.
+const STATEMENT_CHARACTERS: usize = 300;
+const POLL: Duration = Duration::from_millis(100);
+
+type Done = Result<(), Failed>;
+type TakeRow<'a> = &'a mut dyn FnMut(Bytes, Bytes) -> Done;
+/// Passes on a point's rows from one key to before another, in order.
+type Scan<'a> = &'a dyn Fn(&[u8], &[u8], TakeRow<'_>) -> Done;
+
+/// The number of a point's last transaction, or 0.
+pub fn last(rows: Scan<'_>) -> Result<u64, Failed> {
+    Ok(Snapshot::of_saved(rows)?.0.feed_sequence)
+}
+
+/// Passes on the number, the time in milliseconds and a summary of each of these transactions.
+pub fn list(
+    rows: Scan<'_>,
+    numbers: Range<u64>,
+    take: &mut dyn FnMut(u64, u64, String) -> Done,
+) -> Done {
+    FeedEntry::each_saved(rows, numbers, &mut |entry| {
+        let (definition, tables) = summarize(&entry).map_err(damaged)?;
+        let shorten = |text: String| {
+            let text = Vec::from_iter(without_passwords(text).split_whitespace()).join(" ");
+            String::from_iter(text.chars().take(STATEMENT_CHARACTERS))
+        };
+        let summary = Vec::from_iter(definition.map(shorten).into_iter().chain(tables)).join("; ");
+        let summary = summary.replace(char::is_control, "?");
+        take(entry.sequence, entry.time.as_millis() as u64, summary)
+    })
+}
+
+/// Whether a point has exactly its numbered transactions, and a later binlog goes on from there. One
+/// of a cluster that has gone back in between does not.
+pub fn is_continued_by(rows: Scan<'_>, later: Scan<'_>) -> Result<bool, Failed> {
+    let (state, is_exact) = Snapshot::of_saved(rows)?;
+    let (next, mut offset) = (state.feed_sequence + 1, None);
+    FeedEntry::each_saved(later, next..next + 1, &mut |entry| {
+        offset = Some(entry.offset);
+        Ok(())
+    })?;
+    Ok(offset.ok_or_else(|| expired(next))? == state.feed_bytes && is_exact)
+}
+
+/// Passes on the rows that make a node apply these transactions.
+pub fn replay(rows: Scan<'_>, numbers: Range<u64>, take: TakeRow<'_>) -> Done {
+    let (mut replay, mut next) = (Replay::default(), numbers.start);
+    FeedEntry::each_saved(rows, numbers.clone(), &mut |entry| {
+        if entry.sequence != next {
+            return Err(expired(next));
+        }
+        next += 1;
+        let made = replay.add(&entry).map_err(damaged)?;
+        made.into_iter().try_for_each(|(key, value)| take(key, value))
+    })?;
+    if next != numbers.end {
+        return Err(expired(next));
+    }
+    replay.finish().into_iter().try_for_each(|(key, value)| take(key, value))
+}
+
+/// Waits until a node has applied all transactions up to the one with this number.
+pub fn await_replay(node: &TemporaryNode, last: u64) -> Done {
+    let (mut saved, mut reported) = (connect(node).map_err(unreadable)?, Instant::now());
+    // The binlog has a prepared transaction at its commit, and the applier would wait for its locks.
+    let prepared: Vec<(u64, usize, usize, Vec<u8>)> =
+        saved.query("XA RECOVER").map_err(unreadable)?;
+    for (format, length, _, id) in prepared {
+        let (global, branch) = id.split_at(length.min(id.len()));
+        let [global, branch] = [global, branch].map(|part| hex(part).split_off(2));
+        let rollback = format!("XA ROLLBACK X'{global}', X'{branch}', {format}");
+        saved.query_drop(rollback).map_err(unreadable)?;
+    }
+    loop {
+        let status: Option<mysql::Row> =
+            saved.query_first("SHOW REPLICA STATUS").map_err(unreadable)?;
+        let field = |name: &str| {
+            status.as_ref().and_then(|row| row.get::<String, _>(name)).unwrap_or_default()
+        };
+        let applied = field("Exec_Source_Log_Pos");
+        if applied == last.to_string() {
+            return Ok(());
+        } else if field("Replica_SQL_Running") != "Yes" {
+            return Err(Failed::new(Exit::No, "the saved binlog cannot be applied")
+                .line("cause", field("Last_SQL_Error"))
+                .help(
+                    "restore the point before the transaction, with --time instead of --before",
+                ));
+        } else if reported.elapsed() > super::REPORT_AFTER {
+            say(&format!("at transaction {applied} of {last}"));
+            reported = Instant::now();
+        }
+        std::thread::sleep(POLL);
+    }
+}
+
+fn expired(number: u64) -> Failed {
+    Failed::new(Exit::No, format!("the point's binlog no longer has transaction {number}"))
+        .help("add --time with a time shortly after the transaction")
+}
+
+fn damaged(error: sql_types::Error) -> Failed {
+    Failed::new(Exit::No, format!("the saved binlog cannot be read: {}", error.message))
+}

@@ -1,0 +1,187 @@
+//! `--only keys:BUCKET[/PREFIX]`.
+//!
+//! The journal has the number of the blocks that are stored. A large collection arrives in pieces, so
+//! the journal also names those that were begun since, and a continued restore begins them again.
+
+use super::file::{Bucket, Key, Part, SLICE, count_keys};
+use super::keys::{DATABASES, client_of, is_large};
+use super::only::{Attempt, Staying};
+use super::target::{Item, Source};
+use super::{Writing, buckets, sliced};
+use base::{Bytes, base64};
+use client::{Client, Command, Options};
+use cmdline::Done;
+use kit::cli::report::{Exit, Failed, say};
+use kit::extract::Request;
+use serde_json::{Value, json};
+
+/// What has been stored.
+#[derive(Clone, Default)]
+struct Stored {
+    blocks: u64,
+    keys: u64,
+    kept: Staying,
+}
+
+struct Loader<'a> {
+    writing: Writing,
+    attempt: &'a mut Attempt,
+    overwrites: bool,
+    /// How many blocks with chosen keys have been read.
+    blocks: u64,
+    stored: Stored,
+    /// The last state in which no collection was under way.
+    resumable: Stored,
+    /// The large collections since then, which the cluster did not have.
+    begun: Vec<Bytes>,
+}
+
+/// Returns the line that says what was restored.
+pub fn restore(
+    source: &mut dyn Source,
+    options: Options,
+    request: &Request,
+    attempt: &mut Attempt,
+) -> Result<String, Failed> {
+    let [(from, prefix), (to, new_prefix)] =
+        [&request.name, &request.new_name].map(|name| name.split_once('/').unwrap_or((name, "")));
+    if [from, to].iter().any(|bucket| bucket.is_empty() || bucket.starts_with('_')) {
+        let what = "expected keys:BUCKET[/PREFIX], with a database from 0 to 15 or a user's bucket";
+        return Err(Failed::new(Exit::Usage, what));
+    }
+    let (mut number, mut saved, mut target) = (database(from), None, None);
+    let (writing, overwrites) = (Writing::new(options), request.overwrites);
+    let (stored, resumable, begun) = Default::default();
+    let mut loader = Loader { writing, attempt, overwrites, blocks: 0, stored, resumable, begun };
+    let (mut expired, now) = (0, super::now_ms());
+    loop {
+        let next = source.next(&|item| matches!(item, Item::Keys(it) if number == Some(it)));
+        // If this fails too, the journal has an earlier position.
+        let next = next.inspect_err(|_| drop(target.map(|bucket| loader.save(bucket))));
+        let Some(part) = next? else { break };
+        match part {
+            Part::Bucket(it) if it.name == from => (number, saved) = (Some(it.number), Some(it)),
+            Part::Keys { database, mut keys } if number == Some(database) => {
+                keys.retain(|key| key.key.starts_with(prefix.as_bytes()));
+                loader.blocks += u64::from(!keys.is_empty());
+                // Restoring one would only delete the key that has its name by now.
+                let ended = keys.extract_if(.., |key| key.ends_at_ms.is_some_and(|it| it <= now));
+                expired += count_keys(&Vec::from_iter(ended));
+                for key in &mut keys {
+                    key.key = [new_prefix.as_bytes(), &key.key[prefix.len()..]].concat().into();
+                }
+                if keys.is_empty() {
+                    continue;
+                }
+                let to = match target {
+                    Some(to) => to,
+                    None => *target.insert(loader.open(saved.as_ref(), to)?),
+                };
+                loader.load(to, keys)?;
+            }
+            _ => {}
+        }
+    }
+    if expired > 0 {
+        say(&format!("warning: {expired} keys have expired since they were saved"));
+    } else if loader.stored.keys == 0 {
+        return Err(request.missing("key in"));
+    }
+    loader.stored.kept.report(loader.stored.keys, "keys", request)
+}
+
+impl Loader<'_> {
+    /// Opens the bucket that gets the keys, and takes up an interrupted restore. Returns its number.
+    fn open(&mut self, saved: Option<&Bucket>, name: &str) -> Result<u32, Failed> {
+        let number = open_bucket(&mut self.writing, saved, name)?;
+        let position = self.attempt.position();
+        // A bucket that was dropped and created again has another number.
+        if position["bucket"] != number {
+            return Ok(number);
+        }
+        let texts = |name: &str| {
+            let all = position[name].as_array().into_iter().flatten();
+            Vec::from_iter(all.filter_map(Value::as_str).map(str::to_owned))
+        };
+        let [blocks, keys, count] =
+            ["blocks", "keys", "kept"].map(|name| position[name].as_u64().unwrap_or(0));
+        self.stored = Stored { blocks, keys, kept: Staying { names: texts("names"), count } };
+        self.resumable = self.stored.clone();
+        for key in texts("begun").iter().filter_map(|key| base64::decode(key)) {
+            let delete = Command::repeatable(["DEL"]).word(Bytes::from(key));
+            client_of(&mut self.writing, number)?.call(&delete).map_err(Failed::call)?;
+        }
+        Ok(number)
+    }
+
+    fn load(&mut self, bucket: u32, keys: Vec<Key>) -> Done {
+        if self.blocks <= self.stored.blocks {
+            return Ok(());
+        }
+        if self.note_large(bucket, &keys)? || self.attempt.is_due() {
+            self.save(bucket)?;
+        }
+        let is_whole = keys.last().is_some_and(|key| key.kind != SLICE);
+        (self.stored.blocks, self.stored.keys) =
+            (self.blocks, self.stored.keys + count_keys(&keys));
+        for key in sliced::load(&mut self.writing, bucket, keys, self.overwrites)? {
+            self.stored.kept.add(key.escape_ascii().to_string());
+        }
+        if is_whole {
+            (self.resumable, self.begun) = (self.stored.clone(), Vec::new());
+        }
+        Ok(())
+    }
+
+    fn save(&mut self, bucket: u32) -> Done {
+        let Stored { blocks, keys, kept } = &self.resumable;
+        self.attempt.save(json!({
+            "bucket": bucket, "blocks": blocks, "keys": keys,
+            "kept": kept.count, "names": kept.names,
+            "begun": Vec::from_iter(self.begun.iter().map(|key| base64::encode(key))),
+        }))
+    }
+
+    /// Notes the large collections that these keys begin, and returns whether there are any.
+    fn note_large(&mut self, bucket: u32, keys: &[Key]) -> Result<bool, Failed> {
+        let before = self.begun.len();
+        for Key { key, .. } in keys.iter().filter(|key| key.kind == SLICE || is_large(key)) {
+            if !self.overwrites && !self.begun.contains(key) {
+                let exists = Command::read(["EXISTS"]).word(key);
+                let found = client_of(&mut self.writing, bucket)?.call(&exists);
+                let is_new = found.map_err(Failed::call)?.integer() == Some(0);
+                self.begun.extend(is_new.then(|| key.clone()));
+            }
+        }
+        Ok(self.begun.len() > before)
+    }
+}
+
+fn database(name: &str) -> Option<u32> {
+    name.parse().ok().filter(|number| *number < u32::from(DATABASES))
+}
+
+/// Finds the bucket that gets the keys, or creates it like the saved one. Returns its number.
+fn open_bucket(writing: &mut Writing, saved: Option<&Bucket>, name: &str) -> Result<u32, Failed> {
+    let mut client = Client::new(writing.options.clone());
+    let find = |client: &mut Client| {
+        buckets::all(client).map(|all| all.into_iter().find(|bucket| bucket.name == name))
+    };
+    if let (None, Some(saved)) = (database(name), saved)
+        && find(&mut client)?.is_none()
+    {
+        buckets::make(&mut client, &Bucket { number: 0, name: name.to_owned(), ..saved.clone() })?;
+    }
+    let found = find(&mut client)?;
+    let Some(number) = database(name).or(found.as_ref().map(|bucket| bucket.number)) else {
+        return Err(Failed::new(Exit::Usage, format!("there is no bucket `{name}`"))
+            .help("create it with `underpin bucket create`, or name a database from 0 to 15"));
+    };
+    let [from, to] = [saved, found.as_ref()].map(|it| it.filter(|it| buckets::is_leaderless(it)));
+    if from.map(|bucket| &bucket.kind) != to.map(|bucket| &bucket.kind) {
+        let what = "keys cannot move between a leaderless or Paxos bucket and one of another kind";
+        return Err(Failed::new(Exit::Conflict, what).help("name a new bucket with --as"));
+    }
+    writing.buckets.extend(found.map(|bucket| (bucket.number, bucket)));
+    Ok(number)
+}
