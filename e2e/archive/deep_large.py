@@ -29,6 +29,13 @@ def test_collections_beyond_what_a_node_gives_out_at_once(tmp_path):
             assert [int(spread.lindex("list", n)[:8]) for n in range(140)] == list(range(1, 141))
             assert spread.llen("list") == 140 and spread.ttl("list") > 0
             assert (keys.xlen("stream"), keys.xpending("stream", "group")["pending"]) == (139, 3)
+    # A restore that is interrupted within the list does not take it for a client's.
+    only, whole = ["--only=keys:spread"], backup.read_bytes()
+    with Cluster(tmp_path) as restored:
+        restored.run("restore", "-", *only, input=whole[: whole.rindex(b"%08d" % 20 * 4)], code=1)
+        assert 0 < restored.redis("spread").llen("list") < 140
+        restored.run("restore", backup, *only)
+        assert restored.redis("spread").llen("list") == 140
 
 
 def test_an_increment_costs_the_same_with_ten_times_the_data(tmp_path):

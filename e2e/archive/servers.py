@@ -32,12 +32,13 @@ def until(what, condition, pause=0.05):
     return result
 
 
-def underpin(*words, code=0, env=None):
+def underpin(*words, code=0, env=None, input=b""):
     """Runs a command that must end with this exit code, and returns all that it printed."""
     command = [BINARY, *map(str, words)]
-    done = subprocess.run(command, capture_output=True, text=True, env=ENVIRONMENT | (env or {}))
-    assert code in (None, done.returncode), f"{command}: {done.returncode}\n{done.stderr}"
-    return done.stdout + done.stderr
+    done = subprocess.run(command, capture_output=True, input=input, env=ENVIRONMENT | (env or {}))
+    said = (done.stdout + done.stderr).decode()
+    assert code in (None, done.returncode), f"{command}: {done.returncode}\n{said[-5_000:]}"
+    return said
 
 
 def points(*location, env=None):
@@ -102,7 +103,7 @@ class Cluster:
 
     def __enter__(self):
         try:
-            until("a cluster", self.is_ready)
+            self.await_nodes()
         except BaseException:
             self.__exit__()
             raise
@@ -113,11 +114,19 @@ class Cluster:
             process.kill()
         FREE_BLOCKS.extend(self.blocks)
 
-    def is_ready(self):
+    def await_nodes(self):
+        for node in self.processes:
+            until(f"node {node + 1}", lambda node=node: self.is_ready(node))
+
+    def is_ready(self, node):
         try:
-            return self.redis().execute_command("UNDERPIN.MOMENT", "OPEN")
+            return self.redis(node=node).execute_command("UNDERPIN.MOMENT", "OPEN")
         except redis.RedisError:
             return False
+
+    def disk_bytes(self):
+        usage = subprocess.run(["du", "-sk", self.folder], capture_output=True, text=True)
+        return int(usage.stdout.split()[0]) * 1024
 
     def start(self, node):
         home, words = self.folder / str(node), ["server", "--config", "underpin.toml"]
@@ -132,8 +141,8 @@ class Cluster:
     def addresses(self, listener):
         return ",".join(self.address(listener, node) for node in range(len(self.blocks)))
 
-    def run(self, *words, code=0, env=None):
-        return underpin(*words, *self.flags, "--timeout=30s", code=code, env=env)
+    def run(self, *words, **more):
+        return underpin(*words, *self.flags, "--timeout=30s", **more)
 
     def redis(self, bucket=0, node=0):
         return redis.Redis("127.0.0.1", self.port("resp", node), db=bucket, socket_timeout=60)

@@ -22,9 +22,9 @@ def test_each_point_is_restored_and_costs_what_has_changed(tmp_path):
         until(
             "no change", lambda: "up to date" in cluster.run("archive", "run", *archive, "--once")
         )
-        assert "has nodes already" in cluster.run(
-            "archive", "restore", *archive, "--time=latest", code=5
-        )
+        for more in [[], ["--without-tree"]]:
+            said = cluster.run("archive", "restore", *archive, "--time=latest", *more, code=5)
+            assert "already" in said and "--only" in said and "--merge" not in said
     assert "is whole" in underpin("archive", "verify", *archive)
     contents = underpin("archive", "list", *archive, "--time=latest")
     assert 'partition 0 of the topic "events"' in contents and "bucket spread" in contents

@@ -21,4 +21,4 @@ def test_a_backup_and_a_point_hold_whole_transactions_of_all_services(tmp_path):
     with Cluster(tmp_path) as restored:
         restored.run("archive", "restore", archive, "--time=latest")
         point = points(archive)[-1]
-        workload.check(restored, seconds(point["began"]), seconds(point["time"]))
+        workload.check(restored, seconds(point["began"]), seconds(point["time"]), point)

@@ -1,8 +1,14 @@
 """One thing at a time comes back into a cluster that is in use, from an archive and a file."""
 
+import json
+import re
+import threading
+
+import confluent_kafka as ck
 import pytest
 import sample
 from servers import Cluster, points
+from workload import kafka
 
 KINDS = """CREATE TABLE shop.kinds (
     id INT AUTO_INCREMENT PRIMARY KEY, f FLOAT, d DOUBLE, n DECIMAL(30,10), b BIT(64), y YEAR,
@@ -13,6 +19,13 @@ ROWS = r"""INSERT INTO shop.kinds (id, f, d, n, b, y, e, s, t, z, l, x, j, `a b`
     (0, 1.2345678, 0.1e0 + 0.2e0, -1.0000000001, 0xFFFFFFFFFFFFFFFF, 0, '1', 'a',
     FROM_UNIXTIME(1.5), '0000-00-00', 'é', 0x00FF275C, '{"a": [1.5, "é"]}', 'it''s \\ 🙂', 2),
     (5, NULL, NULL, NULL, NULL, NULL, NULL, '', NULL, NULL, '', '', NULL, NULL, NULL)"""
+DOCUMENTS = r"""INSERT INTO wide.documents VALUES (1, CAST(12345678901234567890.123456789 AS JSON)),
+    (2, JSON_OBJECT('a"\\ é''b', JSON_ARRAY(-1.50, 1.5e0, CAST(5 AS DECIMAL), CAST(5 AS UNSIGNED),
+    DATE '2020-01-02', '2020-01-02', TIME '-01:02:03', TIMESTAMP '2020-01-02 03:04:05', X'00FF',
+    NULL, JSON_OBJECT('n', 0.1000000000000000000001)))), (3, NULL), (4, '{"a": 1.5}')"""
+TYPES = ", ".join(
+    f"JSON_TYPE(JSON_EXTRACT(JSON_EXTRACT(j, '$.*'), '$[0][{n}]'))" for n in range(10)
+)
 MEMBERS = ",".join(f"'m{n}'" for n in range(64))
 
 
@@ -28,6 +41,8 @@ def saved(tmp_path_factory):
             "CREATE DATABASE wide",
             f"CREATE TABLE wide.sets (s SET({MEMBERS}))",
             "INSERT INTO wide.sets VALUES ('m1,m54,m55'), ('m0,m63')",
+            "CREATE TABLE wide.documents (id INT PRIMARY KEY, j JSON)",
+            DOCUMENTS,
             "SET GLOBAL sql_select_limit = 1",
         )
         cluster.run("archive", "run", folder / "archive", "--once")
@@ -49,10 +64,36 @@ def restoring(request, saved):
     return cluster, restore, request.param
 
 
-def test_all_rows_and_all_members_of_a_set_come_back(saved):
+def test_all_rows_all_members_of_a_set_and_the_types_in_a_document_come_back(saved):
     cluster, commands = saved
-    cluster.run(*commands["file"], "--only=sql:wide.sets", "--as=wide.again")
-    assert sorted(cluster.sql("SELECT s FROM wide.again")) == [("m0,m63",), ("m1,m54,m55",)]
+    cluster.run(*commands["file"], "--only=sql:wide", "--as=again")
+    assert sorted(cluster.sql("SELECT s FROM again.sets")) == [("m0,m63",), ("m1,m54,m55",)]
+    select = f"SELECT j, JSON_TYPE(j), {TYPES} FROM {{}}.documents ORDER BY id"
+    original = cluster.sql(select.format("wide"))
+    assert original[1][2:6] == ("DECIMAL", "DOUBLE", "DECIMAL", "UNSIGNED INTEGER")
+    assert cluster.sql(select.format("again")) == original
+
+
+@pytest.mark.parametrize("change", ["DELETE FROM {} WHERE id = 2", "UPDATE {} SET item = 'other'"])
+def test_a_copy_that_cannot_get_its_name_stays_and_is_continued(saved, change):
+    cluster, commands = saved
+    cluster.sql("DROP DATABASE IF EXISTS late", "CREATE DATABASE late")
+    cluster.sql("CREATE VIEW late.orders AS SELECT 1")
+    restore = [*commands["file"], "--only=sql:shop.orders", "--as=late.orders", "--overwrite"]
+    [copy] = re.findall("of orders in (.*)", cluster.run(*restore, code=1))
+    rows = [(1, "tea"), (2, "jam")]
+    assert cluster.sql(f"SELECT * FROM {copy}") == rows
+    cluster.sql(
+        change.format(copy),
+        "DROP VIEW late.orders",
+        "CREATE TABLE late.orders (id INT PRIMARY KEY)",
+        "CREATE TABLE late.lines (o INT, FOREIGN KEY (o) REFERENCES late.orders (id))",
+    )
+    child, said = cluster.sql("SHOW CREATE TABLE late.lines"), cluster.run(*restore)
+    assert "continuing after" in said and ("anew" in said) == change.startswith("UPDATE")
+    assert cluster.sql("SELECT * FROM late.orders") == rows
+    assert cluster.sql("SHOW TABLES FROM late") == [("lines",), ("orders",)]
+    assert cluster.sql("SHOW CREATE TABLE late.lines") == child
 
 
 def test_a_table_and_a_database(saved):
@@ -65,6 +106,7 @@ def test_a_table_and_a_database(saved):
     assert "--overwrite" in cluster.run(*commands["file"], "--only=sql:shop.kinds", code=5)
     cluster.run(*commands["file"], "--only=sql:shop.kinds", "--as=shop.kinds_old")
     assert cluster.sql(select.format("shop.kinds_old")) == rows
+    assert "`kinds_old_chk_1` CHECK" in cluster.sql("SHOW CREATE TABLE shop.kinds_old")[0][1]
     cluster.sql("DROP TABLE shop.kinds")
     cluster.run(*commands["archive"], "--only=sql:shop.kinds")
     assert cluster.sql(select.format("shop.kinds")) == rows
@@ -87,6 +129,29 @@ def test_a_topic(restoring):
     assert cluster.values(name) == ["first"]
 
 
+def test_a_topic_is_replaced_beside_its_producer(saved):
+    cluster, commands = saved
+    cluster.run("topic", "create", "busy", "--partitions", "1")
+    producer, is_over = ck.Producer(kafka(cluster, linger_ms=0)), threading.Event()
+
+    def produce():
+        while not is_over.wait(0.01):
+            producer.produce("busy", "live")
+            producer.flush(60)
+
+    (thread := threading.Thread(target=produce)).start()
+    try:
+        cluster.run(*commands["archive"], "--only=topic:events", "--as=busy", "--overwrite")
+    finally:
+        is_over.set()
+        thread.join()
+    producer.produce("busy", "last")
+    assert producer.flush(60) == 0
+    first, *live, last = cluster.values("busy")
+    assert (first, last) == ("first", "last") and set(live) <= {"live"}
+    assert cluster.http("POST", "/v1/topics/busy/name", {"name": "other"})[0] == 400
+
+
 def test_files(restoring):
     cluster, restore, name = restoring
     restore("files:photos/a/", "--as", f"{name}/old/")
@@ -96,10 +161,20 @@ def test_files(restoring):
         "de",
         "ann",
     )
+    # A repeated restore adds what an interrupted one has not reached.
+    cluster.s3("DELETE", f"{name}/old/small")
+    assert "restored 2 objects" in restore("files:photos/a/", "--as", f"{name}/old/")
     cluster.s3("PUT", f"{name}/old/small", b"mine")
     assert "old/small" in restore("files:photos/a/", "--as", f"{name}/old/", code=5)
     assert cluster.s3("GET", f"{name}/old/small")[2] == b"mine"
+    cluster.s3("PUT", f"{name}/old/large", sample.PHOTO, {"content-language": "fr"})
     restore("files:photos/a/", "--as", f"{name}/old/", "--overwrite")
+    _, headers, body = cluster.s3("GET", f"{name}/old/large")
+    assert (body, headers["content-language"], headers["x-amz-meta-by"]) == (
+        sample.PHOTO,
+        "de",
+        "ann",
+    )
     assert cluster.s3("GET", f"{name}/old/small")[2] == b"s"
 
 
@@ -124,6 +199,12 @@ def test_a_subtree_and_a_subject(restoring):
     assert tree.get(f"/old/{name}/config")[0] == b"first"
     tree.stop()
     restore("schema:a", code=5)
+    # This is what an interrupted restore leaves.
+    cluster.http("PUT", f"/config/{name}", {"compatibility": "NONE"})
+    if name == "file":
+        cluster.http("POST", "/subjects/file/versions", {"schema": sample.SCHEMA % ""})
     restore("schema:a", "--as", name)
+    assert json.loads(cluster.http("GET", f"/subjects/{name}/versions")[2]) == [1]
+    restore("schema:a", "--as", name, code=5)
     assert b'"id":1' in cluster.http("GET", f"/subjects/{name}/versions/latest")[2]
     assert "expected" in restore("nothing:a", code=2)

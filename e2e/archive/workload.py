@@ -15,6 +15,7 @@ import confluent_kafka as ck
 from servers import DEADLINE, until
 
 ACCOUNTS, PARTITIONS = 5, 2
+COUNTERS = ["keys", "spread", "carts", "sql", "topic", "files", "tree"]
 KAFKA = {"log_level": 0, "socket.timeout.ms": 10_000, "reconnect.backoff.max.ms": 500}
 
 
@@ -81,7 +82,8 @@ class Workload:
     def __init__(self, cluster, pause=0.02):
         self.cluster, self.pause, self.is_over = cluster, pause, False
         # By counter, when each number was first sent and when it was acknowledged.
-        self.times = {name: [] for name in ["keys", "spread", "sql", "topic", "files", "tree"]}
+        self.times = {name: [] for name in COUNTERS}
+        cluster.run("bucket", "create", "carts", "--leaderless")
         cluster.run("bucket", "create", "spread", "--ordered")
         cluster.s3("PUT", "files")
         for topic in ["input", "output", "ledger"]:
@@ -136,6 +138,8 @@ class Workload:
             keys = self.cluster.redis("spread" if name == "spread" else 0, node).pipeline()
             keys.set(f"{number % 10}:{number}", number).delete(f"{number % 10}:{number - 20}")
             keys.execute()
+        elif name == "carts":
+            self.cluster.redis("carts", node).set(number, "")
         elif name == "sql":
             with self.cluster.mysql(node) as connection, connection.cursor() as cursor:
                 cursor.execute("BEGIN")
@@ -162,9 +166,13 @@ class Workload:
             except ck.KafkaException as error:
                 print(f"pipeline: {error!r:.150}")
 
-    def check(self, restored, began, ended):
+    def check(self, restored, began, ended, point=None):
         """Checks a cluster that was restored from a cut between these times."""
-        found = {}
+        # A leaderless bucket is read key by key, so only the earlier numbers must all be there.
+        carts = {int(key) for key in restored.redis("carts").keys()}
+        found, starts = {"carts": max(carts, default=0)}, dict.fromkeys(COUNTERS, began)
+        if read := (point or {}).get("older", {}).get("the leaderless bucket carts"):
+            starts["carts"] = seconds(read)
         for name, bucket in [("keys", 0), ("spread", "spread")]:
             numbers = sorted(int(key[2:]) for key in restored.redis(bucket).keys())
             found[name] = max(numbers, default=0)
@@ -183,9 +191,10 @@ class Workload:
         tree.stop()
         for name, times in self.times.items():
             # Times in an archive are rounded down to milliseconds.
-            least = sum(acknowledged < began for _, acknowledged in times)
+            least = sum(acknowledged < starts[name] for _, acknowledged in times)
             most = sum(sent < ended + 0.001 for sent, _ in times)
-            assert least <= found[name] <= most, name
+            assert least <= found[name] <= most, (name, least, found[name], most)
+            assert name != "carts" or carts >= set(range(1, least + 1))
 
         # No transaction is there in part, and the pipeline resumes without a gap or a duplicate.
         first, second = read_topic(restored, "output")

@@ -32,6 +32,21 @@ fn a_point_and_a_backup_are_one_cut_through_all_services() {
 }
 
 #[test]
+fn tables_are_restored_to_just_before_a_transaction() {
+    succeed(&mut pytest(&["test_before.py"]));
+}
+
+#[test]
+fn an_interrupted_restore_from_a_backup_continues() {
+    succeed(&mut pytest(&["test_continued.py"]));
+}
+
+#[test]
+fn points_are_right_in_unusual_states_of_a_cluster() {
+    succeed(&mut pytest(&["test_points.py"]));
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_an_archive_survives_faults_of_nodes_archivers_and_its_location() {
     let mut command = pytest(&["-s", "deep_faults.py", "deep_large.py"]);

@@ -1,0 +1,69 @@
+"""Tables come back as they were just before a transaction, while their application goes on."""
+
+import threading
+
+from servers import Cluster, underpin
+
+
+def test_a_table_is_restored_to_just_before_a_transaction(tmp_path):
+    archive = tmp_path / "archive"
+    with Cluster(tmp_path) as cluster:
+        cluster.sql(
+            "CREATE DATABASE shop",
+            "CREATE TABLE shop.orders (id INT PRIMARY KEY, item TEXT)",
+            "CREATE TABLE shop.lines (o INT, FOREIGN KEY (o) REFERENCES shop.orders (id) "
+            "ON DELETE CASCADE)",
+            "CREATE TABLE shop.visits (id INT AUTO_INCREMENT PRIMARY KEY)",
+            "INSERT INTO shop.orders VALUES (1, 'tea'), (2, 'jam')",
+            "INSERT INTO shop.lines VALUES (1), (2), (2)",
+        )
+        # The point has this transaction as prepared, and the binlog has it at its commit.
+        insert = "INSERT INTO shop.orders VALUES (3, 'egg')"
+        cluster.sql("XA START 'x'", insert, "XA END 'x'", "XA PREPARE 'x'")
+        cluster.run("archive", "run", archive, "--once")
+        cluster.sql(
+            "XA COMMIT 'x'",
+            "DELETE FROM shop.orders WHERE id = 1",
+            "ALTER TABLE shop.orders ADD COLUMN price DECIMAL(5,2) DEFAULT 1.5",
+            "INSERT INTO shop.orders VALUES (4, REPEAT('x', 60000), 4)",
+            "UPDATE shop.orders SET price = 2 WHERE id = 2",
+        )
+        rows = cluster.sql("SELECT * FROM shop.orders ORDER BY id")
+        cluster.sql(
+            "DELETE FROM shop.orders",
+            "INSERT INTO shop.orders VALUES (5, 'fig', 5)",
+            "DROP TABLE shop.lines, shop.orders",
+        )
+        cluster.run("archive", "run", archive, "--once")
+
+        def find(text):
+            lines = underpin("archive", "list", archive, "--transactions", text).splitlines()
+            [line, summary] = lines
+            assert summary.startswith("1 transactions")
+            return line.split()[0]
+
+        restore = ["archive", "restore", archive, "--before"]
+        deleted = find("shop.lines: 2 deleted; shop.orders: 3 deleted")
+        cluster.run(*restore, deleted, "--only=sql:shop", "--as=old")
+        assert cluster.sql("SELECT * FROM old.orders ORDER BY id") == rows
+        assert cluster.sql("SELECT * FROM old.lines") == [(2,), (2,)]
+
+        is_over, visits = threading.Event(), []
+
+        def application():
+            while not is_over.wait(0.1):
+                visits.append(cluster.sql("INSERT INTO shop.visits VALUES ()"))
+
+        (thread := threading.Thread(target=application)).start()
+        try:
+            said = cluster.run(*restore, find("drop table"), "--only=sql:shop.orders")
+        finally:
+            is_over.set()
+            thread.join()
+        assert "stopping before transaction" in said and "using point 1 " in said
+        assert cluster.sql("SELECT id, item FROM shop.orders") == [(5, "fig")]
+        assert cluster.sql("SELECT COUNT(*) FROM shop.visits") == [(len(visits),)]
+
+        assert "next point" in cluster.run(*restore, 999, "--only=sql:shop", code=1)
+        assert "no point before" in cluster.run(*restore, 2, "--only=sql:shop", code=1)
+        assert "needs --only sql" in cluster.run(*restore, deleted, "--only=topic:a", code=2)

@@ -1,0 +1,82 @@
+"""Restores from a backup that are interrupted, here by a stream that ends early, and repeated."""
+
+import base64
+import json
+import random
+
+import pytest
+from servers import Cluster
+
+COUNT, KEY_BYTES, RECORD_BYTES = 8, 400_000, 700_000
+
+
+def value(number, size):
+    return base64.b64encode(random.Random(number).randbytes(size * 3 // 4))
+
+
+@pytest.fixture(scope="module")
+def saved(tmp_path_factory):
+    """A cluster, its backup, and what gives the backup's bytes up to those of a value."""
+    folder = tmp_path_factory.mktemp("continued")
+    with Cluster(folder) as cluster:
+        cluster.run("bucket", "create", "sorted", "--ordered")
+        cluster.run("topic", "create", "events", "--partitions", "1")
+        for n in range(COUNT):
+            cluster.redis("sorted").set(n, value(n, KEY_BYTES))
+            record = {"records": [{"value": value(COUNT + n, RECORD_BYTES).decode()}]}
+            assert cluster.http("POST", "/v1/topics/events/records", record)[0] == 200
+        cluster.run("backup", folder / "backup")
+        whole = (folder / "backup").read_bytes()
+        yield cluster, folder / "backup", lambda number: whole[: whole.index(value(number, 48))]
+
+
+def records():
+    return [value(COUNT + n, RECORD_BYTES).decode() for n in range(COUNT)]
+
+
+def test_a_whole_restore(saved, tmp_path):
+    _, backup, until = saved
+    with Cluster(tmp_path) as restored:
+        assert "cut short" in restored.run("restore", "-", input=until(2 * COUNT - 1), code=1)
+        keys = restored.redis("sorted")
+        keys.set(0, "stored already")
+        restored.run("restore", backup, "--without-records", code=5)
+        assert "continuing" in restored.run("restore", backup)
+        assert keys.get(0) == b"stored already"
+        assert keys.mget(range(1, COUNT)) == [value(n, KEY_BYTES) for n in range(1, COUNT)]
+        assert restored.values("events") == records()
+        assert "with keys" in restored.run("restore", backup, code=5)
+
+
+def test_keys(saved):
+    cluster, backup, until = saved
+    only = ["--only=keys:sorted", "--as=copy"]
+    cluster.run("restore", "-", *only, input=until(COUNT - 1), code=1)
+    keys = cluster.redis("copy")
+    assert 0 < keys.dbsize() < COUNT
+    keys.set(0, "stored already")
+    assert f"restored {COUNT} keys" in cluster.run("restore", backup, *only)
+    assert keys.get(0) == b"stored already"
+    assert keys.mget(range(1, COUNT)) == [value(n, KEY_BYTES) for n in range(1, COUNT)]
+    # The finished restore has left no position.
+    cluster.run("restore", backup, *only, code=5)
+
+
+def test_a_topic_stays_until_its_replacement_is_complete(saved):
+    cluster, backup, until = saved
+    cluster.run("topic", "create", "copy", "--partitions", "1")
+    cluster.run("topic", "produce", "copy", "mine")
+    only = ["--only=topic:events", "--as=copy", "--overwrite"]
+    cluster.run("restore", "-", *only, input=until(2 * COUNT - 1), code=1)
+    assert cluster.values("copy") == ["mine"]
+    # An archive has the records under the name that the topic has at each point.
+    archive = backup.with_name("archive")
+    cluster.run("archive", "run", archive, "--once")
+    assert "continuing with the records" in cluster.run("restore", backup, *only)
+    assert cluster.values("copy") == records()
+    topics = json.loads(cluster.http("GET", "/v1/topics")[2])["topics"]
+    assert [topic["name"] for topic in topics] == ["copy", "events"]
+    cluster.run("archive", "run", archive, "--once")
+    with Cluster(backup.parent) as restored:
+        restored.run("archive", "restore", archive, "--time=latest")
+        assert restored.values("copy") == records()

@@ -1,0 +1,157 @@
+"""Points of a cluster that is in an unusual state."""
+
+import shutil
+import socket
+import socketserver
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from kazoo.security import make_digest_acl
+from servers import Background, Cluster, points, underpin, until
+from workload import seconds
+
+
+def test_private_znodes_need_no_password(tmp_path):
+    archive, backup = tmp_path / "archive", tmp_path / "backup"
+    acls = [make_digest_acl("ann", "secret", all=True)]
+    with Cluster(tmp_path) as cluster:
+        tree = cluster.tree()
+        tree.add_auth("digest", "ann:secret")
+        run = ["archive", "run", archive, "--every=200ms", *cluster.flags]
+        with Background(tmp_path / "log", *run) as archiver:
+            archiver.wait_for("point 1 ")
+            tree.create("/private", b"first", acl=acls)
+            tree.create("/private/child", b"second", acl=acls)
+            now = time.time()
+            until("a point", lambda: covers(cluster, archive, now), pause=0.2)
+        tree.stop()
+        assert "warning" not in cluster.run("backup", backup)
+        # ZooKeeper's own port does not have the scheme that the commands use.
+        auth = ["--zookeeper", cluster.address("zookeeper"), "--auth=underpin-administrator:"]
+        cluster.run("backup", tmp_path / "other", *auth, code=2)
+    with Cluster(tmp_path) as restored:
+        restored.run("archive", "restore", archive, "--time=latest")
+        restored.run("restore", backup, "--only=tree:/private", "--as=/copy")
+        tree = restored.tree()
+        tree.add_auth("digest", "ann:secret")
+        for path in ["/private/child", "/copy/child"]:
+            assert (tree.get(path)[0], tree.get_acls(path)[0]) == (b"second", acls)
+        tree.stop()
+
+
+def covers(cluster, archive, moment):
+    """Makes a change, and returns whether the last point began after a time."""
+    cluster.redis().incr("changes")
+    return seconds(points(archive)[-1]["began"]) > moment
+
+
+def test_a_cluster_whose_data_directory_has_gone_back_gets_a_new_base(tmp_path):
+    archive, earlier = tmp_path / "archive", tmp_path / "earlier"
+    with Cluster(tmp_path) as cluster:
+        data = cluster.folder / "0" / "data"
+
+        def restart(change):
+            cluster.processes[0].kill()
+            change()
+            cluster.start(0)
+            cluster.await_nodes()
+
+        cluster.run("topic", "create", "events", "--partitions", "1")
+        cluster.redis().set("kept", 1)
+        cluster.run("archive", "run", archive, "--once")
+        restart(lambda: shutil.copytree(data, earlier))
+        cluster.redis().set("lost", 1)
+        cluster.run("topic", "produce", "events", "lost")
+        cluster.run("archive", "run", archive, "--once")
+        restart(lambda: (shutil.rmtree(data), earlier.rename(data)))
+        # These take the versions and the offset that the archive has for the lost writes.
+        for n in range(20):
+            cluster.redis().set("new", n)
+        cluster.run("topic", "produce", "events", "new")
+        assert "older than the last point" in cluster.run("archive", "run", archive, "--once")
+    with Cluster(tmp_path) as restored:
+        restored.run("archive", "restore", archive, "--time=latest")
+        assert sorted(restored.redis().keys()) == [b"kept", b"new"]
+        assert restored.values("events") == ["new"]
+
+
+def test_an_alter_table_that_was_under_way_is_taken_back(tmp_path):
+    archive, alter = tmp_path / "archive", "ALTER TABLE shop.t MODIFY price INT"
+    with Cluster(tmp_path) as cluster, ThreadPoolExecutor() as pool:
+        cluster.sql(
+            "CREATE DATABASE shop",
+            "CREATE TABLE shop.t (id INT PRIMARY KEY, price DECIMAL(4,2))",
+            "INSERT INTO shop.t VALUES (1, 1.25), (2, 2.25)",
+        )
+        rows = cluster.sql("SELECT * FROM shop.t")
+
+        def await_statement(text):
+            until(text, lambda: any(row[7] == text for row in cluster.sql("SHOW PROCESSLIST")))
+
+        # The second writer gets its turn once the copy has begun, and keeps that from ending.
+        with cluster.mysql() as first, cluster.mysql() as second:
+            first.query("BEGIN")
+            first.query("UPDATE shop.t SET price = 0 WHERE id = 1")
+            altered = pool.submit(cluster.sql, alter)
+            waits = "SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock'"
+            until("the ALTER", lambda: cluster.sql(waits))
+            second.query("BEGIN")
+            updated = pool.submit(
+                second.query, update := "UPDATE shop.t SET price = 0 WHERE id = 2"
+            )
+            await_statement(update)
+            first.rollback()
+            updated.result()
+            cluster.run("archive", "run", archive, "--once")
+            assert not altered.done()
+            second.rollback()
+        altered.result()
+    with Cluster(tmp_path) as restored:
+        restored.run("archive", "restore", archive, "--time=latest")
+        # This waits until the copy is gone, or else complete.
+        restored.sql("ALTER TABLE shop.t COMMENT 'later'")
+        assert restored.sql("SELECT * FROM shop.t") == rows
+
+
+class SlowCopies(socketserver.BaseRequestHandler):
+    """Passes a connection on to a node, and holds up the reads of leaderless buckets."""
+
+    def handle(self):
+        with socket.create_connection(self.server.node) as node:
+            threading.Thread(target=self.relay, args=[node, self.request], daemon=True).start()
+            self.relay(self.request, node)
+
+    def relay(self, source, target):
+        try:
+            while data := source.recv(1 << 16):
+                time.sleep(2.1 * (b"UNDERPIN.COPY" in data))
+                target.sendall(data)
+            target.shutdown(socket.SHUT_WR)
+        except OSError:
+            pass
+
+
+def test_a_point_says_that_a_slow_leaderless_bucket_is_older(tmp_path):
+    archive, proxy = (
+        tmp_path / "archive",
+        socketserver.ThreadingTCPServer(("127.0.0.1", 0), SlowCopies),
+    )
+    with Cluster(tmp_path) as cluster, proxy:
+        cluster.run("bucket", "create", "carts", "--leaderless", "--copies", "1")
+        proxy.node, proxy.daemon_threads = ("127.0.0.1", cluster.port("resp")), True
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        endpoint = f"--endpoint=127.0.0.1:{proxy.server_address[1]}"
+        with Background(
+            tmp_path / "log", "archive", "run", archive, "--every=200ms", endpoint
+        ) as it:
+            it.wait_for("reading the leaderless bucket carts takes")
+            it.wait_for("point 1 ")
+            cluster.redis().set("later", 1)
+            it.wait_for("point 2 ")
+        proxy.shutdown()
+    first, second = points(archive)[:2]
+    read = second["older"]["the leaderless bucket carts"]
+    assert not first["older"] and first["began"] <= read < first["time"]
+    said = underpin("archive", "list", archive, "--time", second["time"])
+    assert f"may lack the changes of the leaderless bucket carts since {read}" in said
