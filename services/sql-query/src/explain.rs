@@ -207,7 +207,9 @@ fn describe(node: &Node) -> (String, Vec<&Node>, Vec<&Expr>) {
 
 /// Returns the value of EXPLAIN's column `type`.
 fn access_type(scan: &Scan) -> &'static str {
-    let [probe, others @ ..] = &scan.probes[..] else { return "ALL" };
+    let [probe, others @ ..] = &scan.probes[..] else {
+        return if scan.search.is_some() { "fulltext" } else { "ALL" };
+    };
     let index = &scan.layout.indexes[probe.index];
     let values = probe.equal.iter().map(|choice| match choice {
         Choice::List(values) if values.len() == 1 => Some(&values[0]),
@@ -231,6 +233,9 @@ fn access_type(scan: &Scan) -> &'static str {
 }
 
 fn index_names(scan: &Scan) -> String {
+    if let Some(Op::Match(of)) = scan.search.as_ref().map(|search| &search.op) {
+        return of.index.name.clone();
+    }
     let names = scan.probes.iter().map(|probe| scan.layout.indexes[probe.index].name.as_str());
     let names: std::collections::BTreeSet<&str> = names.collect();
     names.into_iter().collect::<Vec<_>>().join(",")
@@ -240,6 +245,7 @@ fn describe_scan(scan: &Scan) -> String {
     let (method, alias) = (access_type(scan), &scan.alias);
     let mut text = match method {
         "ALL" => format!("Table scan on {alias}"),
+        "fulltext" => format!("Full-text index search on {alias} using {}", index_names(scan)),
         "index" => format!("Index scan on {alias} using {}", index_names(scan)),
         "const" | "eq_ref" => {
             format!("Single-row index lookup on {alias} using {}", index_names(scan))

@@ -9,6 +9,8 @@ use sql_types::work::report;
 use sql_types::{Charset, Comparator, Function, Type, Value};
 
 use crate::bind::with_stack;
+use crate::fulltext::Match;
+use crate::partition::Partitioner;
 use crate::plan::{Node, Rows};
 
 const VISIT_WORK: usize = 5;
@@ -81,6 +83,10 @@ pub(crate) enum Op {
     Kept(CacheId),
     /// Looks its arguments up in a long list of constants and parameters.
     InList(Arc<InList>),
+    /// The relevance of a row for a full-text query.
+    Match(Arc<Match>),
+    /// Whether the columns that are its arguments put a row into the selected partitions.
+    InPartitions(Arc<Partitioner>),
     UserVariable(String),
     /// A variable that was an integer, as text. A fraction that it has got since is rounded.
     IntegerVariableText(String),
@@ -198,7 +204,7 @@ impl Expr {
     }
 
     pub fn with_volatility(op: Op, args: Vec<Expr>, ty: Type, mut volatile: bool) -> Expr {
-        let mut waits = matches!(op, Op::Session(_)) || op.subquery().is_some();
+        let mut waits = matches!(op, Op::Match(_) | Op::Session(_)) || op.subquery().is_some();
         let (mut height, mut size) = (0, 1usize);
         for arg in &args {
             waits |= arg.waits;
@@ -339,6 +345,7 @@ impl Expr {
             (Op::Call(a, _), Op::Call(b, _)) => a == b && same_type(),
             (Op::UserVariable(a), Op::UserVariable(b)) | (Op::Session(a), Op::Session(b)) => a == b,
             (Op::IntegerVariableText(a), Op::IntegerVariableText(b)) => a == b,
+            (Op::Match(a), Op::Match(b)) => (a.index.id, a.mode) == (b.index.id, b.mode),
             (Op::InList(a), Op::InList(b)) => all_same(&a.items, &b.items),
             (Op::Convert, Op::Convert) | (Op::Retype, Op::Retype) => same_type(),
             (Op::ValidText, Op::ValidText) | (Op::ValidIn(..), Op::ValidIn(..)) => true,

@@ -11,6 +11,8 @@
 //! therefore repeats its columns, so that a query that needs no others does not read the row. An
 //! entry of a unique index has the longer key if one of its parts is NULL.
 //!
+//! A FULLTEXT index has keys of another form, which the module `fulltext` describes.
+//!
 //! While a table is rebuilt, three index ids of its copy hold the rebuild's own records. Each has
 //! the key of a row in place of the parts.
 
@@ -20,12 +22,13 @@ use bytes::Bytes;
 use sql_store::KeyRange;
 use sql_types::{Error, Result, Value, key, row};
 
+use crate::fulltext::TextIndex;
 use crate::revision;
 use crate::schema::{Index, IndexId, IndexState, Table, TableId};
 
 const ENTRY_FORMAT: u8 = 1;
 const TABLE_PREFIX_BYTES: usize = 9;
-const INDEX_PREFIX_BYTES: usize = 13;
+pub(crate) const INDEX_PREFIX_BYTES: usize = 13;
 
 /// The rows of the original that have changed since they were copied.
 pub const CHANGE_LOG: IndexId = IndexId(u32::MAX);
@@ -97,7 +100,7 @@ pub fn row_id_counter(table: TableId) -> Vec<u8> {
     [&b"r"[..], &table.0.to_be_bytes()].concat()
 }
 
-fn index_prefix(table: TableId, index: IndexId) -> [u8; INDEX_PREFIX_BYTES] {
+pub(crate) fn index_prefix(table: TableId, index: IndexId) -> [u8; INDEX_PREFIX_BYTES] {
     let mut prefix = [b't'; INDEX_PREFIX_BYTES];
     prefix[1..TABLE_PREFIX_BYTES].copy_from_slice(&table.0.to_be_bytes());
     prefix[TABLE_PREFIX_BYTES..].copy_from_slice(&index.0.to_be_bytes());
@@ -109,6 +112,8 @@ pub(crate) struct Layout {
     pub table: Arc<Table>,
     /// The first is the primary key, which has no parts if rows have hidden ids.
     pub indexes: Vec<IndexLayout>,
+    /// The FULLTEXT indexes, which are not among the others.
+    pub text_indexes: Vec<TextIndex>,
 }
 
 /// The position of the primary key in [`Layout::indexes`].
@@ -164,10 +169,14 @@ impl Layout {
             },
         };
         let mut indexes = vec![primary];
+        let mut text_indexes = Vec::new();
         for index in table.indexes.iter().filter(|index| index.id != IndexId::PRIMARY) {
-            indexes.push(IndexLayout::new(&table, index, &indexes[PRIMARY].parts));
+            match TextIndex::new(&table, index) {
+                Some(index) => text_indexes.push(index),
+                None => indexes.push(IndexLayout::new(&table, index, &indexes[PRIMARY].parts)),
+            }
         }
-        Layout { table, indexes }
+        Layout { table, indexes, text_indexes }
     }
 
     pub fn has_row_ids(&self) -> bool {

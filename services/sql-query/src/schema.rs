@@ -7,6 +7,8 @@
 use serde::{Deserialize, Serialize};
 use sql_types::{Error, Type, Value};
 
+use crate::partition::Partitioning;
+
 /// Identifies the stored data of a table. TRUNCATE and a rebuild give the table a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TableId(pub u64);
@@ -62,6 +64,9 @@ pub struct Table {
     pub next_column_id: u32,
     /// The id that the next new secondary index gets; at least 1.
     pub next_index_id: u32,
+    /// The PARTITION BY clause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partitioning: Option<Partitioning>,
 }
 
 /// Where the rows of a table are. See [`crate::topics`].
@@ -157,6 +162,18 @@ pub struct Index {
     pub invisible: bool,
     /// The COMMENT option.
     pub comment: String,
+    /// For a FULLTEXT index, how it splits text. Such an index serves only MATCH.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fulltext: Option<TextParser>,
+}
+
+/// How a FULLTEXT index splits text into tokens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TextParser {
+    /// Into runs of letters and digits.
+    Words,
+    /// Into pairs of characters: WITH PARSER ngram.
+    Ngram,
 }
 
 /// One column of an index.
@@ -265,6 +282,9 @@ pub struct Statistics {
     pub rows: u64,
     /// For each index, the number of distinct values of its first part, its first two, and so on.
     pub distinct: Vec<(IndexId, Vec<u64>)>,
+    /// The number of rows of each partition, by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partitions: Vec<(String, u64)>,
 }
 
 impl Table {

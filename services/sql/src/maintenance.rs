@@ -126,9 +126,14 @@ async fn store_statistics(
 fn differ(old: &Statistics, new: &Statistics) -> bool {
     let numbers = |it: &Statistics| {
         let distinct = it.distinct.iter().flat_map(|(_, counts)| counts.iter().copied());
-        distinct.chain([it.rows]).collect::<Vec<_>>()
+        distinct
+            .chain([it.rows])
+            .chain(it.partitions.iter().map(|(_, rows)| *rows))
+            .collect::<Vec<_>>()
     };
     let indexes = |it: &Statistics| it.distinct.iter().map(|(id, _)| *id).collect::<Vec<_>>();
     let is_far = |(old, new): (u64, u64)| old.abs_diff(new) > old / 5;
-    indexes(old) != indexes(new) || numbers(old).into_iter().zip(numbers(new)).any(is_far)
+    let names = |it: &Statistics| Vec::from_iter(it.partitions.iter().map(|it| it.0.clone()));
+    (indexes(old), names(old)) != (indexes(new), names(new))
+        || numbers(old).into_iter().zip(numbers(new)).any(is_far)
 }

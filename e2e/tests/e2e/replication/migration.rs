@@ -13,7 +13,7 @@ use underpin_e2e::sql::SqlServers;
 use underpin_e2e::wait;
 
 const SCHEMA: &str = "USE shop;
-CREATE TABLE searched (id INT PRIMARY KEY, t TEXT, FULLTEXT (t));
+CREATE TABLE searched (id INT PRIMARY KEY, t TEXT CHARACTER SET utf16);
 CREATE TABLE hits (id INT, FOREIGN KEY (id) REFERENCES searched (id) ON DELETE CASCADE);
 CREATE TABLE logs (a INT);
 CREATE TABLE moods (id INT PRIMARY KEY, e ENUM('ok', '👍', '?'), s SET('a', '😀'));

@@ -247,7 +247,7 @@ impl<'a> Binder<'a> {
 }
 
 /// Returns the kind of a call, if its arguments alone do not decide its result.
-pub(super) fn dependent_call(name: &str, args: &[Expr]) -> Option<Call> {
+pub(crate) fn dependent_call(name: &str, args: &[Expr]) -> Option<Call> {
     let is_week = |unit: &str| unit.eq_ignore_ascii_case("week");
     match (name, args) {
         ("/" | "avg", _) => Some(Call::Division),

@@ -59,7 +59,7 @@ impl<'a> Binder<'a> {
             }
             ast::Expr::Interval(..) => Err(super::call::stray_interval()),
             ast::Expr::Case(case) => self.case(case),
-            ast::Expr::Match(_search) => Err(Error::unsupported("full-text search")),
+            ast::Expr::Match(search) => self.match_against(search),
             ast::Expr::Subquery(_) | ast::Expr::Row(_) => {
                 let mut columns = self.row(expr)?;
                 if columns.len() == 1 { Ok(columns.remove(0)) } else { Err(wrong_width(1)) }

@@ -159,11 +159,10 @@ impl<'a> Binder<'a> {
         let no_alias = || Error::new(1248, "Every derived table must have its own alias");
         match factor {
             Factor::Dual => Ok(Joined::default()),
-            Factor::Table(table) if !table.partitions.is_empty() => {
-                Err(Error::unsupported("PARTITION"))
-            }
             Factor::Table(table) => {
-                self.named_table(&names(&table.path), table.alias.as_deref(), &table.hints)
+                let path = names(&table.path);
+                let joined = self.named_table(&path, table.alias.as_deref(), &table.hints)?;
+                self.read_partitions(joined, &path, &table.partitions)
             }
             Factor::Derived { query, alias, lateral } => {
                 self.derived_table(query, alias.as_ref().ok_or_else(no_alias)?, *lateral)

@@ -24,6 +24,7 @@ mod query;
 mod readings;
 pub(crate) mod row;
 mod scope;
+mod search;
 mod select;
 mod stand_in;
 mod table;
@@ -46,6 +47,7 @@ use crate::statement::Call;
 use crate::syntax::rewrite::Edits;
 use crate::syntax::{too_deep, tree};
 
+pub(crate) use call::dependent_call;
 pub use calls_seen::BoundCall;
 pub(crate) use convertible::check_charset;
 pub(crate) use literal::parameter_type;
@@ -89,6 +91,8 @@ pub(crate) struct Bindings {
     in_views: Vec<(TableName, std::ops::Range<Slot>, Option<String>)>,
     /// For each table of a view that has a CHECK OPTION: the check, and whether the view has joins.
     view_checks: Vec<(crate::write::ViewCheck, bool)>,
+    /// The first slots of the tables that are named with PARTITION, each with its partitions.
+    partitions: Vec<(Slot, Arc<crate::partition::Partitioner>)>,
     /// How many volatile expressions and queries there are so far.
     volatile_count: usize,
     query_count: usize,

@@ -257,6 +257,10 @@ fn apply_hints(layout: &Layout, alias: &str, hints: &[IndexHint]) -> Result<(Vec
         };
         forced |= hint.kind == HintKind::Force;
         for name in &hint.indexes {
+            // MATCH uses its index whatever the hints say.
+            if layout.text_indexes.iter().any(|index| same_name(&index.name, name)) {
+                continue;
+            }
             let found = layout.indexes.iter().position(|index| {
                 let exists = !index.parts.is_empty() && index.state == IndexState::Public;
                 exists && !index.invisible && same_name(&index.name, name)

@@ -30,9 +30,6 @@ struct Written {
 
 impl<'a> Binder<'a> {
     pub(crate) fn insert(&mut self, insert: &'a Insert) -> Result<InsertPlan> {
-        if !insert.partitions.is_empty() {
-            return Err(Error::unsupported("PARTITION"));
-        }
         let selects = matches!(insert.source, InsertSource::Query(_));
         self.bindings.default_lock = Some(if selects { Lock::SOURCE } else { Lock::SHARED });
         self.scopes.push(Scope::new(Clause::Assignment));
@@ -44,6 +41,7 @@ impl<'a> Binder<'a> {
         needed.extend((!insert.updates.is_empty()).then_some(Privilege::Update));
         needed.iter().try_for_each(|privilege| self.check_privilege(*privilege, &name))?;
         let from = self.named_table(&path, None, &[])?;
+        self.select_partitions(&from, &path, &insert.partitions)?;
         self.unchecked = None;
         let not_insertable = || {
             let message =
@@ -402,6 +400,10 @@ impl<'a> Binder<'a> {
     fn writer(&mut self, target: &Written, changes_rows: bool) -> Result<TableWriter> {
         let (cx, table) = (self.cx, target.table.clone());
         let mut writer = TableWriter::build(table, self.session("a write")?, cx, changes_rows)?;
+        let mut selections = self.bindings.partitions.iter();
+        if let Some((_, partitions)) = selections.find(|(first, _)| *first == target.slots.start) {
+            writer.restrict(partitions.clone());
+        }
         let checks = self.bindings.view_checks.iter();
         for (check, joins) in checks.filter(|(check, _)| check.first == target.slots.start) {
             if *joins {

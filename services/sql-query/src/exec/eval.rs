@@ -166,6 +166,10 @@ impl Run<'_> {
             }
             let values = arguments.values;
             match &expr.op {
+                Op::Match(of) => {
+                    let search = self.search(of, &values[0], None).await?;
+                    Ok(Value::Double(search.rank(&values[1..])?.into()))
+                }
                 Op::Session(name) => self.session.call(name, &values).await,
                 op if op.subquery().is_some() => Box::pin(self.subquery_value(expr, &values)).await,
                 _ => self.apply(expr, &values),
@@ -209,6 +213,7 @@ impl Run<'_> {
                 Ok(first())
             }
             Op::Kept(id) => Ok(self.kept.get(id).cloned().unwrap_or_default()),
+            Op::InPartitions(partitions) => partitions.contains_values(values).map(Value::from),
             Op::InList(list) => self.in_list(list, values),
             Op::UserVariable(name) => match self.session.user_variable(name) {
                 // The statement itself may have assigned a value of another type.

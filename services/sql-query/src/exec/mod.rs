@@ -35,6 +35,7 @@ use tokio::time::Instant;
 
 use crate::bind::with_stack;
 use crate::expr::{CacheId, Expr, Slot};
+use crate::fulltext::Searches;
 use crate::plan::{Limit, Node, Operator, SortKey};
 use crate::session::{Environment, Session, Settings};
 use memory::Memory;
@@ -54,6 +55,7 @@ pub(crate) struct Run<'a> {
     pub slots: Vec<Value>,
     pub memory: Memory,
     pub rows_examined: u64,
+    pub searches: Searches,
     /// For EXPLAIN ANALYZE: what each operator did, by its address.
     pub profile: Option<HashMap<usize, Measured>>,
     parameters: &'a [Value],
@@ -100,6 +102,7 @@ impl<'a> Run<'a> {
             settings,
             slots: vec![Value::Null; slot_count],
             rows_examined: 0,
+            searches: Searches::default(),
             profile: None,
             parameters,
             rows_since_pause: 0,

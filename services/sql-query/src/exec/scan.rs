@@ -10,16 +10,19 @@
 //! have the same key, so a plain read also looks at the entries that own writes hide.
 
 use std::collections::{HashSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use sql_store::{Direction, Isolation, Locked, Mode, Transaction, View, Wait};
+use sql_store::{Direction, Isolation, KeyRange, Locked, Mode, Transaction, View, Wait};
 use sql_types::{Result, Value};
 
 use super::ranges::{Span, spans};
 use super::read_committed::RangeWalk;
 use super::{Advance, Next, Run};
 use crate::errors::store_error;
+use crate::expr::Op;
+use crate::fulltext::Search;
 use crate::layout::PRIMARY;
 use crate::plan::{Lock, OnConflict, Scan, Strength};
 
@@ -42,6 +45,8 @@ pub(super) struct ScanCursor<'p> {
     seen: Option<HashSet<Bytes>>,
     locking: Option<Locking>,
     walk: Option<RangeWalk<'p>>,
+    /// The full-text search that has named the rows to read.
+    search: Option<Arc<Search>>,
     /// Whether index entries may be out of date. An entry of the snapshot is, if the transaction
     /// has changed a row that another had changed since the snapshot.
     verifies: bool,
@@ -80,6 +85,7 @@ impl<'p> ScanCursor<'p> {
             seen: None,
             locking: None,
             walk: None,
+            search: None,
             verifies: false,
             wanted: None,
             step: 0,
@@ -96,6 +102,16 @@ impl<'p> ScanCursor<'p> {
         }
         self.wanted = run.rows_for(scan.limit.as_ref())?;
         self.locking = scan.lock.and_then(|lock| Locking::new(lock, run));
+        if let Some(condition) = &scan.search
+            && let Op::Match(of) = &condition.op
+        {
+            let text = run.evaluate(&condition.args[0]).await?;
+            let search = run.search(of, &text, Some(self.view())).await?;
+            let point =
+                |start| Span { index: PRIMARY, range: KeyRange { start, end: None }, point: true };
+            self.spans = search.candidates()?.into_iter().map(point).collect();
+            self.search = Some(search);
+        }
         self.verifies = self.locking.is_none()
             && isolation == Isolation::RepeatableRead
             && run.transaction.has_writes();
@@ -270,6 +286,9 @@ impl<'p> ScanCursor<'p> {
     async fn accepts(&mut self, row: Found, run: &mut Run<'_>) -> Result<bool> {
         run.rows_examined += 1;
         row.load(self.scan, run)?;
+        if let Some(search) = &self.search {
+            search.recognize(&row.key, &run.slots[self.scan.first..]);
+        }
         if let Some((index, key)) = row.entry.filter(|_| self.verifies)
             && !key.starts_with(&self.scan.layout.parts_key(index, &run.slots[self.scan.first..]))
         {

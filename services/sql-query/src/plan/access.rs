@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use sql_types::work::{report, spend};
-use sql_types::{Kind, Type, key};
+use sql_types::{Context, Kind, Type, key};
 
 use super::logical::Stored;
 use super::{Bound, Choice, Probe, Slots, SortKey};
@@ -18,6 +18,8 @@ const REQUEST_COST: f64 = 2.0;
 const FETCH_COST: f64 = 2.0;
 /// The cost of sorting one row.
 pub(super) const SORT_COST: f64 = 1.0;
+/// The number of rows that a full-text search is assumed to find.
+const SEARCHED_ROWS: f64 = 10.0;
 const CONDITION_WORK: usize = 100;
 /// The operands of an OR get probes of their own only if those have no more values than this.
 const UNION_VALUES_MAX: usize = 1 << 22;
@@ -36,6 +38,7 @@ pub(super) struct Request<'a> {
 
 pub(super) struct Access {
     pub probes: Vec<Probe>,
+    pub search: Option<Expr>,
     /// The direction, backward if true, in which the scan has the requested order.
     pub backward: Option<bool>,
     /// Whether an order was requested, and the scan has it.
@@ -98,7 +101,37 @@ impl Request<'_> {
         let accesses =
             candidates.into_iter().map(|probes| self.assess(probes, rows, &restrictions));
         let best = accesses.min_by(|a, b| self.total(a).total_cmp(&self.total(b)));
-        best.expect("the rows can always be scanned")
+        let best = best.expect("the rows can always be scanned");
+        // As in MySQL, only a lookup of one row is preferred to a full-text index.
+        let search = self.conditions.iter().find_map(|condition| self.required_match(condition));
+        let Some(search) = search.filter(|_| found(&best.probes) > 1.0) else { return best };
+        Access {
+            probes: Vec::new(),
+            search: Some(search.clone()),
+            backward: self.order.is_empty().then_some(false),
+            saves_sort: false,
+            covering: false,
+            rows: SEARCHED_ROWS,
+            cost: REQUEST_COST + SEARCHED_ROWS * (1.0 + FETCH_COST),
+        }
+    }
+
+    /// Returns a MATCH on this table, if `condition` fails for the rows whose relevance is 0.
+    fn required_match<'e>(&self, condition: &'e Expr) -> Option<&'e Expr> {
+        if let Some((name, [a, b])) = condition.as_call() {
+            let comparison = Comparison::named(name)?;
+            let (search, comparison, limit) = match b.as_constant() {
+                Some(limit) => (a, comparison, limit),
+                None => (b, comparison.mirrored(), a.as_constant()?),
+            };
+            let zero = 0_f64.partial_cmp(&limit.to_f64(&Context::default()).ok()?)?;
+            let is_required = matches!(search.op, Op::Match(_)) && !comparison.holds(zero);
+            return self.required_match(is_required.then_some(search)?);
+        }
+        let Op::Match(of) = &condition.op else { return None };
+        let first = self.own.start + of.index.columns[0];
+        let is_own = of.table.id == self.table.layout.table.id;
+        (is_own && condition.args[1].as_slot() == Some(first)).then_some(condition)
     }
 
     fn indexes(&self) -> impl Iterator<Item = usize> {
@@ -144,7 +177,15 @@ impl Request<'_> {
             cost *= 1000.0;
         }
         let saves_sort = !self.order.is_empty() && backward.is_some();
-        Access { cost: cost + REQUEST_COST, probes, backward, saves_sort, covering, rows }
+        Access {
+            cost: cost + REQUEST_COST,
+            probes,
+            search: None,
+            backward,
+            saves_sort,
+            covering,
+            rows,
+        }
     }
 
     /// Estimates how many entries a probe finds.

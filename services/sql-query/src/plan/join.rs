@@ -357,6 +357,7 @@ fn scan(
         decoder,
         computed: if computes { table.computed.clone() } else { Vec::new() },
         probes: access.probes,
+        search: access.search,
         backward: access.backward == Some(true),
         saves_sort: access.saves_sort,
         covering,

@@ -196,6 +196,8 @@ pub(crate) struct Scan {
     pub computed: Vec<(usize, Expr)>,
     /// The rows are those that any of the probes finds.
     pub probes: Vec<Probe>,
+    /// A MATCH whose index names the rows, the most relevant first. There are no probes then.
+    pub search: Option<Expr>,
     pub backward: bool,
     /// Whether the query relies on the order of the rows.
     pub saves_sort: bool,

@@ -115,7 +115,6 @@ pub(crate) struct Case {
 }
 
 /// `MATCH (columns) AGAINST (against mode)`.
-#[expect(dead_code, reason = "the binder refuses it")]
 pub(crate) struct Match {
     pub columns: Vec<Path>,
     pub against: Expr,

@@ -2,6 +2,7 @@
 //!
 //! Every key that a change writes is locked first, index entries too. So a locking read of an index
 //! range waits for a transaction that has changed the range, and a commit never waits for a lock.
+//! The [postings](super::postings) of FULLTEXT indexes are the exception.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -13,7 +14,7 @@ use sql_store::{Direction, Isolation, Mode, View, Wait};
 use sql_types::{Error, Result, Value};
 
 use super::values::forgive;
-use super::{OWN, StoredRow, TableWriter, Target, foreign};
+use super::{OWN, StoredRow, TableWriter, Target, foreign, postings};
 use crate::errors::store_error;
 use crate::exec::Run;
 use crate::layout::{CHANGE_LOG, Entry, PRIMARY, locate, moved_key, spanning};
@@ -157,7 +158,9 @@ impl<'w> Editor<'w> {
         // transaction updates a newer version, it must write the entries of that version too.
         let transaction = run.transaction;
         let updates = changes.iter().filter_map(|change| change.new.and(change.old));
-        let updated: Vec<&Image> = updates.filter(|old| !old.entries.is_empty()).collect();
+        let has_words = !target.layout.text_indexes.is_empty();
+        let updated: Vec<&Image> =
+            updates.filter(|old| has_words || !old.entries.is_empty()).collect();
         if !updated.is_empty()
             && transaction.isolation() == Isolation::RepeatableRead
             && transaction.has_read_past_snapshot()
@@ -311,6 +314,7 @@ impl<'w> Editor<'w> {
         let target = self.writer.own();
         let is_free = |key: &Bytes| matches!(self.known.get(key), Some(None));
         let is_plain = new.unenforceable.is_empty()
+            && target.check_partition(&new.row.values).is_ok()
             && target.table().kind == TableKind::Stored
             && (target.layout.has_row_ids() || is_free(&new.row.key))
             && new.entries.iter().all(|entry| !entry.unique || is_free(&entry.key))
@@ -353,6 +357,7 @@ impl<'w> Editor<'w> {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let target = &self.writer.targets[at];
+            change.new.map_or(Ok(()), |new| target.check_partition(&new.row.values))?;
             if let (Some((index, _)), Some(new)) =
                 (self.duplicate(at, change, run).await?, change.new)
             {
@@ -401,6 +406,9 @@ impl<'w> Editor<'w> {
                 self.set(&new.key, Some(new.value.clone()), run)?;
             }
         }
+        for index in &target.layout.text_indexes {
+            postings::change(index, None, Some(&new.row), |key, value| self.set(key, value, run))?;
+        }
         Ok(())
     }
 
@@ -421,6 +429,10 @@ impl<'w> Editor<'w> {
             if let Some(new) = new {
                 self.set(&new.key, Some(new.value.clone()), run)?;
             }
+        }
+        for index in &target.layout.text_indexes {
+            let [old, new] = [change.old, change.new].map(|image| Some(&image?.row));
+            postings::change(index, old, new, |key, value| self.set(key, value, run))?;
         }
         if let Some(old) = change.old.filter(|_| change.new.is_none() || change.new_key().is_some())
         {

@@ -7,6 +7,7 @@ use sql_types::{Context, Error, Json, Result, Value};
 use super::editor::{Change, Editor, Image, duplicate_entry};
 use super::ids::Ids;
 use super::insert::Inserter;
+use super::postings::{self, Audit};
 use super::values::Place;
 use super::{BATCH_ROWS, OWN, OnDuplicate, RowFinder, StoredRow, TableWriter, foreign};
 use crate::errors::store_error;
@@ -226,6 +227,9 @@ impl TableWriter {
     ) -> Result<()> {
         let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
         let (layout, transaction) = (&target.layout, run.transaction);
+        if let Some(index) = layout.text_indexes.iter().find(|known| known.id == index) {
+            return postings::backfill(index, rows, run).await;
+        }
         let index =
             layout.indexes.iter().position(|known| known.id == index).filter(|&at| at != PRIMARY);
         let index =
@@ -250,7 +254,8 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Checks existing rows against the table's NOT NULL, CHECK and foreign key constraints.
+    /// Checks existing rows against the table's partitions and its NOT NULL, CHECK and foreign key
+    /// constraints.
     pub async fn validate(&self, environment: Environment<'_>, rows: &[StoredRow]) -> Result<()> {
         let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
         let mut images = Vec::new();
@@ -260,6 +265,7 @@ impl TableWriter {
                 return Err(Error::new(1138, "Invalid use of NULL value"));
             }
             target.check(&mut row.values, run)?;
+            target.check_partition(&row.values)?;
             images.push(Image::new(target, row, run)?);
         }
         if run.settings.foreign_key_checks {
@@ -282,6 +288,8 @@ impl TableWriter {
         let public =
             (1..layout.indexes.len()).filter(|&at| layout.indexes[at].state == IndexState::Public);
         let (public, mut faults, mut row_count) = (public.collect::<Vec<_>>(), Vec::new(), 0);
+        let searched = layout.text_indexes.iter().filter(|it| it.state == IndexState::Public);
+        let mut audits = Vec::from_iter(searched.map(Audit::new));
         let mut scan = self.scan_index(PRIMARY, run);
         while faults.len() < FAULTS_MAX {
             run.session.check_cancelled()?;
@@ -292,6 +300,9 @@ impl TableWriter {
             row_count += page.len();
             let rows = page.into_iter().map(|(key, data)| target.decode(key, &data, run));
             let rows = rows.collect::<Result<Vec<_>>>()?;
+            for audit in &mut audits {
+                audit.check(&rows, run).await?;
+            }
             for &index in &public {
                 let entries = target.entries(index, &rows, run)?.into_iter();
                 let (keys, values): (Vec<_>, Vec<_>) =
@@ -311,6 +322,10 @@ impl TableWriter {
             if count != row_count as u64 {
                 faults.push(format!("Index '{name}' has {count} entries for {row_count} rows"));
             }
+        }
+        for audit in audits.into_iter().take(if faults.len() < FAULTS_MAX { usize::MAX } else { 0 })
+        {
+            faults.extend(audit.finish(run).await?);
         }
         let has_faults = !faults.is_empty();
         for index in layout.indexes.iter().filter(|index| index.is_outdated && has_faults) {
@@ -333,7 +348,25 @@ impl TableWriter {
                 statistics.distinct.push((index.id, distinct));
             }
         }
+        statistics.partitions = self.count_partitions(run).await?;
         Ok(statistics)
+    }
+
+    async fn count_partitions(&self, run: &mut Run<'_>) -> Result<Vec<(String, u64)>> {
+        let target = self.own();
+        let (Some(all), Some(partitions)) = (&target.table().partitioning, &target.partitions)
+        else {
+            return Ok(Vec::new());
+        };
+        let mut counts = Vec::from_iter(all.partitions.iter().map(|it| (it.name.clone(), 0)));
+        let mut scan = self.scan_index(PRIMARY, run);
+        while let Some((key, data)) = scan.next().await.map_err(store_error)? {
+            if let Some(at) = partitions.locate(&target.decode(key, &data, run)?.values)? {
+                counts[at].1 += 1;
+            }
+            run.pause().await?;
+        }
+        Ok(counts)
     }
 
     fn scan_index(&self, index: usize, run: &Run<'_>) -> sql_store::Scan {

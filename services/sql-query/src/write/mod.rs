@@ -14,6 +14,7 @@ mod ids;
 mod insert;
 mod maintenance;
 mod messages;
+mod postings;
 mod rebuild;
 mod repair;
 mod safe_updates;
@@ -29,6 +30,7 @@ use crate::bind::copied_form;
 use crate::bind::row::{generated_columns, row_expression};
 use crate::expr::Expr;
 use crate::layout::{Decoder, Layout};
+use crate::partition::Partitioner;
 use crate::schema::{ColumnDefault, Table, TableId};
 use crate::session::Session;
 use foreign::{Child, Parent};
@@ -98,6 +100,8 @@ struct Target {
     written: bool,
     /// The rebuild in whose change log each changed row is noted.
     rebuild: Option<TableId>,
+    /// The partitions in which new rows must lie.
+    partitions: Option<Arc<Partitioner>>,
 }
 
 /// The position of the writer's own table among its targets.
@@ -151,6 +155,11 @@ impl TableWriter {
         Ok(TableWriter { view_checks: Vec::new(), replaceable: None, slot_count: 0, targets })
     }
 
+    /// Lets it write only the rows of some partitions.
+    pub(crate) fn restrict(&mut self, partitions: Arc<Partitioner>) {
+        self.targets[OWN].partitions = Some(partitions);
+    }
+
     fn own(&self) -> &Target {
         &self.targets[OWN]
     }
@@ -185,6 +194,7 @@ impl Target {
             children: Vec::new(),
             written: false,
             rebuild: session.rebuild_of(&table),
+            partitions: Partitioner::new(&table)?.map(Arc::new),
             layout: Layout::new(table),
         })
     }

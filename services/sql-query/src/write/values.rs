@@ -200,6 +200,11 @@ impl Target {
         Ok(())
     }
 
+    /// Fails unless a new row has a partition that the statement may write.
+    pub(super) fn check_partition(&self, row: &[Value]) -> Result<()> {
+        self.partitions.as_ref().map_or(Ok(()), |partitions| partitions.admit(row))
+    }
+
     /// Applies assignments to the row in the slots from `first` on. Each sees the earlier ones.
     pub(super) async fn assign(
         &self,
@@ -260,7 +265,9 @@ impl Target {
 /// With IGNORE, turns the violation of a constraint into a warning and `None`.
 pub(super) fn forgive<T>(result: Result<T>, ignore: bool, run: &Run<'_>) -> Result<Option<T>> {
     match result {
-        Err(error) if ignore && matches!(error.code, 1062 | 1369 | 1451 | 1452 | 3819) => {
+        Err(error)
+            if ignore && matches!(error.code, 1062 | 1369 | 1451 | 1452 | 1526 | 1748 | 3819) =>
+        {
             run.cx.record(Level::Warning, error);
             Ok(None)
         }

@@ -37,6 +37,7 @@ pub fn create(sql: &str, number: usize, hides_indexes: bool) -> (String, Relatio
         comment: String::new(),
         next_column_id: 0,
         next_index_id: 0,
+        partitioning: None,
         kind: Default::default(),
     };
     for item in list(sql, "TABLE") {
@@ -137,6 +138,7 @@ pub fn add_index(table: &mut Table, kind: &str, parts: &[String], invisible: boo
         parts,
         unique: kind != "KEY",
         state: IndexState::Public,
+        fulltext: None,
         revision: underpin_sql_query::revision::REVISION,
         invisible: invisible && !primary,
         comment: String::new(),

@@ -12,7 +12,8 @@
 //! Numbers in keys are big-endian. A value is a format byte followed by JSON.
 //!
 //! The entry of a table has format 2 during its [`Rebuild`]. A node that does not know rebuilds
-//! refuses that format, so it cannot write the table without keeping its change log.
+//! refuses that format, so it cannot write the table without keeping its change log. For the same
+//! reason, it has format 3 if the table has partitions or a FULLTEXT index.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -24,6 +25,7 @@ use std::sync::Arc;
 
 const FORMAT: u8 = 1;
 const REBUILD_FORMAT: u8 = 2;
+const SEARCH_FORMAT: u8 = 3;
 pub const LOG_LENGTH: u64 = 256;
 pub const GENERATION: Bytes = Bytes::from_static(b"cg");
 pub const ENTRIES: &[u8] = b"ce";
@@ -102,6 +104,9 @@ pub struct Alteration {
     pub may_rename: bool,
     /// The parents of its new foreign keys.
     pub parents: BTreeSet<TableName>,
+    /// The partitions of the old definition whose rows are left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub emptied_partitions: Vec<String>,
 }
 
 /// A statement, with the settings of its session that its result and its binlog event depend on.
@@ -159,6 +164,15 @@ pub enum Record {
     Global { name: String, value: Value },
 }
 
+impl StoredTable {
+    /// Whether it has partitions or a FULLTEXT index, or gets them by its rebuild.
+    pub fn has_search_format(&self) -> bool {
+        self.table.partitioning.is_some()
+            || self.table.indexes.iter().any(|index| index.fulltext.is_some())
+            || self.rebuild.as_ref().is_some_and(|it| it.alteration.new.has_search_format())
+    }
+}
+
 impl StoredView {
     /// The word after SQL SECURITY.
     pub fn security(&self) -> &'static str {
@@ -179,6 +193,9 @@ impl Key {
 
 impl Record {
     pub fn encode(&self) -> Bytes {
+        if matches!(self, Record::Table(stored) if stored.has_search_format()) {
+            return encode_as(SEARCH_FORMAT, self);
+        }
         let is_rebuilt = matches!(self, Record::Table(stored) if stored.rebuild.is_some());
         encode_as(if is_rebuilt { REBUILD_FORMAT } else { FORMAT }, self)
     }
@@ -221,10 +238,10 @@ fn encode_as(format: u8, value: &impl Serialize) -> Bytes {
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     match bytes {
-        [FORMAT | REBUILD_FORMAT, json @ ..] => serde_json::from_slice(json)
+        [FORMAT | REBUILD_FORMAT | SEARCH_FORMAT, json @ ..] => serde_json::from_slice(json)
             .map_err(|error| Error::internal(format!("the SQL catalog is damaged: {error}"))),
         _ => Err(Error::internal(format!(
-            "the SQL catalog has format {:?}, and this node reads up to {REBUILD_FORMAT}: upgrade it",
+            "the SQL catalog has format {:?}, and this node reads up to {SEARCH_FORMAT}: upgrade it",
             bytes.first()
         ))),
     }

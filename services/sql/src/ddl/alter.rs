@@ -14,8 +14,8 @@
 use super::operation::Operation;
 use super::switch::{self, Findings};
 use super::{
-    build, changefeeds, conversion, copy, create, defaults, numbering, operation, rebuild,
-    references,
+    build, changefeeds, conversion, copy, create, defaults, numbering, operation, partitions,
+    rebuild, references,
 };
 use crate::binlog::generated;
 use crate::catalog::stored::{Alteration, Key, Record, RowWork};
@@ -23,6 +23,7 @@ use crate::catalog::{Catalog, Object, StoredTable, StoredView};
 use crate::schema::draft::check_name;
 use crate::syntax::change::{Change, Requirement};
 use crate::syntax::cursor::Name;
+use crate::syntax::table::partition::PartitionChange;
 use crate::{access, schema};
 use sql_query::schema::{Column, ColumnDefault, Index, IndexId, Table, TableName};
 use sql_query::{Outcome, layout, store_error};
@@ -52,8 +53,12 @@ pub async fn database(
 }
 
 pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> Result<Outcome> {
-    let name = op.session.resolve(name)?;
+    let (written, name) = (name, op.session.resolve(name)?);
     let (old, alteration) = define(op, &name, changes).await?;
+    if let Some(emptied) = partitions::emptied(changes) {
+        Box::pin(partitions::remove_rows(op, written, &old, alteration, emptied)).await?;
+        return Ok(operation::records(0, op.cx));
+    }
     let (new, strict) = (&alteration.new.table, op.session.variables.settings.foreign_key_checks);
     let unchecked = unchecked(&old.table, new, strict);
     let mut algorithm = choose(op, &old.table, new, changes).await?;
@@ -110,7 +115,8 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     if let Some(unchecked) = unchecked {
         copy::validate(op, &alteration.new.table, unchecked).await?;
     }
-    let findings = Findings { is_stale, has_warned: op.cx.warning_count() > warnings };
+    let findings =
+        Findings { is_stale, has_warned: op.cx.warning_count() > warnings, has_removed: false };
     switch::run(op, &old, alteration, findings, is_copied).await?;
     Ok(operation::records(count, op.cx))
 }
@@ -197,7 +203,8 @@ async fn define(
             || table.columns.iter().any(is_retyped);
     }
     let next_id = operation::next_id(changes);
-    Ok((old, Alteration { new, name: new_name, next_id, may_rename, parents }))
+    let (name, emptied_partitions) = (new_name, Vec::new());
+    Ok((old, Alteration { new, name, next_id, may_rename, parents, emptied_partitions }))
 }
 
 /// Returns the name that the table is going to have.
@@ -217,6 +224,9 @@ fn check_privileges(op: &Operation, name: &TableName, changes: &[Change]) -> Res
     }
     let by_index = only_changes_indexes(changes) && op.session.access.may(&access::INDEX, name);
     op.session.access.require(if by_index { &access::INDEX } else { &access::ALTER }, name)?;
+    if partitions::emptied(changes).is_some() {
+        op.session.access.require(&access::DROP, name)?;
+    }
     if new_name != *name {
         check_rename(op, name, &new_name)?;
     }
@@ -336,6 +346,7 @@ pub fn mysql_may_copy(old: &Table, new: &Table, changes: &[Change]) -> bool {
                 | Change::AddCheck { .. }
                 | Change::SetEnforced(..)
                 | Change::Convert(_)
+                | Change::Partitions(PartitionChange::By(_) | PartitionChange::Remove)
                 | Change::Requires(Requirement::Copy)
         )
     };
@@ -408,5 +419,7 @@ pub(super) fn unchecked(old: &Table, new: &Table, foreign_key_checks: bool) -> O
     table.checks.retain(|check| {
         check.enforced && !old.checks.iter().any(|c| c.enforced && c.expression == check.expression)
     });
-    (!table.foreign_keys.is_empty() || !table.checks.is_empty()).then_some(table)
+    table.partitioning.take_if(|_| !schema::partitions::may_lack_partition(old, new));
+    let has_constraints = !table.foreign_keys.is_empty() || !table.checks.is_empty();
+    (has_constraints || table.partitioning.is_some()).then_some(table)
 }

@@ -11,7 +11,7 @@
 //! lock, and carries on from the recorded place if the build is still there when it gets it. Two
 //! builders at once do no harm, because adding an entry twice changes nothing.
 
-use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
+use super::batch_size::{BATCH_ROWS_FIRST, next_written_batch};
 use super::operation::Operation;
 use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
 use crate::binlog;
@@ -189,7 +189,7 @@ async fn batch(
     let progress = Progress { next_index_id: table.next_index_id, after, rows: count };
     txn.put(key, stored::encode(&progress)).map_err(store_error)?;
     txn.commit().await.map_err(store_error)?;
-    Ok(Some(next_batch(&rows)))
+    Ok(Some(next_written_batch(table, &rows)))
 }
 
 async fn finish(op: &mut Operation<'_>, stored: &StoredTable, succeeded: bool) -> Result<()> {

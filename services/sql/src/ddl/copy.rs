@@ -1,7 +1,7 @@
 //! Converts rows to a new definition, and reads all rows of a locked table to copy or check them.
 
 use super::alter::holds_the_same;
-use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
+use super::batch_size::{BATCH_ROWS_FIRST, next_batch, next_written_batch};
 use super::numbering;
 use super::operation::Operation;
 use sql_query::schema::{ColumnDefault, ColumnId, IndexId, Table};
@@ -75,6 +75,7 @@ pub async fn rows(op: &mut Operation<'_>, old: &Arc<Table>, new: &Arc<Table>) ->
     batches.order = numbering::column(old, new).and(numbering::order(old));
     while let Some((txn, mut rows)) = batches.next(op).await? {
         let first_row = batches.count - rows.len() as u64 + 1;
+        batches.size = next_written_batch(new, &rows);
         converter.convert(&mut rows, first_row, op.cx)?;
         let (Converter { writer, targets, .. }, environment) = (&converter, op.environment(&txn));
         let rows = rows.into_iter().map(|row| row.values).collect();

@@ -11,6 +11,7 @@
 //! | `create`, `drop`, `alter`, `view` | the statements |
 //! | `build` | builds indexes while the table is written |
 //! | `rebuild` | copies or checks a table while it is written |
+//! | `partitions` | removes the rows of dropped and truncated partitions |
 //! | `switch` | puts an altered definition in place of the old one |
 //! | `repair` | repairs the indexes whose entries an earlier release has computed |
 //! | `retry` | says which failures builds, rebuilds and repairs retry |
@@ -33,6 +34,7 @@ mod defaults;
 mod drop;
 pub mod numbering;
 mod operation;
+mod partitions;
 mod rebuild;
 mod references;
 mod repair;

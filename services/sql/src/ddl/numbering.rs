@@ -24,8 +24,9 @@ pub fn order(table: &Table) -> Option<IndexId> {
 }
 
 /// Whether every server has that index. With several unique keys, it depends on their history.
+/// MySQL reads a partitioned table one partition after the other.
 pub fn has_certain_order(table: &Table) -> bool {
-    let Some(first) = order(table) else { return false };
+    let Some(first) = order(table).filter(|_| table.partitioning.is_none()) else { return false };
     let mut rest = table.clone();
     rest.indexes.retain(|index| index.id != first);
     table.primary_key().is_some() || order(&rest).is_none()

@@ -2,7 +2,7 @@
 
 use crate::catalog::stored::Key;
 use crate::catalog::{Catalog, Edit, StoredTable};
-use crate::schema::{constraints, indexes};
+use crate::schema::{constraints, indexes, partitions};
 use sql_query::schema::{ColumnId, ForeignKey, Table, TableName, same_name};
 use sql_types::{Error, Result, Type};
 use std::collections::BTreeSet;
@@ -161,6 +161,9 @@ fn follow(key: &mut ForeignKey, old: &Table, new: &Table) -> Result<()> {
 }
 
 fn check_key(child: &Table, key: &mut ForeignKey, parent: &Table, strict: bool) -> Result<()> {
+    if parent.partitioning.is_some() {
+        return Err(partitions::has_foreign_key());
+    }
     let (ids, name) = (column_ids(parent, key)?, &key.name);
     for ((own, id), spelling) in key.columns.iter().zip(&ids).zip(&mut key.parent_columns) {
         let (own, other) =

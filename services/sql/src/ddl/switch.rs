@@ -23,6 +23,9 @@ pub struct Findings {
     pub is_stale: bool,
     /// A value was cut or replaced.
     pub has_warned: bool,
+    /// A row was left out with its partition.
+    #[serde(default)]
+    pub has_removed: bool,
 }
 
 /// Commits the statement. It holds its metadata locks, and all rows fit the new definition.
@@ -31,7 +34,7 @@ pub async fn run(
     op: &mut Operation<'_>,
     old: &StoredTable,
     Alteration { mut new, name, next_id, .. }: Alteration,
-    Findings { is_stale, has_warned }: Findings,
+    Findings { is_stale, has_warned, has_removed }: Findings,
     is_converted: bool,
 ) -> Result<()> {
     new.repeats_rows |= is_stale && may_repeat(op, &new.table);
@@ -42,6 +45,7 @@ pub async fn run(
     if !old.table.temporary {
         let (old, table) = (&old.table, &new.table);
         let is_refilled = old.name != table.name
+            || has_removed
             || is_stale && is_converted
             || changefeeds::changes_values(old, table, has_warned)
             // Repeated rows bring the keys of a table that had none.

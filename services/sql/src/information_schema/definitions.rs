@@ -41,7 +41,7 @@ pub fn system_view(name: &str) -> Row {
     view_row(&name, "SYSTEM VIEW", 0, "")
 }
 
-/// The row of PARTITIONS for a row of TABLES. Every table and view has one unnamed partition.
+/// The row of PARTITIONS for a row of TABLES that has no named partitions.
 pub fn partition(table: &Row) -> Row {
     let sizes =
         table[7..13].iter().map(|it| if it.is_null() { Value::UInt(0) } else { it.clone() });
@@ -97,12 +97,12 @@ pub fn statistics(table: &Table) -> Vec<Row> {
                 row!["def", database, name, !index.unique, database, &*index.name, number];
             row.extend(row![
                 expression.is_none().then_some(&*column.name),
-                if part.descending { "D" } else { "A" },
+                index.fulltext.is_none().then_some(if part.descending { "D" } else { "A" }),
                 0_i64,
                 part.prefix.map(i64::from),
                 NULL,
                 if column.ty.nullable { "YES" } else { "" },
-                "BTREE",
+                if index.fulltext.is_some() { "FULLTEXT" } else { "BTREE" },
                 "",
                 &*index.comment,
                 yes_no(!index.invisible),
@@ -183,7 +183,8 @@ async fn table_row(session: &Session, object: &Object) -> Result<Row> {
         Object::View(it) => return Ok(view_row(&it.view.name, "VIEW", it.created_micros, "VIEW")),
     };
     let options = options.iter().map(|(name, value)| format!("{}={value}", name.to_lowercase()));
-    let options = options.collect::<Vec<_>>().join(" ");
+    let partitioned = table.partitioning.as_ref().map(|_| "partitioned".to_owned());
+    let options = options.chain(partitioned).collect::<Vec<_>>().join(" ");
     let mut row = row!["def", &*table.name.database, &*table.name.name, "BASE TABLE", "InnoDB"];
     let count = statistics.as_ref().map_or(0, |known| known.rows);
     row.extend(row![10_i64, "Dynamic", count, 0_u64, 0_u64, 0_u64, 0_u64, 0_u64]);

@@ -1,12 +1,12 @@
 //! The text of SHOW CREATE TABLE, in MySQL's normal form, which many libraries parse.
 
 use super::indexes::public_indexes;
-use super::{columns, indexes};
+use super::{columns, indexes, partition_text};
 use crate::catalog::{StoredTable, StoredView};
 use crate::text::{hex, quote_name, quote_names, quote_string};
 use sql_query::schema::{
     AutoIncrement, Column, ColumnDefault, ForeignKey, Index, IndexId, IndexPart, ReferentialAction,
-    Table,
+    Table, TextParser,
 };
 use sql_types::{Collation, Context, Kind, Result, Type, Value};
 
@@ -41,6 +41,7 @@ pub fn table(stored: &StoredTable, next_id: Option<u64>, cx: &Context) -> Result
     if !table.comment.is_empty() {
         text += &format!(" COMMENT={}", quote_string(&table.comment));
     }
+    text.extend(table.partitioning.iter().map(|it| partition_text::clause(it, cx)));
     Ok(text)
 }
 
@@ -153,6 +154,7 @@ fn comment(text: &str) -> Option<String> {
 fn index_line(table: &Table, index: &Index) -> String {
     let mut words = vec![match index.unique {
         _ if index.id == IndexId::PRIMARY => "PRIMARY KEY".into(),
+        _ if index.fulltext.is_some() => format!("FULLTEXT KEY {}", quote_name(&index.name)),
         true => format!("UNIQUE KEY {}", quote_name(&index.name)),
         false => format!("KEY {}", quote_name(&index.name)),
     }];
@@ -160,6 +162,8 @@ fn index_line(table: &Table, index: &Index) -> String {
     words.push(format!("({})", parts.join(",")));
     words.extend(comment(&index.comment));
     words.extend(index.invisible.then(|| "/*!80000 INVISIBLE */".into()));
+    let is_ngram = index.fulltext == Some(TextParser::Ngram);
+    words.extend(is_ngram.then(|| "/*!50100 WITH PARSER `ngram` */ ".into()));
     words.join(" ")
 }
 

@@ -31,6 +31,7 @@ pub fn empty(name: TableName, collation: Collation, temporary: bool, cx: &Contex
         comment: String::new(),
         next_column_id: 1,
         next_index_id: 1,
+        partitioning: None,
     };
     StoredTable {
         table: Arc::new(table),

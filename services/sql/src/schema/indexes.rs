@@ -1,7 +1,7 @@
 //! Applies the clauses that add, rename and drop indexes, and checks the result.
 
 use super::draft::{Draft, cannot_drop, has_constraint};
-use super::{columns, expression};
+use super::{columns, expression, fulltext};
 use crate::syntax::change::{Change, IndexKind, IndexSpec, PartSource};
 use sql_query::describe_expression;
 use sql_query::revision::REVISION;
@@ -17,7 +17,8 @@ const KEY_BYTES_MAX: u64 = 3072;
 
 /// Whether an index can look up values of these columns, as a foreign key needs it.
 pub fn begins_with(index: &Index, columns: &[ColumnId]) -> bool {
-    index.parts.len() >= columns.len()
+    index.fulltext.is_none()
+        && index.parts.len() >= columns.len()
         && index.parts.iter().zip(columns).all(|(p, id)| p.column == *id && p.prefix.is_none())
 }
 
@@ -128,9 +129,11 @@ pub fn add(draft: &mut Draft, spec: &IndexSpec) -> Result<IndexId> {
         }
         parts.push(IndexPart { column, prefix, descending: part.descending });
     }
-    let (unique, invisible) = (spec.kind != IndexKind::Plain, spec.invisible);
+    let unique = matches!(spec.kind, IndexKind::Primary | IndexKind::Unique);
+    let fulltext = if let IndexKind::FullText(parser) = spec.kind { Some(parser) } else { None };
+    let (revision, invisible) = (REVISION, spec.invisible);
     let (state, comment) = (IndexState::Public, spec.comment.clone());
-    let index = Index { id, name, parts, unique, state, revision: REVISION, invisible, comment };
+    let index = Index { id, name, parts, unique, state, revision, invisible, comment, fulltext };
     draft.table.indexes.push(index);
     Ok(id)
 }
@@ -151,7 +154,8 @@ pub fn finish(draft: &mut Draft) -> Result<()> {
         let nullable = index.unique && columns().any(|column| column.ty.nullable);
         let prefixed = index.unique && index.parts.iter().any(|part| part.prefix.is_some());
         let functional = columns().any(columns::is_hidden);
-        (index.id != IndexId::PRIMARY, !index.unique, nullable, prefixed, functional)
+        let searched = index.fulltext.is_some();
+        (index.id != IndexId::PRIMARY, !index.unique, nullable, prefixed, functional, searched)
     });
     draft.table.indexes = indexes;
     Ok(())
@@ -244,6 +248,11 @@ fn check_parts(draft: &mut Draft, position: usize) -> Result<()> {
         Error::new(1071, message)
     };
     let (mut index, mut total) = (draft.table.indexes[position].clone(), 0);
+    if index.fulltext.is_some() {
+        fulltext::check(&draft.table, &mut index)?;
+        draft.table.indexes[position] = index;
+        return Ok(());
+    }
     let is_primary = index.id == IndexId::PRIMARY;
     if is_primary && index.invisible {
         return Err(Error::new(3522, "A primary key index cannot be invisible"));

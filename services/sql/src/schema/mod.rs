@@ -9,6 +9,8 @@
 //! | --- | --- |
 //! | `draft` | holds a definition while it is being changed |
 //! | `columns`, `indexes`, `constraints` | apply the clauses about each of these |
+//! | `fulltext` | checks FULLTEXT indexes |
+//! | `partitions`, `partition_text` | apply and print the clauses about partitions |
 //! | `expression` | converts expressions to their stored form |
 //! | `create_table` | writes the text of SHOW CREATE TABLE |
 //! | `system_tables` | defines the tables of `information_schema`, `performance_schema` and `sys` |
@@ -18,7 +20,10 @@ pub mod constraints;
 pub mod create_table;
 pub mod draft;
 pub mod expression;
+mod fulltext;
 pub mod indexes;
+pub mod partition_text;
+pub mod partitions;
 pub mod system_tables;
 
 use crate::catalog::StoredTable;
@@ -37,6 +42,7 @@ pub fn apply(old: &StoredTable, cx: &Context, changes: &[Change]) -> Result<Stor
     constraints::apply(&mut draft, changes)?;
     indexes::finish(&mut draft)?;
     columns::finish(&mut draft)?;
+    partitions::apply(&mut draft, changes)?;
     let has_other_engine = names_other_engine(changes).unwrap_or(old.has_other_engine);
     Ok(StoredTable { options, has_other_engine, ..draft.into_stored() })
 }

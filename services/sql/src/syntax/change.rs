@@ -3,7 +3,8 @@
 
 use super::column::{CollationSpec, ColumnSpec, DefaultSpec};
 use super::cursor::{Cursor, Name};
-use sql_query::schema::ReferentialAction;
+use super::table::partition::PartitionChange;
+use sql_query::schema::{ReferentialAction, TextParser};
 use sql_query::syntax::Token;
 use sql_types::{Error, Result};
 
@@ -46,6 +47,7 @@ pub enum Change {
     StorageOption(&'static str, String),
     /// ALGORITHM, LOCK or FORCE.
     Requires(Requirement),
+    Partitions(PartitionChange),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -70,6 +72,7 @@ pub enum IndexKind {
     Primary,
     Unique,
     Plain,
+    FullText(TextParser),
 }
 
 pub struct IndexSpec {

@@ -55,11 +55,15 @@ pub fn create(cursor: &mut Cursor, mode: SqlMode) -> Result<Definition> {
     if let Some(kind) = cursor.take_any(&["TABLE", "TEMPORARY TABLE"]) {
         return table::create(cursor, mode, kind != "TABLE").map(Definition::CreateTable);
     }
-    if let Some(kind) = cursor.take_any(&["FULLTEXT", "SPATIAL"]) {
-        return Err(Error::unsupported(format!("{kind} indexes")));
+    if cursor.take("SPATIAL") {
+        return Err(Error::unsupported("SPATIAL indexes"));
     }
-    if let Some(kind) = cursor.take_any(&["INDEX", "UNIQUE INDEX"]) {
-        let kind = if kind == "INDEX" { IndexKind::Plain } else { IndexKind::Unique };
+    if let Some(kind) = cursor.take_any(&["INDEX", "UNIQUE INDEX", "FULLTEXT INDEX"]) {
+        let kind = match kind {
+            "INDEX" => IndexKind::Plain,
+            "UNIQUE INDEX" => IndexKind::Unique,
+            _ => IndexKind::FullText(sql_query::schema::TextParser::Words),
+        };
         let (name, changes) = table::create_index(cursor, kind)?;
         return Ok(Definition::AlterTable(name, changes));
     }

@@ -54,6 +54,9 @@ pub fn parse(cursor: &mut Cursor) -> Result<LoadData> {
     let replace = cursor.take_any(&["REPLACE", "IGNORE"]) == Some("REPLACE");
     cursor.expect("INTO TABLE")?;
     let (table, mut text) = (cursor.name()?, CollationSpec::default());
+    if cursor.sees("PARTITION") {
+        return Err(Error::unsupported("LOAD DATA into named partitions"));
+    }
     text.take(cursor)?;
     let (format, mut skipped_lines) = (format(cursor)?, 0);
     if cursor.take("IGNORE") {

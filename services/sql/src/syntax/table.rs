@@ -1,5 +1,8 @@
 //! CREATE TABLE, ALTER TABLE and CREATE INDEX. Each is read as a list of changes to a table.
 
+pub mod partition;
+mod storage;
+
 use super::change::{
     Change, ColumnPosition, IndexKind, IndexSpec, PartSource, PartSpec, Requirement, check,
     constraint_name, optional_name, references,
@@ -8,6 +11,7 @@ use super::column::CollationSpec;
 use super::column_definition;
 use super::cursor::{Cursor, Name};
 use sql_query::OnDuplicate;
+use sql_query::schema::TextParser;
 use sql_query::syntax::Token;
 use sql_types::{Error, Result, SqlMode};
 
@@ -50,6 +54,9 @@ pub fn create(cursor: &mut Cursor, mode: SqlMode, temporary: bool) -> Result<Cre
         cursor.group(|cursor| element(cursor, mode, false, &mut table.changes))?;
     }
     while options(cursor, &mut table.changes)? && cursor.take_token(&Token::Comma) {}
+    if cursor.sees("PARTITION BY") {
+        table.changes.extend(partition::ending(cursor)?.map(Change::Partitions));
+    }
     let on_duplicate = match cursor.take_any(&["IGNORE", "REPLACE"]) {
         Some("IGNORE") => OnDuplicate::Ignore,
         Some(_) => OnDuplicate::Replace,
@@ -64,9 +71,18 @@ pub fn create(cursor: &mut Cursor, mode: SqlMode, temporary: bool) -> Result<Cre
 /// Reads the clauses of ALTER TABLE.
 pub fn alter(cursor: &mut Cursor, mode: SqlMode) -> Result<Vec<Change>> {
     let mut changes = Vec::new();
-    if !cursor.is_done() {
+    let mut ahead = cursor.clone();
+    while requirement(&mut ahead, &mut changes)? && ahead.take_token(&Token::Comma) {}
+    if let Some(change) = partition::command(&mut ahead)? {
+        *cursor = ahead;
+        changes.push(Change::Partitions(change));
+        return Ok(changes);
+    }
+    changes.clear();
+    if !(cursor.is_done() || cursor.sees("PARTITION BY") || cursor.sees("REMOVE PARTITIONING")) {
         cursor.list(|cursor| clause(cursor, mode, &mut changes))?;
     }
+    changes.extend(partition::ending(cursor)?.map(Change::Partitions));
     Ok(changes)
 }
 
@@ -97,13 +113,16 @@ fn sees_query(cursor: &Cursor) -> bool {
 
 /// Reads a column, a key or a check. `placed` allows FIRST and AFTER.
 fn element(cursor: &mut Cursor, mode: SqlMode, placed: bool, out: &mut Vec<Change>) -> Result<()> {
-    if let Some(kind) = cursor.take_any(&["FULLTEXT", "SPATIAL"]) {
-        return Err(Error::unsupported(format!("{kind} indexes")));
+    if cursor.take("SPATIAL") {
+        return Err(Error::unsupported("SPATIAL indexes"));
     }
     let constraint = constraint_name(cursor)?;
     let kind = match cursor.take_any(&["PRIMARY KEY", "UNIQUE KEY", "UNIQUE INDEX", "UNIQUE"]) {
         Some("PRIMARY KEY") => Some(IndexKind::Primary),
         Some(_) => Some(IndexKind::Unique),
+        None if cursor.take_any(&["FULLTEXT KEY", "FULLTEXT INDEX", "FULLTEXT"]).is_some() => {
+            Some(IndexKind::FullText(TextParser::Words))
+        }
         None => cursor.take_any(&["KEY", "INDEX"]).map(|_| IndexKind::Plain),
     };
     if let Some(kind) = kind {
@@ -140,6 +159,12 @@ fn index_body(cursor: &mut Cursor, name: Option<String>, kind: IndexKind) -> Res
             index.invisible = word == "INVISIBLE";
         } else if cursor.take("KEY_BLOCK_SIZE") {
             cursor.skip_equals().number()?;
+        } else if matches!(kind, IndexKind::FullText(_)) && cursor.take("WITH PARSER") {
+            let parser = cursor.identifier()?;
+            if !parser.eq_ignore_ascii_case("ngram") {
+                return Err(Error::new(1128, format!("Function '{parser}' is not defined")));
+            }
+            index.kind = IndexKind::FullText(TextParser::Ngram);
         } else if !index_type(cursor)? {
             return Ok(index);
         }
@@ -184,7 +209,7 @@ const STORAGE_OPTIONS: &[&str] = &[
 
 /// Reads table options that have no commas between them. Returns whether there were any.
 fn options(cursor: &mut Cursor, out: &mut Vec<Change>) -> Result<bool> {
-    let (before, mut text) = (out.len(), CollationSpec::default());
+    let (before, mut text, mut has_idle) = (out.len(), CollationSpec::default(), false);
     loop {
         let is_default = cursor.take("DEFAULT");
         if text.take(cursor)? {
@@ -200,8 +225,10 @@ fn options(cursor: &mut Cursor, out: &mut Vec<Change>) -> Result<bool> {
             let word = cursor.skip_equals().take_any(ROW_FORMATS).map(str::to_owned);
             let value = word.map_or_else(|| cursor.number().map(|n| n.to_string()), Ok)?;
             out.push(Change::StorageOption(option, value));
-        } else if let Some(feature) = cursor.take_any(UNSUPPORTED_OPTIONS) {
-            return Err(Error::unsupported(format!("the table option {feature}")));
+        } else if cursor.take("COMPRESSION") {
+            out.push(Change::StorageOption("COMPRESSION", storage::compression(cursor)?));
+        } else if storage::idle_option(cursor)? {
+            has_idle = true;
         } else {
             break;
         }
@@ -209,22 +236,10 @@ fn options(cursor: &mut Cursor, out: &mut Vec<Change>) -> Result<bool> {
     if text.resolve()?.is_some() {
         out.push(Change::Collation(text));
     }
-    Ok(out.len() > before)
+    Ok(has_idle || out.len() > before)
 }
 
 const ROW_FORMATS: &[&str] = &["DEFAULT", "DYNAMIC", "FIXED", "COMPRESSED", "REDUNDANT", "COMPACT"];
-const UNSUPPORTED_OPTIONS: &[&str] = &[
-    "PARTITION BY",
-    "TABLESPACE",
-    "ENCRYPTION",
-    "COMPRESSION",
-    "DATA DIRECTORY",
-    "UNION",
-    "PASSWORD",
-    "CONNECTION",
-    "INDEX DIRECTORY",
-    "INSERT_METHOD",
-];
 
 fn requirement(cursor: &mut Cursor, out: &mut Vec<Change>) -> Result<bool> {
     let choices: &[&str] = match cursor.take_any(&["ALGORITHM", "LOCK"]) {
@@ -243,8 +258,8 @@ fn requirement(cursor: &mut Cursor, out: &mut Vec<Change>) -> Result<bool> {
 }
 
 fn clause(cursor: &mut Cursor, mode: SqlMode, out: &mut Vec<Change>) -> Result<()> {
-    if cursor.sees("ADD PARTITION") || cursor.sees("DROP PARTITION") || cursor.sees("ORDER BY") {
-        return Err(Error::unsupported("ALTER TABLE with PARTITION or ORDER BY"));
+    if cursor.sees("ORDER BY") {
+        return Err(Error::unsupported("ALTER TABLE with ORDER BY"));
     }
     if cursor.take_any(&["ADD COLUMN", "ADD"]).is_some() {
         if cursor.peek() == &Token::LParen {

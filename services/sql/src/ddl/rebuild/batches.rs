@@ -4,13 +4,14 @@ use super::find;
 use crate::binlog::generated;
 use crate::catalog::stored::{self, Rebuild, RowWork, progress_key};
 use crate::ddl::alter;
-use crate::ddl::batch_size::{BATCH_ROWS_FIRST, next_batch};
+use crate::ddl::batch_size::{BATCH_ROWS_FIRST, next_written_batch};
 use crate::ddl::copy::{Converter, as_alter_error};
 use crate::ddl::operation::Operation;
 use crate::ddl::retry::{RETRY_PAUSE, is_transient};
 use crate::ddl::switch::Findings;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use sql_query::partition::Partitioner;
 use sql_query::schema::Table;
 use sql_query::{StoredRow, TableWriter, layout, store_error};
 use sql_store::{Direction, Isolation, KeyRange, Mode, Transaction, View, Wait};
@@ -47,6 +48,8 @@ pub struct Worker<'a> {
     /// For the new CHECK constraints, unless converting a row checks it anyway.
     checker: Option<TableWriter>,
     copier: Option<Copier>,
+    /// The partitions whose rows are not copied.
+    emptied: Option<Partitioner>,
     size: usize,
 }
 
@@ -78,7 +81,9 @@ impl<'a> Worker<'a> {
         };
         let generated = generated::may_be_stale(old, new).into_iter();
         let generated = generated.filter(|_| rebuild.checks_generated);
+        let emptied = Some(&rebuild.alteration.emptied_partitions).filter(|it| !it.is_empty());
         Ok(Worker {
+            emptied: emptied.map(|names| Partitioner::selecting(old, names)).transpose()?,
             generated: generated.map(|at| source.position(old.columns[at].id)).collect(),
             checker: unchecked.map(|table| unrelated_writer(op, table)).transpose()?,
             reader: unrelated_writer(op, source)?,
@@ -206,7 +211,7 @@ impl<'a> Worker<'a> {
             }
         };
         if !rows.is_empty() {
-            self.size = next_batch(&rows);
+            self.size = next_written_batch(&self.rebuild.alteration.new.table, &rows);
         }
         self.handle(op, txn, rows, first_row, &mut progress.findings).await?;
         txn.put(progress_key(self.rebuild.id), stored::encode(&progress)).map_err(store_error)?;
@@ -222,6 +227,14 @@ impl<'a> Worker<'a> {
         first_row: u64,
         findings: &mut Findings,
     ) -> Result<()> {
+        if let Some(emptied) = &self.emptied {
+            for row in std::mem::take(&mut rows) {
+                match emptied.contains(&row.values)? {
+                    true => findings.has_removed = true,
+                    false => rows.push(row),
+                }
+            }
+        }
         let is_stale = |row: &StoredRow| {
             self.reader.first_stale(op.environment(txn), &row.values, &self.generated).is_some()
         };

@@ -1,0 +1,49 @@
+//! DROP PARTITION and TRUNCATE PARTITION.
+//!
+//! The rows of a partition lie among all others. So the table is [rebuilt](super::rebuild) without
+//! them, and one transaction puts the copy in its place. That takes bounded memory, fires no
+//! trigger and survives a crash. A row that is written meanwhile goes with its partition, because
+//! the statement takes effect at its end, which is also its place in the binlog.
+
+use super::operation::Operation;
+use super::{changefeeds, drop, rebuild};
+use crate::catalog::StoredTable;
+use crate::catalog::stored::{Alteration, RowWork};
+use crate::schema::partitions::clause;
+use crate::syntax::change::Change;
+use crate::syntax::cursor::Name;
+use crate::syntax::table::partition::PartitionChange;
+use sql_query::partition::Partitioner;
+use sql_query::schema::same_name;
+use sql_types::Result;
+
+/// The partitions whose rows a statement removes, if it is such a statement. No names stand for all.
+pub fn emptied(changes: &[Change]) -> Option<&[String]> {
+    match clause(changes)? {
+        PartitionChange::Drop(names) | PartitionChange::Truncate(names) => Some(names),
+        _ => None,
+    }
+}
+
+/// Removes the rows of partitions, and alters the table. Its metadata lock is held.
+pub async fn remove_rows(
+    op: &mut Operation<'_>,
+    name: &Name,
+    old: &StoredTable,
+    mut alteration: Alteration,
+    partitions: &[String],
+) -> Result<()> {
+    if partitions.is_empty() || Partitioner::selecting(&old.table, partitions)?.selects_all() {
+        changefeeds::emptied(op, &old.table.name)?;
+        return drop::truncate(op, name).await;
+    }
+    if let Some(known) = &mut alteration.new.statistics {
+        for (name, rows) in &mut known.partitions {
+            if partitions.iter().any(|it| same_name(it, name)) {
+                known.rows = known.rows.saturating_sub(std::mem::take(rows));
+            }
+        }
+    }
+    alteration.emptied_partitions = partitions.to_vec();
+    rebuild::start(op, old, alteration, RowWork::Copy, false).await.map(|_| ())
+}
