@@ -131,7 +131,10 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     // The example of docs/writing-a-service.md.
     ("seats", &["kit", "sim"]),
     // Bodies that feed bytes to every parser.
-    ("fuzz", &["base", "storage", "wire", "state", "api", "node", "gateway"]),
+    (
+        "fuzz",
+        &["base", "storage", "wire", "state", "api", "node", "gateway", "sql-types", "sql-query"],
+    ),
     // The same under libFuzzer; a workspace of its own.
     ("fuzz-targets", &["fuzz"]),
     // Beside the shipped crates: it explores two cores.

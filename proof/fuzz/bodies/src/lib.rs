@@ -18,7 +18,8 @@
 //!
 //! HTTP, configuration and the files of `lsm-tree` have no body. Neither have well-formed hostile
 //! messages, since a peer that knows the secret is trusted. Replies may take 27 times their size of our
-//! client's memory, answers from peers 79 times, in frames of up to 8 MiB.
+//! client's memory, answers from peers 79 times, in frames of up to 8 MiB. The syntax tree of a SQL
+//! statement may take 256 times its text, and is charged to the node's budget.
 
 pub mod allocation;
 pub mod bytes;
@@ -28,6 +29,7 @@ pub mod resp_parser;
 pub mod resp_session;
 pub mod share;
 pub mod snapshot;
+pub mod sql;
 pub mod wal;
 
 // The host of the gateway's own tests calls the crate by its full name.
@@ -47,4 +49,5 @@ pub const BODIES: &[(&str, Body)] = &[
     ("wal", wal::body),
     ("snapshot", snapshot::body),
     ("rdb", rdb::body),
+    ("sql", sql::body),
 ];

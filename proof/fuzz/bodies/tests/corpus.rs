@@ -65,6 +65,11 @@ fn kept_files_of_redis_are_read_or_refused() {
     replay("rdb");
 }
 
+#[test]
+fn kept_statements_are_parsed_or_refused() {
+    replay("sql");
+}
+
 /// The bound on memory is no decoration: a body that takes too much fails.
 #[test]
 fn taking_more_memory_than_allowed_is_found() {
@@ -104,6 +109,18 @@ fn large_inputs_of_many_small_parts_take_no_more_than_they_did() {
     rewritten("answers", answers, 80.0, node::rewrite_message);
     let rows = many(&[&[1][..], &[0; 10], &(count as u32).to_le_bytes()].concat(), &[0; 12]);
     rewritten("chunk", rows, 8.0, node::rewrite_chunk);
+}
+
+/// Rows of literals and simple calls stay text. Any other expression makes a tree of all rows.
+#[test]
+fn a_long_insert_is_parsed_in_a_multiple_of_its_size() {
+    for (last, most) in [("'2020-01-02 03:04:05'", 1.1), ("NOW()", 1.1), ("1 + 1", 13.0)] {
+        let row = format!("(123456,789,'name 123456',12.50,{last})");
+        let sql = format!("INSERT INTO t VALUES {}", vec![row; 10_000].join(","));
+        takes(last, sql.as_bytes(), most, || {
+            sql_query::parse(sql.as_bytes(), sql_types::SqlMode::default()).unwrap();
+        });
+    }
 }
 
 /// A peer is believed no more parts of a batch than a client may send; those take at most 256 MiB,

@@ -1,4 +1,4 @@
-//! Long INSERT statements whose rows are all literals, as dumps have them.
+//! Long INSERT statements whose rows have only literals and simple calls, as dumps have them.
 //!
 //! A syntax tree and a plan take dozens of times the memory of such a text. So only the
 //! first two rows are parsed with the statement. The others stay text, and are parsed and bound a
@@ -11,13 +11,24 @@ use sql_types::work::spend;
 use sql_types::{Charset, Result, SqlMode};
 
 use super::lexer::{Tokens, tokens};
-use super::token::{Token, byte_range, is_word};
+use super::token::{Token, TokenWithSpan, bare_word, byte_range, is_word};
 
 /// Shorter statements are parsed as a whole.
 const STATEMENT_BYTES_MIN: usize = 32 << 10;
 const CHUNK_BYTES: usize = 4 << 10;
 /// With these, the statement is planned as one of several rows.
 const PARSED_ROWS: usize = 2;
+
+/// The functions that such rows may call. They need no session, and have no special syntax.
+#[rustfmt::skip]
+const FUNCTIONS: [&str; 15] = [
+    "CONCAT", "CURDATE", "CURRENT_DATE", "CURRENT_TIMESTAMP", "FROM_BASE64", "FROM_UNIXTIME",
+    "JSON_ARRAY", "JSON_OBJECT", "MD5", "NOW", "STR_TO_DATE", "UNHEX", "UTC_TIMESTAMP", "UUID",
+    "UUID_TO_BIN",
+];
+/// Those of them that need no parentheses.
+const BARE_FUNCTIONS: [&str; 3] = ["CURRENT_DATE", "CURRENT_TIMESTAMP", "UTC_TIMESTAMP"];
+const CALL_DEPTH_MAX: usize = 4;
 
 /// The rows of an INSERT that follow those in its syntax tree. All have as many values as those.
 pub(crate) struct BulkRows {
@@ -42,7 +53,7 @@ impl BulkRows {
         let (mut count, mut first_width) = (0, None);
         loop {
             spend(0)?;
-            let Some((row, width)) = literal_row(&mut tokens) else { return Ok(None) };
+            let Some((row, width)) = simple_row(&mut tokens) else { return Ok(None) };
             if *first_width.get_or_insert(width) != width || tokens.is_in_code_comment() {
                 return Ok(None);
             }
@@ -93,25 +104,35 @@ fn skip_head(tokens: &mut Tokens) -> Option<()> {
     }
 }
 
-/// Reads literals in parentheses, and returns their place and their number.
-fn literal_row(tokens: &mut Tokens) -> Option<(Range<usize>, usize)> {
+/// Reads values in parentheses, and returns their place and their number.
+fn simple_row(tokens: &mut Tokens) -> Option<(Range<usize>, usize)> {
     let open = tokens.next()?.ok().filter(|open| open.token == Token::LParen)?;
     if tokens.is_in_code_comment() {
         return None;
     }
-    for width in 1.. {
-        literal(tokens)?;
-        let after = tokens.next()?.ok()?;
+    let (end, width @ 1..) = values(tokens, 0)? else { return None };
+    Some((byte_range(&open).start..end, width))
+}
+
+/// Reads values and the parenthesis that closes them. Returns its end, and their number.
+fn values(tokens: &mut Tokens, depth: usize) -> Option<(usize, usize)> {
+    for count in 0.. {
+        let first = tokens.next()?.ok()?;
+        if count == 0 && first.token == Token::RParen {
+            return Some((byte_range(&first).end, 0));
+        }
+        let after = value(&first.token, tokens, depth)?;
         match after.token {
             Token::Comma => {}
-            Token::RParen => return Some((byte_range(&open).start..byte_range(&after).end, width)),
+            Token::RParen => return Some((byte_range(&after).end, count + 1)),
             _ => break,
         }
     }
     None
 }
 
-fn literal(tokens: &mut Tokens) -> Option<()> {
+/// Reads the rest of a literal or a call, and returns the token after it.
+fn value(first: &Token, tokens: &mut Tokens, depth: usize) -> Option<TokenWithSpan> {
     let is_string = |token: &Token| {
         matches!(
             token,
@@ -121,14 +142,25 @@ fn literal(tokens: &mut Tokens) -> Option<()> {
                 | Token::HexStringLiteral(_)
         )
     };
-    let is_literal = match next(tokens)? {
-        Token::Number(..) => true,
-        Token::Minus => matches!(next(tokens)?, Token::Number(..)),
-        word if ["NULL", "TRUE", "FALSE", "DEFAULT"].iter().any(|it| is_word(&word, it)) => true,
-        Token::Word(word) if word.quote_style.is_none() => {
-            Charset::from_name(word.value.strip_prefix('_')?).is_ok() && is_string(&next(tokens)?)
+    let is_one_of = |words: &[&str]| words.iter().any(|word| is_word(first, word));
+    let is_simple = match first {
+        Token::Number(_) => true,
+        Token::Minus => matches!(next(tokens)?, Token::Number(_)),
+        _ if is_string(first) || is_one_of(&["NULL", "TRUE", "FALSE", "DEFAULT"]) => true,
+        _ if is_one_of(&["DATE", "TIME", "TIMESTAMP"]) => {
+            matches!(next(tokens)?, Token::SingleQuotedString(_))
         }
-        other => is_string(&other),
+        _ if is_one_of(&FUNCTIONS) => {
+            let after = tokens.next()?.ok()?;
+            if after.token != Token::LParen {
+                return is_one_of(&BARE_FUNCTIONS).then_some(after);
+            }
+            depth < CALL_DEPTH_MAX && values(tokens, depth + 1).is_some()
+        }
+        _ => {
+            let charset = bare_word(first)?.strip_prefix('_')?;
+            Charset::from_name(charset).is_ok() && is_string(&next(tokens)?)
+        }
     };
-    is_literal.then_some(())
+    if is_simple { tokens.next()?.ok() } else { None }
 }

@@ -214,6 +214,9 @@ fn clause<T>(
 }
 
 fn item(parser: &mut Parser) -> Result<SelectItem> {
+    if (0..3).map(|at| parser.peek_at(at)).eq(&[Token::LParen, Token::Mul, Token::RParen]) {
+        return parser.in_parentheses(item);
+    }
     let is_qualifier = |at| {
         matches!(parser.peek_at(at), Token::Word(Word { quote_style: None | Some('`'), .. }))
             && *parser.peek_at(at + 1) == Token::Period

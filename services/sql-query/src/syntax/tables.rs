@@ -73,8 +73,16 @@ pub(super) fn partitions(parser: &mut Parser) -> Result<Vec<String>> {
 
 /// Parses the list of columns that may follow the alias `name`.
 pub(super) fn alias_with_columns(name: String, parser: &mut Parser) -> Result<Alias> {
+    // A type after a name has no effect.
+    let column = |parser: &mut Parser| {
+        let name = parser.word()?;
+        if matches!(parser.peek(), Token::Word(_)) {
+            column_type(parser)?;
+        }
+        Ok(name)
+    };
     let has_columns = *parser.peek() == Token::LParen;
-    Ok(Alias { name, columns: if has_columns { parser.group(Parser::word)? } else { Vec::new() } })
+    Ok(Alias { name, columns: if has_columns { parser.group(column)? } else { Vec::new() } })
 }
 
 /// Skips the `.*` that may follow the name of a table, and returns whether it was there.

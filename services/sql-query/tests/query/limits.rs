@@ -127,6 +127,35 @@ async fn a_long_insert_of_literals_takes_little_memory_and_stores_the_same() {
     }
 }
 
+#[tokio::test]
+async fn a_long_insert_with_simple_calls_takes_little_memory_and_stores_the_same() {
+    let mut c = Connection::new();
+    let row = |id| {
+        format!(
+            "({id}, CONCAT(MD5({id}), UNHEX('41'), NOW(), CURRENT_TIMESTAMP, CURRENT_DATE(), \
+             CURDATE(), UTC_TIMESTAMP(0), DATE '2020-1-2', FROM_BASE64('QQ=='), FROM_UNIXTIME(9), \
+             JSON_OBJECT('a', JSON_ARRAY()), STR_TO_DATE('1.2.2020', '%d.%m.%Y')), \
+             MD5(UUID_TO_BIN(UUID())))"
+        )
+    };
+    let rows = Vec::from_iter((1..=200).map(row)).join(",");
+    c.ok("CREATE TABLE a (id INT PRIMARY KEY, s VARCHAR(300), u VARCHAR(40))").await;
+    let ordinary = format!("INSERT INTO a VALUES {rows}, (0 + 0, '', '')");
+    assert_eq!(request(2 << 20).scope(Box::pin(c.code(&ordinary))).await, 1041);
+    c.ok(&ordinary).await;
+    // The times of two statements may differ.
+    let stored = "SELECT id, LEFT(s, 33), LENGTH(s), RIGHT(s, 49) FROM a ORDER BY id";
+    let expected = c.ok(stored).await;
+    let bulk = format!("REPLACE a VALUES {rows}, (0, '', '')");
+    request(2 << 20).scope(Box::pin(c.ok(&bulk))).await;
+    assert_eq!(c.ok(stored).await, expected);
+    assert_eq!(c.ok("SELECT COUNT(DISTINCT u) FROM a").await, "201");
+    for (last, code) in [("MD5(1, 2)", 1582), ("NOW", 1054), ("MD5(1,)", 1064), ("DATE 'x'", 1525)]
+    {
+        assert_eq!(c.code(&format!("REPLACE a VALUES {rows}, (0, {last}, '')")).await, code);
+    }
+}
+
 /// Each shape works at a modest depth, and at any depth it works or is refused.
 #[tokio::test]
 async fn no_nesting_overflows_the_stack() {

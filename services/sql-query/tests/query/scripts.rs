@@ -49,6 +49,24 @@ async fn check(script: &str) {
     }
 }
 
+/// MySQL refuses these forms, but a stored view may have them. The answers are those of the last
+/// release that had another parser.
+#[tokio::test]
+async fn forms_that_earlier_releases_accepted_keep_their_meaning() {
+    let mut c = Connection::new();
+    c.ok("CREATE TABLE b (id INT PRIMARY KEY); INSERT INTO b VALUES (1), (2), (4)").await;
+    for (sql, expected) in [
+        ("SELECT COUNT(*) FROM (b x, b y JOIN b z ON x.id = z.id)", "9"),
+        ("SELECT COUNT(t.id) FROM ('b') t, DUAL", "3"),
+        ("SELECT id FROM b ORDER BY id OFFSET 2 LIMIT 1", "4"),
+        ("SELECT id FROM b ORDER BY id FOR UPDATE LIMIT (1)", "1"),
+        ("SELECT (*) FROM b WHERE id = 1 + NOT 0 LIMIT ALL", "2"),
+        ("WITH rank (n INT) AS (SELECT 1) SELECT SQL_CACHE n FROM rank", "1"),
+    ] {
+        assert_eq!(c.ok(sql).await, expected, "{sql}");
+    }
+}
+
 macro_rules! scripts {
     ($($name:ident)*) => {$(
         #[tokio::test]
@@ -59,4 +77,4 @@ macro_rules! scripts {
     )*};
 }
 
-scripts!(syntax joins indexes grouping subqueries sets windows inserts changes foreign_keys);
+scripts!(syntax grammar joins indexes grouping subqueries sets windows inserts changes foreign_keys);
