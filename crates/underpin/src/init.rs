@@ -162,6 +162,7 @@ fn file(node: usize, nodes: &[Listeners], args: &Args, cluster: &str) -> String 
         ("cluster.id", format!("\"{cluster}\"")),
         ("cluster.peers", format!("{{ {} }}", peers.collect::<Vec<_>>().join(", "))),
         ("cluster.secret_file", format!("\"{SECRET}\"")),
+        ("sql.account_hosts", "\"enforce\"".to_owned()),
     ]);
     // A file's paths are relative to it, and what is said here is not.
     let said = args.data.as_ref().map(|data| std::path::absolute(data).unwrap_or(data.clone()));

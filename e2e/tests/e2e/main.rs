@@ -74,6 +74,7 @@ mod silent;
 mod snapshot;
 mod splitting;
 mod sql;
+mod sql_accounts;
 mod sql_differential;
 mod sql_outdated;
 mod sql_privileges;

@@ -26,6 +26,7 @@ mod identity;
 pub mod replica;
 pub mod source;
 
+pub use binlog::checksum::row_checksum;
 pub use binlog::json_edit::JsonEdit;
 pub use binlog::query::{Query, Setting};
 pub use binlog::statement::Statement;

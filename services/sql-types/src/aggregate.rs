@@ -213,13 +213,9 @@ impl Accumulator {
                     text.extend_from_slice(&part.display(ty, cx).unwrap_or_default());
                 }
                 let (added, room) = (&text[start..], cx.group_concat_max_len - *length);
-                let has_single_bytes = charset.max_bytes() == 1;
-                *length += if has_single_bytes { collation.count(added) } else { added.len() };
+                *length += charset.length(added);
                 if *length > cx.group_concat_max_len {
-                    let end = match has_single_bytes {
-                        true => collation.offset(added, room),
-                        false => (0..=room).rfind(|&at| added[at] & 0xC0 != 0x80).unwrap_or(0),
-                    };
+                    let end = charset.fitting(added, room);
                     text.truncate(start + end);
                     *is_cut = true;
                     let message = format!("Row {} was cut by GROUP_CONCAT()", self.count);

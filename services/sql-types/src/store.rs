@@ -246,12 +246,7 @@ impl Target<'_> {
         let mut bytes = self.valid_text(value)?;
         let fits = match ty.kind {
             Kind::Char | Kind::VarChar => collation.offset(&bytes, ty.length as usize),
-            _ if collation.charset().max_bytes() == 1 => {
-                collation.offset(&bytes, ty.max_bytes() as usize)
-            }
-            _ => {
-                str::from_utf8(&bytes).map_or(0, |t| t.floor_char_boundary(ty.max_bytes() as usize))
-            }
+            _ => collation.charset().fitting(&bytes, ty.max_bytes() as usize),
         };
         let surplus = bytes.split_off(fits);
         if surplus.iter().any(|&byte| byte != b' ' || collation == Collation::Binary) {
@@ -299,9 +294,11 @@ impl Target<'_> {
         if charset == Charset::Binary || bytes.is_ascii() {
             return Ok(bytes);
         }
-        if charset == Charset::Latin1 && matches!(value, Value::Binary(_) | Value::Bits(_)) {
-            return Ok(charset.decode(&bytes).into_owned().into());
-        }
+        let bytes = match charset.is_recoded() && matches!(value, Value::Binary(_) | Value::Bits(_))
+        {
+            true => charset.decode(&bytes).into_owned().into(),
+            false => bytes,
+        };
         let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
         let bad = valid.find(|character| !charset.contains(character)).unwrap_or(valid.len());
         if bad == bytes.len() {

@@ -7,11 +7,21 @@
 //! Earlier releases accepted some grants without storing them, and asked for fewer privileges than
 //! MySQL. Rules keep that meaning, unless their user also has [`STRICT_RULE`], which a user's first
 //! GRANT adds.
+//!
+//! A role is a user too. A session may do what its own user or one of its active roles may do.
 
+pub use crate::text::{escape, unescape};
+
+use crate::users::{ANY_HOST, Users};
 use kit::{Action, AuditEntry, Caller, Context};
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How often a long stream looks whether its user has lost a privilege.
+const RECHECK: Duration = Duration::from_millis(500);
 
 const fn action(name: &'static str, about: &'static str, audited: bool) -> Action {
     Action { name, about, audited }
@@ -89,13 +99,57 @@ pub struct Access {
     context: Context,
     /// `None` for the node itself, which may do everything.
     caller: Option<Caller>,
-    /// The name under which the client logged in.
+    users: Arc<Users>,
+    /// The name under which the client logged in, or that of its user if several accounts share that.
     user: String,
+    /// The name and the host of its account.
+    name: (String, String),
+    /// The users of the active roles. One that is no longer granted has no effect.
+    roles: BTreeSet<String>,
 }
 
 impl Access {
-    pub fn new(context: Context, caller: Option<Caller>, user: String) -> Access {
-        Access { context, caller, user }
+    /// The account's default roles are active.
+    pub fn new(users: Arc<Users>, caller: Option<Caller>, mut user: String) -> Access {
+        let (mut name, mut roles) = ((user.clone(), ANY_HOST.to_owned()), BTreeSet::new());
+        if let Some(caller) = &caller
+            && let Some(account) = users.recent(caller).of(caller)
+        {
+            if account.name != account.user.name {
+                (name.0, user) = (account.name.clone(), account.user.name.clone());
+            }
+            (name.1, roles) = (account.host.clone(), account.default_roles.clone());
+        }
+        Access { context: users.context.clone(), users, caller, user, name, roles }
+    }
+
+    /// The account's name as the client knows it.
+    pub fn login_name(&self) -> &str {
+        &self.name.0
+    }
+
+    /// The result of CURRENT_USER().
+    pub fn current_user(&self) -> String {
+        format!("{}@{}", self.name.0, self.name.1)
+    }
+
+    /// The result of CURRENT_ROLE().
+    pub fn current_role(&self) -> String {
+        let Some(caller) = self.caller.as_ref().filter(|_| !self.roles.is_empty()) else {
+            return "NONE".into();
+        };
+        let directory = self.users.recent(caller);
+        let active = directory.of(caller).map(|own| &own.roles & &self.roles).unwrap_or_default();
+        let names = Vec::from_iter(directory.roles(&active).iter().map(|role| role.quoted()));
+        if names.is_empty() { "NONE".into() } else { names.join(",") }
+    }
+
+    pub fn roles(&self) -> &BTreeSet<String> {
+        &self.roles
+    }
+
+    pub fn set_roles(&mut self, roles: BTreeSet<String>) {
+        self.roles = roles;
     }
 
     pub fn caller(&self) -> Option<&Caller> {
@@ -122,14 +176,13 @@ impl Access {
         let own = self.caller.as_ref().filter(|own| own.user != name)?;
         let incarnation = self.context.users().incarnation(name.as_bytes())?;
         let caller = Caller { user: name.to_owned().into(), incarnation, address: own.address };
-        Some(Access::new(self.context.clone(), Some(caller), name.to_owned()))
+        Some(Access::new(Arc::clone(&self.users), Some(caller), name.to_owned()))
     }
 
     /// Returns soon after the user has lost a privilege on the server.
     pub async fn until_denied_on_server(&self, action: &Action) {
-        match &self.caller {
-            Some(caller) => self.context.until_denied(caller, action, SERVER).await,
-            None => std::future::pending().await,
+        while self.may_on_server(action) {
+            self.context.database().sleep(RECHECK).await;
         }
     }
 
@@ -261,16 +314,35 @@ impl Access {
     }
 
     pub fn account(&self) -> String {
-        format!("'{}'@'{}'", self.user, self.host())
+        format!("'{}'@'{}'", self.name.0, self.host())
     }
 
     pub fn allows(&self, action: &Action, resource: &str) -> bool {
-        self.caller.as_ref().is_none_or(|caller| self.context.may(caller, action, resource))
+        let may = |caller| {
+            self.context.may(caller, action, resource) || self.role_allows(caller, action, resource)
+        };
+        self.caller.as_ref().is_none_or(may)
+    }
+
+    fn role_allows(&self, caller: &Caller, action: &Action, resource: &str) -> bool {
+        if self.roles.is_empty() || self.is_deleted() {
+            return false;
+        }
+        let directory = self.users.recent(caller);
+        let Some(own) = directory.of(caller).filter(|own| own.user.enabled) else { return false };
+        let roles = directory.closure(own.roles.intersection(&self.roles));
+        roles.iter().any(|role| self.context.may(&role.caller(caller.address), action, resource))
     }
 
     fn authorize(&self, action: &Action, resource: &str) -> bool {
-        let authorize = |caller| self.context.authorize(caller, action, resource).is_ok();
-        self.caller.as_ref().is_none_or(authorize)
+        let Some(caller) = &self.caller else { return true };
+        if !self.role_allows(caller, action, resource) {
+            return self.context.authorize(caller, action, resource).is_ok();
+        }
+        if action.audited {
+            self.audit(action.name, resource, true);
+        }
+        true
     }
 }
 
@@ -293,27 +365,4 @@ pub fn table_resource(database: &str, table: &str) -> String {
 /// Only a rule that ends in a wildcard matches this.
 pub fn database_resource(database: &str) -> String {
     format!("{}.*", escape(database))
-}
-
-pub fn escape(name: &str) -> String {
-    let mut escaped = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        match byte.is_ascii_alphanumeric() || b"_-$".contains(&byte) {
-            true => escaped.push(byte.into()),
-            false => escaped += &format!("%{byte:02X}"),
-        }
-    }
-    escaped
-}
-
-pub fn unescape(escaped: &str) -> String {
-    let mut parts = escaped.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        match part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(byte) => bytes.extend([&[byte], &part.as_bytes()[2..]].concat()),
-            None => bytes.extend(format!("%{part}").bytes()),
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }

@@ -91,7 +91,12 @@ impl sql_query::Session for Session {
         Box::pin(async move {
             match self.listing.as_ref().filter(|(listed, _)| listed.name == table.name) {
                 Some((_, rows)) => Ok(rows.clone()),
-                None => information_schema::rows(self, table, equal).await,
+                None => {
+                    if table.name.name.ends_with("_variables") {
+                        gtids::load(self).await?;
+                    }
+                    information_schema::rows(self, table, equal).await
+                }
             }
         })
     }

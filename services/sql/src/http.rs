@@ -4,6 +4,7 @@
 //! until it has been idle for a while. JSON can carry only text, so a second route takes the bytes
 //! that a MySQL client would send.
 
+use crate::access::Access;
 use crate::engine::Engine;
 use crate::results::Collected;
 use crate::session::Session;
@@ -18,10 +19,10 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use bytes::Bytes;
 use kit::resources::{Client, Interrupt};
-use kit::{Caller, Denied};
+use kit::{Caller, Connection, Denied};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sql_types::{Error, Result, SqlMode};
+use sql_types::{Charset, Error, Result, SqlMode};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -38,7 +39,7 @@ const COPIES_OF_ROWS: usize = 4;
 const RESULT_BYTES: usize = 1 << 10;
 
 /// Who has sent a request, and over which connection.
-type Visitor = (Caller, Client);
+type Visitor = (Caller, Connection);
 
 #[derive(Clone)]
 struct Api {
@@ -130,9 +131,11 @@ async fn run(api: Api, visitor: Visitor, place: Place, sql: Statements, keep: bo
     match database.spawn(answer).await {
         Ok(answer) => Json(answer).into_response(),
         Err(error) => {
-            let unavailable = error.code == 1297;
-            let status =
-                if unavailable { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::BAD_REQUEST };
+            let status = match error.code {
+                1297 => StatusCode::SERVICE_UNAVAILABLE,
+                1045 | 3118 => StatusCode::FORBIDDEN,
+                _ => StatusCode::BAD_REQUEST,
+            };
             (status, Json(error_json(&error))).into_response()
         }
     }
@@ -140,25 +143,41 @@ async fn run(api: Api, visitor: Visitor, place: Place, sql: Statements, keep: bo
 
 async fn slow(State(api): State<Api>, head: Parts) -> Result<Json<Value>, Denied> {
     let context = &api.engine.context;
-    let caller = context.login_request(&head.headers, &head.extensions).await?;
-    context.authorize(&caller, &access::PROCESS, access::SERVER)?;
+    let (caller, connection) = api.log_in(&head).await?;
+    api.admit(&caller, &connection).map_err(|_| Denied::Login)?;
+    let access = Access::new(Arc::clone(&api.engine.users), Some(caller.clone()), String::new());
+    if !access.may_on_server(&access::PROCESS) {
+        context.authorize(&caller, &access::PROCESS, access::SERVER)?;
+    }
     Ok(Json(json!({"node": context.node(), "statements": api.engine.statistics.slow()})))
 }
 
 impl Api {
     async fn log_in(&self, head: &Parts) -> Result<Visitor, Denied> {
         let caller = self.engine.context.login_request(&head.headers, &head.extensions).await?;
-        let connection = head.extensions.get::<kit::Connection>().ok_or(Denied::Login)?;
-        Ok((caller, connection.client.clone()))
+        let connection = head.extensions.get::<Connection>().ok_or(Denied::Login)?;
+        Ok((caller, connection.clone()))
+    }
+
+    /// An account's host and options hold here as they do on MySQL's ports.
+    fn admit(&self, caller: &Caller, connection: &Connection) -> Result<()> {
+        let directory = self.engine.users.recent(caller);
+        directory.of(caller).map_or(Ok(()), |account| account.admit(connection)).inspect_err(|_| {
+            self.engine.statistics.refused_logins.add(1);
+            let entry = kit::AuditEntry::of(caller, "login", &[]);
+            self.engine.context.audit(kit::AuditEntry { allowed: false, ..entry });
+        })
     }
 
     async fn answer(
         &self,
-        (caller, client): Visitor,
+        (caller, connection): Visitor,
         place: Place,
         sql: Statements,
         keep: bool,
     ) -> Result<Value> {
+        self.admit(&caller, &connection)?;
+        let client = connection.client;
         let mut session = self.session(caller, client.clone(), place.session.as_deref()).await?;
         session.memory.move_to(client);
         let mut answer_charge = session.memory.account.charge();
@@ -175,7 +194,10 @@ impl Api {
             let (variables, account) = (&session.variables, &session.memory.account);
             // The statement before it may have been SET NAMES.
             let decode = |text| if is_encoded { variables.decode(text) } else { text.into() };
-            let Some(text) = script.next_within(account, variables.mode, decode) else { break };
+            let charset = if is_encoded { variables.client_charset() } else { Charset::Utf8mb4 };
+            let Some(text) = script.next_within(account, (charset, variables.mode), decode) else {
+                break;
+            };
             let mut result = Collected::with_limit(room);
             match execution::collect(&mut session, &text, &mut result).await {
                 Ok(()) => {
@@ -191,6 +213,7 @@ impl Api {
             room = result.room();
         }
         let (database, mode) = (session.database.clone(), session.variables.mode);
+        let charset = session.variables.client_charset();
         let is_uncommitted = session.transactions.open().is_some_and(|it| it.has_writes());
         if !keep && error.is_none() && is_uncommitted {
             let message =
@@ -203,6 +226,7 @@ impl Api {
         if let Statements::Bytes(_) = sql {
             answer["uncommitted"] = is_uncommitted.into();
             answer["no_backslash_escapes"] = mode.has(SqlMode::NO_BACKSLASH_ESCAPES).into();
+            answer["charset"] = charset.name().into();
             answer["ansi_quotes"] = mode.has(SqlMode::ANSI_QUOTES).into();
         }
         Ok(answer)

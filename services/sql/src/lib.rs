@@ -11,8 +11,10 @@
 //! | `settings` | the version, the listener and the names of settings |
 //! | `util` | helpers for mutexes and the clock |
 //! | `text` | quotes names and strings |
+//! | `users` | reads the cluster's users as accounts, with hosts and roles |
 //! | `access` | checks privileges |
 //! | `restore` | says which rows a restore may replace |
+//! | `commands` | counts statements by their kind |
 //! | `statistics` | counts a node's statements, and lists the slow ones |
 //! | `redaction` | keeps passwords out of the process list and the slow statements |
 //! | `process` | lists and kills sessions |
@@ -35,6 +37,7 @@
 //! | `analyzer` | collects the planner's statistics in the background |
 //! | `forward` | runs a replica's writes on its source |
 //! | `query` | plans and runs queries and changes of rows |
+//! | `checksum` | runs CHECKSUM TABLE |
 //! | `ddl` | changes definitions, and builds indexes |
 //! | `load` | runs LOAD DATA LOCAL |
 //! | `statements` | runs the other statements, such as SET, SHOW and GRANT |
@@ -49,7 +52,9 @@ mod analyzer;
 mod binlog;
 mod builtins;
 mod catalog;
+mod checksum;
 mod cli;
+mod commands;
 mod ddl;
 mod engine;
 mod environment;
@@ -77,6 +82,7 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 mod text;
+mod users;
 mod util;
 mod variables;
 mod views;
@@ -87,7 +93,7 @@ pub use crate::cli::import::Import;
 
 use engine::Engine;
 use kit::{Context, Service, Setting, SettingKind, Started, StreamHandler, Tab};
-use settings::{BINLOG_RETENTION, FENCE_COMMAND, MYSQL};
+use settings::{ACCOUNT_HOSTS, BINLOG_RETENTION, FENCE_COMMAND, MYSQL};
 use sql_store::Store;
 use std::sync::Arc;
 use std::time::Duration;
@@ -120,6 +126,16 @@ pub const SERVICE: Service = Service {
             about: &[
                 "A program and its arguments, which fence the former source after a promotion of the SQL",
                 "replica. {host} and {port} stand for that server. Use the same list on every node.",
+            ],
+        },
+        Setting {
+            key: ACCOUNT_HOSTS,
+            kind: SettingKind::Choice(&["ignore", "enforce"]),
+            default: "ignore",
+            dev: None,
+            about: &[
+                "With enforce, an account such as 'app'@'10.%' can use SQL only from its host. An account",
+                "that was created under enforce keeps its host on every node. underpin init sets enforce.",
             ],
         },
     ],

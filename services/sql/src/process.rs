@@ -24,10 +24,16 @@ const COUNTER_BITS: u32 = 20;
 const NODES: u64 = 1 << 11;
 /// How much of a statement's text is kept for others to see.
 pub const TEXT_MAX: usize = 4096;
+/// The text of a session that sends the binlog.
+pub const BINLOG_DUMP: &str = "Binlog Dump";
 /// How much of it `underpin top` gets.
 const LISTED_MAX: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// Asks a node for the revision of its evaluator. Earlier releases answer `null`.
+/// What a node answers when it is asked for its revision. It rises with each release that stores
+/// something which an earlier one must not meet. A new [`REVISION`] takes the next of these numbers.
+pub const RELEASE: u32 = 7;
+const _: () = assert!(RELEASE >= REVISION);
+/// Asks a node for its revision. Earlier releases answer `null`.
 const REVISION_REQUEST: Bytes = Bytes::from_static(b"revision");
 /// Asks a node whether it knows rebuilds. Earlier releases answer `null`.
 const REBUILDS_REQUEST: Bytes = Bytes::from_static(b"rebuilds");
@@ -74,6 +80,17 @@ pub struct ProcessRow {
     pub text: Option<String>,
     #[serde(default)]
     pub transaction: TransactionRow,
+    #[serde(default)]
+    pub replica: Option<ReplicaRow>,
+}
+
+/// What a replica has said about itself.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ReplicaRow {
+    pub server_id: u32,
+    pub host: String,
+    pub port: u16,
+    pub uuid: String,
 }
 
 /// What INNODB_TRX tells about a session's latest transaction.
@@ -116,6 +133,10 @@ impl Process {
         if activity.row.database.as_deref() != database {
             activity.row.database = database.map(str::to_owned);
         }
+    }
+
+    pub fn set_replica(&self, replica: ReplicaRow) {
+        locked(&self.activity).row.replica = Some(replica);
     }
 
     pub fn set_state(&self, state: impl Into<Cow<'static, str>>) {
@@ -262,7 +283,7 @@ impl Processes {
         let weak = Arc::downgrade(&processes);
         peers.serve(move |_, request| {
             if request == REVISION_REQUEST {
-                return std::future::ready(Bytes::from(REVISION.to_string()));
+                return std::future::ready(Bytes::from(RELEASE.to_string()));
             } else if request == REBUILDS_REQUEST {
                 return std::future::ready(YES);
             }
@@ -308,6 +329,15 @@ impl Processes {
         locked(&self.table).by_id.len()
     }
 
+    /// How many sessions are running a statement.
+    pub fn count_running(&self) -> usize {
+        locked(&self.table)
+            .by_id
+            .values()
+            .filter(|it| locked(&it.activity).row.text.is_some())
+            .count()
+    }
+
     /// The sessions on all nodes that answer.
     pub async fn list(&self, owner: Option<&[u8]>) -> Vec<ProcessRow> {
         self.ask(&Request::List { owner: owner.map(<[u8]>::to_vec) }, |_| true).await
@@ -319,7 +349,7 @@ impl Processes {
         !self.ask(&request, |node| node % NODES == u64::from(id >> COUNTER_BITS)).await.is_empty()
     }
 
-    /// Whether every node answers, and has at least this revision of the evaluator.
+    /// Whether every node answers, and has at least this revision.
     pub async fn all_nodes_have(&self, revision: u32) -> bool {
         let (nodes, own) = (self.peers.nodes().await, self.peers.node());
         if nodes.is_empty() || nodes.iter().any(|node| !node.alive) {

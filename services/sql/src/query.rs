@@ -90,7 +90,18 @@ pub async fn run(
                     continue;
                 }
                 Ok(true) if scope.read_only && plan.locks_for_update() => Err(read_only_error()),
-                Ok(true) => execute(session, cx, &scope, plan, values, sink).await,
+                Ok(true) => {
+                    execute(session, cx, &scope, plan, values, sink).await.and_then(|done| {
+                        crate::binlog::statements::record(
+                            session,
+                            cx,
+                            &scope.txn,
+                            (plan, privileges),
+                            &done,
+                        )
+                        .map(|()| done)
+                    })
+                }
                 Err(error) => Err(error),
             };
         let mut outcome = match session.transactions.leave(scope, result).await {

@@ -10,6 +10,8 @@ pub const IMPORTING: &str = "Waiting for an import to end";
 
 pub const BINLOG_RETENTION: &str = "binlog_retention_hours";
 
+pub const ACCOUNT_HOSTS: &str = "account_hosts";
+
 pub const FENCE_COMMAND: &str = "fence_command";
 
 pub const MYSQL: Listener = Listener {

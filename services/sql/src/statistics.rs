@@ -1,10 +1,12 @@
 //! A node's metrics, and its list of slow statements.
 
+use crate::commands::Commands;
 use crate::util::locked;
 use kit::metrics::{Counter, Gauge, Histogram, Registry};
 use serde::Serialize;
 use std::collections::VecDeque;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -19,6 +21,12 @@ pub struct Statistics {
     pub statements: Counter,
     pub slow_statements: Counter,
     pub rows_examined: Counter,
+    pub commands: Commands,
+    /// The rows that were inserted, updated and deleted, and recorded for the binlog.
+    pub rows_changed: [AtomicU64; 3],
+    /// The statements that have exceeded `max_execution_time`.
+    pub timeouts: AtomicU64,
+    pub sessions_max: AtomicU64,
     /// Deadlocks, lock waits that ran out, and all others.
     errors: [Counter; 3],
     duration: Histogram,
@@ -63,6 +71,10 @@ impl Statistics {
                 "How long SQL statements took.",
                 &[],
             ),
+            commands: Commands::default(),
+            rows_changed: Default::default(),
+            timeouts: AtomicU64::new(0),
+            sessions_max: AtomicU64::new(0),
             slow: Mutex::default(),
         }
     }
@@ -71,6 +83,9 @@ impl Statistics {
     pub fn count(&self, took: Duration, error: Option<u16>) {
         self.statements.add(1);
         self.duration.observe(took);
+        if error == Some(3024) {
+            self.timeouts.fetch_add(1, Relaxed);
+        }
         let [deadlock, lock_timeout, other] = &self.errors;
         match error {
             None => {}

@@ -2,6 +2,7 @@
 
 use super::host::{Access, LOGIN_MAX, LOGIN_POLL, SharedAccounts, anonymous, redis_world};
 use crate::users::{seal, usage};
+use api::{Call, Consistency, Reply};
 use base::Bytes;
 use handle::Later;
 use kit::quota::{Exceeded, Seat};
@@ -11,12 +12,16 @@ use kit::{
 };
 use resp_client::{Command, Value};
 use ring::hmac;
+use state::kv::{Answer, Batch, Bucket, Op, Outcome};
 use state::users::DEFAULT;
 use std::sync::{Arc, OnceLock};
 use wire::visitor::AnonymousAccess;
 
 /// The access key of `default` in `underpin dev`, for as long as that user needs no password.
 pub const DEV_KEY: (&str, &str) = ("underpin", "underpin-secret");
+
+/// Begins the rules by which a user of SQL chooses among the roles that it has.
+const DEFAULT_ROLE: &str = "mysql:defaultrole:";
 
 /// One node's implementation of [`kit::Users`].
 #[derive(Clone)]
@@ -29,6 +34,8 @@ struct Shared {
     dev: bool,
     /// The verifier of the password in the configuration.
     configured: OnceLock<Verifier>,
+    /// Held while a user's own new password is hashed, so that those take one thread.
+    hashing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl NodeUsers {
@@ -38,7 +45,8 @@ impl NodeUsers {
         access: Access,
         dev: bool,
     ) -> NodeUsers {
-        NodeUsers(Arc::new(Shared { node, accounts, access, dev, configured: OnceLock::new() }))
+        let (configured, hashing) = Default::default();
+        NodeUsers(Arc::new(Shared { node, accounts, access, dev, configured, hashing }))
     }
 
     /// Runs `work` once the node has read the users.
@@ -72,13 +80,47 @@ impl NodeUsers {
                 resp_client::Error::Refused { message, .. } => UserError::Refused(message),
                 error => UserError::Unavailable(error.to_string()),
             })?;
+        self.catch_up().await;
+        Ok(answer)
+    }
+
+    /// Applies rules to a user with the node's own rights.
+    async fn change_own(
+        self,
+        user: Arc<state::users::User>,
+        rules: Vec<Bytes>,
+    ) -> Result<(), UserError> {
+        let (turn, seals) = (Arc::clone(&self.0.hashing).lock_owned().await, user.seals.clone());
+        let sealed = tokio::task::spawn_blocking(move || (seal::rules(rules, seals), turn).0).await;
+        let sealed = sealed.map_err(|error| UserError::Unavailable(error.to_string()))?;
+        // Removing a password fails if the user has been deleted or has got another one meanwhile.
+        let guard =
+            |seal: &Bytes| [b"!", b"#"].map(|sign| Bytes::from([&sign[..], &seal[..]].concat()));
+        let head = ["ACL".into(), "SETUSER".into(), user.name.clone()];
+        let words = head.into_iter().chain(user.seals.iter().flat_map(guard)).chain(sealed);
+        let call = Call::Kv(Batch::one(Bucket(0), Op::Command(words.collect())));
+        match self.0.node.call(call, Consistency::Strong, LOGIN_MAX).await {
+            Ok(Reply::Kv(Outcome::Answers(answers)))
+                if !matches!(answers[..], [Answer::Error(_)]) => {}
+            Ok(_) => {
+                return Err(UserError::Refused("the user has just been changed; try again".into()));
+            }
+            Err(_) => {
+                return Err(UserError::Unavailable("the cluster did not answer; try again".into()));
+            }
+        }
+        self.catch_up().await;
+        Ok(())
+    }
+
+    /// Waits until this node knows the changes that it has made.
+    async fn catch_up(&self) {
         if let Some(book) = &self.0.access.policy.book {
             let (ticket, began) = (book.read_again(), tokio::time::Instant::now());
             while !book.has_read(ticket) && began.elapsed() < LOGIN_MAX {
                 tokio::time::sleep(LOGIN_POLL).await;
             }
         }
-        Ok(answer)
     }
 }
 
@@ -199,7 +241,13 @@ impl kit::Users for NodeUsers {
     fn change(&self, by: &Caller, user: &str, change: UserChange) -> Later<Result<(), UserError>> {
         let head = ["ACL", "SETUSER", user].map(|word| Bytes::from(word.to_owned()));
         let known = self.0.accounts.locked().user(user.as_bytes());
+        // Clients without a login are `default`.
+        let is_own = by.user == user && by.user != DEFAULT && is_personal(&change);
         let rules = rules(change, known.as_ref().map_or(&[], |user| &user.seals));
+        let is_living = |it: &Arc<state::users::User>| it.on && it.incarnation == by.incarnation;
+        if let Some(own) = known.filter(|it| is_own && is_living(it) && !it.is_administrator()) {
+            return Box::pin(self.clone().change_own(own, rules));
+        }
         let run = self.clone().run(by.clone(), head.into_iter().chain(rules).collect());
         Box::pin(async move { run.await.map(drop) })
     }
@@ -209,6 +257,14 @@ impl kit::Users for NodeUsers {
         let run = self.clone().run(by.clone(), words.into());
         Box::pin(async move { Ok(run.await?.integer() != Some(0)) })
     }
+}
+
+/// Whether a change gives its user nothing: it sets a password, or chooses default roles.
+fn is_personal(change: &UserChange) -> bool {
+    let UserChange { password, revoke, grant, .. } = change.clone();
+    password.as_ref().is_none_or(|password| !password.is_empty())
+        && revoke.iter().chain(&grant).all(|rule| rule.starts_with(DEFAULT_ROLE))
+        && *change == UserChange { password, revoke, grant, ..UserChange::default() }
 }
 
 /// The SCRAM mechanisms that these seals serve, each with its iteration count.

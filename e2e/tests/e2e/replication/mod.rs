@@ -9,6 +9,7 @@ mod migration;
 mod restored;
 mod servers;
 mod standby;
+mod tools;
 
 use servers::{Client, MySql, PATIENCE, Underpin, output};
 use std::collections::BTreeSet;

@@ -183,8 +183,10 @@ fn other_encoding(id: u64, ours: &Type) -> Option<Mismatch> {
         | 255..=323
         | 576..=578
         | 608..=610
-        | 2048..=2559 => charset == Charset::Latin1,
-        5 | 8 | 15 | 31 | 47..=49 | 94 => is_utf8,
+        | 2048..=2559 => charset.is_recoded(),
+        5 | 8 | 15 | 31 | 47..=49 | 94 => is_utf8 || charset.hides_ascii(),
+        28 | 87 => charset != Charset::Gbk,
+        248..=250 => charset != Charset::Gb18030,
         35 | 54..=56 | 60..=62 | 90 | 101..=124 | 128..=183 => return Some(Mismatch::WideCharset),
         // These are ascii, binary, and those that are not known here.
         11 | 65 | 63 | 324.. => false,
@@ -200,7 +202,10 @@ fn other_labels(fields: &mut Fields, ty: &Type) -> Decoded<Option<Mismatch>> {
         (0..input.packed()?).map(|_| input.packed_bytes()).collect::<Decoded<_>>()?;
     let is_same = |at: usize| {
         let own = ours[at].as_bytes();
-        theirs.get(at).is_some_and(|it| it == own || *Charset::Latin1.decode(it) == *own)
+        let is_in = |it: &Bytes, charset: Charset| *charset.decode(it) == *own;
+        theirs.get(at).is_some_and(|it| {
+            it == own || is_in(it, Charset::Latin1) || is_in(it, ty.collation.charset())
+        })
     };
     let positions = Vec::from_iter((0..ours.len()).filter(|at| !is_same(*at)));
     Ok((!positions.is_empty()).then_some(Mismatch::Labels(positions)))

@@ -11,8 +11,10 @@
 //! | `value` | a value in a row image |
 //! | `decimal`, `json` | the two values with a format of their own |
 //! | `json_edit` | a change to a part of a JSON document |
+//! | `checksum` | the checksum of a row for CHECKSUM TABLE |
 //! | `compression` | compressed transactions and events |
 
+pub mod checksum;
 pub mod compression;
 mod decimal;
 pub mod event;

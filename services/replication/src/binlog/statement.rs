@@ -49,7 +49,7 @@ fn variable(input: &mut Reader) -> Decoded<(Value, Type)> {
     let is_unsigned = input.u8().is_ok_and(|flags| flags & 1 == 1);
     let value = match (kind, collation.map(Collation::charset)) {
         (0, Some(Charset::Binary)) => Value::Binary(data.rest()),
-        (0, Some(charset)) => Value::string(charset.decode(&data.rest()).into_owned()),
+        (0, Some(charset)) => charset.value(data.rest()),
         (0, None) => return Err(DecodeError::Invalid("user variable: its collation is unknown")),
         (1, _) => Some(f64::from_bits(data.u64()?))
             .filter(|number| number.is_finite())

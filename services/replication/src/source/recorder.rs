@@ -24,6 +24,7 @@ use std::sync::Arc;
 /// with 1 if it is to be wrapped, or with [`KEYLESS`].
 const ORIGIN: Bytes = Bytes::from_static(&[event::GTID]);
 const DEFINITION: Bytes = Bytes::from_static(&[event::QUERY]);
+const STATEMENT: Bytes = Bytes::from_static(&[event::QUERY, 0]);
 const NOTICE: Bytes = Bytes::from_static(&[event::WRAPPER]);
 /// Begins the statement with which an earlier version has named the tables of a cascade, whose
 /// rows it did not record.
@@ -109,6 +110,11 @@ impl Recorder {
     /// too, it must be a `CREATE TABLE` that ends with `START TRANSACTION`.
     pub fn definition(txn: &Transaction, query: &Query) -> Result<()> {
         append(txn, DEFINITION, query.to_event().encode())
+    }
+
+    /// Records a statement that changes rows. Those must have been recorded for changefeeds only.
+    pub fn statement(txn: &Transaction, query: &Query) -> Result<()> {
+        append(txn, STATEMENT, query.to_event().encode())
     }
 
     /// Records an effect of the transaction's definition.
@@ -209,8 +215,9 @@ fn assemble(pieces: &[Bytes]) -> Vec<Bytes> {
             origin = Some(data.clone());
         } else if *heading == DEFINITION {
             definition = Some(data.clone());
-        } else if *heading == NOTICE {
+        } else if *heading == NOTICE || *heading == STATEMENT {
             events.push(data.clone());
+            has_rows |= *heading == STATEMENT;
         } else {
             let (mut input, is_wrapped) = (Reader::new(heading.slice(2..)), heading[1] == 1);
             events.push(input.bytes().expect("a heading has a table map"));

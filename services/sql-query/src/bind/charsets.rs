@@ -1,16 +1,16 @@
 //! Where text meets binary strings.
 //!
-//! All text is held in UTF-8. So before latin1 text and a binary string are compared or combined,
+//! All text is held in UTF-8. So before text in latin1, gbk or gb18030 meets a binary string,
 //! one of them must be converted, or the operation would see other bytes than the client sent.
 
 use sql_types::{Charset, Result, Type, recode};
 
 use crate::expr::{Expr, Op};
 
-/// Returns whether latin1 text and binary strings are both among the operands.
+/// Returns whether such text and binary strings are both among the operands.
 pub(super) fn are_mixed<'e>(operands: impl Iterator<Item = &'e Expr> + Clone) -> bool {
-    let has = |charset| operands.clone().any(|operand| is_in(operand, charset));
-    has(Charset::Binary) && has(Charset::Latin1)
+    operands.clone().any(|operand| is_in(operand, Charset::Binary))
+        && operands.clone().any(is_recoded)
 }
 
 /// Converts the strings among the operands of `operation` to their common character set.
@@ -21,13 +21,12 @@ pub(super) fn unmix(operation: &str, operands: Vec<Expr>) -> Result<Vec<Expr>> {
     }
     let strings = operands.iter().map(|operand| &operand.ty).filter(|ty| ty.is_string());
     let collation = Type::unify(&strings.cloned().collect::<Vec<_>>(), operation)?.collation;
-    let other = match collation.charset() {
-        Charset::Binary => Charset::Latin1,
-        Charset::Latin1 => Charset::Binary,
-        _ => return Ok(operands),
+    let is_other = |operand: &Expr| match collation.charset() {
+        Charset::Binary => is_recoded(operand),
+        common => common.is_recoded() && is_in(operand, Charset::Binary),
     };
     let convert = |operand: Expr| {
-        if !is_in(&operand, other) {
+        if !is_other(&operand) {
             return operand;
         }
         let Type { length, nullable, coercibility, .. } = operand.ty;
@@ -62,6 +61,10 @@ pub(super) fn require_text(name: &str, result: &Type, args: Vec<Expr>) -> Vec<Ex
         if is_unchecked { Expr::new(Op::ValidText, vec![arg], ty) } else { arg }
     };
     args.into_iter().map(check).collect()
+}
+
+fn is_recoded(operand: &Expr) -> bool {
+    operand.ty.is_string() && operand.ty.collation.charset().is_recoded()
 }
 
 pub(super) fn is_in(operand: &Expr, charset: Charset) -> bool {

@@ -112,13 +112,13 @@ pub(super) fn check_literals(expr: &Expr, target: Option<(Charset, u16)>) -> Res
 
 /// Makes an operand fail if it has a character that `charset` lacks.
 fn within(charset: Charset, operand: Expr, code: u16) -> Result<Expr> {
-    let wider: &[Charset] = match charset {
-        Charset::Ascii => &[Charset::Latin1, Charset::Utf8mb3, Charset::Utf8mb4],
-        Charset::Latin1 => &[Charset::Utf8mb3, Charset::Utf8mb4],
-        Charset::Utf8mb3 => &[Charset::Utf8mb4],
-        Charset::Utf8mb4 | Charset::Binary => &[],
+    let own = operand.ty.collation.charset();
+    let holds_all = match (charset, own) {
+        (Charset::Utf8mb4 | Charset::Gb18030 | Charset::Binary, _) => true,
+        (_, Charset::Ascii | Charset::Binary) | (Charset::Utf8mb3, Charset::Latin1) => true,
+        _ => charset == own,
     };
-    if !wider.iter().any(|&wider| is_in(&operand, wider)) {
+    if holds_all || !operand.ty.is_string() {
         return Ok(operand);
     }
     match &operand.op {

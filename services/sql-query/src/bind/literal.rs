@@ -53,7 +53,7 @@ impl<'a> Binder<'a> {
         let bytes = literal_value(literal)?.to_bytes(self.cx);
         let value = match charset {
             Charset::Binary => Value::Binary(bytes),
-            _ => Value::string(Bytes::copy_from_slice(&charset.decode(&bytes))),
+            _ => charset.value(bytes),
         };
         let ty = Type::of(&value, charset.default_collation()).not_null();
         Ok(Expr::constant(value, ty))

@@ -13,6 +13,7 @@ mod calls;
 mod expression;
 mod hints;
 mod lexer;
+mod multibyte;
 mod parser;
 mod portable;
 mod query;

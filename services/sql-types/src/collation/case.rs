@@ -36,6 +36,9 @@ const BEYOND_LATIN1: Ranges = &[0x100..=0x10FFFF];
 impl Collation {
     /// The character in upper case.
     pub fn to_upper(self, character: char) -> char {
+        if let Some(chinese) = self.charset().chinese() {
+            return chinese.to_upper(character);
+        }
         let mut full = character.to_uppercase();
         let partner = match character {
             // The iota below these Greek letters stays there.
@@ -50,6 +53,9 @@ impl Collation {
 
     /// The character in lower case.
     pub fn to_lower(self, character: char) -> char {
+        if let Some(chinese) = self.charset().chinese() {
+            return chinese.to_lower(character);
+        }
         self.paired(character, character.to_lowercase().next())
     }
 

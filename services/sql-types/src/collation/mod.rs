@@ -5,6 +5,7 @@
 
 mod case;
 mod charset;
+mod chinese;
 mod like;
 mod search;
 mod weights;
@@ -57,6 +58,16 @@ pub enum Collation {
     Latin1Bin,
     /// `binary`
     Binary,
+    /// `gbk_chinese_ci`
+    GbkChineseCi,
+    /// `gbk_bin`
+    GbkBin,
+    /// `gb18030_chinese_ci`
+    Gb18030ChineseCi,
+    /// `gb18030_bin`
+    Gb18030Bin,
+    /// `gb18030_unicode_520_ci`
+    Gb18030Unicode520Ci,
 }
 
 /// Id, name, character set and weights, in the order of the variants.
@@ -79,6 +90,11 @@ const FACTS: &[(u16, &str, Charset, Scheme)] = &[
     (48, "latin1_general_ci", Charset::Latin1, Scheme::Latin1General),
     (47, "latin1_bin", Charset::Latin1, Scheme::Latin1Bytes),
     (63, "binary", Charset::Binary, Scheme::Bytes),
+    (28, "gbk_chinese_ci", Charset::Gbk, Scheme::Chinese(Charset::Gbk)),
+    (87, "gbk_bin", Charset::Gbk, Scheme::ChineseBytes),
+    (248, "gb18030_chinese_ci", Charset::Gb18030, Scheme::Chinese(Charset::Gb18030)),
+    (249, "gb18030_bin", Charset::Gb18030, Scheme::ChineseBytes),
+    (250, "gb18030_unicode_520_ci", Charset::Gb18030, Scheme::Uca520),
 ];
 
 impl Collation {
@@ -104,6 +120,11 @@ impl Collation {
         Collation::Latin1GeneralCi,
         Collation::Latin1Bin,
         Collation::Binary,
+        Collation::GbkChineseCi,
+        Collation::GbkBin,
+        Collation::Gb18030ChineseCi,
+        Collation::Gb18030Bin,
+        Collation::Gb18030Unicode520Ci,
     ];
 
     /// Finds a collation by name, in any case. `utf8` means `utf8mb3`.
@@ -143,7 +164,10 @@ impl Collation {
 
     /// Whether it tells all characters apart.
     pub fn is_exact(self) -> bool {
-        matches!(self.scheme(), Scheme::Bytes | Scheme::PaddedBytes | Scheme::Latin1Bytes)
+        matches!(
+            self.scheme(),
+            Scheme::Bytes | Scheme::PaddedBytes | Scheme::Latin1Bytes | Scheme::ChineseBytes
+        )
     }
 
     /// Compares two short strings, such as labels.

@@ -1,6 +1,6 @@
 //! Counts the characters of a string, and finds one string in another.
 
-use super::{Charset, Collation};
+use super::Collation;
 use crate::Result;
 use crate::store::without_padding;
 use crate::work::spend;
@@ -15,7 +15,9 @@ impl Collation {
             return Ok(memmem::find(text, needle));
         }
         let is_printable = needle.iter().all(|byte| matches!(byte, b' '..=b'~'));
-        if is_printable && text.is_ascii() && self.name().ends_with("_ci") {
+        // In gbk, `~` equals `Y`.
+        let folds_only_case = self.name().ends_with("_ci") && self != Collation::GbkChineseCi;
+        if is_printable && text.is_ascii() && folds_only_case {
             return Ok(memmem::find(&text.to_ascii_lowercase(), &needle.to_ascii_lowercase()));
         }
         let is_boundary = |at: usize| text.get(at).is_none_or(|byte| byte & 0xC0 != 0x80);
@@ -23,9 +25,9 @@ impl Collation {
         let (characters, needle_spaces) = (self.count(needle), spaces(needle));
         for start in (0..text.len()).filter(|&start| is_boundary(start)) {
             spend(10 + needle.len())?;
-            let end = match self.charset() {
-                Charset::Latin1 => start + self.offset(&text[start..], characters),
-                _ => start + needle.len(),
+            let end = match self.charset().is_recoded() {
+                true => start + self.offset(&text[start..], characters),
+                false => start + needle.len(),
             };
             let Some(part) = text.get(start..end) else { break };
             if is_boundary(end)

@@ -24,6 +24,9 @@ pub(super) enum Scheme {
     Bytes,
     PaddedBytes,
     Latin1Bytes,
+    /// The collation `chinese_ci` of this character set.
+    Chinese(Charset),
+    ChineseBytes,
     General,
     Swedish,
     Latin1General,
@@ -133,6 +136,9 @@ impl Scheme {
     pub fn ascii(self, byte: u8) -> Option<u16> {
         match self.table(0) {
             _ if !byte.is_ascii() => None,
+            None if let Scheme::Chinese(charset) = self => {
+                charset.chinese()?.weight(byte.into()).map(|weight| weight as u16)
+            }
             None => Some(byte.into()),
             Some(table) => table.ascii[usize::from(byte)],
         }
@@ -141,6 +147,7 @@ impl Scheme {
     fn table(self, level: usize) -> Option<&'static Table> {
         Some(match self {
             Scheme::Bytes | Scheme::PaddedBytes | Scheme::Latin1Bytes => return None,
+            Scheme::Chinese(_) | Scheme::ChineseBytes => return None,
             Scheme::General => &GENERAL,
             Scheme::Swedish => &SWEDISH,
             Scheme::Latin1General => &LATIN1_GENERAL,
@@ -155,7 +162,14 @@ impl Scheme {
     }
 
     fn put(self, weight: u16, out: &mut Vec<u8>) {
-        if matches!(self, Scheme::General | Scheme::Uca400 | Scheme::Uca520 | Scheme::Uca900(_)) {
+        if matches!(
+            self,
+            Scheme::General
+                | Scheme::Chinese(_)
+                | Scheme::Uca400
+                | Scheme::Uca520
+                | Scheme::Uca900(_)
+        ) {
             out.push((weight >> 8) as u8);
         } else if weight == BEYOND_LATIN1 {
             // These keys have one byte for each weight, so only a run of the highest sorts last.
@@ -169,6 +183,9 @@ impl Scheme {
             let weight = |it| latin1_byte(it).map_or(BEYOND_LATIN1, u16::from);
             return String::from_utf8_lossy(text).chars().map(weight).collect();
         }
+        if matches!(self, Scheme::Chinese(_) | Scheme::ChineseBytes) {
+            return self.chinese_weights(text, charset);
+        }
         let Some(table) = self.table(level) else {
             return text.iter().map(|&byte| u16::from(byte)).collect();
         };
@@ -181,6 +198,26 @@ impl Scheme {
                 }
                 Some(weights) => out.extend_from_slice(weights),
                 None => self.implicit(character as u32, table, level, &mut out),
+            }
+        }
+        out
+    }
+
+    /// A weight of four bytes counts as two. Its first half is above all shorter weights.
+    fn chinese_weights(self, text: &[u8], charset: Charset) -> Vec<u16> {
+        let (chinese, mut out) = (charset.chinese(), Vec::with_capacity(text.len()));
+        for character in String::from_utf8_lossy(text).chars() {
+            if self == Scheme::ChineseBytes {
+                match chinese.and_then(|it| it.bytes(character)) {
+                    Some(bytes) => out.extend(bytes.map(u16::from)),
+                    None => out.push(BEYOND_LATIN1),
+                }
+                continue;
+            }
+            match chinese.and_then(|it| it.weight(character)) {
+                Some(weight @ ..0x1_0000) => out.push(weight as u16),
+                Some(weight) => out.extend([(weight >> 16) as u16, weight as u16]),
+                None => out.extend(BEYOND_CHARSET),
             }
         }
         out
@@ -280,6 +317,13 @@ impl Collation {
                 let skipped = if self == Collation::Utf8mb4Bin { 1 } else { 2 };
                 for character in String::from_utf8_lossy(text).chars() {
                     out.extend_from_slice(&(character as u32).to_be_bytes()[skipped..]);
+                }
+            }
+            Collation::GbkChineseCi | Collation::Gb18030ChineseCi => {
+                let weight = |character| self.charset().chinese()?.weight(character);
+                for weight in String::from_utf8_lossy(text).chars().filter_map(weight) {
+                    let skipped = (weight.leading_zeros() as usize / 8).min(3);
+                    out.extend_from_slice(&weight.to_be_bytes()[skipped..]);
                 }
             }
             _ => {

@@ -3,7 +3,7 @@
 use super::{Argument, Site};
 use crate::types::common_collation;
 use crate::work::{LARGE_BYTES, Meter};
-use crate::{Charset, Coercibility, Collation, Context, Error, Json, Kind, Result, Type, Value};
+use crate::{Coercibility, Collation, Context, Error, Json, Kind, Result, Type, Value};
 use bytes::Bytes;
 use std::ops::{Bound, Index, RangeBounds};
 use std::sync::Arc;
@@ -115,7 +115,8 @@ impl Call<'_> {
         let ty = &self.site.types[at];
         let bytes = self[at].display(ty, self.cx).unwrap_or_default();
         match ty.charset() {
-            Charset::Latin1 => Charset::Latin1.encode(&bytes).into_owned().into(),
+            own if own.hides_ascii() && matches!(self[at], Value::Binary(_)) => bytes,
+            own if own.is_recoded() => own.encode(&bytes).into_owned().into(),
             _ => bytes,
         }
     }

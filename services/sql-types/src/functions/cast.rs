@@ -154,12 +154,22 @@ fn text(c: &Call) -> Result<Value> {
         return c.string(text);
     }
     let (mut text, mut is_valid) = (Vec::with_capacity(bytes.len()), true);
-    each_piece(&bytes, 8, |piece| {
+    let mut add = |piece: &[u8]| {
         let decoded = charset.decode(piece);
         is_valid &=
             str::from_utf8(&decoded).is_ok_and(|it| it.chars().all(|c| charset.contains(c)));
         text.extend_from_slice(&decoded);
-    })?;
+    };
+    if charset.hides_ascii() {
+        // Only a scan from the beginning finds where characters end.
+        let mut rest = &bytes[..];
+        while let Some(character) = rest.split_off(..charset.step(rest)) {
+            crate::work::spend(16)?;
+            add(character);
+        }
+    } else {
+        each_piece(&bytes, 8, add)?;
+    }
     if is_valid {
         return c.string(text);
     }

@@ -33,7 +33,7 @@ pub(crate) use call::{json_name, json_value};
 pub use cast::Cast;
 
 use crate::work::{LARGE_BYTES, Meter, report, spend};
-use crate::{Charset, Coercibility, Collation, Comparator, Context, Error, Result, Type, Value};
+use crate::{Coercibility, Collation, Comparator, Context, Error, Result, Type, Value};
 use call::{Binding, Call};
 use resources::compute;
 use std::collections::BTreeMap;
@@ -115,7 +115,9 @@ impl Function {
         report(joined.len());
         // Text that is held in UTF-8 can be up to three times as long as in latin1.
         let length = |(value, ty): (&Value, &Type)| match ty.charset() {
-            Charset::Latin1 if site.collation == Collation::Binary => value.string_bytes() / 3,
+            own if own.is_recoded() && site.collation == Collation::Binary => {
+                value.string_bytes() / 3
+            }
             _ => value.string_bytes(),
         };
         let length: usize = joined.iter().zip(&site.types[others.len()..]).map(length).sum();

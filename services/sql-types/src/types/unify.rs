@@ -116,13 +116,16 @@ fn stronger(
     }
     let rank = |collation: Collation| match collation.charset() {
         Charset::Ascii => 0,
-        Charset::Latin1 => 1,
+        Charset::Latin1 | Charset::Gbk | Charset::Gb18030 => 1,
         Charset::Utf8mb3 => 2,
         Charset::Utf8mb4 => 3,
         Charset::Binary => 4,
     };
     if rank(a.0) != rank(b.0) {
         return Some(if rank(a.0) > rank(b.0) { a } else { b });
+    }
+    if a.0.charset() != b.0.charset() {
+        return None;
     }
     match (a.1, a.0.is_exact(), b.0.is_exact()) {
         (Coercibility::Explicit, ..) => None,

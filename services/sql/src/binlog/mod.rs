@@ -2,6 +2,7 @@
 
 pub mod comments;
 pub mod generated;
+pub mod statements;
 
 use crate::access;
 use crate::session::Session;
@@ -15,6 +16,7 @@ use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_store::Transaction;
 use sql_types::{Collation, Context, Result, SqlMode, Value};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// The copy of a table that is being rebuilt is not recorded: the replica makes its own.
@@ -30,6 +32,11 @@ pub fn row_changed(
 ) -> Result<()> {
     if table.temporary || !records_rows(session) {
         return Ok(());
+    }
+    let kind = usize::from(change.0.is_some()) + usize::from(change.1.is_none());
+    session.engine.statistics.rows_changed[kind].fetch_add(1, Relaxed);
+    if session.replication.statement.is_some() {
+        return for_changefeeds(session, txn, table, change);
     }
     let settings = RowSettings {
         foreign_key_checks: session.variables.settings.foreign_key_checks,
@@ -70,10 +77,18 @@ pub async fn definition(
     if let Some(origin) = &session.replication.origin {
         Recorder::origin(txn, origin)?;
     }
-    let settings = &session.variables.settings;
     let text = hide_extensions(&comments::settle(text, cx.mode)?, cx.mode)?;
-    let query = Query {
-        text: replace_options(&text, cx.mode)?.into(),
+    Recorder::definition(
+        txn,
+        &query(session, cx, database, replace_options(&text, cx.mode)?.into()),
+    )
+}
+
+/// A statement with the session's settings.
+fn query(session: &Session, cx: &Context, database: Option<String>, text: Bytes) -> Query {
+    let settings = &session.variables.settings;
+    Query {
+        text,
         database,
         mode: cx.mode,
         foreign_key_checks: settings.foreign_key_checks,
@@ -89,8 +104,7 @@ pub async fn definition(
         utf8mb4_collation: Collation::DEFAULT.id(),
         is_mariadb: false,
         settings: Vec::new(),
-    };
-    Recorder::definition(txn, &query)
+    }
 }
 
 /// Moves the keyword SNOWFLAKE into a comment that MySQL ignores and Underpin reads.
@@ -188,7 +202,7 @@ pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<
     let checksum = variable("binlog_checksum").and_then(Value::as_str).map(String::from);
     let (identity, settings) =
         (session.engine.identity().await?, DumpSettings { heartbeat, checksum });
-    session.process.begin(Some(b"Binlog Dump"), None);
+    session.process.begin(Some(crate::process::BINLOG_DUMP.as_bytes()), None);
     Dump::begin(&session.engine.store, identity, (command, payload), settings).await
 }
 

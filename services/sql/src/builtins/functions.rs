@@ -46,13 +46,18 @@ pub async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Res
     Ok(match (name, arguments) {
         ("database" | "schema", _) => session.database.clone().into(),
         ("version", _) => VERSION.into(),
-        ("current_role", _) => "NONE".into(),
+        ("current_role", _) => session.access.current_role().into(),
         ("current_user", [definer]) if definer.to_text(cx) != session.access.account_name() => {
-            format!("{}@%", definer.to_text(cx)).into()
+            let definer = definer.to_text(cx);
+            session
+                .access
+                .of_user(&definer)
+                .map_or(format!("{definer}@%"), |it| it.current_user())
+                .into()
         }
-        ("current_user", _) => format!("{}@%", session.access.user()).into(),
+        ("current_user", _) => session.access.current_user().into(),
         ("user" | "session_user" | "system_user", _) => {
-            format!("{}@{}", session.access.user(), session.access.host()).into()
+            format!("{}@{}", session.access.login_name(), session.access.host()).into()
         }
         ("connection_id", _) => Value::UInt(session.process.id.into()),
         ("uuid_short", _) => Value::UInt(session.engine.snowflake_id().await?),

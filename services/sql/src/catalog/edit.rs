@@ -1,11 +1,11 @@
 //! A transaction that changes the catalog.
 
 use super::stored::{self, GENERATION, Key, LOG_LENGTH, Record};
-use super::{Cache, Catalog, StoredTable};
+use super::{Cache, Catalog, Object, StoredTable};
 use sql_query::schema::TableName;
 use sql_query::store_error;
 use sql_store::{Locked, Mode, Store, Transaction, Wait};
-use sql_types::{Error, Result};
+use sql_types::{Collation, Error, Result};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +21,8 @@ pub struct Edit {
     changed: BTreeSet<Key>,
     /// Whether nodes of an earlier release may write index entries. Then no index gets a revision.
     pub has_older_writers: bool,
+    /// Whether a node may be of an earlier release, which cannot read all definitions.
+    pub has_older_readers: bool,
 }
 
 impl Edit {
@@ -36,7 +38,13 @@ impl Edit {
             return Err(Error::deadlock());
         }
         catalog.generation += 1;
-        Ok(Edit { txn: txn.clone(), catalog, changed: BTreeSet::new(), has_older_writers: false })
+        Ok(Edit {
+            txn: txn.clone(),
+            catalog,
+            changed: BTreeSet::new(),
+            has_older_writers: false,
+            has_older_readers: false,
+        })
     }
 
     pub fn catalog(&self) -> &Catalog {
@@ -48,6 +56,10 @@ impl Edit {
     }
 
     pub fn put(&mut self, record: Record) -> Result<()> {
+        if self.has_older_readers && names_chinese(&record.encode()) && !has_chinese(&self.catalog)
+        {
+            return Err(needs_upgrade("The character sets gbk and gb18030"));
+        }
         let key = record.key();
         self.txn.put(key.bytes(), record.encode()).map_err(store_error)?;
         self.catalog.apply(&key, Some(record))?;
@@ -89,4 +101,31 @@ impl Edit {
         txn.change_catalog();
         txn.commit().await.map(drop).map_err(store_error)
     }
+}
+
+/// The error for something that cannot be stored yet. `what` is the feature, in the plural.
+pub fn needs_upgrade(what: &str) -> Error {
+    let message =
+        format!("{what} can be used once all nodes are up and upgraded; finish the upgrade");
+    Error::new(1235, message)
+}
+
+/// Whether an encoded record names gbk, gb18030 or one of their collations, in any of its parts.
+fn names_chinese(record: &[u8]) -> bool {
+    let mut strings = record.split(|byte| *byte == b'"').filter_map(|it| str::from_utf8(it).ok());
+    let is_one = |name: &str| {
+        Collation::ALL
+            .iter()
+            .filter(|it| it.charset().hides_ascii())
+            .any(|it| [it.name(), it.charset().name(), &format!("{it:?}")].contains(&name))
+    };
+    strings.any(|it| (it.starts_with("gb") || it.starts_with("Gb")) && is_one(it))
+}
+
+/// Whether such a record has been stored already. There is no downgrade afterwards.
+fn has_chinese(catalog: &Catalog) -> bool {
+    let tables = catalog.objects.values().filter_map(Object::as_table);
+    let columns =
+        tables.flat_map(|stored| &stored.table.columns).map(|column| &column.ty.collation);
+    columns.chain(catalog.databases.values()).any(|it| it.charset().hides_ascii())
 }

@@ -16,7 +16,7 @@ mod edit;
 pub mod stored;
 
 pub use cache::Cache;
-pub use edit::Edit;
+pub use edit::{Edit, needs_upgrade};
 pub use stored::{Build, StoredTable, StoredView};
 
 use sql_query::Relation;

@@ -154,9 +154,12 @@ impl Shell<'_> {
         let mut answer = self.post(text)?.json()?;
         (self.session, self.database) = (answer["session"].take(), answer["database"].take());
         self.is_uncommitted = answer["uncommitted"] == true;
+        let charset =
+            answer["charset"].as_str().and_then(|it| sql_types::Charset::from_name(it).ok());
         self.quoting = Quoting {
             no_backslash_escapes: answer["no_backslash_escapes"] == true,
             ansi_quotes: answer["ansi_quotes"] == true,
+            multibyte: charset.filter(|it| it.hides_ascii()),
         };
         Ok(answer)
     }

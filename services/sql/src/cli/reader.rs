@@ -7,6 +7,7 @@ use super::dump::Dump;
 use super::utf16;
 use crate::http::STATEMENT_BYTES_MAX;
 use kit::cli::report::{Exit, Failed};
+use sql_types::Charset;
 use std::io::{self, BufRead, Read, Write};
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
@@ -24,11 +25,20 @@ pub struct Statement {
     pub line: u64,
 }
 
-/// How the session's `sql_mode` makes the server read quotes.
+/// How the session's `sql_mode` and character set make the server read quotes.
 #[derive(Clone, Copy, Default)]
 pub struct Quoting {
     pub no_backslash_escapes: bool,
     pub ansi_quotes: bool,
+    /// The session's character set, if its characters may end with a backslash or a backtick.
+    pub multibyte: Option<Charset>,
+}
+
+impl Quoting {
+    /// Whether a step over plain bytes must stop before this one.
+    fn may_hide(self, byte: u8) -> bool {
+        self.multibyte.is_some() && !byte.is_ascii()
+    }
 }
 
 /// See the [module](self).
@@ -98,7 +108,12 @@ impl<'a> Reader<'a> {
                         return self.take_statement().map(Some);
                     }
                 }
-                Within::Code if self.has_begun() => self.code(),
+                Within::Code | Within::Quotes(_)
+                    if self.has_begun() && quoting.may_hide(self.rest()[0]) =>
+                {
+                    self.advance(quoting.multibyte.map_or(1, |it| it.step(self.rest())));
+                }
+                Within::Code if self.has_begun() => self.code(quoting),
                 Within::Code if self.sees_exit() => return Ok(None),
                 Within::Code => self.between_statements()?,
                 Within::Quotes(quote) => self.quoted(quote, quoting),
@@ -179,10 +194,14 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn code(&mut self) {
+    fn code(&mut self, quoting: Quoting) {
         let (rest, delimiter) = (self.rest(), self.delimiter[0]);
-        let may_begin_something =
-            |byte: &u8| is_quote(*byte) || matches!(byte, b'#' | b'-' | b'/') || *byte == delimiter;
+        let may_begin_something = |byte: &u8| {
+            is_quote(*byte)
+                || matches!(byte, b'#' | b'-' | b'/')
+                || *byte == delimiter
+                || quoting.may_hide(*byte)
+        };
         let (within, count) = match comment_at(rest) {
             Some(comment) => comment,
             None if is_quote(rest[0]) => (Within::Quotes(rest[0]), 1),
@@ -200,7 +219,10 @@ impl<'a> Reader<'a> {
         let is_name = quote == b'`' || quote == b'"' && quoting.ansi_quotes;
         let escapes = !is_name && !quoting.no_backslash_escapes;
         let rest = self.rest();
-        match rest.iter().position(|byte| *byte == quote || escapes && *byte == b'\\') {
+        match rest
+            .iter()
+            .position(|byte| *byte == quote || escapes && *byte == b'\\' || quoting.may_hide(*byte))
+        {
             Some(0) if rest[0] == quote => {
                 self.within = Within::Code;
                 self.advance(1);

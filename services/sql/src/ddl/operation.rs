@@ -97,8 +97,9 @@ impl Operation<'_> {
     pub async fn edit(&mut self) -> Result<Edit> {
         let engine = &self.session.engine;
         let is_upgraded = repair::is_cluster_upgraded(engine).await;
+        let is_current = engine.is_current().await;
         let mut edit = Edit::begin(&engine.store, &engine.catalog, &self.txn).await?;
-        edit.has_older_writers = !is_upgraded;
+        (edit.has_older_writers, edit.has_older_readers) = (!is_upgraded, !is_current);
         views::expand_stored(self.session, &mut edit).map(|()| edit)
     }
 

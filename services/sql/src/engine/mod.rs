@@ -6,10 +6,11 @@ mod write_counts;
 
 use self::replication::Replication;
 use crate::catalog::{Cache, Catalog};
-use crate::process::Processes;
+use crate::process::{Processes, RELEASE};
 use crate::scratch::Scratch;
 use crate::settings::MYSQL;
 use crate::statistics::Statistics;
+use crate::users::Users;
 use crate::util::now_micros;
 use ::replication::Identity;
 use kit::Context;
@@ -39,6 +40,7 @@ pub type CatalogHook = fn(&Arc<Engine>, &Catalog);
 pub struct Engine {
     pub context: Context,
     pub store: Store,
+    pub users: Arc<Users>,
     pub replication: Replication,
     pub catalog: Cache,
     pub write_counts: WriteCounts,
@@ -55,6 +57,8 @@ pub struct Engine {
     pub is_repairing: AtomicBool,
     /// Set when all nodes are known to compute index entries as this one does.
     pub is_upgraded: AtomicBool,
+    /// Set when all nodes are known to be of this release or a later one.
+    is_current: AtomicBool,
     /// The port that the node tells its clients, once a session has been opened.
     pub port: OnceCell<u16>,
     on_new_catalog: CatalogHook,
@@ -67,6 +71,7 @@ impl Engine {
     pub fn start(context: &Context, store: Store, on_new_catalog: CatalogHook) -> Arc<Engine> {
         Arc::new(Engine {
             context: context.clone(),
+            users: Users::new(context),
             replication: Replication::new(context, &store),
             scratch: Scratch::new(store.clone(), context.node()),
             store,
@@ -79,6 +84,7 @@ impl Engine {
             watched_rebuilds: Mutex::default(),
             is_repairing: AtomicBool::new(false),
             is_upgraded: AtomicBool::new(false),
+            is_current: AtomicBool::new(false),
             port: OnceCell::new(),
             on_new_catalog,
             seen_version: AtomicU64::new(0),
@@ -95,6 +101,18 @@ impl Engine {
             address.map_or(0, |address| address.port)
         };
         self.port.get_or_init(find).await;
+    }
+
+    /// Whether every node can read what this release stores.
+    pub async fn is_current(&self) -> bool {
+        let is_so =
+            self.is_current.load(Ordering::Relaxed) || self.processes.all_nodes_have(RELEASE).await;
+        self.is_current.fetch_or(is_so, Ordering::Relaxed) || is_so
+    }
+
+    /// Fails unless that is so. `what` is the feature, in the plural.
+    pub async fn require_upgraded(&self, what: &str) -> Result<()> {
+        if self.is_current().await { Ok(()) } else { Err(crate::catalog::needs_upgrade(what)) }
     }
 
     /// The catalog with every edit that has committed.

@@ -4,10 +4,10 @@ use super::{prepared, transfer};
 use crate::load::Load;
 use crate::results::{Done, ResultSink};
 use crate::session::{PREPARED_MAX, Prepared, Session, locks, transactions};
-use crate::statements::{accounts, lock_tables, replication, set, show, xa};
+use crate::statements::{accounts, lock_tables, replication, roles, set, show, xa};
 use crate::syntax::Statement;
 use crate::syntax::show::{Show, Subject};
-use crate::{access, ddl, forward, maintenance, query, syntax};
+use crate::{access, checksum, ddl, forward, maintenance, query, syntax};
 use futures_util::future::BoxFuture;
 use sql_query::Outcome;
 use sql_types::{Context, Error, Result, Value};
@@ -26,6 +26,12 @@ pub async fn run(
         return Ok(done);
     }
     match statement {
+        Statement::Query(query) if session.variables.logs_statements && query.changes_rows() => {
+            session.replication.statement = Some(bytes::Bytes::copy_from_slice(text));
+            let result = Box::pin(query::run_unprepared(session, cx, query, sink)).await;
+            session.replication.statement = None;
+            result
+        }
         Statement::Query(query) => query::run_unprepared(session, cx, query, sink).await,
         Statement::Transaction(control) => {
             transactions::control(session, control).await.map(|()| Done::Ok(Outcome::default()))
@@ -87,6 +93,10 @@ fn run_rare<'a>(
             Statement::Account(account) => {
                 session.transactions.commit().await?;
                 accounts::execute(session, cx, account).await?;
+            }
+            Statement::SetRole(chosen) => roles::activate(session, cx, chosen)?,
+            Statement::Checksum { tables, is_quick } => {
+                return checksum::run(session, cx, tables, *is_quick, sink).await;
             }
             Statement::Set(assignments) => set::assign(session, cx, assignments).await?,
             Statement::Use(name) => session.use_database(name).await?,

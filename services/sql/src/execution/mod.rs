@@ -17,6 +17,7 @@ mod transfer;
 pub use prepared::prepare;
 
 use crate::builtins::gtids;
+use crate::commands::{Counted, Counter};
 use crate::load::Load;
 use crate::process::TEXT_MAX;
 use crate::redaction;
@@ -75,6 +76,7 @@ pub async fn execute(
 ) -> Result<Response> {
     // A script of statements that never wait must still let other tasks run.
     tokio::task::coop::consume_budget().await;
+    session.count(Counted::Question, 1);
     let running = session.memory.request();
     session.process.attach(&running);
     let result = running.scope(pin!(run(session, request, sink))).await;
@@ -142,6 +144,9 @@ pub async fn collect(session: &mut Session, text: &[u8], collected: &mut Collect
 /// Shows a statement in the process list, and returns the text that is shown.
 fn begin<'a>(session: &mut Session, statement: &Statement, text: &'a [u8]) -> Cow<'a, [u8]> {
     gtids::forget(session);
+    let is_select =
+        matches!(statement, Statement::Query(it) if !it.changes_rows() && !it.explains());
+    Counter::of(text, is_select).into_iter().for_each(|counter| session.count(counter, 1));
     let text = shown(statement, text);
     session.process.begin(Some(&text), session.database.as_deref());
     text

@@ -11,7 +11,7 @@ use crate::syntax::{self, Statement};
 use kit::resources::memory;
 use sql_query::ResultColumn;
 use sql_query::syntax::{Token, byte_range, tokenize};
-use sql_types::{Charset, Context, Error, Result, SqlMode, Value};
+use sql_types::{Context, Error, Result, SqlMode, Value};
 use std::ops::Range;
 
 /// About what a prepared statement takes besides its text and a query's tree, and for each token.
@@ -85,12 +85,12 @@ pub(super) fn substitute(
     cx: &Context,
 ) -> Vec<u8> {
     let (mut result, mut copied) = (Vec::new(), 0);
-    let is_latin1 = cx.collation.charset() == Charset::Latin1;
+    let is_recoded = cx.collation.charset().is_recoded();
     for (place, value) in places.iter().zip(values) {
         let literal = match value.as_str() {
             // As text, these bytes would be converted to the connection's character set.
             Some(string)
-                if matches!(value, Value::Binary(_)) && is_latin1 && !string.is_ascii() =>
+                if matches!(value, Value::Binary(_)) && is_recoded && !string.is_ascii() =>
             {
                 format!("_binary {}", value.to_sql(cx))
             }

@@ -1,18 +1,20 @@
 //! `information_schema`: tables whose rows are computed from the catalog when a query reads them.
 //!
 //! A user sees the tables on which it has any privilege. The tables about locks are computed here
-//! too, also those of `performance_schema` and `sys`.
+//! too, also those of `performance_schema` and `sys`, and the accounts in `mysql`.
 
+mod accounts;
 pub mod definitions;
 mod lock_table;
 mod locks;
-mod privileges;
+pub mod privileges;
 pub mod server;
+pub mod status;
 
 use crate::access::INFORMATION_SCHEMA;
 use crate::catalog::{Catalog, Object, StoredTable};
 use crate::listing::{Row, row};
-use crate::schema::system_tables::names;
+use crate::schema::system_tables::{MYSQL, names};
 use crate::session::Session;
 use privileges::Level;
 use sql_query::schema::Table;
@@ -32,6 +34,7 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
         objects().filter_map(Object::as_table).flat_map(|stored| rows(stored)).collect()
     };
     let mut rows = match &*table.name.name {
+        _ if table.name.database == MYSQL => accounts::mysql(session, table).await,
         "SCHEMATA" => schemata(session, &catalog),
         "TABLES" | "PARTITIONS" => definitions::tables(session, objects().collect()).await?,
         "COLUMNS" => {
@@ -47,6 +50,17 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
         "USER_PRIVILEGES" => privileges::rows(session, Level::Global),
         "SCHEMA_PRIVILEGES" => privileges::rows(session, Level::Database),
         "TABLE_PRIVILEGES" => privileges::rows(session, Level::Table),
+        name @ ("APPLICABLE_ROLES" | "ENABLED_ROLES" | "ROLE_TABLE_GRANTS") => {
+            accounts::roles(session, name)
+        }
+        "USER_ATTRIBUTES" => accounts::attributes(session),
+        "KEYWORDS" => server::keywords(),
+        name @ ("global_status" | "session_status") => {
+            status::counters(session, name == "global_status")
+        }
+        name @ ("global_variables" | "session_variables") => {
+            status::variables(session, &session.new_context(), name == "global_variables")
+        }
         "PROCESSLIST" => server::processes(session).await,
         "threads" => server::threads(session).await,
         "INNODB_TRX" => locks::transactions(session, &catalog).await?,

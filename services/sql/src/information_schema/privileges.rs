@@ -3,6 +3,7 @@
 use crate::access::{self, Access, EMPTY_PRIVILEGES, PRIVILEGES, rule_parts};
 use crate::listing::{Row, row};
 use crate::session::Session;
+use crate::users::{Account, Directory};
 use sql_types::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ pub enum Level {
 }
 
 /// The privileges in MySQL's order, each with the narrowest level at which MySQL grants it.
-const LISTED: &[(&str, Level)] = &[
+pub const LISTED: &[(&str, Level)] = &[
     ("SELECT", Level::Table),
     ("INSERT", Level::Table),
     ("UPDATE", Level::Table),
@@ -49,20 +50,14 @@ const LISTED: &[(&str, Level)] = &[
 
 /// The rows of USER_PRIVILEGES, SCHEMA_PRIVILEGES or TABLE_PRIVILEGES.
 pub fn rows(session: &Session, level: Level) -> Vec<Row> {
-    let (access, mut rows) = (&session.access, Vec::new());
-    if access.is_deleted() {
-        return rows;
-    }
-    let (own, sees_all) = (access.account_name(), access.sees_all_grants());
-    for user in session.engine.context.users().list().iter().filter(|it| sees_all || it.name == own)
-    {
-        let grantee =
-            format!("'{}'@'%'", if user.name == own { access.user() } else { &user.name });
-        let grantable = if user.administrator { "YES" } else { "NO" };
-        let other = access.of_user(&user.name);
-        for (names, privileges) in granted(user, other.as_ref().unwrap_or(access), level) {
+    let (access, directory, mut rows) = (&session.access, session.engine.users.read(), Vec::new());
+    for account in visible(session, &directory) {
+        let is_own = account.user.name == access.account_name();
+        let name = if is_own { access.login_name() } else { &account.name };
+        let grantee = format!("'{name}'@'{}'", account.host);
+        let grantable = if account.user.administrator { "YES" } else { "NO" };
+        for (names, mut listed) in granted(session, account, level) {
             let start = [row![&*grantee, "def"], names.into_iter().map(Value::from).collect()];
-            let mut listed = Vec::from_iter(privileges.into_iter().map(|at| LISTED[at].0));
             listed.extend((listed.is_empty() && level == Level::Global).then_some("USAGE"));
             rows.extend(
                 listed.into_iter().map(|it| [start.concat(), row![it, grantable]].concat()),
@@ -72,8 +67,30 @@ pub fn rows(session: &Session, level: Level) -> Vec<Row> {
     rows
 }
 
-/// The positions in `LISTED` of a user's privileges, by the names of what they are granted on.
-fn granted(
+/// The accounts that `information_schema` shows to a session.
+pub fn visible<'a>(session: &Session, directory: &'a Directory) -> Vec<&'a Account> {
+    match session.access.sees_all_grants() {
+        true => directory.all().collect(),
+        false => Vec::from_iter(session.access.caller().and_then(|caller| directory.of(caller))),
+    }
+}
+
+/// An account's own privileges in MySQL's order, by the names of what they are granted on.
+pub fn granted(
+    session: &Session,
+    account: &Account,
+    level: Level,
+) -> BTreeMap<Vec<String>, Vec<&'static str>> {
+    let mut access =
+        session.access.of_user(&account.user.name).unwrap_or_else(|| session.access.clone());
+    access.set_roles(BTreeSet::new());
+    let names =
+        |(on, given): (_, BTreeSet<usize>)| (on, given.iter().map(|at| LISTED[*at].0).collect());
+    positions(&account.user, &access, level).into_iter().map(names).collect()
+}
+
+/// The same as positions in `LISTED`.
+fn positions(
     user: &kit::User,
     access: &Access,
     level: Level,

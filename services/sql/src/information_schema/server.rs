@@ -2,6 +2,7 @@
 
 use crate::access;
 use crate::listing::{Row, row};
+use crate::process::BINLOG_DUMP;
 use crate::session::Session;
 use sql_types::{Charset, Collation, Value};
 
@@ -15,7 +16,12 @@ pub async fn processes(session: &Session) -> Vec<Row> {
         rows.retain(|row| row.id == session.process.id);
     }
     let row = |it: crate::process::ProcessRow| {
-        let (id, command) = (u64::from(it.id), if it.text.is_some() { "Query" } else { "Sleep" });
+        let command = match it.text.as_deref() {
+            Some(BINLOG_DUMP) => BINLOG_DUMP,
+            Some(_) => "Query",
+            None => "Sleep",
+        };
+        let id = u64::from(it.id);
         row![id, it.user, it.host, it.database, command, it.seconds as i64, &*it.state, it.text]
     };
     rows.into_iter().map(row).collect()
@@ -37,6 +43,12 @@ pub async fn threads(session: &Session) -> Vec<Row> {
 pub fn engines() -> Vec<Row> {
     let about = "Underpin's replicated store, with transactions, row locks and foreign keys";
     vec![row!["InnoDB", "DEFAULT", about, "YES", "YES", "YES"]]
+}
+
+/// MySQL 8.4's keywords. The same ones are reserved here.
+pub fn keywords() -> Vec<Row> {
+    let words = include_str!("keywords.txt").split_ascii_whitespace();
+    words.map(|word| row![word, sql_query::syntax::is_reserved(word)]).collect()
 }
 
 pub fn charsets() -> Vec<Row> {

@@ -78,6 +78,7 @@ impl Load {
         let cx = session.new_context();
         let (scope, destination) = open(session, &name, load.replace, &cx).await?;
         let default = session.catalog.collation_of(&name.database).unwrap_or_default().charset();
+        let charset = load.charset.or(assigned).unwrap_or(default);
         Ok(Box::new(Load {
             charge: Charge::default(),
             text: text.to_vec(),
@@ -88,9 +89,9 @@ impl Load {
             scope,
             table: destination.table,
             writer: destination.writer,
-            reader: Reader::new(load.format.clone()),
+            reader: Reader::new(load.format.clone(), charset),
             on_duplicate: if load.replace { OnDuplicate::Replace } else { OnDuplicate::Ignore },
-            charset: load.charset.or(assigned).unwrap_or(default),
+            charset,
             lines_to_skip: load.skipped_lines,
             rows: Vec::new(),
             row_bytes: 0,

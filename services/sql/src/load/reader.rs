@@ -1,13 +1,16 @@
 //! Splits the file of LOAD DATA into lines and fields, while it arrives in pieces.
 
 use crate::syntax::load::Format;
+use sql_types::Charset;
 
 /// The fields of a line. `None` is NULL.
 pub type Line = Vec<Option<Vec<u8>>>;
 
 pub struct Reader {
     format: Format,
-    /// For each byte, whether it may begin a terminator, a quote or an escape.
+    charset: Charset,
+    /// For each byte, whether it may begin a terminator, a quote, an escape, or a character that
+    /// hides one of them.
     is_special: [bool; 256],
     /// The bytes that have not been read as a line yet.
     pending: Vec<u8>,
@@ -17,12 +20,15 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub fn new(format: Format) -> Reader {
+    pub fn new(format: Format, charset: Charset) -> Reader {
         let Format { quote, escape, line_end, field_end, .. } = &format;
         let mut is_special = [line_end.is_empty() || field_end.is_empty(); 256];
         let firsts = [quote.as_ref(), escape.as_ref(), line_end.first(), field_end.first()];
         firsts.into_iter().flatten().for_each(|byte| is_special[usize::from(*byte)] = true);
-        Reader { format, is_special, pending: Vec::new(), retry_at: 0 }
+        if charset.hides_ascii() {
+            is_special[0x80..].fill(true);
+        }
+        Reader { format, charset, is_special, pending: Vec::new(), retry_at: 0 }
     }
 
     pub fn pending_bytes(&self) -> usize {
@@ -90,8 +96,12 @@ impl Reader {
                 [a, b, after @ ..] if Some(*a) == *escape && escape != quote => {
                     (unescape(*b), after)
                 }
-                [byte, after @ ..] => (*byte, after),
-                [] => break,
+                _ => {
+                    let (character, after) = rest.split_at(self.charset.step(rest));
+                    value.extend_from_slice(character);
+                    rest = after;
+                    continue;
+                }
             };
             value.push(byte);
             rest = after;
@@ -129,7 +139,7 @@ fn lines_do_not_depend_on_where_the_pieces_end() {
         vec![text("3"), text("NULL"), text("")],
     ];
     for size in 1..=file.len() {
-        let mut reader = Reader::new(format.clone());
+        let mut reader = Reader::new(format.clone(), Charset::Utf8mb4);
         let pieces = file.chunks(size).map(Some).chain([None]);
         assert_eq!(pieces.flat_map(|piece| reader.read(piece)).collect::<Vec<_>>(), expected);
     }

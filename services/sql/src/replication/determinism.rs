@@ -19,7 +19,12 @@ pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]
     let inserts = is_word(&tokens[0], "INSERT") || is_word(&tokens[0], "REPLACE");
     // Which row gets which id, or wins against which, depends on the order of the query's rows.
     let resolves = is_word(&tokens[0], "REPLACE") || has("IGNORE") || has("DUPLICATE");
-    if inserts && has("SELECT") && has("FROM") && (resolves || statement.insert_id.is_some()) {
+    if inserts
+        && has("SELECT")
+        && has("FROM")
+        && !gives_one_row(tokens)
+        && (resolves || statement.insert_id.is_some())
+    {
         reason = Some(ORDER.into());
     } else if is_word(&tokens[0], "UPDATE") && has("IGNORE") {
         reason = Some("the order in which rows are updated".into());
@@ -32,6 +37,20 @@ pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]
         }
     }
     refuse(reason)
+}
+
+/// Whether a statement's only query counts without groups, as those of pt-table-checksum do.
+fn gives_one_row(tokens: &[TokenWithSpan]) -> bool {
+    const MORE: [&str; 7] = ["SELECT", "GROUP", "OVER", "UNION", "EXCEPT", "INTERSECT", "TABLE"];
+    let query =
+        tokens.iter().position(|it| is_word(it, "SELECT")).map_or(&[][..], |at| &tokens[at + 1..]);
+    let counts = |pair: &[TokenWithSpan]| {
+        is_word(&pair[0], "COUNT") && pair[1].token == sql_query::syntax::Token::LParen
+    };
+    let is_first = !tokens.iter().any(|it| is_word(it, "WITH"));
+    is_first
+        && query.windows(2).any(counts)
+        && !query.iter().any(|it| MORE.iter().any(|word| is_word(it, word)))
 }
 
 /// A statement event lacks what the source's triggers did, because a replica is to run its own.

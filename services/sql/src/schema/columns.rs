@@ -194,15 +194,7 @@ fn define(
 
 /// As in MySQL, a label gets a `?` for each character that its character set lacks.
 fn storable(labels: &[String], charset: Charset) -> Vec<String> {
-    let fits = |character: char| match charset {
-        Charset::Ascii => character.is_ascii(),
-        Charset::Utf8mb3 => character.len_utf8() < 4,
-        Charset::Latin1 => {
-            let text = character.to_string();
-            *charset.decode(&charset.encode(text.as_bytes())) == *text.as_bytes()
-        }
-        _ => true,
-    };
+    let fits = |character: char| charset.contains(character);
     let replace =
         |label: &String| label.chars().map(|it| if fits(it) { it } else { '?' }).collect();
     labels.iter().map(replace).collect()
@@ -300,11 +292,11 @@ fn convert(draft: &mut Draft) -> Result<()> {
         };
         let length = matches!(kind, Kind::Char | Kind::VarChar).then_some(old.length.into());
         // MySQL keeps the bytes of such a label, which then stand for other characters.
-        let is_latin1 = |it: Collation| it.charset() == Charset::Latin1;
-        if is_latin1(old.collation) != is_latin1(collation) && !old.labels().concat().is_ascii() {
+        let encoding = |it: Collation| Some(it.charset()).filter(|it| it.is_recoded());
+        if encoding(old.collation) != encoding(collation) && !old.labels().concat().is_ascii() {
             return Err(Error::unsupported(format!(
-                "CONVERT TO CHARACTER SET from or to latin1 with labels that are not ASCII; first \
-                 change the column '{}' with MODIFY",
+                "CONVERT TO CHARACTER SET from or to latin1, gbk or gb18030 with labels that are not \
+                 ASCII; first change the column '{}' with MODIFY",
                 column.name
             )));
         }

@@ -129,7 +129,7 @@ fn column_name<'a>(table: &'a Table, name: &str) -> Option<&'a str> {
 /// A stored expression is read as UTF-8, so a string in another character set must name it.
 fn literal(before: &Token, token: &Token, connection: Charset) -> String {
     let is_continued = is_string(before) || bare_word(before).is_some_and(|it| it.starts_with('_'));
-    let is_other = matches!(connection, Charset::Latin1 | Charset::Binary) && !is_continued;
+    let is_other = (connection.is_recoded() || connection == Charset::Binary) && !is_continued;
     match String::from_utf8(string_bytes(token).unwrap_or_default()) {
         Ok(text) if is_other && !text.is_ascii() => {
             let bytes = crate::text::hex(&connection.encode(text.as_bytes()));

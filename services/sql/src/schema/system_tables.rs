@@ -1,4 +1,4 @@
-//! Defines the tables of `information_schema`, `performance_schema` and `sys`.
+//! Defines the tables of `information_schema`, `performance_schema`, `sys` and `mysql`.
 
 use super::{columns, draft};
 use crate::access::INFORMATION_SCHEMA;
@@ -9,6 +9,7 @@ use std::sync::{Arc, LazyLock};
 
 pub const PERFORMANCE_SCHEMA: &str = "performance_schema";
 pub const SYS: &str = "sys";
+pub const MYSQL: &str = "mysql";
 
 static MONITORING_TABLES: LazyLock<Vec<Arc<Table>>> = LazyLock::new(|| {
     let make = |(database, name, columns): &(&str, &str, &str)| {
@@ -21,10 +22,10 @@ static MONITORING_TABLES: LazyLock<Vec<Arc<Table>>> = LazyLock::new(|| {
 
 /// Whether a database can be used without being in the catalog.
 pub fn is_system_database(name: &str) -> bool {
-    [INFORMATION_SCHEMA, PERFORMANCE_SCHEMA, SYS].contains(&name)
+    [INFORMATION_SCHEMA, PERFORMANCE_SCHEMA, SYS, MYSQL].contains(&name)
 }
 
-/// A table of `performance_schema` or `sys`, unless a user's table of its name hides it.
+/// A table of `performance_schema`, `sys` or `mysql`, unless a user's table of its name hides it.
 pub fn monitoring_table(catalog: &Catalog, name: &TableName) -> Option<Arc<Table>> {
     let found = MONITORING_TABLES.iter().find(|table| table.name == *name);
     found.filter(|_| !catalog.objects.contains_key(name)).cloned()
@@ -77,6 +78,16 @@ pub fn make_table<'a>(name: &str, columns: impl Iterator<Item = &'a str>) -> Arc
 }
 
 const LAYOUTS: &[(&str, &str)] = &[
+    (
+        "ADMINISTRABLE_ROLE_AUTHORIZATIONS",
+        "USER HOST GRANTEE GRANTEE_HOST ROLE_NAME ROLE_HOST IS_GRANTABLE IS_DEFAULT \
+         IS_MANDATORY",
+    ),
+    (
+        "APPLICABLE_ROLES",
+        "USER HOST GRANTEE GRANTEE_HOST ROLE_NAME ROLE_HOST IS_GRANTABLE IS_DEFAULT \
+         IS_MANDATORY",
+    ),
     ("CHARACTER_SETS", "CHARACTER_SET_NAME DEFAULT_COLLATE_NAME DESCRIPTION MAXLEN:uint"),
     (
         "CHECK_CONSTRAINTS",
@@ -96,7 +107,13 @@ const LAYOUTS: &[(&str, &str)] = &[
          DATETIME_PRECISION:uint CHARACTER_SET_NAME COLLATION_NAME COLUMN_TYPE:text COLUMN_KEY \
          EXTRA PRIVILEGES COLUMN_COMMENT:text GENERATION_EXPRESSION:text SRS_ID:uint",
     ),
+    (
+        "COLUMN_PRIVILEGES",
+        "GRANTEE TABLE_CATALOG TABLE_SCHEMA:name TABLE_NAME:name COLUMN_NAME PRIVILEGE_TYPE \
+         IS_GRANTABLE",
+    ),
     ("COLUMN_STATISTICS", "SCHEMA_NAME:name TABLE_NAME:name COLUMN_NAME HISTOGRAM:json"),
+    ("ENABLED_ROLES", "ROLE_NAME ROLE_HOST IS_DEFAULT IS_MANDATORY"),
     ("ENGINES", "ENGINE SUPPORT COMMENT TRANSACTIONS XA SAVEPOINTS"),
     (
         "EVENTS",
@@ -117,6 +134,16 @@ const LAYOUTS: &[(&str, &str)] = &[
          UPDATE_TIME CHECK_TIME CHECKSUM STATUS EXTRA",
     ),
     (
+        "INNODB_CMP",
+        "page_size:int compress_ops:int compress_ops_ok:int compress_time:int uncompress_ops:int \
+         uncompress_time:int",
+    ),
+    (
+        "INNODB_CMPMEM",
+        "page_size:int buffer_pool_instance:int pages_used:int pages_free:int \
+         relocation_ops:int relocation_time:int",
+    ),
+    (
         "INNODB_TRX",
         "trx_id:uint trx_state trx_started:time trx_requested_lock_id trx_wait_started:time \
          trx_weight:uint trx_mysql_thread_id:uint trx_query trx_operation_state \
@@ -127,6 +154,7 @@ const LAYOUTS: &[(&str, &str)] = &[
          trx_adaptive_hash_timeout:uint trx_is_read_only:int trx_autocommit_non_locking:int \
          trx_schedule_weight:uint",
     ),
+    ("KEYWORDS", "WORD RESERVED:int"),
     (
         "KEY_COLUMN_USAGE",
         "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA:name CONSTRAINT_NAME TABLE_CATALOG \
@@ -161,6 +189,16 @@ const LAYOUTS: &[(&str, &str)] = &[
         "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA:name CONSTRAINT_NAME UNIQUE_CONSTRAINT_CATALOG \
          UNIQUE_CONSTRAINT_SCHEMA:name UNIQUE_CONSTRAINT_NAME MATCH_OPTION UPDATE_RULE \
          DELETE_RULE TABLE_NAME:name REFERENCED_TABLE_NAME:name",
+    ),
+    (
+        "ROLE_COLUMN_GRANTS",
+        "GRANTOR GRANTOR_HOST GRANTEE GRANTEE_HOST TABLE_CATALOG TABLE_SCHEMA:name \
+         TABLE_NAME:name COLUMN_NAME PRIVILEGE_TYPE IS_GRANTABLE",
+    ),
+    (
+        "ROLE_TABLE_GRANTS",
+        "GRANTOR GRANTOR_HOST GRANTEE GRANTEE_HOST TABLE_CATALOG TABLE_SCHEMA:name \
+         TABLE_NAME:name PRIVILEGE_TYPE IS_GRANTABLE",
     ),
     (
         "ROUTINES",
@@ -209,6 +247,7 @@ const LAYOUTS: &[(&str, &str)] = &[
          CREATED:time SQL_MODE DEFINER CHARACTER_SET_CLIENT COLLATION_CONNECTION \
          DATABASE_COLLATION",
     ),
+    ("USER_ATTRIBUTES", "USER HOST ATTRIBUTE:text"),
     ("USER_PRIVILEGES", "GRANTEE TABLE_CATALOG PRIVILEGE_TYPE IS_GRANTABLE"),
     (
         "VIEWS",
@@ -218,6 +257,55 @@ const LAYOUTS: &[(&str, &str)] = &[
 ];
 
 const MONITORING_LAYOUTS: &[(&str, &str, &str)] = &[
+    (
+        MYSQL,
+        "columns_priv",
+        "Host Db:name User:name Table_name:name Column_name Timestamp:time Column_priv",
+    ),
+    (
+        MYSQL,
+        "db",
+        "Host Db:name User:name Select_priv Insert_priv Update_priv Delete_priv Create_priv \
+         Drop_priv Grant_priv References_priv Index_priv Alter_priv Create_tmp_table_priv \
+         Lock_tables_priv Create_view_priv Show_view_priv Create_routine_priv \
+         Alter_routine_priv Execute_priv Event_priv Trigger_priv",
+    ),
+    (MYSQL, "default_roles", "HOST USER:name DEFAULT_ROLE_HOST DEFAULT_ROLE_USER:name"),
+    (MYSQL, "global_grants", "USER:name HOST PRIV WITH_GRANT_OPTION"),
+    (
+        MYSQL,
+        "procs_priv",
+        "Host Db:name User:name Routine_name Routine_type Grantor Proc_priv Timestamp:time",
+    ),
+    (
+        MYSQL,
+        "proxies_priv",
+        "Host User:name Proxied_host Proxied_user:name With_grant:int Grantor Timestamp:time",
+    ),
+    (MYSQL, "role_edges", "FROM_HOST FROM_USER:name TO_HOST TO_USER:name WITH_ADMIN_OPTION"),
+    (
+        MYSQL,
+        "tables_priv",
+        "Host Db:name User:name Table_name:name Grantor Timestamp:time Table_priv Column_priv",
+    ),
+    (
+        MYSQL,
+        "user",
+        "Host User:name Select_priv Insert_priv Update_priv Delete_priv Create_priv Drop_priv \
+         Reload_priv Shutdown_priv Process_priv File_priv Grant_priv References_priv Index_priv \
+         Alter_priv Show_db_priv Super_priv Create_tmp_table_priv Lock_tables_priv Execute_priv \
+         Repl_slave_priv Repl_client_priv Create_view_priv Show_view_priv Create_routine_priv \
+         Alter_routine_priv Create_user_priv Event_priv Trigger_priv Create_tablespace_priv \
+         ssl_type ssl_cipher x509_issuer x509_subject max_questions:uint max_updates:uint \
+         max_connections:uint max_user_connections:uint plugin authentication_string:text \
+         password_expired password_last_changed:time password_lifetime:uint account_locked \
+         Create_role_priv Drop_role_priv Password_reuse_history:uint Password_reuse_time:uint \
+         Password_require_current User_attributes:json",
+    ),
+    (PERFORMANCE_SCHEMA, "global_status", "VARIABLE_NAME VARIABLE_VALUE"),
+    (PERFORMANCE_SCHEMA, "global_variables", "VARIABLE_NAME VARIABLE_VALUE"),
+    (PERFORMANCE_SCHEMA, "session_status", "VARIABLE_NAME VARIABLE_VALUE"),
+    (PERFORMANCE_SCHEMA, "session_variables", "VARIABLE_NAME VARIABLE_VALUE"),
     (
         PERFORMANCE_SCHEMA,
         "data_lock_waits",

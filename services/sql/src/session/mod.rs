@@ -27,6 +27,7 @@ pub use transactions::Scope;
 use self::replication::ReplicationState;
 use crate::access::{self, Access, INFORMATION_SCHEMA};
 use crate::catalog::{Catalog, StoredTable};
+use crate::commands::{Commands, Counter};
 use crate::engine::Engine;
 use crate::process::{self, Process};
 use crate::redaction;
@@ -42,6 +43,7 @@ use sql_query::schema::{Table, TableId, TableName};
 use sql_types::{Context, Error, Result, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::Instant;
 
 pub struct Session {
@@ -58,6 +60,7 @@ pub struct Session {
     pub transactions: transactions::Transactions,
     pub locks: locks::Locks,
     pub diagnostics: Diagnostics,
+    pub commands: Commands,
     pub temporary: BTreeMap<TableName, Arc<StoredTable>>,
     /// Scratch tables whose data is removed when no transaction is open.
     pub discarded: Vec<TableId>,
@@ -99,9 +102,10 @@ impl Session {
         let memory = memory::Memory::new(client, &owner);
         let process = engine.processes.add(id, owner, user.clone(), address);
         engine.statistics.sessions.set(engine.processes.count() as u64);
+        engine.statistics.sessions_max.fetch_max(engine.processes.count() as u64, Relaxed);
         let store = engine.store.session().with_label(id.into());
         Ok(Session {
-            access: Access::new(engine.context.clone(), caller, user),
+            access: Access::new(Arc::clone(&engine.users), caller, user),
             transactions: transactions::Transactions::new(store.clone()),
             engine,
             process,
@@ -113,6 +117,7 @@ impl Session {
             memory,
             locks: locks::Locks::default(),
             diagnostics: Diagnostics::default(),
+            commands: Commands::default(),
             temporary: BTreeMap::new(),
             discarded: Vec::new(),
             overlay: None,
@@ -132,7 +137,7 @@ impl Session {
 
     /// A new session of the same connection, user and database.
     pub async fn successor(&self) -> Result<Session> {
-        let (caller, user) = (self.access.caller().cloned(), self.access.user().to_owned());
+        let (caller, user) = (self.access.caller().cloned(), self.access.login_name().to_owned());
         let mut next = Session::open(
             Arc::clone(&self.engine),
             self.process.id,
@@ -151,6 +156,13 @@ impl Session {
         self.transactions.rollback().await;
         self.locks.unlock_tables().await;
         self.locks.release_all().await;
+    }
+
+    /// Raises a counter of SHOW STATUS, for the session and for its node.
+    pub fn count(&self, counter: impl Into<Counter>, amount: u64) {
+        let counter = counter.into();
+        self.commands.add(counter, amount);
+        self.engine.statistics.commands.add(counter, amount);
     }
 
     /// Records how a statement has ended.

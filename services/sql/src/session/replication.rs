@@ -19,6 +19,8 @@ const WRITER_POLL: Duration = Duration::from_millis(50);
 #[derive(Default)]
 pub struct ReplicationState {
     pub recorder: Recorder,
+    /// The text of the running write, if `binlog_format` is `STATEMENT`.
+    pub statement: Option<bytes::Bytes>,
     /// Set while CREATE TABLE ... SELECT inserts its rows.
     pub fills_table: bool,
     /// The position that goes with the applier's running statement, and whether it is stored.

@@ -1,156 +1,131 @@
-//! CREATE USER, GRANT and their relatives, on the cluster's users.
+//! GRANT and REVOKE, and what all statements about accounts share.
 
+use super::{roles, users};
 use crate::access::{self, Access, EMPTY_PRIVILEGES, PRIVILEGES, rule_parts};
+use crate::engine::Engine;
 use crate::session::Session;
-use crate::syntax::account::{Account, Grant, Target, User};
+use crate::syntax::account::{Account as Statement, Grant, Target, User};
 use crate::text::quote_name;
+use crate::users::{Account, Directory, Users, restricts};
 use kit::{UserChange, UserError};
 use sql_types::{Context, Error, Level, Result};
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
-pub async fn execute(session: &Session, cx: &Context, statement: &Account) -> Result<()> {
-    let accounts = Accounts { access: &session.access, context: &session.engine.context, cx };
+pub async fn execute(session: &Session, cx: &Context, statement: &Statement) -> Result<()> {
+    let accounts = &Accounts::new(session, cx);
     match statement {
-        Account::Create { users, if_not_exists, max_connections } => {
-            for (user, password) in users {
-                if accounts.expect(user, false, *if_not_exists, "CREATE USER")? {
-                    let password = Some(password.clone().unwrap_or_default().into());
-                    let change = UserChange {
-                        enabled: Some(true),
-                        password,
-                        max_connections: *max_connections,
-                        ..UserChange::default()
-                    };
-                    accounts.warn_of_host(user);
-                    accounts.change(user, change).await?;
-                }
-            }
+        Statement::Create { users, if_not_exists, options } => {
+            users::create(accounts, users, *if_not_exists, options).await
         }
-        Account::SetPasswords { users, if_exists, max_connections } => {
-            for (user, password) in users {
-                if accounts.expect(user, true, *if_exists, "ALTER USER")? {
-                    let password = password.clone().map(Into::into);
-                    let change = UserChange {
-                        password,
-                        max_connections: *max_connections,
-                        ..UserChange::default()
-                    };
-                    accounts.change(user, change).await?;
-                }
-            }
+        Statement::Alter { users, if_exists, options } => {
+            users::alter(accounts, users, *if_exists, options).await
         }
-        Account::Drop { users, if_exists } => {
-            for user in users {
-                if accounts.expect(user, true, *if_exists, "DROP USER")? {
-                    let deleted =
-                        accounts.context.users().delete(accounts.caller()?, &accounts.name(user));
-                    deleted.await.map_err(user_error)?;
-                }
-            }
+        Statement::Drop { users, if_exists, are_roles } => {
+            let operation = if *are_roles { "DROP ROLE" } else { "DROP USER" };
+            users::drop(accounts, users, *if_exists, operation).await
         }
-        Account::Grant(grant) => accounts.grant(session, grant).await?,
-        Account::Revoke(grant) => accounts.revoke(session, grant).await?,
+        Statement::Rename(pairs) => users::rename(accounts, pairs).await,
+        Statement::Grant(grant) => accounts.grant(session, grant).await,
+        Statement::Revoke(grant) => accounts.revoke(session, grant).await,
+        Statement::GrantRoles { roles, users, with_admin } => {
+            roles::grant(accounts, roles, users, *with_admin).await
+        }
+        Statement::RevokeRoles { roles, users } => roles::revoke(accounts, roles, users).await,
+        Statement::DefaultRoles { roles, users } => {
+            roles::set_default(accounts, roles, users).await
+        }
     }
-    Ok(())
 }
 
-/// The name of a user and the lines of SHOW GRANTS.
-pub fn grants(
-    session: &Session,
-    cx: &Context,
-    user: Option<&User>,
-) -> Result<(String, Vec<String>)> {
-    let accounts = Accounts { access: &session.access, context: &session.engine.context, cx };
-    let own = User { name: None, host: None };
-    let name = accounts.name(user.unwrap_or(&own));
-    if name != accounts.name(&own) {
-        let denied = |_| session.access.table_denied("SELECT", "user");
-        session.access.require_on_server(&access::ADMIN).map_err(denied)?;
-    }
-    let shown = user.and_then(|user| user.name.as_deref()).unwrap_or(session.access.user());
-    let line = |what: &str, on: &str| format!("GRANT {what} ON {on} TO {}@`%`", quote_name(shown));
-    let found = accounts.find(&name).filter(|_| !session.access.is_deleted());
-    let found = found.ok_or_else(|| no_grant(&name))?;
-    if found.administrator {
-        return Ok((shown.to_owned(), vec![line("ALL PRIVILEGES", "*.*") + " WITH GRANT OPTION"]));
-    }
-    let mut by_target = BTreeMap::from([("*.*".to_owned(), Vec::new())]);
-    for (action, resource) in found.grants.iter().filter_map(|rule| rule_parts(rule)) {
-        let known = PRIVILEGES.iter().find(|(_, known)| known.name == action);
-        let privilege = known.map_or("ALL PRIVILEGES", |(name, _)| name);
-        by_target.entry(target_text(resource)).or_default().push(privilege);
-    }
-    let lines = by_target.iter().map(|(target, privileges)| match privileges.is_empty() {
-        true => line("USAGE", target),
-        false => line(&privileges.join(", "), target),
-    });
-    Ok((shown.to_owned(), lines.collect()))
+/// The accounts, as one statement of a session reads and changes them.
+pub struct Accounts<'a> {
+    pub access: &'a Access,
+    pub users: &'a Users,
+    pub cx: &'a Context,
+    engine: &'a Engine,
 }
 
-struct Accounts<'a> {
-    access: &'a Access,
-    context: &'a kit::Context,
-    cx: &'a Context,
-}
+impl<'a> Accounts<'a> {
+    pub fn new(session: &'a Session, cx: &'a Context) -> Accounts<'a> {
+        Accounts {
+            access: &session.access,
+            users: &session.engine.users,
+            cx,
+            engine: &session.engine,
+        }
+    }
 
-impl Accounts<'_> {
-    fn caller(&self) -> Result<&kit::Caller> {
+    pub fn caller(&self) -> Result<&kit::Caller> {
         self.access.caller().ok_or_else(|| user_error(UserError::Denied))
     }
 
-    /// The name among the cluster's users.
-    fn name(&self, user: &User) -> String {
-        match (&user.name, self.access.caller()) {
-            (Some(name), _) if name != self.access.user() => name.clone(),
-            (_, caller) => String::from_utf8_lossy(caller.map_or(&[], |it| &it.user)).into_owned(),
-        }
+    pub fn require_administrator(&self) -> Result<()> {
+        self.access.require_on_server(&access::ADMIN)
     }
 
-    fn find(&self, name: &str) -> Option<kit::User> {
-        self.context.users().list().into_iter().find(|user| user.name == name)
+    pub fn read(&self) -> Arc<Directory> {
+        self.users.read()
     }
 
-    /// Returns whether the user's existence is as expected. If not, that is an error or a note.
-    fn expect(&self, user: &User, exists: bool, tolerant: bool, operation: &str) -> Result<bool> {
-        self.access.require_on_server(&access::ADMIN)?;
-        let name = self.name(user);
-        if self.find(&name).is_some() == exists {
-            return Ok(true);
-        }
-        let host = user.host.as_deref().unwrap_or("%");
-        let error = Error::new(1396, format!("Operation {operation} failed for '{name}'@'{host}'"));
+    /// The account that a statement names. The name of the login may be an alias, as `root` is.
+    pub fn find<'d>(&self, directory: &'d Directory, user: &User) -> Option<&'d Account> {
+        let own = || directory.of(self.access.caller()?);
+        let Some(name) = &user.name else { return own() };
+        let is_alias = |it: &&Account| name == self.access.login_name() && it.name != *name;
+        own().filter(is_alias).or_else(|| directory.find(name, user.host()))
+    }
+
+    pub fn is_own(&self, account: &Account) -> bool {
+        self.access.caller().is_some_and(|it| *it == account.caller(it.address))
+    }
+
+    /// The name by which the session knows an account.
+    pub fn shown_name<'b>(&'b self, account: &'b Account) -> &'b str {
+        if self.is_own(account) { self.access.login_name() } else { &account.name }
+    }
+
+    /// An account is missing or exists already. That is a note with this `code`, or an error.
+    pub fn tolerate(&self, tolerant: bool, code: u16, user: &User, operation: &str) -> Result<()> {
         if !tolerant {
-            return Err(error);
+            return Err(failed(operation, user));
         }
-        self.cx.record(Level::Note, error);
-        Ok(false)
+        let state = if code == 3162 { "does not exist" } else { "already exists" };
+        let message = format!("Authorization ID {} {state}.", single_quoted(user));
+        self.cx.record(Level::Note, Error::new(code, message));
+        Ok(())
     }
 
-    fn warn_of_host(&self, user: &User) {
-        if let Some(host) = user.host.as_ref().filter(|host| *host != "%") {
-            let message =
-                format!("The host '{host}' is ignored: the user may log in from any host");
-            self.cx.record(Level::Warning, Error::new(1235, message));
+    /// Changes or creates the user with this name.
+    pub async fn change(&self, user: &str, change: UserChange) -> Result<()> {
+        let is_new = |rule: &String| restricts(rule);
+        // No such rule is stored before all nodes know it, and there is no downgrade afterwards.
+        if change.grant.iter().any(is_new)
+            && !self.read().all().any(|it| it.user.grants.iter().any(is_new))
+        {
+            self.engine.require_upgraded("Roles, hosts, REQUIRE SSL and ACCOUNT LOCK").await?;
         }
+        let changed = self.users.context.users().change(self.caller()?, user, change).await;
+        self.users.forget();
+        self.access.audit("account", user, changed.is_ok());
+        changed.map_err(user_error)
     }
 
-    async fn change(&self, user: &User, change: UserChange) -> Result<()> {
-        let changed = self.context.users().change(self.caller()?, &self.name(user), change);
-        changed.await.map_err(user_error)
+    pub async fn delete(&self, user: &str) -> Result<()> {
+        let deleted = self.users.context.users().delete(self.caller()?, user).await;
+        self.users.forget();
+        deleted.map(drop).map_err(user_error)
     }
 
     async fn grant(&self, session: &Session, grant: &Grant) -> Result<()> {
         self.require_grantor(session, &grant.target)?;
         let rules = self.rules(session, grant)?;
-        for user in &grant.users {
-            let Some(found) = self.find(&self.name(user)) else {
-                return Err(Error::new(1410, "You are not allowed to create a user with GRANT"));
-            };
-            let mut grant = rules.clone();
-            if !found.administrator && !found.grants.iter().any(|rule| may_concern_sql(rule)) {
-                grant.push(access::STRICT_RULE.into());
-            }
-            self.change(user, UserChange { grant, ..UserChange::default() }).await?;
+        let directory = self.read();
+        let found: Option<Vec<_>> =
+            grant.users.iter().map(|it| self.find(&directory, it)).collect();
+        let missing = || Error::new(1410, "You are not allowed to create a user with GRANT");
+        for account in found.ok_or_else(missing)? {
+            let grant = rules.iter().cloned().chain(strictness(account)).collect();
+            self.change(&account.user.name, UserChange { grant, ..UserChange::default() }).await?;
         }
         Ok(())
     }
@@ -176,8 +151,8 @@ impl Accounts<'_> {
         let (rules, resource) = (self.rules(session, grant)?, resource(session, &grant.target)?);
         let all = grant.privileges.iter().any(|privilege| privilege == "ALL");
         for user in &grant.users {
-            let name = self.name(user);
-            let found = self.find(&name).ok_or_else(|| no_grant(&name))?;
+            let directory = self.read();
+            let found = self.find(&directory, user).ok_or_else(|| no_grant(user))?.user.clone();
             if found.administrator {
                 return Err(Error::unsupported("REVOKE from a user with +@all ~*"));
             }
@@ -193,9 +168,9 @@ impl Accounts<'_> {
                 change.revoke.push(rule);
             }
             if change.revoke.is_empty() && !all {
-                return Err(no_grant(&name));
+                return Err(no_grant(user));
             }
-            self.change(user, change).await?;
+            self.change(&found.name, change).await?;
         }
         Ok(())
     }
@@ -235,13 +210,19 @@ fn resource(session: &Session, target: &Target) -> Result<String> {
     })
 }
 
+/// The rule that a user gets with its first privilege or role.
+pub fn strictness(Account { user, .. }: &Account) -> Option<String> {
+    let is_first = !user.administrator && !user.grants.iter().any(|rule| may_concern_sql(rule));
+    is_first.then(|| access::STRICT_RULE.into())
+}
+
 /// Whether a rule's pattern can match the service `sql`.
 fn may_concern_sql(rule: &str) -> bool {
     let literal = rule.split(['*', '?', '[', '\\']).next().unwrap_or_default();
     literal.starts_with("sql:") || "sql:".starts_with(literal)
 }
 
-fn target_text(resource: &str) -> String {
+pub fn target_text(resource: &str) -> String {
     let name = |part: &str| match part {
         "*" => part.to_owned(),
         _ => quote_name(&access::unescape(&part.replace('*', "%25"))),
@@ -250,8 +231,19 @@ fn target_text(resource: &str) -> String {
     format!("{}.{}", name(database), name(table))
 }
 
-fn no_grant(user: &str) -> Error {
-    Error::new(1141, format!("There is no such grant defined for user '{user}' on host '%'"))
+pub fn no_grant(user: &User) -> Error {
+    let (name, host) = (user.name.as_deref().unwrap_or_default(), user.host());
+    Error::new(1141, format!("There is no such grant defined for user '{name}' on host '{host}'"))
+}
+
+pub fn failed(operation: &str, user: &User) -> Error {
+    Error::new(1396, format!("Operation {operation} failed for {}", single_quoted(user)))
+}
+
+fn single_quoted(user: &User) -> String {
+    user.name
+        .as_ref()
+        .map_or_else(|| user.to_string(), |name| format!("'{name}'@'{}'", user.host()))
 }
 
 fn user_error(error: UserError) -> Error {

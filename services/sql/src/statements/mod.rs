@@ -4,7 +4,9 @@
 //! | --- | --- |
 //! | `set` | SET |
 //! | `show` | SHOW and DESCRIBE |
-//! | `accounts` | CREATE USER, GRANT and their relatives |
+//! | `accounts` | GRANT and REVOKE, and what the statements about accounts share |
+//! | `users`, `roles` | CREATE USER, SET ROLE and their relatives |
+//! | `show_accounts` | SHOW GRANTS and SHOW CREATE USER |
 //! | `lock_tables` | LOCK TABLES |
 //! | `xa` | XA START, XA COMMIT and the others |
 //! | `replication`, `replica_status` | START REPLICA, SHOW REPLICA STATUS and their relatives |
@@ -17,6 +19,9 @@ pub mod lock_tables;
 pub mod promotion;
 mod replica_status;
 pub mod replication;
+pub mod roles;
 pub mod set;
 pub mod show;
+mod show_accounts;
+mod users;
 pub mod xa;

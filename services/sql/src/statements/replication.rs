@@ -24,6 +24,7 @@ pub async fn run(
     if let Command::ShowReplica { .. }
     | Command::ShowPosition { .. }
     | Command::ShowFormerSource
+    | Command::ShowReplicas { .. }
     | Command::ShowFiles
     | Command::ShowChangefeeds = command
     {
@@ -105,6 +106,9 @@ async fn execute(
                 vec![row![end.file_name(), end.offset, "", "", gtids]],
             )));
         }
+        Command::ShowReplicas { old_names } => {
+            return replicas(session, *old_names).await.map(Some);
+        }
         Command::ShowFiles => {
             let files = source::files(store).await?.into_iter();
             let rows = files.map(|end| row![end.file_name(), end.offset, "No"]).collect();
@@ -112,6 +116,20 @@ async fn execute(
         }
     }
     Ok(None)
+}
+
+/// The replicas that are connected to any node.
+async fn replicas(session: &Session, old_names: bool) -> Result<Listing> {
+    let own = u64::from(session.engine.identity().await?.server_id);
+    let replicas =
+        session.engine.processes.list(None).await.into_iter().filter_map(|it| it.replica);
+    let rows =
+        replicas.map(|it| row![u64::from(it.server_id), it.host, u64::from(it.port), own, it.uuid]);
+    let headings = match old_names {
+        true => "Server_id:uint,Host,Port:uint,Master_id:uint,Slave_UUID",
+        false => "Server_Id:uint,Host,Port:uint,Source_Id:uint,Replica_UUID",
+    };
+    Ok(Listing::with(headings, rows.collect()))
 }
 
 async fn change_source(replica: &Replica, options: &[(String, Value)], cx: &Context) -> Result<()> {

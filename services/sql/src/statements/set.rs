@@ -51,6 +51,14 @@ pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment])
                     Source::Expression(text) => query::evaluate(session, cx, text).await?.0,
                 };
                 let value = definition.check(&value, cx)?;
+                if definition.name == "binlog_format" && value != definition.default_value() {
+                    session.access.require_on_server(&access::ADMIN)?;
+                    if *scope == Scope::Global {
+                        return Err(Error::unsupported(
+                            "binlog_format = STATEMENT for all sessions",
+                        ));
+                    }
+                }
                 if definition.name == "max_join_size" && value != definition.default_value() {
                     // An error would also undo the `sql_safe_updates` that clients set with it.
                     let message = "max_join_size has no effect; use max_execution_time instead";
@@ -181,7 +189,11 @@ pub async fn store_globals(
         let locked = txn.lock_name(WRITERS_LOCK, Mode::Exclusive, wait);
         session.process.interruptible(locked).await?.map_err(sql_query::store_error)?;
     }
+    let names_charset = values
+        .iter()
+        .any(|(name, _)| name.starts_with("character_set") || name.starts_with("collation"));
     let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
+    edit.has_older_readers = names_charset && !engine.is_current().await;
     for (name, value) in values {
         match value == definitions::find(name)?.default_value() {
             true => edit.remove(Key::Global(name.into()))?,

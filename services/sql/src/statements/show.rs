@@ -1,10 +1,10 @@
 //! SHOW and DESCRIBE. Most of them pick columns from the rows of `information_schema`.
 
-use super::accounts;
+use super::show_accounts;
 use crate::access::{self, INFORMATION_SCHEMA};
 use crate::builtins::{gtids, variables};
 use crate::catalog::{Object, StoredTable, StoredView, wrong_kind};
-use crate::information_schema::{self, definitions, server};
+use crate::information_schema::{self, definitions, server, status};
 use crate::listing::{LISTING, Listing, Row, row};
 use crate::query;
 use crate::results::{Done, ResultSink};
@@ -12,7 +12,6 @@ use crate::schema::{create_table, draft, system_tables};
 use crate::session::Session;
 use crate::syntax::cursor::Name;
 use crate::syntax::show::{Filter, Show, Subject};
-use crate::variables::definitions::ALL;
 use crate::views::expanded_view;
 use sql_query::{VariableScope, restate_view};
 use sql_types::{Collation, Context, Result, Value};
@@ -97,13 +96,11 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
             Listing::with("Database,Create Database", vec![row![name, text]])
         }
         Subject::Variables { global } => {
-            let scope = if *global { VariableScope::Global } else { VariableScope::Default };
-            let rows = ALL.iter().filter_map(|it| {
-                Some(row![it.name, it.show(&variables::read(session, scope, it.name).ok()?, cx)])
-            });
-            Listing::with("Variable_name,Value", rows.collect())
+            Listing::with("Variable_name,Value", status::variables(session, cx, *global))
         }
-        Subject::Status => status(session),
+        Subject::Status { global } => {
+            Listing::with("Variable_name,Value", status::counters(session, *global))
+        }
         Subject::Warnings { errors_only, limit: (offset, count) } => {
             let all = session.diagnostics.warnings.iter();
             let shown =
@@ -126,11 +123,11 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
             }
             Listing::with("Id:uint,User,Host,db,Command,Time:int,State,Info", rows)
         }
-        Subject::Grants(user) => {
-            let (name, lines) = accounts::grants(session, cx, user.as_ref())?;
-            let rows = lines.into_iter().map(|line| row![line]).collect();
-            Listing::of([&*format!("Grants for {name}@%")].into_iter(), rows)
+        Subject::Grants(user, using) => {
+            show_accounts::grants(session, cx, user.as_ref(), using.as_ref())?
         }
+        Subject::CreateUser(user) => show_accounts::create_user(session, cx, user).await?,
+        Subject::Privileges => show_accounts::privileges(),
         Subject::Engines => {
             Listing::with("Engine,Support,Comment,Transactions,XA,Savepoints", server::engines())
         }
@@ -244,21 +241,4 @@ async fn definition(session: &Session, cx: &Context, object: Object) -> Result<L
             Listing::with("View,Create View,character_set_client,collation_connection", vec![row])
         }
     })
-}
-
-/// The counters are those of the session's node.
-fn status(session: &Session) -> Listing {
-    let statistics = &session.engine.statistics;
-    let counters = [
-        ("Aborted_connects", statistics.refused_logins.get()),
-        ("Connections", statistics.connections.get()),
-        ("Innodb_rows_read", statistics.rows_examined.get()),
-        ("Queries", statistics.statements.get()),
-        ("Questions", statistics.statements.get()),
-        ("Slow_queries", statistics.slow_statements.get()),
-        ("Threads_connected", session.engine.processes.count() as u64),
-        ("Uptime", statistics.started.elapsed().as_secs()),
-    ];
-    let rows = counters.map(|(name, count)| row![name, count.to_string()]);
-    Listing::with("Variable_name,Value", rows.into())
 }

@@ -1,32 +1,90 @@
 //! The statements about users and their privileges.
 
-use super::cursor::Cursor;
+use super::cursor::{Cursor, bare_word};
+use crate::text::quote_name;
+use crate::users::{ANY_HOST, HIDDEN_PASSWORD};
 use sql_query::syntax::Token;
 use sql_types::{Error, Result};
+use std::fmt;
 
 pub enum Account {
-    Create {
-        users: Vec<(User, Option<Vec<u8>>)>,
-        if_not_exists: bool,
-        max_connections: Option<u64>,
-    },
-    SetPasswords {
-        users: Vec<(User, Option<Vec<u8>>)>,
-        if_exists: bool,
-        max_connections: Option<u64>,
-    },
-    Drop {
-        users: Vec<User>,
-        if_exists: bool,
-    },
+    Create { users: Vec<Identified>, if_not_exists: bool, options: Options },
+    Alter { users: Vec<Identified>, if_exists: bool, options: Options },
+    Drop { users: Vec<User>, if_exists: bool, are_roles: bool },
+    Rename(Vec<(User, User)>),
     Grant(Grant),
     Revoke(Grant),
+    GrantRoles { roles: Vec<User>, users: Vec<User>, with_admin: bool },
+    RevokeRoles { roles: Vec<User>, users: Vec<User> },
+    DefaultRoles { roles: Roles, users: Vec<User> },
 }
 
 pub struct User {
     /// `None` for CURRENT_USER.
     pub name: Option<String>,
     pub host: Option<String>,
+}
+
+pub struct Identified {
+    pub user: User,
+    pub password: Option<Password>,
+    /// The present password, after REPLACE.
+    pub replaced: Option<Vec<u8>>,
+}
+
+pub enum Password {
+    Given(Vec<u8>),
+    /// What SHOW CREATE USER has in place of a hash.
+    Hidden,
+}
+
+/// The options that a statement names.
+#[derive(Default)]
+pub struct Options {
+    pub is_role: bool,
+    pub default_roles: Option<Roles>,
+    pub requires_tls: Option<bool>,
+    pub is_locked: Option<bool>,
+    pub max_connections: Option<u64>,
+}
+
+/// Some of the roles that an account has.
+pub enum Roles {
+    Default,
+    AllExcept(Vec<User>),
+    Listed(Vec<User>),
+}
+
+impl User {
+    pub const CURRENT: User = User { name: None, host: None };
+
+    pub fn host(&self) -> &str {
+        self.host.as_deref().filter(|host| !host.is_empty()).unwrap_or(ANY_HOST)
+    }
+}
+
+impl fmt::Display for User {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.name {
+            Some(name) => write!(f, "{}@{}", quote_name(name), quote_name(self.host())),
+            None => f.write_str("CURRENT_USER()"),
+        }
+    }
+}
+
+impl Options {
+    pub fn is_empty(&self) -> bool {
+        matches!(
+            self,
+            Options {
+                default_roles: None,
+                requires_tls: None,
+                is_locked: None,
+                max_connections: None,
+                ..
+            }
+        )
+    }
 }
 
 pub struct Grant {
@@ -58,31 +116,77 @@ pub fn user(cursor: &mut Cursor) -> Result<User> {
 /// Reads what follows CREATE USER.
 pub fn create(cursor: &mut Cursor) -> Result<Account> {
     let if_not_exists = cursor.take("IF NOT EXISTS");
-    let users = identified_users(cursor)?;
-    Ok(Account::Create { users, if_not_exists, max_connections: options(cursor)? })
+    let users = cursor.list(identified)?;
+    Ok(Account::Create { users, if_not_exists, options: options(cursor)? })
+}
+
+/// Reads what follows CREATE ROLE.
+pub fn create_role(cursor: &mut Cursor) -> Result<Account> {
+    let if_not_exists = cursor.take("IF NOT EXISTS");
+    let users =
+        cursor.list(|it| Ok(Identified { user: user(it)?, password: None, replaced: None }))?;
+    let options = Options { is_role: true, is_locked: Some(true), ..Options::default() };
+    Ok(Account::Create { users, if_not_exists, options })
 }
 
 /// Reads what follows ALTER USER.
 pub fn alter(cursor: &mut Cursor) -> Result<Account> {
     let if_exists = cursor.take("IF EXISTS");
-    let users = identified_users(cursor)?;
-    Ok(Account::SetPasswords { users, if_exists, max_connections: options(cursor)? })
+    let users = cursor.list(identified)?;
+    Ok(Account::Alter { users, if_exists, options: options(cursor)? })
 }
 
-/// Reads what follows DROP USER.
-pub fn drop(cursor: &mut Cursor) -> Result<Account> {
+/// Reads what follows DROP USER or DROP ROLE.
+pub fn drop(cursor: &mut Cursor, are_roles: bool) -> Result<Account> {
     let if_exists = cursor.take("IF EXISTS");
-    Ok(Account::Drop { users: cursor.list(user)?, if_exists })
+    Ok(Account::Drop { users: cursor.list(user)?, if_exists, are_roles })
+}
+
+/// Reads what follows RENAME USER.
+pub fn rename(cursor: &mut Cursor) -> Result<Account> {
+    let pair = |it: &mut Cursor| Ok((user(it)?, it.expect("TO").and_then(|()| user(it))?));
+    cursor.list(pair).map(Account::Rename)
 }
 
 /// Reads what follows SET PASSWORD.
 pub fn set_password(cursor: &mut Cursor) -> Result<Account> {
-    let user = if cursor.take("FOR") { user(cursor)? } else { User { name: None, host: None } };
+    let user = if cursor.take("FOR") { user(cursor)? } else { User::CURRENT };
     cursor.expect_token(&Token::Eq)?;
-    Ok(Account::SetPasswords {
-        users: vec![(user, Some(cursor.bytes()?))],
-        if_exists: false,
-        max_connections: None,
+    let password = Some(Password::Given(cursor.bytes()?));
+    let users = vec![Identified { user, password, replaced: replaced(cursor)? }];
+    Ok(Account::Alter { users, if_exists: false, options: Options::default() })
+}
+
+/// Reads what follows SET ROLE.
+pub fn active_roles(cursor: &mut Cursor) -> Result<Roles> {
+    Ok(match cursor.take_any(&["DEFAULT", "ALL EXCEPT"]) {
+        Some("DEFAULT") => Roles::Default,
+        Some(_) => Roles::AllExcept(cursor.list(user)?),
+        None => roles(cursor)?,
+    })
+}
+
+/// Reads what follows SET DEFAULT ROLE.
+pub fn default_roles(cursor: &mut Cursor) -> Result<Account> {
+    let roles = roles(cursor)?;
+    cursor.expect("TO")?;
+    Ok(Account::DefaultRoles { roles, users: cursor.list(user)? })
+}
+
+/// Whether what follows GRANT or REVOKE is a list of roles.
+pub fn names_roles(cursor: &Cursor) -> bool {
+    let mut ahead = cursor.clone();
+    !cursor.sees("ALL") && ahead.list(user).is_ok() && (ahead.sees("TO") || ahead.sees("FROM"))
+}
+
+/// Reads that list and what follows it.
+pub fn grant_roles(cursor: &mut Cursor, is_grant: bool) -> Result<Account> {
+    let roles = cursor.list(user)?;
+    cursor.expect(if is_grant { "TO" } else { "FROM" })?;
+    let users = cursor.list(user)?;
+    Ok(match is_grant {
+        true => Account::GrantRoles { roles, users, with_admin: cursor.take("WITH ADMIN OPTION") },
+        false => Account::RevokeRoles { roles, users },
     })
 }
 
@@ -94,7 +198,7 @@ pub fn grant(cursor: &mut Cursor, preposition: &str) -> Result<Grant> {
     } else if preposition == "FROM" && privileges[0] == "ALL" {
         Target::Everything
     } else {
-        return Err(Error::unsupported("roles"));
+        return Err(cursor.error());
     };
     cursor.expect(preposition)?;
     let users = cursor.list(user)?;
@@ -105,23 +209,78 @@ pub fn grant(cursor: &mut Cursor, preposition: &str) -> Result<Grant> {
     Ok(Grant { privileges, target, users })
 }
 
-fn identified_users(cursor: &mut Cursor) -> Result<Vec<(User, Option<Vec<u8>>)>> {
-    cursor.list(|cursor| Ok((user(cursor)?, password(cursor)?)))
+fn roles(cursor: &mut Cursor) -> Result<Roles> {
+    Ok(match cursor.take_any(&["ALL", "NONE"]) {
+        Some("ALL") => Roles::AllExcept(Vec::new()),
+        Some(_) => Roles::Listed(Vec::new()),
+        None => Roles::Listed(cursor.list(user)?),
+    })
 }
 
-/// Reads the options of accounts, and returns the value of MAX_USER_CONNECTIONS.
-fn options(cursor: &mut Cursor) -> Result<Option<u64>> {
-    let defaults = ["REQUIRE NONE", "PASSWORD EXPIRE NEVER", "PASSWORD EXPIRE DEFAULT"];
-    while cursor.take_any(&defaults).is_some() {}
-    let most = cursor.take("WITH MAX_USER_CONNECTIONS").then(|| cursor.number()).transpose()?;
-    while cursor.take_any(&defaults).is_some() {}
-    match cursor.keyword() {
-        option if option.is_empty() => Ok(most),
-        option => Err(Error::unsupported(format!("the account option {option}"))),
+fn identified(cursor: &mut Cursor) -> Result<Identified> {
+    Ok(Identified { user: user(cursor)?, password: password(cursor)?, replaced: replaced(cursor)? })
+}
+
+fn replaced(cursor: &mut Cursor) -> Result<Option<Vec<u8>>> {
+    cursor.take("REPLACE").then(|| cursor.bytes()).transpose()
+}
+
+/// The options that ask for what always holds.
+const DEFAULTS: &[&str] = &[
+    "PASSWORD EXPIRE NEVER",
+    "PASSWORD EXPIRE DEFAULT",
+    "PASSWORD HISTORY DEFAULT",
+    "PASSWORD REUSE INTERVAL DEFAULT",
+    "PASSWORD REQUIRE CURRENT DEFAULT",
+    "PASSWORD REQUIRE CURRENT OPTIONAL",
+];
+
+fn options(cursor: &mut Cursor) -> Result<Options> {
+    let mut options = Options::default();
+    loop {
+        if cursor.take("DEFAULT ROLE") {
+            options.default_roles = Some(roles(cursor)?);
+        } else if let Some(option) = cursor.take_any(&["REQUIRE NONE", "REQUIRE SSL"]) {
+            options.requires_tls = Some(option == "REQUIRE SSL");
+        } else if let Some(option) = cursor.take_any(&["ACCOUNT LOCK", "ACCOUNT UNLOCK"]) {
+            options.is_locked = Some(option == "ACCOUNT LOCK");
+        } else if cursor.take("WITH") {
+            options.max_connections = limits(cursor)?;
+        } else if cursor.take("PASSWORD EXPIRE ACCOUNT LOCK") {
+            // This is how a role is shown. Nobody can log in with a locked account's password.
+            options.is_locked = Some(true);
+        } else if cursor.take_any(DEFAULTS).is_none() {
+            break;
+        }
+    }
+    let words = [0, 1].map(|ahead| bare_word(cursor.peek_at(ahead)).unwrap_or_default());
+    match words.join(" ").trim_end() {
+        "" => Ok(options),
+        option => Err(Error::unsupported(format!("the account option {}", option.to_uppercase()))),
     }
 }
 
-fn password(cursor: &mut Cursor) -> Result<Option<Vec<u8>>> {
+/// Reads the limits after WITH, and returns the value of MAX_USER_CONNECTIONS.
+fn limits(cursor: &mut Cursor) -> Result<Option<u64>> {
+    const NAMES: &[&str] = &[
+        "MAX_USER_CONNECTIONS",
+        "MAX_QUERIES_PER_HOUR",
+        "MAX_UPDATES_PER_HOUR",
+        "MAX_CONNECTIONS_PER_HOUR",
+    ];
+    let (mut most, mut next) = (None, Some(cursor.expect_any(NAMES)?));
+    while let Some(name) = next {
+        match (name, cursor.number()?) {
+            ("MAX_USER_CONNECTIONS", number) => most = Some(number),
+            (_, 0) => {}
+            _ => return Err(Error::unsupported(format!("the account option {name}"))),
+        }
+        next = cursor.take_any(NAMES);
+    }
+    Ok(most)
+}
+
+fn password(cursor: &mut Cursor) -> Result<Option<Password>> {
     if !cursor.take("IDENTIFIED") {
         return Ok(None);
     }
@@ -131,10 +290,14 @@ fn password(cursor: &mut Cursor) -> Result<Option<Vec<u8>>> {
             return Err(Error::unsupported(format!("the authentication plugin {plugin}")));
         }
     }
-    if cursor.sees("AS") || cursor.sees("BY RANDOM") {
-        return Err(Error::unsupported("hashed and random passwords"));
+    match cursor.take_any(&["AS", "BY RANDOM", "BY"]) {
+        None => Ok(None),
+        Some("BY") => Ok(Some(Password::Given(cursor.bytes()?))),
+        Some("AS") if cursor.string().is_ok_and(|it| it == HIDDEN_PASSWORD) => {
+            Ok(Some(Password::Hidden))
+        }
+        Some(_) => Err(Error::unsupported("hashed and random passwords")),
     }
-    cursor.take("BY").then(|| cursor.bytes()).transpose()
 }
 
 fn privilege(cursor: &mut Cursor) -> Result<String> {

@@ -32,6 +32,11 @@ pub enum Statement {
     Query(Box<sql_query::Statement>),
     Definition(Definition),
     Account(Account),
+    SetRole(account::Roles),
+    Checksum {
+        tables: Vec<Name>,
+        is_quick: bool,
+    },
     Transaction(Control),
     Xa(xa::Xa),
     Set(Vec<set::Assignment>),
@@ -133,12 +138,19 @@ fn statement(cursor: &mut Cursor, mode: SqlMode) -> Result<Statement> {
     Ok(match &*keyword {
         "CREATE" if cursor.take("USER") => Statement::Account(account::create(cursor)?),
         "ALTER" if cursor.take("USER") => Statement::Account(account::alter(cursor)?),
-        "DROP" if cursor.take("USER") => Statement::Account(account::drop(cursor)?),
+        "DROP" if cursor.take("USER") => Statement::Account(account::drop(cursor, false)?),
+        "CREATE" if cursor.take("ROLE") => Statement::Account(account::create_role(cursor)?),
+        "DROP" if cursor.take("ROLE") => Statement::Account(account::drop(cursor, true)?),
+        "SET" if cursor.take("ROLE") => Statement::SetRole(account::active_roles(cursor)?),
+        "SET" if cursor.take("DEFAULT ROLE") => Statement::Account(account::default_roles(cursor)?),
+        "GRANT" | "REVOKE" if account::names_roles(cursor) => {
+            Statement::Account(account::grant_roles(cursor, keyword == "GRANT")?)
+        }
         "SET" if cursor.take("PASSWORD") => Statement::Account(account::set_password(cursor)?),
         "GRANT" => Statement::Account(Account::Grant(account::grant(cursor, "TO")?)),
         "REVOKE" => Statement::Account(Account::Revoke(account::grant(cursor, "FROM")?)),
         "DROP" | "DEALLOCATE" if cursor.take("PREPARE") => Statement::Deallocate(label(cursor)?),
-        "RENAME" if cursor.take("USER") => return Err(Error::unsupported("RENAME USER")),
+        "RENAME" if cursor.take("USER") => Statement::Account(account::rename(cursor)?),
         "CREATE" => Statement::Definition(definition::create(cursor, mode)?),
         "ALTER" => Statement::Definition(definition::alter(cursor, mode)?),
         "DROP" => Statement::Definition(definition::drop(cursor)?),
@@ -173,6 +185,14 @@ fn statement(cursor: &mut Cursor, mode: SqlMode) -> Result<Statement> {
         }
         "ANALYZE" => maintain(cursor, Maintenance::Analyze)?,
         "CHECK" => maintain(cursor, Maintenance::Check)?,
+        "CHECKSUM" => {
+            cursor.expect_any(&["TABLE", "TABLES"])?;
+            let tables = cursor.list(Cursor::name)?;
+            Statement::Checksum {
+                tables,
+                is_quick: cursor.take_any(&["QUICK", "EXTENDED"]) == Some("QUICK"),
+            }
+        }
         "OPTIMIZE" => maintain(cursor, Maintenance::Optimize)?,
         "REPAIR" => maintain(cursor, Maintenance::Repair)?,
         "PREPARE" => {
@@ -182,8 +202,8 @@ fn statement(cursor: &mut Cursor, mode: SqlMode) -> Result<Statement> {
         }
         "EXECUTE" => execute(cursor)?,
         "XA" => Statement::Xa(xa::parse(cursor)?),
-        "CALL" | "HANDLER" | "CHECKSUM" | "INSTALL" | "UNINSTALL" | "SHUTDOWN" | "HELP"
-        | "RESTART" | "CLONE" | "IMPORT" | "SIGNAL" | "BINLOG" | "CACHE" => {
+        "CALL" | "HANDLER" | "INSTALL" | "UNINSTALL" | "SHUTDOWN" | "HELP" | "RESTART"
+        | "CLONE" | "IMPORT" | "SIGNAL" | "BINLOG" | "CACHE" => {
             return Err(Error::unsupported(keyword));
         }
         "LOCK" | "UNLOCK" | "START" | "STOP" | "RESET" | "CHANGE" | "PURGE" | "GET"

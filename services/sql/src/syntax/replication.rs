@@ -30,6 +30,9 @@ pub enum Command {
         /// Whether it is that of the open transaction's snapshot.
         of_snapshot: bool,
     },
+    ShowReplicas {
+        old_names: bool,
+    },
     ShowFormerSource,
     ShowFiles,
     Changefeed(ChangefeedCommand),
@@ -104,6 +107,10 @@ fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
         Command::Purge(cursor.string()?)
     } else if sees(&["SHOW REPLICA STATUS"]) {
         Command::ShowReplica { old_names: false }
+    } else if sees(&["SHOW REPLICAS"]) {
+        Command::ShowReplicas { old_names: false }
+    } else if sees(&["SHOW SLAVE HOSTS"]) {
+        Command::ShowReplicas { old_names: true }
     } else if sees(&["SHOW SLAVE STATUS"]) {
         Command::ShowReplica { old_names: true }
     } else if sees(&["SHOW BINARY LOG STATUS", "SHOW MASTER STATUS"]) {

@@ -3,7 +3,7 @@
 use crate::syntax;
 use kit::resources::Request;
 use sql_query::syntax::{Token, ascii_outline, byte_range, tokens};
-use sql_types::SqlMode;
+use sql_types::{Charset, SqlMode};
 use std::borrow::Cow;
 
 /// A longer text is read as a part of its session's request, so that the work can leave the thread.
@@ -16,13 +16,21 @@ pub struct Script<'a> {
     start: Option<usize>,
     /// The text in a form that has tokens, once that was needed.
     readable: Option<Cow<'a, [u8]>>,
+    /// The client's character set and its `sql_mode`, if they decide where a character ends.
+    multibyte: Option<(Charset, SqlMode)>,
     may_split: bool,
 }
 
 impl<'a> Script<'a> {
     /// Unless `may_split` is set, the whole text is one statement.
     pub fn new(text: &'a [u8], may_split: bool) -> Script<'a> {
-        Script { text: syntax::trim(text), start: Some(0), readable: None, may_split }
+        Script {
+            text: syntax::trim(text),
+            start: Some(0),
+            readable: None,
+            multibyte: None,
+            may_split,
+        }
     }
 
     /// The next statement. The one before it may have changed `mode`, and so where strings end.
@@ -37,13 +45,16 @@ impl<'a> Script<'a> {
     pub fn next_within(
         &mut self,
         account: &Request,
-        mode: SqlMode,
+        (charset, mode): (Charset, SqlMode),
         decode: impl FnOnce(&'a [u8]) -> Cow<'a, [u8]>,
     ) -> Option<Cow<'a, [u8]>> {
         let (start, length) = (self.start?, self.text.len());
+        let multibyte = charset.hides_ascii().then_some((charset, mode));
+        let has_changed = std::mem::replace(&mut self.multibyte, multibyte) != multibyte;
+        self.readable.take_if(|_| has_changed);
         let next = || self.next(mode).map(decode);
-        // The lexer reports its own work. Only the first call also passes over the whole text.
-        let work = if start == 0 { length } else { 0 };
+        // The lexer reports its own work. The first call also passes over the whole text.
+        let work = if start == 0 || has_changed { length } else { 0 };
         if length > SHORT_BYTES { account.compute(work, next) } else { next() }
     }
 
@@ -57,9 +68,12 @@ impl<'a> Script<'a> {
         if !self.may_split || !text[start..].contains(&b';') {
             return None;
         }
-        let readable = self.readable.get_or_insert_with(|| match str::from_utf8(text) {
-            Ok(_) => text.into(),
-            Err(_) => ascii_outline(text).into(),
+        let readable = self.readable.get_or_insert_with(|| match self.multibyte {
+            Some((charset, _)) => {
+                [&text[..start], &ascii_outline(&text[start..], charset, mode)].concat().into()
+            }
+            None if str::from_utf8(text).is_ok() => text.into(),
+            None => ascii_outline(text, Charset::Binary, mode).into(),
         });
         let mut valid = tokens(&readable[start..], mode).map_while(Result::ok);
         valid.find(|it| it.token == Token::SemiColon).map(|it| start + byte_range(&it).start)

@@ -1,6 +1,6 @@
 //! SHOW and DESCRIBE.
 
-use super::account::{self, User};
+use super::account::{self, Roles, User};
 use super::cursor::{Cursor, Name};
 use sql_query::syntax::Token;
 use sql_types::{Error, Result};
@@ -26,7 +26,9 @@ pub enum Subject {
     Variables {
         global: bool,
     },
-    Status,
+    Status {
+        global: bool,
+    },
     /// SHOW WARNINGS and SHOW ERRORS, with the offset and count of LIMIT.
     Warnings {
         errors_only: bool,
@@ -36,7 +38,10 @@ pub enum Subject {
         errors_only: bool,
     },
     Processes,
-    Grants(Option<User>),
+    /// With the roles after USING.
+    Grants(Option<User>, Option<Roles>),
+    CreateUser(User),
+    Privileges,
     Engines,
     Collations,
     Charsets,
@@ -103,11 +108,17 @@ fn subject(cursor: &mut Cursor, global: bool) -> Result<Subject> {
     } else if sees(&["VARIABLES"]) {
         Subject::Variables { global }
     } else if sees(&["STATUS"]) {
-        Subject::Status
+        Subject::Status { global }
     } else if sees(&["PROCESSLIST"]) {
         Subject::Processes
     } else if sees(&["GRANTS"]) {
-        Subject::Grants(cursor.take("FOR").then(|| account::user(cursor)).transpose()?)
+        let user = cursor.take("FOR").then(|| account::user(cursor)).transpose()?;
+        let using = cursor.take("USING").then(|| cursor.list(account::user)).transpose()?;
+        Subject::Grants(user, using.map(Roles::Listed))
+    } else if sees(&["CREATE USER"]) {
+        Subject::CreateUser(account::user(cursor)?)
+    } else if sees(&["PRIVILEGES"]) {
+        Subject::Privileges
     } else if sees(&["ENGINES", "STORAGE ENGINES"]) {
         Subject::Engines
     } else if sees(&["COLLATION"]) {
@@ -136,8 +147,8 @@ fn warnings(cursor: &mut Cursor) -> Result<Subject> {
             .iter()
             .try_for_each(|t| cursor.expect_token(t))?;
     }
-    let known = ["ENGINE", "PROFILE", "PROFILES", "PRIVILEGES", "CREATE", "BINARY", "BINLOG"];
-    if let Some(word) = cursor.take_any(&known).or(cursor.take_any(&["REPLICA", "REPLICAS"])) {
+    let known = ["ENGINE", "PROFILE", "PROFILES", "CREATE", "BINARY", "BINLOG", "REPLICA"];
+    if let Some(word) = cursor.take_any(&known) {
         return Err(Error::unsupported(format!("SHOW {word} {}", cursor.keyword()).trim_end()));
     }
     let errors_only = cursor.expect_any(&["WARNINGS", "ERRORS"])? == "ERRORS";

@@ -44,6 +44,10 @@ pub fn varying_part(tokens: &[TokenWithSpan]) -> Option<String> {
     })
 }
 
+pub fn is_user_variable(token: &TokenWithSpan) -> bool {
+    matches!(&token.token, Token::Word(word) if word.quote_style == Some('@'))
+}
+
 pub fn is_word(token: &TokenWithSpan, word: &str) -> bool {
     bare_word(&token.token).is_some_and(|it| it.eq_ignore_ascii_case(word))
 }

@@ -65,6 +65,7 @@ const fn constant(name: &'static str, kind: Kind, default: &'static str) -> Defi
 
 /// Sorted by name.
 pub const ALL: &[Definition] = &[
+    constant("activate_all_roles_on_login", Kind::Switch, "OFF"),
     constant("authentication_policy", Kind::Text, "*,,"),
     both("auto_increment_increment", Kind::Number(1, 65_535), "1"),
     both("auto_increment_offset", Kind::Number(1, 65_535), "1"),
@@ -73,7 +74,7 @@ pub const ALL: &[Definition] = &[
     both("big_tables", Kind::Switch, "OFF"),
     constant("binlog_checksum", Kind::Text, "CRC32"),
     constant("binlog_expire_logs_seconds", ANY, "0"),
-    both("binlog_format", Kind::Choice(&["ROW"]), "ROW"),
+    both("binlog_format", Kind::Choice(&["ROW", "STATEMENT"]), "ROW"),
     both("binlog_row_image", Kind::Choice(&["FULL"]), "FULL"),
     constant("binlog_row_metadata", Kind::Text, "FULL"),
     constant("binlog_row_value_options", Kind::Text, ""),
@@ -154,6 +155,7 @@ pub const ALL: &[Definition] = &[
     both("low_priority_updates", Kind::Switch, "OFF"),
     constant("lower_case_file_system", Kind::Switch, "OFF"),
     constant("lower_case_table_names", ANY, "0"),
+    constant("mandatory_roles", Kind::Text, ""),
     both("max_allowed_packet", Kind::Number(1024, 1 << 30), "67108864"),
     constant("max_connections", ANY, "10000"),
     constant("max_error_count", ANY, "1024"),
@@ -172,6 +174,7 @@ pub const ALL: &[Definition] = &[
     both("optimizer_prune_level", ANY, "1"),
     both("optimizer_search_depth", ANY, "62"),
     both("optimizer_switch", Kind::Text, ""),
+    constant("partial_revokes", Kind::Switch, "OFF"),
     constant("performance_schema", Kind::Switch, "OFF"),
     constant("port", ANY, "0"),
     both("profiling", Kind::Fixed, "OFF"),
@@ -300,6 +303,9 @@ impl Definition {
             Kind::Text => text.into(),
             Kind::Choice(words) => {
                 let named = words.iter().find(|word| word.eq_ignore_ascii_case(&text));
+                if name == "binlog_format" && named.is_none() {
+                    return Err(Error::unsupported(format!("{name} = {text}")));
+                }
                 let numbered = text.parse::<usize>().ok().and_then(|position| words.get(position));
                 match named.or(numbered) {
                     Some(word) => (*word).into(),

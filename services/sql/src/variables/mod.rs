@@ -27,6 +27,8 @@ pub struct Variables {
     pub read_only: bool,
     /// `sql_log_bin`.
     pub logs_changes: bool,
+    /// Whether `binlog_format` is `STATEMENT`.
+    pub logs_statements: bool,
     pub mode: SqlMode,
     pub collation: Collation,
     /// See [`Context::lacks_collation`]. It ends when the client sets another.
@@ -114,7 +116,7 @@ impl Variables {
     }
 
     /// The bytes of a binary client are taken to be in the connection's character set.
-    fn client_charset(&self) -> Charset {
+    pub fn client_charset(&self) -> Charset {
         if self.client == Collation::Binary { self.collation } else { self.client }.charset()
     }
 
@@ -190,6 +192,7 @@ impl Variables {
         self.isolation = isolation(&self.text("transaction_isolation"));
         self.read_only = self.number("transaction_read_only") == 1;
         self.logs_changes = self.number("sql_log_bin") == 1;
+        self.logs_statements = self.text("binlog_format") == "STATEMENT";
         self.mode = SqlMode::parse(&self.text("sql_mode"))?;
         self.zone = TimeZone::parse(&self.text("time_zone"))?;
         self.collation = Collation::from_name(&self.text("collation_connection"))?;

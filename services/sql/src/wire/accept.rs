@@ -11,7 +11,7 @@ use super::reply;
 use crate::engine::Engine;
 use futures_util::future::BoxFuture;
 use kit::{Connection, Preamble, Stream, StreamHandler};
-use sql_types::Error;
+use sql_types::{Charset, Error};
 use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -82,7 +82,12 @@ async fn serve_greeted(
     match tokio::time::timeout(time, log_in).await.map_err(late).flatten() {
         Ok((session, agreed)) => connection::run(packets, session, peer, greeting, agreed).await,
         Err(error) => {
-            reply::error(&mut packets.output, &error, engine.context.is_cut_off());
+            reply::error(
+                &mut packets.output,
+                &error,
+                engine.context.is_cut_off(),
+                Charset::Utf8mb4,
+            );
             let _ = tokio::time::timeout(LOGIN_TIMEOUT, packets.output.flush()).await;
         }
     }

@@ -8,9 +8,11 @@ use super::parameters::Parameters;
 use super::reply::{self, Status};
 use super::rows::{self, Encoding, RowWriter};
 use crate::access::REPLICATE;
+use crate::commands::Counted;
 use crate::execution;
 use crate::execution::{Request, Response};
 use crate::load::Load;
+use crate::process::ReplicaRow;
 use crate::results::Done;
 use crate::session::memory::connection_closed;
 use crate::session::{PREPARED_MAX, Prepared, Session};
@@ -18,7 +20,7 @@ use crate::syntax::script::Script;
 use bytes::{BufMut, Bytes};
 use replication::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
 use sql_query::{Outcome, ResultColumn};
-use sql_types::{Error, Result, SqlMode, Type};
+use sql_types::{Charset, Error, Result, SqlMode, Type};
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -92,7 +94,9 @@ pub async fn run(
         };
         if let Err(error) = result {
             let is_cut_off = connection.session.engine.context.is_cut_off();
-            reply::error(&mut connection.packets.output, &error, is_cut_off);
+            let results = connection.session.variables.presentation().collation;
+            let charset = results.map_or(Charset::Utf8mb4, |it| it.charset());
+            reply::error(&mut connection.packets.output, &error, is_cut_off, charset);
         }
     }
     // Dropping the session would leave the marks of LOCK TABLES behind.
@@ -139,6 +143,7 @@ impl Connection {
                 return Ok(());
             }
             STMT_CLOSE => {
+                self.session.count(Counted::Close, 1);
                 // This command and the next have no answer, not even an error.
                 self.statements.remove(&fields.u32().unwrap_or_default());
                 return Ok(());
@@ -160,7 +165,7 @@ impl Connection {
             }
             PING if self.session.engine.context.is_cut_off() => return Err(reply::cut_off()),
             PING => self.session.ping().await?,
-            REGISTER_REPLICA => {}
+            REGISTER_REPLICA => self.register_replica(fields)?,
             INIT_DB => {
                 let name = self.session.variables.decode_name(&fields.rest());
                 self.session.use_database(&name).await?;
@@ -183,7 +188,10 @@ impl Connection {
         loop {
             let (variables, account) = (&self.session.variables, &self.session.memory.account);
             // The statement before it may have been SET NAMES.
-            let next = script.next_within(account, variables.mode, |it| variables.decode(it));
+            let next =
+                script.next_within(account, (variables.client_charset(), variables.mode), |it| {
+                    variables.decode(it)
+                });
             let Some(statement) = next else { break };
             let (session, packets) = (&mut self.session, &mut self.packets);
             answer(session, packets, self.agreed, Request::Text(&statement), !script.is_done())
@@ -193,6 +201,19 @@ impl Connection {
                 return Err(self.fatal(Error::interrupted()));
             }
         }
+        Ok(())
+    }
+
+    fn register_replica(&mut self, mut fields: Reader) -> Result<()> {
+        self.session.access.require_on_server(&REPLICATE)?;
+        let text =
+            |bytes: &[u8]| String::from_utf8_lossy(&bytes[..bytes.len().min(255)]).into_owned();
+        let (server_id, host) = (fields.u32()?, text(&fields.string()?));
+        let (_user, _password, port) = (fields.string()?, fields.string()?, fields.u16()?);
+        let variable = |name: &str| self.session.user_variables.get(name)?.0.as_bytes();
+        let uuid = variable("replica_uuid").or(variable("slave_uuid")).map(|it| text(it));
+        let uuid = uuid.unwrap_or_default();
+        self.session.process.set_replica(ReplicaRow { server_id, host, port, uuid });
         Ok(())
     }
 
@@ -228,6 +249,7 @@ impl Connection {
     }
 
     async fn prepare(&mut self, text: &[u8]) -> Result<()> {
+        self.session.count(Counted::Prepare, 1);
         if self.statements.len() >= PREPARED_MAX {
             return Err(Prepared::too_many());
         }
@@ -261,6 +283,7 @@ impl Connection {
 
     /// A request for a cursor is answered with all rows, which clients accept.
     async fn execute(&mut self, mut fields: Reader) -> Result<()> {
+        self.session.count(Counted::Execute, 1);
         let (id, _cursor, _iterations) = (fields.u32()?, fields.u8()?, fields.u32()?);
         let unknown = || Prepared::unknown(&id.to_string(), "mysqld_stmt_execute");
         let (prepared, parameters) = self.statements.get_mut(&id).ok_or_else(unknown)?;
@@ -363,6 +386,9 @@ impl Connection {
 
     /// Returns whether the client has taken all output in time.
     async fn flush(&mut self) -> bool {
+        let (received, sent) = self.packets.take_traffic();
+        self.session.count(Counted::BytesReceived, received);
+        self.session.count(Counted::BytesSent, sent);
         let flushed = timeout(self.session.variables.write_timeout(), self.packets.output.flush());
         // A killed client that does not read must not keep its answer's memory.
         let killed = async {

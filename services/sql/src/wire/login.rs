@@ -54,6 +54,9 @@ pub async fn open_session(
         engine.statistics.refused_logins.add(1);
         denial(&denied, &user, peer, has_proof)
     })?;
+    if let Some(account) = engine.users.recent(&caller).of(&caller) {
+        account.admit(peer).inspect_err(|_| engine.statistics.refused_logins.add(1))?;
+    }
     packets.usage.connect(engine.context.users(), &caller).map_err(|it| over_quota(&user, it))?;
     let mut session =
         Session::open(Arc::clone(engine), greeting.id, Some(caller), user, peer.client.clone())
@@ -104,20 +107,31 @@ async fn authenticate(
 ) -> Result<Caller, Denied> {
     let (context, users) = (&engine.context, engine.context.users());
     if peer.certified_user.as_ref() == Some(&login.user) {
-        return context.login_as(LOGIN, peer, Credentials::None).await;
+        let caller = context.login_as(LOGIN, peer, Credentials::None).await;
+        engine.users.forget();
+        return caller;
     }
     // The call waits until the node knows the users, so it comes before the list is read.
     let (mut user, mut verifiers) = (&login.user[..], users.verifiers(peer, &login.user).await?);
-    let has_root = || users.list().iter().any(|user| user.name == "root");
-    if user.is_empty() || (user == b"root" && context.is_dev() && !has_root()) {
+    let (directory, name) = (engine.users.read(), String::from_utf8_lossy(&login.user));
+    if let Some(account) = directory.for_login(&name, peer.address.ip()) {
+        user = account.user.name.as_bytes();
+    } else if user.is_empty()
+        || (user == b"root" && context.is_dev() && directory.get("root").is_none())
+    {
         user = b"default";
+    }
+    if user != &login.user[..] {
         verifiers = users.verifiers(peer, user).await?;
     }
     let valid = match login.plugin == CACHING_SHA2 {
         true => verifiers.check_mysql_sha2(nonce, &login.proof),
         false => verifiers.check_mysql_native(nonce, &login.proof),
     };
-    let result = context.finish_login(LOGIN, peer, user, valid).await;
+    // A client from the wrong place does not learn whether its password is right.
+    let account = directory.get(&String::from_utf8_lossy(user));
+    let is_in_place = account.is_none_or(|account| account.objection(peer).is_none());
+    let result = context.finish_login(LOGIN, peer, user, valid && is_in_place).await;
     let denial = |denied| if verifiers.incomplete { Denied::NoVerifier } else { denied };
     result.map_err(denial)?.of_incarnation(verifiers.incarnation)
 }
@@ -168,8 +182,8 @@ fn client_collation(id: u16) -> Result<(Collation, bool)> {
 #[cfg(test)]
 #[test]
 fn a_missing_character_set_is_refused_and_a_missing_collation_has_a_stand_in() {
-    let (gbk, cp1251_bin, latin1_german1_ci) = (28, 50, 5);
-    assert_eq!([gbk, cp1251_bin].map(|id| client_collation(id).unwrap_err().code), [1115; 2]);
+    let (big5, cp1251_bin, latin1_german1_ci) = (1, 50, 5);
+    assert_eq!([big5, cp1251_bin].map(|id| client_collation(id).unwrap_err().code), [1115; 2]);
     assert_eq!(client_collation(latin1_german1_ci).unwrap(), (Collation::Latin1SwedishCi, true));
     assert_eq!(client_collation(0).unwrap(), (Collation::DEFAULT, false));
 }

@@ -47,6 +47,7 @@ pub struct Input {
     buffer: BytesMut,
     /// For the payload that is arriving, or that was read last.
     charge: Charge,
+    received: u64,
 }
 
 pub struct Output {
@@ -54,6 +55,7 @@ pub struct Output {
     buffer: Vec<u8>,
     /// How much of the buffer has been sent.
     sent: usize,
+    sent_in_all: u64,
     /// The number of the next packet in either direction.
     pub sequence: u8,
 }
@@ -64,9 +66,25 @@ impl Packets {
         let (reader, writer) = tokio::io::split(usage.pace(stream));
         Packets {
             usage,
-            input: Input { stream: reader, buffer: BytesMut::new(), charge: Charge::default() },
-            output: Output { stream: writer, buffer: Vec::new(), sent: 0, sequence: 0 },
+            input: Input {
+                stream: reader,
+                buffer: BytesMut::new(),
+                charge: Charge::default(),
+                received: 0,
+            },
+            output: Output {
+                stream: writer,
+                buffer: Vec::new(),
+                sent: 0,
+                sent_in_all: 0,
+                sequence: 0,
+            },
         }
+    }
+
+    /// The bytes that were received and sent since the last call.
+    pub fn take_traffic(&mut self) -> (u64, u64) {
+        (std::mem::take(&mut self.input.received), std::mem::take(&mut self.output.sent_in_all))
     }
 
     /// Reads the next payload, which may have up to `limit` bytes.
@@ -149,9 +167,10 @@ impl Input {
             if self.buffer.capacity() - self.buffer.len() < READ_CHUNK / 4 {
                 self.buffer.reserve(READ_CHUNK);
             }
-            if !matches!(self.stream.read_buf(&mut self.buffer).await, Ok(1..)) {
+            let Ok(count @ 1..) = self.stream.read_buf(&mut self.buffer).await else {
                 return Err(ReadError::Closed);
-            }
+            };
+            self.received += count as u64;
         }
         Ok(())
     }
@@ -179,7 +198,7 @@ impl Output {
                 written => self.sent += written,
             }
         }
-        self.sent = 0;
+        self.sent_in_all += std::mem::take(&mut self.sent) as u64;
         self.buffer.clear();
         self.buffer.shrink_to(2 * FLUSH_AT);
         self.stream.flush().await

@@ -115,8 +115,7 @@ fn value(fields: &mut Reader, ty: u16, charset: Charset) -> Result<Value, Malfor
 fn string(bytes: Bytes, code: u8, charset: Charset) -> Value {
     match (code, charset) {
         (249..=252, _) | (_, Charset::Binary) => Value::Binary(bytes),
-        (_, Charset::Latin1) => Value::string(charset.decode(&bytes).into_owned()),
-        _ => Value::string(bytes),
+        _ => charset.value(bytes),
     }
 }
 

@@ -5,7 +5,7 @@ use super::handshake::Capabilities;
 use super::packet::Output;
 use bytes::BufMut;
 use sql_query::Outcome;
-use sql_types::Error;
+use sql_types::{Charset, Error};
 
 pub const IN_TRANSACTION: u16 = 1;
 pub const AUTOCOMMIT: u16 = 1 << 1;
@@ -47,9 +47,9 @@ pub fn end_of_rows(output: &mut Output, agreed: Capabilities, status: Status) {
 
 /// Sends an error. On a node that is cut off from the majority, a temporary error gets the
 /// SQLSTATE of a failed connection, on which drivers and pools change to another host.
-pub fn error(output: &mut Output, error: &Error, is_cut_off: bool) {
+pub fn error(output: &mut Output, error: &Error, is_cut_off: bool, charset: Charset) {
     let state = if is_cut_off && error.code == 1297 { "08S01" } else { error.sqlstate() };
-    output.write(|out| put_error_with(out, error, state));
+    output.write(|out| put_error_with(out, error, state, charset));
 }
 
 /// The answer to a login or a ping on a node that is cut off.
@@ -58,15 +58,17 @@ pub fn cut_off() -> Error {
 }
 
 pub fn put_error(out: &mut Vec<u8>, error: &Error) {
-    put_error_with(out, error, error.sqlstate());
+    put_error_with(out, error, error.sqlstate(), Charset::Utf8mb4);
 }
 
-fn put_error_with(out: &mut Vec<u8>, error: &Error, sqlstate: &str) {
+fn put_error_with(out: &mut Vec<u8>, error: &Error, sqlstate: &str, charset: Charset) {
     out.push(0xff);
     out.put_u16_le(error.code);
     out.push(b'#');
     out.extend(sqlstate.bytes());
-    out.extend(error.message[..error.message.floor_char_boundary(MESSAGE_MAX)].bytes());
+    let message = error.message[..error.message.floor_char_boundary(MESSAGE_MAX)].as_bytes();
+    let message = if charset.hides_ascii() { charset.encode(message) } else { message.into() };
+    out.extend(&message[..message.len().min(MESSAGE_MAX)]);
 }
 
 fn put_ok(out: &mut Vec<u8>, marker: u8, outcome: &Outcome, status: Status) {

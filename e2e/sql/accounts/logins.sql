@@ -1,0 +1,75 @@
+# One's own password.
+CREATE USER cy IDENTIFIED WITH mysql_native_password BY 'a'
+CREATE USER di IDENTIFIED WITH mysql_native_password BY 'd'
+login cy a
+u> SET PASSWORD = 'b'
+login cy a
+login cy b
+u> ALTER USER USER() IDENTIFIED BY 'c' REPLACE 'wrong'
+u> ALTER USER USER() IDENTIFIED BY 'c' REPLACE 'b'
+u> ALTER USER di IDENTIFIED BY 'x'
+u> ALTER USER cy IDENTIFIED BY 'x' REQUIRE NONE
+u> ALTER USER cy WITH MAX_USER_CONNECTIONS 0
+ALTER USER di IDENTIFIED BY 'x' REPLACE 'd'
+login cy c
+
+# TLS and locks.
+ALTER USER cy REQUIRE SSL
+login cy c
+login cy c tls
+u> ALTER USER cy REQUIRE NONE
+ALTER USER cy ACCOUNT LOCK
+login cy c tls
+SELECT ssl_type, account_locked FROM mysql.user WHERE User = 'cy'
+ALTER USER cy REQUIRE NONE ACCOUNT UNLOCK
+login cy c
+CREATE USER open REQUIRE SSL ACCOUNT LOCK
+SELECT authentication_string, ssl_type FROM mysql.user WHERE User = 'open'
+DROP USER cy, di, open
+
+# Accounts of one name have their own passwords and privileges.
+CREATE DATABASE sites
+CREATE USER 'app'@'127.0.0.2' IDENTIFIED WITH mysql_native_password BY 'two'
+login app two
+login app two from 127.0.0.2
+u> SELECT CURRENT_USER()
+CREATE USER 'app'@'127.0.0.2'
+CREATE USER 'app'@'127.0.1.%' IDENTIFIED WITH mysql_native_password BY 'pattern'
+CREATE USER 'app'@'127.0.2.0/255.255.255.0' IDENTIFIED WITH mysql_native_password BY 'mask'
+CREATE USER 'app'@'127.0.3.0/24' IDENTIFIED WITH mysql_native_password BY 'bits'
+GRANT SELECT ON sites.* TO app
+GRANT SELECT ON sites.* TO 'app'@'127.0.0.2'
+GRANT CREATE ON sites.* TO 'app'@'127.0.1.%'
+login app mask from 127.0.4.1
+login app mask from 127.0.2.9
+u> SELECT CURRENT_USER()
+login app bits from 127.0.3.9
+u> SELECT CURRENT_USER()
+login app@127.0.1.% pattern
+CREATE USER app IDENTIFIED WITH mysql_native_password BY 'any'
+login app any from 127.0.1.7
+login app pattern from 127.0.1.7
+u> SHOW GRANTS
+u> SHOW GRANTS FOR 'app'@'127.0.0.2'
+u> CREATE TABLE sites.t (a INT)
+u> SELECT * FROM sites.t
+u> SET PASSWORD = 'new'
+login app new from 127.0.1.7
+login app two from 127.0.0.2
+u> SELECT * FROM sites.t
+u> SELECT * FROM information_schema.SCHEMA_PRIVILEGES
+login app any
+u> SELECT CURRENT_USER()
+u> SELECT * FROM sites.t
+SELECT User, Host FROM mysql.user WHERE User = 'app' ORDER BY Host
+SHOW GRANTS FOR 'app'@'10.%'
+DROP USER IF EXISTS 'app'@'10.%'
+RENAME USER 'app'@'127.0.0.2' TO 'app'@'127.0.1.%'
+RENAME USER 'app'@'127.0.0.2' TO 'app'@'127.0.0.3'
+login app two from 127.0.0.2
+login app two from 127.0.0.3
+u> SHOW GRANTS
+DROP USER 'app'@'127.0.0.3'
+login app new from 127.0.1.7
+DROP USER app, 'app'@'127.0.1.%', 'app'@'127.0.2.0/255.255.255.0', 'app'@'127.0.3.0/24'
+DROP DATABASE sites

@@ -1,0 +1,119 @@
+"""Roles, hosts and the options of accounts, on MySQL's ports and over HTTP."""
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+from conftest import PORTS, connect, error_of, rows
+from logins import transcript
+from pymysql.constants import CLIENT
+
+SCRIPTS = Path(__file__).parent / "accounts"
+TLS_PORT = int(os.environ["UNDERPIN_MYSQL_TLS"])
+
+
+def underpin(*words, user=None, password="", given=b""):
+    environment = os.environ | ({"UNDERPIN_USER": user, "UNDERPIN_PASSWORD": password} if user else {})
+    command = [os.environ["UNDERPIN_BIN"], *words]
+    done = subprocess.run(command, input=given, env=environment, capture_output=True, check=False)
+    return (done.stdout + done.stderr).decode()
+
+
+@pytest.mark.parametrize("name", sorted(path.stem for path in SCRIPTS.glob("*.sql")))
+def test_a_script_is_answered_as_by_mysql(name):
+    lines = transcript((PORTS[0], TLS_PORT), SCRIPTS / f"{name}.sql")
+    assert "".join(f"{line}\n" for line in lines) == (SCRIPTS / f"{name}.out").read_text()
+
+
+def test_sql_over_http_has_the_same_restrictions_and_roles(db, database):
+    def ask():
+        return underpin("sql", f"TABLE {database}.t", user="web", password="secret")
+
+    rows(db, "CREATE TABLE t AS SELECT 'visible' a")
+    rows(db, "CREATE ROLE reading")
+    rows(db, "GRANT SELECT ON t TO reading")
+    rows(db, "CREATE USER web@localhost IDENTIFIED BY 'secret' DEFAULT ROLE reading")
+    underpin("user", "set", "web", "+info")
+    assert "visible" in ask()
+    for statement, refusal in [
+        ("ALTER USER web@localhost ACCOUNT LOCK", "Account is locked"),
+        ("ALTER USER web@localhost REQUIRE SSL ACCOUNT UNLOCK", "requires TLS"),
+        ("RENAME USER web@localhost TO web@'10.%'", "another host"),
+    ]:
+        rows(db, statement)
+        assert refusal in ask()
+
+
+def test_a_restriction_of_an_administrator_is_said_to_hold_only_for_sql(db):
+    underpin("user", "set", "boss", "on", "nopass", "+@all", "~*")
+    with connect(user="boss") as boss:
+        assert rows(boss, "SELECT CURRENT_ROLE()") == [("NONE",)]
+    rows(db, "ALTER USER boss REQUIRE SSL")
+    assert "only for SQL" in rows(db, "SHOW WARNINGS")[0][2]
+    assert error_of(connect, user="boss") == 1045
+
+
+def test_only_a_user_of_sql_changes_its_password_and_none_removes_it(db):
+    underpin("user", "set", "cache", "on", "nopass", "+get")
+    rows(db, "CREATE USER own IDENTIFIED BY 'old'")
+    underpin("user", "set", "own", "+info")
+    with connect(user="cache") as cache, connect(user="own", password="old") as own:
+        assert error_of(rows, cache, "SET PASSWORD = 'new'") == 1227
+        assert error_of(rows, own, "SET PASSWORD = ''") == 1819
+        rows(own, "SET PASSWORD = 'new'")
+    assert "own@%" in underpin("sql", "SELECT CURRENT_USER()", user="own", password="new")
+    assert "own@%" not in underpin("sql", "SELECT CURRENT_USER()", user="own", password="old")
+
+
+def test_a_copied_account_is_closed_and_keeps_its_options(db):
+    rows(db, "CREATE USER copied IDENTIFIED BY 'secret' WITH MAX_USER_CONNECTIONS 3")
+    [(definition,)] = rows(db, "SHOW CREATE USER copied")
+    rows(db, definition.replace("CREATE", "ALTER"))
+    connect(user="copied", password="secret").close()
+    rows(db, "DROP USER copied")
+    rows(db, definition)
+    assert rows(db, "SHOW CREATE USER copied") == [(definition,)]
+    assert [error_of(connect, user="copied", password=it) for it in ["", "secret"]] == [1045] * 2
+
+
+def test_a_role_that_was_deleted_elsewhere_leaves_no_members(db):
+    for statement in ["CREATE ROLE gone", "CREATE USER member DEFAULT ROLE gone"]:
+        rows(db, statement)
+    underpin("user", "delete", "gone")
+    rows(db, "CREATE ROLE gone")
+    assert rows(db, "SHOW GRANTS FOR member") == [("GRANT USAGE ON *.* TO `member`@`%`",)]
+    assert error_of(rows, db, "GRANT root TO member") == 1235
+
+
+def test_only_writes_that_a_replica_can_repeat_are_logged_as_statements(db):
+    rows(db, "CREATE TABLE t (id INT PRIMARY KEY, a DOUBLE)")
+    rows(db, "CREATE TABLE counted (id SERIAL)")
+    rows(db, "INSERT INTO t VALUES (1, 1), (2, 2)")
+    rows(db, "SET binlog_format = STATEMENT")
+    rows(db, "REPLACE INTO t SELECT 3, COUNT(*) FROM t")
+    for statement in [
+        "UPDATE t SET a = RAND()",
+        "UPDATE t SET a = @a",
+        "DELETE FROM t LIMIT 1",
+        "REPLACE INTO t SELECT 4, a FROM t",
+        "INSERT INTO counted VALUES ()",
+    ]:
+        assert error_of(rows, db, statement) == 1235, statement
+    assert rows(db, "TABLE t") == [(1, 1), (2, 2), (3, 2)]
+    assert error_of(rows, db, "SET GLOBAL binlog_format = STATEMENT") == 1235
+
+
+def test_scripts_in_gbk_are_split_where_mysql_splits_them(db, database):
+    """The second bytes of these characters are a backslash and a backtick."""
+    rows(db, "CREATE TABLE t (id SERIAL, a TEXT)")
+    insert = "INSERT INTO t (a) SELECT '誠' `誤`; INSERT INTO t (a) VALUES ('誠'';');"
+    script = f"USE {database}; SET NAMES gbk; {insert}".encode("gbk")
+    underpin("sql", given=script)
+    with connect(client_flag=CLIENT.MULTI_STATEMENTS) as other, other.cursor() as cursor:
+        cursor.execute(script)
+    with connect(database=database, charset="gbk") as chinese:
+        assert rows(chinese, "SELECT a FROM t ORDER BY id") == [("誠",), ("誠';",)] * 2
+        rows(chinese, "CREATE TABLE u (a CHAR(1) PRIMARY KEY) SELECT '誠' a")
+        with pytest.raises(Exception, match="Duplicate entry"):
+            rows(chinese, "INSERT INTO u VALUES (%s)", ["誠"])

@@ -1,0 +1,70 @@
+//! Accounts, the catalogs about them, and the tools and applications of Debian that use them.
+
+use std::path::PathBuf;
+use std::process::Command;
+use underpin_e2e::cluster::Cluster;
+use underpin_e2e::files::succeed;
+use underpin_e2e::sql::SqlServers;
+use underpin_e2e::{place, wait};
+
+#[test]
+fn roles_hosts_and_options_hold_on_all_ports() {
+    succeed(&mut SqlServers::start(1).pytest("test_accounts.py"));
+}
+
+#[test]
+fn hosts_are_enforced_only_where_the_setting_says_so() {
+    let mut nodes = SqlServers::start(1);
+    let config = nodes.servers.home(0).join("underpin.toml");
+    let restart = |nodes: &mut SqlServers, from: &str, to: &str| {
+        let text = std::fs::read_to_string(&config).unwrap();
+        assert!(text.contains(from), "{text}");
+        std::fs::write(&config, text.replace(from, to)).unwrap();
+        nodes.servers.kill(0);
+        Cluster::start(&mut nodes.servers, 0);
+        let serves = || nodes.try_query(0, "SELECT 1").ok();
+        wait::until("SQL", wait::READY, serves);
+    };
+    let logs_in = |nodes: &SqlServers, user: &str| {
+        let mut client = nodes.client("mariadb");
+        client.args(["--no-defaults", "-h127.0.0.1", &format!("-P{}", nodes.ports.start)]);
+        client.args(["-u", user, "-e", "DO 1"]).output().unwrap().status.success()
+    };
+    let (enforce, ignore) = ("account_hosts = \"enforce\"", "account_hosts = \"ignore\"");
+    nodes.query(0, "CREATE USER early@'10.%'");
+    restart(&mut nodes, enforce, ignore);
+    let warnings =
+        nodes.query(0, "CREATE USER late@'10.%'; SHOW WARNINGS; GRANT PROCESS ON *.* TO late");
+    assert!(warnings.contains("is ignored"), "{warnings}");
+    assert_eq!([logs_in(&nodes, "early"), logs_in(&nodes, "late")], [false, true]);
+    restart(&mut nodes, ignore, enforce);
+    assert!(!logs_in(&nodes, "late"));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_phpmyadmin_the_exporter_and_pt_show_grants_work() {
+    let packages = unpacked();
+    succeed(SqlServers::start(1).pytest("test_tools.py").env("UNDERPIN_DEBIAN", packages));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_roundcube_powerdns_and_bacula_install_and_work() {
+    let packages = unpacked();
+    succeed(SqlServers::start(1).pytest("test_applications.py").env("UNDERPIN_DEBIAN", packages));
+}
+
+/// The folder with the packages of `applications/packages.txt`. Installing them would start servers.
+fn unpacked() -> PathBuf {
+    static ONE_AT_A_TIME: std::sync::Mutex<()> = std::sync::Mutex::new(());
+    let (_turn, folder) = (ONE_AT_A_TIME.lock(), place::target().join("deep-sql-applications"));
+    if !folder.join("unpacked").exists() {
+        std::fs::create_dir_all(&folder).unwrap();
+        let unpack = "apt-get download \"$@\" && for it in *.deb; do dpkg -x $it . || exit; done &&
+                      touch unpacked";
+        let packages = include_str!("../../sql/applications/packages.txt").lines();
+        succeed(Command::new("sh").args(["-c", unpack, "sh"]).args(packages).current_dir(&folder));
+    }
+    folder
+}

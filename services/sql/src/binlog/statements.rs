@@ -1,0 +1,87 @@
+//! Logs a write as its text, for a session that has set `binlog_format` to `STATEMENT`.
+//!
+//! pt-table-checksum needs that: a replica must compute the checksums from its own rows. A write that
+//! could have another effect on an equal replica is refused. Changefeeds still get the rows.
+
+use crate::catalog::Object;
+use crate::session::Session;
+use crate::syntax::varying::{is_word, varying_part};
+use replication::source::Recorder;
+use sql_query::schema::{Column, ColumnDefault, TableName};
+use sql_query::syntax::tokenize;
+use sql_query::{Call, Outcome, Plan, Privilege};
+use sql_store::{Isolation, Transaction};
+use sql_types::{Context, Error, Result};
+
+/// Call this after a plan has run. `used` are the tables and views that it names.
+pub fn record(
+    session: &Session,
+    cx: &Context,
+    txn: &Transaction,
+    (plan, used): (&Plan, &[(Privilege, TableName, Option<String>)]),
+    outcome: &Outcome,
+) -> Result<()> {
+    let writes_stored = plan.tables().iter().any(|(table, written)| *written && !table.temporary);
+    if !session.variables.logs_statements || !super::records_rows(session) || !writes_stored {
+        return Ok(());
+    }
+    let Some(text) = &session.replication.statement else {
+        return Err(refusal("is prepared, or is part of another statement"));
+    };
+    let is_table = |name: &TableName| {
+        !session.temporary.contains_key(name)
+            && matches!(session.catalog.objects.get(name), Some(Object::Table(_)))
+    };
+    let why = match () {
+        () if txn.isolation() == Isolation::ReadCommitted => "runs under READ COMMITTED",
+        () if !used.iter().all(|(_, name, _)| is_table(name)) => "uses a view or a temporary table",
+        () if let Some(why) = obstacle(session, plan) => why,
+        () => {
+            check_text(text, cx, outcome)?;
+            let query = super::query(session, cx, session.database.clone(), text.clone());
+            return Recorder::statement(txn, &query);
+        }
+    };
+    Err(refusal(why))
+}
+
+fn obstacle(session: &Session, plan: &Plan) -> Option<&'static str> {
+    let written = Vec::from_iter(plan.tables().iter().filter(|(_, written)| *written));
+    let [(table, _)] = &written[..] else { return Some("changes several tables") };
+    let varies = |column: &Column| {
+        column.auto_increment.is_some()
+            || matches!(column.default, Some(ColumnDefault::Expression(_)))
+    };
+    let calls = [Call::Division, Call::GroupConcat, Call::JsonArrayAgg];
+    match () {
+        () if table.columns.iter().any(varies) => Some("may generate ids or default values"),
+        () if session.catalog.cascades_from(&table.name) => Some("may cascade"),
+        () if calls.iter().any(|it| plan.has_call(*it)) => {
+            Some("depends on the replica's settings")
+        }
+        () => None,
+    }
+}
+
+fn check_text(text: &[u8], cx: &Context, outcome: &Outcome) -> Result<()> {
+    let tokens = tokenize(text, cx.mode)?;
+    let has = |word: &str| tokens.iter().any(|it| is_word(it, word));
+    if let Some(part) = varying_part(&tokens) {
+        return Err(refusal(&format!("depends on {part}")));
+    }
+    if has("LAST_INSERT_ID") || tokens.iter().any(crate::syntax::varying::is_user_variable) {
+        return Err(refusal("depends on a value of the session"));
+    }
+    // With several rows, their order may decide which of them wins or is skipped.
+    let is_single = ["Records: 0 ", "Records: 1 "].iter().any(|it| outcome.info.starts_with(it));
+    if (has("SELECT") || has("TABLE") || has("IGNORE") || has("JOIN")) && !is_single {
+        return Err(refusal("may depend on the order of rows"));
+    }
+    Ok(())
+}
+
+pub fn refusal(why: &str) -> Error {
+    Error::unsupported(format!(
+        "binlog_format=STATEMENT for a write that {why}; set binlog_format to ROW"
+    ))
+}

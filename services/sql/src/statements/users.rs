@@ -1,0 +1,268 @@
+//! CREATE, ALTER, RENAME and DROP USER, and the same for roles.
+
+use super::accounts::{Accounts, failed};
+use super::roles;
+use crate::access;
+use crate::syntax::account::{Identified, Options, Password, Roles, User};
+use crate::users::{self, ANY_HOST, Account, hosts, rule};
+use kit::{Credentials, Denied, LoginKind, UserChange};
+use ring::rand::{SecureRandom, SystemRandom};
+use sql_types::{Error, Level, Result};
+
+/// The longest host of an account.
+const HOST_MAX: usize = 255;
+
+pub async fn create(
+    accounts: &Accounts<'_>,
+    users: &[Identified],
+    if_not_exists: bool,
+    options: &Options,
+) -> Result<()> {
+    accounts.require_administrator()?;
+    let (directory, mut granted) = (accounts.read(), Vec::new());
+    if let Some(Roles::Listed(listed)) = &options.default_roles {
+        for role in roles::find(accounts, &directory, listed, 3162)? {
+            granted.extend([users::ROLE, users::DEFAULT_ROLE].map(|it| rule(it, &role.user.name)));
+            granted.push(access::STRICT_RULE.into());
+        }
+    }
+    let operation = if options.is_role { "CREATE ROLE" } else { "CREATE USER" };
+    for Identified { user, .. } in users {
+        check_host(user)?;
+        if !if_not_exists && accounts.find(&directory, user).is_some() {
+            return Err(failed(operation, user));
+        }
+    }
+    for Identified { user, password, .. } in users {
+        let directory = accounts.read();
+        let (None, Some(name)) = (accounts.find(&directory, user), &user.name) else {
+            accounts.tolerate(if_not_exists, 3163, user, operation)?;
+            continue;
+        };
+        let mut change = change_of(options);
+        let key = match directory.get(name) {
+            None => name.clone(),
+            Some(_) => {
+                change.grant.push(rule(users::NAME, name));
+                format!("{name}@{}", user.host())
+            }
+        };
+        if directory.get(&key).is_some() {
+            return Err(failed(operation, user));
+        }
+        change.enabled = Some(true);
+        change.grant.extend(granted.iter().cloned());
+        change.grant.push(host_rule(accounts, user, directory.enforces_hosts));
+        change.password = match password {
+            _ if options.is_role => None,
+            Some(Password::Given(password)) => Some(password.clone().into()),
+            Some(Password::Hidden) => Some(unknown_password(accounts, user)?.into()),
+            None => Some(Default::default()),
+        };
+        // A role that was deleted through another protocol has left its grants behind.
+        roles::forget(accounts, &key).await?;
+        accounts.change(&key, change).await?;
+    }
+    Ok(())
+}
+
+pub async fn alter(
+    accounts: &Accounts<'_>,
+    users: &[Identified],
+    if_exists: bool,
+    options: &Options,
+) -> Result<()> {
+    let (directory, mut changes) = (accounts.read(), Vec::new());
+    for Identified { user, password, replaced } in users {
+        let found = accounts.find(&directory, user);
+        let is_own = found.is_some_and(|it| accounts.is_own(it));
+        let only_password = matches!(password, Some(Password::Given(_))) && options.is_empty();
+        if !(is_own && only_password) {
+            accounts.require_administrator()?;
+        }
+        let Some(account) = found else {
+            accounts.tolerate(if_exists, 3162, user, "ALTER USER")?;
+            continue;
+        };
+        if let Some(replaced) = replaced {
+            check_current_password(accounts, is_own, replaced).await?;
+        }
+        let mut change = change_of(options);
+        change.password = match password {
+            Some(Password::Given(password)) => {
+                check_new_password(accounts, account, password)?;
+                Some(password.clone().into())
+            }
+            Some(Password::Hidden) if !accounts.users.has_password(account).await => {
+                Some(unknown_password(accounts, user)?.into())
+            }
+            _ => None,
+        };
+        if let Some(chosen) = &options.default_roles {
+            roles::set_defaults(accounts, &directory, account, chosen, &mut change)?;
+        }
+        if options.requires_tls == Some(true) || options.is_locked == Some(true) {
+            warn_of_administrator(accounts, account);
+        }
+        changes.push((account, change));
+    }
+    for (account, change) in changes {
+        accounts.change(&account.user.name, change).await?;
+    }
+    Ok(())
+}
+
+pub async fn drop(
+    accounts: &Accounts<'_>,
+    users: &[User],
+    if_exists: bool,
+    operation: &str,
+) -> Result<()> {
+    accounts.require_administrator()?;
+    let (directory, mut found) = (accounts.read(), Vec::new());
+    for user in users {
+        match accounts.find(&directory, user) {
+            Some(account) => found.push(&account.user.name),
+            None => accounts.tolerate(if_exists, 3162, user, operation)?,
+        }
+    }
+    for user in found {
+        roles::forget(accounts, user).await?;
+        accounts.delete(user).await?;
+    }
+    Ok(())
+}
+
+/// Gives accounts other hosts. A user's name cannot change, because other services know it.
+pub async fn rename(accounts: &Accounts<'_>, pairs: &[(User, User)]) -> Result<()> {
+    accounts.require_administrator()?;
+    for (old, new) in pairs {
+        check_host(new)?;
+        let directory = accounts.read();
+        let account = accounts.find(&directory, old).ok_or_else(|| failed("RENAME USER", old))?;
+        if new.name.as_ref() != Some(&account.name) {
+            return Err(Error::unsupported(
+                "RENAME USER to another name; only the host can change",
+            ));
+        }
+        if accounts.find(&directory, new).is_some_and(|it| it.host == new.host()) {
+            return Err(failed("RENAME USER", old));
+        }
+        let revoke = account.rules(users::HOST).chain(account.rules(users::IGNORED_HOST)).collect();
+        let is_enforced = directory.enforces_hosts || account.host != ANY_HOST;
+        if is_enforced && new.host() != ANY_HOST {
+            warn_of_administrator(accounts, account);
+        }
+        let grant = vec![host_rule(accounts, new, is_enforced)];
+        accounts.change(&account.user.name, UserChange { revoke, grant, ..<_>::default() }).await?;
+    }
+    Ok(())
+}
+
+fn change_of(options: &Options) -> UserChange {
+    let mut change = UserChange { max_connections: options.max_connections, ..<_>::default() };
+    for (is_on, rule) in [
+        (options.requires_tls, users::REQUIRES_TLS),
+        (options.is_locked, users::LOCKED),
+        (options.is_role.then_some(true), users::IS_ROLE),
+    ] {
+        match is_on {
+            Some(true) => change.grant.push(rule.into()),
+            Some(false) => change.revoke.push(rule.into()),
+            None => {}
+        }
+    }
+    // A user that is disabled is shown as locked.
+    change.enabled = (options.is_locked == Some(false)).then_some(true);
+    change
+}
+
+fn check_host(user: &User) -> Result<()> {
+    if user.host().chars().count() <= HOST_MAX {
+        return Ok(());
+    }
+    let message = format!(
+        "String '{:.70}' is too long for host name (should be no longer than {HOST_MAX})",
+        user.host()
+    );
+    Err(Error::new(1470, message))
+}
+
+/// The rule that stores an account's host. It warns if the host will not work as it does in MySQL.
+fn host_rule(accounts: &Accounts<'_>, user: &User, is_enforced: bool) -> String {
+    let host = user.host();
+    if host != ANY_HOST && !is_enforced {
+        let message = format!(
+            "The host '{host}' is ignored: the user may log in from any host until \
+             sql.account_hosts is set to enforce"
+        );
+        accounts.cx.record(Level::Warning, Error::new(1235, message));
+        return rule(users::IGNORED_HOST, host);
+    }
+    if hosts::matches_nothing(host) {
+        let message = format!(
+            "No client can log in from '{host}', because names of hosts are not resolved; use an \
+             address or a network"
+        );
+        accounts.cx.record(Level::Warning, Error::new(1285, message));
+    }
+    rule(users::HOST, host)
+}
+
+fn warn_of_administrator(accounts: &Accounts<'_>, account: &Account) {
+    if account.user.administrator {
+        let message = format!(
+            "The restriction holds only for SQL. {} is an administrator of the cluster, and can \
+             read all data and remove the restriction through other protocols",
+            account.quoted()
+        );
+        accounts.cx.record(Level::Warning, Error::new(1235, message));
+    }
+}
+
+/// A password that nobody knows.
+fn unknown_password(accounts: &Accounts<'_>, user: &User) -> Result<Vec<u8>> {
+    let message = format!("{user} cannot log in until it gets a password; hashes are not copied");
+    accounts.cx.record(Level::Warning, Error::new(1235, message));
+    let mut bytes = [0; 32];
+    let filled = SystemRandom::new().fill(&mut bytes);
+    filled.map_err(|_| Error::internal("the operating system gave no random bytes"))?;
+    Ok(crate::text::hex(&bytes).into())
+}
+
+/// A password holds for all protocols. So only the users of SQL may change their own, and a user
+/// that has only a certificate may not give itself one.
+fn check_new_password(accounts: &Accounts<'_>, account: &Account, password: &[u8]) -> Result<()> {
+    let is_for_sql = account.rules("mysql:").chain(account.rules("sql:")).next().is_some();
+    if !is_for_sql || !account.user.has_login {
+        return accounts.require_administrator();
+    }
+    if password.is_empty() && !accounts.access.may_on_server(&access::ADMIN) {
+        let message = "Your password does not satisfy the current policy requirements: only an \
+                       administrator can remove a password";
+        return Err(Error::new(1819, message));
+    }
+    Ok(())
+}
+
+/// REPLACE. It is checked as a login is, so that wrong guesses are slowed down and audited.
+async fn check_current_password(accounts: &Accounts<'_>, is_own: bool, given: &[u8]) -> Result<()> {
+    if !is_own {
+        let message = "Do not specify the current password while changing it for other users.";
+        return Err(Error::new(3893, message));
+    }
+    let caller = accounts.caller()?;
+    let proof =
+        Credentials::Password { user: caller.user.clone(), password: given.to_vec().into() };
+    let (context, connection) = (&accounts.users.context, users::own_connection(caller.address));
+    match context.login_as(LoginKind::Session("mysql"), &connection, proof).await {
+        Ok(_) => Ok(()),
+        Err(why @ Denied::Unavailable) => {
+            Err(Error::new(1297, format!("Got temporary error: {why}")))
+        }
+        Err(_) => {
+            let message = "Incorrect current password. Specify the correct password which has to be replaced.";
+            Err(Error::new(3891, message))
+        }
+    }
+}
