@@ -43,7 +43,7 @@ pub enum ExistingView {
 
 /// The kinds of objects that MySQL has and this server does not.
 const MISSING: &[&str] =
-    &["TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "ROLE", "TABLESPACE", "SERVER", "INSTANCE"];
+    &["TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "TABLESPACE", "SERVER", "INSTANCE"];
 
 /// Reads what follows CREATE.
 pub fn create(cursor: &mut Cursor, mode: SqlMode) -> Result<Definition> {
