@@ -1,8 +1,11 @@
-"""Large data: collections in slices, and the cost of an increment."""
+"""Large data: collections in slices, the cost of an increment, and compaction."""
 
 import random
+import threading
 
-from servers import Cluster, points
+import confluent_kafka as ck
+from servers import DEADLINE, Background, Cluster, Proxy, points, until
+from workload import kafka
 
 MIB = 1 << 20
 
@@ -52,3 +55,41 @@ def test_an_increment_costs_the_same_with_ten_times_the_data(tmp_path):
         costs.append([point["written_bytes"] for point in points(archive)])
     print(f"bytes of the base and of the increment: {costs}")
     assert costs[1][0] > 9 * costs[0][0] and costs[1][1] < 1.05 * costs[0][1]
+
+
+def test_compaction_that_overtakes_a_cut_fails_a_backup_and_moves_a_point(tmp_path):
+    archive, held, is_compacted = tmp_path / "archive", [], threading.Event()
+    config = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
+
+    def hold():
+        held.append(True)
+        is_compacted.wait(DEADLINE)
+
+    # Both commands end their snapshot just before they read the records.
+    with Cluster(tmp_path) as cluster, Proxy(cluster, b"\r\nEND\r\n", hold) as proxy:
+        assert cluster.http("POST", "/v1/topics", {"name": "state", "config": config})[0] == 200
+        producer = ck.Producer(kafka(cluster, transactional_id="writer"))
+        producer.init_transactions(DEADLINE)
+
+        def write(value):
+            cluster.redis().set("value", value)
+            producer.begin_transaction()
+            producer.produce("state", value, "key")
+            producer.commit_transaction(DEADLINE)
+
+        write("old")
+        run = ["archive", "run", archive, "--once", *proxy.flags]
+        with (
+            Background(tmp_path / "1.log", "backup", tmp_path / "backup", *proxy.flags) as backup,
+            Background(tmp_path / "2.log", *run) as archiver,
+        ):
+            until("both cuts", lambda: len(held) >= 2)
+            write("new")
+            until("compaction", lambda: len(cluster.values("state")) == 1, pause=2)
+            is_compacted.set()
+            assert (backup.process.wait(), archiver.process.wait()) == (5, 0)
+            backup.wait_for("compaction has overtaken")
+        values = cluster.values("state")
+    with Cluster(tmp_path) as restored:
+        restored.run("archive", "restore", archive, "--time=latest")
+        assert (restored.redis().get("value"), restored.values("state")) == (b"new", values)

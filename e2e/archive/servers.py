@@ -3,7 +3,10 @@
 import itertools
 import json
 import os
+import socket
+import socketserver
 import subprocess
+import threading
 import time
 import urllib.error
 import urllib.request
@@ -180,3 +183,35 @@ class Cluster:
 
     def values(self, topic):
         return self.run("topic", "consume", topic).splitlines()
+
+
+class Proxy(socketserver.ThreadingTCPServer):
+    """Leads to a cluster's Redis port within a `with` block. It calls `hold` before it passes on
+    bytes that contain `word`."""
+
+    daemon_threads = True
+
+    def __init__(self, cluster, word, hold):
+        super().__init__(("127.0.0.1", 0), None)
+        self.node, self.word, self.hold = ("127.0.0.1", cluster.port("resp")), word, hold
+        self.flags = [f"--endpoint=127.0.0.1:{self.server_address[1]}", f"--timeout={DEADLINE}s"]
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+    def finish_request(self, client, _):
+        with socket.create_connection(self.node) as node:
+            threading.Thread(target=self.relay, args=[node, client], daemon=True).start()
+            self.relay(client, node)
+
+    def relay(self, source, target):
+        try:
+            while data := source.recv(1 << 16):
+                if self.word in data:
+                    self.hold()
+                target.sendall(data)
+            target.shutdown(socket.SHUT_WR)
+        except OSError:
+            pass

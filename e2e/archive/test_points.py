@@ -1,14 +1,11 @@
 """Points of a cluster that is in an unusual state."""
 
 import shutil
-import socket
-import socketserver
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 from kazoo.security import make_digest_acl
-from servers import Background, Cluster, points, underpin, until
+from servers import Background, Cluster, Proxy, points, underpin, until
 from workload import seconds
 
 
@@ -114,42 +111,18 @@ def test_an_alter_table_that_was_under_way_is_taken_back(tmp_path):
         assert restored.sql("SELECT * FROM shop.t") == rows
 
 
-class SlowCopies(socketserver.BaseRequestHandler):
-    """Passes a connection on to a node, and holds up the reads of leaderless buckets."""
-
-    def handle(self):
-        with socket.create_connection(self.server.node) as node:
-            threading.Thread(target=self.relay, args=[node, self.request], daemon=True).start()
-            self.relay(self.request, node)
-
-    def relay(self, source, target):
-        try:
-            while data := source.recv(1 << 16):
-                time.sleep(2.1 * (b"UNDERPIN.COPY" in data))
-                target.sendall(data)
-            target.shutdown(socket.SHUT_WR)
-        except OSError:
-            pass
-
-
 def test_a_point_says_that_a_slow_leaderless_bucket_is_older(tmp_path):
-    archive, proxy = (
-        tmp_path / "archive",
-        socketserver.ThreadingTCPServer(("127.0.0.1", 0), SlowCopies),
-    )
-    with Cluster(tmp_path) as cluster, proxy:
+    archive, run = tmp_path / "archive", ["archive", "run", "--every=200ms"]
+    with (
+        Cluster(tmp_path) as cluster,
+        Proxy(cluster, b"UNDERPIN.COPY", lambda: time.sleep(2.1)) as proxy,
+    ):
         cluster.run("bucket", "create", "carts", "--leaderless", "--copies", "1")
-        proxy.node, proxy.daemon_threads = ("127.0.0.1", cluster.port("resp")), True
-        threading.Thread(target=proxy.serve_forever, daemon=True).start()
-        endpoint = f"--endpoint=127.0.0.1:{proxy.server_address[1]}"
-        with Background(
-            tmp_path / "log", "archive", "run", archive, "--every=200ms", endpoint
-        ) as it:
-            it.wait_for("reading the leaderless bucket carts takes")
-            it.wait_for("point 1 ")
+        with Background(tmp_path / "log", *run, archive, *proxy.flags) as archiver:
+            archiver.wait_for("reading the leaderless bucket carts takes")
+            archiver.wait_for("point 1 ")
             cluster.redis().set("later", 1)
-            it.wait_for("point 2 ")
-        proxy.shutdown()
+            archiver.wait_for("point 2 ")
     first, second = points(archive)[:2]
     read = second["older"]["the leaderless bucket carts"]
     assert not first["older"] and first["began"] <= read < first["time"]
