@@ -75,7 +75,7 @@ pub fn restore(
                 }
                 let to = match target {
                     Some(to) => to,
-                    None => *target.insert(loader.open(saved.as_ref(), to)?),
+                    None => *target.insert(loader.open(saved.as_ref(), to, &keys[0].key)?),
                 };
                 loader.load(to, keys)?;
             }
@@ -92,7 +92,7 @@ pub fn restore(
 
 impl Loader<'_> {
     /// Opens the bucket that gets the keys, and takes up an interrupted restore. Returns its number.
-    fn open(&mut self, saved: Option<&Bucket>, name: &str) -> Result<u32, Failed> {
+    fn open(&mut self, saved: Option<&Bucket>, name: &str, first: &Bytes) -> Result<u32, Failed> {
         let number = open_bucket(&mut self.writing, saved, name)?;
         let position = self.attempt.position();
         // A bucket that was dropped and created again has another number.
@@ -107,6 +107,10 @@ impl Loader<'_> {
             ["blocks", "keys", "kept"].map(|name| position[name].as_u64().unwrap_or(0));
         self.stored = Stored { blocks, keys, kept: Staying { names: texts("names"), count } };
         self.resumable = self.stored.clone();
+        if !self.exists(number, first)? {
+            // Somebody has deleted what was stored.
+            (self.stored, self.resumable) = Default::default();
+        }
         for key in texts("begun").iter().filter_map(|key| base64::decode(key)) {
             let delete = Command::repeatable(["DEL"]).word(Bytes::from(key));
             client_of(&mut self.writing, number)?.call(&delete).map_err(Failed::call)?;
@@ -133,6 +137,12 @@ impl Loader<'_> {
         Ok(())
     }
 
+    fn exists(&mut self, bucket: u32, key: &Bytes) -> Result<bool, Failed> {
+        let client = client_of(&mut self.writing, bucket)?;
+        let found = client.call(&Command::read(["EXISTS"]).word(key)).map_err(Failed::call)?;
+        Ok(found.integer() != Some(0))
+    }
+
     fn save(&mut self, bucket: u32) -> Done {
         let Stored { blocks, keys, kept } = &self.resumable;
         self.attempt.save(json!({
@@ -147,9 +157,7 @@ impl Loader<'_> {
         let before = self.begun.len();
         for Key { key, .. } in keys.iter().filter(|key| key.kind == SLICE || is_large(key)) {
             if !self.overwrites && !self.begun.contains(key) {
-                let exists = Command::read(["EXISTS"]).word(key);
-                let found = client_of(&mut self.writing, bucket)?.call(&exists);
-                let is_new = found.map_err(Failed::call)?.integer() == Some(0);
+                let is_new = !self.exists(bucket, key)?;
                 self.begun.extend(is_new.then(|| key.clone()));
             }
         }
