@@ -5,6 +5,7 @@ was acknowledged. A bank moves money in SQL, under a changefeed. A pipeline copi
 another in Kafka's transactions.
 """
 
+import gc
 import json
 import random
 import threading
@@ -54,6 +55,10 @@ class Pipeline:
         self.reader = ck.Consumer(kafka(cluster, group_id="pipeline", enable_auto_commit=False))
         [place] = self.reader.committed([ck.TopicPartition("input", 0)], 30)
         self.reader.assign([ck.TopicPartition("input", 0, max(place.offset, 0))])
+
+    def close(self):
+        self.reader.close()
+        del self.writer
 
     def step(self):
         """Returns the last input that it has copied."""
@@ -111,6 +116,9 @@ class Workload:
         for thread in self.threads:
             thread.join()
         self.tree.stop()
+        # A Kafka client that lives on creates its topics in the next cluster with these ports.
+        del self.producer
+        gc.collect()
 
     def advance(self, count):
         """Waits until every counter has made so many more writes."""
@@ -204,7 +212,7 @@ class Workload:
         )
         pipeline = Pipeline(restored)
         until("the pipeline", lambda: pipeline.step() == b"end", pause=0)
-        pipeline.reader.close()
+        pipeline.close()
         assert read_topic(restored, "output") == [[*inputs, b"end"]] * PARTITIONS
 
         # The changefeed goes on, and has each row of the table once.
