@@ -106,7 +106,8 @@ impl Branch {
         let Branch { txn, name } = self;
         let mut buffer: Buffer = txn.take_buffer()?;
         let writes = buffer.take_writes();
-        let keys: Vec<Bytes> = writes.iter().map(|(key, _)| key.clone()).collect();
+        let rows = writes.iter().filter(|(key, _)| !crate::queue::is_message(key));
+        let keys: Vec<Bytes> = rows.map(|(key, _)| key.clone()).collect();
         txn.lock(&keys, Mode::Exclusive, txn.lock_wait()).await?;
         let (mut locks, own) = (txn.locks(), name_lock(name));
         locks.retain(|(target, _)| *target != own);

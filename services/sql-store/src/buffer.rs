@@ -42,6 +42,10 @@ impl Buffer {
         Ok(())
     }
 
+    pub fn enqueue(&mut self, queue: &[u8], message: Bytes) -> Result<()> {
+        self.write(crate::queue::uncommitted_key(queue, self.log.len() as u64), Some(message))
+    }
+
     pub fn append_event(&mut self, event: Bytes) -> Result<()> {
         self.grow(event.len())?;
         self.events.push(event);

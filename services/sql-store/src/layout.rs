@@ -9,7 +9,10 @@
 //! | `f` sequence, index | a [`FeedChunk`] |
 //! | `g` timestamp, serial or step | a [`BatchRecord`] |
 //! | `h` | the [`Head`] |
+//! | `m` length, queue, position | a message of a [queue](crate::queue) |
 //! | `n` name | the last id of a counter |
+//! | `o` queue | the cursor of its reader |
+//! | `q` | present once every node knows queues |
 //! | `s` holder, index | a chunk of a large transaction that is not applied yet, or its [`Progress`] |
 //! | `t` | the first sequence number of the feed |
 //! | `u` length, key, timestamp | the [`Version`] that the commit at this timestamp replaced |
@@ -26,6 +29,9 @@ pub const BUCKET: Bucket = Bucket::system("_sql");
 pub const TENURE: &str = "e";
 pub const HEAD: &str = "h";
 pub const FEED_START: &str = "t";
+pub const QUEUES_ENABLED: &str = "q";
+pub const MESSAGES: u8 = b'm';
+pub const CURSORS: u8 = b'o';
 pub const EVENTS: u8 = b'b';
 pub const FEED: u8 = b'f';
 pub const BATCHES: u8 = b'g';

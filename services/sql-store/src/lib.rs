@@ -41,6 +41,7 @@
 //! | `route` | the election of the manager, and the way to it |
 //! | `message`, `layout` | the formats of calls and of stored records |
 //! | `feed` | reading and trimming the change feed |
+//! | `queue` | messages that commit with a transaction, in the order of the commits |
 //! | `restore` | how a restore replaces the manager |
 //! | `manager` | the lock table, group commit, large transactions, and the collection of old versions |
 
@@ -59,6 +60,7 @@ mod manager;
 mod message;
 mod nodes;
 mod options;
+mod queue;
 mod range_set;
 pub mod restore;
 mod route;
@@ -77,6 +79,7 @@ pub use branch::Branch;
 pub use buffer::Savepoint;
 pub use listing::{Lock, LockHolder, LockList, LockObject, LockWait};
 pub use options::Options;
+pub use queue::{Position, Queue, QueueWatch};
 pub use scan::Scan;
 pub use session::{NamedLock, Session};
 pub use store::Store;

@@ -10,7 +10,8 @@ use crate::layout::{
 };
 use base::codec::DecodeError;
 use bytes::Bytes;
-use kit::backup::Row;
+use kit::backup::{Row, Snapshot};
+use kit::cli::report::{Exit, Failed};
 use kit::restore::Fence;
 
 pub use crate::layout::BUCKET;
@@ -55,6 +56,13 @@ pub fn skip_feed(rows: &mut [Row], skip: fn(u64) -> u64) -> Decoded<()> {
         row.1 = head.encode();
     }
     Ok(())
+}
+
+/// The newest timestamp that has been published in a backup's snapshot.
+pub fn published(snapshot: &mut dyn Snapshot) -> Result<u64, Failed> {
+    let head = find::<Head>(&snapshot.scan(&BUCKET, HEAD.as_bytes(), 1)?, HEAD);
+    let head = head.map_err(|why| Failed::new(Exit::No, format!("SQL's head record: {why}")))?;
+    Ok(head.unwrap_or_default().applied.timestamp)
 }
 
 fn raise(cluster: &[Row], backup: &[Row]) -> Decoded<Vec<Row>> {

@@ -105,6 +105,17 @@ impl Route {
         }
     }
 
+    /// This node's manager, once it has one.
+    pub async fn next_manager(&self) -> Arc<Manager> {
+        loop {
+            let changed = self.state_changed.notified();
+            if let Some(manager) = self.manager() {
+                return manager;
+            }
+            changed.await;
+        }
+    }
+
     async fn call_with_retries(self: &Arc<Self>, request: Request) -> Result<Reply> {
         let (deadline, tick) = (self.db.now() + self.options.call_timeout, self.options.tick());
         let mut pause = tick / 200;

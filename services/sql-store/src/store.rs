@@ -6,7 +6,7 @@ use crate::manager::Metrics;
 use crate::message::{Reply, Request};
 use crate::route::Route;
 use crate::{FeedEntry, Isolation, Options, Result, Session, Snapshot, Transaction, feed};
-use crate::{LockList, listing, nodes};
+use crate::{LockList, QueueWatch, listing, nodes};
 use bytes::Bytes;
 use handle::db::Database;
 use handle::peers::Peers;
@@ -81,6 +81,11 @@ impl Store {
     /// Whether the transaction manager runs on this node, as far as it knows.
     pub fn is_manager(&self) -> bool {
         self.client.route.manager().is_some()
+    }
+
+    /// Waits until the manager runs on this node, and watches its commits. It starts no manager.
+    pub async fn watch_queues(&self) -> QueueWatch {
+        QueueWatch::new(self.client.route.next_manager().await)
     }
 
     /// The database that it lies in.

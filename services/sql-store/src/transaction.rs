@@ -285,6 +285,12 @@ impl Transaction {
         self.open()?.buffer.append_event(event)
     }
 
+    /// Adds a message to a [queue](crate::Queue) if the transaction commits. Queues must be
+    /// [enabled](crate::Queue::enable).
+    pub fn enqueue(&self, queue: &[u8], message: Bytes) -> Result<()> {
+        self.open()?.buffer.enqueue(queue, message)
+    }
+
     /// Has the commit store what `encode` makes of the events that are left by then.
     pub fn encode_events_with(&self, encode: EventEncoder) {
         self.state().encoder = Some(encode);
@@ -463,7 +469,8 @@ impl Transaction {
     ) -> Result<Committed> {
         let client = &self.0.session.client;
         let writes = state.buffer.take_writes();
-        let mut targets: Vec<Target> = writes.iter().map(|(key, _)| Target::key(key)).collect();
+        let rows = writes.iter().filter(|(key, _)| !crate::queue::is_message(key));
+        let mut targets: Vec<Target> = rows.map(|(key, _)| Target::key(key)).collect();
         holder.with_held(|held| {
             targets.retain(|it| state.branch.is_none() && !held.covers(it, Mode::Exclusive));
         });

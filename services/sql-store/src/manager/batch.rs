@@ -3,9 +3,10 @@
 use crate::layout::{
     self, BUCKET, BatchRecord, DESTROYED, Decoded, Field, HolderId, KeyWrite, Version,
 };
-use crate::{Committed, KeyRange, Snapshot};
+use crate::{Committed, KeyRange, Snapshot, queue};
 use bytes::Bytes;
 use handle::db::Transaction;
+use std::collections::BTreeSet;
 
 /// The versions that one write replaces may have this many times `step_bytes`, unless it is one.
 pub const STEPS_REPLACED: usize = 16;
@@ -16,6 +17,8 @@ pub struct Batch {
     /// The new versions of rows, which are among the writes.
     pub rows: Vec<(Bytes, Bytes)>,
     pub record: BatchRecord,
+    /// The queues that get messages.
+    pub queues: BTreeSet<Bytes>,
     destroyed: u64,
 }
 
@@ -24,7 +27,17 @@ impl Batch {
         self.writes.push((key, Some(value.encode())));
     }
 
-    /// Adds new versions of rows, and moves the `stored` ones that they replace aside.
+    /// Adds a write if it is a message, and returns whether it is. `commit` is the place of its
+    /// transaction in the batch.
+    pub fn add_message(&mut self, (key, value): &KeyWrite, timestamp: u64, commit: u64) -> bool {
+        let Some((queue, key)) = queue::place(key, timestamp, commit) else { return false };
+        self.queues.insert(queue);
+        self.writes.push((key, value.clone()));
+        true
+    }
+
+    /// Adds new versions of rows, and moves the `stored` ones that they replace aside. Messages
+    /// among them must be those of one transaction that has the timestamp to itself.
     pub fn add_rows(
         &mut self,
         rows: &[KeyWrite],
@@ -32,7 +45,10 @@ impl Batch {
         timestamp: u64,
     ) -> Decoded<()> {
         assert_eq!(rows.len(), stored.len(), "each row needs its stored version");
-        for ((key, value), stored) in rows.iter().zip(stored) {
+        for (write @ (key, value), stored) in rows.iter().zip(stored) {
+            if self.add_message(write, timestamp, 0) {
+                continue;
+            }
             let old = stored.clone().map(Version::decode).transpose()?;
             let is_applied = old.as_ref().is_some_and(|old| old.timestamp == timestamp);
             if is_applied || (value.is_none() && old.is_none_or(|old| old.value.is_none())) {

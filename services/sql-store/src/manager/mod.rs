@@ -27,6 +27,7 @@ use crate::message::{
     Claim, CommitRequest, CounterChange, LockOutcome, LockRequest, OnConflict, Reply, Request,
     Target,
 };
+use crate::queue::Filled;
 use crate::signal::Stop;
 use crate::{Error, Options, Result, Snapshot, locked};
 use bytes::Bytes;
@@ -57,6 +58,8 @@ pub struct Manager {
     /// Wakes the writer, also when a large transaction can be published.
     commit_queued: Notify,
     commit_applied: Notify,
+    /// Wakes the watch of the queues.
+    pub queue_filled: Notify,
     pub stop: Stop,
 }
 
@@ -76,6 +79,7 @@ struct State {
     written: BTreeSet<u64>,
     /// Whether every node knows provisional versions.
     is_upgraded: bool,
+    filled: Filled,
 }
 
 #[derive(Clone)]
@@ -143,6 +147,7 @@ impl Manager {
             commits: VecDeque::new(),
             written: BTreeSet::new(),
             is_upgraded: false,
+            filled: Filled::default(),
         };
         let manager = Arc::new(Manager {
             db: db.clone(),
@@ -154,6 +159,7 @@ impl Manager {
             large_steps: Semaphore::new(large::STEPS_AT_ONCE),
             commit_queued: Notify::new(),
             commit_applied: Notify::new(),
+            queue_filled: Notify::new(),
             stop,
         });
         let mut writer = writer::Writer::new(Arc::clone(&manager), head);
@@ -189,6 +195,15 @@ impl Manager {
         }
         let reply = self.stop.or(Box::pin(self.dispatch(request))).await;
         reply.map_or(Reply::Interrupted, |reply| reply.unwrap_or_else(Reply::failed))
+    }
+
+    /// The newest timestamp up to which every write is in the bucket.
+    pub fn published(&self) -> u64 {
+        self.state().applied.timestamp
+    }
+
+    pub(crate) fn filled<T>(&self, access: impl FnOnce(&mut Filled) -> T) -> T {
+        access(&mut self.state().filled)
     }
 
     async fn dispatch(&self, request: Request) -> Result<Reply> {

@@ -211,12 +211,19 @@ impl Writer {
         self.manager.state().recent_writes = RecentWrites::after(timestamp);
         // If even this write is refused, the next manager tries it again.
         self.write(batch, head).await.map_err(|_| Replaced)?;
+        self.note_unknown_queues();
         if let Some((queued, later)) = self.large.remove(&timestamp) {
             self.answer(queued, Reply::Committed(committed));
             let commits = &mut self.manager.state().commits;
             later.into_iter().rev().for_each(|queued| commits.push_front(queued));
         }
         Ok(())
+    }
+
+    /// A large transaction has been published, and may have had messages.
+    fn note_unknown_queues(&self) {
+        self.manager.state().filled.is_incomplete = true;
+        self.manager.queue_filled.notify_one();
     }
 
     async fn staged(&self, request: &CommitRequest) -> crate::Result<Staged> {
@@ -252,9 +259,10 @@ impl Writer {
         let mut applied = self.head.applied;
         applied.timestamp += 1;
         let (mut batch, mut rows, mut outcomes) = (Batch::default(), BTreeMap::new(), Vec::new());
-        for request in requests {
+        for (place, request) in (0..).zip(requests) {
             let Body::Inline { writes, events } = &request.body else { unreachable!("not staged") };
-            rows.extend(writes.iter().cloned());
+            let is_row = |write: &&KeyWrite| !batch.add_message(write, applied.timestamp, place);
+            rows.extend(writes.iter().filter(is_row).cloned());
             let (offset, chunks) = (applied.feed_bytes, events.len().div_ceil(CHUNK_BYTES) as u64);
             outcomes.push(add_commit(&mut batch, request, events.len() as u64, &mut applied));
             for (index, events) in
@@ -304,7 +312,7 @@ impl Writer {
         let mut batch = Batch::default();
         if next_chunk == write_chunks + event_chunks {
             let head = Head { applied: target, pending: None, ..self.head.clone() };
-            return self.write(batch, head).await;
+            return self.write(batch, head).await.map(|()| self.note_unknown_queues());
         }
         let key = layout::staged_key(holder, next_chunk);
         let Some(chunk) = self.get(vec![key.clone()]).await?.pop().flatten() else {
@@ -408,6 +416,10 @@ impl Writer {
         let mut state = self.manager.state();
         batch.rows.iter().for_each(|(key, version)| state.rows.written(key, version));
         state.applied = head.applied;
+        if !batch.queues.is_empty() {
+            state.filled.names.extend(batch.queues);
+            self.manager.queue_filled.notify_one();
+        }
         self.head = head;
         Ok(())
     }
