@@ -1,5 +1,6 @@
 //! Records in Confluent's framing, for services that display or validate messages.
 
+use crate::Field;
 use crate::error::{Code, Error};
 use crate::formats::split_frame;
 use crate::registry::Registry;
@@ -50,6 +51,23 @@ impl Decoder {
         let checked = self.0.schema(id).await?.validate_framed(rest);
         compute::spend(0).map_err(Error::from)?;
         checked.map(|()| id).map_err(|why| misfit(id, &why))
+    }
+
+    /// The id of the newest version of a subject, if it has one.
+    pub async fn newest(&self, subject: &str) -> Result<Option<u32>, DecodeError> {
+        Ok(self.0.subject(subject).await?.visible(false).next_back().map(|version| version.id))
+    }
+
+    /// The top-level fields of a schema's records.
+    pub async fn fields(&self, id: u32) -> Result<Vec<Field>, DecodeError> {
+        Ok(self.0.schema(id).await?.fields())
+    }
+
+    /// The inverse of [`Decoder::decode`].
+    pub async fn encode(&self, id: u32, record: &Value) -> Result<Vec<u8>, DecodeError> {
+        let encoded = self.0.schema(id).await?.encode(record, None, Some(id));
+        compute::spend(0).map_err(Error::from)?;
+        encoded.map_err(|why| misfit(id, &why))
     }
 
     /// Whether a schema is a version of a subject, such as `orders-value`.

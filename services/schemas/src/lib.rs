@@ -12,6 +12,7 @@
 //! | `formats` | parses and compares schemas, and converts records to and from JSON |
 //! | `converter` | converts records by a schema's file, also Thrift's |
 //! | `decoder` | decodes records in Confluent's framing for other services |
+//! | `fields` | the top-level fields of records, which SQL shows as columns |
 //! | `diff` | the lines in which two versions differ |
 //! | `cli` | `underpin schema` |
 
@@ -21,11 +22,13 @@ mod converter;
 mod decoder;
 mod diff;
 mod error;
+mod fields;
 mod formats;
 mod registry;
 
 pub use converter::{Converter, Encoding};
 pub use decoder::{DecodeError, Decoded, Decoder};
+pub use fields::{Field, FieldKind};
 pub use formats::Import;
 
 use kit::{Service, Started, Tab};

@@ -95,6 +95,15 @@ impl Schema {
         }
     }
 
+    /// The top-level fields of its records. There are none if those are no objects.
+    pub fn fields(&self) -> Vec<crate::Field> {
+        match self {
+            Schema::Avro(schema) => schema.fields(),
+            Schema::Protobuf(schema) => schema.fields(),
+            Schema::Json(schema) => schema.fields(),
+        }
+    }
+
     /// The text that clients get.
     pub fn text(&self) -> &str {
         match self {

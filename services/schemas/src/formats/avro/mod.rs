@@ -4,6 +4,7 @@
 //! to named types nor their aliases, and its errors have no position.
 
 mod codec;
+mod fields;
 mod parser;
 mod resolution;
 

@@ -1,6 +1,7 @@
 //! JSON Schema, drafts 4 to 2020-12.
 
 mod compatibility;
+mod fields;
 mod validation;
 
 pub use compatibility::problems;

@@ -2,6 +2,7 @@
 
 mod codec;
 mod compatibility;
+mod fields;
 mod printer;
 
 pub use compatibility::problems;
