@@ -13,6 +13,7 @@
 //! | `groups` | consumer groups and their offsets |
 //! | [`held`] | delayed messages and half messages |
 //! | [`outbox`] | messages that commit with the rows of another service |
+//! | [`commits`] | messages that SQL transactions have committed |
 //! | [`queue`] | consuming single messages: invisibility, retries and dead letters |
 //! | `quota` | keeping a topic within its `quota.bytes` |
 //! | `validation` | checking records against the schema registry |
@@ -28,6 +29,7 @@
 mod backup;
 mod catalog;
 mod cli;
+pub mod commits;
 mod compaction;
 mod config;
 mod error;

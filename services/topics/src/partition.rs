@@ -1,5 +1,6 @@
 //! Writing and reading one partition.
 
+use crate::commits::Stamp;
 use crate::quota::{self, Stored};
 use crate::records::{Batch, BatchError, Compression, DECOMPRESSED_BYTES_MAX, Record};
 use crate::{Error, Result, Topic, Topics, sequences, timestamps, validation};
@@ -237,6 +238,8 @@ impl Partition {
             return invalid("its last offset delta does not match its number of records");
         } else if batch.producer().is_some_and(|by| by.epoch < 0 || by.sequence < 0) {
             return invalid("its producer has a negative epoch or sequence number");
+        } else if Stamp::of(batch).is_some() {
+            return invalid("its producer id is reserved for the messages of SQL transactions");
         }
         let (needs_key, mut latest_ms) = (self.topic.config.is_compacted(), i64::MIN);
         let allowed = timestamps::Allowed::new(&self.topic, now_ms);

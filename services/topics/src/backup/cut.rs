@@ -10,10 +10,12 @@
 //!
 //! Nothing behind the end is saved, and no offset in the snapshot lies there. A transaction in the
 //! tail is saved if the snapshot has committed it, which its marker's number tells. The batches that
-//! a service would append again after a restore are left out wherever they lie.
+//! a service would append again after a restore are left out wherever they lie. So are those of the
+//! tail with a message of a SQL transaction that the snapshot lacks.
 
 use super::{Page, deleted, list, path, send};
 use crate::catalog::TOPICS;
+use crate::commits::STAMPS;
 use crate::{Topic, held};
 use handle::db::log::{Bounds, LogId};
 use kit::backup::{Producer, Snapshot};
@@ -201,6 +203,10 @@ impl Cut {
         for Origin { offset, producer, sequence, is_transactional, .. } in self.origins(answer)? {
             if is_tail && is_transactional && !partition.committed.contains(&offset) {
                 undecided.insert(offset);
+            } else if STAMPS.contains(&producer) {
+                let resumes_at = self.producers.range(STAMPS).next().map_or(0, |(id, _)| *id);
+                let is_later = offset >= partition.tail && producer >= resumes_at;
+                undecided.extend(is_later.then_some(offset));
             } else if let Some(Producer::Resuming { sequences, .. }) = self.producers.get(&producer)
             {
                 let ahead = sequence.wrapping_sub(*sequences.get(&log.partition).unwrap_or(&0));

@@ -346,3 +346,30 @@ fn a_backup_has_the_transactions_and_rounds_that_its_snapshot_has() {
     node.restore(&blocks);
     assert_eq!(node.keys(), "abc");
 }
+
+#[test]
+fn a_backup_has_the_batches_of_the_sql_commits_in_its_snapshot_with_their_stamps() {
+    use crate::commits::{self, Stamp};
+    let node = Node::new(&[]);
+    let append = |key: &str, timestamp, sequence| {
+        let by = handle::db::log::Producer { id: 9, epoch: 0, sequence, transaction: None };
+        let (records, stamp) = ([record(key, "v", 0)], Stamp { timestamp, sequence });
+        let appended = commits::append(&node.topics, &node.partition, &records, stamp, by);
+        node.runtime.block_on(appended).unwrap();
+    };
+    // This one was restored from a cluster whose SQL data was left out.
+    append("a", 99, 0);
+    let (_, export) = node.cut(&[commits::resumption(7)], || {
+        append("b", 7, 1);
+        append("x", 8, 2);
+        node.produce(&[("c", "plain")]);
+    });
+    let blocks = node.save(&export, || ());
+    node.empty();
+    node.restore(&blocks);
+    assert_eq!(node.keys(), "abc");
+    let mut stamps = Vec::new();
+    let visit = &mut |stamp: Stamp, _| stamps.push((stamp.timestamp, stamp.sequence));
+    node.runtime.block_on(commits::visit_stamps(&node.partition, 0, visit)).unwrap();
+    assert_eq!(stamps, [(99, 0), (7, 1)]);
+}

@@ -379,7 +379,7 @@ fn waiting(to: &Partition, id: u128, state: State, stored_ms: u64, due_ms: u64) 
 }
 
 /// When a record is due by its headers. Without one, it is due now.
-fn due_ms(record: &Record, now_ms: u64) -> Result<u64> {
+pub(crate) fn due_ms(record: &Record, now_ms: u64) -> Result<u64> {
     let (name, start_ms) = match record.header(DELAY_HEADER) {
         Some(_) => (DELAY_HEADER, now_ms),
         None => (DELIVER_AT_HEADER, 0),

@@ -1,9 +1,10 @@
 //! A partition's batches with their offsets, for backups.
 //!
 //! An export has only committed batches, and they no longer name a producer. So it needs no
-//! markers, and a restored partition has no transaction that could hang.
+//! markers, and a restored partition has no transaction that could hang. A [`Stamp`] stays.
 
 use super::{Answer, Failure, Session, invalid, parse};
+use crate::commits::Stamp;
 use crate::compaction::{self, CHECKPOINTS};
 use crate::held::Held;
 use crate::partition::committed;
@@ -111,7 +112,9 @@ pub(super) async fn export(
             producers.extend(batch.producer().map(facts));
             let by = batch.producer().filter(|by| Some(by.id.cast_unsigned()) == releaser);
             released.extend(by.map(|by| (stored.offset, by.id, by.sequence)));
-            batches.push((stored.offset, base64::encode(batch.produced_by(NOBODY, false).bytes())));
+            let is_stamped = Stamp::of(&batch).is_some() && !is_transactional;
+            let batch = if is_stamped { batch } else { batch.produced_by(NOBODY, false) };
+            batches.push((stored.offset, base64::encode(batch.bytes())));
         }
     }
     let (start, next, end) = (bounds.start, found.next, bounds.end);
@@ -275,8 +278,8 @@ pub(super) fn exported(text: &str) -> Result<(Batch, u32), Failure> {
         next = delta + 1;
     }
     let count = i32::try_from(batch.offset_count()).ok();
-    let count = count
-        .filter(|_| batch.producer().is_none() && !batch.is_transactional() && !batch.is_control());
+    let has_producer = batch.producer().is_some() && Stamp::of(&batch).is_none();
+    let count = count.filter(|_| !has_producer && !batch.is_transactional() && !batch.is_control());
     Ok((batch, count.ok_or_else(|| invalid("a batch does not come from an export"))? as u32))
 }
 

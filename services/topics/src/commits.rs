@@ -1,0 +1,129 @@
+//! What topics offer to SQL, whose transactions commit messages that enter their partition later.
+//!
+//! A message is [admitted](admit) while its statement can still fail. After the commit it is
+//! [appended](append) whatever the topic's configuration has become, or [held](hold_in) until it is
+//! due.
+//!
+//! Each such batch carries a [`Stamp`] where other batches name their producer. The log does not
+//! look at it, and deduplicates by a producer that is sent beside the batch. Unlike a producer, a
+//! stamp is kept by backups. A backup leaves out the batches whose commits its snapshot lacks, and a
+//! restored cluster reads from the stamps which of its queued messages the partition already has.
+
+use crate::held::rows::{self, Timer};
+use crate::held::{self, State, Waiting};
+use crate::quota::{self, Stored};
+use crate::records::{Batch, Compression, Producer};
+use crate::{Partition, Record, Result, TopicType, Topics};
+use handle::db::Transaction;
+use handle::db::log::{self, Appended, Content, Read};
+use std::ops::Range;
+
+/// The producer ids that are stamps. Kafka's ids count from 0, and those of other services lie above.
+pub(crate) const STAMPS: Range<u64> = 1 << 61..1 << 62;
+
+/// Which messages of SQL a batch has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stamp {
+    /// The timestamp of the commit of its last message.
+    pub timestamp: u64,
+    /// How many messages SQL has put into the partition before it, modulo 2³¹.
+    pub sequence: u32,
+}
+
+/// A message that its topic takes.
+#[derive(Clone, Debug)]
+pub struct Admitted {
+    /// The record, as a batch of one.
+    pub batch: Batch,
+    /// When it is due, if the topic is of the type `delay`.
+    pub due_ms: Option<u64>,
+}
+
+impl Stamp {
+    /// The stamp of a batch, if it has one.
+    pub(crate) fn of(batch: &Batch) -> Option<Stamp> {
+        let by = batch.producer().filter(|by| STAMPS.contains(&by.id.cast_unsigned()))?;
+        let timestamp = by.id.cast_unsigned() - STAMPS.start;
+        Some(Stamp { timestamp, sequence: by.sequence.cast_unsigned() })
+    }
+}
+
+/// Checks a record as a producer's would be, and counts it towards the topic's quota.
+pub async fn admit(topics: &Topics, to: &Partition, record: &Record) -> Result<Admitted> {
+    let (batch, config) =
+        (Batch::encode(std::slice::from_ref(record), Compression::None), &to.topic().config);
+    to.admit(&batch).await?;
+    let (what, due_ms) = if config.topic_type() == TopicType::Delay {
+        (Stored::Held, Some(held::due_ms(record, topics.now_ms().await?)?))
+    } else if config.is_compacted() && record.value.is_none() {
+        (Stored::Tombstones, None)
+    } else {
+        (Stored::Records, None)
+    };
+    Box::pin(quota::charge(topics, to, what, batch.bytes().len() as u64)).await?;
+    Ok(Admitted { batch, due_ms })
+}
+
+/// Appends admitted records as one batch of an idempotent producer.
+pub async fn append(
+    topics: &Topics,
+    to: &Partition,
+    records: &[Record],
+    stamp: Stamp,
+    by: log::Producer,
+) -> Result<Appended> {
+    let id = (STAMPS.start + stamp.timestamp).cast_signed();
+    let stamp = Producer { id, epoch: 0, sequence: stamp.sequence.cast_signed() & i32::MAX };
+    let mut batch = Batch::encode(records, Compression::None).produced_by(stamp, false);
+    if to.topic().config.uses_append_time() {
+        batch = batch.with_timestamp(topics.now_ms().await? as i64, true);
+    }
+    let (count, time) = (batch.record_count(), Some(batch.max_timestamp_ms()));
+    to.send(&log::Append { body: batch.bytes().clone(), count, time, producer: Some(by) }).await
+}
+
+/// Shows each stamp from an offset on, with the number of messages that its batch has had.
+pub async fn visit_stamps(
+    of: &Partition,
+    from: u64,
+    visit: &mut (dyn FnMut(Stamp, u32) + Send),
+) -> Result<()> {
+    let bounds = of.bounds().await?;
+    let mut offset = from.max(bounds.start);
+    while offset < bounds.end {
+        let found = of.read(Read { offset, bytes_max: 1 << 20, ..Read::default() }).await?;
+        for stored in found.batches {
+            if let Content::Records(body) = stored.content
+                && let Some(stamp) = Stamp::of(&Batch::parse(body)?)
+            {
+                visit(stamp, stored.count);
+            }
+        }
+        offset = found.next.max(offset + 1);
+    }
+    Ok(())
+}
+
+/// Stores an admitted message as a delayed one, as part of a transaction. Messages that are due at
+/// the same time enter their partition in the order of their ids.
+pub fn hold_in(txn: &Transaction, to: &Partition, id: u128, message: &Admitted, now_ms: u64) {
+    let waiting = Waiting {
+        id,
+        state: State::Delayed,
+        partition: to.index(),
+        stored_ms: now_ms,
+        due_ms: message.due_ms.unwrap_or(0).max(now_ms),
+        checks: 0,
+        check_url: String::new(),
+        bytes: message.batch.bytes().len() as u32,
+    };
+    rows::insert(txn, to.topic().id, &waiting);
+    Timer::of(to.topic().id, &waiting).set_body(txn, &message.batch);
+}
+
+/// Tells a backup that its snapshot has the commits up to a timestamp. SQL resumes with the stamp
+/// that follows.
+pub fn resumption(timestamp: u64) -> kit::backup::Producer {
+    let id = STAMPS.start + timestamp + 1;
+    kit::backup::Producer::Resuming { id, sequences: Default::default() }
+}
