@@ -53,6 +53,20 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("sql-store", &["base", "handle", "kit", "sim"]),
     ("sql-query", &["resources", "kit", "sql-types", "sql-store"]),
     (
+        "sql-topics",
+        &[
+            "base",
+            "handle",
+            "kit",
+            "schemas",
+            "sql-types",
+            "sql-store",
+            "sql-query",
+            "topics",
+            "sim",
+        ],
+    ),
+    (
         "sql",
         &[
             "base",
@@ -62,6 +76,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "sql-types",
             "sql-store",
             "sql-query",
+            "sql-topics",
             "topics",
             "sim",
         ],

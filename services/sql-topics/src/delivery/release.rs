@@ -1,0 +1,224 @@
+//! Appends the messages of a queue to its partition, each exactly once and in order.
+//!
+//! The queue is an idempotent producer whose sequence number is the count of its messages. Since a
+//! queue only grows at its end, a number always means the same message, whoever sends it and in
+//! whatever batch. So nothing needs to be stored before an append: a log that has got further
+//! refuses the batch and names the number that it expects, and the worker skips that many messages.
+//! The cursor is stored a moment later, and only then are the messages removed.
+//!
+//! ```text
+//!      removed        in the log, still queued        not sent yet
+//! ───────────────┼───────────────────────────────┼───────────────────────┼──▶ positions
+//!          stored cursor                the log's expected number     published
+//! ```
+//!
+//! A restored log knows no producers. There the [stamps](topics::commits) of its batches tell how
+//! far it has got, and a new producer continues.
+
+use super::stored::{Cursor, decode_message};
+use super::worker::{Message, STEP_BYTES, Worker, overtaken, take_step};
+use crate::locked;
+use futures_util::future::select;
+use handle::db::Transaction;
+use handle::db::log::{LogId, Producer, Rejection};
+use sql_store::Position;
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::Mutex;
+use std::time::Duration;
+use tokio::sync::Notify;
+use topics::commits::{self, Stamp};
+use topics::{Error, Partition, Result};
+
+/// How long the cursor waits for further messages before it is stored.
+const LINGER: Duration = Duration::from_millis(50);
+/// Sequence numbers wrap around at twice this. Nobody appends from here on, so a new producer can
+/// take over behind the batch that crosses it.
+const SEQUENCE_MAX: u32 = 1 << 30;
+/// How many messages are read at once only to count them.
+const SKIP_MESSAGES: u32 = 32;
+
+struct Release<'a> {
+    worker: &'a Worker<'a>,
+    log: LogId,
+    /// How far the log is known to have got.
+    reached: Mutex<Cursor>,
+    moved: Notify,
+}
+
+pub async fn run(worker: &Worker<'_>, log: LogId) -> Result<Infallible> {
+    let release = Release { worker, log, reached: Mutex::default(), moved: Notify::new() };
+    let cursor = release.resume().await?;
+    release.note(cursor);
+    select(pin!(release.append_all(cursor)), pin!(release.store_cursors())).await.factor_first().0
+}
+
+impl Release<'_> {
+    async fn resume(&self) -> Result<Cursor> {
+        let to = self.worker.partition(self.log).await?;
+        // While the partition is unavailable, no messages are read into memory.
+        let end = to.bounds().await?.end;
+        let cursor = match self.worker.queue.cursor().await? {
+            Some(stored) => Cursor::decode(stored)?,
+            None => self.create_cursor(end).await?,
+        };
+        // A restored log would take the number 0 without a word.
+        if cursor.sequence() == 0 { self.follow_stamps(&to, cursor).await } else { Ok(cursor) }
+    }
+
+    async fn create_cursor(&self, end: u64) -> Result<Cursor> {
+        // A backup may have missed the cursor, but not the first batches.
+        let has_inherited = self.first_inherited(&Cursor::default()).await?.is_some();
+        let offset = if has_inherited { 0 } else { end };
+        let new = Cursor { offset, producer: self.new_producer(), ..Cursor::default() };
+        let queue = &self.worker.queue;
+        let create = |txn: Transaction| async move {
+            if let Some(stored) = queue.cursor_in(&txn).await? {
+                return Cursor::decode(stored);
+            }
+            queue.set_cursor_in(&txn, new.encode());
+            Ok(new)
+        };
+        self.worker.delivery.db().transact(create).await
+    }
+
+    async fn append_all(&self, mut cursor: Cursor) -> Result<Infallible> {
+        let mut pages = self.worker.pages();
+        loop {
+            let page = pages.next(cursor.last).await?;
+            self.check_not_overtaken(&cursor).await?;
+            let (to, mut rest) = (self.worker.partition(self.log).await?, &page[..]);
+            let bytes_max = to.topic().config.batch_bytes_max().min(STEP_BYTES);
+            while !rest.is_empty() {
+                if cursor.sequence() >= SEQUENCE_MAX {
+                    cursor = self.store(cursor, Some(self.new_producer())).await?;
+                }
+                match self.append(&to, cursor, take_step(&mut rest, bytes_max)).await {
+                    Ok(next) => cursor = next,
+                    Err(Error::Rejected(Rejection::OutOfSequence { expected })) => {
+                        cursor = self.catch_up(&to, cursor, expected).await?;
+                        (pages, rest) = (self.worker.pages(), &[]);
+                    }
+                    Err(error) => return Err(error),
+                }
+                self.note(cursor);
+            }
+        }
+    }
+
+    async fn append(&self, to: &Partition, at: Cursor, messages: &[Message]) -> Result<Cursor> {
+        let mut records = Vec::with_capacity(messages.len());
+        for (_, message) in messages {
+            for record in decode_message(message.clone())?.batch.records(0)? {
+                records.push(record?);
+            }
+        }
+        let next = at.after(messages);
+        let stamp = Stamp { timestamp: next.last.timestamp, sequence: at.released as u32 };
+        let by = Producer { id: at.producer, epoch: 0, sequence: at.sequence(), transaction: None };
+        let appended =
+            commits::append(&self.worker.delivery.topics, to, &records, stamp, by).await?;
+        Ok(Cursor { offset: appended.offset + records.len() as u64, ..next })
+    }
+
+    /// The cursor from which a log takes messages that has refused those at `cursor`.
+    async fn catch_up(&self, to: &Partition, cursor: Cursor, expected: u32) -> Result<Cursor> {
+        if expected == 0 {
+            let cursor = self.follow_stamps(to, cursor).await?;
+            return self.store(cursor, Some(self.new_producer())).await;
+        }
+        let ahead = expected.checked_sub(cursor.sequence()).ok_or_else(overtaken)?;
+        let next = self.skip(cursor, ahead, self.worker.watch.published()).await?;
+        // Otherwise a later manager has released commits of its own.
+        if next.sequence() == expected { Ok(next) } else { Err(overtaken()) }
+    }
+
+    /// Moves a cursor past the messages whose stamps are in the log. Only those of commits under
+    /// earlier managers can have got there before a restore.
+    async fn follow_stamps(&self, to: &Partition, cursor: Cursor) -> Result<Cursor> {
+        let Some(first) = self.first_inherited(&cursor).await? else { return Ok(cursor) };
+        let (inherited, mut ahead) = (first.timestamp..=self.worker.watch.began_at(), 0);
+        let visit = &mut |stamp: Stamp, count: u32| {
+            let end = stamp.sequence.wrapping_add(count);
+            let distance = end.wrapping_sub(cursor.released as u32) % (2 * SEQUENCE_MAX);
+            if inherited.contains(&stamp.timestamp) && distance < SEQUENCE_MAX {
+                ahead = distance.max(ahead);
+            }
+        };
+        commits::visit_stamps(to, cursor.offset, visit).await?;
+        self.skip(cursor, ahead, *inherited.end()).await
+    }
+
+    async fn first_inherited(&self, cursor: &Cursor) -> Result<Option<Position>> {
+        let mut first =
+            self.worker.queue.read(cursor.last, self.worker.watch.began_at(), 1).await?;
+        Ok(first.pop().map(|(position, _)| position))
+    }
+
+    /// Moves a cursor past so many messages, or past all up to a timestamp.
+    async fn skip(&self, from: Cursor, mut count: u32, until: u64) -> Result<Cursor> {
+        let mut cursor = from;
+        while count > 0 {
+            let limit = count.min(SKIP_MESSAGES) as usize;
+            let page = self.worker.queue.read(cursor.last, until, limit).await?;
+            count = if page.len() < limit { 0 } else { count - limit as u32 };
+            cursor = cursor.after(&page);
+        }
+        self.check_not_overtaken(&from).await.map(|()| cursor)
+    }
+
+    /// Call this after reading from a cursor on. If another worker has removed some of those
+    /// messages, the others would get their numbers.
+    async fn check_not_overtaken(&self, cursor: &Cursor) -> Result<()> {
+        let stored = Cursor::decode(self.worker.queue.cursor().await?.ok_or_else(overtaken)?)?;
+        let is_current = stored.released <= cursor.released && stored.producer == cursor.producer;
+        if is_current { Ok(()) } else { Err(overtaken()) }
+    }
+
+    fn note(&self, reached: Cursor) {
+        if std::mem::replace(&mut *locked(&self.reached), reached).released < reached.released {
+            self.moved.notify_one();
+        }
+    }
+
+    async fn store_cursors(&self) -> Result<Infallible> {
+        let mut removed = Position::default();
+        loop {
+            self.moved.notified().await;
+            self.worker.delivery.db().sleep(LINGER).await;
+            let reached = *locked(&self.reached);
+            self.store(reached, None).await?;
+            self.worker.queue.remove(removed, reached.last).await?;
+            if std::mem::replace(&mut removed, reached.last) != Position::default() {
+                self.worker.note_progress();
+            }
+        }
+    }
+
+    /// Moves the stored cursor forward, and perhaps lets a new producer begin there.
+    async fn store(&self, reached: Cursor, successor: Option<u64>) -> Result<Cursor> {
+        let queue = &self.worker.queue;
+        let store = |txn: Transaction| async move {
+            let Some(stored) = queue.cursor_in(&txn).await? else { return Ok(None) };
+            let stored = Cursor::decode(stored)?;
+            let is_behind = stored.released > reached.released;
+            let next = match successor {
+                Some(_) if is_behind || stored.producer != reached.producer => return Ok(None),
+                Some(producer) => Cursor { producer, began: reached.released, ..reached },
+                None if stored.released >= reached.released => return Ok(Some((stored, 0))),
+                None => Cursor { producer: stored.producer, began: stored.began, ..reached },
+            };
+            queue.set_cursor_in(&txn, next.encode());
+            Ok::<_, Error>(Some((next, next.released - stored.released)))
+        };
+        let (next, released) =
+            self.worker.delivery.db().transact(store).await?.ok_or_else(overtaken)?;
+        self.worker.delivery.released.add(released);
+        Ok(next)
+    }
+
+    /// Kafka's producers count their ids from 0, so this lies in the upper half of the positive ones.
+    fn new_producer(&self) -> u64 {
+        1 << 62 | self.worker.delivery.db().random() >> 2
+    }
+}

@@ -1,0 +1,168 @@
+//! Converts between the rows of a topic's table and its records.
+
+use super::definition::OWN_COLUMNS;
+use super::errors::{refused, schema_error};
+use super::fields;
+use base::base64;
+use bytes::Bytes;
+use schemas::{DecodeError, Decoder, Field};
+use serde_json::{Map, Value as Document};
+use sql_query::topics::{OFFSET, PARTITION, TIMESTAMP};
+use sql_types::{Context, DateTime, Error, Level, Result, Value};
+use topics::Record;
+
+const KEY: usize = 3;
+const VALUE: usize = 4;
+const HEADERS: usize = 5;
+/// How MySQL's JSON shows a binary string.
+const BINARY: &str = "base64:type15:";
+/// The end of the year 9999.
+const TIMESTAMP_MS_END: i64 = 253_402_300_800_000;
+
+type Header = (Bytes, Option<Bytes>);
+
+/// The schema of a table, with those of its fields that are columns.
+pub struct Shape {
+    pub decoder: Decoder,
+    pub schema: Option<u32>,
+    pub fields: Vec<Field>,
+}
+
+impl Shape {
+    /// The record of a new row, and its partition if the row names one.
+    pub async fn record(
+        &self,
+        row: &[Option<Value>],
+        now_ms: i64,
+        cx: &mut Context,
+    ) -> Result<(Record, Option<i64>)> {
+        let given = |at: usize| row[at].as_ref().filter(|value| !value.is_null());
+        if given(OFFSET).is_some() {
+            let why = "The value specified for generated column '_offset' is not allowed.";
+            return Err(Error::new(3105, why));
+        }
+        let timestamp_ms = match given(TIMESTAMP) {
+            Some(Value::Timestamp(time)) if !time.is_zero() => time.unix_micros() / 1_000,
+            Some(_) => return Err(refused("_timestamp is not a valid time")),
+            None => now_ms,
+        };
+        let value = match (self.schema, self.document(row, cx)?) {
+            (Some(id), Some(document)) => {
+                Some(self.decoder.encode(id, &document).await.map_err(schema_error)?.into())
+            }
+            _ => given(VALUE).map(|value| value.to_bytes(cx)),
+        };
+        let headers = given(HEADERS).map(|it| fields::document(it, cx)).transpose()?;
+        let headers = headers.as_ref().map(parse_headers).transpose()?.unwrap_or_default();
+        let key = given(KEY).map(|key| key.to_bytes(cx));
+        let partition = given(PARTITION).map(|it| it.to_i64(cx)).transpose()?;
+        Ok((Record { offset: 0, timestamp_ms, key, value, headers }, partition))
+    }
+
+    /// The row of a record. Columns that are not `wanted` may be NULL.
+    pub async fn row(
+        &self,
+        (partition, record): (u32, Record),
+        wanted: &[bool],
+        cx: &mut Context,
+    ) -> Result<Vec<Value>> {
+        let (mut row, offset) = (vec![Value::Null; wanted.len()], record.offset);
+        row[PARTITION] = Value::Int(partition.into());
+        row[OFFSET] = Value::Int(offset.cast_signed());
+        if (0..TIMESTAMP_MS_END).contains(&record.timestamp_ms) {
+            let time = DateTime::from_unix_micros(record.timestamp_ms * 1_000);
+            row[TIMESTAMP] = Value::Timestamp(DateTime { digits: 3, ..time });
+        }
+        if wanted[HEADERS] {
+            row[HEADERS] = fields::json(&show_headers(&record.headers))?;
+        }
+        let (own, wanted) = (OWN_COLUMNS.len(), &wanted[OWN_COLUMNS.len()..]);
+        if let Some(value) = record.value.as_ref().filter(|_| wanted.contains(&true)) {
+            let decoded = self.decoder.decode(value).await;
+            let warn = |why: String| {
+                let place = format!("Incorrect value in partition {partition} at offset {offset}");
+                cx.record(Level::Warning, Error::new(1366, format!("{place}: {why}")));
+            };
+            match decoded {
+                Ok(decoded) => {
+                    for (at, field) in self.fields.iter().enumerate().filter(|it| wanted[it.0]) {
+                        match fields::read(field, &decoded.json) {
+                            Some(value) => row[own + at] = value,
+                            None => warn(format!("the column {} cannot hold it", field.name)),
+                        }
+                    }
+                }
+                Err(DecodeError::Invalid(why)) => warn(why),
+                Err(unavailable) => return Err(schema_error(unavailable)),
+            }
+        }
+        row[KEY] = record.key.map_or(Value::Null, Value::Binary);
+        row[VALUE] = record.value.map_or(Value::Null, Value::Binary);
+        Ok(row)
+    }
+
+    /// The fields of a row, unless `_value` is its value.
+    fn document(&self, row: &[Option<Value>], cx: &Context) -> Result<Option<Document>> {
+        let columns = &row[OWN_COLUMNS.len()..];
+        let has_values = columns.iter().flatten().any(|value| !value.is_null());
+        match &row[VALUE] {
+            Some(value) if has_values && !value.is_null() => {
+                return Err(refused(
+                    "it has both _value and fields of the schema; give one of them",
+                ));
+            }
+            Some(_) if !has_values => return Ok(None),
+            None if columns.iter().all(Option::is_none) => return Ok(None),
+            _ => {}
+        }
+        let mut object = Map::new();
+        for (field, value) in self.fields.iter().zip(columns) {
+            // An Avro field that takes null may have no default.
+            let value = value.as_ref().or(field.default.is_none().then_some(&Value::Null));
+            let written = value.map(|value| fields::write(field, value, cx)).transpose()?;
+            object.extend(written.flatten().map(|it| (field.name.clone(), it)));
+        }
+        Ok(Some(object.into()))
+    }
+}
+
+/// An object with a string for each header, or an array if its name appears several times.
+fn show_headers(headers: &[Header]) -> Document {
+    let mut object = Map::new();
+    for (name, value) in headers {
+        let shown = value.as_ref().map(|value| match str::from_utf8(value) {
+            Ok(text) if !text.starts_with(BINARY) => text.to_owned(),
+            _ => format!("{BINARY}{}", base64::encode(value)),
+        });
+        let name = String::from_utf8_lossy(name).into_owned();
+        match object.get_mut(&name) {
+            Some(Document::Array(earlier)) => earlier.push(shown.into()),
+            Some(first) => *first = Document::Array(vec![first.take(), shown.into()]),
+            None => drop(object.insert(name, shown.into())),
+        }
+    }
+    object.into()
+}
+
+fn parse_headers(document: &Document) -> Result<Vec<Header>> {
+    let expected = || refused(r#"_headers must be an object such as {"name": "text"}"#);
+    let mut headers = Vec::new();
+    if document.is_null() {
+        return Ok(headers);
+    }
+    for (name, values) in document.as_object().ok_or_else(expected)? {
+        for value in values.as_array().map_or(std::slice::from_ref(values), Vec::as_slice) {
+            let bytes = match value {
+                Document::Null => None,
+                Document::String(text) => Some(match text.strip_prefix(BINARY) {
+                    Some(coded) => base64::decode(&coded.replace('\n', "")).ok_or_else(expected)?,
+                    None => text.clone().into_bytes(),
+                }),
+                Document::Bool(_) | Document::Number(_) => Some(value.to_string().into_bytes()),
+                Document::Array(_) | Document::Object(_) => return Err(expected()),
+            };
+            headers.push((name.clone().into(), bytes.map(Bytes::from)));
+        }
+    }
+    Ok(headers)
+}

@@ -1,0 +1,188 @@
+//! One node in memory: a backup at each of its steps, a stuck queue, and a deleted topic.
+
+use crate::clock;
+use crate::faults::{settle, start};
+use crate::process::{Fault, Process};
+use crate::workload::{COPIES, Client, DOOMED, KEYS, ORDERS, Values, create_topics};
+use handle::db::log::{Append, Content, Read};
+use handle::db::{Bucket, Database, Memory, Range};
+use handle::peers::Network;
+use kit::backup::{Producer, Row, Snapshot};
+use kit::cli::report::Failed;
+use kit::metrics::Registry;
+use sql_store::Queue;
+use std::sync::Arc;
+use std::time::Duration;
+use topics::Topics;
+use topics::records::Batch;
+use underpin_sql_topics::delivery::resumption;
+
+const BUCKETS: [&str; 4] = ["_sql", "_topics", "_topic_groups", "_held"];
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The rows of SQL in a snapshot.
+struct SqlRows(Vec<Row>);
+
+impl Snapshot for SqlRows {
+    fn scan(&mut self, _: &Bucket, prefix: &[u8], limit: usize) -> Result<Vec<Row>, Failed> {
+        Ok(self.0.iter().filter(|row| row.0.starts_with(prefix)).take(limit).cloned().collect())
+    }
+
+    fn producers(&mut self) -> Result<Vec<Producer>, Failed> {
+        Ok(vec![resumption(self)?])
+    }
+}
+
+async fn node(db: &Database, metrics: &Registry) -> Client {
+    let client = start(db, &Network::default(), 1, metrics);
+    create_topics(client.topics()).await.unwrap();
+    client.delivery.enable().await.unwrap();
+    client
+}
+
+/// Copies the buckets, and returns the first producer id of the batches that must be left out.
+async fn copy_rows(from: &Database, to: &Database) -> u64 {
+    let mut sql = SqlRows(Vec::new());
+    for name in BUCKETS {
+        let bucket = Bucket::system(name);
+        let rows = from.range(&bucket, &Range::prefix("")).await.unwrap();
+        for (key, value) in &rows {
+            to.set(&bucket, key, value).await.unwrap();
+        }
+        sql.0.extend(rows.into_iter().filter(|_| name == "_sql"));
+    }
+    let [Producer::Resuming { id, .. }] = sql.producers().unwrap()[..] else { panic!("no stamp") };
+    id
+}
+
+/// Copies the batches as a restore does: at their offsets, and without their producers.
+async fn copy_logs(from: &Database, to: &Database, left_out_from: u64) {
+    for topic in Topics::new(from).catalog().list().await.unwrap().iter() {
+        to.create_logs(topic.id, topic.partitions).await.unwrap();
+        for log in (0..topic.partitions).map(|index| topic.log(index).unwrap()) {
+            let read = Read { bytes_max: 1 << 20, ..Read::default() };
+            let found = from.log(log).read(read).await.unwrap();
+            for stored in found.batches {
+                let Content::Records(body) = stored.content else { continue };
+                let stamp = Batch::parse(body.clone()).unwrap().producer().unwrap().id;
+                if stamp.cast_unsigned() < left_out_from {
+                    let append = Append { body, count: stored.count, time: None, producer: None };
+                    to.log(log).append_at(stored.offset, append).await.unwrap();
+                }
+            }
+            to.log(log).skip_to(found.next).await.unwrap();
+        }
+    }
+}
+
+/// Takes the snapshot after so many steps, and reads the logs a moment later.
+async fn restore_after(steps: u64) -> Result<u64, String> {
+    let memory = Arc::new(Memory::new(clock::slow_world()));
+    let (process, outside) =
+        (Process::new(clock::world()), Database::new(clock::world(), memory.clone()));
+    let client =
+        node(&Database::new(Arc::new(process.clone()), memory), &Registry::default()).await;
+    let worker = client.clone();
+    client.db().spawn(async move {
+        for round in 0_u32.. {
+            let _ = worker.produce(round as u8 % (KEYS - 1)).await;
+            let _ = worker.consume(round % 2).await;
+        }
+    });
+    process.plan(steps, Fault::Pause(SECOND / 5));
+    while process.is_threatened() {
+        clock::sleep(SECOND / 100).await;
+    }
+    // The requests that were under way end first.
+    clock::sleep(SECOND / 20).await;
+    let restored = clock::database();
+    let left_out_from = copy_rows(&outside, &restored).await;
+    clock::sleep(SECOND / 4).await;
+    process.kill();
+    copy_logs(&outside, &restored, left_out_from).await;
+    let client = node(&restored, &Registry::default()).await;
+    settle(&client).await?;
+    for key in 0..KEYS {
+        client.produce(key).await?;
+    }
+    settle(&client).await
+}
+
+#[test]
+fn a_backup_from_any_step_restores_each_message_once() {
+    for steps in (0..900).step_by(23) {
+        let restored = clock::run_seed(steps % 3, restore_after(steps));
+        assert!(restored.is_ok(), "after {steps} steps: {restored:?}");
+    }
+}
+
+async fn commit(client: &Client, topics: &[&str], value: u64) {
+    let txn = client.begin();
+    for topic in topics {
+        client.send(&txn, topic, 0, value).await.unwrap();
+    }
+    txn.commit().await.unwrap();
+}
+
+fn metric(metrics: &Registry, name: &str) -> u64 {
+    let text = metrics.text(1);
+    let line = text.lines().find(|line| line.starts_with(name)).unwrap();
+    line.rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+#[test]
+fn a_stuck_queue_delays_no_commit_and_no_other_topic() {
+    clock::run(async {
+        let (db, metrics) = (clock::database(), Registry::default());
+        let client = node(&db, &metrics).await;
+        let topic = client.topics().catalog().get(ORDERS).await.unwrap();
+        let log = topic.log(topic.partition_of(&[0])).unwrap();
+        let queue = &Queue::new(&db, [&b"p"[..], &log.key()[..]].concat().into());
+        let damage = |txn| async move {
+            queue.set_cursor_in(&txn, "unreadable".into());
+            Ok::<(), handle::db::Error>(())
+        };
+        db.transact(damage).await.unwrap();
+        for value in 1..=3 {
+            commit(&client, &[ORDERS, COPIES], value).await;
+            // No timer takes part in the delivery, and requests take no time here.
+            clock::sleep(SECOND / 1_000).await;
+            assert_eq!(client.values(COPIES).await.unwrap()[&0], Vec::from_iter(1..=value));
+        }
+        clock::sleep(10 * SECOND).await;
+        assert_eq!(client.values(ORDERS).await.unwrap(), Values::new());
+        assert_eq!(metric(&metrics, "underpin_sql_message_queues_stuck"), 1);
+
+        queue.delete_cursor().await.unwrap();
+        clock::sleep(2 * SECOND).await;
+        assert_eq!(client.values(ORDERS).await.unwrap()[&0], [1, 2, 3]);
+        assert_eq!(metric(&metrics, "underpin_sql_message_queues_stuck"), 0);
+        assert_eq!(metric(&metrics, "underpin_sql_messages_released_total"), 6);
+    });
+}
+
+#[test]
+fn a_message_for_a_deleted_topic_does_not_reach_its_successor() {
+    clock::run(async {
+        let (db, metrics) = (clock::database(), Registry::default());
+        let client = node(&db, &metrics).await;
+        commit(&client, &[DOOMED], 1).await;
+        clock::sleep(SECOND).await;
+        let late = [client.begin(), client.begin()];
+        for txn in &late {
+            client.send(txn, DOOMED, 0, 2).await.unwrap();
+        }
+        client.topics().catalog().delete(DOOMED, None).await.unwrap();
+        create_topics(client.topics()).await.unwrap();
+        for txn in &late {
+            txn.commit().await.unwrap();
+            clock::sleep(SECOND).await;
+        }
+        commit(&client, &[DOOMED], 3).await;
+        clock::sleep(SECOND).await;
+        assert_eq!(client.values(DOOMED).await.unwrap()[&0], [3]);
+        assert_eq!(metric(&metrics, "underpin_sql_messages_dropped_total"), 2);
+        assert_eq!(Queue::any_is_filled(&db).await, Ok(false));
+        assert_eq!(Queue::with_cursors(&db).await.unwrap().len(), 1);
+    });
+}
