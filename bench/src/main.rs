@@ -24,6 +24,7 @@
 //! | [`scale`] | the cost of a request on 3, 5 and 9 nodes, and latency during rebalancing |
 //! | [`topics`], [`sagas`] | services beside NATS and PostgreSQL, under the load of [`closed_loop`] |
 //! | [`messages`] | half messages beside plain ones |
+//! | [`one_commit`] | a message in a SQL transaction, beside MySQL with an outbox table |
 //! | [`neighbours`] | quiet clients beside heavy requests |
 //! | [`recipes`] | sessions, watches and locks beside ZooKeeper |
 //!
@@ -50,6 +51,7 @@ mod locks;
 mod machine;
 mod messages;
 mod neighbours;
+mod one_commit;
 mod op;
 mod options;
 mod pace;
@@ -115,6 +117,7 @@ fn main() -> ExitCode {
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),
             "topics" => Timed::parse("topics", 3, rest).map(|options| topics::run(&options)),
             "messages" => Timed::parse("messages", 3, rest).map(|options| messages::run(&options)),
+            "one-commit" => Timed::parse("one-commit", 3, rest).map(|it| one_commit::run(&it)),
             "neighbours" => Timed::parse("neighbours", 1, rest).map(|it| neighbours::run(&it)),
             "sagas" => Timed::parse("sagas", 3, rest).map(|options| sagas::run(&options)),
             "redis" => options::Redis::parse(rest).map(|options| redis::run(&options)),

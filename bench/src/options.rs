@@ -28,6 +28,7 @@ cargo xtask bench cold [OPTIONS]      a node with ten times as much data as cach
 cargo xtask bench topics [OPTIONS]    producing to a topic beside NATS JetStream, both syncing; options as ids
 cargo xtask bench neighbours [--seconds N]  quiet clients of every service beside heavy requests
 cargo xtask bench messages [OPTIONS]  a half message with its commit beside a plain one; options as ids
+cargo xtask bench one-commit [OPTIONS] a message in a SQL transaction beside MySQL's outbox; options as ids
 cargo xtask bench sagas [OPTIONS]     two-step sagas beside the same commits in PostgreSQL; options as ids
 cargo xtask bench sql [OPTIONS]       sysbench beside three Galera nodes and one MySQL; options as ids
 cargo xtask million [--keys N]        a million keys: figures, and turns within their bounds
