@@ -17,6 +17,7 @@ from random import Random
 import charsets
 import features
 import prepared
+import programs
 import schema
 import servers
 import statements
@@ -26,7 +27,7 @@ import views
 FOLDER = Path(__file__).resolve().parent
 # A NULL, a duplicate key, a missing parent, a remaining child and a failed CHECK.
 CONSTRAINT_ERRORS = {1048, 1062, 1451, 1452, 1761, 3819}
-SUBJECTS = {"variables": variables, "views": views, "charsets": charsets}
+SUBJECTS = {"variables": variables, "views": views, "charsets": charsets, "programs": programs}
 
 
 class Diverged(Exception):
@@ -44,6 +45,7 @@ class Comparison:
         self.errors = 0
         self.differences = 0
         self.place = "the script"
+        self.compares_conditions = False
         # The tables, while only queries are sent.
         self.tables = []
 
@@ -60,6 +62,8 @@ class Comparison:
         """Returns Underpin's answer if MySQL's is the same, and None otherwise."""
         text = statement.removeprefix("~")
         expected, seen = servers.run(self.mysql, text), servers.run(self.underpin, text)
+        if self.compares_conditions:
+            expected.conditions, seen.conditions = map(servers.conditions, (self.mysql, self.underpin))
         self.sent.append(text)
         self.errors += expected.error != 0
         if text != statement:
@@ -75,7 +79,7 @@ class Comparison:
             return True
         self.differences += 1
         print(f"\nDifference in {self.place}: {statement}")
-        for part in ["error", "affected", "insert_id", "names", "types", "rows"]:
+        for part in ["error", "affected", "insert_id", "names", "types", "rows", "conditions"]:
             a, b = getattr(expected, part), getattr(seen, part)
             if a == b:
                 continue
@@ -148,6 +152,7 @@ class Comparison:
         self.place = f"the {name} of round {seed}"
         self.reset()
         self.choose_mode(seed)
+        self.compares_conditions = name == "programs"
         try:
             for statement in SUBJECTS[name].statements(Random(seed)):
                 self.compare(statement) if statement.startswith("SELECT") else self.change(
@@ -155,6 +160,7 @@ class Comparison:
                 )
         except Diverged:
             self.change("SET NAMES utf8mb4")
+        self.compares_conditions = False
 
     def choose_mode(self, seed):
         self.change(f"SET sql_mode = {'DEFAULT' if seed % 3 else repr('ONLY_FULL_GROUP_BY')}")

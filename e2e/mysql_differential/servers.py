@@ -18,6 +18,7 @@ class Answer:
     names: list = field(default_factory=list)
     types: list = field(default_factory=list)
     rows: list = field(default_factory=list)
+    conditions: list = field(default_factory=list)
 
 
 def connect(port):
@@ -34,6 +35,8 @@ def connect(port):
 
 
 def run(connection, statement):
+    if statement.startswith("CALL"):
+        return call(connection, statement)
     cursor = connection.cursor()
     try:
         cursor.execute(statement.encode(errors="surrogateescape"))
@@ -45,6 +48,26 @@ def run(connection, statement):
             Answer(affected=cursor.rowcount, insert_id=cursor.lastrowid) if is_write else Answer()
         )
     return result(statement, cursor._result.fields, cursor)
+
+
+def call(connection, statement):
+    """The answer has all result sets, also those before an error."""
+    cursor, answer = connection.cursor(), Answer()
+    try:
+        cursor.execute(statement)
+        while cursor.description:
+            answer.names.append([column.name for column in cursor._result.fields])
+            answer.rows.append(cursor.fetchall())
+            cursor.nextset()
+    except pymysql.Error as error:
+        failed = failure(connection, statement, error)
+        answer.error, answer.message = failed.error, failed.message
+    return answer
+
+
+def conditions(connection):
+    """The levels and codes of what the last statement has raised."""
+    return [condition[:2] for condition in connection.show_warnings()]
 
 
 def failure(connection, statement, error):

@@ -3,8 +3,9 @@
     transcript.py PORT SCRIPT
 
 The `.out` files beside the scripts were printed by MySQL 8.4. A statement ends with a semicolon at
-the end of a line. One that begins with `b>` runs on a second connection. `{E9FF}` is sent as
-these bytes, and `{scripts}` as the folder of the scripts.
+the end of a line, unless the next line is indented or begins with END. One that begins with `b>`
+runs on a second connection. `{E9FF}` is sent as these bytes, and `{scripts}` as the folder of the
+scripts. If a script has the line `# With conditions.`, errors and warnings are printed in full.
 """
 
 import re
@@ -26,19 +27,31 @@ def shown(cell: object) -> str:
     return received.decode(errors="backslashreplace").replace("\0", "\\0")
 
 
-def answer(connection: Any, statement: str) -> Iterator[str]:
-    with connection.cursor() as cursor:
-        try:
-            cursor.execute(sent(statement))
-        except pymysql.MySQLError as error:
-            yield f"error {error.args[0]}"
-            return
-        if cursor.description is None:
-            is_write = re.match("insert|update|delete|replace", statement, re.IGNORECASE)
-            yield f"{cursor.rowcount} affected, id {cursor.lastrowid}" if is_write else "ok"
-            return
+def results(cursor: Any, statement: str) -> Iterator[str]:
+    cursor.execute(sent(statement))
+    while cursor.description is not None:
         for row in [[column[0] for column in cursor.description], *cursor.fetchall()]:
             yield " | ".join(map(shown, row))
+        if not cursor.nextset():
+            return
+    is_write = re.match("insert|update|delete|replace|call", statement, re.IGNORECASE)
+    yield f"{cursor.rowcount} affected, id {cursor.lastrowid}" if is_write else "ok"
+
+
+def answer(connection: Any, statement: str, with_conditions: bool = False) -> Iterator[str]:
+    with connection.cursor() as cursor:
+        try:
+            yield from results(cursor, statement)
+            code, has_conditions = None, cursor.warning_count > 0
+        except pymysql.MySQLError as error:
+            code, has_conditions = error.args[0], error.args[0] != 1064
+            yield f"error {code}"
+        if with_conditions and has_conditions:
+            for line in list(results(cursor, "SHOW WARNINGS"))[1:]:
+                yield line
+                # MySQL may add errors that only follow from the one that it has sent.
+                if line.startswith(f"Error | {code} "):
+                    break
 
 
 def transcript(port: int, script: Path) -> Iterator[str]:
@@ -53,11 +66,12 @@ def transcript(port: int, script: Path) -> Iterator[str]:
     first.query(f"CREATE DATABASE {database} CHARACTER SET utf8mb4")
     first.select_db(database)
     second.select_db(database)
+    with_conditions = "# With conditions.\n" in script.read_text()
     text = re.sub(r"(?m)^#.*\n", "", script.read_text())
-    for statement in filter(None, map(str.strip, text.split(";\n"))):
+    for statement in filter(None, map(str.strip, re.split(r";\n(?! |END)", text))):
         yield f"> {statement}"
         connection = second if statement.startswith("b>") else first
-        yield from answer(connection, statement.removeprefix("b> "))
+        yield from answer(connection, statement.removeprefix("b> "), with_conditions)
 
 
 if __name__ == "__main__":

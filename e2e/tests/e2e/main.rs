@@ -78,6 +78,7 @@ mod sql_accounts;
 mod sql_differential;
 mod sql_outdated;
 mod sql_privileges;
+mod sql_programs;
 mod sql_scale;
 mod sql_transactions;
 mod stopping;

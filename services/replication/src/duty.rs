@@ -19,6 +19,7 @@ use tokio::sync::{Mutex, Notify};
 const POLL: Duration = Duration::from_secs(1);
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(5);
 
+/// One node's part in such work.
 pub struct Duty {
     name: &'static str,
     db: Database,
@@ -63,6 +64,7 @@ impl kit::role::Work for Work {
 }
 
 impl Duty {
+    /// `name` is that of the role.
     pub fn new(name: &'static str, context: &kit::Context) -> Duty {
         let (peers, signals) = (context.peers().named(name), Arc::new(Signals::default()));
         let to_wake = Arc::clone(&signals);

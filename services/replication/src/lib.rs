@@ -31,6 +31,7 @@ pub use binlog::json_edit::JsonEdit;
 pub use binlog::query::{Query, Setting};
 pub use binlog::statement::Statement;
 pub use binlog::table::{Gaps, RowChange, row_key};
+pub use duty::Duty;
 pub use gtid::{GtidSet, Uuid};
 pub use identity::Identity;
 

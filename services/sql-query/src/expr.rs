@@ -12,6 +12,7 @@ use crate::bind::with_stack;
 use crate::fulltext::Match;
 use crate::partition::Partitioner;
 use crate::plan::{Node, Rows};
+use crate::programs::StoredCall;
 
 const VISIT_WORK: usize = 5;
 
@@ -54,6 +55,8 @@ pub(crate) struct Term {
 pub(crate) enum Op {
     Constant(Value),
     Parameter(usize),
+    /// A variable of the stored program that runs.
+    Local(usize),
     Slot(Slot),
     /// An operator or function of `sql_types`, by its lower-case name.
     Call(String, Function),
@@ -93,6 +96,8 @@ pub(crate) enum Op {
     Assign(String),
     /// A function that the session implements.
     Session(String),
+    /// A stored function.
+    Stored(Arc<StoredCall>),
     /// `GROUPING(…)`, until the binder has found its arguments among the keys.
     Grouping,
     /// One column of the only row of a subquery.
@@ -204,7 +209,8 @@ impl Expr {
     }
 
     pub fn with_volatility(op: Op, args: Vec<Expr>, ty: Type, mut volatile: bool) -> Expr {
-        let mut waits = matches!(op, Op::Match(_) | Op::Session(_)) || op.subquery().is_some();
+        let mut waits =
+            matches!(op, Op::Match(_) | Op::Session(_) | Op::Stored(_)) || op.subquery().is_some();
         let (mut height, mut size) = (0, 1usize);
         for arg in &args {
             waits |= arg.waits;
@@ -346,6 +352,9 @@ impl Expr {
             (Op::UserVariable(a), Op::UserVariable(b)) | (Op::Session(a), Op::Session(b)) => a == b,
             (Op::IntegerVariableText(a), Op::IntegerVariableText(b)) => a == b,
             (Op::Match(a), Op::Match(b)) => (a.index.id, a.mode) == (b.index.id, b.mode),
+            (Op::Local(a), Op::Local(b)) => a == b,
+            (Op::Fit(_), Op::Fit(_)) => same_type(),
+            (Op::Stored(a), Op::Stored(b)) => Arc::ptr_eq(&a.program, &b.program),
             (Op::InList(a), Op::InList(b)) => all_same(&a.items, &b.items),
             (Op::Convert, Op::Convert) | (Op::Retype, Op::Retype) => same_type(),
             (Op::ValidText, Op::ValidText) | (Op::ValidIn(..), Op::ValidIn(..)) => true,

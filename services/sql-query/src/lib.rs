@@ -25,6 +25,7 @@ mod indexed;
 pub mod layout;
 pub mod partition;
 mod plan;
+mod programs;
 pub mod revision;
 pub mod schema;
 mod session;
@@ -35,7 +36,12 @@ mod write;
 
 pub use bind::row::{ExpressionInfo, check_new_expression, describe_expression, expression_calls};
 pub use bind::{BoundCall, expand_stored_view, expand_view, restate_view, variable_content};
+pub use bind::{native_name, with_stack};
 pub use errors::store_error;
+pub use programs::{
+    Enclosing, Program, Programs, StoredCall, StoredFunction, Timing, Trigger, TriggerEvent,
+    TriggerRows, store_local, table_in_use,
+};
 pub use session::{
     Environment, Outcome, Privilege, Relation, ResultColumn, RowSink, Session, Settings,
     VariableScope,

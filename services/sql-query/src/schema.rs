@@ -308,7 +308,11 @@ impl Table {
 impl View {
     /// Returns the error to report when the view's query cannot be planned.
     pub fn failure(&self, error: Error) -> Error {
-        if matches!(error.code, 1049 | 1054 | 1142 | 1146) { self.invalid() } else { error }
+        if matches!(error.code, 1049 | 1054 | 1142 | 1146 | 1305 | 1370) {
+            self.invalid()
+        } else {
+            error
+        }
     }
 
     pub(crate) fn invalid(&self) -> Error {

@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use sql_store::Transaction;
 use sql_types::{Context, Error, Type, Value};
 
+use crate::programs::{Enclosing, Programs, StoredFunction};
 use crate::schema::{Statistics, Table, TableId, TableName, View};
 
 /// The surroundings of one statement.
@@ -99,6 +100,16 @@ pub trait Session: Send {
         arguments: &'a [Value],
     ) -> BoxFuture<'a, Result<Value, Error>>;
 
+    /// Looks up a stored function.
+    fn stored_function(&mut self, _name: &TableName) -> Option<StoredFunction> {
+        None
+    }
+
+    /// Returns what runs stored programs, if the session can.
+    fn programs(&mut self) -> Option<&mut dyn Programs> {
+        None
+    }
+
     /// Returns a new id for a column with `AutoIncrement::Snowflake`.
     fn snowflake_id(&mut self) -> BoxFuture<'_, Result<u64, Error>>;
 
@@ -163,6 +174,8 @@ pub enum Privilege {
     SelectOrUpdate,
     /// It is a DELETE of several tables, and either reads this one or removes its rows.
     SelectOrDelete,
+    /// It calls the stored function of this name.
+    Execute,
 }
 
 /// The scope that was written before the name of a system variable.
@@ -200,6 +213,8 @@ pub struct Settings {
     pub select_limit: u64,
     /// Whether a query's rows are stored, so that strict mode holds for it. Default: false.
     pub stores_result: bool,
+    /// Set for the statements of a stored function or a trigger. Default: none.
+    pub enclosing: Option<Enclosing>,
     /// `cte_max_recursion_depth`. Default: 1000, as in MySQL.
     pub recursion_depth_max: u64,
     /// `innodb_lock_wait_timeout`. Default: 50 seconds, as in MySQL.
@@ -225,6 +240,7 @@ impl Default for Settings {
             stores_positive_zero: false,
             select_limit: u64::MAX,
             stores_result: false,
+            enclosing: None,
             recursion_depth_max: 1000,
             lock_wait: Duration::from_secs(50),
             report_changes: false,

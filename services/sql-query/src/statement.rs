@@ -1,7 +1,7 @@
 //! The entry points: parse a statement, plan it, and run the plan.
 
-use std::collections::BTreeSet;
 use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,12 +10,13 @@ use resources::memory::charge;
 use sql_types::work::spend;
 use sql_types::{Context, Error, Level, Result, SqlMode, Type, Value};
 
-use crate::bind::{Binder, Bindings, BoundCall, parameter_type, undeclared, with_stack};
+use crate::bind::{Binder, Bindings, BoundCall, parameter_type, with_stack};
 use crate::exec::{Cursor, Run};
 use crate::explain;
 use crate::expr::Expr;
 use crate::plan::{Limit, Lock, Rows, plan_block};
-use crate::schema::Table;
+use crate::programs::Enclosing;
+use crate::schema::{Table, TableId};
 use crate::session::{Environment, Outcome, ResultColumn, RowSink, Session};
 use crate::syntax::statement::{
     Body, Explain, IntoTarget, Syntax, parse_expression, parse_statement,
@@ -55,6 +56,10 @@ pub struct Plan {
     explain: Option<(Explain, Vec<ResultColumn>)>,
     slot_count: usize,
     tables: Vec<(Arc<Table>, bool)>,
+    named: BTreeMap<TableId, bool>,
+    calls_functions: bool,
+    has_triggers: bool,
+    is_plain_query: bool,
     calls: BTreeSet<Call>,
     /// The types of the parameters that it was made for.
     parameters: Vec<Type>,
@@ -95,7 +100,13 @@ pub(crate) struct Query {
     limited: bool,
     /// With SQL_CALC_FOUND_ROWS the limit is applied last, so that the other rows can be counted.
     counted: Option<Option<Limit>>,
-    into: Vec<String>,
+    into: Vec<Variable>,
+}
+
+/// A target of `SELECT … INTO`.
+enum Variable {
+    User(String),
+    Local(usize),
 }
 
 impl Statement {
@@ -127,6 +138,24 @@ impl Statement {
         self.0.explain.is_some()
     }
 
+    /// Returns whether it has a result set.
+    pub fn returns_rows(&self) -> bool {
+        self.explains() || matches!(self.0.body, Body::Query(_)) && !self.has_into()
+    }
+
+    /// Returns whether it is a `SELECT … INTO`.
+    pub fn has_into(&self) -> bool {
+        !self.0.into.is_empty()
+    }
+
+    /// Returns the names after INTO that are not those of user variables.
+    pub fn locals_assigned(&self) -> impl Iterator<Item = &str> {
+        self.0.into.iter().filter_map(|target| match target {
+            IntoTarget::Local(name) => Some(name.as_str()),
+            IntoTarget::User(_) => None,
+        })
+    }
+
     /// Returns whether it sets user variables.
     pub fn assigns_variables(&self) -> bool {
         self.0.assigns || !self.0.into.is_empty()
@@ -150,12 +179,17 @@ impl Statement {
         }
         if self.0.explain.is_some() {
             bindings.tables.iter_mut().for_each(|(_, written)| *written = false);
+            bindings.named.values_mut().for_each(|written| *written = false);
         }
         Ok(Plan {
             action,
             explain: self.0.explain.map(|format| (format, explain::columns(format))),
             slot_count: bindings.slots.count(),
             tables: bindings.tables,
+            named: bindings.named,
+            calls_functions: bindings.calls_functions,
+            has_triggers: bindings.has_triggers,
+            is_plain_query: matches!(self.0.body, Body::Query(_)) && self.1.is_none(),
             calls: bindings.calls,
             locks_for_update: bindings.locks_for_update && self.0.explain.is_none(),
             parameters: bindings.parameters,
@@ -181,6 +215,7 @@ impl Statement {
     ) -> Result<Action> {
         let is_do = matches!(self.0.body, Body::Do(_));
         bindings.default_lock = if is_do { Some(Lock::SHARED) } else { self.1 };
+        bindings.default_lock.take_if(|_| session.settings().enclosing == Some(Enclosing::Query));
         let mut binder = Binder::new(Some(session), cx, bindings);
         Ok(match &self.0.body {
             Body::Insert(insert) => Action::Insert(binder.insert(insert)?),
@@ -190,10 +225,10 @@ impl Statement {
             ),
             Body::Query(query) => {
                 let into = self.0.into.iter().map(|target| match target {
-                    IntoTarget::User(name) => Ok(name.clone()),
-                    IntoTarget::Local(name) => Err(undeclared(name)),
+                    IntoTarget::User(name) => Ok(Variable::User(name.clone())),
+                    IntoTarget::Local(name) => Ok(Variable::Local(binder.declared_local(name)?.0)),
                 });
-                let into = into.collect::<Result<Vec<String>>>()?;
+                let into = into.collect::<Result<Vec<Variable>>>()?;
                 let mut block = binder.query(query)?;
                 let limited = block.limit.is_some();
                 if !into.is_empty() && into.len() != block.items.len() {
@@ -242,6 +277,26 @@ impl Plan {
     /// Returns every stored table that the statement may touch, and whether it may change it.
     pub fn tables(&self) -> &[(Arc<Table>, bool)] {
         &self.tables
+    }
+
+    /// Returns the tables that the statement or its views name, and whether it changes each.
+    pub fn named_tables(&self) -> impl Iterator<Item = (&Table, bool)> {
+        self.tables.iter().filter_map(|(table, _)| Some((&**table, *self.named.get(&table.id)?)))
+    }
+
+    /// Returns whether the statement calls a stored function.
+    pub fn calls_functions(&self) -> bool {
+        self.calls_functions
+    }
+
+    /// Returns whether it calls one, or changes a table that has triggers.
+    pub fn may_run_programs(&self) -> bool {
+        self.calls_functions || self.has_triggers
+    }
+
+    /// Returns whether it is a SELECT that a client has written as such.
+    pub fn is_plain_query(&self) -> bool {
+        self.is_plain_query
     }
 
     /// Returns whether the statement or one of its views has such a call.
@@ -365,10 +420,18 @@ impl Query {
             run.cx.record(Level::Warning, Error::new(1329, message));
             return Ok(Outcome { found_rows: Some(0), ..Outcome::default() });
         }
+        // A local variable is assigned as a column is.
+        let has_locals = self.into.iter().any(|it| matches!(it, Variable::Local(_)));
+        run.cx.strict = has_locals && run.cx.mode.is_strict();
         let values = run.evaluate_all(&self.rows.outputs).await?;
-        for ((name, value), output) in self.into.iter().zip(values).zip(&self.rows.outputs) {
-            run.assign_variable(name, value, &output.ty)?;
+        for ((target, value), output) in self.into.iter().zip(values).zip(&self.rows.outputs) {
+            match (target, run.session.programs()) {
+                (Variable::User(name), _) => run.assign_variable(name, value, &output.ty)?,
+                (Variable::Local(at), Some(it)) => it.set_local(*at, value, &output.ty, run.cx)?,
+                (Variable::Local(_), None) => return Err(Error::internal("no program runs")),
+            }
         }
+        run.cx.strict = false;
         if cursor.next(run).await? {
             return Err(Error::new(1172, "Result consisted of more than one row"));
         }

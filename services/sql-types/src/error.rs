@@ -1,6 +1,7 @@
 //! Errors and warnings with MySQL's numbers, on which programs act.
 
 use resources::Interrupt;
+use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
 /// An error as a MySQL client sees it.
@@ -10,6 +11,17 @@ pub struct Error {
     pub code: u16,
     /// The message. Programs parse some messages, so the wording follows MySQL's.
     pub message: String,
+    /// Set if SIGNAL or RESIGNAL has made it, and not the server.
+    pub signal: Option<Box<Signaled>>,
+}
+
+/// What a stored program has given a condition besides its number and its message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Signaled {
+    /// The SQLSTATE, which has five characters.
+    pub state: String,
+    /// Items such as `TABLE_NAME`.
+    pub items: BTreeMap<&'static str, String>,
 }
 
 /// The result of anything that can fail with a SQL error.
@@ -49,11 +61,14 @@ pub struct Warning {
 impl Error {
     /// An error with any of MySQL's numbers.
     pub fn new(code: u16, message: impl Into<String>) -> Error {
-        Error { code, message: message.into() }
+        Error { code, message: message.into(), signal: None }
     }
 
     /// The SQLSTATE that MySQL sends with this number.
-    pub fn sqlstate(&self) -> &'static str {
+    pub fn sqlstate(&self) -> &str {
+        if let Some(signal) = &self.signal {
+            return &signal.state;
+        }
         let found = SQLSTATES.iter().find(|(_, codes)| codes.contains(&self.code));
         found.map_or("HY000", |(state, _)| state)
     }
@@ -144,6 +159,11 @@ impl Error {
         matches!(self.code, 1041 | 1135 | 1317 | 3024 | 3170)
     }
 
+    /// Whether the transaction has been rolled back. A program's SIGNAL of that number does not do that.
+    pub fn is_deadlock(&self) -> bool {
+        self.code == 1213 && self.signal.is_none()
+    }
+
     /// `text` is not, or not entirely, a value of the type `kind`.
     pub(crate) fn truncated(kind: &str, text: &[u8]) -> Error {
         Error::new(1292, format!("Truncated incorrect {kind} value: '{}'", excerpt(text)))
@@ -191,10 +211,14 @@ impl From<Interrupt> for Error {
 }
 
 const SQLSTATES: &[(&str, &[u16])] = &[
-    ("01000", &[1249, 1261, 1262, 1265]),
+    ("01000", &[1249, 1261, 1262, 1265, 1642]),
+    ("02000", &[1329, 1643]),
     ("08004", &[1040, 1251]),
     ("08S01", &[1043, 1047, 1053, 1153, 1154, 1156, 1158, 1159, 1160, 1161]),
-    ("0A000", &[1845, 1846]),
+    ("0A000", &[1312, 1314, 1336, 1415, 1845, 1846]),
+    ("0K000", &[1645]),
+    ("0Z002", &[3004]),
+    ("20000", &[1339]),
     ("21000", &[1222, 1241, 1242]),
     ("21S01", &[1058, 1136]),
     ("22001", &[1406]),
@@ -208,10 +232,14 @@ const SQLSTATES: &[(&str, &[u16])] = &[
     ("22032", &[3140, 3141, 3144, 3146, 3157, 3158]),
     ("22034", &[3966]),
     ("23000", &[1022, 1048, 1052, 1062, 1169, 1216, 1217, 1451, 1452, 1586, 1761, 1762, 1859]),
+    ("24000", &[1325, 1326]),
     ("25000", &[1179, 1207]),
     ("25001", &[1568]),
     ("25006", &[1792]),
     ("28000", &[1045, 1698]),
+    ("2F003", &[1303]),
+    ("2F005", &[1321]),
+    ("35000", &[1758]),
     ("3D000", &[1046]),
     ("40001", &[1213]),
     (
@@ -221,9 +249,10 @@ const SQLSTATES: &[(&str, &[u16])] = &[
             1070, 1071, 1072, 1073, 1074, 1075, 1090, 1091, 1101, 1102, 1103, 1104, 1106, 1110,
             1112, 1113, 1115, 1118, 1120, 1121, 1131, 1132, 1133, 1140, 1141, 1142, 1143, 1144,
             1147, 1148, 1149, 1162, 1166, 1167, 1170, 1171, 1172, 1173, 1176, 1203, 1226, 1227,
-            1230, 1231, 1232, 1234, 1235, 1239, 1248, 1250, 1253, 1280, 1286, 1305, 1410, 1425,
-            1426, 1427, 1439, 1461, 1582, 1583, 1630, 1701, 3057, 3143, 3149, 3152, 3153, 3154,
-            3165, 3948,
+            1230, 1231, 1232, 1234, 1235, 1239, 1248, 1250, 1253, 1280, 1286, 1304, 1305, 1308,
+            1309, 1310, 1313, 1318, 1319, 1320, 1323, 1324, 1327, 1330, 1331, 1332, 1333, 1337,
+            1338, 1370, 1403, 1407, 1413, 1414, 1437, 1458, 1641, 1410, 1425, 1426, 1427, 1439,
+            1461, 1582, 1583, 1630, 1701, 3057, 3143, 3149, 3152, 3153, 3154, 3165, 3948,
         ],
     ),
     ("42S01", &[1050]),

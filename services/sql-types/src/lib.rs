@@ -51,7 +51,7 @@ pub use compare::Comparator;
 pub use context::Context;
 pub use convert::convert;
 pub use decimal::Decimal;
-pub use error::{Error, Level, Result, Warning};
+pub use error::{Error, Level, Result, Signaled, Warning};
 pub use functions::{Argument, Cast, Function};
 pub use json::{Json, JsonPath};
 pub use mode::SqlMode;

@@ -12,8 +12,9 @@
 
 pub use crate::text::{escape, unescape};
 
-use crate::users::{ANY_HOST, Users};
+use crate::users::{ANY_HOST, Directory, Users};
 use kit::{Action, AuditEntry, Caller, Context};
+use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;
@@ -40,6 +41,18 @@ pub const TEMPORARY: Action = action("temporary", "Create the temporary DATABASE
 pub const LOCK: Action = action("lock", "Use LOCK TABLES on DATABASE.TABLE", false);
 pub const SHOW_VIEW: Action =
     action("showview", "Read the definition of the view DATABASE.TABLE", false);
+pub const TRIGGER: Action =
+    action("trigger", "Create, drop and run triggers of DATABASE.TABLE", false);
+pub const EVENT: Action = action("event", "Create, change and run the events of DATABASE.*", false);
+pub const CREATE_ROUTINE: Action =
+    action("createroutine", "Create procedures and functions in DATABASE.*", true);
+pub const ALTER_ROUTINE: Action = action(
+    "alterroutine",
+    "Change and drop DATABASE.procedure/NAME or DATABASE.function/NAME",
+    true,
+);
+pub const EXECUTE: Action =
+    action("execute", "Call DATABASE.procedure/NAME or DATABASE.function/NAME", false);
 pub const PROCESS: Action = action("process", "See the statements of all users; on server", false);
 pub const REPLICATE: Action =
     action("replicate", "Read the binlog, which has the changes of all tables; on server", true);
@@ -47,8 +60,26 @@ pub const ADMIN: Action =
     action("admin", "Use SET GLOBAL, KILL and FLUSH, and write despite read_only; on server", true);
 
 pub const ACTIONS: &[Action] = &[
-    SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES, TEMPORARY, LOCK,
-    SHOW_VIEW, PROCESS, REPLICATE, ADMIN,
+    SELECT,
+    INSERT,
+    UPDATE,
+    DELETE,
+    CREATE,
+    DROP,
+    ALTER,
+    INDEX,
+    REFERENCES,
+    TEMPORARY,
+    LOCK,
+    SHOW_VIEW,
+    TRIGGER,
+    EVENT,
+    CREATE_ROUTINE,
+    ALTER_ROUTINE,
+    EXECUTE,
+    PROCESS,
+    REPLICATE,
+    ADMIN,
 ];
 
 /// It allows nothing. It is no rule of `sql`, so that earlier releases do not take it for a grant.
@@ -60,8 +91,8 @@ pub const SERVER: &str = "server";
 pub const INFORMATION_SCHEMA: &str = "information_schema";
 
 /// The actions that make a table visible to a user.
-const ON_TABLES: [Action; 10] =
-    [SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES, SHOW_VIEW];
+const ON_TABLES: [Action; 11] =
+    [SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES, SHOW_VIEW, TRIGGER];
 
 /// MySQL's privileges with their actions. The first name of an action is the one that is shown.
 pub const PRIVILEGES: &[(&str, Action)] = &[
@@ -78,6 +109,11 @@ pub const PRIVILEGES: &[(&str, Action)] = &[
     ("CREATE TEMPORARY TABLES", TEMPORARY),
     ("LOCK TABLES", LOCK),
     ("SHOW VIEW", SHOW_VIEW),
+    ("EXECUTE", EXECUTE),
+    ("CREATE ROUTINE", CREATE_ROUTINE),
+    ("ALTER ROUTINE", ALTER_ROUTINE),
+    ("EVENT", EVENT),
+    ("TRIGGER", TRIGGER),
     ("PROCESS", PROCESS),
     ("REPLICATION CLIENT", PROCESS),
     ("REPLICATION SLAVE", REPLICATE),
@@ -89,9 +125,23 @@ pub const PRIVILEGES: &[(&str, Action)] = &[
     ("SYSTEM_VARIABLES_ADMIN", ADMIN),
 ];
 
-/// The privileges that everybody has, or whose objects cannot exist.
-pub const EMPTY_PRIVILEGES: &[&str] =
-    &["USAGE", "SHOW DATABASES", "EXECUTE", "TRIGGER", "EVENT", "CREATE ROUTINE", "ALTER ROUTINE"];
+/// The privileges that everybody has.
+pub const EMPTY_PRIVILEGES: &[&str] = &["USAGE", "SHOW DATABASES"];
+
+/// The account that a stored program belongs to, as its statement has named it.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Definer {
+    pub user: String,
+    pub host: String,
+}
+
+impl Definer {
+    pub fn missing(&self) -> Error {
+        let Definer { user, host } = self;
+        let message = format!("The user specified as a definer ('{user}'@'{host}') does not exist");
+        Error::new(1449, message)
+    }
+}
 
 /// What one session may do. The rules are looked up at each use.
 #[derive(Clone)]
@@ -179,6 +229,62 @@ impl Access {
         Some(Access::new(Arc::clone(&self.users), Some(caller), name.to_owned()))
     }
 
+    /// This user as the definer of a new stored program.
+    pub fn as_definer(&self) -> Definer {
+        let (name, host) = self.name.clone();
+        Definer { user: if name.is_empty() { self.account_name() } else { name }, host }
+    }
+
+    /// What the definer of a stored program may do, if there is such an account.
+    pub fn of_definer(&self, Definer { user, host }: &Definer) -> Option<Access> {
+        let address = self.caller.as_ref().map_or(([127, 0, 0, 1], 0).into(), |it| it.address);
+        // As at a login, `root` stands for the default user of a development node.
+        let is_default = user == "root" && self.context.is_dev();
+        let find = |all: Arc<Directory>| {
+            let found = all.find(user, host).or_else(|| all.find(user, ANY_HOST));
+            let found = found.or_else(|| all.get("default").filter(|_| is_default));
+            Some(found?.caller(address)).filter(|it| !self.context.users().is_deleted(it))
+        };
+        let recent = self.caller.as_ref().and_then(|own| find(self.users.recent(own)));
+        let caller = recent.or_else(|| find(self.users.read()))?;
+        Some(Access::new(Arc::clone(&self.users), Some(caller), user.clone()))
+    }
+
+    pub fn is_definer(&self, definer: &Definer) -> bool {
+        let identity = |it: &Access| it.caller.as_ref().map(|it| (it.user.clone(), it.incarnation));
+        self.of_definer(definer).is_some_and(|it| identity(&it) == identity(self))
+    }
+
+    /// Whether the user has a privilege on a routine of a kind. Its definer has all.
+    pub fn may_on_routine(
+        &self,
+        action: &Action,
+        (kind, name): (&str, &TableName),
+        definer: Option<&Definer>,
+    ) -> bool {
+        self.allows(action, &routine_resource(kind, &name.database, &name.name))
+            || definer.is_some_and(|it| self.is_definer(it))
+    }
+
+    pub fn require_routine(
+        &self,
+        action: &Action,
+        (kind, name): (&str, &TableName),
+        definer: Option<&Definer>,
+    ) -> Result<()> {
+        let TableName { database, name } = name;
+        if definer.is_some_and(|it| self.is_definer(it))
+            || self.authorize(action, &routine_resource(kind, database, name))
+        {
+            return Ok(());
+        }
+        let (verb, who) =
+            (if *action == EXECUTE { "execute" } else { "alter routine" }, self.account());
+        let message =
+            format!("{verb} command denied to user {who} for routine '{database}.{name}'");
+        Err(Error::new(1370, message))
+    }
+
     /// Returns soon after the user has lost a privilege on the server.
     pub async fn until_denied_on_server(&self, action: &Action) {
         while self.may_on_server(action) {
@@ -209,7 +315,14 @@ impl Access {
     /// Whether the user has any privilege on all tables of a database.
     pub fn sees_all_in(&self, database: &str) -> bool {
         let resource = database_resource(database);
-        let mut actions = ON_TABLES.iter().chain(&[LOCK, TEMPORARY]);
+        let mut actions = ON_TABLES.iter().chain(&[
+            LOCK,
+            TEMPORARY,
+            EVENT,
+            CREATE_ROUTINE,
+            ALTER_ROUTINE,
+            EXECUTE,
+        ]);
         database == INFORMATION_SCHEMA || actions.any(|it| self.allows(it, &resource))
     }
 
@@ -360,6 +473,18 @@ fn resource_of(table: &TableName) -> String {
 
 pub fn table_resource(database: &str, table: &str) -> String {
     format!("{}.{}", escape(database), escape(table))
+}
+
+/// No table has this resource, because a slash in its name would be escaped.
+pub fn routine_resource(kind: &str, database: &str, name: &str) -> String {
+    format!("{}.{}/{}", escape(database), kind.to_lowercase(), escape(&name.to_lowercase()))
+}
+
+/// The database, the kind and the name in a routine's resource.
+pub fn routine_parts(resource: &str) -> Option<(String, String, String)> {
+    let (database, rest) = resource.split_once('.')?;
+    let (kind, name) = rest.split_once('/')?;
+    Some((unescape(database), kind.to_uppercase(), unescape(name)))
 }
 
 /// Only a rule that ends in a wildcard matches this.

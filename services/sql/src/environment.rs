@@ -5,8 +5,10 @@ use crate::access::{self, INFORMATION_SCHEMA};
 use crate::builtins::{functions, gtids, variables};
 use crate::schema::system_tables;
 use crate::session::Session;
+use crate::syntax::program::Kind;
 use crate::{binlog, information_schema};
 use futures_util::future::BoxFuture;
+use sql_query::StoredFunction;
 use sql_query::schema::{Statistics, Table, TableId, TableName};
 use sql_query::{Privilege, Relation, Settings, VariableScope};
 use sql_store::Transaction;
@@ -129,6 +131,17 @@ impl sql_query::Session for Session {
         Box::pin(functions::call(self, name, arguments))
     }
 
+    fn stored_function(&mut self, name: &TableName) -> Option<StoredFunction> {
+        let found = self.catalog.programs.function(name);
+        // A program that runs has a recent catalog, and would ask for it in each turn of a loop.
+        self.planning.read_catalog |= found.is_none() || !self.programs.is_running();
+        found
+    }
+
+    fn programs(&mut self) -> Option<&mut dyn sql_query::Programs> {
+        Some(self)
+    }
+
     fn snowflake_id(&mut self) -> BoxFuture<'_, Result<u64>> {
         Box::pin(self.engine.snowflake_id())
     }
@@ -169,9 +182,9 @@ pub fn check_privilege(
     definer: Option<&str>,
 ) -> Result<()> {
     let is_system = table.database.eq_ignore_ascii_case(INFORMATION_SCHEMA);
-    if session.temporary.contains_key(table)
-        || session.overlay.as_ref().is_some_and(|it| it.name == *table)
-    {
+    let is_own = session.temporary.contains_key(table)
+        || session.overlay.as_ref().is_some_and(|it| it.name == *table);
+    if is_own && privilege != Privilege::Execute {
         return Ok(());
     }
     let definer = definer.and_then(|definer| session.access.of_user(definer));
@@ -180,6 +193,10 @@ pub fn check_privilege(
         Privilege::Insert => &access::INSERT,
         Privilege::Update => &access::UPDATE,
         Privilege::Delete => &access::DELETE,
+        Privilege::Execute => {
+            let owner = session.catalog.programs.get(Kind::Function, table).map(|it| &it.definer);
+            return user.require_routine(&access::EXECUTE, (Kind::Function.name(), table), owner);
+        }
         _ if is_system => return Ok(()),
         Privilege::LockRows => return user.require_locking_read(table),
         Privilege::SelectOrUpdate if user.may(&access::UPDATE, table) => return Ok(()),

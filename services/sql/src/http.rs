@@ -199,17 +199,16 @@ impl Api {
                 break;
             };
             let mut result = Collected::with_limit(room);
-            match execution::collect(&mut session, &text, &mut result).await {
-                Ok(()) => {
-                    let cost = COPIES_OF_ROWS * (room - result.room()) + RESULT_BYTES;
-                    let json = || result_json(&session, &result);
-                    match answer_charge.grow_async(cost).await {
-                        Ok(()) => results.push(session.memory.account.compute(cost, json)),
-                        Err(why) => error = Some(error_json(&not_shown(why))),
-                    }
+            let failure = execution::collect(&mut session, &text, &mut result).await.err();
+            if failure.is_none() || !result.earlier.is_empty() {
+                let cost = COPIES_OF_ROWS * (room - result.room()) + RESULT_BYTES;
+                let json = || results_json(&session, &result, failure.is_none());
+                match answer_charge.grow_async(cost).await {
+                    Ok(()) => results.extend(session.memory.account.compute(cost, json)),
+                    Err(why) => error = Some(error_json(&not_shown(why))),
                 }
-                Err(failure) => error = Some(error_json(&failure)),
             }
+            error = failure.as_ref().map(error_json).or(error);
             room = result.room();
         }
         let (database, mode) = (session.database.clone(), session.variables.mode);
@@ -277,9 +276,15 @@ fn not_shown(why: Interrupt) -> Error {
     Error::new(1041, format!("The statement has run, but its result is not shown: {why}"))
 }
 
-fn result_json(session: &Session, result: &Collected) -> Value {
+/// The result sets of a procedure, and then the statement's own result if it has succeeded.
+fn results_json(session: &Session, result: &Collected, has_succeeded: bool) -> Vec<Value> {
     let warnings = session.diagnostics.warnings.iter().take(session.diagnostics.reported);
-    let warnings: Vec<_> = warnings.map(|warning| error_json(&warning.error)).collect();
+    let warnings = warnings.map(|warning| error_json(&warning.error)).collect();
+    let earlier = result.earlier.iter().map(|it| result_json(it, Vec::new()));
+    earlier.chain(has_succeeded.then(|| result_json(result, warnings))).collect()
+}
+
+fn result_json(result: &Collected, warnings: Vec<Value>) -> Value {
     if result.columns.is_empty() {
         let sql_query::Outcome { affected_rows, insert_id, .. } = result.outcome;
         return json!({

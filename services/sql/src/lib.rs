@@ -41,7 +41,8 @@
 //! | `ddl` | changes definitions, and builds indexes |
 //! | `load` | runs LOAD DATA LOCAL |
 //! | `statements` | runs the other statements, such as SET, SHOW and GRANT |
-//! | `execution` | takes a statement from its text to its result |
+//! | `execution` | takes a statement from its text to its result, and runs stored programs |
+//! | `scheduler` | runs events |
 //! | `wire` | speaks MySQL's protocol |
 //! | `http` | serves SQL over HTTP |
 //! | `cli` | has `underpin sql` and `underpin import mysql://…` |
@@ -72,6 +73,7 @@ mod redaction;
 mod replication;
 mod restore;
 mod results;
+mod scheduler;
 mod schema;
 mod scratch;
 mod session;
@@ -164,6 +166,7 @@ fn start(context: &Context) -> Result<Started, String> {
     let options = sql_store::Options { feed_retention, ..Default::default() };
     let engine = Engine::start(context, Store::start_with(context, options), ddl::resume);
     crate::replication::start(&engine);
+    scheduler::start(&engine);
     let served = Arc::clone(&engine);
     let handler: StreamHandler =
         Arc::new(move |stream, peer| Box::pin(wire::serve(Arc::clone(&served), stream, peer)));

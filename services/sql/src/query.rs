@@ -78,7 +78,11 @@ pub async fn run(
         if !std::mem::replace(&mut is_audited, true) {
             planned::audit_writes(session, plan, privileges);
         }
-        let mut scope = session.transactions.enter(&session.variables, !plan.tables().is_empty());
+        if plan.calls_functions() && Box::pin(has_stale_functions(session)).await? {
+            cx.take_warnings();
+            continue;
+        }
+        let (mut scope, epoch) = (enter(session, plan)?, session.plan_epoch);
         let is_autocommit = scope.is_autocommit();
         let result =
             match open_tables(session, &mut scope, plan.tables(), plan.writes(), *read_catalog)
@@ -108,7 +112,8 @@ pub async fn run(
             // No row has been sent, so the client cannot have acted on anything. A statement that
             // has changed its session's variables or locks would do so twice.
             Err(error)
-                if error.code == 1213
+                if error.is_deadlock()
+                    && session.plan_epoch == epoch
                     && is_autocommit
                     && plan.columns().is_none()
                     && !statement.assigns_variables()
@@ -122,7 +127,7 @@ pub async fn run(
             }
             result => result?,
         };
-        if is_autocommit && !plan.tables().is_empty() {
+        if is_autocommit && (!plan.tables().is_empty() || plan.calls_functions()) {
             session.transactions.forget_next();
         }
         for (table, _) in plan.tables().iter().filter(|(_, written)| *written) {
@@ -155,7 +160,7 @@ pub async fn open_tables(
             return Ok(true);
         }
         session.engine.store.newest().await.map_err(store_error)?.catalog_version
-    } else if scope.is_autocommit() && !writes {
+    } else if scope.is_autocommit() && !writes && !scope.calls_functions {
         // A lone query is serializable on a snapshot, and needs no locks.
         if scope.txn.isolation() == Isolation::Serializable {
             scope.txn = session.store.begin(Isolation::RepeatableRead);
@@ -192,6 +197,27 @@ pub async fn open_tables(
         session.locks.fence(&scope.txn);
     }
     check_snapshot(session, scope, tables).await.map(|()| true)
+}
+
+/// A transaction that has the locks of a statement's tables does not hear of a new catalog.
+async fn has_stale_functions(session: &mut Session) -> Result<bool> {
+    let version = session.catalog.version;
+    if session.transactions.open().is_some() && !session.programs.is_running() {
+        session.refresh().await?;
+    }
+    Ok(session.catalog.version != version)
+}
+
+fn enter(session: &mut Session, plan: &Plan) -> Result<Scope> {
+    let uses_tables = !plan.tables().is_empty() || plan.calls_functions();
+    if session.transactions.nested.is_some() {
+        session.programs.check_writes(plan)?;
+    } else if !uses_tables && session.programs.is_running() {
+        return Ok(session.transactions.enter_aside());
+    }
+    let mut scope = session.transactions.enter(&session.variables, uses_tables);
+    scope.calls_functions = plan.calls_functions();
+    Ok(scope)
 }
 
 /// Runs a query here, or on the replica's source if the session's statements go there.
@@ -308,18 +334,31 @@ async fn execute(
     sink: &mut dyn ResultSink,
 ) -> Result<Outcome> {
     let process = Arc::clone(&session.process);
+    let (is_in_program, in_use) =
+        (session.programs.is_running(), session.programs.tables_in_use.len());
     if let Some(columns) = plan.columns() {
         sink.begin(columns, session.variables.presentation());
-        if let Some(limit) = plan.time_limit().or(session.variables.execution_time_max) {
+        let limit = plan.time_limit().or(session.variables.execution_time_max);
+        if let Some(limit) = limit.filter(|_| !is_in_program) {
             process.limit(limit);
         }
     }
-    let environment = Environment { session, transaction: &scope.txn, context: cx };
-    // The future is large, and each function that took it by value would copy it.
-    let work = std::pin::pin!(plan.execute(environment, values, sink));
-    let work = process.interruptible(work);
-    match plan.columns() {
-        Some(_) => process.while_connected(work).await??,
-        None => work.await?,
+    if plan.may_run_programs() {
+        session.programs.tables_in_use.extend(plan.named_tables().map(|(table, _)| table.id));
     }
+    let is_outermost = session.transactions.nested.is_none();
+    session.programs.is_in_query |= is_outermost && plan.is_plain_query();
+    let result = {
+        let environment = Environment { session, transaction: &scope.txn, context: cx };
+        // The future is large, and each function that took it by value would copy it.
+        let work = std::pin::pin!(plan.execute(environment, values, sink));
+        let work = process.interruptible(work);
+        match plan.columns() {
+            Some(_) if !is_in_program => process.while_connected(work).await.flatten(),
+            _ => work.await,
+        }
+    };
+    session.programs.tables_in_use.truncate(in_use);
+    session.programs.is_in_query &= !is_outermost;
+    result?
 }

@@ -4,15 +4,21 @@
 //! positions of the replica and of changefeeds refer to those commits. None of this can be mixed
 //! with the rows of another cluster, or with those of the same cluster at another time.
 
+use handle::db::Bucket;
 use kit::restore::{Fence, Link, Rule, Whole};
 use replication::{Identity, changefeed, replica, source};
 use sql_store::restore::{BUCKET, FENCE, is_bookkeeping, rewrite, skip_feed};
+
+/// It has one row once an event has been created. A node that starts reads only that, so a cluster
+/// without events elects no scheduler, and no transaction manager for it. The temporary node of
+/// `restore --only` does not get this bucket, and so runs no events.
+pub const EVENTS_BUCKET: Bucket = Bucket::system("_sql_events");
 
 pub const RULES: &[Rule] = &[Rule::Whole(Whole {
     what: "SQL data",
     flag: "without-sql",
     flag_help: "Leave SQL out: databases, tables, the binlog, replication and changefeeds",
-    buckets: &[BUCKET, replica::BUCKET, changefeed::BUCKET],
+    buckets: &[BUCKET, replica::BUCKET, changefeed::BUCKET, EVENTS_BUCKET],
     // Reading `server_uuid` creates the identity.
     link: |key| if is_bookkeeping(key, Identity::KEY) { Link::Bookkeeping } else { Link::Linked },
     fence: Some(Fence {

@@ -6,10 +6,27 @@ use sql_query::{Outcome, ResultColumn, RowSink};
 use sql_types::{Charset, Collation, Context, Error, Level, Result, Type, Value, Warning};
 use std::borrow::Cow;
 
+/// About what a result set takes besides its rows.
+const RESULT_BYTES: usize = 1 << 10;
+/// `max_error_count`.
+const WARNINGS_MAX: usize = 1024;
+
 /// Receives a result.
 pub trait ResultSink: RowSink {
     /// Called before the first row, also if there is none.
     fn begin(&mut self, columns: &[ResultColumn], presentation: Presentation);
+
+    /// Called after each statement of a procedure, whose result set, if it had one, is then followed
+    /// by others. Unless it `is_whole`, the statement has failed. Returns true if `flush` is due.
+    fn end_result(&mut self, _is_whole: bool, _warnings: usize) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Says that the next result set has the OUT parameters of a CALL. Returns whether the client
+    /// takes one.
+    fn expect_outputs(&mut self) -> bool {
+        false
+    }
 }
 
 /// How a client wants values written.
@@ -41,14 +58,31 @@ pub struct Collected {
     pub presentation: Presentation,
     /// What a statement without a result did.
     pub outcome: Outcome,
+    /// The result sets of a procedure.
+    pub earlier: Vec<Collected>,
+    discards: bool,
     bytes_max: usize,
     bytes: usize,
 }
 
 impl Collected {
     pub fn with_limit(bytes_max: usize) -> Collected {
-        let (columns, rows, presentation, outcome) = Default::default();
-        Collected { columns, rows, presentation, outcome, bytes_max, bytes: 0 }
+        let (columns, rows, presentation, outcome, earlier, discards) = Default::default();
+        Collected { columns, rows, presentation, outcome, earlier, discards, bytes_max, bytes: 0 }
+    }
+
+    /// One that keeps no rows.
+    pub fn discarding() -> Collected {
+        Collected { discards: true, ..Collected::default() }
+    }
+
+    fn count(&mut self, bytes: usize) -> Result<()> {
+        self.bytes += bytes;
+        if self.bytes > self.bytes_max {
+            let message = format!("The result exceeds {} bytes; add a LIMIT", self.bytes_max);
+            return Err(Error::new(1104, message));
+        }
+        Ok(())
     }
 
     /// How many more bytes it would take.
@@ -80,16 +114,24 @@ impl ResultSink for Collected {
     fn begin(&mut self, columns: &[ResultColumn], presentation: Presentation) {
         (self.columns, self.presentation) = (columns.to_vec(), presentation);
     }
+
+    fn end_result(&mut self, is_whole: bool, _: usize) -> Result<bool> {
+        let (columns, rows) = (std::mem::take(&mut self.columns), std::mem::take(&mut self.rows));
+        if !self.discards && !columns.is_empty() && (is_whole || !rows.is_empty()) {
+            self.count(RESULT_BYTES)?;
+            let presentation = std::mem::take(&mut self.presentation);
+            self.earlier.push(Collected { columns, rows, presentation, ..Collected::default() });
+        }
+        Ok(false)
+    }
 }
 
 impl RowSink for Collected {
     fn push(&mut self, row: &[Value]) -> Result<bool> {
-        self.bytes += row.iter().map(Value::size).sum::<usize>();
-        if self.bytes > self.bytes_max {
-            let message = format!("The result exceeds {} bytes; add a LIMIT", self.bytes_max);
-            return Err(Error::new(1104, message));
+        if !self.discards {
+            self.count(row.iter().map(Value::size).sum())?;
+            self.rows.push(row.to_vec());
         }
-        self.rows.push(row.to_vec());
         Ok(false)
     }
 
@@ -142,9 +184,19 @@ impl Diagnostics {
         }
         (self.warning_count, self.warnings) = (cx.warning_count(), cx.take_warnings());
         if let Err(error) = result {
-            self.warning_count += 1;
-            self.warnings.push(Warning { level: Level::Error, error: error.clone() });
+            self.fail(error);
         }
+    }
+
+    /// Adds an error to the warnings.
+    pub fn fail(&mut self, error: &Error) {
+        self.warning_count += 1;
+        self.warnings.truncate(WARNINGS_MAX);
+        self.warnings.push(Warning { level: Level::Error, error: error.clone() });
+    }
+
+    pub fn clear(&mut self) {
+        (self.warning_count, self.warnings) = (0, Vec::new());
     }
 }
 

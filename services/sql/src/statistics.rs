@@ -21,6 +21,9 @@ pub struct Statistics {
     pub statements: Counter,
     pub slow_statements: Counter,
     pub rows_examined: Counter,
+    pub failed_events: Counter,
+    /// The runs of functions, procedures, triggers and events.
+    pub program_runs: [Counter; 4],
     pub commands: Commands,
     /// The rows that were inserted, updated and deleted, and recorded for the binlog.
     pub rows_changed: [AtomicU64; 3],
@@ -51,6 +54,10 @@ impl Statistics {
             let help = "SQL statements that failed.";
             registry.counter("underpin_sql_errors_total", help, &[("kind", kind)])
         };
+        let runs = |kind| {
+            let help = "Runs of stored SQL programs.";
+            registry.counter("underpin_sql_program_runs_total", help, &[("kind", kind)])
+        };
         Statistics {
             started: Instant::now(),
             sessions: registry.gauge("underpin_sql_sessions", "Open SQL sessions.", &[]),
@@ -65,6 +72,11 @@ impl Statistics {
                 "underpin_sql_rows_examined_total",
                 "Rows and index entries that SQL statements read.",
             ),
+            failed_events: counter(
+                "underpin_sql_failed_events_total",
+                "Runs of SQL events that failed.",
+            ),
+            program_runs: ["function", "procedure", "trigger", "event"].map(runs),
             errors: ["deadlock", "lock_timeout", "other"].map(errors),
             duration: registry.histogram(
                 "underpin_sql_statement_seconds",

@@ -123,6 +123,10 @@ impl sql_query::Session for Planner<'_> {
         not_run()
     }
 
+    fn stored_function(&mut self, name: &TableName) -> Option<sql_query::StoredFunction> {
+        self.catalog.programs.function(name)
+    }
+
     fn snowflake_id(&mut self) -> BoxFuture<'_, Result<u64>> {
         not_run()
     }

@@ -261,7 +261,7 @@ fn import_from(address: SocketAddr) {
         source.book(1);
         import.log().contains("following").then_some(())
     });
-    assert!(import.log().contains("the trigger shop.audit is not copied"), "{}", import.log());
+    assert_eq!(underpin.client(0).rows("SHOW TRIGGERS FROM shop").len(), 1, "{}", import.log());
     // The copied values of every type pass the check of the before-images.
     source.run(
         "SET binlog_format = ROW;\nUPDATE numbers SET a = 2;\nUPDATE times SET id = id + 10;\n\

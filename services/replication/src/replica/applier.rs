@@ -392,13 +392,6 @@ impl<'a> Applier<'a> {
         let Some(query) = filter.narrow(query, &subject, &self.facts)? else { return Ok(()) };
         if let Subject::Program(program) = &subject {
             self.facts.check_program(program)?;
-            let (verb, kind, TableName { database, name }) =
-                (program.verb, program.kind, &program.name);
-            tracing::warn!(
-                "the SQL source has run {verb} {kind} {database}.{name}; its changes of rows are \
-                 replicated, but it does not exist here and will not run after a promotion"
-            );
-            return Ok(());
         }
         self.facts.check_case(&query, &subject)?;
         self.session.define(&query, claim).await?;

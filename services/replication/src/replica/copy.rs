@@ -22,6 +22,7 @@ use futures_util::future::BoxFuture;
 use sql_query::schema::TableName;
 use sql_query::store_error;
 use sql_store::{Mode, Wait};
+use sql_types::SqlMode;
 use sql_types::{Error, Result, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -57,6 +58,9 @@ pub trait Target: Send {
     fn read<'a>(&'a mut self, query: &'a str, visit: RowVisitor<'a>) -> BoxFuture<'a, Result<()>>;
     /// Checks a definition without running it. Returns the parents of its foreign keys.
     fn inspect(&mut self, database: &str, definition: &[u8]) -> Result<Vec<TableName>>;
+    /// Checks the definition of a stored program without running it.
+    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<()>;
+
     /// Shows how far the work is.
     fn report(&self, progress: String);
 }
@@ -105,6 +109,9 @@ impl<'a> Copier<'a> {
         }
         let mut renames = Renames::since(mark.clone());
         self.continue_from(mark, own).await?;
+        create_databases(target, &plan).await?;
+        // Views may call them.
+        let failed_functions = create_programs(target, &plan, |kind| kind == "FUNCTION").await?;
         self.create_all(target, &mut plan, &finished).await?;
         for table in plan.tables() {
             let name = &table.object.name;
@@ -127,7 +134,9 @@ impl<'a> Copier<'a> {
             finished.insert(name.clone(), count);
         }
         self.connection.query("UNLOCK TABLES").await?;
-        let copied = self.finish(plan, &finished).await?;
+        let failed = create_programs(target, &plan, |kind| kind != "FUNCTION").await?;
+        let mut copied = self.finish(plan, &finished).await?;
+        copied.extend(failed_functions.into_iter().chain(failed));
         Import { is_complete: true, ..import }.write(db).await.map(|()| copied)
     }
 
@@ -280,14 +289,6 @@ impl<'a> Copier<'a> {
         finished: &Finished,
     ) -> Result<()> {
         let db = &self.replica.db;
-        let here =
-            BTreeSet::from_iter(texts(target, &inventory::databases_query()).await?.concat());
-        for (name, definition) in &plan.databases {
-            let Ok(definition) = definition else { continue };
-            let verb: &[u8] = if here.contains(name) { b"ALTER" } else { b"CREATE" };
-            let statement = [verb, definition.strip_prefix(b"CREATE").unwrap_or_default()].concat();
-            target.execute(&statement).await.map_err(|error| within(name, error))?;
-        }
         let is_new =
             |it: &&mut Item| it.problem.is_none() && !finished.contains_key(&it.object.name);
         let mut pending = Vec::from_iter(plan.items.iter_mut().filter(is_new));
@@ -384,6 +385,37 @@ impl<'a> Copier<'a> {
         copied.sort_by(|a, b| a.table.cmp(&b.table));
         self.replica.change_source(source, None, None).await.map(|()| copied)
     }
+}
+
+async fn create_databases(target: &mut dyn Target, plan: &Plan) -> Result<()> {
+    let here = BTreeSet::from_iter(texts(target, &inventory::databases_query()).await?.concat());
+    for (name, definition) in &plan.databases {
+        let Ok(definition) = definition else { continue };
+        let verb: &[u8] = if here.contains(name) { b"ALTER" } else { b"CREATE" };
+        let statement = [verb, definition.strip_prefix(b"CREATE").unwrap_or_default()].concat();
+        target.execute(&statement).await.map_err(|error| within(name, error))?;
+    }
+    Ok(())
+}
+
+/// Creates the programs of some kinds, and returns those that have failed.
+async fn create_programs(
+    target: &mut dyn Target,
+    plan: &Plan,
+    is_wanted: fn(&str) -> bool,
+) -> Result<Vec<Copied>> {
+    let (wanted, mut failed) =
+        (Vec::from_iter(plan.copied_programs().filter(|it| is_wanted(&it.kind))), Vec::new());
+    for program in wanted {
+        match program.create(target).await {
+            Err(error) if is_transient(&error) || error.code == 1317 => return Err(error),
+            Err(error) => {
+                failed.push(Copied { table: program.description(), rows: Err(error.message) })
+            }
+            Ok(()) => {}
+        }
+    }
+    Ok(failed)
 }
 
 /// The rows of a query with a small result. NULL is an empty text.

@@ -19,6 +19,7 @@
 //! | `connection`, `login` | a client of MySQL's protocol |
 //! | `receiver`, `assembler` | from the source's events to whole transactions in the relay log |
 //! | `annotation`, `functions` | which of MariaDB's row events do not stand for a REPLACE |
+//! | `programs` | the stored programs that an import copies |
 //! | `facts`, `triggers`, `zone` | what the source's statements depend on and its binlog does not tell |
 //! | `probe` | lets the applier look at a table of the source |
 //! | `dialect` | spells out what a definition means on another server |
@@ -60,6 +61,7 @@ mod login;
 mod obstacles;
 mod plan;
 mod probe;
+mod programs;
 mod progress;
 mod receiver;
 mod relay;

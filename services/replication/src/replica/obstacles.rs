@@ -5,14 +5,14 @@ use super::copy::{Copier, Target};
 use super::coverage;
 use super::facts::Facts;
 use super::filter::Filter;
-use super::inventory::{IS_USERS, answered};
+use super::inventory::answered;
 use super::plan::Plan;
 use super::progress::Import;
 use super::triggers;
 use crate::GtidSet;
 use sql_query::schema::TableName;
 use sql_types::Result;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const DAY_SECONDS: f64 = 86_400.0;
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', \
@@ -44,7 +44,7 @@ impl Copier<'_> {
         }
         let connection = &mut self.connection;
         report.add_objects(&plan, filter, connection);
-        report.add_programs(connection, filter).await?;
+        report.add_programs(&plan);
         let rows = connection.query(VARIABLES).await?;
         let pairs = rows.iter().filter_map(|row| row.first_chunk().cloned());
         let variables = BTreeMap::from_iter(pairs.map(|[name, value]| (name, value)));
@@ -122,25 +122,26 @@ impl Report {
         }
     }
 
-    async fn add_programs(&mut self, connection: &mut Connection, filter: &Filter) -> Result<()> {
-        for (kind, noun) in
-            [("'TRIGGER'", "TRIGGER"), ("ROUTINE_TYPE", "ROUTINE"), ("'EVENT'", "EVENT")]
-        {
-            let query = format!(
-                "SELECT {kind}, {noun}_SCHEMA, {noun}_NAME FROM information_schema.{noun}S \
-                 WHERE {noun}_SCHEMA {IS_USERS}"
+    fn add_programs(&mut self, plan: &Plan) {
+        for (program, problem) in &plan.programs {
+            let effect = match problem {
+                Some(problem) => format!("is not copied: {problem}"),
+                None if program.kind == "EVENT" => "is copied disabled; enable it with ALTER EVENT once the source no longer runs it".into(),
+                None => continue,
+            };
+            self.add(
+                &program.kind,
+                &dotted(&program.name),
+                format!("{} {effect}", program.description()),
             );
-            let cells = connection.query(&query).await?.concat();
-            for [kind, database, name] in cells.as_chunks().0 {
-                let (word, name) = (kind.to_lowercase(), format!("{database}.{name}"));
-                let effect =
-                    format!("the {word} {name} is not copied, because Underpin has no {word}s");
-                if filter.has_database(database) {
-                    self.add(kind, &name, effect);
-                }
-            }
         }
-        Ok(())
+        for definer in BTreeSet::from_iter(plan.copied_programs().map(|it| &it.definer)) {
+            let effect = format!(
+                "stored programs run as {definer}; users are not copied, so give the cluster that \
+                 user with its privileges before you write to it"
+            );
+            self.add("DEFINER", definer, effect);
+        }
     }
 
     /// The settings with which the source cannot be followed.

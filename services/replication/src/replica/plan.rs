@@ -6,6 +6,7 @@ use super::copy::Target;
 use super::dialect;
 use super::filter::Filter;
 use super::inventory::{self, Object, SETTINGS, answered, path, quote};
+use super::programs::{self, Program};
 use sql_query::schema::TableName;
 use sql_types::{Collation, Error, Result, SqlMode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,8 @@ pub struct Plan {
     pub databases: Vec<(String, Result<Vec<u8>>)>,
     /// Tables without snapshots come first, and parents before their children.
     pub items: Vec<Item>,
+    /// Each with the reason why it is left out, if it is.
+    pub programs: Vec<(Program, Option<String>)>,
     /// What the source has shown.
     shown: Vec<(Object, Result<String>)>,
 }
@@ -56,13 +59,18 @@ impl Plan {
             item.problem = answered(examined)?.err().map(|error| error.message);
             items.push(item);
         }
-        let mut plan = Plan { databases, items: parents_first(items), shown };
+        let programs = programs::list(connection, filter).await?.into_iter().map(|program| {
+            let problem = program.problem(target);
+            (program, problem)
+        });
+        let mut plan =
+            Plan { databases, items: parents_first(items), programs: programs.collect(), shown };
         plan.items.sort_by_key(|item| item.object.has_snapshots);
         plan.leave_out_orphans(filter);
         Ok(plan)
     }
 
-    /// Whether the source still has the same tables and views.
+    /// Whether the source still has the same tables, views and programs.
     pub async fn is_current(&self, connection: &mut Connection, filter: &Filter) -> Result<bool> {
         let plain = |(object, text): &(Object, Result<String>)| {
             let words = text.as_deref().unwrap_or_default().split(' ');
@@ -73,8 +81,19 @@ impl Plan {
         };
         let names = inventory::databases(connection, filter).await?;
         let now = definitions(connection, filter).await?;
+        let programs = programs::list(connection, filter).await?;
         Ok(names.iter().eq(self.databases.iter().map(|it| &it.0))
+            && programs.iter().eq(self.programs.iter().map(|it| &it.0))
             && now.iter().map(plain).eq(self.shown.iter().map(plain)))
+    }
+
+    /// The programs that are to be copied.
+    pub fn copied_programs(&self) -> impl Iterator<Item = &Program> {
+        let has_database =
+            |name: &str| self.databases.iter().any(|it| it.0 == name && it.1.is_ok());
+        let has_table = |name: &TableName| self.tables().any(|it| it.object.name == *name);
+        let possible = self.programs.iter().filter(|it| it.1.is_none()).map(|it| &it.0);
+        possible.filter(move |it| has_database(&it.name.database) && it.table.iter().all(has_table))
     }
 
     /// The tables that are to be copied.

@@ -111,7 +111,7 @@ impl Supervisor {
     }
 
     async fn record(&self, kind: Kind, config: &Config, error: &Error, stops: bool) {
-        let Error { code, message } = error;
+        let Error { code, message, .. } = error;
         match stops {
             true => tracing::error!(code, "the SQL replica has stopped: {message}"),
             false => tracing::warn!(code, "the SQL replica will connect again: {message}"),

@@ -87,7 +87,10 @@ impl<'a> Binder<'a> {
                 let args = self.expressions(args)?;
                 match self.session_function(name, &args)? {
                     Some(call) => Ok(call),
-                    None => self.function(name, args),
+                    None if self.session.is_none() || Function::exists(name) => {
+                        self.function(name, args)
+                    }
+                    None => self.unknown_call(name, args),
                 }
             }
         }

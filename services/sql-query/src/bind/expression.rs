@@ -50,7 +50,10 @@ impl<'a> Binder<'a> {
             }
             ast::Expr::Default => Err(Error::syntax("DEFAULT can only be assigned to a column")),
             ast::Expr::Call(call) => self.call(call),
-            ast::Expr::StoredCall(_call) => Err(Error::unsupported("stored functions")),
+            ast::Expr::StoredCall(call) => {
+                let args = self.expressions(&call.args)?;
+                self.stored_call((call.database.as_deref(), &call.name), args)
+            }
             ast::Expr::Cast(cast) => self.cast(&cast.0, &cast.1),
             ast::Expr::Collate(collate) => {
                 let operand = self.expression(&collate.0)?;

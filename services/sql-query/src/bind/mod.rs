@@ -20,6 +20,7 @@ mod json_table;
 mod literal;
 mod operands;
 mod privileges;
+mod programs;
 mod query;
 mod readings;
 pub(crate) mod row;
@@ -33,7 +34,7 @@ mod view;
 mod window;
 mod write;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use sql_types::{Collation, Context, Error, Result, Type};
@@ -51,8 +52,8 @@ pub(crate) use call::dependent_call;
 pub use calls_seen::BoundCall;
 pub(crate) use convertible::check_charset;
 pub(crate) use literal::parameter_type;
+pub use programs::native_name;
 pub(crate) use scope::Clause;
-pub(crate) use select::undeclared;
 pub use variables::variable_content;
 pub(crate) use variables::without_padding;
 pub use view::{expand_stored_view, expand_view, restate_view};
@@ -71,6 +72,10 @@ pub(crate) struct Bindings {
     pub parameters: Vec<Type>,
     /// The stored tables, each with whether it is written.
     pub tables: Vec<(Arc<Table>, bool)>,
+    /// Those of them that the statement or one of its views names, unlike those of foreign keys.
+    pub named: BTreeMap<TableId, bool>,
+    pub calls_functions: bool,
+    pub has_triggers: bool,
     /// Whether the plan depends on the values or types of variables.
     pub reads_variables: bool,
     /// The calls in the statement and its views whose results the rows alone do not decide.
@@ -251,6 +256,6 @@ impl<'a> Binder<'a> {
 
 /// Runs one level of a recursion, on a new stack if little is left. What is left is enough to walk
 /// or evaluate an expression of the greatest height.
-pub(crate) fn with_stack<T>(run: impl FnOnce() -> T) -> T {
+pub fn with_stack<T>(run: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(768 << 10, 4 << 20, run)
 }

@@ -188,6 +188,9 @@ impl<'a> Binder<'a> {
     pub(super) fn column(&mut self, path: &[Ident]) -> Result<Item> {
         let bare = if let [name] = path { Some(name.span) } else { None };
         let path = names(path);
+        if let Some(local) = self.local(&path)? {
+            return Ok(Item::computed(local, path[path.len() - 1].to_owned()));
+        }
         for depth in (0..self.scopes.len()).rev() {
             let innermost = depth + 1 == self.scopes.len();
             let scope = &self.scopes[depth];

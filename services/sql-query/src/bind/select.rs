@@ -198,13 +198,16 @@ impl<'a> Binder<'a> {
         Ok(order)
     }
 
-    pub(super) fn limit(&self, count: &ast::Expr, offset: Option<&ast::Expr>) -> Result<Limit> {
-        let number = |expr: &ast::Expr| match expr {
+    pub(super) fn limit(&mut self, count: &ast::Expr, offset: Option<&ast::Expr>) -> Result<Limit> {
+        let mut number = |expr: &ast::Expr| match expr {
             ast::Expr::Literal(Literal::Number(digits)) if let Ok(number) = digits.parse() => {
                 Ok(Expr::constant(Value::UInt(number), Type::unsigned_bigint()))
             }
             ast::Expr::Literal(parameter @ Literal::Parameter(_)) => self.literal(parameter),
-            _ if let Some([variable]) = column_path(expr) => Err(undeclared(&variable.value)),
+            _ if let Some([variable]) = column_path(expr) => {
+                let (at, ty) = self.declared_local(&variable.value)?;
+                Ok(Expr::new(Op::Local(at), Vec::new(), ty))
+            }
             _ => Err(Error::syntax("LIMIT takes whole numbers")),
         };
         Ok(Limit { count: number(count)?, offset: offset.map(number).transpose()? })
@@ -271,7 +274,7 @@ fn computed_name<'e>(expr: &'e ast::Expr, ty: &Type, typed: &'e str) -> &'e str 
 }
 
 /// Returns the error for a name in INTO or LIMIT that is no local variable.
-pub(crate) fn undeclared(name: &str) -> Error {
+pub(super) fn undeclared(name: &str) -> Error {
     Error::new(1327, format!("Undeclared variable: {name}"))
 }
 

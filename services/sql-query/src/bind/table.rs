@@ -109,6 +109,7 @@ impl<'a> Binder<'a> {
             return Err(Error::new(1093, message));
         }
         self.bindings.add_table(&table, false);
+        self.bindings.named.entry(table.id).or_default();
         let slots = self.bindings.slots.allocate(table.columns.len() + 1);
         self.add_fields(table_fields(&table, alias, slots.start))?;
         let layout = Arc::new(Layout::new(table.clone()));

@@ -400,6 +400,10 @@ impl<'a> Binder<'a> {
     fn writer(&mut self, target: &Written, changes_rows: bool) -> Result<TableWriter> {
         let (cx, table) = (self.cx, target.table.clone());
         let mut writer = TableWriter::build(table, self.session("a write")?, cx, changes_rows)?;
+        writer.add_triggers(self.session("a write")?);
+        writer.calls_functions = self.bindings.calls_functions;
+        self.bindings.has_triggers |= writer.has_triggers();
+        self.bindings.named.insert(target.table.id, true);
         let mut selections = self.bindings.partitions.iter();
         if let Some((_, partitions)) = selections.find(|(first, _)| *first == target.slots.start) {
             writer.restrict(partitions.clone());
@@ -461,7 +465,7 @@ pub(crate) fn copied_form(value: Expr, column: &Type) -> Expr {
 }
 
 /// Unlike a bit literal, a BIT value is stored as a number, except into TEXT and BLOB.
-fn stored_form(value: Expr, column: &Type) -> Expr {
+pub(super) fn stored_form(value: Expr, column: &Type) -> Expr {
     let number = Type::unsigned_bigint().with_nullable(value.ty.nullable);
     if value.ty.kind == Kind::Bit && !column.is_blob() { value.converted(&number) } else { value }
 }

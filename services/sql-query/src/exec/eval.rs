@@ -171,6 +171,12 @@ impl Run<'_> {
                     Ok(Value::Double(search.rank(&values[1..])?.into()))
                 }
                 Op::Session(name) => self.session.call(name, &values).await,
+                Op::Stored(call) => match self.session.programs() {
+                    Some(programs) => {
+                        programs.call_function(call, values, self.transaction, self.cx).await
+                    }
+                    None => Err(Error::internal("this session runs no stored functions")),
+                },
                 op if op.subquery().is_some() => Box::pin(self.subquery_value(expr, &values)).await,
                 _ => self.apply(expr, &values),
             }
@@ -186,6 +192,9 @@ impl Run<'_> {
         let recoded = || recode(first(), &expr.args[0].ty, &expr.ty);
         match &expr.op {
             Op::Parameter(at) => Ok(self.parameters[*at].clone()),
+            Op::Local(at) => {
+                Ok(self.session.programs().map_or(Value::Null, |it| it.local_value(*at)))
+            }
             Op::Convert => convert_keeping_bytes(first(), &expr.args[0].ty, &expr.ty, self.cx),
             Op::Store(column) => store(recoded(), &expr.ty, column, 1, self.cx),
             Op::Fit(column) => {

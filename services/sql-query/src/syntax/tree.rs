@@ -90,7 +90,6 @@ pub(crate) struct Call {
 
 /// A call that can only be of a stored function: it has a database, or a name in quotes that no
 /// built-in function has.
-#[expect(dead_code, reason = "the binder refuses it")]
 pub(crate) struct StoredCall {
     pub database: Option<String>,
     pub name: String,

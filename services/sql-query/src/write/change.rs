@@ -1,7 +1,8 @@
 //! Runs UPDATE and DELETE.
 //!
 //! The statement first finds and locks all its rows and computes their new values, and only then
-//! writes them. So it never meets its own changes.
+//! writes them. So it never meets its own changes. If triggers or stored functions may run, an
+//! update of one table computes the values of each row just before it writes that row.
 
 use std::collections::HashMap;
 
@@ -10,13 +11,14 @@ use sql_types::{Error, Result, Value};
 
 use super::editor::{Change, Editor, Image};
 use super::ids::Ids;
-use super::values::{Place, forgive};
+use super::values::Place;
 use super::{Assignment, BATCH_ROWS, OWN, StoredRow, TableWriter, safe_updates};
 use crate::exec::memory::row_bytes;
 use crate::exec::sorter::{Sorted, Sorter};
 use crate::exec::{Cursor, Run};
 use crate::expr::Slot;
 use crate::plan::Node;
+use crate::programs::{Timing, TriggerEvent};
 use crate::session::Outcome;
 
 const AMBIGUOUS: &str = "statement events whose join gives one row different values; set \
@@ -54,7 +56,7 @@ impl ChangePlan {
                 target,
                 editor: Editor::new(&target.writer),
                 ids: Ids::new(target.writer.own().table()),
-                reloads: at > 0 || cascades_back,
+                reloads: at > 0 || cascades_back || self.runs_programs(target),
                 number: 0,
             };
             loop {
@@ -79,6 +81,16 @@ impl ChangePlan {
         })
     }
 
+    fn runs_programs(&self, target: &ChangeTarget) -> bool {
+        let event = if self.deletes { TriggerEvent::Delete } else { TriggerEvent::Update };
+        target.writer.runs_programs(event)
+    }
+
+    /// Returns whether the assignments are evaluated as the rows are written.
+    fn assigns_late(&self, target: &ChangeTarget) -> bool {
+        !self.joins && self.runs_programs(target)
+    }
+
     /// Returns the rows of each target, and their number. Each row is its old values, its key, and
     /// the values of the assignments.
     async fn find(&self, run: &mut Run<'_>) -> Result<(Vec<Sorted>, u64)> {
@@ -100,7 +112,7 @@ impl ChangePlan {
                 }
                 matched += u64::from(earlier.is_none());
                 let mut assigned = Vec::new();
-                if !self.deletes {
+                if !self.deletes && !self.assigns_late(target) {
                     let place = Place { number: matched, refuses_null: false };
                     let new = own.assign(&target.assignments, first, place, run).await?;
                     run.fill(first, row.iter().cloned());
@@ -159,6 +171,9 @@ impl Pass<'_> {
             if !self.editor.commit_row(change, self.plan.ignore, run).await? {
                 continue;
             }
+            if self.target.writer.has_triggers() {
+                Box::pin(self.editor.fire(Timing::After, change, run)).await?;
+            }
             changed += 1;
             if let (Some(ids), Some(old), Some(new)) = (&mut self.ids, change.old, change.new)
                 && old.row.values[ids.column] != new.row.values[ids.column]
@@ -187,13 +202,19 @@ impl Pass<'_> {
         };
         let Some(old) = old else { return Ok(None) };
         if self.plan.deletes {
+            self.editor.before_delete(&old, run).await?;
             return Ok(Some((old, None)));
         }
         let mut new = old.row.values.clone();
         assignments.iter().zip(assigned).for_each(|(given, value)| new[given.column] = value);
         let place = Place { number: self.number, refuses_null: false };
-        let new = own.complete_update(&old.row.values, new, assignments, place, run);
-        let Some(new) = forgive(new, self.plan.ignore, run)?.flatten() else { return Ok(None) };
+        if self.plan.assigns_late(self.target) {
+            run.fill(self.target.first, new);
+            new = Box::pin(own.assign(assignments, self.target.first, place, run)).await?;
+        }
+        let new =
+            self.editor.complete_update((&old, new), assignments, (place, self.plan.ignore), run);
+        let Some(new) = new.await?.flatten() else { return Ok(None) };
         let passes = self.target.writer.passes_views(&new, self.plan.ignore, run).await?;
         passes.then(|| Ok((old, Some(Image::of_values(own, new, &key, run)?)))).transpose()
     }

@@ -340,7 +340,9 @@ impl<'w> Editor<'w> {
         let result = self.apply(OWN, change, 0, run).await;
         // The row's own duplicate is found before anything is written, but not that of a cascade.
         let cascades = !self.writer.own().children.is_empty();
-        if result.as_ref().is_err_and(|error| ignore && (error.code != 1062 || cascades)) {
+        // A handler in a function or a trigger goes on with the rows before this one.
+        let goes_on = ignore || run.settings.enclosing.is_some();
+        if result.as_ref().is_err_and(|error| goes_on && (error.code != 1062 || cascades)) {
             run.transaction.rollback_to(savepoint);
             self.clear();
         }

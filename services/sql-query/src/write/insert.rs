@@ -18,6 +18,7 @@ use crate::exec::{Cursor, Run};
 use crate::expr::{Expr, Slot};
 use crate::layout::row_id_counter;
 use crate::plan::Rows;
+use crate::programs::{Timing, TriggerEvent};
 use crate::schema::TableKind;
 use crate::session::Outcome;
 use crate::syntax::bulk::BulkRows;
@@ -70,8 +71,9 @@ impl InsertPlan {
         if matches!(&self.rows, NewRows::Values { rows, .. } if rows.len() == 1) {
             outcome.info.clear();
         }
-        // MySQL reports no explicit id for INSERT … SELECT … ON DUPLICATE KEY UPDATE.
-        if matches!(self.rows, NewRows::Query(_)) && self.upsert.is_some() {
+        // MySQL reports no explicit id for INSERT … SELECT with an upsert or with triggers.
+        let hides_id = self.upsert.is_some() || self.writer.fires(TriggerEvent::Insert);
+        if matches!(self.rows, NewRows::Query(_)) && hides_id {
             outcome.insert_id = outcome.generated_id.unwrap_or(0);
         }
         Ok(outcome)
@@ -234,7 +236,7 @@ impl<'w> Inserter<'w> {
 
     async fn push(
         &mut self,
-        given: Vec<Option<Value>>,
+        mut given: Vec<Option<Value>>,
         carried: Vec<Value>,
         place: Place,
         run: &mut Run<'_>,
@@ -244,6 +246,13 @@ impl<'w> Inserter<'w> {
             self.records += 1;
             self.outcome.affected_rows += 1;
             return Box::pin(self.messages.push(target.table(), given, run)).await;
+        }
+        let writer = self.editor.writer;
+        if writer.has_trigger(Timing::Before, TriggerEvent::Insert) {
+            match Box::pin(writer.before_insert(given, (place, ignores), run)).await? {
+                Some(changed) => given = changed,
+                None => return Ok(()),
+            }
         }
         let mut values = target.complete(given, place, run).await?;
         let checked = target.check(&mut values, run);
@@ -269,7 +278,15 @@ impl<'w> Inserter<'w> {
             return Ok(());
         }
         self.pending.push(Pending { values, carried, place, generated_id });
-        if self.pending.len() >= BATCH_ROWS { Box::pin(self.flush(run)).await } else { Ok(()) }
+        let is_due = self.pending.len() >= BATCH_ROWS || self.runs_programs();
+        if is_due { Box::pin(self.flush(run)).await } else { Ok(()) }
+    }
+
+    fn runs_programs(&self) -> bool {
+        let writer = self.editor.writer;
+        writer.runs_programs(TriggerEvent::Insert)
+            || self.upsert.is_some() && writer.fires(TriggerEvent::Update)
+            || self.on_duplicate == OnDuplicate::Replace && writer.fires(TriggerEvent::Delete)
     }
 
     /// Writes the remaining rows. A failure among them comes before that of a later row, `fed`.
@@ -330,6 +347,10 @@ impl<'w> Inserter<'w> {
             }
             self.editor.prefetch(&existing, run).await?;
         }
+        if let Some(ids) = self.ids.as_mut().filter(|_| run.settings.enclosing.is_some()) {
+            // A handler may keep the rows before one that fails.
+            ids.flush(run).await?;
+        }
         for (row, image) in rows.into_iter().zip(images) {
             self.write(row, image, run).await?;
         }
@@ -373,6 +394,9 @@ impl<'w> Inserter<'w> {
                 inserted
             }
         };
+        if inserted && self.editor.writer.fires(TriggerEvent::Insert) {
+            Box::pin(self.editor.fire(Timing::After, change, run)).await?;
+        }
         self.outcome.affected_rows += u64::from(inserted);
         self.wrote |= inserted;
         self.has_skipped |= !inserted;
@@ -392,10 +416,15 @@ impl<'w> Inserter<'w> {
         while let Some((index, key)) = self.editor.duplicate(OWN, change, run).await? {
             let old = self.existing(&key, run).await?;
             self.editor.writer.check_replaceable(&old.row.values, run).await?;
-            self.editor.commit_row(Change { old: Some(&old), new: None }, false, run).await?;
+            let deletion = Change { old: Some(&old), new: None };
+            self.editor.before_delete(&old, run).await?;
+            self.editor.commit_row(deletion, false, run).await?;
+            self.editor.fire(Timing::After, deletion, run).await?;
             // MySQL updates in place after the last unique key, and then counts no equal row.
             let last = target.layout.indexes[index + 1..].iter().all(|index| !index.unique);
-            if !(last && target.children.is_empty() && old.row.values == new.row.values) {
+            let is_plain =
+                target.children.is_empty() && !self.editor.writer.fires(TriggerEvent::Delete);
+            if !(last && is_plain && old.row.values == new.row.values) {
                 self.outcome.affected_rows += 1;
                 self.duplicates += 1;
             }
@@ -425,8 +454,13 @@ impl<'w> Inserter<'w> {
         run.fill(upsert.new_slot, wanted.row.values.clone());
         run.restore(&upsert.carried, row.carried);
         let new = target.assign(&upsert.assignments, upsert.existing_slot, row.place, run).await?;
-        let new = target.complete_update(&old.row.values, new, &upsert.assignments, row.place, run);
-        let Some(new) = forgive(new, ignores, run)? else { return Ok(()) };
+        let new = self.editor.complete_update(
+            (&old, new),
+            &upsert.assignments,
+            (row.place, ignores),
+            run,
+        );
+        let Some(new) = new.await? else { return Ok(()) };
         let Some(new) = new else {
             self.outcome.affected_rows += u64::from(run.settings.found_rows);
             self.duplicates += u64::from(run.settings.found_rows);
@@ -439,6 +473,7 @@ impl<'w> Inserter<'w> {
         let change = Change { old: Some(&old), new: Some(&new) };
         self.editor.prepare(OWN, &[change], run).await?;
         if self.editor.commit_row(change, ignores, run).await? {
+            self.editor.fire(Timing::After, change, run).await?;
             self.outcome.affected_rows += 2;
             self.wrote = true;
             if let Some(ids) = &mut self.ids {

@@ -18,6 +18,7 @@ mod postings;
 mod rebuild;
 mod repair;
 mod safe_updates;
+mod triggers;
 mod values;
 mod views;
 
@@ -31,6 +32,7 @@ use crate::bind::row::{generated_columns, row_expression};
 use crate::expr::Expr;
 use crate::layout::{Decoder, Layout};
 use crate::partition::Partitioner;
+use crate::programs::Trigger;
 use crate::schema::{ColumnDefault, Table, TableId};
 use crate::session::Session;
 use foreign::{Child, Parent};
@@ -72,6 +74,9 @@ pub struct TableWriter {
     pub(crate) replaceable: Option<ViewCheck>,
     /// How many slots the conditions of views need, if the writer is used without its statement.
     pub(crate) slot_count: usize,
+    /// Whether its statement calls a stored function.
+    pub(crate) calls_functions: bool,
+    triggers: Vec<Trigger>,
     /// The table itself, and then those that its foreign keys can reach.
     targets: Vec<Target>,
 }
@@ -98,6 +103,8 @@ struct Target {
     children: Vec<Child>,
     /// False for a child table that is only searched.
     written: bool,
+    /// Whether an update may assign NULL to any column, because a trigger can still replace it.
+    defers_nulls: bool,
     /// The rebuild in whose change log each changed row is noted.
     rebuild: Option<TableId>,
     /// The partitions in which new rows must lie.
@@ -152,7 +159,14 @@ impl TableWriter {
             links.sort_by(|a, b| a.0.cmp(&b.0));
             targets[at].children.extend(links.into_iter().map(|(_, link)| link));
         }
-        Ok(TableWriter { view_checks: Vec::new(), replaceable: None, slot_count: 0, targets })
+        Ok(TableWriter {
+            view_checks: Vec::new(),
+            replaceable: None,
+            slot_count: 0,
+            calls_functions: false,
+            triggers: Vec::new(),
+            targets,
+        })
     }
 
     /// Lets it write only the rows of some partitions.
@@ -193,6 +207,7 @@ impl Target {
             parents: parents.collect(),
             children: Vec::new(),
             written: false,
+            defers_nulls: false,
             rebuild: session.rebuild_of(&table),
             partitions: Partitioner::new(&table)?.map(Arc::new),
             layout: Layout::new(table),

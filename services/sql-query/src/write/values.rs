@@ -96,7 +96,13 @@ impl Target {
         recode(without_padding(value, &expr.ty), &expr.ty, &self.table().columns[at].ty)
     }
 
-    fn reject_null(&self, at: usize, value: Value, place: Place, run: &Run<'_>) -> Result<Value> {
+    pub(super) fn reject_null(
+        &self,
+        at: usize,
+        value: Value,
+        place: Place,
+        run: &Run<'_>,
+    ) -> Result<Value> {
         let column = &self.table().columns[at];
         if !value.is_null() || column.ty.nullable {
             return Ok(value);
@@ -129,7 +135,7 @@ impl Target {
         store(run.cx.now(column.ty.scale), &column.ty, &column.name, 1, run.cx)
     }
 
-    async fn default(
+    pub(super) async fn default(
         &self,
         at: usize,
         row: &mut Vec<Value>,
@@ -218,12 +224,10 @@ impl Target {
             let value = match value {
                 Some(value) => {
                     let value = self.recode(*column, run.evaluate(value).await?, value);
-                    self.reject_null(
-                        *column,
-                        self.convert(*column, value, place, run)?,
-                        place,
-                        run,
-                    )?
+                    match self.convert(*column, value, place, run)? {
+                        value if self.defers_nulls => value,
+                        value => self.reject_null(*column, value, place, run)?,
+                    }
                 }
                 None if self.table().columns[*column].auto_increment.is_some() => {
                     self.table().columns[*column].ty.zero()
@@ -247,18 +251,34 @@ impl Target {
         place: Place,
         run: &mut Run<'_>,
     ) -> Result<Option<Vec<Value>>> {
-        let columns = self.table().columns.iter().enumerate();
-        if columns.clone().all(|(at, column)| column.generated.is_some() || old[at] == new[at]) {
+        if !self.differs(old, &new) {
             return Ok(None);
         }
-        for (at, column) in columns {
+        self.stamp(&mut new, assignments, run)?;
+        self.generate(&mut new, place, run)?;
+        self.check(&mut new, run)?;
+        Ok(Some(new))
+    }
+
+    /// Returns whether two rows differ in a column that is not generated.
+    pub(super) fn differs(&self, old: &[Value], new: &[Value]) -> bool {
+        let mut columns = self.table().columns.iter().enumerate();
+        columns.any(|(at, column)| column.generated.is_none() && old[at] != new[at])
+    }
+
+    /// Sets the columns with ON UPDATE CURRENT_TIMESTAMP that have not been assigned.
+    pub(super) fn stamp(
+        &self,
+        new: &mut [Value],
+        assignments: &[Assignment],
+        run: &Run<'_>,
+    ) -> Result<()> {
+        for (at, column) in self.table().columns.iter().enumerate() {
             if column.on_update_now && assignments.iter().all(|given| given.column != at) {
                 new[at] = self.now(at, run)?;
             }
         }
-        self.generate(&mut new, place, run)?;
-        self.check(&mut new, run)?;
-        Ok(Some(new))
+        Ok(())
     }
 }
 

@@ -84,6 +84,11 @@ impl Function {
         Function::bind(name, definition, arguments, cx)
     }
 
+    /// Whether there is a function or an operator of this name.
+    pub fn exists(name: &str) -> bool {
+        DEFINITIONS.contains_key(name) || DEFINITIONS.contains_key(&*name.to_ascii_lowercase())
+    }
+
     /// Computes the result for one row.
     pub fn call(&self, arguments: &[Value], cx: &Context) -> Result<Value> {
         let site = &*self.site;

@@ -33,6 +33,9 @@ pub fn record(
             && matches!(session.catalog.objects.get(name), Some(Object::Table(_)))
     };
     let why = match () {
+        () if plan.may_run_programs() || session.programs.is_running() => {
+            "involves a stored program"
+        }
         () if txn.isolation() == Isolation::ReadCommitted => "runs under READ COMMITTED",
         () if !used.iter().all(|(_, name, _)| is_table(name)) => "uses a view or a temporary table",
         () if let Some(why) = obstacle(session, plan) => why,

@@ -57,7 +57,8 @@ pub async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Res
         }
         ("current_user", _) => session.access.current_user().into(),
         ("user" | "session_user" | "system_user", _) => {
-            format!("{}@{}", session.access.login_name(), session.access.host()).into()
+            let login = session.programs.login.as_ref().unwrap_or(&session.access);
+            format!("{}@{}", login.login_name(), login.host()).into()
         }
         ("connection_id", _) => Value::UInt(session.process.id.into()),
         ("uuid_short", _) => Value::UInt(session.engine.snowflake_id().await?),

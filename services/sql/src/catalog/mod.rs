@@ -1,4 +1,4 @@
-//! The definitions of databases, tables and views, and the global variables.
+//! The definitions of databases, tables, views and stored programs, and the global variables.
 //!
 //! The catalog is stored beside the rows, so a definition and its data change in one transaction.
 //! Each node keeps it in memory as an immutable [`Catalog`]. That copy needs no invalidation:
@@ -8,11 +8,14 @@
 //! | module | what it does |
 //! | --- | --- |
 //! | `stored` | the keys and values |
+//! | `programs`, `schedule` | procedures, functions, triggers and events, and when an event runs |
 //! | `cache` | a node's copy, and how it catches up |
 //! | `edit` | a transaction that changes the catalog |
 
 mod cache;
 mod edit;
+pub mod programs;
+mod schedule;
 pub mod stored;
 
 pub use cache::Cache;
@@ -36,6 +39,7 @@ pub struct Catalog {
     /// The databases, with their default collations.
     pub databases: BTreeMap<String, Collation>,
     pub objects: BTreeMap<TableName, Object>,
+    pub programs: programs::Programs,
     /// The variables that SET GLOBAL has changed.
     pub globals: BTreeMap<String, Value>,
     /// For each parent, the tables that have a foreign key to it.
@@ -93,6 +97,7 @@ impl Catalog {
             Key::Database(name) => drop(self.databases.remove(name)),
             Key::Global(name) => drop(self.globals.remove(name)),
             Key::Object(name) => self.remove_object(name),
+            Key::Program(key) => self.programs.remove(key),
         }
         match record {
             None => {}
@@ -100,6 +105,7 @@ impl Catalog {
                 self.databases.insert(name, Collation::from_name(&collation)?);
             }
             Some(Record::Global { name, value }) => drop(self.globals.insert(name, value)),
+            Some(Record::Program(program)) => self.programs.insert(program),
             Some(Record::View(view)) => {
                 self.objects.insert(view.view.name.clone(), Object::View(Arc::new(view)));
             }

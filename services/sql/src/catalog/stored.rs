@@ -7,14 +7,17 @@
 //! | `ce` kind name | one entry |
 //! | `cp` table id | how far an index build or a rebuild has come |
 //! | `cs` node, table id | marks data that no entry names: a temporary table, or a copy under way |
+//! | `cv` event id | the last run of an event |
 //! | `cw` table name | marks a table that a session may hold with `LOCK TABLES … WRITE` |
 //!
 //! Numbers in keys are big-endian. A value is a format byte followed by JSON.
 //!
 //! The entry of a table has format 2 during its [`Rebuild`]. A node that does not know rebuilds
-//! refuses that format, so it cannot write the table without keeping its change log. For the same
+//! refuses that format, so it cannot write the table without keeping its change log. The entry of a
+//! stored program has format 4, so that no node of an earlier release writes past a trigger. For the same
 //! reason, it has format 3 if the table has partitions or a FULLTEXT index.
 
+use super::programs::{ProgramKey, StoredProgram};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -25,6 +28,7 @@ use std::sync::Arc;
 
 const FORMAT: u8 = 1;
 const REBUILD_FORMAT: u8 = 2;
+const PROGRAM_FORMAT: u8 = 4;
 const SEARCH_FORMAT: u8 = 3;
 pub const LOG_LENGTH: u64 = 256;
 pub const GENERATION: Bytes = Bytes::from_static(b"cg");
@@ -146,12 +150,21 @@ pub struct StoredView {
     pub created_micros: i64,
 }
 
+/// The last run of an event. Times are seconds since the Unix epoch.
+#[derive(Serialize, Deserialize)]
+pub struct LastRun {
+    /// The time in its schedule.
+    pub due: i64,
+    pub started: i64,
+}
+
 /// What names an entry.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Key {
     Database(String),
     Object(TableName),
     Global(String),
+    Program(ProgramKey),
 }
 
 /// What an entry holds.
@@ -161,6 +174,7 @@ pub enum Record {
     Database { name: String, collation: String },
     Table(StoredTable),
     View(StoredView),
+    Program(StoredProgram),
     Global { name: String, value: Value },
 }
 
@@ -186,6 +200,7 @@ impl Key {
             Key::Database(name) => format!("d{name}"),
             Key::Object(name) => format!("o{}\0{}", name.database, name.name),
             Key::Global(name) => format!("v{name}"),
+            Key::Program(it) => format!("p{}\0{}\0{}", it.database, it.kind.name(), it.name),
         };
         [ENTRIES, name.as_bytes()].concat().into()
     }
@@ -193,6 +208,9 @@ impl Key {
 
 impl Record {
     pub fn encode(&self) -> Bytes {
+        if let Record::Program(_) = self {
+            return encode_as(PROGRAM_FORMAT, self);
+        }
         if matches!(self, Record::Table(stored) if stored.has_search_format()) {
             return encode_as(SEARCH_FORMAT, self);
         }
@@ -205,6 +223,7 @@ impl Record {
             Record::Database { name, .. } => Key::Database(name.clone()),
             Record::Table(stored) => Key::Object(stored.table.name.clone()),
             Record::View(stored) => Key::Object(stored.view.name.clone()),
+            Record::Program(program) => Key::Program(program.key()),
             Record::Global { name, .. } => Key::Global(name.clone()),
         }
     }
@@ -216,6 +235,10 @@ pub fn log_key(generation: u64) -> Bytes {
 
 pub fn progress_key(table: TableId) -> Bytes {
     [b"cp", &table.0.to_be_bytes()[..]].concat().into()
+}
+
+pub fn last_run_key(event: u64) -> Bytes {
+    [b"cv", &event.to_be_bytes()[..]].concat().into()
 }
 
 pub fn scratch_prefix(node: u64) -> Vec<u8> {
@@ -238,10 +261,12 @@ fn encode_as(format: u8, value: &impl Serialize) -> Bytes {
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     match bytes {
-        [FORMAT | REBUILD_FORMAT | SEARCH_FORMAT, json @ ..] => serde_json::from_slice(json)
-            .map_err(|error| Error::internal(format!("the SQL catalog is damaged: {error}"))),
+        [FORMAT | REBUILD_FORMAT | SEARCH_FORMAT | PROGRAM_FORMAT, json @ ..] => {
+            serde_json::from_slice(json)
+                .map_err(|error| Error::internal(format!("the SQL catalog is damaged: {error}")))
+        }
         _ => Err(Error::internal(format!(
-            "the SQL catalog has format {:?}, and this node reads up to {SEARCH_FORMAT}: upgrade it",
+            "the SQL catalog has format {:?}, and this node reads up to {PROGRAM_FORMAT}: upgrade it",
             bytes.first()
         ))),
     }

@@ -240,7 +240,7 @@ async fn fill(
     op.session.replication.fills_table = true;
     let writer = TableWriter::new(Arc::clone(table), op.session, op.cx)?;
     // The rows of a temporary table belong to the open transaction, like any others.
-    let open = op.session.transactions.open().filter(|_| table.temporary);
+    let open = op.session.transactions.enclosing().filter(|_| table.temporary);
     let txn = open.clone().unwrap_or_else(|| op.txn.clone());
     let inserted = writer.insert(op.environment(&txn), &positions, source.rows, on_duplicate, 1);
     let count = inserted.await?.affected_rows;

@@ -1,7 +1,7 @@
 //! DROP DATABASE, DROP TABLE and TRUNCATE.
 
 use super::operation::Operation;
-use super::{changefeeds, references};
+use super::{changefeeds, programs, references};
 use crate::catalog::stored::Key;
 use crate::catalog::{Catalog, Edit, Object, StoredTable};
 use crate::syntax::cursor::Name;
@@ -25,6 +25,7 @@ pub async fn database(op: &mut Operation<'_>, name: &str, if_exists: bool) -> Re
     let names: BTreeSet<TableName> = names(edit.catalog());
     let dropped = remove(op, &mut edit, &names)?;
     dropped.iter().try_for_each(|table| changefeeds::emptied(op, &table.name))?;
+    programs::drop_all(&mut edit, name)?;
     edit.remove(Key::Database(name.to_owned()))?;
     op.publish(edit).await?;
     scratch::forget_counters(&op.session.store, &dropped).await;
@@ -141,6 +142,7 @@ fn remove(op: &Operation, edit: &mut Edit, names: &BTreeSet<TableName>) -> Resul
             scratch::destroy(&op.txn, stored.table.id);
             tables.push(Arc::clone(&stored.table));
         }
+        programs::triggers::drop_all(edit, name)?;
         edit.remove(Key::Object(name.clone()))?;
     }
     Ok(tables)

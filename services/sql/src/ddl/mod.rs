@@ -9,6 +9,7 @@
 //! | `operation` | takes the metadata locks, and publishes the edit of the catalog |
 //! | `references` | foreign keys between tables |
 //! | `create`, `drop`, `alter`, `view` | the statements |
+//! | `programs` | the statements about procedures, functions, triggers and events |
 //! | `build` | builds indexes while the table is written |
 //! | `rebuild` | copies or checks a table while it is written |
 //! | `partitions` | removes the rows of dropped and truncated partitions |
@@ -35,6 +36,7 @@ mod drop;
 pub mod numbering;
 mod operation;
 mod partitions;
+mod programs;
 mod rebuild;
 mod references;
 mod repair;
@@ -44,6 +46,7 @@ mod switch;
 mod view;
 
 use crate::catalog::Catalog;
+use crate::catalog::programs::StoredProgram;
 use crate::engine::Engine;
 use crate::session::Session;
 use crate::syntax::definition::Definition;
@@ -79,14 +82,22 @@ pub async fn execute(
     loop {
         let txn = session.store.begin(Isolation::ReadCommitted);
         let (mode, mut operation) = (cx.mode, Operation { session, cx, txn: txn.clone(), text });
+        let created = match definition {
+            Definition::CreateTable(table) if !table.temporary => Some(table.name.name.clone()),
+            _ => operation.session.programs.table_in_creation.clone(),
+        };
+        let outer = std::mem::replace(&mut operation.session.programs.table_in_creation, created);
         let result = Box::pin(run(&mut operation, definition)).await;
         cx.mode = mode;
+        session.programs.table_in_creation = outer;
         session.overlay = None;
         session.replication.fills_table = false;
         session.plan_epoch += 1;
         txn.rollback().await;
         match result {
-            Err(error) if error.code == 1213 && attempt < ATTEMPTS && !is_temporary => attempt += 1,
+            Err(error) if error.is_deadlock() && attempt < ATTEMPTS && !is_temporary => {
+                attempt += 1
+            }
             result => return result,
         }
         // The query of CREATE TABLE … SELECT may have assigned some.
@@ -116,11 +127,18 @@ async fn run(op: &mut Operation<'_>, definition: &Definition) -> Result<Outcome>
         Definition::RenameTables(pairs) => alter::rename(op, pairs).await.map(|()| 0)?,
         Definition::Truncate(name) => drop::truncate(op, name).await.map(|()| 0)?,
         Definition::CreateView(view) => view::create(op, view).await.map(|()| 0)?,
+        Definition::Program(change) => programs::change(op, change).await.map(|()| 0)?,
         Definition::DropViews { names, if_exists } => {
             view::drop(op, names, *if_exists).await.map(|()| 0)?
         }
     };
     Ok(Outcome { affected_rows, ..Outcome::default() })
+}
+
+/// Drops or disables an event whose schedule has ended.
+pub async fn complete_event(session: &mut Session, event: &StoredProgram) -> Result<()> {
+    let (cx, txn) = (&mut session.new_context(), session.store.begin(Isolation::ReadCommitted));
+    programs::events::complete(&mut Operation { session, cx, txn, text: b"" }, event).await
 }
 
 /// Starts the work that a catalog asks for and that nobody may be doing: index builds, rebuilds

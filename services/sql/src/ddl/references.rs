@@ -61,6 +61,7 @@ pub fn store(edit: &mut Edit, old: Option<&Table>, mut new: StoredTable) -> Resu
     edit.check_vacant(&table.name)?;
     if table.name != old.name {
         constraints::rename_generated(table, &old.name.name);
+        super::programs::triggers::rename_table(edit, &old.name, &table.name)?;
     }
     for key in table.foreign_keys.iter_mut().filter(|key| key.parent == old.name) {
         key.parent = table.name.clone();

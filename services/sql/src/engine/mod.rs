@@ -1,6 +1,7 @@
 //! What all sessions of a node share: the store, the cached catalog, the list of sessions, and the
 //! state of background work.
 
+mod events;
 mod replication;
 mod write_counts;
 
@@ -42,6 +43,7 @@ pub struct Engine {
     pub store: Store,
     pub users: Arc<Users>,
     pub replication: Replication,
+    pub events: events::Events,
     pub catalog: Cache,
     pub write_counts: WriteCounts,
     pub scratch: Scratch,
@@ -73,6 +75,7 @@ impl Engine {
             context: context.clone(),
             users: Users::new(context),
             replication: Replication::new(context, &store),
+            events: events::Events::new(context),
             scratch: Scratch::new(store.clone(), context.node()),
             store,
             catalog: Cache::default(),
@@ -129,6 +132,7 @@ impl Engine {
         }
         if seen_version == 0 && catalog.version > 0 {
             self.replication.wake();
+            self.events.duty.wake();
             let engine = Arc::clone(self);
             // If this fails, it is tried again before new scratch data is written.
             self.store.database().spawn(async move { engine.scratch.sweep_once().await });

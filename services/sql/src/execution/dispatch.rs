@@ -1,5 +1,6 @@
 //! Hands each kind of statement to the module that runs it.
 
+use super::programs::{call, conditions};
 use super::{prepared, transfer};
 use crate::load::Load;
 use crate::results::{Done, ResultSink};
@@ -52,13 +53,19 @@ pub async fn run_prepared(
     if matches!(statement.statement, Statement::Query(_)) {
         return prepared::run_query(session, cx, statement, values, sink).await;
     }
+    if matches!(statement.statement, Statement::Call(_)) {
+        let (done, outputs) = Box::pin(call_prepared(session, cx, statement, values, sink)).await?;
+        return Box::pin(call::send_outputs(session, outputs, sink)).await.map(|()| done);
+    }
     let text = prepared::substitute(&statement.text, &statement.placeholders, values, cx);
     run(session, cx, &syntax::parse(&text, cx.mode)?, &text, sink).await
 }
 
 /// Whether a statement leaves the warnings of the one before it in place.
 pub fn reads_warnings(statement: &Statement) -> bool {
-    let Statement::Show(Show { subject, .. }) = statement else { return false };
+    let Statement::Show(Show { subject, .. }) = statement else {
+        return matches!(statement, Statement::Diagnostics(_));
+    };
     matches!(subject, Subject::Warnings { .. } | Subject::WarningCount { .. })
 }
 
@@ -77,6 +84,11 @@ fn run_rare<'a>(
                 return ddl::execute(session, cx, definition, text).await.map(Done::Ok);
             }
             Statement::Show(statement) => return show::run(session, cx, statement, sink).await,
+            Statement::Call(it) => return Ok(call::run(session, cx, (it, &[]), sink).await?.0),
+            Statement::Signal(signal) => {
+                return conditions::signal(session, cx, signal, None).await;
+            }
+            Statement::Diagnostics(get) => return conditions::get(session, cx, get, None).await,
             Statement::Xa(statement) => return xa::run(session, statement, sink).await,
             // It needs the client's file, so `execution::execute` begins it. It cannot be prepared.
             Statement::Load(_) => return Err(Load::disabled()),
@@ -145,9 +157,35 @@ async fn execute(
     let prepared = session.prepared.remove(name);
     let mut prepared = prepared.ok_or_else(|| Prepared::unknown(name, "EXECUTE"))?;
     let result = match values.len() == prepared.parameter_count() {
+        true if matches!(prepared.statement, Statement::Call(_)) => {
+            let called = call_prepared(session, cx, &mut prepared, &values, sink).await;
+            called.and_then(|(done, outputs)| {
+                call::assign_outputs(session, cx, outputs, variables).map(|()| done)
+            })
+        }
         true => run_prepared(session, cx, &mut prepared, &values, sink).await,
         false => Err(Error::wrong_arguments("EXECUTE")),
     };
     session.prepared.insert(name.to_owned(), prepared);
+    result
+}
+
+/// Runs a prepared CALL in the database that it was prepared in.
+async fn call_prepared(
+    session: &mut Session,
+    cx: &mut Context,
+    Prepared { statement, text, database, .. }: &mut Prepared,
+    values: &[Value],
+    sink: &mut dyn ResultSink,
+) -> Result<(Done, Vec<call::Output>)> {
+    let Statement::Call(call) = &*statement else {
+        return Err(Error::internal("the prepared statement is not a CALL"));
+    };
+    if forward::is_active(session) {
+        forward::run(session, cx, (statement, text, values), sink).await?;
+    }
+    std::mem::swap(&mut session.database, database);
+    let result = call::run(session, cx, (call, values), sink).await;
+    std::mem::swap(&mut session.database, database);
     result
 }

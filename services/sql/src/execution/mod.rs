@@ -8,13 +8,16 @@
 //! | --- | --- |
 //! | `dispatch` | hands each kind of statement to the module that runs it |
 //! | `prepared` | prepares statements, and runs them with their parameters |
+//! | `programs` | runs procedures, functions, triggers and the bodies of events |
 //! | `transfer` | runs the steps of an import, which execute further statements |
 
 mod dispatch;
 mod prepared;
+mod programs;
 mod transfer;
 
 pub use prepared::prepare;
+pub use programs::run_event;
 
 use crate::builtins::gtids;
 use crate::commands::{Counted, Counter};

@@ -7,6 +7,7 @@ use crate::forward;
 use crate::query;
 use crate::results::{Done, ResultSink};
 use crate::session::{Prepared, Session};
+use crate::syntax::definition::Definition;
 use crate::syntax::{self, Statement};
 use kit::resources::memory;
 use sql_query::ResultColumn;
@@ -38,13 +39,13 @@ pub async fn prepare(session: &mut Session, text: &[u8]) -> Result<(Prepared, Ve
             session.refresh().await?;
             query.plan(session, &cx, &nulls)?.columns().unwrap_or_default().to_vec()
         }
+        Statement::Definition(Definition::Program(it)) if it.header.verb == "CREATE" => {
+            return Err(not_preparable());
+        }
         Statement::Prepare { .. }
         | Statement::Execute { .. }
         | Statement::Deallocate(_)
-        | Statement::Load(_) => {
-            let message = "This command is not supported in the prepared statement protocol yet";
-            return Err(Error::new(1295, message));
-        }
+        | Statement::Load(_) => return Err(not_preparable()),
         _ => Vec::new(),
     };
     let _charge = memory::charge(STATEMENT_BYTES + 2 * text.len() + TOKEN_BYTES * tokens.len())?;
@@ -105,4 +106,8 @@ pub(super) fn substitute(
     }
     result.extend(&text[copied..]);
     result
+}
+
+fn not_preparable() -> Error {
+    Error::new(1295, "This command is not supported in the prepared statement protocol yet")
 }

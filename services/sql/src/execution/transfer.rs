@@ -19,6 +19,7 @@ use replication::replica::{
 };
 use sql_query::schema::{Table, TableName};
 use sql_query::{ResultColumn, RowSink};
+use sql_types::SqlMode;
 use sql_types::{Collation, Context, Error, Level, Result, Value};
 use std::sync::Arc;
 
@@ -157,6 +158,13 @@ impl Target for Worker {
         let empty = schema::draft::empty(name, Collation::DEFAULT, false, &cx);
         let stored = schema::apply(&empty, &cx, &table.changes)?;
         Ok(stored.table.foreign_keys.iter().map(|key| key.parent.clone()).collect())
+    }
+
+    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<()> {
+        match syntax::parse(definition, mode)? {
+            Statement::Definition(Definition::Program(it)) if it.header.verb == "CREATE" => Ok(()),
+            _ => Err(Error::syntax("the source has shown no definition of a stored program")),
+        }
     }
 
     fn report(&self, progress: String) {

@@ -79,6 +79,10 @@ pub async fn run(
         | Statement::LockAll => session.transactions.commit().await?,
         // CREATE TEMPORARY TABLE may have a query.
         Statement::Definition(_) => {}
+        Statement::Call(_) if is_forwarded => {
+            return Err(Error::unsupported("CALL in a transaction whose writes are forwarded"));
+        }
+        Statement::Call(_) => {}
         _ => return Ok(None),
     }
     let timeout = session.variables.settings.lock_wait;

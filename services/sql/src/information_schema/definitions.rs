@@ -218,7 +218,7 @@ fn column_row(table: &Table, column: &Column, number: u64, privileges: &str, cx:
 }
 
 /// The lengths in characters and in bytes, the precision, the scale and the digits of a time.
-fn sizes(ty: &Type) -> Row {
+pub fn sizes(ty: &Type) -> Row {
     let bytes = ty.is_string().then(|| ty.max_bytes() as i64);
     let characters = bytes.map(|bytes| if ty.is_blob() { bytes } else { ty.length.into() });
     let has_scale =

@@ -8,6 +8,7 @@ pub mod definitions;
 mod lock_table;
 mod locks;
 pub mod privileges;
+pub mod programs;
 pub mod server;
 pub mod status;
 
@@ -61,6 +62,10 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
         name @ ("global_variables" | "session_variables") => {
             status::variables(session, &session.new_context(), name == "global_variables")
         }
+        "ROUTINES" => programs::routines(session, &catalog),
+        "PARAMETERS" => programs::parameters(session, &catalog),
+        "TRIGGERS" => programs::triggers(session, &catalog),
+        "EVENTS" => programs::events(session, &catalog).await?,
         "PROCESSLIST" => server::processes(session).await,
         "threads" => server::threads(session).await,
         "INNODB_TRX" => locks::transactions(session, &catalog).await?,
@@ -71,7 +76,7 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
         "ENGINES" => server::engines(),
         "CHARACTER_SETS" => server::charsets(),
         "COLLATIONS" | "COLLATION_CHARACTER_SET_APPLICABILITY" => server::collations(),
-        // The others list what cannot exist here, such as triggers and tablespaces.
+        // The others list what cannot exist here, such as tablespaces.
         _ => Vec::new(),
     };
     let lists_tables = matches!(&*table.name.name, "TABLES" | "PARTITIONS");

@@ -101,7 +101,7 @@ fn positions(
     }
     for (action, resource) in user.grants.iter().filter_map(|rule| rule_parts(rule)) {
         let (found, names) = target(resource);
-        if found == level {
+        if found == level && access::routine_parts(resource).is_none() {
             let given = (0..LISTED.len()).filter(|&at| {
                 let (name, narrowest) = LISTED[at];
                 let applies = match narrowest {

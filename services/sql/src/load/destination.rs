@@ -30,7 +30,8 @@ impl Destination {
             }
             _ => {
                 let table = Arc::clone(&session.base_table(name)?.table);
-                let writer = TableWriter::new(Arc::clone(&table), session, cx)?;
+                let mut writer = TableWriter::new(Arc::clone(&table), session, cx)?;
+                writer.add_triggers(session);
                 let used = writer.tables().map(|(it, written)| (Arc::clone(it), written)).collect();
                 return Ok(Destination { table, writer, used, view_columns: None });
             }

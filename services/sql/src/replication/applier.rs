@@ -2,7 +2,7 @@
 
 use super::{
     cascades, collations, computed, definitions, determinism, engines, gaps, local_times, mariadb,
-    row_order, settings, warnings,
+    programs, row_order, settings, warnings,
 };
 use crate::catalog::metadata_lock;
 use crate::engine::Engine;
@@ -320,6 +320,7 @@ impl Applier {
         cascades::check_delete(&statement.query, &tokens, &written)?;
         written.iter().try_for_each(|it| cascades::check_parent(&self.session.catalog, it))?;
         determinism::check_triggers(&tokens, &written, triggers)?;
+        determinism::refuse(plan.calls_functions().then(|| "a stored function".into()))?;
         settings::check_calls(&statement.query, &plan)?;
         row_order::check(&mut self.session, &parsed, &tokens)?;
         let calls = parsed.calls(&mut self.session, &cx)?;
@@ -399,6 +400,10 @@ impl Applier {
                 "the SQL source has run {verb}; users are not replicated, so repeat it here"
             );
             return Ok(());
+        } else if let Ok(Some(header)) = syntax::program::header(&mut cursor) {
+            let mut cx = self.adopt(query).await?;
+
+            return programs::apply(&mut self.session, &mut cx, (query, text), header).await;
         } else if cursor.take_any(MAINTENANCE).is_some() {
             return Ok(());
         }

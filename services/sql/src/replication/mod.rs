@@ -15,6 +15,7 @@
 //! | `engines` | refuses foreign keys and rollbacks that the source's engine ignores |
 //! | `cascades` | refuses what makes foreign keys change other rows than on the source |
 //! | `collations` | refuses comparisons under another default collation than the source's |
+//! | `programs` | applies the definitions of stored programs |
 //! | `definitions` | gives a schema change the meaning that it had on the source, or refuses it |
 
 pub mod applier;
@@ -27,6 +28,7 @@ mod engines;
 mod gaps;
 mod local_times;
 mod mariadb;
+mod programs;
 mod row_order;
 mod settings;
 mod warnings;

@@ -24,6 +24,7 @@ mod fulltext;
 pub mod indexes;
 pub mod partition_text;
 pub mod partitions;
+pub mod programs;
 pub mod system_tables;
 
 use crate::catalog::StoredTable;

@@ -64,6 +64,7 @@ pub fn make_table<'a>(name: &str, columns: impl Iterator<Item = &'a str>) -> Arc
             Some((name, "int")) => (name, Type::bigint()),
             Some((name, "uint")) => (name, Type::unsigned_bigint()),
             Some((name, "time")) => (name, Type::datetime(0)),
+            Some((name, "instant")) => (name, Type::datetime(2)),
             Some((name, "duration")) => (name, Type::time(0)),
             Some((name, "json")) => (name, Type::json()),
             Some((name, "text")) => (name, Type { collation, ..Type::new(Kind::LongText) }),
@@ -244,7 +245,7 @@ const LAYOUTS: &[(&str, &str)] = &[
          EVENT_OBJECT_SCHEMA:name EVENT_OBJECT_TABLE ACTION_ORDER:uint ACTION_CONDITION \
          ACTION_STATEMENT:text ACTION_ORIENTATION ACTION_TIMING ACTION_REFERENCE_OLD_TABLE \
          ACTION_REFERENCE_NEW_TABLE ACTION_REFERENCE_OLD_ROW ACTION_REFERENCE_NEW_ROW \
-         CREATED:time SQL_MODE DEFINER CHARACTER_SET_CLIENT COLLATION_CONNECTION \
+         CREATED:instant SQL_MODE DEFINER CHARACTER_SET_CLIENT COLLATION_CONNECTION \
          DATABASE_COLLATION",
     ),
     ("USER_ATTRIBUTES", "USER HOST ATTRIBUTE:text"),

@@ -8,12 +8,14 @@
 //! | `transactions`, `xa` | the open transaction with its savepoints, and its XA branch |
 //! | `locks` | the locks of LOCK TABLES and GET_LOCK |
 //! | `prepared` | prepared statements and their plans |
+//! | `programs` | the stored programs that run, with their variables |
 //! | `replication` | what the session records for the binlog |
 //! | `source_link` | the connection over which a replica forwards writes |
 
 pub mod locks;
 pub mod memory;
 mod prepared;
+pub mod programs;
 pub mod replication;
 pub mod source_link;
 pub mod transactions;
@@ -72,6 +74,7 @@ pub struct Session {
     pub plan_epoch: u64,
     pub replication: ReplicationState,
     pub planning: Planning,
+    pub programs: programs::Running,
     /// The statements of PREPARE, by name.
     pub prepared: BTreeMap<String, Prepared>,
 }
@@ -125,6 +128,7 @@ impl Session {
             plan_epoch: 0,
             replication: ReplicationState::default(),
             planning: Planning::default(),
+            programs: programs::Running::default(),
             prepared: BTreeMap::new(),
         })
     }
@@ -174,13 +178,7 @@ impl Session {
         result: Result<&Done, &Error>,
         keeps_warnings: bool,
     ) {
-        if result.is_err_and(|error| error.code == 1213) {
-            Box::pin(self.abort()).await;
-        }
-        if !self.discarded.is_empty() && self.transactions.open().is_none() {
-            // If this fails, the data is removed when the node has restarted.
-            let _ = self.engine.scratch.discard(&std::mem::take(&mut self.discarded)).await;
-        }
+        self.clean_up(result).await;
         self.diagnostics.end_statement(cx, result, keeps_warnings);
         let (statistics, took) = (&self.engine.statistics, started.elapsed());
         let rows_examined = std::mem::take(&mut self.diagnostics.rows_examined);
@@ -197,6 +195,18 @@ impl Session {
             });
         }
         self.process.begin(None, self.database.as_deref());
+    }
+
+    /// Frees what a client's or a procedure's statement has left behind.
+    pub async fn clean_up(&mut self, result: Result<&Done, &Error>) {
+        self.programs.written = None;
+        if result.is_err_and(Error::is_deadlock) {
+            Box::pin(self.abort()).await;
+        }
+        if !self.discarded.is_empty() && self.transactions.open().is_none() {
+            // If this fails, the data is removed when the node has restarted.
+            let _ = self.engine.scratch.discard(&std::mem::take(&mut self.discarded)).await;
+        }
     }
 
     /// Charges for what the session keeps until its next statement, and closes it if that is too much.
@@ -256,6 +266,14 @@ impl Session {
     pub fn sees_database(&self, catalog: &Catalog, name: &str) -> bool {
         self.access.sees_all_in(name)
             || catalog.objects_in(name).any(|object| self.access.sees(object.name()))
+            || catalog.programs.in_database(name).any(|it| {
+                it.routine().is_some()
+                    && self.access.may_on_routine(
+                        &access::EXECUTE,
+                        (it.kind().name(), &it.name),
+                        None,
+                    )
+            })
     }
 
     pub fn database_or_current(&self, name: Option<&str>) -> Result<String> {

@@ -15,6 +15,8 @@ use sql_store::{Isolation, Savepoint, Transaction};
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;
 
+type Savepoints = Vec<(String, Savepoint)>;
+
 pub struct Transactions {
     store: sql_store::Session,
     open: Option<Open>,
@@ -27,21 +29,35 @@ pub struct Transactions {
     pub next_read_only: Option<bool>,
     /// Set once the session has forwarded a statement to the replica's source.
     pub link: Option<Box<Link>>,
+    /// Set while a stored function or a trigger runs.
+    pub nested: Option<Nested>,
+    /// The error with which a function or a trigger has just failed, between two rows.
+    pub program_error: Option<u16>,
 }
 
 /// A transaction that outlasts its statement.
 struct Open {
     txn: Transaction,
     read_only: bool,
-    savepoints: Vec<(String, Savepoint)>,
+    savepoints: Savepoints,
     /// The tables whose metadata locks it holds.
     tables: BTreeSet<TableName>,
+}
+
+/// The transaction of the statement within which a stored function or a trigger runs.
+pub struct Nested {
+    pub txn: Transaction,
+    read_only: bool,
+    /// Such a program sees only its own.
+    savepoints: Savepoints,
 }
 
 /// The part of a transaction that one statement is.
 pub struct Scope {
     pub txn: Transaction,
     pub read_only: bool,
+    /// Whether the statement calls stored functions, which may write.
+    pub calls_functions: bool,
     /// Where the statement began, unless it is a transaction by itself.
     savepoint: Option<Savepoint>,
 }
@@ -63,6 +79,8 @@ impl Transactions {
             next_isolation: None,
             next_read_only: None,
             link: None,
+            nested: None,
+            program_error: None,
         }
     }
 
@@ -84,8 +102,36 @@ impl Transactions {
         }
     }
 
+    /// The transaction that the running statement is a part of, unless it is one by itself.
+    pub fn enclosing(&self) -> Option<Transaction> {
+        self.nested.as_ref().map(|nested| nested.txn.clone()).or_else(|| self.open())
+    }
+
+    /// Makes the next statements parts of the one that runs in `txn`. Returns the level before.
+    pub fn nest(&mut self, variables: &Variables, txn: &Transaction) -> Option<Nested> {
+        let read_only = self.open.as_ref().map(|open| open.read_only).or(self.next_read_only);
+        let read_only = read_only.unwrap_or(variables.read_only);
+        self.nested.replace(Nested { txn: txn.clone(), read_only, savepoints: Vec::new() })
+    }
+
+    /// Begins a statement of a program that uses no table, and so needs none of the locks checked.
+    pub fn enter_aside(&self) -> Scope {
+        let txn = self.store.begin(Isolation::ReadCommitted);
+        Scope { txn, read_only: false, calls_functions: false, savepoint: None }
+    }
+
     /// Begins a statement. If it `uses_tables` while autocommit is off, a transaction begins too.
     pub fn enter(&mut self, variables: &Variables, uses_tables: bool) -> Scope {
+        self.program_error = None;
+        if let Some(Nested { txn, read_only, .. }) = &self.nested {
+            let savepoint = Some(txn.savepoint());
+            return Scope {
+                txn: txn.clone(),
+                read_only: *read_only,
+                calls_functions: false,
+                savepoint,
+            };
+        }
         // A pool may hand the connection to its next user without a ROLLBACK.
         self.failed_commit = None;
         if self.open.is_none() && uses_tables && !variables.autocommit {
@@ -94,12 +140,17 @@ impl Transactions {
         let scope = match &self.open {
             Some(Open { txn, read_only, .. }) => {
                 let savepoint = Some(txn.begin_statement());
-                Scope { txn: txn.clone(), read_only: *read_only, savepoint }
+                Scope { txn: txn.clone(), read_only: *read_only, calls_functions: false, savepoint }
             }
             None => {
                 let isolation = self.next_isolation.unwrap_or(variables.isolation);
                 let read_only = self.next_read_only.unwrap_or(variables.read_only);
-                Scope { txn: self.store.begin(isolation), read_only, savepoint: None }
+                Scope {
+                    txn: self.store.begin(isolation),
+                    read_only,
+                    calls_functions: false,
+                    savepoint: None,
+                }
             }
         };
         scope.txn.set_lock_timeout(variables.settings.lock_wait);
@@ -109,6 +160,14 @@ impl Transactions {
     /// Ends a statement. A failed one is undone. After a deadlock or the loss of a lock, the whole
     /// transaction is.
     pub async fn leave<T>(&mut self, scope: Scope, mut result: Result<T>) -> Result<T> {
+        if let (Some(_), Some(savepoint)) = (&self.nested, scope.savepoint) {
+            let passed_on = self.program_error.take();
+            let is_whole = |error: &Error| passed_on == Some(error.code) || is_about_one_row(error);
+            if result.as_ref().is_err_and(|error| !is_whole(error)) {
+                scope.txn.rollback_to(savepoint);
+            }
+            return result;
+        }
         // A statement that was killed, or that found the cluster unavailable, must not wait again.
         let is_cut_short =
             matches!(&result, Err(it) if matches!(it.code, 1213 | 1297 | 1317 | 3024));
@@ -119,7 +178,7 @@ impl Transactions {
             (None, Ok(_)) => drop(scope.txn.commit().await.map_err(store_error)?),
             (None, Err(_)) => scope.txn.rollback().await,
             (Some(_), Ok(_)) => {}
-            (Some(_), Err(error)) if error.code == 1213 => self.rollback().await,
+            (Some(_), Err(error)) if error.is_deadlock() => self.rollback().await,
             (Some(savepoint), Err(_)) => scope.txn.rollback_to(savepoint),
         }
         result
@@ -131,6 +190,11 @@ impl Transactions {
     }
 
     pub async fn commit(&mut self) -> Result<()> {
+        if self.nested.is_some() {
+            let message =
+                "Explicit or implicit commit is not allowed in stored function or trigger.";
+            return Err(Error::new(1422, message));
+        }
         self.check_no_branch()?;
         self.failed_commit = None;
         let Some(open) = self.open.take() else { return Ok(()) };
@@ -186,11 +250,17 @@ impl Transactions {
         self.open.insert(Open { txn, read_only, savepoints: Vec::new(), tables: BTreeSet::new() })
     }
 
-    /// The open transaction, and the position of a savepoint in it.
-    fn find(&mut self, name: &str) -> Result<(&mut Open, usize)> {
-        let found = self.open.as_mut().and_then(|open| {
-            let position = open.savepoints.iter().rposition(|(known, _)| known == name)?;
-            Some((open, position))
+    /// The transaction with the savepoints that the running statement sees.
+    fn savepoints(&mut self) -> Option<(&Transaction, &mut Savepoints)> {
+        let nested = self.nested.as_mut().map(|it| (&it.txn, &mut it.savepoints));
+        nested.or(self.open.as_mut().map(|it| (&it.txn, &mut it.savepoints)))
+    }
+
+    /// The same with the position of a savepoint.
+    fn find(&mut self, name: &str) -> Result<(&Transaction, &mut Savepoints, usize)> {
+        let found = self.savepoints().and_then(|(txn, all)| {
+            let position = all.iter().rposition(|(known, _)| known == name)?;
+            Some((txn, all, position))
         });
         found.ok_or_else(|| Error::new(1305, format!("SAVEPOINT {name} does not exist")))
     }
@@ -204,6 +274,14 @@ pub fn commit_error(error: sql_store::Error) -> Error {
         error if error.ends_transaction() || matches!(error, Unknown(_)) => store_error(error),
         error => store_error(Aborted(format!("it was rolled back, because {error}"))),
     }
+}
+
+/// Whether an error has refused one row, and has left those before it whole. MySQL keeps these if a
+/// handler in a function or a trigger takes the error.
+fn is_about_one_row(error: &Error) -> bool {
+    const CODES: [u16; 12] =
+        [1048, 1062, 1264, 1265, 1292, 1364, 1366, 1369, 1406, 1451, 1452, 3819];
+    error.signal.is_some() || CODES.contains(&error.code)
 }
 
 pub fn read_only_error() -> Error {
@@ -277,22 +355,22 @@ pub async fn control(session: &mut Session, control: &Control) -> Result<()> {
             }
         }
         Control::Savepoint(name) => {
-            if transactions.open.is_none() && !variables.autocommit {
+            if transactions.savepoints().is_none() && !variables.autocommit {
                 transactions.begin(variables, None);
             }
-            if let Some(open) = &mut transactions.open {
-                open.savepoints.retain(|(known, _)| known != name);
-                open.savepoints.push((name.clone(), open.txn.savepoint()));
+            if let Some((txn, all)) = transactions.savepoints() {
+                all.retain(|(known, _)| known != name);
+                all.push((name.clone(), txn.savepoint()));
             }
         }
         Control::RollbackTo(name) => {
-            let (open, position) = transactions.find(name)?;
-            open.savepoints.truncate(position + 1);
-            open.txn.rollback_to(open.savepoints[position].1);
+            let (txn, all, position) = transactions.find(name)?;
+            all.truncate(position + 1);
+            txn.rollback_to(all[position].1);
         }
         Control::Release(name) => {
-            let (open, position) = transactions.find(name)?;
-            open.savepoints.truncate(position);
+            let (_, all, position) = transactions.find(name)?;
+            all.truncate(position);
         }
     }
     Ok(())

@@ -8,6 +8,7 @@ use crate::syntax::account::{Account as Statement, Grant, Target, User};
 use crate::text::quote_name;
 use crate::users::{Account, Directory, Users, restricts};
 use kit::{UserChange, UserError};
+use sql_query::schema::TableName;
 use sql_types::{Context, Error, Level, Result};
 use std::sync::Arc;
 
@@ -119,6 +120,13 @@ impl<'a> Accounts<'a> {
     async fn grant(&self, session: &Session, grant: &Grant) -> Result<()> {
         self.require_grantor(session, &grant.target)?;
         let rules = self.rules(session, grant)?;
+        if let Target::Routine(kind, database, name) = &grant.target {
+            let database = session.database_or_current(database.as_deref())?;
+            let name = TableName { database, name: name.clone() };
+            if session.engine.newest_catalog().await?.programs.get(*kind, &name).is_none() {
+                return Err(crate::catalog::programs::missing(*kind, &name));
+            }
+        }
         let directory = self.read();
         let found: Option<Vec<_>> =
             grant.users.iter().map(|it| self.find(&directory, it)).collect();
@@ -142,7 +150,9 @@ impl<'a> Accounts<'a> {
             Target::Database(name) => {
                 self.access.database_denied(&session.database_or_current(name.as_deref())?)
             }
-            Target::Table(_, table) => self.access.table_denied("GRANT", table),
+            Target::Table(_, table) | Target::Routine(_, _, table) => {
+                self.access.table_denied("GRANT", table)
+            }
         })
     }
 
@@ -178,6 +188,13 @@ impl<'a> Accounts<'a> {
     fn rules(&self, session: &Session, grant: &Grant) -> Result<Vec<String>> {
         let (resource, mut rules) = (resource(session, &grant.target)?, Vec::new());
         for privilege in &grant.privileges {
+            let fits_routine = ["EXECUTE", "ALTER ROUTINE", "ALL", "USAGE", "GRANT OPTION"]
+                .contains(&&**privilege);
+            if matches!(grant.target, Target::Routine(..)) && !fits_routine {
+                let message = "Illegal GRANT/REVOKE command; a routine has only the privileges \
+                               EXECUTE and ALTER ROUTINE";
+                return Err(Error::new(1144, message));
+            }
             let action = match PRIVILEGES.iter().find(|(name, _)| name == privilege) {
                 Some((_, action)) => action.name,
                 None if privilege == "ALL" => "*",
@@ -204,6 +221,10 @@ fn resource(session: &Session, target: &Target) -> Result<String> {
             let parts: Vec<_> = name.split('%').map(access::escape).collect();
             format!("{}.*", parts.join("*"))
         }
+        Target::Routine(kind, database, name) => {
+            let database = session.database_or_current(database.as_deref())?;
+            access::routine_resource(kind.name(), &database, name)
+        }
         Target::Table(database, table) => {
             access::table_resource(&session.database_or_current(database.as_deref())?, table)
         }
@@ -223,6 +244,9 @@ fn may_concern_sql(rule: &str) -> bool {
 }
 
 pub fn target_text(resource: &str) -> String {
+    if let Some((database, kind, name)) = access::routine_parts(resource) {
+        return format!("{kind} {}.{}", quote_name(&database), quote_name(&name));
+    }
     let name = |part: &str| match part {
         "*" => part.to_owned(),
         _ => quote_name(&access::unescape(&part.replace('*', "%25"))),

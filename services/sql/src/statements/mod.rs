@@ -3,7 +3,7 @@
 //! | module | what it runs |
 //! | --- | --- |
 //! | `set` | SET |
-//! | `show` | SHOW and DESCRIBE |
+//! | `show`, `show_programs` | SHOW and DESCRIBE |
 //! | `accounts` | GRANT and REVOKE, and what the statements about accounts share |
 //! | `users`, `roles` | CREATE USER, SET ROLE and their relatives |
 //! | `show_accounts` | SHOW GRANTS and SHOW CREATE USER |
@@ -23,5 +23,6 @@ pub mod roles;
 pub mod set;
 pub mod show;
 mod show_accounts;
+mod show_programs;
 mod users;
 pub mod xa;

@@ -1,6 +1,7 @@
 //! SHOW and DESCRIBE. Most of them pick columns from the rows of `information_schema`.
 
 use super::show_accounts;
+use super::show_programs;
 use crate::access::{self, INFORMATION_SCHEMA};
 use crate::builtins::{gtids, variables};
 use crate::catalog::{Object, StoredTable, StoredView, wrong_kind};
@@ -11,6 +12,7 @@ use crate::results::{Done, ResultSink};
 use crate::schema::{create_table, draft, system_tables};
 use crate::session::Session;
 use crate::syntax::cursor::Name;
+use crate::syntax::program::Kind;
 use crate::syntax::show::{Filter, Show, Subject};
 use crate::views::expanded_view;
 use sql_query::{VariableScope, restate_view};
@@ -39,8 +41,12 @@ pub async fn run(
                 Subject::Databases | Subject::Tables(_) | Subject::TableStatus(_)
             );
             let collation = if exact { Collation::Utf8mb4Bin } else { Collation::Utf8mb4GeneralCi };
+            let column = match show.subject {
+                Subject::Programs(kind, _) => show_programs::filtered_column(kind),
+                _ => 0,
+            };
             for row in std::mem::take(&mut listing.rows) {
-                if collation.like(&row[0].to_bytes(cx), pattern.as_bytes(), Some('\\'))? {
+                if collation.like(&row[column].to_bytes(cx), pattern.as_bytes(), Some('\\'))? {
                     listing.rows.push(row);
                 }
             }
@@ -139,6 +145,11 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
             let headings = "Charset,Description,Default collation,Maxlen:uint";
             Listing::picked(headings, &[0, 2, 1, 3], &server::charsets())
         }
+        Subject::Programs(kind @ (Kind::Trigger | Kind::Event), name) => {
+            show_programs::list(session, *kind, Some(&database(session, name.as_deref())?)).await?
+        }
+        Subject::Programs(kind, _) => show_programs::list(session, *kind, None).await?,
+        Subject::CreateProgram(kind, name) => show_programs::definition(session, *kind, name)?,
         Subject::Nothing(headings) => Listing::new(headings),
     })
 }

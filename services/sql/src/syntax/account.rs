@@ -1,6 +1,7 @@
 //! The statements about users and their privileges.
 
 use super::cursor::{Cursor, bare_word};
+use super::program::Kind;
 use crate::text::quote_name;
 use crate::users::{ANY_HOST, HIDDEN_PASSWORD};
 use sql_query::syntax::Token;
@@ -100,6 +101,7 @@ pub enum Target {
     /// `None` is the current database.
     Database(Option<String>),
     Table(Option<String>, String),
+    Routine(Kind, Option<String>, String),
 }
 
 pub fn user(cursor: &mut Cursor) -> Result<User> {
@@ -315,6 +317,15 @@ fn privilege(cursor: &mut Cursor) -> Result<String> {
 }
 
 fn target(cursor: &mut Cursor) -> Result<Target> {
+    if let Some(kind) =
+        [Kind::Procedure, Kind::Function].into_iter().find(|it| cursor.take(it.name()))
+    {
+        let first = cursor.identifier()?;
+        return Ok(match cursor.take_token(&Token::Period) {
+            true => Target::Routine(kind, Some(first), cursor.word()?),
+            false => Target::Routine(kind, None, first),
+        });
+    }
     cursor.take("TABLE");
     if cursor.take_token(&Token::Mul) {
         if !cursor.take_token(&Token::Period) {

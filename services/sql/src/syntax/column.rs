@@ -24,7 +24,7 @@ pub struct ColumnSpec {
 }
 
 /// A type as it was written.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct TypeSpec {
     pub kind: Kind,
     pub length: Option<u64>,

@@ -47,6 +47,23 @@ impl<'a> Cursor<'a> {
         self.at = self.tokens.len().min(self.at + 1);
     }
 
+    /// How many tokens lie before it.
+    pub fn position(&self) -> usize {
+        self.at
+    }
+
+    /// The text from an earlier position up to here, without comments.
+    pub fn text_since(&self, start: &Cursor) -> Vec<u8> {
+        self.text(start.at, self.at)
+    }
+
+    /// The space and the comments between the last token and the next.
+    pub fn gap(&self) -> &'a [u8] {
+        let start = self.tokens[..self.at].last().map_or(0, |it| byte_range(it).end);
+        let end = self.tokens.get(self.at).map_or(start, |it| byte_range(it).start);
+        &self.source[start..end]
+    }
+
     /// A syntax error at the next token.
     pub fn error(&self) -> Error {
         let offset = match self.tokens.get(self.at) {

@@ -19,6 +19,7 @@ pub enum Definition {
     Truncate(Name),
     CreateView(CreateView),
     DropViews { names: Vec<Name>, if_exists: bool },
+    Program(Box<super::program::ProgramChange>),
 }
 
 pub struct CreateView {
@@ -42,8 +43,7 @@ pub enum ExistingView {
 }
 
 /// The kinds of objects that MySQL has and this server does not.
-const MISSING: &[&str] =
-    &["TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "TABLESPACE", "SERVER", "INSTANCE"];
+const MISSING: &[&str] = &["TABLESPACE", "SERVER", "INSTANCE"];
 
 /// Reads what follows CREATE.
 pub fn create(cursor: &mut Cursor, mode: SqlMode) -> Result<Definition> {

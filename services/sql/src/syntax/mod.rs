@@ -1,7 +1,7 @@
 //! The parser of every statement that is not a query or a change of rows.
 //!
 //! It descends over the tokens of `sql_query`'s lexer. Expressions stay text, which `sql_query`
-//! parses when they are used, so nothing here recurses and nesting needs no limit.
+//! parses when they are used, so only the bodies of stored programs nest.
 
 pub mod account;
 pub mod change;
@@ -10,6 +10,7 @@ mod column_definition;
 pub mod cursor;
 pub mod definition;
 pub mod load;
+pub mod program;
 pub mod replication;
 pub mod script;
 pub mod set;
@@ -21,6 +22,7 @@ pub mod xa;
 use account::Account;
 use cursor::{Cursor, Name};
 use definition::Definition;
+use program::conditions;
 use sql_query::syntax::{Token, tokenize};
 use sql_types::{Error, Result, SqlMode};
 
@@ -64,6 +66,10 @@ pub enum Statement {
         variables: Vec<String>,
     },
     Deallocate(String),
+    Call(conditions::Call),
+    /// SIGNAL or RESIGNAL.
+    Signal(conditions::Signal),
+    Diagnostics(conditions::GetDiagnostics),
     Replication(replication::Command),
     /// A step of an import.
     Transfer(replication::Transfer),
@@ -133,6 +139,9 @@ fn is_query(cursor: &Cursor) -> bool {
 }
 
 fn statement(cursor: &mut Cursor, mode: SqlMode) -> Result<Statement> {
+    if let Some(change) = program::parse(cursor, mode)? {
+        return Ok(Statement::Definition(Definition::Program(Box::new(change))));
+    }
     let (keyword, start) = (cursor.keyword(), cursor.clone());
     cursor.advance();
     Ok(match &*keyword {
@@ -202,11 +211,16 @@ fn statement(cursor: &mut Cursor, mode: SqlMode) -> Result<Statement> {
         }
         "EXECUTE" => execute(cursor)?,
         "XA" => Statement::Xa(xa::parse(cursor)?),
-        "CALL" | "HANDLER" | "INSTALL" | "UNINSTALL" | "SHUTDOWN" | "HELP" | "RESTART"
-        | "CLONE" | "IMPORT" | "SIGNAL" | "BINLOG" | "CACHE" => {
+        "CALL" => Statement::Call(conditions::call(cursor, mode)?),
+        "SIGNAL" | "RESIGNAL" => {
+            Statement::Signal(conditions::signal(cursor, keyword == "RESIGNAL", mode)?)
+        }
+        "GET" => Statement::Diagnostics(conditions::diagnostics(cursor, mode)?),
+        "HANDLER" | "INSTALL" | "UNINSTALL" | "SHUTDOWN" | "HELP" | "RESTART" | "CLONE"
+        | "IMPORT" | "BINLOG" | "CACHE" => {
             return Err(Error::unsupported(keyword));
         }
-        "LOCK" | "UNLOCK" | "START" | "STOP" | "RESET" | "CHANGE" | "PURGE" | "GET"
+        "LOCK" | "UNLOCK" | "START" | "STOP" | "RESET" | "CHANGE" | "PURGE"
             if cursor.sees_identifier() =>
         {
             return Err(Error::unsupported(format!("{keyword} {}", cursor.keyword())));

@@ -1,13 +1,20 @@
 //! Splits a text into statements, one at a time, because each may change how quotes are read.
 
-use crate::syntax;
+use crate::syntax::cursor::Cursor;
+use crate::syntax::varying::is_word;
+use crate::syntax::{self, program};
 use kit::resources::Request;
+use kit::resources::memory::Charge;
 use sql_query::syntax::{Token, ascii_outline, byte_range, tokens};
 use sql_types::{Charset, SqlMode};
 use std::borrow::Cow;
 
 /// A longer text is read as a part of its session's request, so that the work can leave the thread.
 const SHORT_BYTES: usize = 32 << 10;
+/// The kind of a stored program is among this many tokens of its definition.
+const HEADER_TOKENS: usize = 10;
+const FIRST_TOKENS: usize = 512;
+const TOKEN_BYTES: usize = 100;
 
 /// The statements of a text that have not run yet.
 pub struct Script<'a> {
@@ -75,8 +82,36 @@ impl<'a> Script<'a> {
             None if str::from_utf8(text).is_ok() => text.into(),
             None => ascii_outline(text, Charset::Binary, mode).into(),
         });
-        let mut valid = tokens(&readable[start..], mode).map_while(Result::ok);
+        let rest = &readable[start..];
+        let mut valid = tokens(rest, mode).map_while(Result::ok).peekable();
+        let is_verb = |verb| valid.peek().is_some_and(|it| is_word(it, verb));
+        if ["CREATE", "ALTER"].into_iter().any(is_verb) && defines_program(rest, mode) {
+            return end_of_program(rest, mode).map(|end| start + end);
+        }
         valid.find(|it| it.token == Token::SemiColon).map(|it| start + byte_range(&it).start)
+    }
+}
+
+fn defines_program(text: &[u8], mode: SqlMode) -> bool {
+    let first = Vec::from_iter(tokens(text, mode).map_while(Result::ok).take(HEADER_TOKENS));
+    matches!(program::header(&mut Cursor::new(text, &first)), Ok(Some(_)))
+}
+
+/// A body has semicolons of its own, so only its syntax tells its end. It is read from ever longer
+/// beginnings of the text, which keeps the cost of a script in proportion to its length.
+fn end_of_program(text: &[u8], mode: SqlMode) -> Option<usize> {
+    let (mut source, mut read) = (tokens(text, mode).map_while(Result::ok), Vec::new());
+    let mut charge = Charge::default();
+    loop {
+        let (before, wanted) = (read.len(), read.len().max(FIRST_TOKENS));
+        charge.grow(wanted * TOKEN_BYTES).ok()?;
+        read.extend(source.by_ref().take(wanted));
+        let mut cursor = Cursor::new(text, &read);
+        if program::parse(&mut cursor, mode).is_ok() && cursor.peek() == &Token::SemiColon {
+            return Some(byte_range(&read[cursor.position()]).start);
+        } else if read.len() < before + wanted {
+            return None;
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::account::{self, Roles, User};
 use super::cursor::{Cursor, Name};
+use super::program::Kind;
 use sql_query::syntax::Token;
 use sql_types::{Error, Result};
 
@@ -45,6 +46,9 @@ pub enum Subject {
     Engines,
     Collations,
     Charsets,
+    /// The stored programs of a kind. Triggers and events are those of one database.
+    Programs(Kind, Option<String>),
+    CreateProgram(Kind, Name),
     /// A list of things that cannot exist here, with its headings.
     Nothing(&'static str),
 }
@@ -56,12 +60,6 @@ pub enum Filter {
     Where(Vec<u8>),
 }
 
-const TRIGGERS: &str = "Trigger,Event,Table,Statement,Timing,Created,sql_mode,Definer,\
-    character_set_client,collation_connection,Database Collation";
-const EVENTS: &str = "Db,Name,Definer,Time zone,Type,Execute at,Interval value,Interval field,\
-    Starts,Ends,Status,Originator,character_set_client,collation_connection,Database Collation";
-const ROUTINES: &str = "Db,Name,Type,Language,Definer,Modified,Created,Security_type,Comment,\
-    character_set_client,collation_connection,Database Collation";
 const PLUGINS: &str = "Name,Status,Type,Library,License";
 const OPEN_TABLES: &str = "Database,Table,In_use,Name_locked";
 
@@ -87,6 +85,10 @@ pub fn describe(cursor: &mut Cursor) -> Result<Show> {
 }
 
 fn subject(cursor: &mut Cursor, global: bool) -> Result<Subject> {
+    let is_created = |kind: &Kind| cursor.take(&format!("CREATE {}", kind.name()));
+    if let Some(kind) = Kind::ALL.into_iter().find(is_created) {
+        return Ok(Subject::CreateProgram(kind, cursor.name()?));
+    }
     let mut sees = |alternatives: &[&'static str]| cursor.take_any(alternatives).is_some();
     Ok(if sees(&["DATABASES", "SCHEMAS"]) {
         Subject::Databases
@@ -125,14 +127,16 @@ fn subject(cursor: &mut Cursor, global: bool) -> Result<Subject> {
         Subject::Collations
     } else if sees(&["CHARACTER SET", "CHAR SET", "CHARSET"]) {
         Subject::Charsets
-    } else if sees(&["FUNCTION STATUS", "PROCEDURE STATUS"]) {
-        Subject::Nothing(ROUTINES)
+    } else if sees(&["FUNCTION STATUS"]) {
+        Subject::Programs(Kind::Function, None)
+    } else if sees(&["PROCEDURE STATUS"]) {
+        Subject::Programs(Kind::Procedure, None)
     } else if sees(&["PLUGINS"]) {
         Subject::Nothing(PLUGINS)
     } else if sees(&["TRIGGERS"]) {
-        database(cursor).map(|_| Subject::Nothing(TRIGGERS))?
+        Subject::Programs(Kind::Trigger, database(cursor)?)
     } else if sees(&["EVENTS"]) {
-        database(cursor).map(|_| Subject::Nothing(EVENTS))?
+        Subject::Programs(Kind::Event, database(cursor)?)
     } else if sees(&["OPEN TABLES"]) {
         database(cursor).map(|_| Subject::Nothing(OPEN_TABLES))?
     } else {

@@ -53,6 +53,15 @@ pub struct Variables {
     fixed_micros: Option<i64>,
 }
 
+/// The settings under which a text is read. A stored program keeps those of its author.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Dialect {
+    pub mode: SqlMode,
+    pub client: Collation,
+    pub collation: Collation,
+    pub lacks_collation: bool,
+}
+
 impl Variables {
     /// The values of a new session.
     pub fn new(context: &kit::Context, catalog: &Catalog) -> Result<Variables> {
@@ -136,6 +145,31 @@ impl Variables {
 
     pub fn forget_database_collation(&mut self) {
         self.values.remove("collation_database");
+    }
+
+    pub fn dialect(&self) -> Dialect {
+        let Variables { mode, client, collation, lacks_collation, .. } = *self;
+        Dialect { mode, client: client.charset().default_collation(), collation, lacks_collation }
+    }
+
+    /// Takes other settings, and returns those that it had.
+    pub fn adopt(&mut self, new: Dialect) -> Dialect {
+        let old = self.dialect();
+        if new != old {
+            self.values.extend([
+                ("sql_mode", new.mode.to_string().into()),
+                ("character_set_client", new.client.charset().name().into()),
+                ("character_set_connection", new.collation.charset().name().into()),
+                ("collation_connection", new.collation.name().into()),
+            ]);
+            (self.mode, self.client, self.collation) = (new.mode, new.client, new.collation);
+            self.lacks_collation = new.lacks_collation;
+        }
+        old
+    }
+
+    pub fn recursion_depth_max(&self) -> u64 {
+        self.number("max_sp_recursion_depth")
     }
 
     pub fn packet_max(&self) -> usize {

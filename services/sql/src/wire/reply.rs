@@ -11,6 +11,7 @@ pub const IN_TRANSACTION: u16 = 1;
 pub const AUTOCOMMIT: u16 = 1 << 1;
 pub const MORE_RESULTS: u16 = 1 << 3;
 pub const NO_BACKSLASH_ESCAPES: u16 = 1 << 9;
+pub const OUT_PARAMETERS: u16 = 1 << 12;
 pub const IN_READ_ONLY_TRANSACTION: u16 = 1 << 13;
 
 /// Clients keep an error's message in a buffer of this size.

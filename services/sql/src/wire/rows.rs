@@ -73,6 +73,27 @@ impl ResultSink for RowWriter<'_> {
     fn begin(&mut self, columns: &[ResultColumn], presentation: Presentation) {
         self.result = Some((columns.to_vec(), presentation));
     }
+
+    fn end_result(&mut self, is_whole: bool, warnings: usize) -> Result<bool> {
+        if self.result.is_some() && (is_whole || self.started) {
+            let several = [Capabilities::MULTI_RESULTS, Capabilities::MULTI_STATEMENTS];
+            if !several.into_iter().any(|it| self.agreed.has(it)) {
+                let message = "PROCEDURE can't return a result set in the given context";
+                return Err(Error::new(1312, message));
+            }
+            self.status.flags |= reply::MORE_RESULTS;
+            self.status.warnings = u16::try_from(warnings).unwrap_or(u16::MAX);
+            self.start();
+            reply::end_of_rows(self.output, self.agreed, self.status);
+        }
+        (self.result, self.started) = (None, false);
+        Ok(self.output.is_full())
+    }
+
+    fn expect_outputs(&mut self) -> bool {
+        self.status.flags |= reply::OUT_PARAMETERS | reply::MORE_RESULTS;
+        self.agreed.has(Capabilities::PS_MULTI_RESULTS)
+    }
 }
 
 impl RowSink for RowWriter<'_> {

@@ -101,6 +101,17 @@ pub fn moved(view: &str, (from, to): (&str, &str), objects: &[String]) -> String
     tokens.concat()
 }
 
+/// The definition of an event, with DISABLE in place of ENABLE.
+pub fn disabled(event: &str) -> String {
+    let is_status = |at: &usize| event[*at..].starts_with("PRESERVE ");
+    match unquoted(event).map(|it| it.0).find(is_status).map(|at| event.split_at(at)) {
+        Some((head, rest)) if let Some(rest) = rest.strip_prefix("PRESERVE ENABLE") => {
+            format!("{head}PRESERVE DISABLE{rest}")
+        }
+        _ => event.to_owned(),
+    }
+}
+
 /// The characters outside of names and strings, and the quotes that open those.
 fn unquoted(text: &str) -> impl Iterator<Item = (usize, char)> {
     let mut characters = text.char_indices().peekable();

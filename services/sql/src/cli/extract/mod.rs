@@ -7,6 +7,7 @@
 mod definition;
 mod document;
 mod live;
+mod programs;
 pub mod saved_binlog;
 mod staging;
 
@@ -136,7 +137,7 @@ impl Extraction {
                 self.from.condition()
             ))
             .map_err(unreadable)?;
-        let names = Vec::from_iter(objects.iter().map(|object| object.0.clone()));
+        let mut names = Vec::from_iter(objects.iter().map(|object| object.0.clone()));
         let (views, tables): (Vec<_>, Vec<_>) = objects.into_iter().partition(|it| it.1 == "VIEW");
         let collation = collation.filter(|_| self.from.table.is_none() || !tables.is_empty());
         let collation = collation.ok_or_else(|| self.request.missing(self.from.kind()))?;
@@ -147,7 +148,9 @@ impl Extraction {
         let tables = tables.into_iter().map(|(table, _)| self.plan(table));
         let tables = tables.collect::<Result<Vec<_>, _>>()?;
         let rows = if tables.is_empty() { 0 } else { self.copy_tables(&tables)? };
+        programs::routines(&mut self, &mut names)?;
         self.copy_views(views.into_iter().map(|view| view.0).collect(), &names)?;
+        programs::triggers_and_events(&mut self, &names)?;
         let new_name = &self.request.new_name;
         Ok(match self.from.table {
             Some(_) => format!("restored the table {new_name} with {rows} rows"),

@@ -1,0 +1,81 @@
+//! Binds the variables of stored programs, and calls of stored functions.
+
+use super::select::undeclared;
+use std::sync::Arc;
+
+use sql_types::{Coercibility, Error, Function, Level, Result, Type};
+
+use super::Binder;
+use super::write::stored_form;
+use crate::expr::{Expr, Op};
+use crate::programs::StoredCall;
+use crate::schema::TableName;
+use crate::session::Privilege;
+
+impl Binder<'_> {
+    /// Returns the variable that a name means. It hides any column, but a view sees none.
+    pub(super) fn local(&mut self, path: &[&str]) -> Result<Option<Expr>> {
+        Ok(self.find_local(path)?.map(|(at, ty)| Expr::new(Op::Local(at), Vec::new(), ty)))
+    }
+
+    /// Returns the number and the type of the variable that INTO or LIMIT names.
+    pub(crate) fn declared_local(&mut self, name: &str) -> Result<(usize, Type)> {
+        self.find_local(&[name])?.ok_or_else(|| undeclared(name))
+    }
+
+    fn find_local(&mut self, path: &[&str]) -> Result<Option<(usize, Type)>> {
+        let session = self.session.as_deref_mut().filter(|_| !self.in_view);
+        session.and_then(|it| it.programs()).map_or(Ok(None), |programs| programs.local(path))
+    }
+
+    /// Binds a call that has no database, and whose name no built-in function has.
+    pub(super) fn unknown_call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        self.stored_call((None, name), args).map_err(|error| {
+            // It may be one of MySQL's functions that are missing here.
+            let built_in = Function::resolve(name, &[], self.cx).err().filter(|it| it.code == 1235);
+            built_in.filter(|_| matches!(error.code, 1046 | 1305 | 1370)).unwrap_or(error)
+        })
+    }
+
+    /// Binds a call of a stored function, which is in the default database unless one is given.
+    pub(super) fn stored_call(
+        &mut self,
+        (database, name): (Option<&str>, &str),
+        args: Vec<Expr>,
+    ) -> Result<Expr> {
+        self.session("a stored function")?;
+        let database = database.or(self.database.as_deref()).ok_or_else(Error::no_database)?;
+        let name = TableName { database: database.to_owned(), name: name.to_owned() };
+        let shown = format!("{}.{}", name.database, name.name);
+        let function = self.session("a stored function")?.stored_function(&name);
+        self.check_privilege(Privilege::Execute, &name)?;
+        let missing = || Error::new(1305, format!("FUNCTION {shown} does not exist"));
+        let function = function.ok_or_else(missing)?;
+        if function.parameters.len() != args.len() {
+            let (expected, got) = (function.parameters.len(), args.len());
+            let counts = format!("expected {expected}, got {got}");
+            let message = format!("Incorrect number of arguments for FUNCTION {shown}; {counts}");
+            return Err(Error::new(1318, message));
+        }
+        if Function::exists(&name.name) {
+            self.cx.record(Level::Note, native_name(&name.name));
+        }
+        let args = args.into_iter().zip(function.parameters).map(|(arg, (parameter, ty))| {
+            Expr::new(Op::Fit(parameter), vec![stored_form(arg, &ty)], ty)
+        });
+        let mut ty = function.result;
+        if ty.is_string() {
+            ty.coercibility = Coercibility::Literal;
+        }
+        let volatile = !function.is_deterministic;
+        self.bindings.volatile_count += usize::from(volatile);
+        self.bindings.calls_functions = true;
+        let call = StoredCall { program: function.program, invoker: self.definer.clone() };
+        Ok(Expr::with_volatility(Op::Stored(Arc::new(call)), args.collect(), ty, volatile))
+    }
+}
+
+/// The note about a stored function that a built-in one hides.
+pub fn native_name(name: &str) -> Error {
+    Error::new(1585, format!("This function '{name}' has the same name as a native function"))
+}

@@ -1,0 +1,30 @@
+//! What the nodes need to elect the one that runs events.
+
+use crate::restore::EVENTS_BUCKET;
+use handle::db::{Database, Error};
+use replication::Duty;
+use sql_query::store_error;
+
+const MARK: &str = "used";
+
+pub struct Events {
+    pub duty: Duty,
+    db: Database,
+}
+
+impl Events {
+    pub fn new(context: &kit::Context) -> Events {
+        Events { duty: Duty::new("sql-events", context), db: context.database().clone() }
+    }
+
+    /// Call this before an event is stored.
+    pub async fn mark(&self) -> sql_types::Result<()> {
+        let unavailable =
+            |error: Error| store_error(sql_store::Error::Unavailable(error.to_string()));
+        self.db.set(&EVENTS_BUCKET, MARK, "1").await.map(drop).map_err(unavailable)
+    }
+
+    pub async fn is_marked(&self) -> Result<bool, Error> {
+        Ok(self.db.get(&EVENTS_BUCKET, MARK).await?.is_some())
+    }
+}

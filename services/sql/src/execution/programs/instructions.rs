@@ -1,0 +1,258 @@
+//! Runs one instruction of a body.
+
+use super::conditions::{self, Stacked};
+use crate::builtins::gtids;
+use crate::execution::dispatch;
+use crate::query;
+use crate::results::{Done, Presentation, ResultSink};
+use crate::session::Session;
+use crate::session::memory::COPIES_OF_WRITES;
+use crate::session::programs::{Frame, Plans};
+use crate::syntax::Statement;
+use crate::syntax::definition::Definition;
+use crate::syntax::program::code::{Code, Op, Source};
+use crate::syntax::program::{Kind, check_within_statement};
+use futures_util::future::BoxFuture;
+use kit::resources::memory::Charge;
+use sql_query::{Programs, ResultColumn, RowSink};
+use sql_types::{Context, Error, Result, Type, Value};
+use std::collections::{BTreeMap, VecDeque};
+
+/// One run of a body.
+pub struct Machine<'a> {
+    pub code: &'a Code,
+    pub plans: Plans,
+    /// Of the statement that runs the program.
+    outer: &'a Context,
+    /// Those that are open.
+    cursors: BTreeMap<usize, Rows>,
+}
+
+/// What follows an instruction.
+pub enum Flow {
+    Next,
+    /// The same after a statement.
+    Done(Done),
+    Jump(usize),
+    Return(Value),
+}
+
+/// The rows that a cursor has yet to fetch. OPEN reads them all, as in MySQL.
+#[derive(Default)]
+struct Rows {
+    types: Vec<Type>,
+    rows: VecDeque<Vec<Value>>,
+    charge: Charge,
+}
+
+impl<'a> Machine<'a> {
+    pub fn new(code: &'a Code, plans: Plans, outer: &'a Context) -> Machine<'a> {
+        Machine { code, plans, outer, cursors: BTreeMap::new() }
+    }
+
+    /// The context of the next instruction. Time stands still within one statement.
+    pub fn context(&self, session: &Session) -> Context {
+        let mut cx = session.new_context();
+        if session.transactions.nested.is_some() {
+            cx.now_micros = self.outer.now_micros;
+        }
+        cx
+    }
+
+    /// `stacked` belongs to the handler that runs, if one does.
+    pub async fn step(
+        &mut self,
+        session: &mut Session,
+        cx: &mut Context,
+        (at, stacked): (usize, Option<&Stacked>),
+        sink: &mut dyn ResultSink,
+    ) -> Result<Flow> {
+        let instruction = &self.code.instructions[at];
+        (frame(session).visible, frame(session).is_hidden) = (instruction.visible, false);
+        match &instruction.op {
+            Op::Run(statement, text) => {
+                let run = self.statement(session, cx, (at, stacked), (statement, text), sink);
+                return Box::pin(run).await.map(Flow::Done);
+            }
+            Op::Assign(variable, None) => frame(session).put(*variable, Value::Null)?,
+            Op::Assign(variable, Some(expression)) => {
+                let value = self.stored_value(session, cx, at, expression).await;
+                let assigned = value.and_then(|it| self.assign(session, cx, *variable, it));
+                // As in MySQL, a handler finds the variable NULL.
+                assigned
+                    .or_else(|error| frame(session).put(*variable, Value::Null).and(Err(error)))?;
+            }
+            Op::JumpUnless(condition, to) => {
+                let plan = self.plans.cached.entry(at).or_default();
+                let (value, _) = super::evaluate(session, cx, (condition, plan), &[]).await?;
+                if value.truth(cx)? != Some(true) {
+                    return Ok(Flow::Jump(*to));
+                }
+            }
+            Op::CaseNotFound => return Err(Error::new(1339, "Case not found for CASE statement")),
+            Op::Return(expression) => {
+                let value = self.stored_value(session, cx, at, expression).await?;
+                return result(session, cx, value).map(Flow::Return);
+            }
+            Op::DeclareCursor(cursor) => drop(self.cursors.remove(cursor)),
+            Op::Open(cursor) => Box::pin(self.open(session, cx, at, *cursor)).await?,
+            Op::Fetch(cursor, variables) => self.fetch(session, cx, *cursor, variables)?,
+            Op::Close(cursor) => drop(self.cursors.remove(cursor).ok_or_else(not_open)?),
+            Op::Jump(_) | Op::EndHandler => unreachable!("the interpreter follows these"),
+        }
+        Ok(Flow::Next)
+    }
+
+    /// Evaluates an expression under strict mode, as for a column.
+    async fn stored_value(
+        &mut self,
+        session: &mut Session,
+        cx: &mut Context,
+        at: usize,
+        expression: &sql_query::Statement,
+    ) -> Result<(Value, Type)> {
+        session.variables.settings.stores_result = true;
+        let plan = self.plans.cached.entry(at).or_default();
+        let value = super::evaluate(session, cx, (expression, plan), &[]).await;
+        session.variables.settings.stores_result = false;
+        value
+    }
+
+    fn assign(
+        &mut self,
+        session: &mut Session,
+        cx: &mut Context,
+        variable: usize,
+        (value, ty): (Value, Type),
+    ) -> Result<()> {
+        if !matches!(self.code.variables[variable].source, Source::Case) {
+            cx.strict = cx.mode.is_strict();
+            return session.set_local(variable, value, &ty, cx);
+        }
+        if self.plans.operands.insert(variable, ty.clone()).is_some_and(|before| before != ty) {
+            self.plans.cached.clear();
+        }
+        frame(session).types[variable] = Some(ty);
+        frame(session).put(variable, value)
+    }
+
+    async fn statement(
+        &mut self,
+        session: &mut Session,
+        cx: &mut Context,
+        (at, stacked): (usize, Option<&Stacked>),
+        (statement, text): (&Statement, &[u8]),
+        sink: &mut dyn ResultSink,
+    ) -> Result<Done> {
+        let within = session.transactions.nested.as_ref().map(|it| it.txn.clone());
+        let charged = session.programs.written.as_ref().map_or(0, Charge::bytes);
+        let written = within.as_ref().map_or(0, |txn| txn.written_bytes());
+        if within.is_some() {
+            let mut kinds = session.programs.stack.iter().rev().map(|it| it.kind());
+            let kind = kinds.find(|kind| *kind != Kind::Procedure).unwrap_or(Kind::Function);
+            check_within_statement(statement, kind)?;
+        } else {
+            session.locks.check_before(statement).await?;
+        }
+        gtids::forget(session);
+        frame(session).is_hidden = match statement {
+            Statement::Definition(Definition::CreateTable(_) | Definition::Program(_)) => false,
+            Statement::Definition(_) | Statement::Execute { .. } | Statement::Maintain(..) => true,
+            _ => false,
+        };
+        let result = match statement {
+            Statement::Query(query) => {
+                let plan = self.plans.cached.entry(at).or_default();
+                query::run(session, cx, query, plan, &[], sink).await
+            }
+            Statement::Signal(signal) => conditions::signal(session, cx, signal, stacked).await,
+            Statement::Diagnostics(get) => conditions::get(session, cx, get, stacked).await,
+            _ => dispatch::run(session, cx, statement, text, sink).await,
+        };
+        match within {
+            Some(txn) => {
+                let due = charged + COPIES_OF_WRITES * txn.written_bytes().saturating_sub(written);
+                let charge = session.programs.written.get_or_insert_default();
+                charge.grow(due.saturating_sub(charge.bytes()))?;
+            }
+            None => session.keep_memory().await?,
+        }
+        result
+    }
+
+    async fn open(
+        &mut self,
+        session: &mut Session,
+        cx: &mut Context,
+        at: usize,
+        cursor: usize,
+    ) -> Result<()> {
+        if self.cursors.contains_key(&cursor) {
+            return Err(Error::new(1325, "Cursor is already open"));
+        }
+        let (declared, mut rows) = (&self.code.cursors[cursor], Rows::default());
+        frame(session).visible = declared.visible;
+        let plan = self.plans.cached.entry(at).or_default();
+        query::run(session, cx, &declared.query, plan, &[], &mut rows).await?;
+        self.cursors.insert(cursor, rows);
+        Ok(())
+    }
+
+    fn fetch(
+        &mut self,
+        session: &mut Session,
+        cx: &mut Context,
+        cursor: usize,
+        into: &[usize],
+    ) -> Result<()> {
+        let Rows { types, rows, charge } = self.cursors.get_mut(&cursor).ok_or_else(not_open)?;
+        if types.len() != into.len() {
+            return Err(Error::new(1328, "Incorrect number of FETCH variables"));
+        }
+        let no_data = || Error::new(1329, "No data - zero rows fetched, selected, or processed");
+        let row = rows.pop_front().ok_or_else(no_data)?;
+        charge.shrink(row_bytes(&row));
+        cx.strict = cx.mode.is_strict();
+        let mut values = into.iter().zip(row).zip(&*types);
+        values.try_for_each(|((variable, value), ty)| session.set_local(*variable, value, ty, cx))
+    }
+}
+
+impl ResultSink for Rows {
+    fn begin(&mut self, columns: &[ResultColumn], _: Presentation) {
+        self.types = columns.iter().map(|column| column.ty.clone()).collect();
+    }
+}
+
+impl RowSink for Rows {
+    fn push(&mut self, row: &[Value]) -> Result<bool> {
+        self.charge.grow(row_bytes(row))?;
+        self.rows.push_back(row.to_vec());
+        Ok(false)
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// Converts the value of RETURN to the type of the running function.
+fn result(session: &Session, cx: &mut Context, (value, ty): (Value, Type)) -> Result<Value> {
+    let function = session.programs.stack.last();
+    let declared = function.and_then(|it| Some((&it.name.name, it.routine()?.returns.as_ref()?)));
+    let (name, to) = declared.ok_or_else(|| Error::internal("RETURN outside of a function"))?;
+    cx.strict = cx.mode.is_strict();
+    sql_query::store_local((value, &ty), to, &format!("{name}()"), cx)
+}
+
+fn frame(session: &mut Session) -> &mut Frame {
+    session.programs.frame.as_mut().expect("a program has its frame")
+}
+
+fn row_bytes(row: &[Value]) -> usize {
+    size_of::<Vec<Value>>() + row.iter().map(Value::size).sum::<usize>()
+}
+
+fn not_open() -> Error {
+    Error::new(1326, "Cursor is not open")
+}

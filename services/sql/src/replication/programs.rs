@@ -1,0 +1,58 @@
+//! Applies the definitions of stored programs.
+//!
+//! They change no rows, and nothing runs them while the cluster is a replica. So one that cannot
+//! exist here, such as a body in MariaDB's own dialect, is left out with a warning.
+
+use super::settings;
+use crate::ddl;
+use crate::session::Session;
+use crate::syntax::program::Header;
+use crate::syntax::{self, Statement};
+use crate::variables::Dialect;
+use replication::Query;
+use sql_types::{Collation, Context, Error, Result};
+
+/// The errors about a program, its table or its neighbor that was left out before, and about what
+/// a definition uses and this server lacks.
+const LEFT_OUT: [u16; 8] = [1054, 1146, 1193, 1235, 1305, 1360, 1539, 3011];
+
+pub async fn apply(
+    session: &mut Session,
+    cx: &mut Context,
+    (query, text): (&Query, &[u8]),
+    header: Header,
+) -> Result<()> {
+    let definition =
+        match settings::check_text(query).and_then(|()| syntax::parse(text, query.mode)) {
+            Ok(Statement::Definition(definition)) => definition,
+            Ok(_) => return Err(Error::internal("the statement defines no program")),
+            Err(error) if error.is_interruption() => return Err(error),
+            Err(error) => {
+                leave_out(&header, text, &error);
+                return Ok(());
+            }
+        };
+    let client = Collation::from_id(query.client_collation).unwrap_or_default();
+    let own = session.variables.adopt(Dialect { client, ..session.variables.dialect() });
+    let result = ddl::execute(session, cx, &definition, text).await;
+    session.variables.adopt(own);
+    match result {
+        Err(error) if LEFT_OUT.contains(&error.code) => leave_out(&header, text, &error),
+        result => drop(result?),
+    }
+    Ok(())
+}
+
+fn leave_out(header: &Header, text: &[u8], error: &Error) {
+    let statement =
+        String::from_utf8_lossy(&crate::redaction::masked(&text[..text.len().min(200)]))
+            .into_owned();
+    tracing::warn!(
+        statement,
+        %error,
+        "the SQL source has run {} {}, which is left out here; its changes of rows are replicated, \
+         but it will not run after a promotion",
+        header.verb,
+        header.kind.name()
+    );
+}

@@ -1,0 +1,178 @@
+//! Runs events. One elected node looks for those that are due.
+//!
+//! The election only saves work. Before a node runs an event, it commits the time of that
+//! occurrence under the event's lock, and no node runs one that is not later than the stored time.
+//! So an occurrence runs at most once, even if two nodes think that they are elected. If a node dies
+//! between the commit and the end of the body, the occurrence is not repeated.
+
+use crate::catalog::Catalog;
+use crate::catalog::programs::{Event, StoredProgram};
+use crate::catalog::stored::{self, LastRun};
+use crate::engine::Engine;
+use crate::session::Session;
+use crate::syntax::program::Kind;
+use crate::syntax::program::event::Status;
+use crate::util::{locked, now_micros};
+use crate::{ddl, execution};
+use sql_query::store_error;
+use sql_store::{Isolation, Locked, Mode, Wait};
+use sql_types::{Result, Value};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// An occurrence of a recurring event is left out once it is this many seconds late.
+const LATENESS_MAX: i64 = 300;
+/// How many events run at a time. Further ones wait.
+const RUNNING_MAX: usize = 64;
+const CLAIM_WAIT: Wait = Wait::For(Duration::from_secs(5));
+
+struct Scheduler {
+    engine: Arc<Engine>,
+    /// For each event, the last occurrence that is known to be claimed.
+    claimed: Mutex<BTreeMap<u64, i64>>,
+    /// The ids of the events that run on this node, once for each run.
+    running: Mutex<Vec<u64>>,
+}
+
+/// One run of an event, which leaves the list when this is dropped.
+struct Run(Arc<Scheduler>, u64);
+
+/// Lets this node run events when it is elected to.
+pub fn start(engine: &Arc<Engine>) {
+    let (claimed, running) = Default::default();
+    let scheduler = Arc::new(Scheduler { engine: Arc::clone(engine), claimed, running });
+    engine.store.database().spawn(async move {
+        let duty = &scheduler.engine.events.duty;
+        duty.run(|| scheduler.has_work(), || scheduler.work()).await;
+    });
+}
+
+fn enabled(catalog: &Catalog) -> impl Iterator<Item = (&Arc<StoredProgram>, &Event)> {
+    let events = catalog.programs.iter().filter_map(|it| Some((it, it.event()?)));
+    events.filter(|(_, event)| event.status == Status::Enabled)
+}
+
+/// A replica with `super_read_only` must not log the end of an event either.
+fn is_switched_on(catalog: &Catalog) -> bool {
+    !catalog.globals.contains_key("event_scheduler")
+        && catalog.globals.get("super_read_only") != Some(&Value::Int(1))
+}
+
+impl Scheduler {
+    async fn has_work(&self) -> Result<bool, handle::db::Error> {
+        if !self.engine.events.is_marked().await? {
+            return Ok(false);
+        }
+        let catalog = self.engine.newest_catalog().await;
+        let catalog = catalog.map_err(|error| handle::db::Error::NotDone(error.message))?;
+        Ok(enabled(&catalog).next().is_some())
+    }
+
+    async fn work(self: &Arc<Self>) {
+        loop {
+            if let Err(error) = self.start_due().await {
+                tracing::debug!(%error, "the events that are due could not be started yet");
+            }
+            let until_next_second = 1_000_000 - now_micros() as u64 % 1_000_000;
+            tokio::time::sleep(Duration::from_micros(until_next_second)).await;
+        }
+    }
+
+    async fn start_due(self: &Arc<Self>) -> Result<()> {
+        let catalog = self.engine.newest_catalog().await?;
+        let mut known = std::mem::take(&mut *locked(&self.claimed));
+        for (program, event) in enabled(&catalog).filter(|_| is_switched_on(&catalog)) {
+            let now = now_micros() / 1_000_000;
+            let (last, next) = event.schedule.around(now, &event.zone());
+            // What lay before its last change, such as ENABLE, was never due.
+            let is_due = |time: &i64| {
+                *time >= program.altered_micros / 1_000_000
+                    && (event.schedule.interval.is_none() || now - time <= LATENESS_MAX)
+            };
+            let claimed = known.remove(&event.id);
+            locked(&self.claimed).extend(claimed.map(|time| (event.id, time)));
+            match last.filter(is_due).filter(|time| Some(*time) > claimed) {
+                Some(_) if locked(&self.running).len() >= RUNNING_MAX => {}
+                Some(time) => self.start_one(program, event.id, time).await?,
+                None if next.is_none() && !locked(&self.running).contains(&event.id) => {
+                    let mut session = Session::internal(Arc::clone(&self.engine)).await?;
+                    ddl::complete_event(&mut session, program).await?;
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn start_one(
+        self: &Arc<Self>,
+        program: &Arc<StoredProgram>,
+        id: u64,
+        time: i64,
+    ) -> Result<()> {
+        let mut session = Session::internal(Arc::clone(&self.engine)).await?;
+        locked(&self.running).push(id);
+        let (run, program) = (Run(Arc::clone(self), id), Arc::clone(program));
+        // The task goes on if this node loses the election, so that a claim is followed by its run.
+        self.engine.store.database().spawn(Box::pin(async move {
+            match claim(&mut session, &program, id, time).await {
+                Ok(is_ours) => {
+                    locked(&run.0.claimed).insert(id, time);
+                    if is_ours {
+                        execute(session, &program).await;
+                    }
+                }
+                Err(error) => tracing::debug!(%error, "an event could not be claimed yet"),
+            }
+        }));
+        Ok(())
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        let mut running = locked(&self.0.running);
+        if let Some(at) = running.iter().position(|id| *id == self.1) {
+            running.swap_remove(at);
+        }
+    }
+}
+
+/// Returns whether this node is the one that runs an occurrence.
+async fn claim(session: &mut Session, program: &StoredProgram, id: u64, time: i64) -> Result<bool> {
+    let (txn, key) = (session.store.begin(Isolation::ReadCommitted), stored::last_run_key(id));
+    let found = txn.lock_and_get(std::slice::from_ref(&key), Mode::Exclusive, CLAIM_WAIT).await;
+    if let Some(Locked::Value(Some(last))) = found.map_err(store_error)?.pop()
+        && stored::decode::<LastRun>(&last)?.due >= time
+    {
+        return Ok(false);
+    }
+    session.catch_up(txn.catalog_version()).await?;
+    let current = session.catalog.programs.get(Kind::Event, &program.name);
+    let version = |it: &StoredProgram| (it.altered_micros, it.event().map(|it| (it.id, it.status)));
+    if current.is_none_or(|it| version(it) != version(program)) || !is_switched_on(&session.catalog)
+    {
+        return Err(sql_types::Error::internal("the event has changed"));
+    }
+    let last = LastRun { due: time, started: now_micros() / 1_000_000 };
+    txn.put(key, stored::encode(&last)).map_err(store_error)?;
+    txn.commit().await.map(|_| true).map_err(store_error)
+}
+
+async fn execute(mut session: Session, program: &Arc<StoredProgram>) {
+    let zone = program.event().map_or("SYSTEM", |event| &event.time_zone);
+    session.variables.set("time_zone", zone.into());
+    session.variables.set("autocommit", true.into());
+    session.engine.statistics.program_runs[Kind::Event as usize].add(1);
+    let result = match session.variables.parse() {
+        Ok(()) => execution::run_event(&mut session, program).await,
+        Err(error) => Err(error),
+    };
+    if let Err(error) = result {
+        let event = format!("{}.{}", program.name.database, program.name.name);
+        session.engine.statistics.failed_events.add(1);
+        tracing::warn!(event, %error, "a SQL event has failed");
+    }
+    session.release().await;
+}
