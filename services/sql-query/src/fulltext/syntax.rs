@@ -54,8 +54,9 @@ impl<'a> Parser<'a> {
                 if let Token::Sign(it) = self.next { Operator::written(it) } else { None };
             if written.is_some() {
                 self.advance();
-            } else if self.next == Token::Sign('(') {
-                // A group without an operator is an alternative to all that precedes it.
+            }
+            if self.next == Token::Sign('(') {
+                // All that precedes a group is applied before it, also `+` and `-`.
                 append_sorted(&mut steps, &mut deferred);
             }
             let (operator, operands) =

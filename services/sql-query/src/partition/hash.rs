@@ -39,7 +39,7 @@ pub(super) fn of_columns<'a>(
             (_, Some(width)) => of_integer(value, cx)?.to_le_bytes()[..width].to_vec(),
             _ => value.to_bytes(cx).to_vec(),
         };
-        for byte in bytes {
+        for byte in if ty.is_string() { bytes } else { weights(&bytes) } {
             hash ^= ((hash & 63) + step).wrapping_mul(byte.into()).wrapping_add(hash << 8);
             step += 3;
         }
@@ -52,6 +52,17 @@ pub(super) fn linear(hash: i64, count: usize) -> usize {
     let mask = count.next_power_of_two() - 1;
     let position = hash as usize & mask;
     if position < count { position } else { position & (mask >> 1) }
+}
+
+/// MySQL hashes numbers and dates as if their bytes were text under `latin1_swedish_ci`.
+fn weights(bytes: &[u8]) -> Vec<u8> {
+    let length = bytes.iter().rposition(|byte| *byte != b' ').map_or(0, |last| last + 1);
+    let weight = |&byte: &u8| match byte {
+        0xF7 | 0xFF => byte,
+        0xC0.. => b"AAAA\\[\\CEEEEIIIIDNOOOO]\xD7\xD8UUUYY\xDE\xDF"[usize::from(byte & 0x1F)],
+        _ => byte.to_ascii_uppercase(),
+    };
+    bytes[..length].iter().map(weight).collect()
 }
 
 fn integer_bytes(kind: Kind) -> Option<usize> {

@@ -19,6 +19,8 @@ pub struct Edit {
     /// The newest catalog with this edit's changes and generation.
     catalog: Catalog,
     changed: BTreeSet<Key>,
+    /// Whether a table had partitions or a FULLTEXT index before, which proves the upgrade.
+    had_search_format: bool,
     /// Whether nodes of an earlier release may write index entries. Then no index gets a revision.
     pub has_older_writers: bool,
     /// Whether a node may be of an earlier release, which cannot read all definitions.
@@ -38,10 +40,13 @@ impl Edit {
             return Err(Error::deadlock());
         }
         catalog.generation += 1;
+        let had_search_format =
+            catalog.objects.values().filter_map(Object::as_table).any(|it| it.has_search_format());
         Ok(Edit {
             txn: txn.clone(),
             catalog,
             changed: BTreeSet::new(),
+            had_search_format,
             has_older_writers: false,
             has_older_readers: false,
         })
@@ -59,6 +64,12 @@ impl Edit {
         if self.has_older_readers && names_chinese(&record.encode()) && !has_chinese(&self.catalog)
         {
             return Err(needs_upgrade("The character sets gbk and gb18030"));
+        }
+        if self.has_older_readers
+            && matches!(&record, Record::Table(stored) if stored.has_search_format())
+            && !self.had_search_format
+        {
+            return Err(needs_upgrade("FULLTEXT indexes and partitions"));
         }
         let key = record.key();
         self.txn.put(key.bytes(), record.encode()).map_err(store_error)?;

@@ -11,6 +11,7 @@ use sql_query::syntax::{TokenWithSpan, tokenize};
 use sql_types::{Error, Result, SqlMode};
 
 const ORDER: &str = "the order of a query's rows";
+const SEARCH: &str = "a full-text search";
 
 /// `written` are the tables that the statement may change.
 pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]) -> Result<()> {
@@ -28,6 +29,8 @@ pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]
         reason = Some(ORDER.into());
     } else if is_word(&tokens[0], "UPDATE") && has("IGNORE") {
         reason = Some("the order in which rows are updated".into());
+    } else if has("MATCH") && has("AGAINST") {
+        reason = Some(SEARCH.into());
     }
     for column in
         written.iter().filter(|_| inserts || has("DEFAULT")).flat_map(|table| &table.columns)
@@ -82,7 +85,8 @@ pub fn check_creation(tokens: &[TokenWithSpan]) -> Result<()> {
     let is_ordered =
         |token| ["AUTO_INCREMENT", "IGNORE", "REPLACE"].iter().any(|it| is_word(token, it));
     let order = tokens[..query].iter().any(is_ordered).then(|| ORDER.into());
-    refuse(varying_part(tokens).or(order))
+    let search = tokens[query..].iter().any(|it| is_word(it, "AGAINST")).then(|| SEARCH.into());
+    refuse(varying_part(tokens).or(order).or(search))
 }
 
 pub fn refuse(reason: Option<String>) -> Result<()> {
