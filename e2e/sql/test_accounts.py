@@ -69,6 +69,7 @@ def test_only_a_user_of_sql_changes_its_password_and_none_removes_it(db):
 def test_a_copied_account_is_closed_and_keeps_its_options(db):
     rows(db, "CREATE USER copied IDENTIFIED BY 'secret' WITH MAX_USER_CONNECTIONS 3")
     [(definition,)] = rows(db, "SHOW CREATE USER copied")
+    assert " WITH MAX_USER_CONNECTIONS 3 " in definition
     rows(db, definition.replace("CREATE", "ALTER"))
     connect(user="copied", password="secret").close()
     rows(db, "DROP USER copied")
@@ -102,6 +103,22 @@ def test_only_writes_that_a_replica_can_repeat_are_logged_as_statements(db):
         assert error_of(rows, db, statement) == 1235, statement
     assert rows(db, "TABLE t") == [(1, 1), (2, 2), (3, 2)]
     assert error_of(rows, db, "SET GLOBAL binlog_format = STATEMENT") == 1235
+
+
+def test_binlog_events_are_listed_with_their_positions(db):
+    rows(db, "CREATE TABLE t (id INT PRIMARY KEY)")
+    file, start, *_ = rows(db, "SHOW BINARY LOG STATUS")[0]
+    rows(db, "INSERT INTO t VALUES (1)")
+    rows(db, "SET binlog_format = STATEMENT")
+    rows(db, "DELETE FROM t")
+    show = f"SHOW BINLOG EVENTS IN '{file}' FROM {start}"
+    events = [event for event in rows(db, show) if event[2] != "Ignorable"]
+    kinds = "Gtid Query Table_map Write_rows Xid Gtid Query Query Xid"
+    assert [event[2] for event in events] == kinds.split()
+    assert events[7][5].endswith("; DELETE FROM t")
+    assert (events[0][1], events[-1][4]) == (start, rows(db, "SHOW BINARY LOG STATUS")[0][1])
+    assert rows(db, f"{show} LIMIT 2, 2") == events[2:4]
+    assert error_of(rows, db, "SHOW BINLOG EVENTS IN 'missing'") == 1220
 
 
 def test_scripts_in_gbk_are_split_where_mysql_splits_them(db, database):

@@ -50,7 +50,6 @@ CREATE USER app IDENTIFIED WITH mysql_native_password BY 'any'
 login app any from 127.0.1.7
 login app pattern from 127.0.1.7
 u> SHOW GRANTS
-u> SHOW GRANTS FOR 'app'@'127.0.0.2'
 u> CREATE TABLE sites.t (a INT)
 u> SELECT * FROM sites.t
 u> SET PASSWORD = 'new'

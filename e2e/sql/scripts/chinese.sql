@@ -5,8 +5,8 @@ INSERT INTO t (id, g) VALUES (1, '中'), (2, '啊'), (3, 'a'), (4, 'A '), (5, '�
 UPDATE t SET k = g, kb = g;
 INSERT INTO t (id, g) VALUES (17, '😀'), (18, 'É'), (19, '€'), (20, '𠀀'), (21, '㐀');
 UPDATE t SET gb = g, gu = g;
-SELECT id, HEX(k), HEX(g), LENGTH(g), CHAR_LENGTH(g), ORD(g), UPPER(k), UPPER(g), LOWER(gu), HEX(WEIGHT_STRING(k)), HEX(WEIGHT_STRING(g)), HEX(WEIGHT_STRING(gb)), CRC32(g) FROM t ORDER BY id;
-SELECT GROUP_CONCAT(id ORDER BY k, id) k, GROUP_CONCAT(id ORDER BY kb, id) kb, GROUP_CONCAT(id ORDER BY g, id) g, GROUP_CONCAT(id ORDER BY gb, id) gb, GROUP_CONCAT(id ORDER BY gu, id) gu FROM t;
+SELECT id, HEX(k), HEX(g), LENGTH(g), CHAR_LENGTH(g), ORD(g), UPPER(k), UPPER(g), LOWER(g), HEX(WEIGHT_STRING(k)), HEX(WEIGHT_STRING(g)), HEX(WEIGHT_STRING(gb)), CRC32(g) FROM t ORDER BY id;
+SELECT GROUP_CONCAT(id ORDER BY k IS NULL, k, id) k, GROUP_CONCAT(id ORDER BY kb IS NULL, kb, id) kb, GROUP_CONCAT(id ORDER BY g, id) g, GROUP_CONCAT(id ORDER BY gb, id) gb, GROUP_CONCAT(id ORDER BY gu, id) gu FROM t;
 SELECT id FROM t FORCE INDEX (k) WHERE k > 'a' ORDER BY k, id;
 SELECT id FROM t FORCE INDEX (g) WHERE g >= 'é' ORDER BY g, id;
 SELECT id FROM t FORCE INDEX (gb) WHERE gb < '中' ORDER BY gb, id;

@@ -230,7 +230,7 @@ impl kit::Users for NodeUsers {
             incarnation: user.incarnation,
             enabled: user.on,
             administrator: user.is_administrator(),
-            grants: user.service_patterns().map(text).collect(),
+            grants: user.service_patterns().map(text).chain(connections(user)).collect(),
             has_login: user.open || !user.seals.is_empty(),
             scram: mechanisms(&user.seals),
             max_bytes_per_s: user.quota.bytes_per_s,
@@ -265,6 +265,11 @@ fn is_personal(change: &UserChange) -> bool {
     password.as_ref().is_none_or(|password| !password.is_empty())
         && revoke.iter().chain(&grant).all(|rule| rule.starts_with(DEFAULT_ROLE))
         && *change == UserChange { password, revoke, grant, ..UserChange::default() }
+}
+
+/// A user's quota of connections in the form of a pattern, from which SQL's catalogs read it.
+fn connections(user: &state::users::User) -> Option<String> {
+    (user.quota.connections > 0).then(|| format!("quota:connections:{}", user.quota.connections))
 }
 
 /// The SCRAM mechanisms that these seals serve, each with its iteration count.

@@ -10,6 +10,9 @@ use sql_query::schema::{self, ColumnDefault, Table, TableName, same_name};
 use sql_query::syntax::{string_bytes, tokenize};
 use sql_types::{Charset, Context, FLOATING, Kind, Result, SqlMode};
 
+/// Precedes a text that is sent in its column's own character set. UTF-8 never has this byte.
+pub const OWN_BYTES: u8 = 0xFF;
+
 /// A row of SHOW FULL COLUMNS.
 pub struct Column {
     pub name: String,
@@ -149,12 +152,21 @@ impl Column {
         format!("{kind}({})", Vec::from_iter(self.labels.iter().map(|it| literal(it))).join(","))
     }
 
+    /// Whether it may hold codes without a character, which the source would send as `?`.
+    fn is_read_as_bytes(&self) -> bool {
+        matches!(&*self.charset, "ascii" | "gbk" | "gb18030")
+            && !self.ty.starts_with("enum")
+            && !self.ty.starts_with("set")
+    }
+
     /// A FLOAT is shown with six digits and a DOUBLE(M, D) with D, which is not all that they have.
     /// A byte that is not ASCII in a column of that set is shown as `?`.
     fn exact(&self) -> String {
         let name = quote(&self.name);
         if self.ty.starts_with("float") || self.ty.starts_with("double(") {
             format!("CAST({name} AS DOUBLE)")
+        } else if self.is_read_as_bytes() {
+            format!("CONCAT(x'{OWN_BYTES:02X}', CAST({name} AS BINARY))")
         } else if self.charset == "ascii" {
             format!("CAST({name} AS BINARY)")
         } else {
@@ -185,6 +197,7 @@ impl Column {
             Kind::Char if self.charset.is_empty() == ty.is_text() => Some(Mismatch::Padding),
             _ if ty.is_text() => match (&*self.charset, ty.collation.charset()) {
                 ("" | "ascii", _) | ("latin1", Charset::Latin1) => None,
+                ("gbk", Charset::Gbk) | ("gb18030", Charset::Gb18030) => None,
                 ("utf8" | "utf8mb3" | "utf8mb4", Charset::Utf8mb3 | Charset::Utf8mb4) => None,
                 ("ucs2" | "utf16" | "utf16le" | "utf32", _) => Some(Mismatch::WideCharset),
                 _ => Some(Mismatch::Charset),

@@ -118,6 +118,7 @@ fn user(table: &Table, account: &Account, given: Vec<&str>, has_password: bool) 
         "ssl_type" if account.has(users::REQUIRES_TLS) => "ANY".into(),
         "ssl_type" | "ssl_cipher" | "x509_issuer" | "x509_subject" => "".into(),
         "max_questions" | "max_updates" | "max_connections" => Value::UInt(0),
+        "max_user_connections" => Value::UInt(account.max_connections()),
         "plugin" => "caching_sha2_password".into(),
         "authentication_string" => if is_closed { HIDDEN_PASSWORD } else { "" }.into(),
         "password_expired" => letter(is_role).into(),

@@ -9,11 +9,14 @@ use crate::session::Session;
 use crate::statements::set;
 use crate::syntax::replication::{Command, Rule};
 use replication::replica::{Replica, Source};
-use replication::source::{self, Position};
+use replication::source::{self, EventListing, Position};
 use sql_query::{Outcome, store_error};
 use sql_store::Isolation;
 use sql_types::{Context, Error, Result, Value};
 use std::sync::Arc;
+
+/// The most that the answer to SHOW BINLOG EVENTS may take.
+const LISTED_BYTES_MAX: usize = 16 << 20;
 
 pub async fn run(
     session: &mut Session,
@@ -33,6 +36,8 @@ pub async fn run(
         {
             session.access.require_on_server(&access::PROCESS)?;
         }
+    } else if let Command::ShowEvents { .. } = command {
+        session.access.require_on_server(&access::REPLICATE)?;
     } else {
         session.access.require_on_server(&access::ADMIN)?;
         session.transactions.commit().await?;
@@ -109,6 +114,11 @@ async fn execute(
         Command::ShowReplicas { old_names } => {
             return replicas(session, *old_names).await.map(Some);
         }
+        Command::ShowEvents { file, offset, limit } => {
+            let identity = engine.identity().await?;
+            let listing = EventListing::begin(store, identity, file.as_deref(), *offset).await?;
+            return events(session, listing, *limit).await.map(Some);
+        }
         Command::ShowFiles => {
             let files = source::files(store).await?.into_iter();
             let rows = files.map(|end| row![end.file_name(), end.offset, "No"]).collect();
@@ -116,6 +126,38 @@ async fn execute(
         }
     }
     Ok(None)
+}
+
+async fn events(
+    session: &Session,
+    mut file: EventListing,
+    (skipped, count): (u64, u64),
+) -> Result<Listing> {
+    let mut listing =
+        Listing::new("Log_name,Pos:uint,Event_type,Server_id:uint,End_log_pos:uint,Info:text");
+    let (mut seen, end, mut charge) =
+        (0, skipped.saturating_add(count), session.memory.account.charge());
+    while seen < end
+        && let Some(events) = file.read().await?
+    {
+        for it in events {
+            if (skipped..end).contains(&seen) {
+                let row =
+                    row![&*file.file, it.start, it.kind, u64::from(it.server_id), it.end, it.info];
+                let bytes: usize = row.iter().map(Value::size).sum();
+                charge.grow_async(bytes).await?;
+                listing.rows.push(row);
+            }
+            seen += 1;
+        }
+        if charge.bytes() > LISTED_BYTES_MAX {
+            return Err(Error::new(
+                1104,
+                format!("The result exceeds {LISTED_BYTES_MAX} bytes; add a LIMIT"),
+            ));
+        }
+    }
+    Ok(listing)
 }
 
 /// The replicas that are connected to any node.

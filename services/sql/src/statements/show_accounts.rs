@@ -58,6 +58,9 @@ pub async fn create_user(session: &Session, cx: &Context, user: &User) -> Result
         text += &format!(" DEFAULT ROLE {}", role_list(&directory, &account.default_roles));
     }
     text += if account.has(users::REQUIRES_TLS) { " REQUIRE SSL" } else { " REQUIRE NONE" };
+    if account.max_connections() > 0 {
+        text += &format!(" WITH MAX_USER_CONNECTIONS {}", account.max_connections());
+    }
     text += if is_role { " PASSWORD EXPIRE" } else { " PASSWORD EXPIRE DEFAULT" };
     text += if account.is_locked() { " ACCOUNT LOCK" } else { " ACCOUNT UNLOCK" };
     text += " PASSWORD HISTORY DEFAULT PASSWORD REUSE INTERVAL DEFAULT PASSWORD REQUIRE CURRENT DEFAULT";

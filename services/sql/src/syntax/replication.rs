@@ -35,6 +35,12 @@ pub enum Command {
     },
     ShowFormerSource,
     ShowFiles,
+    ShowEvents {
+        file: Option<String>,
+        offset: u32,
+        /// The offset and the count of LIMIT.
+        limit: (u64, u64),
+    },
     Changefeed(ChangefeedCommand),
     ShowChangefeeds,
 }
@@ -117,6 +123,8 @@ fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
         Command::ShowPosition { of_snapshot: cursor.take("FOR SNAPSHOT") }
     } else if sees(&["SHOW BINARY LOGS", "SHOW MASTER LOGS"]) {
         Command::ShowFiles
+    } else if sees(&["SHOW BINLOG EVENTS"]) {
+        show_events(cursor)?
     } else if sees(&["CREATE CHANGEFEED"]) {
         Command::Changefeed(create_changefeed(cursor)?)
     } else if sees(&["DROP CHANGEFEED"]) {
@@ -127,6 +135,21 @@ fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
         return Ok(None);
     };
     Ok(Some(command))
+}
+
+fn show_events(cursor: &mut Cursor) -> Result<Command> {
+    let file = cursor.take("IN").then(|| cursor.string()).transpose()?;
+    let offset = if cursor.take("FROM") { cursor.number()? } else { 0 };
+    let mut limit = (0, u64::MAX);
+    if cursor.take("LIMIT") {
+        limit.1 = cursor.number()?;
+        if cursor.take_token(&Token::Comma) {
+            limit = (limit.1, cursor.number()?);
+        } else if cursor.take("OFFSET") {
+            limit.0 = cursor.number()?;
+        }
+    }
+    Ok(Command::ShowEvents { file, offset: u32::try_from(offset).unwrap_or(u32::MAX), limit })
 }
 
 fn option(cursor: &mut Cursor) -> Result<(String, Value)> {

@@ -193,6 +193,12 @@ impl Account {
         self.user.grants.iter().filter(move |rule| rule.starts_with(prefix)).cloned()
     }
 
+    /// Its quota of connections, which the node lists among the rules. 0 means no limit.
+    pub fn max_connections(&self) -> u64 {
+        let mut rules = self.user.grants.iter().rev();
+        rules.find_map(|rule| rule.strip_prefix("quota:connections:")?.parse().ok()).unwrap_or(0)
+    }
+
     pub fn is_locked(&self) -> bool {
         self.has(LOCKED) || !self.user.enabled
     }
