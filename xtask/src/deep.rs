@@ -119,6 +119,11 @@ fn test_programs() -> Result<(), String> {
         ("sysbench", &["--version"], "sysbench"),
         ("php", &["--version"], "php-cli"),
         ("php", &["--ri", "mysqli"], "php-mysql"),
+        ("php", &["--ri", "mbstring"], "php-mbstring"),
+        ("php", &["--ri", "xml"], "php-xml"),
+        ("php", &["--ri", "intl"], "php-intl"),
+        ("pt-show-grants", &["--version"], "percona-toolkit"),
+        ("dig", &["-v"], "bind9-dnsutils"),
         ("pkg-config", &["--version"], "pkg-config"),
         ("mariadb_config", &["--version"], "libmariadb-dev"),
     ])
