@@ -29,10 +29,8 @@ SUITES = """aggregation aggregation_regress annotations backends bulk_create com
     expressions_window extra_regress filtered_relation indexes inspectdb introspection lookup
     migrations.test_operations model_fields ordering queries raw_query schema timezones
     transactions update"""
-# These need stored procedures, MyISAM, or the collation latin1_general_cs.
+# These need MyISAM or the collation latin1_general_cs.
 UNSUPPORTED = {
-    "test_callproc_with_int_params",
-    "test_callproc_without_params",
     "test_ci_cs_db_collation",
     "test_get_storage_engine",
 }

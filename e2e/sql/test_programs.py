@@ -188,3 +188,15 @@ def test_a_write_that_runs_a_program_is_not_logged_as_a_statement(db):
     run(db, "SET binlog_format = STATEMENT")
     assert error_of(rows, db, "INSERT INTO t VALUES (1)") == 1235
     assert rows(db, "TABLE t") == []
+
+
+def test_explain_has_the_key_lengths_that_pt_online_schema_change_checks(db):
+    columns = "a INT, b VARCHAR(5), c TEXT, d ENUM('x') NOT NULL, PRIMARY KEY (a, b), KEY k (d, c(3))"
+    run(db, f"CREATE TABLE t ({columns})", "INSERT INTO t VALUES (1, 'b', 'c', 'x')")
+    for index, condition, length in [
+        ("PRIMARY", "a >= 1", "4"),
+        ("PRIMARY", "a > 1 OR (a = 1 AND b >= 'a')", "26"),
+        ("k", "d = 'x' AND c = 'c'", "16"),
+    ]:
+        (plan,) = rows(db, f"EXPLAIN SELECT * FROM t FORCE INDEX ({index}) WHERE {condition}")
+        assert plan[6:8] == (index, length)

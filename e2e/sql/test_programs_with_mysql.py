@@ -78,6 +78,10 @@ def await_equal(source, replica):
 
 @pytest.fixture(autouse=True)
 def independent_servers():
+    with connect(port=MYSQL) as mysql:
+        # Underpin's definer is root@%, which must exist on MySQL too.
+        for statement in ["CREATE USER IF NOT EXISTS root", "GRANT ALL ON rentals.* TO root"]:
+            rows(mysql, statement)
     yield
     for port in (MYSQL, UNDERPIN):
         with connect(port=port) as db:
@@ -89,9 +93,6 @@ def independent_servers():
 
 def test_a_mysql_replica_stays_equal():
     with connect(port=MYSQL) as replica:
-        # The definer of the programs must exist on the replica too.
-        for statement in ["CREATE USER IF NOT EXISTS root", "GRANT ALL ON rentals.* TO root"]:
-            rows(replica, statement)
         rows(
             replica,
             f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {UNDERPIN},"
@@ -114,6 +115,8 @@ def test_a_dump_goes_to_underpin_and_back_unchanged():
     load(MYSQL, dump(UNDERPIN))
     # MySQL shows a collation that a dump has spelled out, also if it is the default.
     plain = re.compile(rb" (CHARACTER SET utf8mb4 )?COLLATE utf8mb4_0900_ai_ci")
+    # A view does not keep the host of its definer.
+    original = original.replace(b"50013 DEFINER=`root`@`localhost`", b"50013 DEFINER=`root`@`%`")
     assert plain.sub(b"", dump(MYSQL)).splitlines() == plain.sub(b"", original).splitlines()
 
 

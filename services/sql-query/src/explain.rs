@@ -1,13 +1,13 @@
 //! EXPLAIN in MySQL's three formats, and EXPLAIN ANALYZE.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use sql_types::{Collation, Json, Kind, Type, Value};
 
 use crate::bind::with_stack;
 use crate::exec::Measured;
 use crate::expr::{Expr, Op};
-use crate::layout::PRIMARY;
+use crate::layout::{PRIMARY, Part};
 use crate::plan::{Choice, Node, Operator, Scan};
 use crate::session::ResultColumn;
 use crate::statement::Action;
@@ -241,6 +241,36 @@ fn index_names(scan: &Scan) -> String {
     names.into_iter().collect::<Vec<_>>().join(",")
 }
 
+/// Returns EXPLAIN's `key_len`, from which tools learn how many parts of each index are used.
+fn key_lengths(scan: &Scan) -> String {
+    let mut lengths = BTreeMap::new();
+    for probe in &scan.probes {
+        let index = &scan.layout.indexes[probe.index];
+        let used = match probe.equal.len() + usize::from(!probe.bounds.is_empty()) {
+            0 => index.parts.len(),
+            count => count,
+        };
+        let bytes = |part: &Part| part_bytes(&scan.layout.table.columns[part.column].ty, part);
+        let most = lengths.entry(&index.name).or_insert(0);
+        *most = index.parts.iter().take(used).map(bytes).sum::<u64>().max(*most);
+    }
+    let lengths = Vec::from_iter(lengths.values().map(u64::to_string));
+    if lengths.is_empty() { "0".into() } else { lengths.join(",") }
+}
+
+/// The bytes that a part takes in a key of MySQL.
+fn part_bytes(ty: &Type, part: &Part) -> u64 {
+    let value = match (ty.kind, part.prefix, ty.labels().len() as u64) {
+        (Kind::Enum, _, labels) => 1 + u64::from(labels > 255),
+        (Kind::Set, _, labels @ ..=32) => labels.div_ceil(8),
+        (Kind::Set, ..) => 8,
+        (_, Some(prefix), _) => u64::from(prefix) * u64::from(ty.collation.charset().max_bytes()),
+        _ => ty.max_bytes(),
+    };
+    let length = if ty.kind == Kind::VarChar || ty.is_blob() { 2 } else { 0 };
+    value + length + u64::from(ty.nullable)
+}
+
 fn describe_scan(scan: &Scan) -> String {
     let (method, alias) = (access_type(scan), &scan.alias);
     let mut text = match method {
@@ -328,7 +358,8 @@ fn table(lines: &[Line]) -> Vec<Vec<Value>> {
         let notes = Value::from((!notes.is_empty()).then(|| notes.join("; ")));
         let place =
             [Value::UInt(*id), Value::from(*kind), Value::from(alias.as_str()), Value::Null];
-        let access = [Value::from(method), key.clone(), key, Value::Null, Value::Null];
+        let lengths = Value::from(scan.filter(|_| method != "ALL").map(|scan| key_lengths(scan)));
+        let access = [Value::from(method), key.clone(), key, lengths, Value::Null];
         let estimate = [Value::UInt(node.rows.ceil() as u64), Value::Double(100.0), notes];
         rows.push(place.into_iter().chain(access).chain(estimate).collect());
     }

@@ -133,6 +133,7 @@ pub const ALL: &[Definition] = &[
     constant("innodb_read_only", Kind::Switch, "OFF"),
     constant("innodb_rollback_on_timeout", Kind::Switch, "OFF"),
     global("innodb_stats_on_metadata", Kind::Switch, "OFF"),
+    global("innodb_stats_persistent", Kind::Switch, "ON"),
     both("innodb_strict_mode", Kind::Switch, "ON"),
     both("innodb_table_locks", Kind::Fixed, "ON"),
     constant("innodb_version", Kind::Text, "8.4.0"),

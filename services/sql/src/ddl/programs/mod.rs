@@ -30,7 +30,8 @@ pub async fn change(op: &mut Operation<'_>, change: &ProgramChange) -> Result<()
     if change.header.replaces && !is_replicated(op) {
         return Err(Error::syntax(format!("drop the {} instead of using OR REPLACE", kind.name())));
     }
-    if change.header.verb == "CREATE" {
+    // Once a program is stored, all nodes know programs, also those that are down.
+    if change.header.verb == "CREATE" && op.session.catalog.programs.iter().next().is_none() {
         op.session.engine.require_upgraded("Stored programs").await?;
     }
     match &change.action {
