@@ -63,7 +63,9 @@ class Comparison:
         text = statement.removeprefix("~")
         expected, seen = servers.run(self.mysql, text), servers.run(self.underpin, text)
         if self.compares_conditions:
-            expected.conditions, seen.conditions = map(servers.conditions, (self.mysql, self.underpin))
+            expected.conditions, seen.conditions = map(
+                servers.conditions, (self.mysql, self.underpin)
+            )
         self.sent.append(text)
         self.errors += expected.error != 0
         if text != statement:

@@ -52,7 +52,12 @@ class Body:
         return f"BEGIN {'; '.join(lines)}; END"
 
     def handler(self, condition, depth):
-        labels, was_handling, self.labels, self.is_handling = self.labels, self.is_handling, [], True
+        labels, was_handling, self.labels, self.is_handling = (
+            self.labels,
+            self.is_handling,
+            [],
+            True,
+        )
         note = "GET STACKED DIAGNOSTICS CONDITION 1 @e = MYSQL_ERRNO; " + LOG.format("'h', @e")
         body = f"BEGIN {note}; {self.statement(min(depth, 1))}; END"
         self.labels, self.is_handling = labels, was_handling

@@ -43,7 +43,8 @@ def test_a_script_may_have_bodies_among_its_statements(database):
     with connect(database=database, client_flag=CLIENT.MULTI_STATEMENTS).cursor() as cursor:
         cursor.execute(
             f"CREATE PROCEDURE p(x INT) l: BEGIN {long} IF x THEN SELECT x, 'END;'; END IF; END l;"
-            "CREATE FUNCTION f() RETURNS INT NO SQL RETURN CASE WHEN 1 THEN 2 END; CALL p(f()); DO 1"
+            "CREATE FUNCTION f() RETURNS INT NO SQL RETURN CASE WHEN 1 THEN 2 END;"
+            " CALL p(f()); DO 1"
         )
         results = [cursor.fetchall()]
         while cursor.nextset():
@@ -103,7 +104,9 @@ def test_nesting_is_bounded(db):
 
 
 def test_a_routine_has_its_definers_or_its_invokers_privileges(db, database):
-    run(db, "CREATE TABLE secret (a INT)", "INSERT INTO secret VALUES (7)", "CREATE TABLE t (a INT)")
+    run(
+        db, "CREATE TABLE secret (a INT)", "INSERT INTO secret VALUES (7)", "CREATE TABLE t (a INT)"
+    )
     owner = account(db, database, "author", f"SELECT, CREATE ROUTINE ON {database}.*")
     guest = account(db, database, "guest", f"INSERT ON {database}.t")
     query = "SELECT a, CURRENT_USER(), SUBSTRING_INDEX(USER(), '@', 1) FROM secret"
@@ -191,7 +194,9 @@ def test_a_write_that_runs_a_program_is_not_logged_as_a_statement(db):
 
 
 def test_explain_has_the_key_lengths_that_pt_online_schema_change_checks(db):
-    columns = "a INT, b VARCHAR(5), c TEXT, d ENUM('x') NOT NULL, PRIMARY KEY (a, b), KEY k (d, c(3))"
+    columns = (
+        "a INT, b VARCHAR(5), c TEXT, d ENUM('x') NOT NULL, PRIMARY KEY (a, b), KEY k (d, c(3))"
+    )
     run(db, f"CREATE TABLE t ({columns})", "INSERT INTO t VALUES (1, 'b', 'c', 'x')")
     for index, condition, length in [
         ("PRIMARY", "a >= 1", "4"),

@@ -52,5 +52,7 @@ def test_pt_online_schema_change_alters_a_table_under_writes(db, database):
         is_done.set()
         assert done.returncode == 0, done.stdout + done.stderr
         assert writes.result() > 0
-    assert rows(db, "SELECT * FROM t ORDER BY id") == [(*row, 5) for row in sorted(expected.items())]
+    assert rows(db, "SELECT * FROM t ORDER BY id") == [
+        (*row, 5) for row in sorted(expected.items())
+    ]
     assert (rows(db, "SHOW TABLES"), rows(db, "SHOW TRIGGERS")) == ([("t",)], [])

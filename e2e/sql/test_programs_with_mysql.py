@@ -60,7 +60,10 @@ def work(port):
     with connect(port=port, database="rentals") as db:
         for statement in WORK:
             rows(db, statement)
-        rows(db, "CREATE EVENT soon ON SCHEDULE AT NOW() DO INSERT INTO report VALUES (9, RAND() * 99)")
+        rows(
+            db,
+            "CREATE EVENT soon ON SCHEDULE AT NOW() DO INSERT INTO report VALUES (9, RAND() * 99)",
+        )
         until(lambda: not rows(db, "SHOW EVENTS LIKE 'soon'"))
         assert len(rows(db, "SELECT * FROM report")) == 1
 

@@ -40,6 +40,32 @@ fn a_database_is_restored_with_its_programs() {
 }
 
 #[test]
+fn the_memory_budget_ends_a_program_despite_its_handlers() {
+    let nodes = SqlServers::start_with(1, "[limits]\nrequest_memory_bytes = 67108864\n");
+    nodes.query(
+        0,
+        "CREATE DATABASE d; USE d; CREATE TABLE t (a LONGTEXT);\n\
+         DELIMITER //
+         CREATE PROCEDURE holds(n INT) BEGIN
+           DECLARE x LONGTEXT; DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;
+           SET x = REPEAT('x', 2000000); IF n > 0 THEN CALL holds(n - 1); END IF;
+         END//
+         CREATE FUNCTION writes(n INT) RETURNS INT READS SQL DATA BEGIN
+           DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;
+           WHILE n > 0 DO INSERT INTO t VALUES (REPEAT('x', 2000000)); SET n = n - 1; END WHILE;
+           RETURN n;
+         END//",
+    );
+    nodes.query(0, "SET GLOBAL max_sp_recursion_depth = 255");
+    nodes.query(0, "CALL d.holds(2); DO d.writes(1)");
+    for statement in ["CALL d.holds(100)", "DO d.writes(100)"] {
+        let error = nodes.try_query(0, statement).unwrap_err();
+        assert!(error.contains("ERROR 1041") || error.contains("ERROR 4081"), "{error}");
+    }
+    assert_eq!(nodes.query(0, "SELECT COUNT(*) FROM d.t"), "1\n");
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_an_event_runs_once_while_nodes_are_killed() {
     let mut nodes = SqlServers::start(3);
