@@ -7,6 +7,7 @@ mod generated;
 mod logged;
 mod migration;
 mod restored;
+mod search;
 mod servers;
 mod standby;
 mod tools;
