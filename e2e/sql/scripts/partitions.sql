@@ -128,7 +128,7 @@ CREATE TABLE k (id int PRIMARY KEY) PARTITION BY LINEAR KEY () (PARTITION a, PAR
 SHOW CREATE TABLE k;
 INSERT INTO k VALUES (1), (2), (3), (4), (5), (6), (700), (-8);
 SELECT * FROM k PARTITION (b) ORDER BY id;
-CREATE TABLE bytes (a smallint, d date, y varbinary(3)) PARTITION BY KEY (a, d, y) PARTITIONS 3;
+CREATE TABLE bytes (a smallint, d date, y varbinary(3)) PARTITION BY KEY (y, a, d) PARTITIONS 3;
 INSERT INTO bytes (a) VALUES (97), (196), (197), (214), (231), (247), (255), (8193), (8224), (-4);
 INSERT INTO bytes (d, y) VALUES ('2020-03-01', 'a'), ('2020-07-04', 'a '), (NULL, 'é');
 SELECT * FROM bytes PARTITION (p0) ORDER BY a, d, y;

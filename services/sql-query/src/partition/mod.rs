@@ -339,6 +339,10 @@ fn columns(table: &Table, names: &[String], is_key: bool) -> Result<Vec<usize>> 
         let key = table.primary_key().or_else(unique).ok_or_else(missing)?;
         positions.extend(key.parts.iter().map(|part| table.position(part.column)));
     }
+    if is_key {
+        // MySQL hashes the columns in the table's order, however they are listed.
+        positions.sort_unstable();
+    }
     for Column { name, ty, .. } in positions.iter().map(|&at| &table.columns[at]) {
         let is_ordered = matches!(
             ty.kind,
