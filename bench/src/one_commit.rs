@@ -53,7 +53,7 @@ pub fn run(options: &Options) -> io::Result<()> {
     let way = |name, topic, ports: Vec<u16>, insert| {
         ours.servers.tell(0, &["topic", "create", topic, "--partitions", "1"]);
         let schema = "CREATE DATABASE shop; CREATE TABLE shop.orders (id BIGINT KEY, body TEXT)";
-        connect(ports[0])?.query_drop(schema).map_err(io::Error::other)?;
+        connect(ports[0]).query_drop(schema).map_err(io::Error::other)?;
         let (processes, (ids, sent)) = (ours.servers.ids(), Default::default());
         io::Result::Ok(Way { name, topic, ports, insert, wake: None, processes, http, ids, sent })
     };
@@ -123,7 +123,7 @@ impl Way {
 
     fn writer(&self, number: usize, sends: bool) -> io::Result<Client<'_>> {
         let (mut conn, body) =
-            (connect(self.ports[number % self.ports.len()])?, "x".repeat(BODY_BYTES));
+            (connect(self.ports[number % self.ports.len()]), "x".repeat(BODY_BYTES));
         let mut relay =
             self.wake.filter(|_| sends).map(|it| resp::Conn::open(it, PATIENCE)).transpose()?;
         Ok(Box::new(move || {
@@ -161,7 +161,8 @@ impl Way {
     }
 }
 
-fn connect(port: u16) -> io::Result<Conn> {
+fn connect(port: u16) -> Conn {
     let options = OptsBuilder::new().ip_or_hostname(Some("127.0.0.1")).tcp_port(port);
-    Conn::new(options.user(Some("root")).prefer_socket(false)).map_err(io::Error::other)
+    let options = options.user(Some("root")).prefer_socket(false);
+    wait::until("a connection", PATIENCE, || Conn::new(options.clone()).ok())
 }
