@@ -50,6 +50,7 @@ mod monitoring;
 mod moving;
 mod multicast;
 mod node_js;
+mod one_commit;
 mod oracle;
 mod overview;
 mod page;

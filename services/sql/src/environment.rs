@@ -6,7 +6,7 @@ use crate::builtins::{functions, gtids, variables};
 use crate::schema::system_tables;
 use crate::session::Session;
 use crate::syntax::program::Kind;
-use crate::{binlog, information_schema};
+use crate::{binlog, information_schema, topic_tables};
 use futures_util::future::BoxFuture;
 use sql_query::StoredFunction;
 use sql_query::schema::{Statistics, Table, TableId, TableName};
@@ -36,6 +36,9 @@ impl sql_query::Session for Session {
             return Ok(Some(Relation::Table(Arc::clone(table))));
         }
         self.planning.read_catalog = true;
+        if system_tables::has_topic_tables(&self.catalog, &name.database) {
+            return Ok(Some(Relation::Table(topic_tables::table(self, name)?)));
+        }
         if let Some(table) = system_tables::monitoring_table(&self.catalog, name) {
             return Ok(Some(Relation::Virtual(table)));
         }
@@ -103,6 +106,10 @@ impl sql_query::Session for Session {
         })
     }
 
+    fn topics(&self) -> Result<Arc<dyn sql_query::topics::Topics>> {
+        Ok(Arc::new(topic_tables::client(self, &self.access)))
+    }
+
     fn system_variable(&mut self, scope: VariableScope, name: &str) -> Result<Value> {
         self.planning.read_variables = true;
         self.planning.read_catalog |= variables::is_read_globally(scope, name);
@@ -128,6 +135,9 @@ impl sql_query::Session for Session {
         name: &'a str,
         arguments: &'a [Value],
     ) -> BoxFuture<'a, Result<Value>> {
+        if name == sql_query::topics::MAY_USE_GROUP {
+            return Box::pin(std::future::ready(Ok(topic_tables::may_use_group(self, arguments))));
+        }
         Box::pin(functions::call(self, name, arguments))
     }
 
@@ -189,6 +199,9 @@ pub fn check_privilege(
     }
     let definer = definer.and_then(|definer| session.access.of_user(definer));
     let user = definer.as_ref().unwrap_or(&session.access);
+    if system_tables::has_topic_tables(&session.catalog, &table.database) {
+        return topic_tables::check_privilege(session, user, privilege, table);
+    }
     let action = match privilege {
         Privilege::Insert => &access::INSERT,
         Privilege::Update => &access::UPDATE,

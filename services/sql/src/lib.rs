@@ -26,6 +26,7 @@
 //! | `variables` | defines the system variables, and holds a session's values |
 //! | `engine` | holds what a node's sessions share |
 //! | `session` | holds one client's state, with its transactions and locks |
+//! | `topic_tables` | lets statements use topics and consumers' offsets as tables |
 //! | `binlog` | records changes for replicas |
 //! | `builtins` | computes the functions and variables that depend on the session |
 //! | `views` | plans a view's query to find its columns |
@@ -84,6 +85,7 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 mod text;
+mod topic_tables;
 mod users;
 mod util;
 mod variables;
@@ -155,7 +157,11 @@ pub const SERVICE: Service = Service {
     openapi: include_str!("openapi.json"),
     commands: &[cli::SQL],
     restore: restore::RULES,
-    producers: Some(::replication::changefeed::producers),
+    producers: Some(|snapshot| {
+        let mut producers = ::replication::changefeed::producers(snapshot)?;
+        producers.push(sql_topics::delivery::resumption(snapshot)?);
+        Ok(producers)
+    }),
     extract: Some(&cli::extract::KIND),
     start,
     ..Service::EMPTY

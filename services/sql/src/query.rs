@@ -11,7 +11,7 @@ use crate::results::{Collected, Done, ResultSink};
 use crate::session::replication::{await_defaults, lacks_defaults};
 use crate::session::transactions::read_only_error;
 use crate::session::{CachedPlan, Planning, Scope, Session, WRITERS_LOCK, locks};
-use crate::{forward, planned, syntax};
+use crate::{forward, planned, syntax, topic_tables};
 use sql_query::schema::{Table, TableName};
 use sql_query::{Environment, Outcome, Plan, Statement, store_error};
 use sql_store::{Isolation, Mode, View, Wait};
@@ -180,7 +180,7 @@ pub async fn open_tables(
         lock_definitions(session, scope, names, writes).await?;
         scope.txn.catalog_version()
     };
-    if session.catch_up(version).await? {
+    if session.catch_up(version).await? || !topic_tables::are_current(session, tables).await? {
         return Ok(false);
     }
     for (table, _) in stored().filter(|(_, written)| *written) {
@@ -257,7 +257,7 @@ async fn plan(
     loop {
         session.planning = Planning::default();
         let (result, version) = (statement.plan(session, cx, values), session.catalog.version);
-        let Planning { privileges, read_catalog, read_variables } =
+        let Planning { privileges, read_catalog, read_variables, topics } =
             std::mem::take(&mut session.planning);
         if gtids::were_missed(session) {
             Box::pin(gtids::load(session)).await?;
@@ -274,7 +274,8 @@ async fn plan(
         if read_catalog {
             session.refresh().await?;
         }
-        if session.catalog.version == version {
+        let has_other_topics = Box::pin(topic_tables::reload(session, &topics)).await?;
+        if session.catalog.version == version && !has_other_topics {
             return Err(error);
         }
         cx.take_warnings();

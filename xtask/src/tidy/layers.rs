@@ -92,6 +92,7 @@ const FOLDERS: [Layered; 4] = [
             "variables",
             "engine",
             "session",
+            "topic_tables",
             "binlog",
             "builtins",
             "views",

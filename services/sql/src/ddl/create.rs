@@ -26,7 +26,8 @@ pub async fn database(
     check_name(name, 1102, "database")?;
     op.session.access.require_database(&access::CREATE, name)?;
     let mut edit = op.edit().await?;
-    if edit.catalog().databases.contains_key(name) {
+    let is_built_in = crate::schema::system_tables::has_topic_tables(edit.catalog(), name);
+    if is_built_in || edit.catalog().databases.contains_key(name) {
         let error = Error::new(1007, format!("Can't create database '{name}'; database exists"));
         return op.tolerate(if_not_exists, error).map(|()| 1);
     }

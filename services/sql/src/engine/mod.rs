@@ -18,6 +18,8 @@ use kit::Context;
 use sql_query::schema::TableId;
 use sql_query::store_error;
 use sql_store::{Isolation, Store};
+use sql_topics::delivery::Delivery;
+use sql_topics::tables::{Tables, UpgradeCheck};
 use sql_types::Result;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -45,6 +47,7 @@ pub struct Engine {
     pub replication: Replication,
     pub events: events::Events,
     pub catalog: Cache,
+    pub topic_tables: Arc<Tables>,
     pub write_counts: WriteCounts,
     pub scratch: Scratch,
     pub processes: Arc<Processes>,
@@ -71,7 +74,15 @@ pub struct Engine {
 
 impl Engine {
     pub fn start(context: &Context, store: Store, on_new_catalog: CatalogHook) -> Arc<Engine> {
+        let processes = Processes::start(context.peers());
+        let asking = Arc::clone(&processes);
+        let is_upgraded: UpgradeCheck = Box::new(move || {
+            let asking = Arc::clone(&asking);
+            Box::pin(async move { asking.all_nodes_have(RELEASE).await })
+        });
+        let delivery = Delivery::start(&store, &context.peers(), context.metrics());
         Arc::new(Engine {
+            topic_tables: Tables::new(delivery, is_upgraded),
             context: context.clone(),
             users: Users::new(context),
             replication: Replication::new(context, &store),
@@ -80,7 +91,7 @@ impl Engine {
             store,
             catalog: Cache::default(),
             write_counts: WriteCounts::default(),
-            processes: Processes::start(context.peers()),
+            processes,
             statistics: Statistics::new(context.metrics()),
             watched_builds: Mutex::default(),
             watched_repeats: Mutex::default(),

@@ -21,7 +21,7 @@ const TOKEN_BYTES: usize = 100;
 
 /// Prepares a statement, and returns the columns of its result if they can be known now.
 pub async fn prepare(session: &mut Session, text: &[u8]) -> Result<(Prepared, Vec<ResultColumn>)> {
-    let cx = session.new_context();
+    let mut cx = session.new_context();
     let text = syntax::trim(text);
     let tokens = tokenize(text, cx.mode)?;
     let marks = tokens.iter().filter(|token| matches!(token.token, Token::Placeholder(_)));
@@ -37,7 +37,8 @@ pub async fn prepare(session: &mut Session, text: &[u8]) -> Result<(Prepared, Ve
         Statement::Query(query) => {
             let nulls = vec![Value::Null; placeholders.len()];
             session.refresh().await?;
-            query.plan(session, &cx, &nulls)?.columns().unwrap_or_default().to_vec()
+            let plan = crate::topic_tables::plan(session, query, &mut cx, &nulls).await?;
+            plan.columns().unwrap_or_default().to_vec()
         }
         Statement::Definition(Definition::Program(it)) if it.header.verb == "CREATE" => {
             return Err(not_preparable());

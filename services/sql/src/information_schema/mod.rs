@@ -15,7 +15,7 @@ pub mod status;
 use crate::access::INFORMATION_SCHEMA;
 use crate::catalog::{Catalog, Object, StoredTable};
 use crate::listing::{Row, row};
-use crate::schema::system_tables::{MYSQL, names};
+use crate::schema::system_tables::{MYSQL, has_topic_tables, names};
 use crate::session::Session;
 use privileges::Level;
 use sql_query::schema::Table;
@@ -30,7 +30,10 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
     };
     let (database, name) =
         (wanted(&["TABLE_SCHEMA", "CONSTRAINT_SCHEMA"]), wanted(&["TABLE_NAME"]));
-    let objects = || visible(session, &catalog, database, name);
+    // Tools that copy all tables must not find those of the topics.
+    let named = database.or(session.database.as_deref()).unwrap_or_default();
+    let topics = crate::topic_tables::objects(session, &catalog, named, name).await?;
+    let objects = || visible(session, &catalog, database, name).chain(&topics);
     let of_tables = |rows: &dyn Fn(&StoredTable) -> Vec<Row>| {
         objects().filter_map(Object::as_table).flat_map(|stored| rows(stored)).collect()
     };
@@ -39,7 +42,10 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
         "SCHEMATA" => schemata(session, &catalog),
         "TABLES" | "PARTITIONS" => definitions::tables(session, objects().collect()).await?,
         "COLUMNS" => {
-            let shown = objects().filter(|it| session.access.sees_columns(it.name()));
+            let shown = objects().filter(|it| {
+                session.access.sees_columns(it.name())
+                    || has_topic_tables(&catalog, &it.name().database)
+            });
             shown.flat_map(|it| definitions::columns(session, &catalog, it)).collect()
         }
         "VIEWS" => objects().filter_map(|it| definitions::view(session, &catalog, it)).collect(),

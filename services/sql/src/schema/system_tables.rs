@@ -4,6 +4,7 @@ use super::{columns, draft};
 use crate::access::INFORMATION_SCHEMA;
 use crate::catalog::Catalog;
 use sql_query::schema::{Table, TableName};
+use sql_topics::tables::{GROUPS, TOPICS};
 use sql_types::{Collation, Context, Error, Kind, Result, Type};
 use std::sync::{Arc, LazyLock};
 
@@ -22,7 +23,13 @@ static MONITORING_TABLES: LazyLock<Vec<Arc<Table>>> = LazyLock::new(|| {
 
 /// Whether a database can be used without being in the catalog.
 pub fn is_system_database(name: &str) -> bool {
-    [INFORMATION_SCHEMA, PERFORMANCE_SCHEMA, SYS, MYSQL].contains(&name)
+    [INFORMATION_SCHEMA, PERFORMANCE_SCHEMA, SYS, MYSQL, TOPICS, GROUPS].contains(&name)
+}
+
+/// Whether a database is that of the topics or of the offsets. One that an earlier release has
+/// created under such a name hides it.
+pub fn has_topic_tables(catalog: &Catalog, database: &str) -> bool {
+    [TOPICS, GROUPS].contains(&database) && !catalog.databases.contains_key(database)
 }
 
 /// A table of `performance_schema`, `sys` or `mysql`, unless a user's table of its name hides it.

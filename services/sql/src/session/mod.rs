@@ -86,6 +86,8 @@ pub struct Planning {
     pub privileges: Vec<(Privilege, TableName, Option<String>)>,
     pub read_catalog: bool,
     pub read_variables: bool,
+    /// The topics, each with the kind of the table that it has got.
+    pub topics: Vec<(String, Option<sql_query::schema::TableKind>)>,
 }
 
 impl Session {
@@ -265,6 +267,7 @@ impl Session {
     /// Whether the user has a privilege on anything in a database.
     pub fn sees_database(&self, catalog: &Catalog, name: &str) -> bool {
         self.access.sees_all_in(name)
+            || crate::schema::system_tables::has_topic_tables(catalog, name)
             || catalog.objects_in(name).any(|object| self.access.sees(object.name()))
             || catalog.programs.in_database(name).any(|it| {
                 it.routine().is_some()

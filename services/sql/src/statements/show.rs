@@ -14,6 +14,7 @@ use crate::session::Session;
 use crate::syntax::cursor::Name;
 use crate::syntax::program::Kind;
 use crate::syntax::show::{Filter, Show, Subject};
+use crate::topic_tables;
 use crate::views::expanded_view;
 use sql_query::{VariableScope, restate_view};
 use sql_types::{Collation, Context, Result, Value};
@@ -74,22 +75,26 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
             let rows = rows.into_iter().map(|row| vec![row[1].clone()]).collect();
             Listing::of([&*format!("Database{pattern}:name")].into_iter(), rows)
         }
-        Subject::Tables(database) => tables(session, database.as_deref(), &pattern, show.full)?,
+        Subject::Tables(database) => {
+            tables(session, database.as_deref(), &pattern, show.full).await?
+        }
         Subject::TableStatus(database) => table_status(session, database.as_deref()).await?,
-        Subject::Columns(name) => columns(session, cx, name, show.full)?,
+        Subject::Columns(name) => columns(session, cx, name, show.full).await?,
         Subject::Indexes(name) => {
-            let rows =
-                object(session, name)?.as_table().map(|it| definitions::statistics(&it.table));
+            let rows = object(session, name)
+                .await?
+                .as_table()
+                .map(|it| definitions::statistics(&it.table));
             let headings = "Table,Non_unique:int,Key_name,Seq_in_index:uint,Column_name,Collation,\
                 Cardinality:int,Sub_part:int,Packed,Null,Index_type,Comment,Index_comment,Visible,\
                 Expression:text";
             let positions: Vec<usize> = [2, 3].into_iter().chain(5..18).collect();
             Listing::picked(headings, &positions, &rows.unwrap_or_default())
         }
-        Subject::CreateTable(name) => definition(session, cx, object(session, name)?).await?,
+        Subject::CreateTable(name) => definition(session, cx, object(session, name).await?).await?,
         Subject::CreateView(name) => {
             session.access.require_if_strict(&access::SELECT, &session.resolve(name)?)?;
-            match object(session, name)? {
+            match object(session, name).await? {
                 Object::Table(stored) => return Err(wrong_kind(&stored.table.name, "VIEW")),
                 view => definition(session, cx, view).await?,
             }
@@ -167,10 +172,13 @@ fn database(session: &Session, name: Option<&str>) -> Result<String> {
 }
 
 /// A table or view that the user may see.
-fn object(session: &Session, name: &Name) -> Result<Object> {
+async fn object(session: &Session, name: &Name) -> Result<Object> {
     let name = session.resolve(name)?;
     if let Some(temporary) = session.temporary.get(&name) {
         return Ok(Object::Table(Arc::clone(temporary)));
+    }
+    if system_tables::has_topic_tables(&session.catalog, &name.database) {
+        return topic_tables::object(session, &name).await;
     }
     if !session.access.sees(&name) {
         session.access.require(&access::SELECT, &name)?;
@@ -188,11 +196,17 @@ fn visible<'a>(session: &'a Session, database: &'a str) -> impl Iterator<Item = 
     session.catalog.objects_in(database).filter(|object| session.access.sees(object.name()))
 }
 
-fn tables(session: &Session, name: Option<&str>, pattern: &str, full: bool) -> Result<Listing> {
+async fn tables(
+    session: &Session,
+    name: Option<&str>,
+    pattern: &str,
+    full: bool,
+) -> Result<Listing> {
     let name = database(session, name)?;
     let kind = |object: &Object| if object.as_table().is_some() { "BASE TABLE" } else { "VIEW" };
+    let topics = topic_tables::objects(session, &session.catalog, &name, None).await?;
     let mut rows: Vec<Row> =
-        visible(session, &name).map(|it| row![&*it.name().name, kind(it)]).collect();
+        visible(session, &name).chain(&topics).map(|it| row![&*it.name().name, kind(it)]).collect();
     if name == INFORMATION_SCHEMA {
         rows.extend(system_tables::names().map(|name| row![name, "SYSTEM VIEW"]));
     }
@@ -206,7 +220,8 @@ fn tables(session: &Session, name: Option<&str>, pattern: &str, full: bool) -> R
 
 async fn table_status(session: &Session, name: Option<&str>) -> Result<Listing> {
     let name = database(session, name)?;
-    let objects = visible(session, &name).collect();
+    let topics = topic_tables::objects(session, &session.catalog, &name, None).await?;
+    let objects = visible(session, &name).chain(&topics).collect();
     let headings = "Name:name,Engine,Version:int,Row_format,Rows:uint,Avg_row_length:uint,\
         Data_length:uint,Max_data_length:uint,Index_length:uint,Data_free:uint,Auto_increment:uint,\
         Create_time:time,Update_time:time,Check_time:time,Collation,Checksum:int,Create_options,\
@@ -215,8 +230,8 @@ async fn table_status(session: &Session, name: Option<&str>) -> Result<Listing> 
     Ok(Listing::picked(headings, &positions, &definitions::tables(session, objects).await?))
 }
 
-fn columns(session: &Session, cx: &Context, name: &Name, full: bool) -> Result<Listing> {
-    let rows = match object(session, name)? {
+async fn columns(session: &Session, cx: &Context, name: &Name, full: bool) -> Result<Listing> {
+    let rows = match object(session, name).await? {
         Object::Table(stored) => definitions::table_columns(session, &stored.table, cx),
         Object::View(stored) => definitions::view_columns(session, &session.catalog, &stored)?,
     };

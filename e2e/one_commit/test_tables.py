@@ -1,0 +1,434 @@
+"""What statements do to `underpin_topics` and `underpin_groups`, as Kafka's clients see it."""
+
+import datetime
+import io
+import json
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import fastavro
+import pymysql
+import pytest
+import sqlalchemy
+from clients import committed, create_topic, read_all
+from confluent_kafka import Producer
+from servers import Cluster, until
+from sqlalchemy.orm import DeclarativeBase, Session
+
+EXAMPLE = Path(__file__).parents[2] / "examples/one-commit/orders.py"
+OWN_COLUMNS = ["_partition", "_offset", "_timestamp", "_key", "_value", "_headers"]
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("tables")) as cluster:
+        cluster.sql("CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY, v TEXT)")
+        yield cluster
+
+
+class Client:
+    def __init__(self, cluster, user="default"):
+        port = cluster.port("mysql")
+        self.connection = pymysql.connect(host="127.0.0.1", port=port, user=user, autocommit=True)
+        self.cursor = self.connection.cursor()
+
+    def __call__(self, *statements):
+        for statement in statements:
+            self.cursor.execute(statement)
+        return list(self.cursor.fetchall())
+
+    def column(self, query):
+        return [row[0] for row in self(query)]
+
+    def error(self, statement):
+        with pytest.raises(pymysql.Error) as failure:
+            self(statement)
+        return failure.value.args[0]
+
+    def examined(self, query):
+        status = "SHOW STATUS LIKE 'Innodb_rows_read'"
+        before, rows = int(self(status)[0][1]), self(query)
+        return len(rows), int(self(status)[0][1]) - before
+
+
+@pytest.fixture
+def sql(cluster):
+    client = Client(cluster)
+    client("USE underpin_topics")
+    yield client
+    client.connection.close()
+
+
+def send(topic, value):
+    return f"INSERT INTO underpin_topics.{topic} (_key, _value) VALUES ('k', '{value}')"
+
+
+def values(sql, topic):
+    return b"".join(sql.column(f"SELECT _value FROM underpin_topics.{topic}")).decode()
+
+
+def register(cluster, topic, schema, kind="AVRO"):
+    text = schema if isinstance(schema, str) else json.dumps(schema)
+    path, body = f"/subjects/{topic}-value/versions", {"schema": text, "schemaType": kind}
+    status, _, answer = cluster.http("POST", path, body)
+    assert status == 200, answer
+    return json.loads(answer)["id"]
+
+
+def test_the_example_bills_each_order_once(cluster):
+    create_topic(cluster, "orders", 2)
+    addresses = ["default@" + cluster.address("mysql"), cluster.address("kafka")]
+    printed = subprocess.check_output([sys.executable, EXAMPLE, *addresses], text=True)
+    assert sorted(printed.splitlines()) == ["billed bread", "billed milk", "billed tea"]
+    assert cluster.sql("SELECT SUM(bills), COUNT(*) FROM shop.orders") == [(3, 3)]
+    assert len(EXAMPLE.read_text().splitlines()) < 60
+
+
+def test_a_message_exists_exactly_if_its_transaction_commits(cluster, sql):
+    create_topic(cluster, "plain")
+    sql("BEGIN", send("plain", "x"), "ROLLBACK", send("plain", "a"))
+    sql("BEGIN", send("plain", "b"), "SAVEPOINT s", send("plain", "x"), "ROLLBACK TO s")
+    assert sql.error("INSERT INTO plain (_value, _partition) VALUES ('x', 0), ('x', 1)") == 1526
+    assert values(Client(cluster), "plain") == "a"
+    sql(send("plain", "c"), "COMMIT")
+    for name, value in [("kept", "e"), ("undone", "x")]:
+        steps = [f"XA START '{name}'", send("plain", value), f"XA END '{name}'"]
+        Client(cluster)(*steps, f"XA PREPARE '{name}'")
+    sql(send("plain", "d"), "XA COMMIT 'kept'", "XA ROLLBACK 'undone'")
+    sql(
+        "PREPARE p FROM 'INSERT INTO plain (_value) VALUES (?)'",
+        "SET @v = 'f'",
+        "EXECUTE p USING @v",
+    )
+    sql("SET autocommit = 0", send("plain", "x"), "ROLLBACK", "SET autocommit = 1")
+    assert values(sql, "plain") == "abcdef"
+    assert b"".join(it.value() for it in read_all(cluster, "plain")) == b"abcdef"
+    sql("START TRANSACTION READ ONLY")
+    assert sql.error(send("plain", "x")) == 1792
+
+
+def test_a_trigger_sends_with_the_permissions_of_its_definer(cluster, sql):
+    create_topic(cluster, "fired")
+    sql(
+        "CREATE TABLE shop.items (id INT PRIMARY KEY, v TEXT)",
+        "CREATE TRIGGER shop.announce AFTER INSERT ON shop.items FOR EACH ROW "
+        "INSERT INTO underpin_topics.fired (_key, _value) VALUES (NEW.id, NEW.v)",
+    )
+    cluster.redis().execute_command("ACL", "SETUSER", "clerk", "on", "nopass", "%S~sql:*:shop.*")
+    clerk, insert = Client(cluster, "clerk"), "INSERT INTO shop.items VALUES "
+    clerk(insert + "(1, 'a'), (2, 'b')", "BEGIN", insert + "(3, 'x')", "ROLLBACK", "BEGIN")
+    assert clerk.error(insert + "(4, 'x'), (1, 'x')") == 1062
+    assert clerk.error(send("fired", "x")) == 1142
+    clerk(insert + "(5, 'c')", "COMMIT")
+    assert values(sql, "fired") == "abc"
+    assert cluster.http("DELETE", "/v1/topics/fired")[0] < 300
+    assert clerk.error(insert + "(6, 'x')") == 1146
+    create_topic(cluster, "fired")
+    clerk(insert + "(7, 'd')")
+    assert (values(sql, "fired"), sql.column("SELECT id FROM shop.items")) == ("d", [1, 2, 5, 7])
+
+
+def test_a_consumer_of_single_messages_gets_them(cluster, sql):
+    create_topic(cluster, "queued")
+    sql(send("queued", "for a queue"))
+    assert values(sql, "queued") == "for a queue"
+    assert "for a queue" in cluster.run("message", "receive", "queued", "workers")
+
+
+def test_records_are_those_of_kafkas_clients(cluster, sql):
+    create_topic(cluster, "both", 5)
+    headers = [("a", b"1"), ("a", b"2"), ("none", None), ("raw", b"\xff")]
+    # This is the partitioner of Kafka's Java client.
+    producer = Producer({"bootstrap.servers": cluster.address("kafka"), "partitioner": "murmur2"})
+    for key in range(20):
+        producer.produce("both", b"\0v", str(key), headers=headers, timestamp=1_700_000_000_123)
+    assert producer.flush(60) == 0
+    time, shown = sql("SET time_zone = '+00:00'", "SELECT _timestamp, _headers FROM `both`")[0]
+    assert time == datetime.datetime(2023, 11, 14, 22, 13, 20, 123_000)
+    assert json.loads(shown) == {"a": ["1", "2"], "none": None, "raw": "base64:type15:/w=="}
+    columns = "_timestamp, _key, _value, _headers"
+    sql(f"INSERT INTO `both` ({columns}) SELECT {columns} FROM `both`")
+    assert sql("SELECT COUNT(*) FROM `both`") == [(40,)]
+    copies = {}
+    for it in read_all(cluster, "both"):
+        facts = (it.partition(), it.timestamp(), it.value(), it.headers())
+        assert copies.setdefault(it.key(), facts) == facts
+    assert len(copies) == 20
+
+
+def test_what_a_topic_refuses_fails_only_its_statement(cluster, sql):
+    create_topic(cluster, "strict", cleanup_policy="compact", max_message_bytes=1000)
+    create_topic(cluster, "full", quota_bytes=2000)
+    sql("BEGIN", send("strict", "a"))
+    for code, statement in [
+        (1406, send("strict", "x" * 1000)),
+        (3819, "INSERT INTO strict (_value) VALUES ('no key')"),
+        (3819, "INSERT INTO strict (_key, _headers) VALUES ('k', '[1]')"),
+        (3819, "INSERT INTO strict (_key, _partition) VALUES ('k', -1)"),
+        (3105, "INSERT INTO strict (_key, _offset) VALUES ('k', 1)"),
+        (1114, send("`full`", "x" * 3000)),
+        (1146, send("missing", "x")),
+        (1288, "UPDATE strict SET _value = 'x'"),
+        (1288, "UPDATE shop.t, strict SET _value = 'x'"),
+        (1288, "DELETE FROM strict"),
+        (1288, "REPLACE INTO strict (_key) VALUES ('k')"),
+        (1288, send("strict", "x") + " ON DUPLICATE KEY UPDATE _value = 'x'"),
+        (1288, "SELECT * FROM strict FOR UPDATE"),
+    ]:
+        assert sql.error(statement) == code, statement
+    sql("COMMIT")
+    assert values(sql, "strict") == "a"
+    assert sql.error("CREATE DATABASE underpin_topics") == 1007
+    assert sql.error("CREATE VIEW shop.v AS SELECT _key FROM strict") == 1235
+    for statement in [
+        "DROP TABLE strict",
+        "TRUNCATE underpin_groups.offsets",
+        "CREATE TABLE t (a INT)",
+    ]:
+        sql.error(statement)
+
+
+def test_a_topic_that_is_deleted_takes_its_uncommitted_messages_along(cluster, sql):
+    create_topic(cluster, "doomed")
+    sql("BEGIN", "INSERT INTO shop.t VALUES (1, 'kept')", send("doomed", "x"))
+    assert cluster.http("DELETE", "/v1/topics/doomed")[0] < 300
+    assert sql.error(send("doomed", "x")) == 1146
+    create_topic(cluster, "doomed")
+    sql(send("doomed", "a"), "COMMIT")
+    assert (values(sql, "doomed"), sql("SELECT v FROM shop.t WHERE id = 1")) == ("a", [("kept",)])
+
+
+def test_delays_apply(cluster, sql):
+    create_topic(cluster, "later", message_type="delay")
+    row = "('%s', JSON_OBJECT('underpin-delay-ms', %s))"
+    insert = "INSERT INTO later (_value, _headers) VALUES "
+    began = time.monotonic()
+    sql(insert + ", ".join([row % ("x", 3_600_000), row % ("b", 500), row % ("a", 0)]))
+    assert sql.error(insert + row % ("x", -1)) == 3819
+    until("the delayed message", lambda: "b" in values(sql, "later"))
+    assert time.monotonic() - began > 0.4 and sorted(values(sql, "later")) == ["a", "b"]
+
+
+def test_a_large_transaction_is_read_in_parts(cluster, sql):
+    create_topic(cluster, "large", 3)
+    numbers = "WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 899)"
+    columns = "_partition, _timestamp, _key, _value"
+    row = "i % 3, '2024-01-01' + INTERVAL i HOUR, i, REPEAT('x', 1000)"
+    sql(f"INSERT INTO large ({columns}) {numbers} SELECT {row} FROM n")
+    in_order = "SELECT SUM(_key = 3 * _offset + _partition) FROM large"
+    assert sql(in_order) == [(900,)]
+    for condition, rows, examined_max in [
+        ("_partition = 1", 300, 300),
+        ("_partition IN (0, 2) AND _offset BETWEEN 10 AND 19", 20, 20),
+        ("290 < _offset AND _partition = '2'", 9, 10),
+        ("_offset < 2.5", 9, 12),
+        ("_offset = NULL OR FALSE", 0, 900),
+        ("_offset IN (-1, 4, NULL)", 3, 15),
+        ("_timestamp >= '2024-01-01' + INTERVAL 890 HOUR", 10, 10),
+        ("_timestamp > '2024-02-07 09:00:00'", 2, 3),
+        ("_timestamp < '2024-01-01 02:00:00'", 2, 900),
+    ]:
+        found, examined = sql.examined(f"SELECT _offset FROM large WHERE {condition}")
+        assert found == rows and examined <= examined_max, (condition, found, examined)
+    assert sql.examined("SELECT _offset FROM large LIMIT 5") == (5, 5)
+    sql("INSERT INTO shop.t VALUES (7, 'seven'), (299, 'last'), (1000, 'none')")
+    join = "SELECT v, _key FROM shop.t LEFT JOIN large ON %s WHERE id >= 7 ORDER BY id"
+    assert sql(join % "_key = id") == [("seven", b"7"), ("last", b"299"), ("none", None)]
+    assert sql.examined(join % "_partition = 0 AND _offset = id") == (3, 5)
+    assert sql(
+        "CREATE TABLE shop.copy AS SELECT _key FROM large", "SELECT COUNT(*) FROM shop.copy"
+    ) == [(900,)]
+
+
+def test_the_fields_of_an_avro_schema_are_columns(cluster, sql):
+    create_topic(cluster, "avro", confluent_value_schema_validation="true")
+    assert sql.error("INSERT INTO avro (id) VALUES (1)") == 1054
+    fields = [
+        {"name": "id", "type": "int"},
+        {"name": "note", "type": ["null", "string"]},
+        {"name": "raw", "type": "bytes", "default": "\u00ff"},
+        {"name": "tags", "type": {"type": "array", "items": "string"}, "default": []},
+    ]
+    first = {"type": "record", "name": "Order", "fields": fields}
+    number = register(cluster, "avro", first)
+    sql("""INSERT INTO avro (id, note, raw, tags) VALUES (1, 'é', x'00fe', '["a"]')""")
+    sql("INSERT INTO avro (id) VALUES (2)", "INSERT INTO avro (_key, _value) VALUES ('k', NULL)")
+    for statement in [
+        "(note) VALUES ('no id')",
+        "(id) VALUES (1 << 40)",
+        "(_value) VALUES ('raw')",
+        "(id, _value) VALUES (1, 'both')",
+    ]:
+        assert sql.error(f"INSERT INTO avro {statement}") == 3819, statement
+    register(
+        cluster,
+        "avro",
+        first | {"fields": [*fields, {"name": "paid", "type": "boolean", "default": True}]},
+    )
+    assert sql("SELECT id, note, raw, tags, paid FROM avro") == [
+        (1, "é", b"\0\xfe", '["a"]', 1),
+        (2, None, b"\xff", "[]", 1),
+        (None,) * 5,
+    ]
+    value = read_all(cluster, "avro")[0].value()
+    assert value[:5] == b"\0" + number.to_bytes(4, "big")
+    record = fastavro.schemaless_reader(io.BytesIO(value[5:]), first)
+    assert record == {"id": 1, "note": "é", "raw": b"\0\xfe", "tags": ["a"]}
+
+
+def test_so_are_those_of_protobuf_and_json_schema(cluster, sql):
+    create_topic(cluster, "proto")
+    sql(send("proto", "no schema yet"))
+    message = (
+        "message M { int64 id = 1; string item_name = 2; bytes raw = 3; optional bool b = 4; }"
+    )
+    register(cluster, "proto", 'syntax = "proto3"; ' + message, "PROTOBUF")
+    sql("INSERT INTO proto (id, raw) VALUES (150, x'ff')")
+    assert sql("SELECT id, item_name, raw, b FROM proto") == [(None,) * 4, (150, "", b"\xff", None)]
+    assert [row[1] for row in sql("SHOW WARNINGS")] == [1366]
+    # The encoding of 150 is the example in Protobuf's documentation.
+    assert read_all(cluster, "proto")[1].value()[5:] == b"\0\x08\x96\x01\x1a\x01\xff"
+
+    create_topic(cluster, "json")
+    properties = {"price": {"type": "number", "minimum": 0}, "name": {"type": ["string", "null"]}}
+    register(cluster, "json", {"type": "object", "properties": properties}, "JSON")
+    sql("INSERT INTO json (price, name) VALUES (1.5, 'tea')")
+    assert sql.error("INSERT INTO json (price) VALUES (-1)") == 3819
+    assert sql("SELECT price, name FROM json") == [(1.5, "tea")]
+    assert json.loads(read_all(cluster, "json")[0].value()[5:]) == {"price": 1.5, "name": "tea"}
+
+
+def test_the_group_follows_the_rows_of_its_offsets(cluster, sql):
+    create_topic(cluster, "read", 2)
+    sql(
+        "USE underpin_groups", "INSERT INTO offsets VALUES ('g', 'read', 0, 5), ('g', 'read', 1, 6)"
+    )
+    sql("BEGIN", "UPDATE offsets SET next_offset = 99 WHERE group_id = 'g'")
+    assert Client(cluster)("SELECT COUNT(*) > 0 FROM performance_schema.data_locks") == [(1,)]
+    sql(
+        "ROLLBACK",
+        "INSERT INTO offsets VALUES ('g', 'read', 1, 0) ON DUPLICATE KEY UPDATE next_offset = 7",
+    )
+    until("the copy", lambda: committed(cluster, "g", "read", 2) == [5, 7])
+    sql("DELETE FROM offsets WHERE group_id = 'g' AND partition_id = 0")
+    until("the deletion", lambda: committed(cluster, "g", "read", 2) == [-1001, 7])
+    for code, row in [
+        (1146, "'none', 0, 0"),
+        (1526, "'read', 2, 0"),
+        (3819, "'read', 0, -1"),
+        (1062, "'read', 1, 0"),
+    ]:
+        assert sql.error(f"INSERT INTO offsets VALUES ('g', {row})") == code
+    assert cluster.http("DELETE", "/v1/topics/read")[0] < 300
+    create_topic(cluster, "read", 2)
+    assert sql.error("UPDATE offsets SET next_offset = 8 WHERE group_id = 'g'") == 3819
+    sql("REPLACE INTO offsets VALUES ('g', 'read', 1, 1)")
+    until("the new topic's copy", lambda: committed(cluster, "g", "read", 2) == [-1001, 1])
+
+
+def test_the_permissions_of_topics_and_groups_apply(cluster, sql):
+    for topic in ["mine", "theirs"]:
+        create_topic(cluster, topic)
+    sql("INSERT INTO underpin_groups.offsets VALUES ('other', 'mine', 0, 1)")
+    rules = ["%S~topics:read:mine", "%S~topics:write:mine", "%S~topics:group:own"]
+    for user, given in [("app", rules), ("dba", ["%S~sql:*"])]:
+        cluster.redis().execute_command("ACL", "SETUSER", user, "on", "nopass", *given)
+    app, dba = Client(cluster, "app"), Client(cluster, "dba")
+    app(
+        send("mine", "a"), "USE underpin_groups", "INSERT INTO offsets VALUES ('own', 'mine', 0, 1)"
+    )
+    assert (values(app, "mine"), app("SHOW TABLES FROM underpin_topics")) == ("a", [("mine",)])
+    assert app("UPDATE offsets SET next_offset = 9", "SELECT next_offset FROM offsets") == [(9,)]
+    assert sql("SELECT next_offset FROM underpin_groups.offsets WHERE group_id = 'other'") == [(1,)]
+    assert dba("SELECT COUNT(*) FROM underpin_groups.offsets") == [(0,)]
+    for client, statement in [
+        (app, send("theirs", "x")),
+        (app, "SELECT * FROM underpin_topics.theirs"),
+        (app, "SELECT * FROM underpin_topics.missing"),
+        (app, "SHOW CREATE TABLE underpin_topics.theirs"),
+        (app, "INSERT INTO offsets VALUES ('another', 'mine', 0, 1)"),
+        (app, "REPLACE INTO offsets VALUES ('own', 'theirs', 0, 1)"),
+        (app, "UPDATE offsets SET group_id = 'another'"),
+        (dba, send("mine", "x")),
+        (dba, "SELECT * FROM underpin_topics.mine"),
+    ]:
+        assert client.error(statement) == 1142, statement
+
+
+def test_they_stay_out_of_the_binlog_and_of_dumps(cluster, sql):
+    create_topic(cluster, "unlogged")
+    position = sql("SHOW BINARY LOG STATUS")
+    sql(send("unlogged", "a"), "INSERT INTO underpin_groups.offsets VALUES ('u', 'unlogged', 0, 1)")
+    assert sql("SHOW BINARY LOG STATUS") == position
+    command = [
+        "mariadb-dump",
+        "--no-defaults",
+        "-h127.0.0.1",
+        f"-P{cluster.port('mysql')}",
+        "-udefault",
+    ]
+    dump = subprocess.check_output([*command, "--all-databases"])
+    assert b"`shop`" in dump and b"underpin_topics" not in dump and b"underpin_groups" not in dump
+
+
+def test_sqlalchemy_reflects_a_topic_and_adds_objects(cluster, sql):
+    create_topic(cluster, "mapped")
+    engine = sqlalchemy.create_engine(f"mysql+pymysql://default@{cluster.address('mysql')}/shop")
+    inspector = sqlalchemy.inspect(engine)
+    assert "mapped" in inspector.get_table_names("underpin_topics")
+    assert not inspector.has_table("missing", "underpin_topics")
+    assert [it["name"] for it in inspector.get_columns("mapped", "underpin_topics")] == OWN_COLUMNS
+
+    class Base(DeclarativeBase):
+        pass
+
+    class Message(Base):
+        __table__ = sqlalchemy.Table(
+            "mapped", Base.metadata, schema="underpin_topics", autoload_with=engine
+        )
+        __mapper_args__ = {"primary_key": [__table__.c._key]}  # noqa: RUF012
+
+    with Session(engine) as session, session.begin():
+        session.add_all([Message(_key=b"1", _value=b"a"), Message(_key=b"2", _value=b"b")])
+    assert values(sql, "mapped") == "ab"
+
+
+def test_django_inspects_a_topic_and_creates_objects(cluster, sql):
+    import django
+    from django.conf import settings
+    from django.core.management import call_command
+    from django.db import models, transaction
+
+    create_topic(cluster, "django")
+    pymysql.version_info = (2, 2, 1, "final", 0)
+    pymysql.install_as_MySQLdb()
+    server = {"ENGINE": "django.db.backends.mysql", "HOST": "127.0.0.1", "USER": "default"}
+    server["PORT"] = cluster.port("mysql")
+    databases = {
+        "default": server | {"NAME": "shop"},
+        "topics": server | {"NAME": "underpin_topics"},
+    }
+    settings.configure(DATABASES=databases)
+    django.setup()
+    printed = io.StringIO()
+    call_command("inspectdb", "django", database="topics", stdout=printed)
+    assert all(f"db_column='{name}'" in printed.getvalue() for name in OWN_COLUMNS), (
+        printed.getvalue()
+    )
+
+    class Message(models.Model):
+        key = models.CharField(db_column="_key", primary_key=True, max_length=80)
+        value = models.BinaryField(db_column="_value")
+
+        class Meta:
+            app_label, managed, db_table = "shop", False, "`underpin_topics`.`django`"
+
+    with transaction.atomic():
+        Message.objects.create(key="k", value=b"a")
+        with pytest.raises(ZeroDivisionError), transaction.atomic():
+            Message.objects.create(key="k", value=b"x")
+            raise ZeroDivisionError
+        Message.objects.bulk_create([Message(key="k", value=b"b"), Message(key="k", value=b"c")])
+    assert (values(sql, "django"), Message.objects.filter(key="k").count()) == ("abc", 3)
