@@ -200,6 +200,13 @@ groups:
         annotations:
           summary: "{{ $value }} changefeeds cannot publish"
           description: "SHOW CHANGEFEEDS has the errors."
+      - alert: UnderpinSqlMessagesStuck
+        expr: max(underpin_sql_message_queues_stuck) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} queues of messages that SQL has committed cannot be delivered"
+          description: "The log of the transaction manager's node has the errors."
   # Each `underpin archive run --metrics ADDRESS` is a target of its own.
   - name: underpin-archive
     rules:

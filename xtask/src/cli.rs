@@ -61,6 +61,7 @@ cargo xtask COMMAND
   bench levels ARGS…  what each level of consistency costs, and R and W of buckets without a leader
   bench sql ARGS…    sysbench beside three Galera nodes and one MySQL
   bench replication ARGS…  a backlog and the delay of a commit, beside a MySQL replica
+  bench one-commit ARGS…  a message in a SQL transaction, beside MySQL with an outbox table
   bench redis ARGS…  one node beside Redis and Valkey: redis-benchmark's commands, a large sorted set
   bench scale ARGS…  the cost of a request on 3, 5 and 9 nodes, and latency during rebalancing
   bench cold ARGS…   a node with ten times as much data as cache, with and without compression
