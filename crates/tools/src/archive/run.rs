@@ -10,6 +10,7 @@ use super::locked;
 use super::metrics::{self, Metrics};
 use super::point::Point;
 use super::store::{Archive, State};
+use super::tracker::{POLL_BUSY, POLL_IDLE};
 use super::{Run, show_time};
 use crate::backup::tree::{Access, Mirror, upgrade};
 use crate::backup::{Hooks, buckets, cluster_id, now_ms, transact};
@@ -23,9 +24,6 @@ use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// How often the watches are asked while keys change, and otherwise.
-const POLL_BUSY: Duration = Duration::from_millis(20);
-const POLL_IDLE: Duration = Duration::from_millis(200);
 /// The longest pause after a failure, and between two looks at the lease or the tree.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 const TICK: Duration = Duration::from_secs(1);

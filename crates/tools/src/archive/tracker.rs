@@ -27,6 +27,9 @@ pub const ALL_SHARDS: u64 = u64::MAX;
 const CHANGES_BYTES_MAX: usize = 128 << 20;
 /// The memory of a changed key besides its bytes.
 const KEY_BYTES: usize = 96;
+/// How often a watch is asked while its keys change, and otherwise.
+pub const POLL_BUSY: Duration = Duration::from_millis(20);
+pub const POLL_IDLE: Duration = Duration::from_millis(200);
 /// How long a node may take to hear of all changes up to a snapshot.
 const CATCH_UP_MAX: Duration = Duration::from_secs(30);
 /// How long a node that is down may hold up the watches of other buckets.
@@ -69,6 +72,8 @@ struct Watch {
     /// Empty if it has not begun.
     versions: Versions,
     has_warned: bool,
+    /// It had no changes, and is not polled before this time.
+    rests_until: Instant,
 }
 
 /// An answer to a watch.
@@ -131,16 +136,20 @@ impl Tracker {
                 options,
                 versions: self.inherited.remove(&database).unwrap_or_default(),
                 has_warned: false,
+                rests_until: Instant::now(),
             });
             self.watches.insert(database, watch);
         }
     }
 
-    /// Asks each watch once, and returns whether any had changes. One that fails is asked next time.
+    /// Asks each watch that is due, and returns whether any had changes. One that fails is asked later.
     pub fn poll(&mut self) -> bool {
         let (mut has_news, mut has_failed) = (false, false);
-        for watch in self.watches.values_mut() {
+        for watch in self.watches.values_mut().filter(|it| it.rests_until <= Instant::now()) {
             let stepped = watch.step(&mut self.changes);
+            if !matches!(stepped, Ok(true)) {
+                watch.rests_until = Instant::now() + POLL_IDLE;
+            }
             has_failed |= stepped.is_err();
             has_news |= stepped.unwrap_or(false);
         }
