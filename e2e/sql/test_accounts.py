@@ -14,7 +14,8 @@ TLS_PORT = int(os.environ["UNDERPIN_MYSQL_TLS"])
 
 
 def underpin(*words, user=None, password="", given=b""):
-    environment = os.environ | ({"UNDERPIN_USER": user, "UNDERPIN_PASSWORD": password} if user else {})
+    login = {"UNDERPIN_USER": user, "UNDERPIN_PASSWORD": password} if user else {}
+    environment = os.environ | login
     command = [os.environ["UNDERPIN_BIN"], *words]
     done = subprocess.run(command, input=given, env=environment, capture_output=True, check=False)
     return (done.stdout + done.stderr).decode()

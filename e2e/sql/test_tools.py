@@ -1,4 +1,4 @@
-"""The tools of administrators, from Debian's packages: phpMyAdmin, mysqld_exporter, pt-show-grants."""
+"""phpMyAdmin, mysqld_exporter and pt-show-grants from Debian's packages."""
 
 import html
 import re
@@ -10,7 +10,8 @@ from debian import PHP, ROOT, free_port, install, run, serving
 
 PAGES = """/ /server/databases /server/sql /server/status /server/status/processes
 /server/status/queries /server/status/variables /server/status/monitor /server/status/advisor
-/server/variables /server/collations /server/engines /server/engines/InnoDB /server/binlog /server/plugins /server/privileges
+/server/variables /server/collations /server/engines /server/engines/InnoDB /server/binlog
+/server/plugins /server/privileges
 /server/privileges&username=app&hostname=127.0.0.1 /server/privileges&adduser=1
 /server/replication /server/export /server/import /user-password /navigation&ajax_request=1
 /database/structure /database/search /database/qbe /database/export /database/operations
@@ -70,7 +71,8 @@ def test_phpmyadmin(db, database, tmp_path):
         assert str(rows(db, "CHECKSUM TABLE t")[0][1]) in checked
         account = {"username": "made", "hostname": "localhost", "pma_pw": "a", "pma_pw2": "a"}
         account |= {"pred_username": "userdefined", "pred_hostname": "localhost", "db": ""}
-        account |= {"pred_password": "userdefined", "authentication_plugin": "caching_sha2_password"}
+        account |= {"pred_password": "userdefined"}
+        account |= {"authentication_plugin": "caching_sha2_password"}
         account |= {"adduser_submit": "Go", "Select_priv": "Y", "ssl_type": "ANY"}
         post("/server/privileges", account | {"max_questions": 0, "max_user_connections": 0})
     made = "SELECT Host, Select_priv, Insert_priv, ssl_type FROM mysql.user WHERE User = 'made'"
@@ -84,7 +86,9 @@ def test_mysqld_exporter(db, tmp_path):
     rows(db, "CREATE USER exporter IDENTIFIED BY 'secret' WITH MAX_USER_CONNECTIONS 3")
     rows(db, "GRANT PROCESS, REPLICATION CLIENT, REPLICATION SLAVE, SELECT ON *.* TO exporter")
     config, port = tmp_path / "my.cnf", free_port()
-    config.write_text(f"[client]\nhost=127.0.0.1\nport={PORTS[0]}\nuser=exporter\npassword=secret\n")
+    config.write_text(
+        f"[client]\nhost=127.0.0.1\nport={PORTS[0]}\nuser=exporter\npassword=secret\n"
+    )
     collectors = "auto_increment.columns binlog_size info_schema.processlist info_schema.tables"
     options = [f"--collect.{name}" for name in [*collectors.split(), "mysql.user", "slave_hosts"]]
     options += [f"--config.my-cnf={config}", f"--web.listen-address=127.0.0.1:{port}"]

@@ -25,50 +25,61 @@ fn differing(source: SocketAddr, replica: SocketAddr) -> Vec<String> {
         REPLACE INTO percona.dsns VALUES (1, NULL, 'h=127.0.0.1,P={},u=root')",
         replica.port()
     ));
-    let mut tool = Command::new("pt-table-checksum");
-    tool.args(["--no-version-check", "--no-check-binlog-format", "--databases=shop"]);
-    tool.args(["--chunk-size=40", "--recursion-method=dsn=D=percona,t=dsns"]);
-    let done = tool.arg(format!("h=127.0.0.1,P={},u=root", source.port())).output().unwrap();
-    let report = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
-    // 16 says that there are differences, and all other bits are errors.
-    assert!(
-        matches!(done.status.code(), Some(0 | 16)) && report.contains("shop.total"),
-        "{report}"
-    );
-    let lines = report.lines().map(|line| Vec::from_iter(line.split_whitespace()));
-    let differs =
-        |words: &Vec<&str>| words.len() == 9 && words[8].starts_with("shop.") && words[2] != "0";
-    lines.filter(differs).map(|words| words[8].to_owned()).collect()
+    let run = |step: &str| {
+        let mut tool = Command::new("pt-table-checksum");
+        tool.args([step, "--no-version-check", "--no-check-binlog-format", "--no-check-plan"]);
+        tool.args(["--databases=shop", "--chunk-size=40"]);
+        tool.arg("--recursion-method=dsn=D=percona,t=dsns");
+        let done = tool.arg(format!("h=127.0.0.1,P={},u=root", source.port())).output().unwrap();
+        let report = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
+        // 16 says that there are differences, and all other bits are errors.
+        assert!(matches!(done.status.code(), Some(0 | 16)), "{report}");
+        report
+    };
+    assert!(run("--no-replicate-check").contains("shop.ledger"));
+    let mut origin = Client::connect(source);
+    origin.book(1);
+    Client::connect(replica).await_total(&mut origin);
+    let report = run("--replicate-check-only");
+    let tables = report.split_whitespace().filter(|word| word.starts_with("shop."));
+    tables.map(String::from).collect()
 }
 
-fn finds_a_changed_row(source_address: SocketAddr, replica_address: SocketAddr) {
+/// Has the replica follow the source, and compares their Chinese text.
+fn follow(source_address: SocketAddr, replica_address: SocketAddr) {
     let [mut source, mut replica] = [source_address, replica_address].map(Client::connect);
     source.run(&format!("{LEDGER};\n{CHINESE};\n{LATER}"));
     source.book(100);
     replica.follow(source_address, BY_GTID);
-    replica.catch_up(&mut source);
+    replica.await_total(&mut source);
     assert_eq!(replica.rows(CHECKSUM), source.rows(CHECKSUM));
     let listed = wait::until("the replica", PATIENCE, || source.rows("SHOW REPLICAS").pop());
     assert_eq!(text(&listed[0]), replica.value("SELECT @@server_id"));
     assert_eq!(text(&listed[3]), source.value("SELECT @@server_id"));
-    assert_eq!(differing(source_address, replica_address), [""; 0]);
-    replica
-        .run("SET GLOBAL super_read_only = OFF;\nUPDATE shop.ledger SET amount = -7 WHERE id = 50");
-    assert_eq!(differing(source_address, replica_address), ["shop.ledger"]);
 }
 
 #[test]
 #[ignore = "deep tier"]
-fn deep_pt_table_checksum_finds_a_changed_row_on_a_mysql_replica() {
-    let (underpin, mysql) = (Underpin::start(1), MySql::start(1));
-    finds_a_changed_row(underpin.addresses[0], mysql.address);
+fn deep_pt_table_checksum_finds_a_changed_row_on_a_replica() {
+    let clusters = [Underpin::start(1), Underpin::start(1)];
+    let (source, replica) = (clusters[0].addresses[0], clusters[1].addresses[0]);
+    follow(source, replica);
+    assert!(differing(source, replica).is_empty());
+    let change =
+        "SET GLOBAL super_read_only = OFF;\nUPDATE shop.ledger SET amount = -7 WHERE id = 50";
+    Client::connect(replica).run(change);
+    assert_eq!(differing(source, replica), ["shop.ledger"]);
 }
 
 #[test]
 #[ignore = "deep tier"]
-fn deep_pt_table_checksum_finds_a_changed_row_on_a_replica_of_mysql() {
-    let (underpin, mysql) = (Underpin::start(1), MySql::start(1));
-    finds_a_changed_row(mysql.address, underpin.addresses[0]);
+fn deep_chinese_text_is_replicated_to_and_from_mysql() {
+    let (first, underpin, last) = (MySql::start(1), Underpin::start(1), MySql::start(2));
+    follow(first.address, underpin.addresses[0]);
+    let mut end = Client::connect(last.address);
+    end.follow(underpin.addresses[0], BY_GTID);
+    end.await_total(&mut Client::connect(first.address));
+    assert_eq!(end.rows(CHECKSUM), Client::connect(first.address).rows(CHECKSUM));
 }
 
 #[test]
