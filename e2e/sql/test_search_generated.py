@@ -73,6 +73,9 @@ def boolean_query(draw, words, has_distances, depth=0):
 )
 def test_searches_find_the_same_rows(both, collation, parser):
     draw, words = random.Random(f"{SEED} {collation} {parser}"), CHINESE if parser else LATIN
+    # MySQL is inconsistent about capital letters under `_bin`, and about ß under `_as_cs`.
+    left_out = {"utf8mb4_bin": "Apple", "utf8mb4_0900_as_cs": "straße"}.get(collation)
+    words = [it for it in words if it != left_out]
     gaps = [" ", " ", " ", ", ", ". ", "" if parser else "\n"]
 
     def text():
@@ -86,8 +89,6 @@ def test_searches_find_the_same_rows(both, collation, parser):
     # In rows that it has not yet written to its index, MySQL finds no prefix after a phrase.
     same(both, f"ALTER TABLE t ADD FULLTEXT (a, b) {parser}")
     same(both, "ANALYZE TABLE t")
-    # Under a binary collation, MySQL finds no phrase that has a capital letter.
-    words = [it for it in words if not (collation.endswith("_bin") and it != it.lower())]
     differences, hits = [], 0
     for _ in range(ROUNDS):
         mode = draw.choice(["IN BOOLEAN MODE"] * 6 + ["", "", "WITH QUERY EXPANSION"])
