@@ -370,7 +370,9 @@ def test_they_stay_out_of_the_binlog_and_of_dumps(cluster, sql):
         "-udefault",
     ]
     dump = subprocess.check_output([*command, "--all-databases"])
-    assert b"`shop`" in dump and b"underpin_topics" not in dump and b"underpin_groups" not in dump
+    # The text of a trigger may name them too, but has no backticks.
+    assert b"USE `shop`" in dump
+    assert b"`underpin_topics`" not in dump and b"`underpin_groups`" not in dump
 
 
 def test_sqlalchemy_reflects_a_topic_and_adds_objects(cluster, sql):
