@@ -73,7 +73,8 @@ def test_phpmyadmin(db, database, tmp_path):
         account |= {"pred_username": "userdefined", "pred_hostname": "localhost", "db": ""}
         account |= {"pred_password": "userdefined"}
         account |= {"authentication_plugin": "caching_sha2_password"}
-        account |= {"adduser_submit": "Go", "Select_priv": "Y", "ssl_type": "ANY"}
+        account |= {"adduser_submit": "Go", "Select_priv": "Y", "Insert_priv": "N"}
+        account |= {"ssl_type": "ANY"}
         post("/server/privileges", account | {"max_questions": 0, "max_user_connections": 0})
     made = "SELECT Host, Select_priv, Insert_priv, ssl_type FROM mysql.user WHERE User = 'made'"
     assert rows(db, made) == [("localhost", "Y", "N", "ANY")]

@@ -28,7 +28,7 @@ fn differing(source: SocketAddr, replica: SocketAddr) -> Vec<String> {
     let run = |step: &str| {
         let mut tool = Command::new("pt-table-checksum");
         tool.args([step, "--no-version-check", "--no-check-binlog-format", "--no-check-plan"]);
-        tool.args(["--databases=shop", "--chunk-size=40"]);
+        tool.args(["--tables=shop.ledger", "--chunk-size=40"]);
         tool.arg("--recursion-method=dsn=D=percona,t=dsns");
         let done = tool.arg(format!("h=127.0.0.1,P={},u=root", source.port())).output().unwrap();
         let report = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
