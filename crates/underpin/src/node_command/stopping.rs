@@ -59,8 +59,8 @@ pub fn run(args: &Args) -> Done {
     }
 }
 
-/// Fails if a step would cost a quorum or the last copy of anything. What cannot be checked, because
-/// the cluster is older or its HTTP port is out of reach, is only warned of.
+/// Fails if a step would cost a quorum or the last copy of anything, or if the check itself fails.
+/// A cluster that is older, or whose HTTP port is out of reach, is only warned of.
 pub fn check(options: &Options, node: u64, step: Step) -> Done {
     let risks = wait_until_none(PATIENCE, || {
         let Some(risks) = risks_of_shards(options, node, step != Step::Replace)? else {
@@ -70,10 +70,15 @@ pub fn check(options: &Options, node: u64, step: Step) -> Done {
         if !risks.is_empty() || step == Step::Drain {
             return Ok(risks);
         }
-        Ok(risks_of_services(options, node).unwrap_or_else(|failed| {
+        if let Err(failed) = reach_http(options) {
             say(&format!("warning: the files on n{node} were not checked: {}", failed.what));
-            Vec::new()
-        }))
+            return Ok(Vec::new());
+        }
+        risks_of_services(options, node).map_err(|failed| {
+            Failed::new(failed.exit, format!("the files on n{node} could not be checked"))
+                .line("cause", failed.what)
+                .help("try again when `underpin status` shows no problem; --force skips the check")
+        })
     })?;
     if risks.is_empty() {
         return Ok(());
@@ -116,6 +121,11 @@ fn risks_of_shards(
         Some(risk.get("reason")?.text()?.to_owned()).filter(|_| !passes)
     };
     Ok(Some(listed.items().unwrap_or_default().iter().filter_map(reason).collect()))
+}
+
+fn reach_http(options: &Options) -> Done {
+    let session = Remote::with_options(options.clone()).session()?;
+    session.json("GET", "/livez", None, Duration::ZERO).map(drop)
 }
 
 fn risks_of_services(options: &Options, node: u64) -> Result<Vec<String>, Failed> {
