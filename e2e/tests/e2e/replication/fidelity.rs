@@ -286,6 +286,29 @@ const ANY_SOURCE: &[Case] = &[
 
 const MARIADB: &[Case] = &[
     (
+        "CREATE TABLE first (id INT PRIMARY KEY);
+        CREATE TABLE bereft (a INT, FOREIGN KEY (a) REFERENCES first (id) ON DELETE CASCADE);
+        SET foreign_key_checks = 0, binlog_format = ROW;\nDROP TABLE first;
+        CREATE TABLE first (id BIGINT PRIMARY KEY);\nINSERT INTO first VALUES (1), (2);
+        INSERT INTO bereft VALUES (1), (2);\nSET foreign_key_checks = 1;
+        DELETE FROM first WHERE id = 1",
+        Stop("foreign key that MariaDB may ignore"),
+    ),
+    (
+        "SET binlog_format = MIXED;\nDELETE FROM first WHERE id = 2",
+        Stop("foreign key that MariaDB may ignore"),
+    ),
+    (
+        "CREATE TABLE nearly (n INT, s VARCHAR(40));\nINSERT INTO nearly VALUES (1, '1.0'), (2, '3');
+        SET binlog_format = MIXED;\nDELETE FROM nearly WHERE n = s",
+        Same("SELECT * FROM nearly"),
+    ),
+    (
+        "INSERT INTO nearly VALUES (1, '1.00000000000000000001');
+        SET binlog_format = MIXED;\nDELETE FROM nearly WHERE n = s",
+        Stop("a text of more than 15 digits"),
+    ),
+    (
         "CREATE TABLE lacking (e ENUM('a', 'é'), s SET('a', 'é'), t TIME) CHARSET ascii;
         SET binlog_format = MIXED;\nINSERT INTO lacking VALUES ('é', 'a,ü', '-838:59:59')",
         Same("SELECT * FROM lacking"),
@@ -752,6 +775,55 @@ fn a_copy_has_every_row_and_byte_or_fails() {
     assert_eq!(verdict(), b"different");
     replica.run("DROP DATABASE d");
     assert_eq!(replica.error("COPY FROM REPLICATION SOURCE"), 1366);
+}
+
+#[test]
+fn a_copy_tells_an_empty_label_from_a_wrong_value() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(
+        "CREATE DATABASE d;\nCREATE TABLE d.t (id INT, e ENUM('2', '', '0'));\nSET sql_mode = '';
+        INSERT INTO d.t VALUES (1, 'wrong'), (2, ''), (3, '0'), (4, '2'), (5, NULL)",
+    );
+    let port = maria.address.port();
+    replica.run(&format!(
+        "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {port}, \
+         SOURCE_USER = 'root';\nCOPY FROM REPLICATION SOURCE"
+    ));
+    let query = "SELECT e, CAST(e AS UNSIGNED) FROM d.t ORDER BY id";
+    assert_eq!(replica.rows(query), source.rows(query));
+    let mut verdict = || replica.rows("COMPARE WITH REPLICATION SOURCE")[0][3].clone().unwrap();
+    assert_eq!(verdict(), b"same");
+    source.run("UPDATE d.t SET e = 2 WHERE id = 1");
+    assert_eq!(verdict(), b"different");
+}
+
+#[test]
+fn a_prepared_cascade_does_not_reach_a_child_that_was_added_later() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(LEDGER);
+    replica.follow(maria.address, "SOURCE_AUTO_POSITION = 0");
+    replica.await_total(&mut source);
+    replica.run("USE shop");
+    source.run(
+        "USE shop;
+        CREATE TABLE parent (id INT PRIMARY KEY);\nINSERT INTO parent VALUES (1), (2);
+        CREATE TABLE child (a INT, FOREIGN KEY (a) REFERENCES parent (id) ON DELETE CASCADE)",
+    );
+    let mut other = Client::connect(maria.address);
+    other.run("USE shop;\nSET binlog_format = ROW");
+    let mut overtake = |change: &str, id: u32| {
+        other.run(&format!(
+            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;\nXA START 'a';\n{change};\nXA END 'a';
+            XA PREPARE 'a'"
+        ));
+        source.run(&format!("SET foreign_key_checks = 0;\nINSERT INTO child VALUES ({id})"));
+        other.run("XA COMMIT 'a'");
+        skip_to_the_end(&mut source, &mut replica).concat()
+    };
+    assert_eq!(overtake("INSERT INTO parent VALUES (3)", 3), "");
+    assert!(overtake("DELETE FROM parent WHERE id = 1", 1).contains("did not see"));
 }
 
 #[test]

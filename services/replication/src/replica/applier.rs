@@ -64,6 +64,9 @@ pub trait Session: Send {
         changes: &'a Changes,
     ) -> BoxFuture<'a, Result<()>>;
 
+    /// Whether these changes of a table that has been opened may cascade to other rows.
+    fn may_cascade(&self, changes: &Changes) -> bool;
+
     /// Runs a statement that changes rows. It fails if the result could differ from the source's.
     fn execute<'a>(
         &'a mut self,
@@ -365,8 +368,12 @@ impl<'a> Applier<'a> {
 
     async fn apply(&mut self, txn: &Transaction, actions: &[Action<Changes>]) -> Result<()> {
         let mut savepoints = BTreeMap::from([(&[][..], txn.savepoint())]);
+        let mut is_overtaken = false;
         for action in actions {
             match action {
+                Action::Rows(changes) if is_overtaken && self.session.may_cascade(changes) => {
+                    return Err(within(&changes.table.name, xa::late_cascade()));
+                }
                 Action::Rows(changes) => {
                     let applied = self.session.apply(txn, changes).await;
                     applied.map_err(|error| within(&changes.table.name, error))?;
@@ -380,8 +387,11 @@ impl<'a> Applier<'a> {
                     txn.rollback_to(*savepoints.get(&name[..]).ok_or_else(unknown)?);
                 }
                 Action::Prepare(id, events) => xa::store(txn, id, events).await?,
-                Action::Forget(id) => xa::forget(txn, id).await?,
+                Action::Forget(id) => is_overtaken = xa::forget(txn, id).await?,
             }
+        }
+        if actions.iter().any(writes_unchecked_children) {
+            xa::overtake(txn).await?;
         }
         Ok(())
     }
@@ -437,6 +447,17 @@ fn check_replacement(table: &Table, rows: &[RowChange], gaps: &Gaps) -> Result<(
         ));
     }
     Ok(())
+}
+
+/// Whether an action may give a child to a row that the source has deleted or changed.
+fn writes_unchecked_children(action: &Action<Changes>) -> bool {
+    match action {
+        Action::Rows(Changes { table, foreign_key_checks, .. }) => {
+            !foreign_key_checks && table.foreign_keys.iter().any(|key| key.changes_rows())
+        }
+        Action::Statement(statement) => !statement.query.foreign_key_checks,
+        _ => false,
+    }
 }
 
 /// A duplicate in a unique index, or a KILL.

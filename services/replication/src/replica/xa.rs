@@ -3,7 +3,8 @@
 //! A source logs the events of one when it is prepared, and its outcome as a later transaction.
 //! The applier stores the events beside its position, and applies them at the commit. The source
 //! has kept the changed rows locked until then. It may have released those that were only read, so a
-//! statement that reads rows cannot be repeated at the commit.
+//! statement that reads rows cannot be repeated at the commit. Neither can a cascade, if a session
+//! has meanwhile written child rows without checking foreign keys.
 
 use super::{Replica, subject};
 use crate::binlog::event::{self, Event};
@@ -18,6 +19,8 @@ use sql_types::{Error, Result};
 
 /// An id, a slash and the number of a chunk follow.
 const PREFIX: &str = "r/xa/";
+/// An id follows. The key exists if child rows were written unchecked while it was prepared.
+const OVERTAKEN: &str = "r/xa-overtaken/";
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// What a transaction of the binlog is. An id is written as `XA COMMIT` takes it.
@@ -82,9 +85,28 @@ pub async fn load(txn: &Transaction, id: &str) -> Result<Option<Vec<Event>>> {
     Ok(Some(events))
 }
 
-pub async fn forget(txn: &Transaction, id: &str) -> Result<()> {
-    let chunks = scan(txn, &format!("{PREFIX}{id}/")).await?;
-    chunks.into_iter().try_for_each(|(key, _)| txn.delete(key).map_err(store_error))
+/// Returns whether the transaction was [overtaken](overtake).
+pub async fn forget(txn: &Transaction, id: &str) -> Result<bool> {
+    let marks = scan(txn, &format!("{OVERTAKEN}{id}/")).await?;
+    let was_overtaken = !marks.is_empty();
+    for (key, _) in marks.into_iter().chain(scan(txn, &format!("{PREFIX}{id}/")).await?) {
+        txn.delete(key).map_err(store_error)?;
+    }
+    Ok(was_overtaken)
+}
+
+/// Notes for all prepared transactions that child rows have been written without a check.
+pub async fn overtake(txn: &Transaction) -> Result<()> {
+    let mark = |id| txn.put(format!("{OVERTAKEN}{id}/").into(), Bytes::new());
+    prepared(txn).await?.into_iter().try_for_each(mark).map_err(store_error)
+}
+
+pub fn late_cascade() -> Error {
+    Error::unsupported(
+        "a cascade of a prepared XA transaction, after a session with foreign_key_checks=0 has \
+         written child rows that the source's cascade did not see; make its changes here, skip \
+         it and COMPARE WITH REPLICATION SOURCE",
+    )
 }
 
 /// Fails unless a statement of a prepared transaction has the same effect at the commit.
@@ -112,19 +134,22 @@ pub fn unknown(id: &str) -> Error {
 impl Replica {
     /// The ids of the source's XA transactions that are prepared and have not ended.
     pub async fn prepared_transactions(&self) -> Result<Vec<String>> {
-        let chunks = scan(&self.store.begin(Isolation::ReadCommitted), PREFIX).await?;
-        let id = |(key, _): (Bytes, Bytes)| key[PREFIX.len()..].strip_suffix(b"/000000").map(text);
-        Ok(chunks.into_iter().filter_map(id).collect())
+        prepared(&self.store.begin(Isolation::ReadCommitted)).await
     }
 
     /// Discards their events, since the replica will not see how they end.
     pub async fn forget_prepared(&self) -> Result<()> {
         let txn = self.store.begin(Isolation::ReadCommitted);
-        for (key, _) in scan(&txn, PREFIX).await? {
-            txn.delete(key).map_err(store_error)?;
+        for id in prepared(&txn).await? {
+            forget(&txn, &id).await?;
         }
         txn.commit().await.map(drop).map_err(store_error)
     }
+}
+
+async fn prepared(txn: &Transaction) -> Result<Vec<String>> {
+    let id = |(key, _): (Bytes, Bytes)| key[PREFIX.len()..].strip_suffix(b"/000000").map(text);
+    Ok(scan(txn, PREFIX).await?.into_iter().filter_map(id).collect())
 }
 
 fn id(written: &[u8]) -> String {

@@ -38,7 +38,7 @@ mod operation;
 mod partitions;
 mod programs;
 mod rebuild;
-mod references;
+pub mod references;
 mod repair;
 pub mod repeat;
 mod retry;

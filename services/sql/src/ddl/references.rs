@@ -161,7 +161,8 @@ fn follow(key: &mut ForeignKey, old: &Table, new: &Table) -> Result<()> {
     }
 }
 
-fn check_key(child: &Table, key: &mut ForeignKey, parent: &Table, strict: bool) -> Result<()> {
+/// Checks a key against its parent, and spells its columns as that does.
+pub fn check_key(child: &Table, key: &mut ForeignKey, parent: &Table, strict: bool) -> Result<()> {
     if parent.partitioning.is_some() {
         return Err(partitions::has_foreign_key());
     }

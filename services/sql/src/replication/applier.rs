@@ -129,6 +129,9 @@ impl replica::Session for Applier {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let mut cx = self.row_context();
+            if changes.is_mariadb && self.may_cascade(changes) {
+                cascades::check_types(&self.session.catalog, &changes.table)?;
+            }
             let (writer, session) = (self.writer(changes, &cx)?, &mut self.session);
             if changes.lacks_transactions {
                 engines::note_other(session, &changes.table).await?;
@@ -150,6 +153,12 @@ impl replica::Session for Applier {
             }
             Ok(())
         })
+    }
+
+    fn may_cascade(&self, changes: &Changes) -> bool {
+        changes.foreign_key_checks
+            && changes.rows.first().is_some_and(|it| it.before.is_some())
+            && self.session.catalog.cascades_from(&changes.table.name)
     }
 
     fn execute<'a>(
@@ -326,6 +335,10 @@ impl Applier {
         let calls = parsed.calls(&mut self.session, &cx)?;
         row_order::check_calls(&calls, false)?;
         if statement.query.is_mariadb {
+            if statement.query.foreign_key_checks {
+                let catalog = &self.session.catalog;
+                written.iter().try_for_each(|it| cascades::check_types(catalog, it))?;
+            }
             determinism::refuse(mariadb::differing_call(&calls))?;
             determinism::refuse(mariadb::string_as_number(text, &tokens, &calls))?;
         }
@@ -354,6 +367,9 @@ impl Applier {
         }
         if trials.into_iter().any(|changes| changes != Some(txn.events_since(start))) {
             return determinism::refuse(Some("div_precision_increment".into()));
+        }
+        if statement.query.is_mariadb {
+            determinism::refuse(mariadb::rounded_comparison(&calls, &cx))?;
         }
         check_local_times(&self.session, &cx)?;
         warnings::check(&statement.query, &written, &cx)

@@ -3,7 +3,7 @@
 
 use super::determinism::{is_word, refuse};
 use crate::catalog::{Catalog, StoredTable};
-use crate::ddl::alter;
+use crate::ddl::{alter, references};
 use crate::syntax::change::Change;
 use replication::Query;
 use sql_query::schema::{Column, ForeignKey, ReferentialAction, Table, same_name};
@@ -46,6 +46,22 @@ pub fn check_parent(catalog: &Catalog, table: &Table) -> Result<()> {
             "a cascading foreign key to a table whose engine ignores it on the source; drop the \
              key here",
         ));
+    }
+    Ok(())
+}
+
+/// MariaDB ignores a foreign key whose parent was created later with columns that do not fit it.
+pub fn check_types(catalog: &Catalog, parent: &Table) -> Result<()> {
+    for child in catalog.children(&parent.name).map(|it| &*it.table) {
+        let cascades = |key: &&ForeignKey| key.parent == parent.name && key.changes_rows();
+        for key in child.foreign_keys.iter().filter(cascades) {
+            references::check_key(child, &mut key.clone(), parent, true).map_err(|error| {
+                Error::unsupported(format!(
+                    "a cascading foreign key that MariaDB may ignore ({}); drop the key here",
+                    error.message
+                ))
+            })?;
+        }
     }
     Ok(())
 }

@@ -6,7 +6,7 @@
 
 use sql_query::BoundCall;
 use sql_query::syntax::{TokenWithSpan, byte_range};
-use sql_types::{Argument, Kind, Value};
+use sql_types::{Argument, Context, Kind, Value};
 
 const ANY: &str = "idftbDTo";
 const COMPARISONS: &str = "=,<>,<,<=,>,>=,<=>,between,in,nullif";
@@ -112,6 +112,18 @@ fn rounds_text(arguments: &[Argument]) -> bool {
     };
     let mut wide = arguments.iter().filter(|it| is_wide(it));
     wide.any(|number| arguments.iter().any(|it| differs_from(number, it)))
+}
+
+/// For a statement that has run. [`rounds_text`] goes by types, which cannot tell that a text has
+/// more digits than a double beside a number that has few.
+pub fn rounded_comparison(calls: &[BoundCall], cx: &Context) -> Option<String> {
+    let mixes = |BoundCall { name, arguments }: &BoundCall| {
+        COMPARISONS.split(',').any(|it| it == name)
+            && arguments.iter().any(|it| it.ty.is_string())
+            && arguments.iter().any(|it| it.ty.is_numeric())
+    };
+    (cx.has_rounded_text() && calls.iter().any(mixes))
+        .then(|| "MariaDB's own comparison of a number with a text of more than 15 digits".into())
 }
 
 /// MariaDB reads `x'01'` as a string where MySQL reads a number. They agree about `0x01`.
