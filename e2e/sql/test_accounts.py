@@ -88,6 +88,14 @@ def test_a_role_that_was_deleted_elsewhere_leaves_no_members(db):
     assert error_of(rows, db, "GRANT root TO member") == 1235
 
 
+def test_the_privileges_on_routines_are_listed(db, database):
+    rows(db, "CREATE PROCEDURE p() DO 1")
+    rows(db, "CREATE USER caller")
+    rows(db, "GRANT EXECUTE, ALTER ROUTINE ON PROCEDURE p TO caller")
+    listed = "SELECT Db, Routine_name, Routine_type, Proc_priv FROM mysql.procs_priv"
+    assert rows(db, listed) == [(database, "p", "PROCEDURE", "Execute,Alter Routine")]
+
+
 def test_only_writes_that_a_replica_can_repeat_are_logged_as_statements(db):
     rows(db, "CREATE TABLE t (id INT PRIMARY KEY, a DOUBLE)")
     rows(db, "CREATE TABLE counted (id SERIAL)")

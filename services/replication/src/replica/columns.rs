@@ -10,9 +10,6 @@ use sql_query::schema::{self, ColumnDefault, Table, TableName, same_name};
 use sql_query::syntax::{string_bytes, tokenize};
 use sql_types::{Charset, Context, FLOATING, Kind, Result, SqlMode};
 
-/// Precedes a text that is sent in its column's own character set. UTF-8 never has this byte.
-pub const OWN_BYTES: u8 = 0xFF;
-
 /// A row of SHOW FULL COLUMNS.
 pub struct Column {
     pub name: String,
@@ -153,8 +150,8 @@ impl Column {
     }
 
     /// Whether it may hold codes without a character, which the source would send as `?`.
-    fn is_read_as_bytes(&self) -> bool {
-        matches!(&*self.charset, "ascii" | "gbk" | "gb18030")
+    pub fn is_read_as_bytes(&self) -> bool {
+        matches!(&*self.charset, "gbk" | "gb18030")
             && !self.ty.starts_with("enum")
             && !self.ty.starts_with("set")
     }
@@ -165,9 +162,7 @@ impl Column {
         let name = quote(&self.name);
         if self.ty.starts_with("float") || self.ty.starts_with("double(") {
             format!("CAST({name} AS DOUBLE)")
-        } else if self.is_read_as_bytes() {
-            format!("CONCAT(x'{OWN_BYTES:02X}', CAST({name} AS BINARY))")
-        } else if self.charset == "ascii" {
+        } else if self.charset == "ascii" || self.is_read_as_bytes() {
             format!("CAST({name} AS BINARY)")
         } else {
             name

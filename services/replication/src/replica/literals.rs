@@ -1,6 +1,5 @@
 //! Writes rows that the source has sent as text in the form that an INSERT needs.
 
-use super::columns::OWN_BYTES;
 use super::documents;
 use bytes::Bytes;
 use sql_types::{Result, Value};
@@ -57,9 +56,6 @@ pub fn write_row(
             {
                 parameters.push(json.into());
                 out.push(b'?');
-            }
-            (Some(text), Form::Text) if text.first() == Some(&OWN_BYTES) => {
-                write_bytes(&text[1..], out);
             }
             (Some(text), _) => write_text(text, out),
         }

@@ -1,11 +1,13 @@
 //! The tables of the database `mysql`, and those of `information_schema` about roles.
 
 use super::privileges::{self, Level};
+use crate::access::{ALTER_ROUTINE, EXECUTE, routine_parts, rule_parts};
 use crate::listing::{Row, row};
 use crate::session::Session;
 use crate::users::{self, Account, Directory, HIDDEN_PASSWORD};
 use sql_query::schema::Table;
 use sql_types::Value;
+use std::collections::{BTreeMap, BTreeSet};
 
 const NULL: Value = Value::Null;
 
@@ -38,6 +40,7 @@ pub async fn mysql(session: &Session, table: &Table) -> Vec<Row> {
             "tables_priv" => rows.extend(granted(Level::Table).into_iter().map(|(on, given)| {
                 row![host, &*on[0], name, &*on[1], "", NULL, set_of(&given), ""]
             })),
+            "procs_priv" => rows.extend(routine_grants(account)),
             "global_grants" => {
                 let dynamic =
                     granted(Level::Global).into_values().flatten().filter(|it| it.contains('_'));
@@ -97,6 +100,23 @@ fn applicable(directory: &Directory, own: &Account) -> Vec<Row> {
             let is_default = grantee.default_roles.contains(&role.user.name);
             rows.push([names, row!["NO", word(is_default), "NO"]].concat());
         }
+    }
+    rows
+}
+
+fn routine_grants(account: &Account) -> Vec<Row> {
+    let mut actions: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+    for (action, resource) in account.user.grants.iter().filter_map(|rule| rule_parts(rule)) {
+        if let Some(routine) = routine_parts(resource) {
+            actions.entry(routine).or_default().insert(action);
+        }
+    }
+    let mut rows = Vec::new();
+    for ((database, kind, name), given) in actions {
+        let labels = [(EXECUTE.name, "Execute"), (ALTER_ROUTINE.name, "Alter Routine")];
+        let held = labels.into_iter().filter(|it| given.contains(it.0) || given.contains("*"));
+        let held = Vec::from_iter(held.map(|(_, label)| label)).join(",");
+        rows.push(row![&*account.host, database, &*account.name, name, kind, "", held, NULL]);
     }
     rows
 }
