@@ -160,3 +160,4 @@ SELECT id, ROUND(MATCH (s) AGAINST ('数据库'), 4) r FROM z HAVING r <> 0 ORDE
 SELECT id, ROUND(MATCH (s) AGAINST ('库'), 4) r FROM z HAVING r <> 0 ORDER BY id;
 SELECT id, ROUND(MATCH (s) AGAINST ('，仓'), 4) r FROM z HAVING r <> 0 ORDER BY id;
 SELECT id, ROUND(MATCH (s) AGAINST ('"管理 系统"'), 4) r FROM z HAVING r <> 0 ORDER BY id;
+SELECT @@innodb_ft_min_token_size, @@innodb_ft_max_token_size, @@innodb_ft_enable_stopword, @@ngram_token_size, @@ft_min_word_len;

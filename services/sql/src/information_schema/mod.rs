@@ -7,7 +7,8 @@ mod accounts;
 pub mod definitions;
 mod lock_table;
 mod locks;
-pub mod privileges;
+pub mod partitions;
+mod privileges;
 pub mod programs;
 pub mod server;
 pub mod status;
@@ -90,7 +91,8 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
         rows.extend(names().map(definitions::system_view));
     }
     if table.name.name == "PARTITIONS" {
-        rows = rows.iter().map(definitions::partition).collect();
+        let cx = session.new_context();
+        rows = rows.iter().flat_map(|table| partitions::rows(&catalog, table, &cx)).collect();
     }
     rows.iter_mut().for_each(|row| row.truncate(table.columns.len()));
     Ok(rows)
