@@ -156,12 +156,19 @@ impl Column {
             && !self.ty.starts_with("set")
     }
 
+    /// Whether this is an ENUM in which a label looks like what is stored for a wrong value.
+    pub fn has_empty_label(&self) -> bool {
+        self.ty.starts_with("enum(") && self.labels.iter().any(String::is_empty)
+    }
+
     /// A FLOAT is shown with six digits and a DOUBLE(M, D) with D, which is not all that they have.
     /// A byte that is not ASCII in a column of that set is shown as `?`.
     fn exact(&self) -> String {
         let name = quote(&self.name);
         if self.ty.starts_with("float") || self.ty.starts_with("double(") {
             format!("CAST({name} AS DOUBLE)")
+        } else if self.has_empty_label() {
+            format!("CAST({name} AS UNSIGNED)")
         } else if self.charset == "ascii" || self.is_read_as_bytes() {
             format!("CAST({name} AS BINARY)")
         } else {

@@ -337,10 +337,7 @@ impl<'a> Copier<'a> {
         let (name, names) = (&table.object.name, stored.iter().map(|it| quote(&it.name)));
         let start =
             format!("INSERT INTO {} ({}) VALUES ", path(name), Vec::from_iter(names).join(", "));
-        let forms = Vec::from_iter(stored.iter().map(|column| match column.is_read_as_bytes() {
-            true => Form::Bytes,
-            false => Form::of(&column.ty),
-        }));
+        let forms = Vec::from_iter(stored.iter().map(|column| Form::of(column)));
         let query = columns::select(&self.connection, name, stored.iter().copied());
         let (mut statement, mut parameters, mut bytes, mut count) = (Vec::new(), Vec::new(), 0, 0);
         let mut truncations = 0;

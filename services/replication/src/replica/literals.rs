@@ -1,5 +1,6 @@
 //! Writes rows that the source has sent as text in the form that an INSERT needs.
 
+use super::columns::Column;
 use super::documents;
 use bytes::Bytes;
 use sql_types::{Result, Value};
@@ -10,19 +11,21 @@ pub enum Form {
     Text,
     /// An ENUM without an empty label. An empty text is what the source has made of a wrong value.
     Label,
+    /// The number of a label, in an ENUM that has an empty one. A wrong value has the number 0.
+    LabelNumber,
     Bytes,
     Json,
 }
 
 impl Form {
-    /// The form for a type as SHOW COLUMNS has it.
-    pub fn of(ty: &str) -> Form {
+    pub fn of(column: &Column) -> Form {
+        let ty = &*column.ty;
         let is_bytes = ["binary", "varbinary", "bit"].iter().any(|it| ty.starts_with(it));
-        let has_empty_label = ["('',", ",'',", ",'')", "('')"].iter().any(|it| ty.contains(it));
         match ty {
-            _ if ty.starts_with("enum(") && !has_empty_label => Form::Label,
+            _ if column.has_empty_label() => Form::LabelNumber,
+            _ if ty.starts_with("enum(") => Form::Label,
             "json" => Form::Json,
-            _ if is_bytes || ty.ends_with("blob") => Form::Bytes,
+            _ if is_bytes || ty.ends_with("blob") || column.is_read_as_bytes() => Form::Bytes,
             _ => Form::Text,
         }
     }
@@ -31,7 +34,7 @@ impl Form {
 /// How many of a row's values are those of an ENUM that has none of its labels.
 pub fn missing_labels(row: &[Option<Bytes>], forms: &[Form]) -> usize {
     let is_missing = |(value, form): &(&Option<Bytes>, &Form)| {
-        matches!(form, Form::Label) && value.as_ref().is_some_and(Bytes::is_empty)
+        matches!((form, value.as_deref()), (Form::Label, Some(b"")) | (Form::LabelNumber, Some(b"0")))
     };
     row.iter().zip(forms).filter(is_missing).count()
 }
@@ -51,6 +54,9 @@ pub fn write_row(
         match (value, form) {
             (None, _) => out.extend(b"NULL"),
             (Some(bytes), Form::Bytes) => write_bytes(bytes, out),
+            (Some(number), Form::LabelNumber) if number.iter().all(u8::is_ascii_digit) => {
+                out.extend(number);
+            }
             (Some(text), Form::Json)
                 if let Some(json) = documents::restore(text, types.and_then(Option::as_deref))? =>
             {
