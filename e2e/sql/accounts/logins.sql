@@ -72,3 +72,21 @@ DROP USER 'app'@'127.0.0.3'
 login app new from 127.0.1.7
 DROP USER app, 'app'@'127.0.1.%', 'app'@'127.0.2.0/255.255.255.0', 'app'@'127.0.3.0/24'
 DROP DATABASE sites
+
+# A view has the privileges of the account that its DEFINER names.
+CREATE DATABASE seen
+CREATE TABLE seen.secret (a INT)
+CREATE USER 'two'@'127.0.0.2'
+CREATE USER two IDENTIFIED WITH mysql_native_password BY 'any'
+GRANT SELECT ON seen.* TO 'two'@'127.0.0.2'
+GRANT CREATE VIEW ON seen.* TO two
+CREATE DEFINER = 'two'@'127.0.0.2' VIEW seen.allowed AS SELECT * FROM seen.secret
+CREATE DEFINER = 'two'@'%' VIEW seen.denied AS SELECT * FROM seen.secret
+SELECT * FROM seen.allowed
+SELECT * FROM seen.denied
+login two any
+u> CREATE DEFINER = 'two'@'%' VIEW seen.own AS SELECT 1
+u> CREATE DEFINER = 'two'@'127.0.0.2' VIEW seen.other AS SELECT 1
+SELECT TABLE_NAME, DEFINER FROM information_schema.VIEWS WHERE TABLE_SCHEMA = 'seen' ORDER BY 1
+DROP DATABASE seen
+DROP USER two, 'two'@'127.0.0.2'

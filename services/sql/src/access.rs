@@ -235,6 +235,21 @@ impl Access {
         Definer { user: if name.is_empty() { self.account_name() } else { name }, host }
     }
 
+    /// The user that a view's DEFINER names. It may not exist.
+    pub fn user_of(&self, Definer { user, host }: &Definer) -> String {
+        let all = self.users.read();
+        let found = all.find(user, host).or_else(|| all.find(user, ANY_HOST));
+        found.map_or_else(|| user.clone(), |it| it.user.name.clone())
+    }
+
+    /// The DEFINER of a view that belongs to this user.
+    pub fn definer_for(&self, user: &str) -> Definer {
+        let all =
+            self.caller.as_ref().map_or_else(|| self.users.read(), |it| self.users.recent(it));
+        let (user, host) = all.get(user).map_or((user, ANY_HOST), |it| (&*it.name, &*it.host));
+        Definer { user: user.to_owned(), host: host.to_owned() }
+    }
+
     /// What the definer of a stored program may do, if there is such an account.
     pub fn of_definer(&self, Definer { user, host }: &Definer) -> Option<Access> {
         let address = self.caller.as_ref().map_or(([127, 0, 0, 1], 0).into(), |it| it.address);

@@ -162,7 +162,7 @@ fn replace_options(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
 }
 
 /// A CREATE VIEW or ALTER VIEW that names its definer, who would otherwise be a replica's applier.
-pub fn with_definer(text: &[u8], mode: SqlMode, definer: &str) -> Result<Vec<u8>> {
+pub fn with_definer(text: &[u8], mode: SqlMode, definer: &access::Definer) -> Result<Vec<u8>> {
     let tokens = tokenize(text, mode)?;
     let start_of = |words: &[&str]| {
         let is_one = |word: &str| words.iter().any(|it| it.eq_ignore_ascii_case(word));
@@ -170,7 +170,7 @@ pub fn with_definer(text: &[u8], mode: SqlMode, definer: &str) -> Result<Vec<u8>
         found.map_or(text.len(), |token| byte_range(token).start)
     };
     let (start, end) = (start_of(&["DEFINER", "SQL", "VIEW"]), start_of(&["SQL", "VIEW"]));
-    let clause = format!("DEFINER = {}@`%` ", quote_name(definer));
+    let clause = format!("DEFINER = {}@{} ", quote_name(&definer.user), quote_name(&definer.host));
     Ok([&text[..start], clause.as_bytes(), &text[end..]].concat())
 }
 

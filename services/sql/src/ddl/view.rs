@@ -21,7 +21,8 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
         op.session.access.require(&access::DROP, &name)?;
     }
     let user = &op.session.access;
-    let (definer, account) = match statement.definer.clone().filter(|name| name != user.user()) {
+    let named = statement.definer.as_ref().map(|it| user.user_of(it));
+    let (definer, account) = match named.filter(|name| name != user.user()) {
         Some(other) if other != user.account_name() => {
             user.require_on_server(&access::ADMIN)?;
             (other.clone(), other)
@@ -30,7 +31,7 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
     };
     let logged = match statement.definer {
         Some(_) => op.text.to_vec(),
-        None => binlog::with_definer(op.text, op.cx.mode, &account)?,
+        None => binlog::with_definer(op.text, op.cx.mode, &user.definer_for(&account))?,
     };
     op.lock(|_| [name.clone()].into()).await?;
     let mut edit = op.edit().await?;

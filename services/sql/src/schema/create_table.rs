@@ -2,6 +2,7 @@
 
 use super::indexes::public_indexes;
 use super::{columns, indexes, partition_text};
+use crate::access::Definer;
 use crate::catalog::{StoredTable, StoredView};
 use crate::text::{hex, quote_name, quote_names, quote_string};
 use sql_query::schema::{
@@ -46,14 +47,15 @@ pub fn table(stored: &StoredTable, next_id: Option<u64>, cx: &Context) -> Result
 }
 
 /// The query has no aliases for its items, so the columns are always listed.
-pub fn view(stored: &StoredView) -> String {
-    let (definer, name) = (quote_name(&stored.definer), quote_name(&stored.view.name.name));
+pub fn view(stored: &StoredView, definer: &Definer) -> String {
+    let definer = format!("{}@{}", quote_name(&definer.user), quote_name(&definer.host));
+    let name = quote_name(&stored.view.name.name);
     let columns = quote_names(stored.view.columns.iter().map(|name| &**name), ",");
     let algorithm = if stored.view.materialized { "TEMPTABLE" } else { "UNDEFINED" };
     let check = if stored.view.checks_writes { " WITH CASCADED CHECK OPTION" } else { "" };
     let (security, query) = (stored.security(), &stored.view.query);
     format!(
-        "CREATE ALGORITHM={algorithm} DEFINER={definer}@`%` SQL SECURITY {security} VIEW {name} \
+        "CREATE ALGORITHM={algorithm} DEFINER={definer} SQL SECURITY {security} VIEW {name} \
          ({columns}) AS {query}{check}"
     )
 }

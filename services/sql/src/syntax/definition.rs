@@ -5,6 +5,7 @@ use super::change::{Change, IndexKind};
 use super::column::CollationSpec;
 use super::cursor::{Cursor, Name};
 use super::table::{self, CreateTable};
+use crate::access::Definer;
 use sql_query::syntax::Token;
 use sql_types::{Collation, Error, Result, SqlMode};
 
@@ -28,7 +29,7 @@ pub struct CreateView {
     pub columns: Vec<String>,
     pub query: Vec<u8>,
     /// `None` for the current user.
-    pub definer: Option<String>,
+    pub definer: Option<Definer>,
     pub runs_as_invoker: bool,
     pub materialized: bool,
     pub checks_writes: bool,
@@ -146,7 +147,9 @@ fn view(cursor: &mut Cursor, existing: ExistingView) -> Result<Definition> {
     let materialized = cursor.take("ALGORITHM")
         && cursor.skip_equals().expect_any(&["UNDEFINED", "MERGE", "TEMPTABLE"])? == "TEMPTABLE";
     let named = cursor.take("DEFINER");
-    let definer = if named { account::user(cursor.skip_equals())?.name } else { None };
+    let account = if named { account::user(cursor.skip_equals())? } else { account::User::CURRENT };
+    let host = account.host().to_owned();
+    let definer = account.name.map(|user| Definer { user, host });
     let runs_as_invoker =
         !cursor.take("SQL SECURITY DEFINER") && cursor.take("SQL SECURITY INVOKER");
     refuse_missing(cursor)?;
