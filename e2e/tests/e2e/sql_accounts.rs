@@ -32,11 +32,12 @@ fn hosts_are_enforced_only_where_the_setting_says_so() {
         let serves = || nodes.try_query(0, "SELECT 1").ok();
         wait::until("SQL", wait::READY, serves);
     };
-    let logs_in = |nodes: &SqlServers, user: &str| {
+    let runs = |nodes: &SqlServers, user: &str, statement: &str| {
         let mut client = nodes.client("mariadb");
         client.args(["--no-defaults", "-h127.0.0.1", &format!("-P{}", nodes.ports.start)]);
-        client.args(["-u", user, "-e", "DO 1"]).output().unwrap().status.success()
+        client.args(["-u", user, "-e", statement]).output().unwrap().status.success()
     };
+    let logs_in = |nodes: &SqlServers, user: &str| runs(nodes, user, "DO 1");
     let (enforce, ignore) = (ENFORCE, "account_hosts = \"ignore\"");
     nodes.query(0, "CREATE USER early@'10.%'");
     restart(&mut nodes, enforce, ignore);
@@ -44,8 +45,11 @@ fn hosts_are_enforced_only_where_the_setting_says_so() {
         nodes.query(0, "CREATE USER late@'10.%'; SHOW WARNINGS; GRANT PROCESS ON *.* TO late");
     assert!(warnings.contains("is ignored"), "{warnings}");
     assert_eq!([logs_in(&nodes, "early"), logs_in(&nodes, "late")], [false, true]);
+    nodes.query(0, "CREATE DATABASE own; GRANT ALL ON own.* TO late");
+    assert!(runs(&nodes, "late", "CREATE PROCEDURE own.p() SELECT 1"));
     restart(&mut nodes, ignore, enforce);
     assert!(!logs_in(&nodes, "late"));
+    assert_eq!(nodes.query(0, "CALL own.p()"), "1\n");
 }
 
 #[test]

@@ -229,9 +229,15 @@ impl Access {
         Some(Access::new(Arc::clone(&self.users), Some(caller), name.to_owned()))
     }
 
-    /// This user as the definer of a new stored program.
+    /// This user as the definer of a new stored program. It has the account's host even while that
+    /// is ignored, so that the program still runs once hosts are enforced.
     pub fn as_definer(&self) -> Definer {
         let (name, host) = self.name.clone();
+        let named = |caller: &Caller| {
+            let directory = self.users.recent(caller);
+            directory.of(caller).map(|account| account.named_host.clone())
+        };
+        let host = self.caller.as_ref().and_then(named).unwrap_or(host);
         Definer { user: if name.is_empty() { self.account_name() } else { name }, host }
     }
 

@@ -66,6 +66,8 @@ pub struct Account {
     pub name: String,
     /// The host that is enforced.
     pub host: String,
+    /// The host that it was given, enforced or not.
+    pub named_host: String,
     /// The users of the roles that were granted to it.
     pub roles: BTreeSet<String>,
     pub default_roles: BTreeSet<String>,
@@ -177,6 +179,7 @@ impl Account {
         Account {
             name: newest(NAME).unwrap_or_else(|| user.name.clone()),
             host: host.unwrap_or_else(|| ANY_HOST.into()),
+            named_host: newest(HOST).or(newest(IGNORED_HOST)).unwrap_or_else(|| ANY_HOST.into()),
             default_roles: &values(DEFAULT_ROLE) & &roles,
             roles,
             user,
