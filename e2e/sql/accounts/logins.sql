@@ -90,3 +90,15 @@ u> CREATE DEFINER = 'two'@'127.0.0.2' VIEW seen.other AS SELECT 1
 SELECT TABLE_NAME, DEFINER FROM information_schema.VIEWS WHERE TABLE_SCHEMA = 'seen' ORDER BY 1
 DROP DATABASE seen
 DROP USER two, 'two'@'127.0.0.2'
+
+# Programs that lose their definer are pointed out.
+CREATE DATABASE owned
+CREATE USER owner
+CREATE DEFINER = owner PROCEDURE owned.p() SELECT 1
+RENAME USER owner TO 'owner'@'10.%'
+SHOW WARNINGS
+CALL owned.p()
+CREATE DEFINER = 'owner'@'10.%' PROCEDURE owned.q() SELECT 1
+DROP USER 'owner'@'10.%'
+SHOW WARNINGS
+DROP DATABASE owned

@@ -2,6 +2,7 @@
 
 use super::{roles, users};
 use crate::access::{self, Access, EMPTY_PRIVILEGES, PRIVILEGES, rule_parts};
+use crate::catalog::programs::Detail;
 use crate::engine::Engine;
 use crate::session::Session;
 use crate::syntax::account::{Account as Statement, Grant, Target, User};
@@ -10,6 +11,7 @@ use crate::users::{Account, Directory, Users, restricts};
 use kit::{UserChange, UserError};
 use sql_query::schema::TableName;
 use sql_types::{Context, Error, Level, Result};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub async fn execute(session: &Session, cx: &Context, statement: &Statement) -> Result<()> {
@@ -43,7 +45,7 @@ pub struct Accounts<'a> {
     pub access: &'a Access,
     pub users: &'a Users,
     pub cx: &'a Context,
-    engine: &'a Engine,
+    engine: &'a Arc<Engine>,
 }
 
 impl<'a> Accounts<'a> {
@@ -109,6 +111,27 @@ impl<'a> Accounts<'a> {
         self.users.forget();
         self.access.audit("account", user, changed.is_ok());
         changed.map_err(user_error)
+    }
+
+    /// Warns that the stored programs of an account are about to lose their definer.
+    pub async fn warn_of_programs(&self, account: &Account) -> Result<()> {
+        let (catalog, mut kinds) = (self.engine.newest_catalog().await?, BTreeSet::new());
+        let (name, host) = (&account.name, &account.named_host);
+        for program in catalog.programs.iter() {
+            if program.definer.user == *name && program.definer.host == *host {
+                kinds.insert(match program.detail {
+                    Detail::Routine(_) => "a stored routine",
+                    Detail::Trigger(_) => "a trigger",
+                    Detail::Event(_) => "an event",
+                });
+            }
+        }
+        for kind in kinds {
+            let message =
+                format!("User '{name}'@'{host}' is referenced as a definer account in {kind}.");
+            self.cx.record(Level::Warning, Error::new(4005, message));
+        }
+        Ok(())
     }
 
     pub async fn delete(&self, user: &str) -> Result<()> {

@@ -122,13 +122,14 @@ pub async fn drop(
     let (directory, mut found) = (accounts.read(), Vec::new());
     for user in users {
         match accounts.find(&directory, user) {
-            Some(account) => found.push(&account.user.name),
+            Some(account) => found.push(account),
             None => accounts.tolerate(if_exists, 3162, user, operation)?,
         }
     }
-    for user in found {
-        roles::forget(accounts, user).await?;
-        accounts.delete(user).await?;
+    for account in found {
+        accounts.warn_of_programs(account).await?;
+        roles::forget(accounts, &account.user.name).await?;
+        accounts.delete(&account.user.name).await?;
     }
     Ok(())
 }
@@ -153,6 +154,7 @@ pub async fn rename(accounts: &Accounts<'_>, pairs: &[(User, User)]) -> Result<(
         if is_enforced && new.host() != ANY_HOST {
             warn_of_administrator(accounts, account);
         }
+        accounts.warn_of_programs(account).await?;
         let grant = vec![host_rule(accounts, new, is_enforced)];
         accounts.change(&account.user.name, UserChange { revoke, grant, ..<_>::default() }).await?;
     }
