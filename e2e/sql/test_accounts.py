@@ -143,3 +143,13 @@ def test_scripts_in_gbk_are_split_where_mysql_splits_them(db, database):
         rows(chinese, "CREATE TABLE u (a CHAR(1) PRIMARY KEY) SELECT '誠' a")
         with pytest.raises(Exception, match="Duplicate entry"):
             rows(chinese, "INSERT INTO u VALUES (%s)", ["誠"])
+
+
+def test_set_password_in_a_procedure_leaves_the_definers_password_alone(db, database):
+    """MySQL refuses it too, with error 1044."""
+    rows(db, "CREATE USER author IDENTIFIED BY 'kept', visitor")
+    rows(db, f"GRANT EXECUTE ON {database}.* TO author, visitor")
+    rows(db, "CREATE DEFINER = author PROCEDURE renew() SET PASSWORD = 'new'")
+    with connect(user="visitor") as visitor:
+        assert error_of(rows, visitor, f"CALL {database}.renew()") == 1235
+    connect(user="author", password="kept").close()

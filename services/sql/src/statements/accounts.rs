@@ -21,6 +21,16 @@ pub async fn execute(session: &Session, cx: &Context, statement: &Statement) -> 
             users::create(accounts, users, *if_not_exists, options).await
         }
         Statement::Alter { users, if_exists, options } => {
+            // In MySQL, SET PASSWORD means the caller there, and ALTER USER USER() the definer.
+            let login = session.programs.login.as_ref();
+            if login.is_some_and(|it| it.account_name() != session.access.account_name())
+                && users.iter().any(|it| it.user.name.is_none() && it.password.is_some())
+            {
+                return Err(Error::unsupported(
+                    "a new password for an unnamed account in a program that runs as another user; \
+                     name the account, or use SQL SECURITY INVOKER",
+                ));
+            }
             users::alter(accounts, users, *if_exists, options).await
         }
         Statement::Drop { users, if_exists, are_roles } => {
