@@ -102,3 +102,20 @@ CREATE DEFINER = 'owner'@'10.%' PROCEDURE owned.q() SELECT 1
 DROP USER 'owner'@'10.%'
 SHOW WARNINGS
 DROP DATABASE owned
+
+# A session keeps its active roles in its own programs.
+CREATE DATABASE mine
+CREATE TABLE mine.t (a INT)
+CREATE ROLE reader
+GRANT SELECT ON mine.t TO reader
+CREATE USER fay IDENTIFIED WITH mysql_native_password BY 'f'
+GRANT reader TO fay
+GRANT EXECUTE ON mine.* TO fay
+CREATE DEFINER = fay PROCEDURE mine.p() SELECT COUNT(*) n FROM mine.t
+login fay f
+u> CALL mine.p()
+u> SET ROLE reader
+u> SELECT CURRENT_ROLE()
+u> CALL mine.p()
+DROP DATABASE mine
+DROP USER fay, reader

@@ -268,7 +268,13 @@ impl Access {
         };
         let recent = self.caller.as_ref().and_then(|own| find(self.users.recent(own)));
         let caller = recent.or_else(|| find(self.users.read()))?;
-        Some(Access::new(Arc::clone(&self.users), Some(caller), user.clone()))
+        let is_own = self.caller.as_ref() == Some(&caller);
+        let mut access = Access::new(Arc::clone(&self.users), Some(caller), user.clone());
+        // As in MySQL, a session keeps its active roles in its own programs.
+        if is_own {
+            access.roles.clone_from(&self.roles);
+        }
+        Some(access)
     }
 
     pub fn is_definer(&self, definer: &Definer) -> bool {
