@@ -119,3 +119,10 @@ u> SELECT CURRENT_ROLE()
 u> CALL mine.p()
 DROP DATABASE mine
 DROP USER fay, reader
+
+# RENAME USER frees the old host.
+CREATE USER 'moved'@'10.1.%', 'moved'@'10.2.%'
+RENAME USER 'moved'@'10.2.%' TO 'moved'@'10.3.%'
+CREATE USER 'moved'@'10.2.%'
+SELECT Host FROM mysql.user WHERE User = 'moved' ORDER BY Host
+DROP USER 'moved'@'10.1.%', 'moved'@'10.2.%', 'moved'@'10.3.%'

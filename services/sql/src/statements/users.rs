@@ -44,12 +44,14 @@ pub async fn create(
             None => name.clone(),
             Some(_) => {
                 change.grant.push(rule(users::NAME, name));
-                format!("{name}@{}", user.host())
+                // An account that RENAME USER has given another host may still have this name.
+                let mut key = format!("{name}@{}", user.host());
+                while directory.get(&key).is_some() {
+                    key.push('+');
+                }
+                key
             }
         };
-        if directory.get(&key).is_some() {
-            return Err(failed(operation, user));
-        }
         change.enabled = Some(true);
         change.grant.extend(granted.iter().cloned());
         change.grant.push(host_rule(accounts, user, directory.enforces_hosts));
