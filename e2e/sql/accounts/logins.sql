@@ -126,3 +126,13 @@ RENAME USER 'moved'@'10.2.%' TO 'moved'@'10.3.%'
 CREATE USER 'moved'@'10.2.%'
 SELECT Host FROM mysql.user WHERE User = 'moved' ORDER BY Host
 DROP USER 'moved'@'10.1.%', 'moved'@'10.2.%', 'moved'@'10.3.%'
+
+# A user also chooses its default roles with ALTER USER.
+CREATE ROLE chosen
+CREATE USER gil IDENTIFIED WITH mysql_native_password BY 'g'
+GRANT chosen TO gil
+login gil g
+u> ALTER USER gil DEFAULT ROLE chosen
+login gil g
+u> SELECT CURRENT_ROLE()
+DROP USER gil, chosen

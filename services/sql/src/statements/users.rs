@@ -79,7 +79,13 @@ pub async fn alter(
         let found = accounts.find(&directory, user);
         let is_own = found.is_some_and(|it| accounts.is_own(it));
         let only_password = matches!(password, Some(Password::Given(_))) && options.is_empty();
-        if !(is_own && only_password) {
+        let only_roles = password.is_none()
+            && options.default_roles.is_some()
+            && matches!(
+                options,
+                Options { requires_tls: None, is_locked: None, max_connections: None, .. }
+            );
+        if !(is_own && (only_password || only_roles)) {
             accounts.require_administrator()?;
         }
         let Some(account) = found else {
