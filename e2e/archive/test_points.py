@@ -1,12 +1,24 @@
 """Points of a cluster that is in an unusual state."""
 
 import shutil
+import socket
+import struct
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 from kazoo.security import make_digest_acl
 from servers import Background, Cluster, Proxy, points, underpin, until
 from workload import seconds
+
+
+def sized(data):
+    return struct.pack(">i", len(data)) + data
+
+
+GET = struct.pack(">ii", 1, 4) + sized(b"/private") + b"\0"
+SET = struct.pack(">ii", 2, 5) + sized(b"/private") + sized(b"changed") + struct.pack(">i", -1)
+SCHEME = struct.pack(">iii", -4, 100, 0) + sized(b"underpin-administrator") + sized(b"")
+NO_AUTH = -102
 
 
 def test_private_znodes_need_no_password(tmp_path):
@@ -35,6 +47,36 @@ def test_private_znodes_need_no_password(tmp_path):
         for path in ["/private/child", "/copy/child"]:
             assert (tree.get(path)[0], tree.get_acls(path)[0]) == (b"second", acls)
         tree.stop()
+
+
+def test_the_scheme_of_backups_only_reads(tmp_path):
+    with Cluster(tmp_path) as cluster:
+        tree = cluster.tree()
+        tree.create("/private", b"first", acl=[make_digest_acl("ann", "secret", all=True)])
+        tree.stop()
+        cluster.redis().execute_command("ACL SETUSER default resetpass >long-enough")
+        login = b"Authorization: Basic ZGVmYXVsdDpsb25nLWVub3VnaA==\r\n"
+        assert codes_over_http(cluster, login, [GET, SCHEME, GET, SET]) == [NO_AUTH, 0, 0, NO_AUTH]
+
+
+def codes_over_http(cluster, login, requests):
+    """The error codes of ZooKeeper requests in one session of the HTTP port."""
+    address = ("127.0.0.1", cluster.port("http"))
+    with socket.create_connection(address, 60) as connection, connection.makefile("rb") as answers:
+        connection.sendall(
+            b"POST /v1/tree/session HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: upgrade\r\n"
+            b"Upgrade: zookeeper\r\nContent-Type: application/json\r\n" + login + b"\r\n"
+        )
+        assert b" 101 " in answers.readline()
+        while answers.readline().strip():
+            pass
+
+        def call(request):
+            connection.sendall(sized(request))
+            return answers.read(struct.unpack(">i", answers.read(4))[0])
+
+        call(struct.pack(">iqiq", 0, 0, 30_000, 0) + sized(bytes(16)) + b"\0")
+        return [struct.unpack(">i", call(request)[12:16])[0] for request in requests]
 
 
 def covers(cluster, archive, moment):

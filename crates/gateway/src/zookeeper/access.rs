@@ -29,6 +29,8 @@ pub(super) struct Identity {
     vouched: Option<Bytes>,
     /// It knows the password of `super`, for whom no rule holds.
     pub(super) above: bool,
+    /// It has asked to read past all access lists, and so may change nothing.
+    pub(super) only_reads: bool,
     /// Users without a password are not for it.
     barred: bool,
     http: bool,
@@ -42,6 +44,7 @@ impl Identity {
             incarnation: 0,
             vouched: None,
             above: false,
+            only_reads: false,
             barred: false,
             http: false,
         }
@@ -194,7 +197,8 @@ impl Identity {
     /// Whether it may do all that a request asks for. Writes and refusals are noted.
     pub(super) fn may(&self, shared: &Shared, command: &'static str, asked: &Request) -> bool {
         let policy = &shared.options.policy;
-        if !(shared.guard.is_ruled() || policy.required || policy.audit || self.barred) {
+        let is_held = self.only_reads && matches!(asked, Request::One(_) | Request::Multi(_));
+        if !(shared.guard.is_ruled() || policy.required || policy.audit || self.barred || is_held) {
             return true;
         }
         let mut needs = Vec::new();
@@ -212,7 +216,7 @@ impl Identity {
         let all = |user: &Arc<User>| {
             needs.iter().all(|(reach, path)| user.may_in_tree(*reach, path.as_bytes()).is_ok())
         };
-        let allowed = self.above || self.user(&shared.guard).is_some_and(all);
+        let allowed = !is_held && (self.above || self.user(&shared.guard).is_some_and(all));
         if policy.audit && (!allowed || matches!(asked, Request::One(_) | Request::Multi(_))) {
             let about = needs.iter().take(NAMES_MAX).map(|(_, path)| path.as_bytes()).collect();
             Entry { about, ..self.entry(shared, command, allowed) }.note(policy);

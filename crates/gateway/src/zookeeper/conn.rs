@@ -448,6 +448,7 @@ impl Conn {
             // The address is known already.
             "ip" => vec![],
             "underpin-administrator" if self.who.is_administrator_over_http(&shared.guard) => {
+                self.who.only_reads = true;
                 vec![Id::new("super", "")]
             }
             "digest" => {
