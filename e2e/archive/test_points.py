@@ -18,29 +18,32 @@ def sized(data):
 GET = struct.pack(">ii", 1, 4) + sized(b"/private") + b"\0"
 SET = struct.pack(">ii", 2, 5) + sized(b"/private") + sized(b"changed") + struct.pack(">i", -1)
 SCHEME = struct.pack(">iii", -4, 100, 0) + sized(b"underpin-administrator") + sized(b"")
-NO_AUTH = -102
+NO_AUTH, AUTH_FAILED = -102, -115
 
 
-def test_private_znodes_need_no_password(tmp_path):
+def test_private_znodes_need_only_an_administrators_password(tmp_path):
     archive, backup = tmp_path / "archive", tmp_path / "backup"
     acls = [make_digest_acl("ann", "secret", all=True)]
     with Cluster(tmp_path) as cluster:
+        cluster.redis().execute_command("ACL SETUSER default resetpass >long-enough")
+        env = {"UNDERPIN_PASSWORD": "long-enough"}
         tree = cluster.tree()
+        tree.add_auth("digest", "default:long-enough")
         tree.add_auth("digest", "ann:secret")
         run = ["archive", "run", archive, "--every=200ms", *cluster.flags]
-        with Background(tmp_path / "log", *run) as archiver:
+        with Background(tmp_path / "log", *run, env=env) as archiver:
             archiver.wait_for("point 1 ")
             tree.create("/private", b"first", acl=acls)
             tree.create("/private/child", b"second", acl=acls)
             now = time.time()
-            until("a point", lambda: covers(cluster, archive, now), pause=0.2)
+            until("a point", lambda: covers(tree, archive, now), pause=0.2)
         tree.stop()
-        assert "warning" not in cluster.run("backup", backup)
+        assert "warning" not in cluster.run("backup", backup, env=env)
         # ZooKeeper's own port does not have the scheme that the commands use.
         auth = ["--zookeeper", cluster.address("zookeeper"), "--auth=underpin-administrator:"]
-        cluster.run("backup", tmp_path / "other", *auth, code=2)
+        cluster.run("backup", tmp_path / "other", *auth, env=env, code=2)
     with Cluster(tmp_path) as restored:
-        restored.run("archive", "restore", archive, "--time=latest")
+        restored.run("archive", "restore", archive, "--time=latest", "--without-users")
         restored.run("restore", backup, "--only=tree:/private", "--as=/copy")
         tree = restored.tree()
         tree.add_auth("digest", "ann:secret")
@@ -54,6 +57,7 @@ def test_the_scheme_of_backups_only_reads(tmp_path):
         tree = cluster.tree()
         tree.create("/private", b"first", acl=[make_digest_acl("ann", "secret", all=True)])
         tree.stop()
+        assert codes_over_http(cluster, b"", [GET, SCHEME]) == [NO_AUTH, AUTH_FAILED]
         cluster.redis().execute_command("ACL SETUSER default resetpass >long-enough")
         login = b"Authorization: Basic ZGVmYXVsdDpsb25nLWVub3VnaA==\r\n"
         assert codes_over_http(cluster, login, [GET, SCHEME, GET, SET]) == [NO_AUTH, 0, 0, NO_AUTH]
@@ -79,9 +83,9 @@ def codes_over_http(cluster, login, requests):
         return [struct.unpack(">i", call(request)[12:16])[0] for request in requests]
 
 
-def covers(cluster, archive, moment):
+def covers(tree, archive, moment):
     """Makes a change, and returns whether the last point began after a time."""
-    cluster.redis().incr("changes")
+    tree.create("/change", sequence=True)
     return seconds(points(archive)[-1]["began"]) > moment
 
 

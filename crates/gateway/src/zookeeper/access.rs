@@ -164,9 +164,15 @@ impl Identity {
     }
 
     /// Whether it may ask to pass all access lists, as a backup does. Clients of ZooKeeper's own port
-    /// may not, because `default` is often an administrator without a password there.
+    /// may not, because `default` is often an administrator without a password there. Nobody may while
+    /// anybody can be an administrator, because the lists are then all that keeps a node private.
     pub(super) fn is_administrator_over_http(&self, guard: &Guard) -> bool {
-        self.http && self.user(guard).is_some_and(|user| user.is_administrator())
+        let is_open = |user: &Arc<User>| {
+            user.is_administrator() && guard.is_open(&user.name, AnonymousAccess::Usual)
+        };
+        self.http
+            && self.user(guard).is_some_and(|user| user.is_administrator())
+            && !guard.users().any(is_open)
     }
 
     /// Whether it is some user, if only `default` without a login.

@@ -118,7 +118,7 @@ impl Access {
         let (mut client, sees_lifetimes) = self.open_and_probe()?;
         match self.through_http.is_some().then(|| client.add_auth(ADMINISTRATOR, "")) {
             None | Some(Ok(())) => Ok((client, sees_lifetimes)),
-            // An earlier version ends the connection.
+            // An earlier version ends the connection, and so does a cluster without passwords.
             Some(Err(TreeError::Refused(_))) => self.open_and_probe(),
             Some(Err(error)) => Err(failed("/", error)),
         }
