@@ -67,3 +67,27 @@ def test_a_table_is_restored_to_just_before_a_transaction(tmp_path):
         assert "next point" in cluster.run(*restore, 999, "--only=sql:shop", code=1)
         assert "no point before" in cluster.run(*restore, 2, "--only=sql:shop", code=1)
         assert "needs --only sql" in cluster.run(*restore, deleted, "--only=topic:a", code=2)
+
+
+def test_events_come_back_enabled_and_do_not_change_the_saved_rows(tmp_path):
+    archive = tmp_path / "archive"
+    with Cluster(tmp_path) as cluster:
+        cluster.sql(
+            "CREATE DATABASE shop",
+            "CREATE TABLE shop.ticks (n INT)",
+            "CREATE EVENT shop.tick ON SCHEDULE EVERY 1 SECOND "
+            "DO INSERT INTO shop.ticks VALUES (1)",
+        )
+        cluster.run("archive", "run", archive, "--once")
+        cluster.sql(
+            "DROP EVENT shop.tick",
+            "CREATE EVENT shop.later ON SCHEDULE AT NOW() + INTERVAL 1 YEAR DO DO 0",
+            "RENAME TABLE shop.ticks TO shop.kept",
+        )
+        rows = cluster.sql("SELECT COUNT(*) FROM shop.kept")
+        cluster.sql("DROP DATABASE shop")
+        cluster.run("archive", "run", archive, "--once")
+        number = underpin("archive", "list", archive, "--transactions", "drop database").split()[0]
+        cluster.run("archive", "restore", archive, "--before", number, "--only=sql:shop")
+        assert cluster.sql("SELECT COUNT(*) FROM shop.kept") == rows
+        assert cluster.sql("SELECT STATUS FROM information_schema.EVENTS") == [("ENABLED",)]

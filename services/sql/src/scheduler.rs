@@ -40,6 +40,9 @@ struct Run(Arc<Scheduler>, u64);
 
 /// Lets this node run events when it is elected to.
 pub fn start(engine: &Arc<Engine>) {
+    if crate::settings::SERVES_BACKUP.get().is_some() {
+        return;
+    }
     let (claimed, running) = Default::default();
     let scheduler = Arc::new(Scheduler { engine: Arc::clone(engine), claimed, running });
     engine.store.database().spawn(async move {

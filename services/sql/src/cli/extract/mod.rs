@@ -61,6 +61,7 @@ fn begin(request: Request) -> Result<Method, Failed> {
     if !request.overwrites && live.value(&to.count())? != "0" {
         return Err(request.taken(to.kind()));
     }
+    crate::settings::SERVES_BACKUP.get_or_init(|| ());
     Ok(Method::Copy(Box::new(move |node| {
         Extraction { request, from, to, saved: connect(node).map_err(unreadable)?, live }.run()
     })))
