@@ -80,17 +80,23 @@ fn is_foreign_key(body: &str) -> bool {
 }
 
 /// A view's definition, which is stored as it was written, with another database in place of its
-/// own. A name is that of the database if a dot and one of its `objects` follow.
-pub fn moved(view: &str, (from, to): (&str, &str), objects: &[String]) -> String {
+/// own. A name is that of the database if a dot and one of its `objects` follow. `mode` is the
+/// `sql_mode` for which it is written.
+pub fn moved(view: &str, mode: &str, (from, to): (&str, &str), objects: &[String]) -> String {
+    if from == to {
+        return view.to_owned();
+    }
     let is_word = |character: char| character.is_alphanumeric() || "_$".contains(character);
-    let mut starts = Vec::from_iter(unquoted(view));
+    let mut starts = Vec::from_iter(code(view, !mode.contains("NO_BACKSLASH_ESCAPES")));
     starts.dedup_by(|next, first| is_word(next.1) && is_word(first.1));
     let ends = starts.iter().skip(1).map(|next| next.0).chain([view.len()]);
     let mut tokens =
         Vec::from_iter(starts.iter().zip(ends).map(|(start, end)| &view[start.0..end]));
     let words = Vec::from_iter((0..tokens.len()).filter(|at| !tokens[*at].trim().is_empty()));
-    let (is, to) =
-        (|token: &str, name: &str| token == name || token == quote_name(name), quote_name(to));
+    let is = |token: &str, name: &str| {
+        token == name || token == quote_name(name) || token == format!("\"{name}\"")
+    };
+    let to = quote_name(to);
     for window in words.windows(4) {
         let [before, name, dot, object] = [0, 1, 2, 3].map(|at| tokens[window[at]]);
         if before != "." && is(name, from) && dot == "." && objects.iter().any(|it| is(object, it))
@@ -112,15 +118,39 @@ pub fn disabled(event: &str) -> String {
     }
 }
 
-/// The characters outside of names and strings, and the quotes that open those.
+/// Whether a text has this database's name before a dot anywhere, also in a string.
+pub fn mentions(text: &str, database: &str) -> bool {
+    text.match_indices(database).any(|(at, _)| {
+        !text[..at].ends_with(|it: char| it.is_alphanumeric() || it == '_')
+            && text[at + database.len()..].trim_start_matches(['`', '"']).starts_with('.')
+    })
+}
+
 fn unquoted(text: &str) -> impl Iterator<Item = (usize, char)> {
+    code(text, true)
+}
+
+/// The length of the comment with which a text begins, or 0.
+fn comment_length(text: &str) -> usize {
+    match text.as_bytes() {
+        [b'#', ..] | [b'-', b'-', 0..=b' ', ..] => text.find('\n').unwrap_or(text.len()),
+        [b'/', b'*', b'!', ..] | [b'/', b'*', b'U', b'!', ..] => 0,
+        [b'/', b'*', ..] => text[2..].find("*/").map_or(text.len(), |at| at + 4),
+        _ => 0,
+    }
+}
+
+/// The characters outside of names, strings and comments, and those that open these.
+fn code(text: &str, has_escapes: bool) -> impl Iterator<Item = (usize, char)> {
     let mut characters = text.char_indices().peekable();
     std::iter::from_fn(move || {
         let (at, first) = characters.next()?;
+        let end = at + comment_length(&text[at..]);
+        while characters.next_if(|it| it.0 < end).is_some() {}
         while matches!(first, '`' | '\'' | '"')
             && let Some((_, next)) = characters.next()
         {
-            if next == '\\' && first != '`' {
+            if next == '\\' && first != '`' && has_escapes {
                 characters.next();
             } else if next == first && characters.next_if(|it| it.1 == first).is_none() {
                 break;
@@ -216,6 +246,17 @@ mod tests {
     fn a_view_moves_with_its_database() {
         let view = "select shop.t.x, shop.y, 'shop.t' from `shop` . t join workshop.t shop";
         let expected = "select `n`.t.x, shop.y, 'shop.t' from `n` . t join workshop.t shop";
-        assert_eq!(moved(view, ("shop", "n"), &["t".into()]), expected);
+        assert_eq!(moved(view, "", ("shop", "n"), &["t".into()]), expected);
+    }
+
+    #[test]
+    fn quotes_in_comments_hide_no_names() {
+        let moved = |text: &str, mode: &str| moved(text, mode, ("shop", "n"), &["t".into()]);
+        for before in ["-- don't\n", "# don't\n", "/* don't */", "1--'#'"] {
+            assert_eq!(moved(&format!("a {before} shop.t"), ""), format!("a {before} `n`.t"));
+        }
+        assert_eq!(moved(r"a '\' shop.t", "NO_BACKSLASH_ESCAPES"), r"a '\' `n`.t");
+        assert_eq!(moved("a \"shop\".\"t\"", "ANSI_QUOTES"), "a `n`.\"t\"");
+        assert!(mentions("'DELETE FROM `shop`.t'", "shop") && !mentions("workshop.t", "shop"));
     }
 }

@@ -253,8 +253,12 @@ impl Extraction {
             let (before, mut failure) = (views.len(), None);
             for view in std::mem::take(&mut views) {
                 let create = self.show("VIEW", &view)?.replacen("CREATE", replace, 1);
-                let create =
-                    definition::moved(&create, (&self.from.database, &self.to.database), objects);
+                let create = definition::moved(
+                    &create,
+                    "",
+                    (&self.from.database, &self.to.database),
+                    objects,
+                );
                 if let Err(failed) = self.live.run(&format!("USE {database}; {create}")) {
                     failure = Some(failed.line("view", &view));
                     views.push(view);

@@ -55,7 +55,11 @@ fn copy(it: &mut Extraction, kind: &str, name: &str, objects: &[String]) -> Resu
     let cell = |at: usize| row.as_ref().and_then(|row| row.get_opt::<String, _>(at)?.ok());
     let (zone, place) = if kind == "EVENT" { (cell(2), 3) } else { (None, 2) };
     let text = cell(place).unwrap_or_default();
-    let mut text = definition::moved(&text, (&it.from.database, &it.to.database), objects);
+    let (from, to) = (it.from.database.as_str(), it.to.database.as_str());
+    let mut text = definition::moved(&text, &cell(1).unwrap_or_default(), (from, to), objects);
+    if from != to && definition::mentions(&text, from) {
+        say(&format!("warning: {name} still names the database {from}, and may change its tables"));
+    }
     if kind == "EVENT" && it.to != it.from {
         text = definition::disabled(&text);
     }
