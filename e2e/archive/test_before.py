@@ -1,7 +1,9 @@
 """Tables come back as they were just before a transaction, while their application goes on."""
 
+import contextlib
 import threading
 
+import pymysql
 from servers import Cluster, underpin
 
 
@@ -91,3 +93,31 @@ def test_events_come_back_enabled_and_do_not_change_the_saved_rows(tmp_path):
         cluster.run("archive", "restore", archive, "--before", number, "--only=sql:shop")
         assert cluster.sql("SELECT COUNT(*) FROM shop.kept") == rows
         assert cluster.sql("SELECT STATUS FROM information_schema.EVENTS") == [("ENABLED",)]
+
+
+def test_no_write_finds_a_restored_table_without_its_trigger(tmp_path):
+    backup, is_over = tmp_path / "backup", threading.Event()
+    with Cluster(tmp_path) as cluster:
+        cluster.sql(
+            "CREATE DATABASE shop",
+            "CREATE TABLE shop.t (n INT)",
+            "CREATE TRIGGER shop.mark BEFORE INSERT ON shop.t FOR EACH ROW SET NEW.n = 7",
+            "INSERT INTO shop.t VALUES (0)",
+        )
+        cluster.run("backup", backup)
+        cluster.sql("DROP TABLE shop.t")
+
+        def application():
+            with cluster.mysql() as connection:
+                while not is_over.wait(0.005):
+                    with contextlib.suppress(pymysql.ProgrammingError):
+                        connection.query("INSERT INTO shop.t VALUES (0)")
+
+        (thread := threading.Thread(target=application)).start()
+        try:
+            for flags in [[], ["--overwrite"]]:
+                cluster.run("restore", backup, "--only=sql:shop.t", *flags)
+                assert cluster.sql("SELECT DISTINCT n FROM shop.t") == [(7,)]
+        finally:
+            is_over.set()
+            thread.join()

@@ -148,10 +148,15 @@ impl Extraction {
 
         let tables = tables.into_iter().map(|(table, _)| self.plan(table));
         let tables = tables.collect::<Result<Vec<_>, _>>()?;
-        let rows = if tables.is_empty() { 0 } else { self.copy_tables(&tables)? };
-        programs::routines(&mut self, &mut names)?;
+        let routines = programs::saved_routines(&mut self)?;
+        names.extend(routines.iter().map(|(_, name)| name.clone()));
+        let rows = if tables.is_empty() { 0 } else { self.copy_tables(&tables, &names)? };
+        // Views may need them.
+        for (kind, name) in &routines {
+            programs::copy(&mut self, kind, name, &names)?;
+        }
         self.copy_views(views.into_iter().map(|view| view.0).collect(), &names)?;
-        programs::triggers_and_events(&mut self, &names)?;
+        programs::triggers_and_events(&mut self, &tables, &names)?;
         let new_name = &self.request.new_name;
         Ok(match self.from.table {
             Some(_) => format!("restored the table {new_name} with {rows} rows"),
@@ -191,12 +196,12 @@ impl Extraction {
     }
 
     /// Returns the number of rows.
-    fn copy_tables(&mut self, tables: &[Table]) -> Result<u64, Failed> {
+    fn copy_tables(&mut self, tables: &[Table], objects: &[String]) -> Result<u64, Failed> {
         let (existing, mut rows) = (self.live_tables()?, 0);
         for (at, table) in tables.iter().enumerate() {
             rows += self.stage(table, &existing).map_err(|it| self.staying(it, &tables[..=at]))?;
         }
-        let has_replaced = self.publish(tables).map_err(|it| self.staying(it, tables))?;
+        let has_replaced = self.publish(tables, objects).map_err(|it| self.staying(it, tables))?;
         for table in tables.iter().filter(|_| has_replaced) {
             self.add_constraints(table, &table.name)?;
         }
@@ -205,7 +210,7 @@ impl Extraction {
 
     /// Gives the staged tables their names. If that replaces any, they still lack their constraints,
     /// and it returns `true`.
-    fn publish(&mut self, tables: &[Table]) -> Result<bool, Failed> {
+    fn publish(&mut self, tables: &[Table], objects: &[String]) -> Result<bool, Failed> {
         let (existing, names) = (self.live_tables()?, tables.iter().map(|table| &table.name));
         let old = Vec::from_iter(names.filter(|it| existing.contains(it)).map(String::as_str));
         if !old.is_empty() && !self.request.overwrites {
@@ -214,7 +219,20 @@ impl Extraction {
         for table in tables.iter().filter(|_| old.is_empty()) {
             self.add_constraints(table, &table.staged)?;
         }
-        self.swap(tables, &old).map(|()| !old.is_empty())
+        // No write may find a table without its triggers. An old table still has their names.
+        let mut triggers = String::new();
+        for Table { saved, name, staged, .. } in tables {
+            let is_replaced = existing.contains(name);
+            let on = if is_replaced { name } else { staged };
+            let text = programs::trigger_statements(self, (saved.as_str(), on.as_str()), objects)?;
+            if is_replaced {
+                triggers += &text;
+            } else if !text.is_empty() {
+                // One that fails is tried again at the end, which reports it.
+                let _ = self.live.run(&format!("{text}DO 0"));
+            }
+        }
+        self.swap(tables, &old, &triggers).map(|()| !old.is_empty())
     }
 
     /// Adds to a failure where the rows are.

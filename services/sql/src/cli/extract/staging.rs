@@ -4,7 +4,7 @@
 //! then compares it with the saved one, because it may be from another point.
 
 use super::definition::{Column, Definition};
-use super::{Extraction, Name, REPORT_AFTER, unreadable};
+use super::{Extraction, Name, REPORT_AFTER, programs, unreadable};
 use crate::cli::{cell, items};
 use crate::text::{hex, quote_string};
 use kit::cli::report::{Exit, Failed, say};
@@ -79,6 +79,9 @@ impl Extraction {
 
     /// Completes what an interrupted restore has left. Returns `None` if it then has other rows.
     fn resume(&mut self, table: &Table, columns: &[Column]) -> Result<Option<u64>, Failed> {
+        for trigger in programs::live_triggers(self, &table.staged)? {
+            self.live.run(&format!("DROP TRIGGER {}", self.to.quote(&trigger)))?;
+        }
         let stored = self.count(table)?;
         say(&format!("{}: continuing after {stored} rows", table.name));
         let count = self.copy_rows(table, columns, stored)?;
@@ -138,8 +141,14 @@ impl Extraction {
         Ok(count)
     }
 
-    /// Gives all staged tables their names at once, in place of the `old` ones.
-    pub(super) fn swap(&mut self, tables: &[Table], old: &[&str]) -> Result<(), Failed> {
+    /// Gives all staged tables their names at once, in place of the `old` ones. Clients wait until
+    /// the statements in `triggers` have run too.
+    pub(super) fn swap(
+        &mut self,
+        tables: &[Table],
+        old: &[&str],
+        triggers: &str,
+    ) -> Result<(), Failed> {
         let is_referenced = !old.is_empty() && self.is_referenced(old)?;
         let Extraction { to, live, .. } = self;
         let drop = |names: &[String]| format!("DROP TABLE IF EXISTS {}", names.join(", "));
@@ -157,7 +166,25 @@ impl Extraction {
             // The foreign keys of other tables would follow a table that is renamed.
             first = drop(&old) + "; ";
         }
-        live.run(&format!("{first}RENAME TABLE {}", renames.join(", ")))?;
+        let rename = format!("{first}RENAME TABLE {}", renames.join(", "));
+        if triggers.is_empty() {
+            live.run(&rename)?;
+        } else {
+            let (locked, removal) = (old.join(" WRITE, "), drop(&aside));
+            let all =
+                format!("LOCK TABLES {locked} WRITE; {rename}; {removal}; {triggers}UNLOCK TABLES");
+            if let Err(failed) = live.run(&all) {
+                // A trigger that has failed is tried again at the end, which reports it.
+                let staged = Name { table: Some(tables[0].staged.clone()), ..to.clone() };
+                let left = live.value(&format!(
+                    "UNLOCK TABLES; SELECT COUNT(*) FROM information_schema.TABLES WHERE {}",
+                    staged.condition()
+                ));
+                if !left.is_ok_and(|count| count == "0") {
+                    return Err(failed);
+                }
+            }
+        }
         if is_swap && let Err(failed) = live.run(&drop(&aside)) {
             say(&format!(
                 "warning: the old rows are still in {}: {}",
