@@ -69,7 +69,8 @@ def codes_over_http(cluster, login, requests):
     with socket.create_connection(address, 60) as connection, connection.makefile("rb") as answers:
         connection.sendall(
             b"POST /v1/tree/session HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: upgrade\r\n"
-            b"Upgrade: zookeeper\r\nContent-Type: application/json\r\n" + login + b"\r\n"
+            b"Upgrade: zookeeper\r\nContent-Type: application/json\r\n"
+            b"Content-Length: 2\r\n" + login + b"\r\n{}"
         )
         assert b" 101 " in answers.readline()
         while answers.readline().strip():
