@@ -58,7 +58,7 @@ def test_a_table_is_restored_to_just_before_a_transaction(tmp_path):
 
         (thread := threading.Thread(target=application)).start()
         try:
-            said = cluster.run(*restore, find("drop table"), "--only=sql:shop.orders")
+            said = cluster.run(*restore, find("drop table shop.lines"), "--only=sql:shop.orders")
         finally:
             is_over.set()
             thread.join()

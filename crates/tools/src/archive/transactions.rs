@@ -70,9 +70,9 @@ pub fn list(
     let since_ms = since_ms.unwrap_or(state.point.ended_ms.saturating_sub(LISTED_MS));
     let last = |state: &State| with_rows(archive, state, log.bucket, log.last);
     let first = archive.try_find(since_ms)?.as_ref().map(last).transpose()?.unwrap_or(0) + 1;
-    let (numbers, text, mut count) = (first..last(state)? + 1, text.to_lowercase(), 0);
+    let (numbers, text, mut count) = (first..last(state)? + 1, plain(text), 0);
     let mut show = |number: u64, time_ms: u64, summary: String| {
-        if time_ms < since_ms || !summary.to_lowercase().contains(&text) {
+        if time_ms < since_ms || !plain(&summary).contains(&text) {
             return Ok(());
         }
         count += 1;
@@ -82,6 +82,11 @@ pub fn list(
     let [since, until] = [since_ms, state.point.ended_ms].map(show_time);
     say(&format!("{count} transactions from {since} to {until}; --since and --time choose others"));
     Ok(())
+}
+
+/// A text as it is searched. Statements have their names in backticks or without.
+fn plain(text: &str) -> String {
+    text.to_lowercase().replace('`', "")
 }
 
 impl<'a> Replay<'a> {
