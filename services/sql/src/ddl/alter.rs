@@ -55,6 +55,11 @@ pub async fn database(
 pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> Result<Outcome> {
     let (written, name) = (name, op.session.resolve(name)?);
     let (old, alteration) = define(op, &name, changes).await?;
+    if requires(changes, Requirement::Instant)
+        && matches!(schema::partitions::clause(changes), Some(PartitionChange::Drop(_)))
+    {
+        return Err(not_instant());
+    }
     if let Some(emptied) = partitions::emptied(changes) {
         Box::pin(partitions::remove_rows(op, written, &old, alteration, emptied)).await?;
         return Ok(operation::records(0, op.cx));
@@ -78,8 +83,7 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     if requires(changes, Requirement::Instant)
         && (algorithm != Algorithm::Instant || unchecked.is_some() || is_forced)
     {
-        let message = "ALGORITHM=INSTANT is not supported for this operation. Try ALGORITHM=COPY.";
-        return Err(Error::new(1845, message));
+        return Err(not_instant());
     }
     if is_copied || is_forced || may_be_stale || unchecked.is_some() {
         let has_rows = has_rows(op, &old.table).await?;
@@ -119,6 +123,10 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
         Findings { is_stale, has_warned: op.cx.warning_count() > warnings, has_removed: false };
     switch::run(op, &old, alteration, findings, is_copied).await?;
     Ok(operation::records(count, op.cx))
+}
+
+fn not_instant() -> Error {
+    Error::new(1845, "ALGORITHM=INSTANT is not supported for this operation. Try ALGORITHM=COPY.")
 }
 
 pub async fn rename(op: &mut Operation<'_>, pairs: &[(Name, Name)]) -> Result<()> {
@@ -224,7 +232,9 @@ fn check_privileges(op: &Operation, name: &TableName, changes: &[Change]) -> Res
     }
     let by_index = only_changes_indexes(changes) && op.session.access.may(&access::INDEX, name);
     op.session.access.require(if by_index { &access::INDEX } else { &access::ALTER }, name)?;
-    if partitions::emptied(changes).is_some() {
+    if let Some(PartitionChange::Drop(_) | PartitionChange::Truncate(_)) =
+        schema::partitions::clause(changes)
+    {
         op.session.access.require(&access::DROP, name)?;
     }
     if new_name != *name {

@@ -10,7 +10,7 @@ use super::{changefeeds, drop, rebuild};
 use crate::catalog::StoredTable;
 use crate::catalog::stored::{Alteration, RowWork};
 use crate::schema::partitions::clause;
-use crate::syntax::change::Change;
+use crate::syntax::change::{Change, Requirement};
 use crate::syntax::cursor::Name;
 use crate::syntax::table::partition::PartitionChange;
 use sql_query::partition::Partitioner;
@@ -19,7 +19,10 @@ use sql_types::Result;
 
 /// The partitions whose rows a statement removes, if it is such a statement. No names stand for all.
 pub fn emptied(changes: &[Change]) -> Option<&[String]> {
+    let is_copied = changes.iter().any(|it| matches!(it, Change::Requires(Requirement::Copy)));
     match clause(changes)? {
+        // With ALGORITHM=COPY, MySQL keeps the rows, and fails unless other partitions take them.
+        PartitionChange::Drop(_) if is_copied => None,
         PartitionChange::Drop(names) | PartitionChange::Truncate(names) => Some(names),
         _ => None,
     }
