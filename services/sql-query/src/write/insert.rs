@@ -375,7 +375,10 @@ impl<'w> Inserter<'w> {
             is_prepared = false;
         }
         let change = Change { old: None, new: Some(&image) };
-        let inserted = match self.upsert {
+        // A row outside the named partitions is refused, whether or not it has a duplicate.
+        let may_overwrite = (self.upsert.is_some() || self.on_duplicate == OnDuplicate::Replace)
+            && self.target().check_partition(&image.row.values).is_ok();
+        let inserted = match self.upsert.filter(|_| may_overwrite) {
             _ if is_prepared && self.editor.insert_prepared(&image, run)? => {
                 run.pause().await.map(|()| true)?
             }
@@ -386,7 +389,7 @@ impl<'w> Inserter<'w> {
                 false
             }
             _ => {
-                if self.on_duplicate == OnDuplicate::Replace {
+                if may_overwrite && self.on_duplicate == OnDuplicate::Replace {
                     Box::pin(self.make_room(&image, run)).await?;
                 }
                 let inserted = self.editor.commit_row(change, self.ignores(), run).await?;
