@@ -49,7 +49,14 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
 
 /// Whether a row of `old` may have no partition in `new`.
 pub fn may_lack_partition(old: &Table, new: &Table) -> bool {
-    let Some(new) = new.partitioning.as_ref().filter(|new| !new.is_hashed()) else { return false };
+    let Some(new) = &new.partitioning else { return false };
+    if may_overflow(&new.source)
+        && old.partitioning.as_ref().is_none_or(|it| it.source != new.source)
+    {
+        return true;
+    } else if new.is_hashed() {
+        return false;
+    }
     let tuples = |it: &Partitioning| -> Vec<String> {
         it.partitions.iter().flat_map(|it| &it.values).map(|tuple| format!("{tuple:?}")).collect()
     };
@@ -63,6 +70,11 @@ pub fn may_lack_partition(old: &Table, new: &Table) -> bool {
         needed.iter().all(|tuple| after.contains(tuple))
     };
     !(new.partitions.last().is_some_and(is_open) || same.is_some_and(covers))
+}
+
+fn may_overflow(source: &Source) -> bool {
+    let Source::Expression(sql) = source else { return false };
+    ["+", "-", "*", " div ", "abs("].into_iter().any(|operator| sql.contains(operator))
 }
 
 fn define(spec: &PartitioningSpec, table: &Arc<Table>, cx: &Context) -> Result<Partitioning> {
