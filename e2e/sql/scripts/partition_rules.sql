@@ -27,3 +27,11 @@ ALTER TABLE wide PARTITION BY HASH (a + 1) PARTITIONS 2;
 ALTER TABLE wide PARTITION BY RANGE (a * 2) (PARTITION p0 VALUES LESS THAN MAXVALUE);
 ALTER TABLE wide PARTITION BY HASH (a - 1) PARTITIONS 2;
 SELECT * FROM wide PARTITION (p0) ORDER BY a;
+# A foreign key that was made before its parent.
+SET foreign_key_checks = 0;
+CREATE TABLE child (id int, FOREIGN KEY (id) REFERENCES parent (id));
+CREATE TABLE parent (id int PRIMARY KEY) PARTITION BY HASH (id) PARTITIONS 2;
+CREATE TABLE other (id int PRIMARY KEY) PARTITION BY HASH (id) PARTITIONS 2;
+RENAME TABLE other TO parent;
+ALTER TABLE other RENAME TO parent;
+SET foreign_key_checks = 1;

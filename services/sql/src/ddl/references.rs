@@ -51,6 +51,10 @@ pub fn is_in(table: &Table, key: &ForeignKey) -> bool {
 /// Stores a table in place of `old`, and lets the foreign keys of its children follow its new name
 /// and those of its columns.
 pub fn store(edit: &mut Edit, old: Option<&Table>, mut new: StoredTable) -> Result<()> {
+    if new.table.partitioning.is_some() && edit.catalog().children(&new.table.name).next().is_some()
+    {
+        return Err(partitions::has_foreign_key());
+    }
     let Some(old) = old else {
         edit.check_vacant(&new.table.name)?;
         check_names(edit.catalog(), &new.table)?;
