@@ -35,3 +35,7 @@ CREATE TABLE other (id int PRIMARY KEY) PARTITION BY HASH (id) PARTITIONS 2;
 RENAME TABLE other TO parent;
 ALTER TABLE other RENAME TO parent;
 SET foreign_key_checks = 1;
+# LIKE does not get around the rules for temporary tables.
+CREATE TEMPORARY TABLE passing LIKE u;
+CREATE TABLE texts (s text, FULLTEXT (s));
+CREATE TEMPORARY TABLE passing LIKE texts;

@@ -143,7 +143,12 @@ fn define(
     if let Some(like) = &statement.like {
         let source = op.session.resolve(like)?;
         op.session.access.require(&access::SELECT, &source)?;
-        return Ok(copy_of(&*op.session.base_table(&source)?, empty));
+        let copy = copy_of(&*op.session.base_table(&source)?, empty);
+        if statement.temporary && copy.has_search_format() {
+            // This gives the error for partitions or a FULLTEXT index in a temporary table.
+            schema::apply(&copy, op.cx, &[])?;
+        }
+        return Ok(copy);
     }
     let table = Arc::make_mut(&mut empty.table);
     let is_declared = |name: &str| {
