@@ -39,3 +39,10 @@ SET foreign_key_checks = 1;
 CREATE TEMPORARY TABLE passing LIKE u;
 CREATE TABLE texts (s text, FULLTEXT (s));
 CREATE TEMPORARY TABLE passing LIKE texts;
+# Expressions that name their table.
+CREATE TABLE named (a int, b int AS (named.a + 1), CHECK (named.a > 0)) PARTITION BY HASH (named.a) PARTITIONS 2;
+CREATE TABLE alike LIKE named;
+INSERT INTO alike (a) VALUES (1);
+RENAME TABLE named TO renamed;
+INSERT INTO renamed (a) VALUES (1), (2);
+SELECT * FROM renamed PARTITION (p1);

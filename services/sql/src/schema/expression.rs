@@ -31,6 +31,18 @@ pub fn normalize(source: &[u8], table: &Table, cx: &Context) -> Result<String> {
     let (mut text, mut after_operand, mut glued) = (String::new(), false, true);
     for (at, token) in tokens.iter().enumerate() {
         let next = tokens.get(at + 1).map_or(&Token::EOF, |next| &next.token);
+        // The table's name is left out, because the expression outlives it.
+        let is_qualifier = |name: &Token, period: &Token| {
+            period == &Token::Period
+                && matches!(name, Token::Word(it) if it.value == table.name.name)
+        };
+        let before =
+            |steps: usize| at.checked_sub(steps).map_or(&Token::EOF, |it| &tokens[it].token);
+        if is_qualifier(&token.token, next) && before(1) != &Token::Period
+            || is_qualifier(before(1), &token.token) && before(2) != &Token::Period
+        {
+            continue;
+        }
         let typed = String::from_utf8_lossy(&source[byte_range(token)]);
         let is_call = next == &Token::LParen && !is_operator_word(&typed);
         let (word, is_operand) = match &token.token {
