@@ -172,6 +172,7 @@ def test_what_would_not_be_exact_is_refused(db):
         "ALTER TABLE k TRUNCATE PARTITION p0",
         "ALTER TABLE k EXCHANGE PARTITION p0 WITH TABLE other",
         "CREATE TABLE e (a int) PARTITION BY RANGE (a) SUBPARTITION BY HASH (a)",
+        "CREATE TABLE e (t timestamp, d date AS (DATE(t))) PARTITION BY KEY (d)",
         "CREATE TABLE e (a int) ENCRYPTION = 'Y'",
         "CREATE TABLE e (a int) DATA DIRECTORY = '/elsewhere'",
         "CREATE TABLE e (a int) TABLESPACE mine",

@@ -16,9 +16,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use sql_types::{Context, Error, Kind, Result, SqlMode, Type, Value, key, store};
+use sql_types::{Context, Error, Kind, Result, SqlMode, TimeZone, Type, Value, key, store};
 
+use crate::bind::row::generated_columns;
 use crate::expr::{Expr, slots_of};
+use crate::indexed::differing_columns;
 use crate::schema::{Column, Table, same_name};
 
 pub use function::constant;
@@ -134,6 +136,7 @@ impl Partitioner {
             }
             Source::Columns(names) => (None, columns(table, names, definition.is_hashed())?),
         };
+        check_zone(table, &columns)?;
         let (table, method) = (table.clone(), definition.method);
         let (limits, members) = Default::default();
         let selected = vec![true; definition.partitions.len()];
@@ -323,6 +326,21 @@ impl Partitioner {
             }
         }
     }
+}
+
+/// Refuses a virtual column that would put a row into another partition for each time zone.
+fn check_zone(table: &Arc<Table>, columns: &[usize]) -> Result<()> {
+    if !columns.iter().any(|&at| table.columns[at].is_virtual()) {
+        return Ok(());
+    }
+    let mut abroad = Context::new(0, 0);
+    abroad.zone = TimeZone::parse("+01:00")?;
+    let differing = differing_columns(&generated_columns(table, &abroad, true)?, &abroad);
+    let Some(&at) = columns.iter().find(|&at| differing.contains(at)) else { return Ok(()) };
+    Err(Error::unsupported(format!(
+        "partitioning by the virtual column {}, which may depend on the time zone; make it STORED",
+        table.columns[at].name
+    )))
 }
 
 /// Returns the positions of the columns of COLUMNS or KEY.
