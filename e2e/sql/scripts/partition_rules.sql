@@ -46,3 +46,6 @@ INSERT INTO alike (a) VALUES (1);
 RENAME TABLE named TO renamed;
 INSERT INTO renamed (a) VALUES (1), (2);
 SELECT * FROM renamed PARTITION (p1);
+# A dump keeps characters of four bytes.
+CREATE TABLE faces (s varchar(4)) PARTITION BY LIST COLUMNS (s) (PARTITION p0 VALUES IN ('é', 'a😀'));
+SHOW CREATE TABLE faces;

@@ -53,7 +53,7 @@ pub fn description(of: &Partitioning, partition: &Partition, cx: &Context) -> Op
         Bound::Max => "MAXVALUE".to_owned(),
         Bound::Value(Value::Binary(bytes)) if bytes.is_empty() => "''".to_owned(),
         Bound::Value(Value::Binary(bytes)) => format!("_binary {}", hex(bytes)),
-        Bound::Value(value) => value.as_str().map_or_else(|| value.to_sql(cx), quote_string),
+        Bound::Value(value) => value.as_str().map_or_else(|| value.to_sql(cx), text_literal),
     };
     let tuple = |tuple: &Vec<Bound>| {
         let text = Vec::from_iter(tuple.iter().map(bound)).join(",");
@@ -76,6 +76,14 @@ fn line(of: &Partitioning, partition: &Partition, cx: &Context) -> String {
         comment => format!(" COMMENT = {}", quote_string(comment)),
     };
     format!("PARTITION {}{values}{comment} ENGINE = InnoDB", plain_name(&partition.name))
+}
+
+/// Definitions are printed in utf8mb3, where a character of four bytes would become `?`.
+fn text_literal(text: &str) -> String {
+    match text.chars().any(|it| it.len_utf8() == 4) {
+        true => format!("_utf8mb4 {}", hex(text.as_bytes())),
+        false => quote_string(text),
+    }
 }
 
 /// MySQL quotes these names only where it must.
