@@ -8,7 +8,7 @@ pub mod definitions;
 mod lock_table;
 mod locks;
 pub mod partitions;
-mod privileges;
+pub mod privileges;
 pub mod programs;
 pub mod server;
 pub mod status;
