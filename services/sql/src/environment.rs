@@ -21,7 +21,13 @@ impl sql_query::Session for Session {
     }
 
     fn settings(&self) -> Settings {
-        Settings { report_changes: binlog::records_rows(self), ..self.variables.settings.clone() }
+        let mut settings = self.variables.settings.clone();
+        settings.report_changes = binlog::records_rows(self);
+        // `sql_select_limit` does not hold for the queries and the cursors of stored programs.
+        if self.programs.is_running() {
+            settings.select_limit = u64::MAX;
+        }
+        settings
     }
 
     fn relation(&mut self, name: &TableName) -> Result<Option<Relation>> {
