@@ -121,7 +121,7 @@ async fn apply(session: &mut Session, values: Vec<(Scope, &'static str, Value)>)
 }
 
 fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Result<()> {
-    let name = definition.name;
+    let (name, is_nested) = (definition.name, session.transactions.nested.is_some());
     let (code, message) = match (scope, definition.scope) {
         _ if definition.scope == VarScope::Constant
             || matches!(name, "warning_count" | "error_count") =>
@@ -141,11 +141,19 @@ fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Resu
             1621,
             format!("SESSION variable '{name}' is read-only. Use SET GLOBAL to assign the value"),
         ),
-        (Scope::NextTransaction, _) if session.transactions.open().is_some() => {
+        (Scope::NextTransaction, _) if session.transactions.enclosing().is_some() => {
             let message =
                 "Transaction characteristics can't be changed while a transaction is in progress";
             (1568, message.into())
         }
+        // A replica would get only a part of the statement that runs the program.
+        _ if is_nested && name == "sql_log_bin" => {
+            (1695, "Cannot change the sql_log_bin inside a stored function or trigger".into())
+        }
+        _ if is_nested && name == "binlog_format" => (
+            1560,
+            "Cannot change the binary logging format inside a stored function or trigger".into(),
+        ),
         _ if name == "sql_log_bin" => return session.access.require_on_server(&access::ADMIN),
         _ => return Ok(()),
     };
