@@ -47,6 +47,11 @@ pub async fn tables(
         if !is_temporary && !only_temporary {
             op.session.access.require(&access::DROP, &name)?;
         }
+        // A function or a trigger must not take a table away from the statement that runs it.
+        let in_use = &op.session.programs.tables_in_use;
+        if op.session.temporary.get(&name).is_some_and(|it| in_use.contains(&it.table.id)) {
+            return Err(Error::new(1137, format!("Can't reopen table: '{}'", name.name)));
+        }
         if !(if is_temporary { &mut temporary } else { &mut stored }).insert(name) {
             return Err(repeated);
         }
