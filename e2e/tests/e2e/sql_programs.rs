@@ -67,6 +67,18 @@ fn the_memory_budget_ends_a_program_despite_its_handlers() {
 
 #[test]
 #[ignore = "deep tier"]
+fn deep_programs_are_created_after_a_restart_while_a_node_is_down() {
+    let mut nodes = SqlServers::start(3);
+    nodes.query(0, "CREATE DATABASE d; CREATE PROCEDURE d.one() DO 1");
+    nodes.servers.kill(2);
+    nodes.servers.kill(0);
+    Cluster::start(&mut nodes.servers, 0);
+    wait::until("SQL", LONG, || nodes.try_query(0, "CALL d.one()").ok());
+    nodes.query(0, "CREATE PROCEDURE d.two() DO 2");
+}
+
+#[test]
+#[ignore = "deep tier"]
 fn deep_an_event_runs_once_while_nodes_are_killed() {
     let mut nodes = SqlServers::start(3);
     nodes.query(

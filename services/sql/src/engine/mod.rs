@@ -129,6 +129,13 @@ impl Engine {
         if self.is_current().await { Ok(()) } else { Err(crate::catalog::needs_upgrade(what)) }
     }
 
+    /// Fails unless every node can read stored programs. That was checked for the first one, so
+    /// later ones can be created while a node is down.
+    pub async fn require_programs(&self) -> Result<()> {
+        let has_programs = self.catalog.current().programs.iter().next().is_some();
+        if has_programs { Ok(()) } else { self.require_upgraded("Stored programs").await }
+    }
+
     /// The catalog with every edit that has committed.
     pub async fn newest_catalog(self: &Arc<Self>) -> Result<Arc<Catalog>> {
         self.catalog_at(self.store.newest().await.map_err(store_error)?.catalog_version).await

@@ -32,7 +32,7 @@ pub async fn change(op: &mut Operation<'_>, change: &ProgramChange) -> Result<()
     }
     // Once a program is stored, all nodes know programs, also those that are down.
     if change.header.verb == "CREATE" && op.session.catalog.programs.iter().next().is_none() {
-        op.session.engine.require_upgraded("Stored programs").await?;
+        op.session.engine.require_programs().await?;
     }
     match &change.action {
         Action::CreateRoutine(spec) => routines::create(op, change, name?, spec).await,
