@@ -152,11 +152,18 @@ impl Load {
             let row = self.row(session, line).await?;
             self.row_bytes += row.iter().map(Value::size).sum::<usize>();
             self.rows.push(row);
-            if self.rows.len() == BATCH_ROWS || self.row_bytes >= BATCH_BYTES {
+            let is_full = self.rows.len() == BATCH_ROWS || self.row_bytes >= BATCH_BYTES;
+            if is_full || self.runs_programs(session) {
                 self.write(session).await?;
             }
         }
         if piece.is_none() && !self.rows.is_empty() { self.write(session).await } else { Ok(()) }
+    }
+
+    /// A function must see the rows before its own, and a trigger the variables of its own line.
+    fn runs_programs(&self, session: &Session) -> bool {
+        self.mapping.plans.iter().any(|(_, plan)| plan.calls_functions())
+            || !session.catalog.programs.triggers_of(&self.table.name).is_empty()
     }
 
     async fn row(&mut self, session: &mut Session, line: Line) -> Result<Vec<Value>> {
@@ -201,9 +208,13 @@ impl Load {
             if !plan.tables().is_empty() {
                 return Err(Error::unsupported("subqueries in LOAD DATA"));
             }
+            // A stored function must not change the table that is being loaded.
+            session.programs.tables_in_use.push(self.table.id);
             let environment =
                 Environment { session, transaction: &self.scope.txn, context: &mut self.cx };
-            plan.execute(environment, &[], &mut found).await?;
+            let computed = plan.execute(environment, &[], &mut found).await;
+            session.programs.tables_in_use.pop();
+            computed?;
             let (results, targets) =
                 (plan.columns().unwrap_or_default(), &self.mapping.columns[row.len()..]);
             for ((value, from), to) in found.rows.into_iter().flatten().zip(results).zip(targets) {
