@@ -100,6 +100,8 @@ pub(crate) struct Bindings {
     partitions: Vec<(Slot, Arc<crate::partition::Partitioner>)>,
     /// How many volatile expressions and queries there are so far.
     volatile_count: usize,
+    /// How many of them are calls of stored functions.
+    volatile_stored_count: usize,
     query_count: usize,
     query_depth: usize,
 }
