@@ -23,7 +23,7 @@ impl Binder<'_> {
         self.find_local(&[name])?.ok_or_else(|| undeclared(name))
     }
 
-    fn find_local(&mut self, path: &[&str]) -> Result<Option<(usize, Type)>> {
+    pub(super) fn find_local(&mut self, path: &[&str]) -> Result<Option<(usize, Type)>> {
         let session = self.session.as_deref_mut().filter(|_| !self.in_view);
         session.and_then(|it| it.programs()).map_or(Ok(None), |programs| programs.local(path))
     }

@@ -183,9 +183,12 @@ impl<'a> Binder<'a> {
         self.scope().clause = Clause::Order;
         let mut order = Vec::new();
         for key in keys {
-            // A bare name is first of all that of a select item.
+            // A bare name is first of all that of a variable, and then that of a select item.
             let item = match column_path(&key.expr) {
-                Some([name]) => self.scope().item(&name.value)?,
+                Some([name]) => match self.find_local(&[&*name.value])? {
+                    Some(_) => None,
+                    None => self.scope().item(&name.value)?,
+                },
                 _ => position(&key.expr, self.scope().items.len(), Clause::Order.name())?,
             };
             let expr = match item {
