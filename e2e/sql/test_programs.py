@@ -205,3 +205,17 @@ def test_explain_has_the_key_lengths_that_pt_online_schema_change_checks(db):
     ]:
         (plan,) = rows(db, f"EXPLAIN SELECT * FROM t FORCE INDEX ({index}) WHERE {condition}")
         assert plan[6:8] == (index, length)
+
+
+def test_a_definer_who_calls_its_own_routine_keeps_its_active_roles(db, database):
+    run(db, "CREATE TABLE t (a INT)", "INSERT INTO t VALUES (42)")
+    run(db, "CREATE ROLE IF NOT EXISTS t_reader", f"GRANT SELECT ON {database}.t TO t_reader")
+    owner = account(db, database, "role_owner", f"CREATE ROUTINE ON {database}.*", "t_reader")
+    run(owner, "SET ROLE t_reader")
+    run(owner, "CREATE PROCEDURE p() SELECT a INTO @a FROM t")
+    run(owner, "CALL p()")
+    assert rows(owner, "SELECT @a") == [(42,)]
+    # For any other caller, only the definer's default roles count.
+    with pytest.raises(pymysql.MySQLError) as denied:
+        rows(db, "CALL p()")
+    assert denied.value.args[0] == 1142

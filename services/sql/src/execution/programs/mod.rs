@@ -105,9 +105,14 @@ fn compile(stored: &Arc<StoredProgram>) -> Result<Compiled> {
     Ok(Compiled { _program, code: Arc::new(code), types, plans, _charge })
 }
 
-/// The privileges of a program's definer.
+/// The privileges of a program's definer. A definer who runs it keeps the roles that are active.
 fn definer(session: &Session, program: &StoredProgram) -> Result<Access> {
-    session.access.of_definer(&program.definer).ok_or_else(|| program.definer.missing())
+    let found = session.access.of_definer(&program.definer);
+    let mut user = found.ok_or_else(|| program.definer.missing())?;
+    if user.account_name() == session.access.account_name() && session.access.caller().is_some() {
+        user.set_roles(session.access.roles().clone());
+    }
+    Ok(user)
 }
 
 /// The user that a routine runs as, unless it is its invoker.
