@@ -139,3 +139,20 @@ def test_an_import_copies_the_programs_and_follows_them_without_running_them():
         rows(db, "START REPLICA")
     work(MYSQL)
     await_equal(MYSQL, UNDERPIN)
+
+
+def test_a_replica_stops_at_a_schedule_that_it_cannot_compute():
+    with connect(port=MYSQL) as source, connect() as replica:
+        rows(source, "CREATE DATABASE rentals")
+        rows(source, "CREATE EVENT rentals.e ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO DO 1")
+        rows(source, "CREATE PROCEDURE rentals.p(x INT) ALTER EVENT e ON SCHEDULE EVERY x DAY")
+        rows(
+            replica,
+            f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {MYSQL},"
+            " SOURCE_USER = 'root'",
+        )
+        rows(replica, "CHANGE REPLICATION FILTER REPLICATE_DO_DB = (rentals)")
+        rows(replica, "COPY FROM REPLICATION SOURCE")
+        rows(replica, "START REPLICA")
+        rows(source, "CALL rentals.p(3)")
+        until(lambda: "Unknown column 'x'" in str(rows(replica, "SHOW REPLICA STATUS")))

@@ -15,6 +15,8 @@ use sql_types::{Collation, Context, Error, Result};
 /// The errors about a program, its table or its neighbor that was left out before, and about what
 /// a definition uses and this server lacks.
 const LEFT_OUT: [u16; 8] = [1054, 1146, 1193, 1235, 1305, 1360, 1539, 3011];
+/// The errors about a routine or an event that was left out before.
+const MISSING: [u16; 2] = [1305, 1539];
 
 pub async fn apply(
     session: &mut Session,
@@ -40,8 +42,10 @@ pub async fn apply(
     let own = session.variables.adopt(Dialect { client, ..session.variables.dialect() });
     let result = ddl::execute(session, cx, &definition, text).await;
     session.variables.adopt(own);
+    // A program that exists here must not keep its old definition.
+    let tolerated: &[u16] = if header.verb == "ALTER" { &MISSING } else { &LEFT_OUT };
     match result {
-        Err(error) if LEFT_OUT.contains(&error.code) => leave_out(&header, text, &error),
+        Err(error) if tolerated.contains(&error.code) => leave_out(&header, text, &error),
         result => drop(result?),
     }
     Ok(())
