@@ -215,6 +215,10 @@ fn enter(session: &mut Session, plan: &Plan) -> Result<Scope> {
     } else if !uses_tables && session.programs.is_running() {
         return Ok(session.transactions.enter_aside());
     }
+    // A session that forwards its writes would send an open transaction to its source.
+    if plan.calls_functions() && !forward::is_active(session) {
+        session.transactions.expect_writes(&session.variables);
+    }
     let mut scope = session.transactions.enter(&session.variables, uses_tables);
     scope.calls_functions = plan.calls_functions();
     Ok(scope)

@@ -33,6 +33,17 @@ pub struct Transactions {
     pub nested: Option<Nested>,
     /// The error with which a function or a trigger has just failed, between two rows.
     pub program_error: Option<u16>,
+    /// Set while a statement evaluates its expressions one by one.
+    parts: Option<Parts>,
+}
+
+/// How to undo what the expressions of one statement have written.
+enum Parts {
+    /// None has called a stored function yet.
+    Unwritten,
+    /// The open transaction was begun for them, and ends with them.
+    Autocommit,
+    Since(Savepoint),
 }
 
 /// A transaction that outlasts its statement.
@@ -81,6 +92,7 @@ impl Transactions {
             link: None,
             nested: None,
             program_error: None,
+            parts: None,
         }
     }
 
@@ -180,6 +192,49 @@ impl Transactions {
             (Some(_), Ok(_)) => {}
             (Some(_), Err(error)) if error.is_deadlock() => self.rollback().await,
             (Some(savepoint), Err(_)) => scope.txn.rollback_to(savepoint),
+        }
+        result
+    }
+
+    /// Makes the expressions up to [`Self::end_parts`] succeed or fail together. Within a function
+    /// or a trigger they are parts of a statement already.
+    pub fn begin_parts(&mut self) {
+        if self.nested.is_none() {
+            self.parts = Some(Parts::Unwritten);
+        }
+    }
+
+    /// Call this before a plan runs that calls a stored function.
+    pub fn expect_writes(&mut self, variables: &Variables) {
+        if self.nested.is_some() || !matches!(self.parts, Some(Parts::Unwritten)) {
+            return;
+        }
+        let is_autocommit = self.open.is_none() && variables.autocommit;
+        let savepoint = match self.open() {
+            Some(txn) => txn.savepoint(),
+            None => self.begin(variables, None).txn.savepoint(),
+        };
+        self.parts = Some(if is_autocommit { Parts::Autocommit } else { Parts::Since(savepoint) });
+    }
+
+    /// Keeps or undoes what the expressions since [`Self::begin_parts`] have written.
+    pub async fn end_parts<T>(&mut self, result: Result<T>) -> Result<T> {
+        if self.nested.is_some() {
+            return result;
+        }
+        // A deadlock has ended the transaction already.
+        let (Some(parts), Some(txn)) = (self.parts.take(), self.open()) else { return result };
+        match parts {
+            Parts::Autocommit => {
+                self.open = None;
+                if result.is_ok() {
+                    Box::pin(txn.commit()).await.map_err(store_error)?;
+                } else {
+                    Box::pin(txn.rollback()).await;
+                }
+            }
+            Parts::Since(savepoint) if result.is_err() => txn.rollback_to(savepoint),
+            Parts::Since(_) | Parts::Unwritten => {}
         }
         result
     }

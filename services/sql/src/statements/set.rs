@@ -11,9 +11,28 @@ use crate::variables::definitions::{self, Definition, VarScope};
 use crate::variables::isolation;
 use crate::{access, query};
 use sql_store::{Isolation, Mode, Wait};
-use sql_types::{Charset, Collation, Context, Error, Level, Result, Value};
+use sql_types::{Charset, Collation, Context, Error, Level, Result, Type, Value};
+
+/// The new values of a statement's variables.
+struct Values {
+    users: Vec<(String, (Value, Type))>,
+    system: Vec<(Scope, &'static str, Value)>,
+    /// Whether the connection gets back a collation that stands in for another.
+    is_restored: bool,
+}
 
 pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment]) -> Result<()> {
+    session.transactions.begin_parts();
+    let values = compute(session, cx, all).await;
+    let Values { users, system, is_restored } = session.transactions.end_parts(values).await?;
+    session.plan_epoch += 1;
+    session.user_variables.extend(users);
+    apply(session, system).await?;
+    session.variables.lacks_collation |= is_restored;
+    Ok(())
+}
+
+async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) -> Result<Values> {
     let (mut users, mut system) = (Vec::new(), Vec::new());
     // A dump saves the connection's collation in a variable, and puts it back at its end.
     let mut is_restored = false;
@@ -75,11 +94,7 @@ pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment])
             }
         }
     }
-    session.plan_epoch += 1;
-    session.user_variables.extend(users);
-    apply(session, system).await?;
-    session.variables.lacks_collation |= is_restored;
-    Ok(())
+    Ok(Values { users, system, is_restored })
 }
 
 async fn apply(session: &mut Session, values: Vec<(Scope, &'static str, Value)>) -> Result<()> {

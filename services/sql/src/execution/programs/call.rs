@@ -32,7 +32,9 @@ pub async fn run(
     check_arguments(session, call, &program, routine)?;
     let (user, mut frame) =
         (super::routine_user(session, &program)?, super::frame(session, &program)?);
-    let placeholders = pass_arguments(session, cx, (call, values), routine, &mut frame).await?;
+    session.transactions.begin_parts();
+    let passed = pass_arguments(session, cx, (call, values), routine, &mut frame).await;
+    let placeholders = session.transactions.end_parts(passed).await?;
     session.engine.statistics.program_runs[Kind::Procedure as usize].add(1);
     let mut entered = Entered::new(session, (&program, frame), user, None);
     let result = interpreter::run(&mut entered, cx, sink).await;

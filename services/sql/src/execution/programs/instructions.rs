@@ -76,8 +76,10 @@ impl<'a> Machine<'a> {
             }
             Op::Assign(variable, None) => frame(session).put(*variable, Value::Null)?,
             Op::Assign(variable, Some(expression)) => {
+                session.transactions.begin_parts();
                 let value = self.stored_value(session, cx, at, expression).await;
                 let assigned = value.and_then(|it| self.assign(session, cx, *variable, it));
+                let assigned = session.transactions.end_parts(assigned).await;
                 // As in MySQL, a handler finds the variable NULL.
                 assigned
                     .or_else(|error| frame(session).put(*variable, Value::Null).and(Err(error)))?;
