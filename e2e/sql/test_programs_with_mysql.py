@@ -19,6 +19,7 @@ WORK = [
     "CALL rent_all(2, @n)",
     "DELETE FROM film WHERE id = 3",
     "ALTER PROCEDURE rent_all COMMENT 'changed'",
+    "ALTER EVENT nightly COMMENT 'changed'",
     "RENAME TABLE rental TO loan, loan TO rental",
     "DROP TRIGGER film_removed",
 ]

@@ -47,6 +47,8 @@ pub struct Query {
     pub utf8mb4_collation: u16,
     /// Whether MariaDB has run it.
     pub is_mariadb: bool,
+    /// The name and the host that `CURRENT_USER` stood for, if the statement depends on them.
+    pub invoker: Option<Box<(String, String)>>,
     /// What else may have changed its meaning on the source.
     pub settings: Vec<Setting>,
 }
@@ -108,6 +110,7 @@ impl Query {
             // The servers that do not log it have this default.
             utf8mb4_collation: collation,
             is_mariadb: false,
+            invoker: None,
             settings: Vec::new(),
         }
     }
@@ -237,7 +240,10 @@ impl Query {
             6 => drop(status.prefixed(1)?),
             8 => drop(status.raw(2)?),
             9 | 17 | 129 => drop(status.raw(8)?),
-            11 => drop((status.prefixed(1)?, status.prefixed(1)?)),
+            11 => {
+                let (user, host) = (text(&status.prefixed(1)?), text(&status.prefixed(1)?));
+                self.invoker = (!user.is_empty()).then(|| Box::new((user, host)));
+            }
             12 => {
                 for _ in 0..Some(status.u8()?).filter(|count| *count != 254).unwrap_or(0) {
                     status.terminated()?;

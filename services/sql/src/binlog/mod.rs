@@ -103,6 +103,7 @@ fn query(session: &Session, cx: &Context, database: Option<String>, text: Bytes)
         ),
         utf8mb4_collation: Collation::DEFAULT.id(),
         is_mariadb: false,
+        invoker: None,
         settings: Vec::new(),
     }
 }

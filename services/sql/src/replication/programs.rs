@@ -6,6 +6,8 @@
 use super::settings;
 use crate::ddl;
 use crate::session::Session;
+use crate::syntax::account::User;
+use crate::syntax::definition::Definition;
 use crate::syntax::program::Header;
 use crate::syntax::{self, Statement};
 use crate::variables::Dialect;
@@ -24,7 +26,7 @@ pub async fn apply(
     (query, text): (&Query, &[u8]),
     header: Header,
 ) -> Result<()> {
-    let definition =
+    let mut definition =
         match settings::check_text(query).and_then(|()| syntax::parse(text, query.mode)) {
             Ok(Statement::Definition(definition)) => definition,
             Ok(_) => return Err(Error::internal("the statement defines no program")),
@@ -34,6 +36,13 @@ pub async fn apply(
                 return Ok(());
             }
         };
+    // A source logs ALTER EVENT as it was typed, and names its user beside the text.
+    if let Definition::Program(change) = &mut definition
+        && change.header.definer.as_ref().is_none_or(|it| it.name.is_none())
+        && let Some((name, host)) = query.invoker.as_deref()
+    {
+        change.header.definer = Some(User { name: Some(name.clone()), host: Some(host.clone()) });
+    }
     if header.verb == "CREATE" {
         // A node that is down or old stops the replica, because the program can exist here later.
         session.engine.require_programs().await?;

@@ -34,6 +34,7 @@ async fn apply_from(
         auto_increment: (1, 1),
         utf8mb4_collation: collation,
         is_mariadb,
+        invoker: None,
         settings: settings.to_vec(),
     };
     let statement =
