@@ -219,3 +219,15 @@ def test_a_definer_who_calls_its_own_routine_keeps_its_active_roles(db, database
     with pytest.raises(pymysql.MySQLError) as denied:
         rows(db, "CALL p()")
     assert denied.value.args[0] == 1142
+
+
+def test_the_binlog_has_a_schedule_without_its_variables(db):
+    file, start, *_ = rows(db, "SHOW BINARY LOG STATUS")[0]
+    rows(db, "SET @days = 3, @start = '2037-01-01'")
+    rows(db, "CREATE EVENT e ON SCHEDULE EVERY @days DAY STARTS @start DISABLE DO DO @days")
+    rows(db, "ALTER EVENT e ON SCHEDULE AT @start + INTERVAL @days DAY")
+    events = rows(db, f"SHOW BINLOG EVENTS IN '{file}' FROM {start}")
+    assert [it[5].split(" EVENT e ")[1] for it in events if " EVENT e " in it[5]] == [
+        "ON SCHEDULE EVERY 3 DAY STARTS '2037-01-01 00:00:00' DISABLE DO DO @days",
+        "ON SCHEDULE AT '2037-01-04 00:00:00'",
+    ]

@@ -105,6 +105,9 @@ def test_a_mysql_replica_stays_equal():
         rows(replica, "START REPLICA")
     load(UNDERPIN, RENTALS)
     work(UNDERPIN)
+    with connect(database="rentals") as db:
+        rows(db, "SET @days = 3, @start = '2037-01-01'")
+        rows(db, "ALTER EVENT nightly ON SCHEDULE EVERY @days DAY STARTS @start")
     await_equal(UNDERPIN, MYSQL)
 
 

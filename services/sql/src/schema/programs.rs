@@ -63,7 +63,8 @@ fn signature(routine: &Routine, comment: &str, mode: SqlMode) -> String {
     shown.fold(text + "\n", |text, (_, line)| text + "    " + line + "\n")
 }
 
-fn event_clauses(event: &Event, comment: &str, mode: SqlMode) -> String {
+/// What follows ON SCHEDULE, with times in the event's zone.
+pub fn schedule_text(event: &Event) -> String {
     let time = |seconds| Value::DateTime(event.local(seconds)).to_text(&Context::default());
     let (starts, ends) = (time(event.schedule.starts), event.schedule.ends.map(time));
     let schedule = match &event.schedule.interval {
@@ -71,6 +72,11 @@ fn event_clauses(event: &Event, comment: &str, mode: SqlMode) -> String {
         Some(it) => format!("EVERY {} {} STARTS '{starts}'", it.amount(), it.unit),
     };
     let ends = ends.map(|ends| format!(" ENDS '{ends}'")).unwrap_or_default();
+    format!("{schedule}{ends}")
+}
+
+fn event_clauses(event: &Event, comment: &str, mode: SqlMode) -> String {
+    let schedule = schedule_text(event);
     let not = if event.is_preserved { "" } else { "NOT " };
     let status = match event.status {
         Status::Enabled => "ENABLE",
@@ -79,7 +85,7 @@ fn event_clauses(event: &Event, comment: &str, mode: SqlMode) -> String {
     };
     let comment = Some(comment).filter(|it| !it.is_empty());
     let comment = comment.map(|it| format!(" COMMENT {}", string(it, mode))).unwrap_or_default();
-    format!(" ON SCHEDULE {schedule}{ends} ON COMPLETION {not}PRESERVE {status}{comment} DO ")
+    format!(" ON SCHEDULE {schedule} ON COMPLETION {not}PRESERVE {status}{comment} DO ")
 }
 
 fn identifier(name: &str, mode: SqlMode) -> String {

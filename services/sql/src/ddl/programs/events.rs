@@ -6,7 +6,7 @@ use crate::catalog::stored::{Key, Record};
 use crate::ddl::operation::Operation;
 use crate::syntax::program::event::{EventClauses, ScheduleSpec, Status};
 use crate::syntax::program::{Kind, ProgramChange};
-use crate::{access, query};
+use crate::{access, query, schema};
 use sql_query::schema::TableName;
 use sql_types::{Error, Level, Result, Value};
 
@@ -48,7 +48,7 @@ pub async fn create(
         );
         return op.tolerate(true, Error::new(1588, message));
     }
-    store(op, edit, program).await
+    store(op, edit, program, clauses).await
 }
 
 pub async fn alter(
@@ -102,7 +102,7 @@ pub async fn alter(
         return Err(Error::new(1589, message));
     }
     edit.remove(Key::Program(old.key()))?;
-    store(op, edit, program).await
+    store(op, edit, program, clauses).await
 }
 
 pub async fn drop(op: &mut Operation<'_>, name: &TableName, if_exists: bool) -> Result<()> {
@@ -162,11 +162,18 @@ fn apply(op: &Operation, program: &mut StoredProgram, clauses: &EventClauses) ->
     event.is_preserved
 }
 
-async fn store(op: &mut Operation<'_>, mut edit: Edit, program: StoredProgram) -> Result<()> {
+async fn store(
+    op: &mut Operation<'_>,
+    mut edit: Edit,
+    program: StoredProgram,
+    clauses: &EventClauses,
+) -> Result<()> {
     let definer = program.definer.clone();
+    let schedule =
+        program.event().filter(|_| clauses.schedule.is_some()).map(schema::programs::schedule_text);
     op.session.engine.events.mark().await?;
     edit.put(Record::Program(program))?;
-    super::publish(op, edit, &definer).await?;
+    super::publish_with(op, edit, &definer, schedule).await?;
     op.session.engine.events.duty.announce().await;
     Ok(())
 }

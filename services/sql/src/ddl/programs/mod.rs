@@ -128,16 +128,36 @@ fn check_code(code: &Code, program: &StoredProgram) -> Result<()> {
 /// Commits the edit. The logged statement names the definer, who would otherwise be the applier of
 /// a replica.
 async fn publish(op: &mut Operation<'_>, edit: Edit, definer: &Definer) -> Result<()> {
+    publish_with(op, edit, definer, None).await
+}
+
+/// The same with the evaluated schedule in place of the one that the statement has. A replica lacks
+/// the variables that its expressions may use.
+async fn publish_with(
+    op: &mut Operation<'_>,
+    edit: Edit,
+    definer: &Definer,
+    schedule: Option<String>,
+) -> Result<()> {
     let tokens = tokenize(op.text, op.cx.mode)?;
     let mut cursor = Cursor::new(op.text, &tokens);
     let header = program::header(&mut cursor)?;
     let header = header.ok_or_else(|| Error::internal("the statement defines no program"))?;
-    let name = cursor.clone();
+    let (mut start, mut head) = (cursor.clone(), String::new());
+    if let Some(schedule) = schedule {
+        while !cursor.is_done() && !cursor.take("ON SCHEDULE") {
+            cursor.advance();
+        }
+        head = format!("{} {schedule} ", program::text::between(&start, &cursor, false)?);
+        program::event::schedule(&mut cursor)?;
+        start = cursor.clone();
+    }
     while !cursor.is_done() {
         cursor.advance();
     }
     let (verb, kind) = (header.verb, header.kind.name());
     let definer = schema::programs::definer_clause(definer, op.cx.mode);
-    let rest = program::text::between(&name, &cursor, false)?;
-    op.publish_text(edit, format!("{verb} {definer} {kind} {rest}").as_bytes()).await
+    let rest = program::text::between(&start, &cursor, false)?;
+    let text = format!("{verb} {definer} {kind} {head}{rest}");
+    op.publish_text(edit, text.trim_end().as_bytes()).await
 }

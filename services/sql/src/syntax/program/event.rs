@@ -82,7 +82,8 @@ pub fn clauses(cursor: &mut Cursor, creates: bool, mode: SqlMode) -> Result<Even
     Ok(clauses)
 }
 
-fn schedule(cursor: &mut Cursor) -> Result<ScheduleSpec> {
+/// Reads what follows ON SCHEDULE.
+pub fn schedule(cursor: &mut Cursor) -> Result<ScheduleSpec> {
     if cursor.expect_any(&["AT", "EVERY"])? == "AT" {
         return expression_before(cursor, AFTER_TIME).map(ScheduleSpec::At);
     }
