@@ -153,3 +153,11 @@ def test_set_password_in_a_procedure_leaves_the_definers_password_alone(db, data
     with connect(user="visitor") as visitor:
         assert error_of(rows, visitor, f"CALL {database}.renew()") == 1235
     connect(user="author", password="kept").close()
+
+
+def test_a_pattern_of_databases_is_shown_with_its_escapes(db):
+    rows(db, "CREATE USER patterned")
+    rows(db, r"GRANT SELECT ON `s\_%`.* TO patterned")
+    shown = rows(db, "SHOW GRANTS FOR patterned")
+    assert shown[1] == (r"GRANT SELECT ON `s\_%`.* TO `patterned`@`%`",)
+    rows(db, "DROP USER patterned")

@@ -514,6 +514,12 @@ pub fn routine_parts(resource: &str) -> Option<(String, String, String)> {
     Some((unescape(database), kind.to_uppercase(), unescape(name)))
 }
 
+/// The databases of a resource as GRANT names them. Beside a wildcard, `_` is shown not to be one.
+pub fn database_pattern(part: &str) -> String {
+    let name = unescape(&part.replace('*', "%25"));
+    if part.contains('*') { name.replace('_', "\\_") } else { name }
+}
+
 /// Only a rule that ends in a wildcard matches this.
 pub fn database_resource(database: &str) -> String {
     format!("{}.*", escape(database))

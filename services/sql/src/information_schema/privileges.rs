@@ -132,7 +132,7 @@ fn target(resource: &str) -> (Level, Vec<String>) {
     match resource.split_once('.').unwrap_or((resource, "*")) {
         ("*", "*") => (Level::Global, Vec::new()),
         _ if resource == access::SERVER => (Level::Global, Vec::new()),
-        (database, "*") => (Level::Database, vec![name(database)]),
+        (database, "*") => (Level::Database, vec![access::database_pattern(database)]),
         (database, table) => (Level::Table, vec![name(database), name(table)]),
     }
 }

@@ -285,6 +285,9 @@ pub fn target_text(resource: &str) -> String {
         _ => quote_name(&access::unescape(&part.replace('*', "%25"))),
     };
     let (database, table) = resource.split_once('.').unwrap_or(("*", "*"));
+    if database != "*" && table == "*" {
+        return format!("{}.*", quote_name(&access::database_pattern(database)));
+    }
     format!("{}.{}", name(database), name(table))
 }
 
