@@ -161,3 +161,30 @@ def test_a_pattern_of_databases_is_shown_with_its_escapes(db):
     shown = rows(db, "SHOW GRANTS FOR patterned")
     assert shown[1] == (r"GRANT SELECT ON `s\_%`.* TO `patterned`@`%`",)
     rows(db, "DROP USER patterned")
+
+
+def test_an_account_that_is_named_twice_is_not_created(db):
+    assert error_of(rows, db, "CREATE USER twice, twice") == 1396
+    assert rows(db, "SELECT User FROM mysql.user WHERE User = 'twice'") == []
+    rows(db, "CREATE USER IF NOT EXISTS twice, twice")
+    rows(db, "DROP USER twice")
+
+
+def test_a_plugin_without_a_password_is_refused_where_mysql_would_remove_one(db):
+    rows(db, "CREATE USER plugged IDENTIFIED WITH caching_sha2_password")
+    change = "ALTER USER plugged IDENTIFIED WITH caching_sha2_password"
+    rows(db, change)
+    rows(db, f"{change} BY 'secret'")
+    assert error_of(rows, db, change) == 1235
+    rows(db, "DROP USER plugged")
+
+
+@pytest.mark.parametrize(("charset", "password"), [("gbk", "密码"), ("gbk", "誠"), ("latin1", "é")])
+def test_a_password_is_the_bytes_that_the_client_has_sent(charset, password):
+    with connect(charset=charset) as db:
+        rows(db, f"CREATE USER abroad IDENTIFIED BY '{password}'")
+        assert error_of(connect, user="abroad", password=password.encode()) == 1045
+        with connect(user="abroad", password=password.encode(charset), charset=charset) as own:
+            rows(own, f"SET PASSWORD = '{password}2' REPLACE '{password}'")
+        connect(user="abroad", password=f"{password}2".encode(charset)).close()
+        rows(db, "DROP USER abroad")

@@ -8,6 +8,7 @@ use crate::users::{self, ANY_HOST, Account, hosts, rule};
 use kit::{Credentials, Denied, LoginKind, UserChange};
 use ring::rand::{SecureRandom, SystemRandom};
 use sql_types::{Error, Level, Result};
+use std::collections::BTreeSet;
 
 /// The longest host of an account.
 const HOST_MAX: usize = 255;
@@ -27,9 +28,12 @@ pub async fn create(
         }
     }
     let operation = if options.is_role { "CREATE ROLE" } else { "CREATE USER" };
+    let mut named = BTreeSet::new();
     for Identified { user, .. } in users {
         check_host(user)?;
-        if !if_not_exists && accounts.find(&directory, user).is_some() {
+        let is_repeated =
+            !named.insert((&user.name, directory.enforces_hosts.then(|| user.host())));
+        if !if_not_exists && (is_repeated || accounts.find(&directory, user).is_some()) {
             return Err(failed(operation, user));
         }
     }
@@ -59,7 +63,7 @@ pub async fn create(
             _ if options.is_role => None,
             Some(Password::Given(password)) => Some(password.clone().into()),
             Some(Password::Hidden) => Some(unknown_password(accounts, user)?.into()),
-            None => Some(Default::default()),
+            Some(Password::Omitted) | None => Some(Default::default()),
         };
         // A role that was deleted through another protocol has left its grants behind.
         roles::forget(accounts, &key).await?;
@@ -103,6 +107,13 @@ pub async fn alter(
             }
             Some(Password::Hidden) if !accounts.users.has_password(account).await => {
                 Some(unknown_password(accounts, user)?.into())
+            }
+            // MySQL removes the password, and lets anybody log in who then sets a new one.
+            Some(Password::Omitted) if accounts.users.has_password(account).await => {
+                return Err(Error::unsupported(
+                    "IDENTIFIED WITH without a password for an account that has one; add BY \
+                     'password', or use ACCOUNT LOCK",
+                ));
             }
             _ => None,
         };

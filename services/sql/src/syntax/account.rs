@@ -37,6 +37,8 @@ pub enum Password {
     Given(Vec<u8>),
     /// What SHOW CREATE USER has in place of a hash.
     Hidden,
+    /// The statement names only a plugin.
+    Omitted,
 }
 
 /// The options that a statement names.
@@ -293,7 +295,7 @@ fn password(cursor: &mut Cursor) -> Result<Option<Password>> {
         }
     }
     match cursor.take_any(&["AS", "BY RANDOM", "BY"]) {
-        None => Ok(None),
+        None => Ok(Some(Password::Omitted)),
         Some("BY") => Ok(Some(Password::Given(cursor.bytes()?))),
         Some("AS") if cursor.string().is_ok_and(|it| it == HIDDEN_PASSWORD) => {
             Ok(Some(Password::Hidden))
