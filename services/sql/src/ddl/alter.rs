@@ -134,6 +134,7 @@ pub async fn rename(op: &mut Operation<'_>, pairs: &[(Name, Name)]) -> Result<()
     for (old, new) in pairs {
         let (old, new) = (op.session.resolve(old)?, op.session.resolve(new)?);
         check_rename(op, &old, &new)?;
+        op.session.locks.check_write(&old)?;
         names.push((old, new));
     }
     op.lock(|catalog| names.iter().flat_map(|(old, new)| related(catalog, old, new)).collect())
@@ -186,6 +187,7 @@ async fn define(
     });
     let mut parents = BTreeSet::new();
     if !op.session.temporary.contains_key(name) {
+        op.session.locks.check_write(name)?;
         parents = create::parents(op, name, changes)?;
         op.lock(|catalog| locked_tables(catalog, name, may_rename.then_some(&new_name), &parents))
             .await?;

@@ -46,6 +46,7 @@ pub async fn tables(
         let is_temporary = op.session.temporary.contains_key(&name);
         if !is_temporary && !only_temporary {
             op.session.access.require(&access::DROP, &name)?;
+            op.session.locks.check_write(&name)?;
         }
         // A function or a trigger must not take a table away from the statement that runs it.
         let in_use = &op.session.programs.tables_in_use;
@@ -81,6 +82,7 @@ pub async fn truncate(op: &mut Operation<'_>, name: &Name) -> Result<()> {
     let name = op.session.resolve(name)?;
     if !op.session.temporary.contains_key(&name) {
         op.session.access.require(&access::DROP, &name)?;
+        op.session.locks.check_write(&name)?;
         op.lock(|_| [name.clone()].into()).await?;
     }
     let (old, id) = (op.session.base_table(&name)?, op.new_table_id().await?);

@@ -28,6 +28,7 @@ pub async fn create(
         return Err(Error::new(1361, message));
     }
     op.session.access.require(&access::TRIGGER, &table)?;
+    op.session.locks.check_write(&table)?;
     op.lock(|catalog| [table.clone()].into_iter().chain(table_of(catalog, &name)).collect())
         .await?;
     let mut edit = op.edit().await?;
@@ -49,6 +50,7 @@ pub async fn create(
 pub async fn drop(op: &mut Operation<'_>, name: &TableName, if_exists: bool) -> Result<()> {
     if let Some(table) = table_of(&op.session.catalog, name) {
         op.session.access.require(&access::TRIGGER, &table)?;
+        op.session.locks.check_write(&table)?;
     }
     op.lock(|catalog| table_of(catalog, name).into_iter().collect()).await?;
     let mut edit = op.edit().await?;
