@@ -19,6 +19,13 @@ type Case = (&'static str, Expected);
 
 const ANY_SOURCE: &[Case] = &[
     (
+        "CREATE TABLE tended (id INT PRIMARY KEY) PARTITION BY HASH (id) PARTITIONS 2;
+        ALTER TABLE tended ANALYZE PARTITION p0;\nALTER TABLE tended OPTIMIZE PARTITION p0, p1;
+        ALTER TABLE tended CHECK PARTITION ALL;\nALTER TABLE tended REPAIR PARTITION p1;
+        ALTER TABLE tended REBUILD PARTITION p0;\nINSERT INTO tended VALUES (1), (2)",
+        Same("SELECT id FROM tended ORDER BY id"),
+    ),
+    (
         r"CREATE TABLE accents (e ENUM('é', 'b'), t VARCHAR(9) DEFAULT 'é\\') CHARSET utf8mb4;
         INSERT INTO accents (e) VALUES (1);
         SET NAMES latin1, sql_mode = 'NO_BACKSLASH_ESCAPES';

@@ -420,7 +420,7 @@ impl Applier {
             let mut cx = self.adopt(query).await?;
 
             return programs::apply(&mut self.session, &mut cx, (query, text), header).await;
-        } else if cursor.take_any(MAINTENANCE).is_some() {
+        } else if cursor.take_any(MAINTENANCE).is_some() || maintains_partitions(&mut cursor) {
             return Ok(());
         }
         settings::check_text(query)?;
@@ -458,6 +458,14 @@ impl Applier {
         definitions::adopt_types(&mut self.session, query, &mut definition).await?;
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }
+}
+
+/// Whether a statement is an ALTER TABLE that changes neither rows nor definitions.
+fn maintains_partitions(cursor: &mut Cursor) -> bool {
+    cursor.take("ALTER TABLE")
+        && cursor.name().is_ok()
+        && cursor.take_any(&["ANALYZE", "CHECK", "OPTIMIZE", "REBUILD", "REPAIR"]).is_some()
+        && cursor.sees("PARTITION")
 }
 
 fn decode(query: &Query) -> Cow<'_, [u8]> {
