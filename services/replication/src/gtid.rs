@@ -47,6 +47,21 @@ impl GtidSet {
         self.0.remove(&uuid);
     }
 
+    /// Its GTIDs that another set does not have.
+    pub fn without(&self, other: &GtidSet) -> GtidSet {
+        let mut rest = GtidSet::default();
+        for (uuid, mut first, last) in self.intervals() {
+            let removed = other.of(uuid);
+            let from = removed.partition_point(|(_, end)| *end < first);
+            for &(start, end) in removed[from..].iter().take_while(|(start, _)| *start <= last) {
+                rest.add(uuid, first, start.saturating_sub(1));
+                first = end + 1;
+            }
+            rest.add(uuid, first, last);
+        }
+        rest
+    }
+
     /// How many of the numbers from `first` to `last` it has.
     pub fn count(&self, uuid: Uuid, first: u64, last: u64) -> u64 {
         let shared =

@@ -17,32 +17,24 @@ UPDATE shop.names SET c = '啊' WHERE k = '誠';
 ALTER TABLE shop.names ADD d VARCHAR(3) DEFAULT '誠'";
 const CHECKSUM: &str = "CHECKSUM TABLE shop.names";
 
-/// Runs pt-table-checksum, and returns the tables that it reports as different.
-fn differing(source: SocketAddr, replica: SocketAddr) -> Vec<String> {
+/// Runs pt-table-checksum, and returns whether it finds a difference.
+fn differs(source: SocketAddr, replica: SocketAddr) -> bool {
     Client::connect(source).run(&format!(
         "CREATE DATABASE IF NOT EXISTS percona;
         CREATE TABLE IF NOT EXISTS percona.dsns (id INT PRIMARY KEY, parent_id INT, dsn TEXT);
         REPLACE INTO percona.dsns VALUES (1, NULL, 'h=127.0.0.1,P={},u=root')",
         replica.port()
     ));
-    let run = |step: &str| {
-        let mut tool = Command::new("pt-table-checksum");
-        tool.args([step, "--no-version-check", "--no-check-binlog-format", "--no-check-plan"]);
-        tool.args(["--tables=shop.ledger", "--chunk-size=40"]);
-        tool.arg("--recursion-method=dsn=D=percona,t=dsns");
-        let done = tool.arg(format!("h=127.0.0.1,P={},u=root", source.port())).output().unwrap();
-        let report = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
-        // 16 says that there are differences, and all other bits are errors.
-        assert!(matches!(done.status.code(), Some(0 | 16)), "{report}");
-        report
-    };
-    assert!(run("--no-replicate-check").contains("shop.ledger"));
-    let mut origin = Client::connect(source);
-    origin.book(1);
-    Client::connect(replica).await_total(&mut origin);
-    let report = run("--replicate-check-only");
-    let tables = report.split_whitespace().filter(|word| word.starts_with("shop."));
-    tables.map(String::from).collect()
+    let mut tool = Command::new("pt-table-checksum");
+    tool.args(["--no-version-check", "--no-check-binlog-format"]);
+    tool.args(["--tables=shop.ledger", "--chunk-size=40"]);
+    tool.arg("--recursion-method=dsn=D=percona,t=dsns");
+    let done = tool.arg(format!("h=127.0.0.1,P={},u=root", source.port())).output().unwrap();
+    let report = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
+    assert!(report.contains("shop.ledger"), "{report}");
+    // 16 says that there are differences, and all other bits are errors.
+    assert!(matches!(done.status.code(), Some(0 | 16)), "{report}");
+    done.status.code() == Some(16)
 }
 
 /// Has the replica follow the source, and compares their Chinese text.
@@ -64,11 +56,11 @@ fn deep_pt_table_checksum_finds_a_changed_row_on_a_replica() {
     let clusters = [Underpin::start(1), Underpin::start(1)];
     let (source, replica) = (clusters[0].addresses[0], clusters[1].addresses[0]);
     follow(source, replica);
-    assert!(differing(source, replica).is_empty());
+    assert!(!differs(source, replica));
     let change =
         "SET GLOBAL super_read_only = OFF;\nUPDATE shop.ledger SET amount = -7 WHERE id = 50";
     Client::connect(replica).run(change);
-    assert_eq!(differing(source, replica), ["shop.ledger"]);
+    assert!(differs(source, replica));
 }
 
 #[test]

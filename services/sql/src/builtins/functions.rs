@@ -4,6 +4,7 @@ use super::gtids;
 use crate::session::Session;
 use crate::session::locks::USER_LOCK_PREFIX;
 use crate::settings::VERSION;
+use replication::GtidSet;
 use ring::rand::{SecureRandom, SystemRandom};
 use sql_query::store_error;
 use sql_store::{Mode, Wait};
@@ -32,6 +33,9 @@ pub fn result_type(name: &str, arguments: usize) -> Option<Result<Type>> {
         "random_bytes" => (1..=1, Type::varchar(1024, Collation::Binary)),
         "sleep" => (1..=1, Type::bigint().not_null()),
         "wait_for_executed_gtid_set" => (1..=2, Type::bigint()),
+        "source_pos_wait" | "master_pos_wait" => (2..=4, Type::bigint()),
+        "gtid_subtract" => (2..=2, text(16_383)),
+        "gtid_subset" => (2..=2, Type::boolean()),
         "get_lock" => (2..=2, Type::boolean()),
         "release_lock" | "is_free_lock" => (1..=1, Type::boolean()),
         "is_used_lock" => (1..=1, Type::unsigned_bigint()),
@@ -83,6 +87,21 @@ pub async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Res
             let timeout = rest.first().and_then(duration).filter(|time| !time.is_zero());
             gtids::wait_for(session, gtids, timeout).await?.into()
         }
+        ("source_pos_wait" | "master_pos_wait", [file, offset, rest @ ..]) => {
+            let wrong = || Error::wrong_arguments("SOURCE_POS_WAIT.");
+            let timeout = rest.first().filter(|it| !it.is_null());
+            let timeout = timeout.map(|it| duration(it).ok_or_else(wrong)).transpose()?;
+            // There are no named channels.
+            if file.is_null() || rest.get(1).is_some_and(|it| it.as_str() != Some("")) {
+                return Ok(Value::Null);
+            }
+            let (file, offset) = (file.to_text(cx), offset.to_i64(cx)?.max(0) as u64);
+            let timeout = timeout.filter(|time| !time.is_zero());
+            gtids::wait_for_position(session, (file.as_str(), offset), timeout).await?
+        }
+        ("gtid_subtract" | "gtid_subset", [a, b]) if a.is_null() || b.is_null() => Value::Null,
+        ("gtid_subtract", [a, b]) => gtids::subtract(a, b, cx)?.to_string().into(),
+        ("gtid_subset", [a, b]) => (gtids::subtract(a, b, cx)? == GtidSet::default()).into(),
         ("get_lock", [name, timeout]) => {
             get_lock(session, lock_name(name)?, duration(timeout).unwrap_or(YEAR)).await?.into()
         }

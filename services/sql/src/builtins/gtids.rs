@@ -14,7 +14,7 @@ use std::time::Duration;
 
 const COMPUTED: [&str; 5] =
     ["gtid_executed", "gtid_purged", "gtid_slave_pos", "server_id", "server_uuid"];
-/// The longest pause of WAIT_FOR_EXECUTED_GTID_SET.
+/// The longest pause of a function that waits for the replica.
 const POLL: Duration = Duration::from_millis(100);
 
 /// Called when planning reads a variable.
@@ -99,4 +99,45 @@ pub async fn wait_for(session: &Session, gtids: &Value, timeout: Option<Duration
         }
         store.database().sleep((waited / 10).clamp(POLL / 100, POLL)).await;
     }
+}
+
+/// SOURCE_POS_WAIT. Its result is 0 if the replica had applied the position, 1 if it has since, -1
+/// if the time has run out, and NULL if no applier runs.
+pub async fn wait_for_position(
+    session: &Session,
+    (file, offset): (&str, u64),
+    timeout: Option<Duration>,
+) -> Result<Value> {
+    let Some((base, number)) = file_parts(file) else { return Ok(Value::Null) };
+    let (replica, database) =
+        (&session.engine.replication.replica, session.engine.store.database());
+    let (began, mut has_waited) = (database.now(), false);
+    session.process.set_state("Waiting for the replica SQL thread to advance position");
+    loop {
+        let status = replica.status().await?.filter(|it| it.applier.run.is_some());
+        let Some(applied) = status.map(|it| it.applied) else { return Ok(Value::Null) };
+        let waited = database.now() - began;
+        match file_parts(&applied.file) {
+            Some((other, _)) if other != base => return Ok(Value::Null),
+            Some((_, reached)) if (reached, applied.offset) >= (number, offset) => {
+                return Ok(Value::Int(i64::from(has_waited)));
+            }
+            _ if timeout.is_some_and(|timeout| waited >= timeout) => return Ok(Value::Int(-1)),
+            _ => has_waited = true,
+        }
+        database.sleep((waited / 10).clamp(POLL / 100, POLL)).await;
+    }
+}
+
+/// The name of a binlog file without its number, and that number.
+fn file_parts(file: &str) -> Option<(&str, u64)> {
+    let (base, number) = file.rsplit_once('.')?;
+    Some((base, number.parse().ok()?))
+}
+
+/// The GTIDs of one set that another does not have.
+pub fn subtract(all: &Value, removed: &Value, cx: &Context) -> Result<GtidSet> {
+    let (all, removed): (GtidSet, GtidSet) =
+        (all.to_text(cx).parse()?, removed.to_text(cx).parse()?);
+    Ok(all.without(&removed))
 }
