@@ -146,6 +146,12 @@ impl Run<'_> {
         }
     }
 
+    /// MATCH ranks a row as its index has it, whatever earlier assignments have put in its slots.
+    fn old_value(&self, column: &Expr) -> Option<&Value> {
+        let (first, row) = self.old_row.as_ref()?;
+        row.get(column.as_slot()?.checked_sub(*first)?)
+    }
+
     fn evaluate_waiting<'e>(&'e mut self, expr: &'e Expr) -> BoxFuture<'e, Result<Value>> {
         Box::pin(async move {
             if let Op::And | Op::Or | Op::Case | Op::Coalesce = expr.op {
@@ -168,7 +174,10 @@ impl Run<'_> {
             match &expr.op {
                 Op::Match(of) => {
                     let search = self.search(of, &values[0], None).await?;
-                    Ok(Value::Double(search.rank(&values[1..])?.into()))
+                    let columns = expr.args.iter().zip(&values).skip(1);
+                    let texts =
+                        columns.map(|(arg, new)| self.old_value(arg).unwrap_or(new).clone());
+                    Ok(Value::Double(search.rank(&Vec::from_iter(texts))?.into()))
                 }
                 Op::Session(name) => self.session.call(name, &values).await,
                 Op::Stored(call) => match self.session.programs() {

@@ -56,6 +56,8 @@ pub(crate) struct Run<'a> {
     pub memory: Memory,
     pub rows_examined: u64,
     pub searches: Searches,
+    /// While assignments change a row: its first slot, and its values before them.
+    pub old_row: Option<(usize, Vec<Value>)>,
     /// For EXPLAIN ANALYZE: what each operator did, by its address.
     pub profile: Option<HashMap<usize, Measured>>,
     parameters: &'a [Value],
@@ -103,6 +105,7 @@ impl<'a> Run<'a> {
             slots: vec![Value::Null; slot_count],
             rows_examined: 0,
             searches: Searches::default(),
+            old_row: None,
             profile: None,
             parameters,
             rows_since_pause: 0,

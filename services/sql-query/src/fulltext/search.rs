@@ -72,8 +72,10 @@ impl Run<'_> {
         text: &Value,
         view: Option<View>,
     ) -> Result<Arc<Search>> {
-        let text = if text.is_null() { Vec::new() } else { text.to_bytes(self.cx).to_vec() };
+        let mut text = if text.is_null() { Vec::new() } else { text.to_bytes(self.cx).to_vec() };
         spend(text.len())?;
+        // As in MySQL, a query ends at a NUL byte.
+        text.truncate(text.iter().position(|byte| *byte == 0).unwrap_or(text.len()));
         let (key, is_newest) =
             ((of.index.table, of.index.id, of.mode, text), view == Some(View::Newest));
         let mut known = self.searches.0.get(&key).into_iter().flatten();

@@ -220,6 +220,10 @@ impl Target {
         run: &mut Run<'_>,
     ) -> Result<Vec<Value>> {
         let slots = first..first + self.table().columns.len();
+        let may_search = |it: &Assignment| it.value.as_ref().is_some_and(|value| value.waits);
+        if assignments.iter().skip(1).any(may_search) {
+            run.old_row = Some((first, run.slots[slots.clone()].to_vec()));
+        }
         for Assignment { column, value } in assignments {
             let value = match value {
                 Some(value) => {
@@ -239,6 +243,7 @@ impl Target {
             };
             run.slots[first + column] = value;
         }
+        run.old_row = None;
         Ok(run.slots[slots].to_vec())
     }
 
