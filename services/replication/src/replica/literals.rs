@@ -34,7 +34,10 @@ impl Form {
 /// How many of a row's values are those of an ENUM that has none of its labels.
 pub fn missing_labels(row: &[Option<Bytes>], forms: &[Form]) -> usize {
     let is_missing = |(value, form): &(&Option<Bytes>, &Form)| {
-        matches!((form, value.as_deref()), (Form::Label, Some(b"")) | (Form::LabelNumber, Some(b"0")))
+        matches!(
+            (form, value.as_deref()),
+            (Form::Label, Some(b"")) | (Form::LabelNumber, Some(b"0"))
+        )
     };
     row.iter().zip(forms).filter(is_missing).count()
 }

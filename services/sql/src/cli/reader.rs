@@ -341,7 +341,8 @@ mod tests {
         let script = br#"a "\"; b"; c"#;
         assert_eq!(split(script).len(), 2);
         for (no_backslash_escapes, ansi_quotes) in [(true, false), (false, true)] {
-            let found = read(script, Quoting { no_backslash_escapes, ansi_quotes });
+            let found =
+                read(script, Quoting { no_backslash_escapes, ansi_quotes, multibyte: None });
             assert!(found[1].contains("inside the quotes"), "{found:?}");
         }
     }

@@ -105,7 +105,8 @@ impl Reader for Extraction {
         }
         let (name, id) = self.stage().map(|it| (it.name.clone(), it.id.clone()))?;
         let request = &self.request;
-        let is_named = |name: &str| Ok(show(request, name)?.is_some_and(|it| it["id"] == id));
+        let is_named =
+            |name: &str| Ok::<_, Failed>(show(request, name)?.is_some_and(|it| it["id"] == id));
         // An import skips the pages of a topic that is gone.
         if !is_named(&name)? {
             return Err(Failed::new(Exit::Conflict, "the topic was deleted during its restore"));
@@ -115,7 +116,7 @@ impl Reader for Extraction {
             request.cluster.json("POST", &(target(&name) + "/name"), Some(&body), PATIENCE);
         // Only the answer may have been lost.
         if let Err(failed) = answer.and_then(|answer| answer.json())
-            && !is_named(&request.new_name).unwrap_or_else(|_: Failed| false)
+            && !is_named(&request.new_name).unwrap_or(false)
         {
             let what = format!("the restored topic cannot get its name: {}", failed.what);
             return Err(Failed { what, ..failed }
