@@ -1,4 +1,4 @@
-# Drivers set sql_select_limit for calls such as JDBC's setMaxRows. Programs ignore it.
+# Drivers set sql_select_limit for calls such as JDBC's setMaxRows. A CALL ignores it.
 CREATE TABLE t (a INT PRIMARY KEY);
 INSERT INTO t VALUES (1), (2), (3);
 CREATE FUNCTION total() RETURNS INT READS SQL DATA BEGIN

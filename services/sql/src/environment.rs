@@ -23,8 +23,9 @@ impl sql_query::Session for Session {
     fn settings(&self) -> Settings {
         let mut settings = self.variables.settings.clone();
         settings.report_changes = binlog::records_rows(self);
-        // `sql_select_limit` does not hold for the queries and the cursors of stored programs.
-        if self.programs.is_running() {
+        // `sql_select_limit` does not hold within a CALL. In MySQL, it does limit the cursors of a
+        // function or a trigger that runs outside of one.
+        if self.programs.is_in_procedure() {
             settings.select_limit = u64::MAX;
         }
         settings

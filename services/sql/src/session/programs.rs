@@ -8,6 +8,7 @@ use super::{CachedPlan, Session};
 use crate::access::Access;
 use crate::catalog::programs::StoredProgram;
 use crate::results::Diagnostics;
+use crate::syntax::program::Kind;
 use crate::syntax::program::code::Code;
 use crate::variables::Dialect;
 use kit::resources::memory::Charge;
@@ -99,6 +100,10 @@ struct OuterStatement {
 impl Running {
     pub fn is_running(&self) -> bool {
         !self.stack.is_empty()
+    }
+
+    pub fn is_in_procedure(&self) -> bool {
+        self.stack.iter().any(|it| it.kind() == Kind::Procedure)
     }
 
     /// Fails if a statement of a function or a trigger changes a table that it must not.
