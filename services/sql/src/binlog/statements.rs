@@ -13,12 +13,15 @@ use sql_query::{Call, Outcome, Plan, Privilege};
 use sql_store::{Isolation, Transaction};
 use sql_types::{Context, Error, Result};
 
+/// A privilege that a plan needs on a table, or on one of its columns.
+type Used = (Privilege, TableName, Option<String>);
+
 /// Call this after a plan has run. `used` are the tables and views that it names.
 pub fn record(
     session: &Session,
     cx: &Context,
     txn: &Transaction,
-    (plan, used): (&Plan, &[(Privilege, TableName, Option<String>)]),
+    (plan, used): (&Plan, &[Used]),
     outcome: &Outcome,
 ) -> Result<()> {
     let writes_stored = plan.tables().iter().any(|(table, written)| *written && !table.temporary);

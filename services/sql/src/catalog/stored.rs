@@ -169,7 +169,6 @@ pub enum Key {
 
 /// What an entry holds.
 #[derive(Clone, Serialize, Deserialize)]
-#[expect(clippy::large_enum_variant, reason = "most records are tables")]
 pub enum Record {
     Database { name: String, collation: String },
     Table(StoredTable),

@@ -67,7 +67,7 @@ fn put_error_with(out: &mut Vec<u8>, error: &Error, sqlstate: &str, charset: Cha
     out.put_u16_le(error.code);
     out.push(b'#');
     out.extend(sqlstate.bytes());
-    let message = error.message[..error.message.floor_char_boundary(MESSAGE_MAX)].as_bytes();
+    let message = &error.message.as_bytes()[..error.message.floor_char_boundary(MESSAGE_MAX)];
     let message = if charset.hides_ascii() { charset.encode(message) } else { message.into() };
     out.extend(&message[..message.len().min(MESSAGE_MAX)]);
 }
