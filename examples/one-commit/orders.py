@@ -2,7 +2,7 @@
 
 import sys
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer
+from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from sqlalchemy import MetaData, String, Table, create_engine, insert, select, update
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
@@ -31,7 +31,7 @@ for item in ["tea", "milk", "bread"]:
         session.execute(insert(topic).values(_key=b"%d" % order.id, _value=item.encode()))
 
 
-def seek_to_rows(consumer, partitions):
+def seek_to_rows(consumer: Consumer, partitions: list[TopicPartition]) -> None:
     with engine.begin() as db:
         for it in partitions:
             first = insert(offsets).values(("billing", "orders", it.partition, 0))
@@ -45,10 +45,12 @@ settings = {"bootstrap.servers": sys.argv[2], "group.id": "billing", "enable.aut
 consumer = Consumer(settings)
 consumer.subscribe(["orders"], on_assign=seek_to_rows)
 for message in consumer.consume(3, timeout=120):
+    offset, key, value = message.offset(), message.key(), message.value()
+    assert offset is not None and key and value, message.error()
     row = billing & (offsets.c.partition_id == message.partition())
-    advance = update(offsets).where(row, offsets.c.next_offset <= message.offset())
+    advance = update(offsets).where(row, offsets.c.next_offset <= offset)
     with Session(engine) as session, session.begin():  # One COMMIT for the bill and the offset.
-        if session.execute(advance.values(next_offset=message.offset() + 1)).rowcount:
-            session.get(Order, int(message.key()), with_for_update=True).bills += 1
-            print("billed", message.value().decode())
+        if session.connection().execute(advance.values(next_offset=offset + 1)).rowcount:
+            session.get_one(Order, int(key), with_for_update=True).bills += 1
+            print("billed", value.decode())
 consumer.close()
