@@ -159,4 +159,4 @@ def test_a_replica_stops_at_a_schedule_that_it_cannot_compute():
         rows(replica, "COPY FROM REPLICATION SOURCE")
         rows(replica, "START REPLICA")
         rows(source, "CALL rentals.p(3)")
-        until(lambda: "Unknown column 'x'" in str(rows(replica, "SHOW REPLICA STATUS")))
+        until(lambda: "in 'ALTER EVENT e" in str(rows(replica, "SHOW REPLICA STATUS")))
