@@ -113,6 +113,15 @@
 //! shop.items (id INT PRIMARY KEY, n INT, note TEXT), and in one INSERT (<i>, <i>, <4,000 x>) from 1 to 100;
 //! ALTER TABLE shop.items MODIFY n BIGINT NOT NULL, whose last step waits for an open transaction
 //! ```
+//!
+//! Formats 3 and 4 of SQL's catalog, with roles and messages (`sql-4`), what the first had and:
+//!
+//! ```text
+//! shop.notes with a FULLTEXT index, a gbk column, and a trigger that sends each body to the topic orders;
+//! shop.years with 1999 in the partition old and 2001 in new; the function twice and the event yearly;
+//! CALL note(1, 'green tea'), and CALL note(2, 'fresh milk') in the prepared XA transaction 'open';
+//! the offset 1 of the group billing; the user app with REQUIRE SSL and the default role reader
+//! ```
 
 use std::path::Path;
 use std::process::Command;
@@ -120,6 +129,28 @@ use std::time::Duration;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Conn};
 use underpin_e2e::{http, place, wait};
+
+#[test]
+fn programs_searches_partitions_roles_and_messages_open_whole() {
+    let dev = opened("sql-4.tar.gz", 2_004);
+    let sql = |query: &str| output_of(&dev, &["sql", query]);
+    sql("XA COMMIT 'open'");
+    sql("CALL shop.note(3, 'brown bread')");
+    for (query, stored) in [
+        ("SELECT HEX(name) FROM shop.notes WHERE MATCH (body) AGAINST ('green')", "B2E8"),
+        ("SELECT shop.twice(SUM(y)) FROM shop.years PARTITION (old)", "3998"),
+        ("SHOW CREATE EVENT shop.yearly", "EVERY 1 YEAR STARTS '2037-01-01 00:00:00'"),
+        ("SELECT CONCAT(group_id, next_offset) FROM underpin_groups.offsets", "billing1"),
+        ("SELECT COUNT(*) * 111 FROM underpin_topics.orders", "333"),
+        ("SHOW CREATE USER app", "DEFAULT ROLE `reader`"),
+        ("SHOW CREATE USER app", "REQUIRE SSL"),
+    ] {
+        let found = sql(query);
+        assert!(found.contains(stored), "{query}: {found}");
+    }
+    let messages = output_of(&dev, &["topic", "consume", "orders"]);
+    assert_eq!(messages, "green tea\nfresh milk\nbrown bread\n");
+}
 
 #[test]
 fn a_large_transaction_a_rebuild_and_numbers_of_replicas_open_whole() {
