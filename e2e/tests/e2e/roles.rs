@@ -62,7 +62,8 @@ fn the_manager_moves_at_a_stop_and_a_freeze_and_status_shows_the_outages_of_sql(
         ((0..3).map(held).sum::<Option<f64>>()? == 1.0).then_some(())
     });
 
-    let outages = await_sql(&nodes, 0, "up")["outages"].as_array().unwrap().len();
+    await_sql(&nodes, 0, "up");
+    let killed_ms = wait::until("a report", wait::READY, || report(&nodes, 0)?["now_ms"].as_u64());
     (1..3).for_each(|node| nodes.servers.kill(node));
     assert_eq!(await_sql(&nodes, 0, "down")["failing"][0]["node"], 1);
     let refusal = wait::until("the node to send its clients away", wait::READY, || {
@@ -71,7 +72,9 @@ fn the_manager_moves_at_a_stop_and_a_freeze_and_status_shows_the_outages_of_sql(
     assert!(refusal.contains("1297"), "{refusal}");
     (1..3).for_each(|node| nodes.servers.start(node));
     set(&nodes, 0, 4);
+    // It may be joined with that of the freeze, so the number of outages need not rise.
     wait::until("the outage in the report", wait::READY, || {
-        (await_sql(&nodes, 0, "up")["outages"].as_array()?.len() > outages).then_some(())
+        let newest = &await_sql(&nodes, 0, "up")["outages"][0];
+        (newest["start_ms"].as_u64()? + newest["duration_ms"].as_u64()? > killed_ms).then_some(())
     });
 }
