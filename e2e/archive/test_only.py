@@ -90,7 +90,7 @@ def test_a_copy_that_cannot_get_its_name_stays_and_is_continued(saved, change):
         "CREATE TABLE late.lines (o INT, FOREIGN KEY (o) REFERENCES late.orders (id))",
     )
     child, said = cluster.sql("SHOW CREATE TABLE late.lines"), cluster.run(*restore)
-    assert "continuing after" in said and ("anew" in said) == change.startswith("UPDATE")
+    assert "continuing after" in said and ("starting again" in said) == change.startswith("UPDATE")
     assert cluster.sql("SELECT * FROM late.orders") == rows
     assert cluster.sql("SHOW TABLES FROM late") == [("lines",), ("orders",)]
     assert cluster.sql("SHOW CREATE TABLE late.lines") == child

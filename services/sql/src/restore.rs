@@ -10,8 +10,7 @@ use replication::{Identity, changefeed, replica, source};
 use sql_store::restore::{BUCKET, FENCE, is_bookkeeping, rewrite, skip_feed};
 
 /// It has one row once an event has been created. A node that starts reads only that, so a cluster
-/// without events elects no scheduler, and no transaction manager for it. The temporary node of
-/// `restore --only` does not get this bucket, and so runs no events.
+/// without events elects no scheduler, and no transaction manager for it.
 pub const EVENTS_BUCKET: Bucket = Bucket::system("_sql_events");
 
 pub const RULES: &[Rule] = &[Rule::Whole(Whole {

@@ -59,7 +59,7 @@ impl Extraction {
                 Err(failed) if failed.exit != Exit::No => return Err(failed),
                 // A duplicate key also shows that it has other rows.
                 _ => say(&format!(
-                    "{}: the rows differ from the backup's; beginning anew",
+                    "{}: the rows differ from the backup's; starting again",
                     table.name
                 )),
             }
