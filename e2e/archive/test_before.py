@@ -1,6 +1,5 @@
 """Tables come back as they were just before a transaction, while their application goes on."""
 
-import contextlib
 import threading
 
 import pymysql
@@ -95,29 +94,44 @@ def test_events_come_back_enabled_and_do_not_change_the_saved_rows(tmp_path):
         assert cluster.sql("SELECT STATUS FROM information_schema.EVENTS") == [("ENABLED",)]
 
 
-def test_no_write_finds_a_restored_table_without_its_trigger(tmp_path):
+def test_no_write_finds_a_restored_table_without_its_trigger_or_its_constraints(tmp_path):
     backup, is_over = tmp_path / "backup", threading.Event()
     with Cluster(tmp_path) as cluster:
         cluster.sql(
             "CREATE DATABASE shop",
-            "CREATE TABLE shop.t (n INT)",
+            "CREATE TABLE shop.p (id INT PRIMARY KEY)",
+            "CREATE TABLE shop.t (n INT, c INT CHECK (c > 0), p INT, "
+            "CONSTRAINT of_p FOREIGN KEY (p) REFERENCES shop.p (id))",
             "CREATE TRIGGER shop.mark BEFORE INSERT ON shop.t FOR EACH ROW SET NEW.n = 7",
-            "INSERT INTO shop.t VALUES (0)",
+            "INSERT INTO shop.t (n) VALUES (0)",
         )
         cluster.run("backup", backup)
-        cluster.sql("DROP TABLE shop.t")
+        shown = ["SHOW CREATE TABLE shop.t", "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS"]
+        definitions = [cluster.sql(query) for query in shown]
+        # The table takes the name of its trigger along, so the restored one must not appear.
+        cluster.sql("RENAME TABLE shop.t TO shop.aside")
+        assert "mark" in cluster.run("restore", backup, "--only=sql:shop.t", code=5)
+        assert ("t",) not in cluster.sql("SHOW TABLES FROM shop")
+        cluster.sql("DROP TABLE shop.aside")
 
         def application():
             with cluster.mysql() as connection:
                 while not is_over.wait(0.005):
-                    with contextlib.suppress(pymysql.ProgrammingError):
-                        connection.query("INSERT INTO shop.t VALUES (0)")
+                    for row in ["0, 1, NULL", "0, -1, NULL", "0, 1, 9"]:
+                        try:
+                            connection.query(f"INSERT INTO shop.t VALUES ({row})")
+                        except pymysql.Error as error:
+                            errors.add(error.args[0])
 
+        errors = set()
         (thread := threading.Thread(target=application)).start()
         try:
-            for flags in [[], ["--overwrite"]]:
-                cluster.run("restore", backup, "--only=sql:shop.t", *flags)
-                assert cluster.sql("SELECT DISTINCT n FROM shop.t") == [(7,)]
+            for only, *flags in [["shop.t"], ["shop.t", "--overwrite"], ["shop", "--overwrite"]]:
+                cluster.run("restore", backup, f"--only=sql:{only}", *flags)
+                assert cluster.sql("SELECT DISTINCT n, c < 0 OR p > 0 FROM shop.t") == [(7, None)]
+                assert [cluster.sql(query) for query in shown] == definitions
         finally:
             is_over.set()
             thread.join()
+        assert errors <= {1146, 1452, 3819}
+        assert cluster.sql("SHOW TABLES FROM shop") == [("p",), ("t",)]

@@ -3,9 +3,10 @@
 import base64
 import json
 import random
+import threading
 
 import pytest
-from servers import Cluster
+from servers import DEADLINE, Background, Cluster, Proxy
 
 COUNT, KEY_BYTES, RECORD_BYTES = 8, 400_000, 700_000
 
@@ -66,6 +67,53 @@ def test_keys(saved):
     cluster.redis(1).flushdb()
     cluster.run("restore", backup, *only)
     assert cluster.redis(1).dbsize() == COUNT
+
+
+def test_a_large_collection_is_completed_and_keeps_what_clients_have_written(saved, tmp_path):
+    cluster, backup = saved[0], tmp_path / "backup"
+    elements = [value(n, 100_000) for n in range(16)]
+    source = cluster.redis(2)
+    source.rpush("list", *elements)
+    source.hset("hash", mapping=dict(enumerate(elements)))
+    for n, element in enumerate(elements):
+        source.xadd("stream", {"a": element}, id=f"{n + 1}-1")
+    cluster.run("backup", backup, "--without-records")
+
+    def interrupted(key, bucket):
+        """Kills a restore before it has sent all elements, and returns its command."""
+        restore = ["restore", backup, f"--only=keys:2/{key}", f"--as={bucket}/{key}"]
+        is_held, keys = threading.Event(), cluster.redis(bucket)
+
+        def hold():
+            if keys.exists(key):
+                is_held.set()
+                raise OSError
+
+        word = {"list": b"RPUSH", "hash": b"HSETEX", "stream": b"XADD"}[key]
+        with (
+            Proxy(cluster, word, hold) as proxy,
+            Background(tmp_path / "log", *restore, *proxy.flags),
+        ):
+            assert is_held.wait(DEADLINE)
+        return restore
+
+    keys = cluster.redis(3)
+    restore = interrupted("list", 3)
+    keys.rpush("list", "mine")
+    own = keys.lrange("list", 0, -1)
+    assert "kept" in cluster.run(*restore, code=5) and keys.lrange("list", 0, -1) == own
+    restore = interrupted("hash", 3)
+    keys.hset("hash", "mine", 1)
+    cluster.run(*restore, code=5)
+    assert keys.hgetall("hash") == source.hgetall("hash") | {b"mine": b"1"}
+    cluster.run(*interrupted("stream", 3))
+    assert keys.xrange("stream") == source.xrange("stream")
+    restore = interrupted("list", "sorted")
+    # The second time, it is equal to the saved one.
+    for _ in range(2):
+        cluster.run(*restore)
+    assert cluster.redis("sorted").lrange("list", 0, -1) == elements
+    cluster.redis("sorted").delete("list")
 
 
 def test_a_topic_stays_until_its_replacement_is_complete(saved):

@@ -43,6 +43,11 @@ def saved(tmp_path_factory):
             "INSERT INTO wide.sets VALUES ('m1,m54,m55'), ('m0,m63')",
             "CREATE TABLE wide.documents (id INT PRIMARY KEY, j JSON)",
             DOCUMENTS,
+            "CREATE TABLE wide.computed (n INT AS (1) STORED)",
+            "INSERT INTO wide.computed VALUES ()",
+            "CREATE TABLE wide.local (t TIMESTAMP, d DATETIME AS (t) STORED)",
+            "SET time_zone = '+05:00'",
+            "INSERT INTO wide.local (t) VALUES ('2020-01-02')",
             "SET GLOBAL sql_select_limit = 1",
         )
         cluster.run("archive", "run", folder / "archive", "--once")
@@ -66,7 +71,9 @@ def restoring(request, saved):
 
 def test_all_rows_all_members_of_a_set_and_the_types_in_a_document_come_back(saved):
     cluster, commands = saved
-    cluster.run(*commands["file"], "--only=sql:wide", "--as=again")
+    said = cluster.run(*commands["file"], "--only=sql:wide", "--as=again")
+    assert re.findall("generated columns of (.*) have other", said) == ["local"]
+    assert cluster.sql("SELECT n FROM again.computed") == [(1,)]
     assert sorted(cluster.sql("SELECT s FROM again.sets")) == [("m0,m63",), ("m1,m54,m55",)]
     select = f"SELECT j, JSON_TYPE(j), {TYPES} FROM {{}}.documents ORDER BY id"
     original = cluster.sql(select.format("wide"))
@@ -208,3 +215,23 @@ def test_a_subtree_and_a_subject(restoring):
     restore("schema:a", "--as", name, code=5)
     assert b'"id":1' in cluster.http("GET", f"/subjects/{name}/versions/latest")[2]
     assert "expected" in restore("nothing:a", code=2)
+
+
+def test_a_reference_keeps_its_meaning_when_versions_get_other_numbers(saved, tmp_path):
+    cluster, restore = saved[0], ["restore", tmp_path / "backup", "--only"]
+    for count in range(3):
+        fields = [{"name": f"f{n}", "type": "int", "default": 0} for n in range(count)]
+        schema = json.dumps({"type": "record", "name": "B", "fields": fields})
+        cluster.http("POST", "/subjects/base/versions", {"schema": schema})
+    reference = {"name": "B", "subject": "base", "version": 2}
+    schema = '{"type":"array","items":"B"}'
+    cluster.http("POST", "/subjects/user/versions", {"schema": schema, "references": [reference]})
+    cluster.http("DELETE", "/subjects/base/versions/1")
+    cluster.run("backup", restore[1])
+    for path in ["user", "user?permanent=true", "base", "base?permanent=true"]:
+        assert cluster.http("DELETE", f"/subjects/{path}")[0] == 200
+    assert "restore that subject first" in cluster.run(*restore, "schema:user", code=5)
+    cluster.run(*restore, "schema:base")
+    cluster.run(*restore, "schema:user")
+    found = json.loads(cluster.http("GET", "/subjects/user/versions/latest")[2])
+    assert found["references"] == [reference | {"version": 1}]

@@ -94,6 +94,7 @@ mod wire;
 
 pub use crate::cli::extract::saved_binlog;
 pub use crate::cli::import::Import;
+pub use crate::settings::SERVES_BACKUP;
 
 use engine::Engine;
 use kit::{Context, Service, Setting, SettingKind, Started, StreamHandler, Tab};

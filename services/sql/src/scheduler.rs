@@ -40,7 +40,7 @@ struct Run(Arc<Scheduler>, u64);
 
 /// Lets this node run events when it is elected to.
 pub fn start(engine: &Arc<Engine>) {
-    if crate::settings::SERVES_BACKUP.get().is_some() {
+    if engine.events.are_frozen {
         return;
     }
     let (claimed, running) = Default::default();

@@ -1,11 +1,10 @@
 //! The names and values by which the service is configured and known.
 
 use kit::Listener;
-use std::sync::OnceLock;
 
-/// It is set in a command whose temporary node serves a backup's tables. That node must keep them as
-/// they are, so it runs no events.
-pub static SERVES_BACKUP: OnceLock<()> = OnceLock::new();
+/// The setting of a temporary node that serves a backup's tables. Such a node must keep them as they
+/// are, so it runs no events. No configuration file has it.
+pub const SERVES_BACKUP: &str = "serves_backup";
 
 /// Clients choose their dialect by this text.
 pub const VERSION: &str = "8.4.0-Underpin";

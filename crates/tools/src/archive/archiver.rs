@@ -1,7 +1,7 @@
 //! Makes the next point.
 //!
 //! The next catalog grows as a draft. If an attempt fails, the draft stays with what is finished, and
-//! the changes stay too. The next attempt brings all of it up to its own snapshot.
+//! the other changes stay too. So each attempt has less to do, however long the first one took.
 
 use super::catalog::{self, Catalog, Name, PROVISIONAL, Segment, Stream};
 use super::frames::is_damage;
@@ -62,7 +62,7 @@ pub struct Archiver<'a> {
     pub tree: Option<Mirror>,
     draft: Catalog,
     packs: Packs<'a>,
-    /// All since the last point.
+    /// Those that the draft may lack.
     changes: Changes,
     /// The lost shards that have a base in the draft, and were not lost again.
     based: BTreeSet<(u32, u64)>,
@@ -198,6 +198,10 @@ impl<'a> Archiver<'a> {
         let mut listings = BTreeMap::new();
         for (database, shards) in shards {
             listings.extend(self.copy_keys(cut, *database, shards, progress)?);
+            // The tracker still has the keys that changed around the snapshot.
+            if !self.is_noise(cut, *database) {
+                self.changes.forget_keys(*database);
+            }
         }
         for key in &cut.snapshot.left_out {
             let key = key.escape_ascii();
@@ -372,17 +376,17 @@ impl<'a> Archiver<'a> {
         Ok(())
     }
 
+    /// Whether a bucket's changes alone are not worth a point. The draft then drops them again.
+    fn is_noise(&self, cut: &Cut, database: u32) -> bool {
+        cut.buckets.iter().filter(|it| it.number == database).any(|Bucket { name, .. }| {
+            matches!(self.settings.hooks.rows(name), Some(Rows::Index { .. }))
+                || Hooks::has_only_leases(name)
+        })
+    }
+
     /// Whether the last point has all that matters, and is recent.
     fn is_unchanged(&self, cut: &Cut) -> bool {
-        let is_noise = |bucket: &Bucket| {
-            let is_index =
-                matches!(self.settings.hooks.rows(&bucket.name), Some(Rows::Index { .. }));
-            is_index || Hooks::has_only_leases(&bucket.name)
-        };
-        let is_of_noise = |name: &Name| {
-            matches!(name, Name::Keys { database, .. }
-                if cut.buckets.iter().any(|it| it.number == *database && is_noise(it)))
-        };
+        let is_of_noise = |name: &Name| matches!(name, Name::Keys { database, .. } if self.is_noise(cut, *database));
         let last = &self.head.point;
         last.id != 0
             && self.based.is_empty()

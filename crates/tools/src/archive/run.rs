@@ -10,7 +10,6 @@ use super::locked;
 use super::metrics::{self, Metrics};
 use super::point::Point;
 use super::store::{Archive, State};
-use super::tracker::{POLL_BUSY, POLL_IDLE};
 use super::{Run, show_time};
 use crate::backup::tree::{Access, Mirror, upgrade};
 use crate::backup::{Hooks, buckets, cluster_id, now_ms, transact};
@@ -211,9 +210,15 @@ impl Runner<'_> {
             if !follows(&mut self.client, &self.last_key, &archiver.head.point, Some(number))? {
                 return Err(Failed::new(Exit::Unavailable, "the cluster has gone back in time"));
             }
-            // If this fails, the point may exist all the same.
-            let term =
-                known_in.take().filter(|term| self.lease.term() == Some(*term)).ok_or_else(lost)?;
+            // A busy cluster may let the lease lapse during every attempt. That does no harm unless
+            // another archiver has written meanwhile.
+            let term = self.lease.term().ok_or_else(lost)?;
+            // If publishing fails, the point may exist all the same.
+            if known_in.take() != Some(term)
+                && self.settings.archive.numbers()?.pop().unwrap_or(0) + 1 != number
+            {
+                return Err(lost());
+            }
             let bytes = written_bytes + archiver.publish(point)?.ok_or_else(lost)?;
             (*known_in, self.wants_new_base) = (Some(term), false);
             let mut metrics = locked(&self.metrics);
@@ -281,8 +286,8 @@ impl Runner<'_> {
         // Nodes keep few changes, so they are fetched all the time. The thread ends with the archiver.
         let tracker = Arc::downgrade(&archiver.tracker);
         std::thread::spawn(move || {
-            while let Some(has_news) = tracker.upgrade().map(|tracker| locked(&tracker).poll()) {
-                std::thread::sleep(if has_news { POLL_BUSY } else { POLL_IDLE });
+            while let Some(pause) = tracker.upgrade().map(|tracker| locked(&tracker).poll()) {
+                std::thread::sleep(pause);
             }
         });
         self.archiver = Some((archiver, Some(term)));

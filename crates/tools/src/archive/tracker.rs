@@ -27,9 +27,14 @@ pub const ALL_SHARDS: u64 = u64::MAX;
 const CHANGES_BYTES_MAX: usize = 128 << 20;
 /// The memory of a changed key besides its bytes.
 const KEY_BYTES: usize = 96;
-/// How often a watch is asked while its keys change, and otherwise.
-pub const POLL_BUSY: Duration = Duration::from_millis(20);
-pub const POLL_IDLE: Duration = Duration::from_millis(200);
+/// A watch is asked again when it should have about so many bytes of changes, which is far less than
+/// a node keeps. So few changes cost few requests, and many are fetched without a pause.
+const POLL_BYTES: usize = 128 << 10;
+/// The longest pause while its keys change, and the pause otherwise.
+const POLL_BUSY: Duration = Duration::from_millis(100);
+const POLL_IDLE: Duration = Duration::from_millis(200);
+/// The shortest pause of all watches, in which a point can take their changes.
+const POLL_MIN: Duration = Duration::from_millis(2);
 /// How long a node may take to hear of all changes up to a snapshot.
 const CATCH_UP_MAX: Duration = Duration::from_secs(30);
 /// How long a node that is down may hold up the watches of other buckets.
@@ -72,7 +77,8 @@ struct Watch {
     /// Empty if it has not begun.
     versions: Versions,
     has_warned: bool,
-    /// It had no changes, and is not polled before this time.
+    /// When it was last polled, and the time before which it is not polled again.
+    polled_at: Instant,
     rests_until: Instant,
 }
 
@@ -97,6 +103,12 @@ impl Changes {
         lost
     }
 
+    /// Forgets the changed keys of a database or bucket.
+    pub fn forget_keys(&mut self, database: u32) {
+        let places = self.keys.remove(&database).unwrap_or_default().into_keys();
+        self.bytes -= places.map(|place| KEY_BYTES + place.len()).sum::<usize>();
+    }
+
     fn add(&mut self, database: u32, keys: impl IntoIterator<Item = (Bytes, Hint)>) {
         let known = self.keys.entry(database).or_default();
         for (place, hint) in keys {
@@ -106,10 +118,9 @@ impl Changes {
             all.was_collection |= hint.was_collection;
         }
         while self.bytes > CHANGES_BYTES_MAX
-            && let Some((&largest, keys)) = self.keys.iter_mut().max_by_key(|(_, keys)| keys.len())
+            && let Some((&largest, _)) = self.keys.iter().max_by_key(|(_, keys)| keys.len())
         {
-            let places = std::mem::take(keys).into_keys();
-            self.bytes -= places.map(|place| KEY_BYTES + place.len()).sum::<usize>();
+            self.forget_keys(largest);
             self.lost.insert((largest, ALL_SHARDS));
         }
     }
@@ -136,22 +147,22 @@ impl Tracker {
                 options,
                 versions: self.inherited.remove(&database).unwrap_or_default(),
                 has_warned: false,
+                polled_at: Instant::now(),
                 rests_until: Instant::now(),
             });
             self.watches.insert(database, watch);
         }
     }
 
-    /// Asks each watch that is due, and returns whether any had changes. One that fails is asked later.
-    pub fn poll(&mut self) -> bool {
-        let (mut has_news, mut has_failed) = (false, false);
-        for watch in self.watches.values_mut().filter(|it| it.rests_until <= Instant::now()) {
+    /// Asks each watch that is due, and returns the time until the next one is. One that fails is
+    /// asked later.
+    pub fn poll(&mut self) -> Duration {
+        let (began, mut has_failed) = (Instant::now(), false);
+        for watch in self.watches.values_mut().filter(|it| it.rests_until <= began) {
             let stepped = watch.step(&mut self.changes);
-            if !matches!(stepped, Ok(true)) {
-                watch.rests_until = Instant::now() + POLL_IDLE;
-            }
             has_failed |= stepped.is_err();
-            has_news |= stepped.unwrap_or(false);
+            let since = began - std::mem::replace(&mut watch.polled_at, began);
+            watch.rests_until = Instant::now() + pause(stepped.unwrap_or(0), since);
         }
         if has_failed && let Ok(all) = buckets::all(&mut Client::new(self.options.clone())) {
             let is_dropped = |watch: &Watch| {
@@ -160,7 +171,9 @@ impl Tracker {
             };
             self.watches.retain(|_, watch| !is_dropped(watch));
         }
-        has_news
+        let next = self.watches.values().map(|watch| watch.rests_until).min();
+        let rest = next.map_or(POLL_IDLE, |next| next.saturating_duration_since(Instant::now()));
+        rest.max(POLL_MIN)
     }
 
     /// Takes all changes up to now, with the versions at which the next ones begin.
@@ -225,20 +238,22 @@ impl Watch {
         }
     }
 
-    /// Asks once, and returns whether there were changes.
-    fn step(&mut self, changes: &mut Changes) -> Result<bool, Error> {
+    /// Asks once, and returns about how many bytes of the node's history the changes took.
+    fn step(&mut self, changes: &mut Changes) -> Result<usize, Error> {
         if self.versions.is_empty() {
-            return Ok(false);
+            return Ok(0);
         }
         let seen = ask(&mut self.client, self.database, Some(&self.versions))?;
-        let has_news = !seen.changes.is_empty();
+        let sizes = seen.changes.iter().map(|(place, hint)| KEY_BYTES + place.len() + hint.bytes);
+        // After a gap, it must not fall behind again.
+        let bytes = if seen.has_gap { usize::MAX } else { sizes.sum() };
         if seen.has_gap {
             self.recover(seen.versions, changes);
         } else {
             changes.add(self.database, seen.changes);
             self.versions = seen.versions;
         }
-        Ok(has_news)
+        Ok(bytes)
     }
 
     /// A gap is reported for a whole bucket. This finds its shards, which go on from `newest`.
@@ -283,6 +298,14 @@ impl Watch {
     }
 }
 
+/// How long a watch rests after it has got so many bytes of changes in some time.
+fn pause(bytes: usize, time: Duration) -> Duration {
+    match bytes {
+        0 => POLL_IDLE,
+        _ => time.min(POLL_IDLE).mul_f64(POLL_BYTES as f64 / bytes as f64).min(POLL_BUSY),
+    }
+}
+
 /// Without versions, the answer has those of the leaders.
 fn ask(client: &mut Client, database: u32, after: Option<&Versions>) -> Result<Seen, Error> {
     let mut command = Command::read(["UNDERPIN.WATCH", "PREFIX", ""]);
@@ -317,4 +340,17 @@ fn parse(database: u32, answer: &Value) -> Option<Seen> {
         changes: changes.items()?.iter().map(change).collect::<Option<_>>()?,
         has_gap: has_gap.integer()? != 0,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_watch_is_asked_as_often_as_its_changes_need() {
+        let after = |bytes| pause(bytes, POLL_BUSY);
+        assert_eq!([0, 100].map(after), [POLL_IDLE, POLL_BUSY]);
+        assert_eq!(after(2 * POLL_BYTES), POLL_BUSY / 2);
+        assert!(after(usize::MAX) < POLL_MIN);
+    }
 }

@@ -6,6 +6,7 @@
 
 use super::file::{DUMP, Key, STRING};
 use super::keys::{self, RESTARTS_MAX, client_of};
+use super::remainder::Remainder;
 use super::{Writing, leaderless};
 use crate::redis::ordered::{Complaints, Ordered};
 use crate::redis::pieces::{Words, of_whole};
@@ -104,7 +105,7 @@ fn has_value(row: &Key, dump: Result<Value, Error>) -> Result<bool, Failed> {
         Err(Error::Refused { .. }) => return Ok(false),
         dump => dump.map_err(Failed::call)?.bytes().map(Bytes::copy_from_slice),
     };
-    let Some(own) = own else { return Ok(true) };
+    let Some(own) = own else { return Ok(!keys::is_large(row)) };
     let saved = match row.kind {
         STRING => rdb::Value::String(row.value.clone()),
         _ => keys::value_of(row)?,
@@ -129,16 +130,19 @@ fn is_left_of(own: Vec<Field>, saved: Vec<Field>) -> bool {
 /// Builds a collection that is too large for one command, and returns whether no client has written
 /// to it. Its commands only add to what a client may store meanwhile.
 fn load_large(writing: &mut Writing, database: u32, row: &Key) -> Result<bool, Failed> {
-    if client_of(writing, database)?.call(&exists(row)).map_err(Failed::call)?.integer() != Some(0)
-    {
-        return Ok(false);
-    }
     let value = keys::value_of(row)?;
     let (verb, expected) = length_of(&value);
     let length = Command::read([verb]).word(&row.key);
-    let commands = of_whole(&row.key, value).into_iter().map(without_replacing);
-    if !send(writing, (database, &row.key), &length, commands, &mut 0)? {
-        return Ok(false);
+    let place = (database, &row.key);
+    let is_sent = match Remainder::find(writing, place, &length)? {
+        Some(mut it) => {
+            send(writing, place, &length, of_whole(&row.key, value), (&mut it, &mut 0))?
+        }
+        None => false,
+    };
+    if !is_sent {
+        let dump = Command::read(["DUMP"]).word(&row.key);
+        return has_value(row, client_of(writing, database)?.call(&dump));
     }
     finish(writing, database, row, &length, &expected)
 }
@@ -149,9 +153,12 @@ pub fn send(
     writing: &mut Writing,
     (database, key): (u32, &Bytes),
     length: &Command,
-    commands: impl Iterator<Item = Words>,
-    stored: &mut usize,
+    commands: Vec<Words>,
+    (remainder, stored): (&mut Remainder, &mut usize),
 ) -> Result<bool, Failed> {
+    let commands = commands.into_iter().map(without_replacing);
+    let needed = remainder.of(client_of(writing, database)?, commands, stored)?;
+    let Some(commands) = needed.map(Vec::into_iter) else { return Ok(false) };
     let refusal = match u8::try_from(database) {
         Ok(bucket) => send_once(&mut Ordered::new(writing.options.clone()), bucket, commands)?,
         Err(_) => send_counting(client_of(writing, database)?, length, commands, stored)?,
@@ -202,7 +209,7 @@ pub fn length_of(value: &rdb::Value) -> (&'static str, RangeInclusive<usize>) {
 }
 
 /// `None` if the key has another type.
-fn count(client: &mut Client, length: &Command) -> Result<Option<usize>, Failed> {
+pub fn count(client: &mut Client, length: &Command) -> Result<Option<usize>, Failed> {
     match client.call(length) {
         Err(Error::Refused { code, .. }) if code == "WRONGTYPE" => Ok(None),
         answer => Ok(answer.map_err(Failed::call)?.integer().map(|count| count as usize)),
@@ -210,7 +217,7 @@ fn count(client: &mut Client, length: &Command) -> Result<Option<usize>, Failed>
 }
 
 /// The same command, which leaves a client's elements as they are.
-pub fn without_replacing(mut words: Words) -> Words {
+fn without_replacing(mut words: Words) -> Words {
     match &words[0][..] {
         b"SET" => words.push("NX".into()),
         b"ZADD" => words.insert(2, "NX".into()),

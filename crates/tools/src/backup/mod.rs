@@ -7,6 +7,7 @@
 //! [`target`], or [`only`] one thing of it.
 
 mod absent;
+mod batches;
 pub(crate) mod buckets;
 mod claim;
 mod concurrent;
@@ -21,6 +22,7 @@ mod leaderless;
 mod merge;
 mod only;
 mod only_keys;
+mod remainder;
 mod restore;
 pub(crate) mod rows;
 mod sliced;
@@ -301,10 +303,12 @@ pub(crate) struct Writing {
     client: Option<(u32, Client)>,
     /// The collection whose slices are being stored.
     sliced: Option<sliced::Sliced>,
+    /// The large collections that an interrupted restore has begun, and this one has not reached.
+    begun: std::collections::BTreeSet<base::Bytes>,
 }
 
 impl Writing {
     pub fn new(options: Options) -> Writing {
-        Writing { options, buckets: BTreeMap::new(), client: None, sliced: None }
+        Writing { options, buckets: BTreeMap::new(), client: None, sliced: None, begun: [].into() }
     }
 }

@@ -1,7 +1,8 @@
 //! `--only keys:BUCKET[/PREFIX]`.
 //!
 //! The journal has the number of the blocks that are stored. A large collection arrives in pieces, so
-//! the journal also names those that were begun since, and a continued restore begins them again.
+//! the journal also names those that were begun since, and a continued restore
+//! [completes](super::remainder) them.
 
 use super::file::{Bucket, Key, Part, SLICE, count_keys};
 use super::keys::{DATABASES, client_of, is_large};
@@ -111,10 +112,8 @@ impl Loader<'_> {
             // Somebody has deleted what was stored.
             (self.stored, self.resumable) = Default::default();
         }
-        for key in texts("begun").iter().filter_map(|key| base64::decode(key)) {
-            let delete = Command::repeatable(["DEL"]).word(Bytes::from(key));
-            client_of(&mut self.writing, number)?.call(&delete).map_err(Failed::call)?;
-        }
+        let begun = texts("begun").into_iter().filter_map(|key| base64::decode(&key));
+        self.writing.begun = begun.map(Bytes::from).collect();
         Ok(number)
     }
 
@@ -132,7 +131,11 @@ impl Loader<'_> {
             self.stored.kept.add(key.escape_ascii().to_string());
         }
         if is_whole {
-            (self.resumable, self.begun) = (self.stored.clone(), Vec::new());
+            self.resumable = self.stored.clone();
+            // What clients do to a complete collection must not look like a gap in it.
+            if !std::mem::take(&mut self.begun).is_empty() {
+                self.save(bucket)?;
+            }
         }
         Ok(())
     }
@@ -145,10 +148,11 @@ impl Loader<'_> {
 
     fn save(&mut self, bucket: u32) -> Done {
         let Stored { blocks, keys, kept } = &self.resumable;
+        let begun = self.begun.iter().chain(&self.writing.begun);
         self.attempt.save(json!({
             "bucket": bucket, "blocks": blocks, "keys": keys,
             "kept": kept.count, "names": kept.names,
-            "begun": Vec::from_iter(self.begun.iter().map(|key| base64::encode(key))),
+            "begun": Vec::from_iter(begun.map(|key| base64::encode(key))),
         }))
     }
 
@@ -157,7 +161,7 @@ impl Loader<'_> {
         let before = self.begun.len();
         for Key { key, .. } in keys.iter().filter(|key| key.kind == SLICE || is_large(key)) {
             if !self.overwrites && !self.begun.contains(key) {
-                let is_new = !self.exists(bucket, key)?;
+                let is_new = self.writing.begun.contains(key) || !self.exists(bucket, key)?;
                 self.begun.extend(is_new.then(|| key.clone()));
             }
         }

@@ -1,7 +1,8 @@
 //! Stores a collection that comes in [slices](SLICE), with one of them in memory at a time.
 
 use super::file::{Key, SLICE, SLICES_END};
-use super::{Writing, absent, keys};
+use super::remainder::Remainder;
+use super::{Writing, absent, batches, keys};
 use crate::redis::pieces::{Words, commands, removal};
 use base::Bytes;
 use client::Command;
@@ -18,8 +19,8 @@ pub struct Sliced {
     expected: RangeInclusive<usize>,
     /// How many elements have been appended.
     stored: usize,
-    /// Whether no client has written to it.
-    is_alone: bool,
+    /// `None` if a client has written to it.
+    remainder: Option<Remainder>,
     stream: Option<StreamEnd>,
 }
 
@@ -58,6 +59,7 @@ pub fn load(
         sliced.add(writing, database, value)?;
         writing.sliced = Some(sliced);
     }
+    let rows = batches::load(writing, database, rows, replaces)?;
     match replaces {
         true => keys::load(writing, database, rows)?,
         false => taken.extend(absent::load(writing, database, rows)?),
@@ -72,8 +74,6 @@ impl Sliced {
         (key, first): (&Bytes, &Value),
         replaces: bool,
     ) -> Result<Sliced, Failed> {
-        let ask = Command::repeatable([if replaces { "DEL" } else { "EXISTS" }]).word(key);
-        let found = keys::client_of(writing, database)?.call(&ask).map_err(Failed::call)?;
         let stream = match first {
             Value::Stream(stream) => {
                 let pending = stream.groups.iter().flat_map(|group| &group.pending);
@@ -87,8 +87,14 @@ impl Sliced {
             _ => None,
         };
         let length = Command::read([absent::length_of(first).0]).word(key);
-        let is_alone = replaces || found.integer() == Some(0);
-        Ok(Sliced { key: key.clone(), length, expected: 0..=0, stored: 0, is_alone, stream })
+        let remainder = if replaces {
+            let delete = Command::repeatable(["DEL"]).word(key);
+            keys::client_of(writing, database)?.call(&delete).map_err(Failed::call)?;
+            Some(Remainder::default())
+        } else {
+            Remainder::find(writing, (database, key), &length)?
+        };
+        Ok(Sliced { key: key.clone(), length, expected: 0..=0, stored: 0, remainder, stream })
     }
 
     fn add(
@@ -114,7 +120,8 @@ impl Sliced {
             rest.extend(removal(&self.key, end.gone, end.first, *self.expected.end()));
             self.send(writing, database, rest)?;
         }
-        Ok(self.is_alone && absent::finish(writing, database, row, &self.length, &self.expected)?)
+        Ok(self.remainder.is_some()
+            && absent::finish(writing, database, row, &self.length, &self.expected)?)
     }
 
     fn send(
@@ -123,9 +130,12 @@ impl Sliced {
         database: u32,
         all: Vec<Words>,
     ) -> Result<(), Failed> {
-        let (place, all) = ((database, &self.key), all.into_iter().map(absent::without_replacing));
-        self.is_alone =
-            self.is_alone && absent::send(writing, place, &self.length, all, &mut self.stored)?;
+        let (place, progress) = ((database, &self.key), &mut self.stored);
+        if let Some(remainder) = &mut self.remainder
+            && !absent::send(writing, place, &self.length, all, (remainder, progress))?
+        {
+            self.remainder = None;
+        }
         Ok(())
     }
 }

@@ -7,7 +7,7 @@ use super::file::{Bucket, Key, Node, Part, count_keys};
 use super::merge::{Comparison, Kept};
 use super::rows::SystemBuckets;
 use super::{
-    Hooks, Writing, buckets, functions, ids, keys, rows, sliced, tree, tree_restore, users,
+    Hooks, Writing, batches, buckets, functions, ids, keys, rows, sliced, tree, tree_restore, users,
 };
 use base::Bytes;
 use client::tree::TreeClient;
@@ -368,6 +368,7 @@ impl<'a> Target<'a> {
         }
         let others = Vec::from_iter(rows.extract_if(.., |row| !is_data(&row.key)));
         if !others.is_empty() {
+            let others = batches::load(&mut self.writing, database, others, true)?;
             keys::load(&mut self.writing, database, others)?;
         }
         self.write_data(database, &format!("bucket {name}"), rows)

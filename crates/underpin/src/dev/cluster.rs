@@ -37,6 +37,7 @@ pub struct Cluster {
     notes: Vec<String>,
     watch: Watch,
     tuning: Tuning,
+    services: BTreeMap<&'static str, kit::Settings>,
     connections: Connections,
     /// Last, so that the data goes after the nodes.
     place: Place,
@@ -48,6 +49,14 @@ const READY_MAX: Duration = Duration::from_secs(30);
 impl Cluster {
     /// Binds ports, makes or opens the data, starts the nodes.
     pub fn start(args: &Args) -> Result<Cluster, Failed> {
+        Cluster::start_with(args, crate::config::services::dev_values())
+    }
+
+    /// The same with these settings of the services.
+    pub fn start_with(
+        args: &Args,
+        services: BTreeMap<&'static str, kit::Settings>,
+    ) -> Result<Cluster, Failed> {
         let peers = Peers::bind()?;
         let known = peers.addresses.clone();
         let place = Place::open(args.data.as_deref(), args.nodes, |nodes| {
@@ -62,6 +71,7 @@ impl Cluster {
             notes: Vec::new(),
             watch: Watch::default(),
             tuning: Tuning::default().sized(sizes),
+            services,
             connections: Connections::of_process(nodes),
             place,
         };
@@ -134,7 +144,7 @@ impl Cluster {
             tls: None,
             advertised: crate::services::Advertised::default(),
             dev: true,
-            services: crate::config::services::dev_values(),
+            services: self.services.clone(),
             peers: peers.collect(),
             client_address: self.members[&id].resp.to_string(),
             secret: self.place.secret.clone(),

@@ -22,7 +22,9 @@ pub fn with_temporary_node(work: &mut dyn FnMut(&TemporaryNode) -> Done) -> Done
         json: false,
         log: tracing::Level::ERROR,
     };
-    let mut cluster = Cluster::start(&args)?;
+    let mut services = crate::config::services::dev_values();
+    services.entry(sql::SERVICE.name).or_default().numbers.insert(sql::SERVES_BACKUP, 1);
+    let mut cluster = Cluster::start_with(&args, services)?;
     let done = cluster.await_ready().and_then(|()| {
         let node = cluster.card(Duration::ZERO, false).nodes.remove(0);
         let services = node.services.iter().map(|(listener, address)| (listener.name, *address));

@@ -4,7 +4,7 @@
 //! its id, so the records that name it stay readable. Meanwhile the subject has the level `NONE`. So
 //! one with that level and the first of the saved versions is what an interrupted restore has left.
 
-use super::rows::{BUCKET, SUBJECTS, Stored, Subject, decode, schema_key};
+use super::rows::{BUCKET, Reference, SUBJECTS, Stored, Subject, decode, schema_key};
 use base::Bytes;
 use kit::cli::report::{Exit, Failed, say};
 use kit::cli::{Response, escape};
@@ -45,6 +45,14 @@ impl Reader for Extraction {
         if subject.visible(false).next().is_none() {
             return Err(self.request.missing("subject"));
         }
+        // Nothing is changed unless the other subjects have all that it refers to.
+        for version in subject.visible(false) {
+            for (reference, id) in self.stored(&schema_key(version.id))?.references {
+                if reference.subject != *new_name {
+                    self.resolve(&reference, id)?;
+                }
+            }
+        }
         if self.exists()? && !self.is_begun(&subject)? {
             if !self.request.overwrites {
                 return Err(self.request.taken("subject"));
@@ -79,10 +87,40 @@ impl Extraction {
 
     /// The body that registers the saved schema with this key, or looks it up.
     fn schema(&self, key: String) -> Result<Value, Failed> {
-        let stored: Option<Stored> = self.saved(&key)?;
-        let stored = stored.ok_or_else(|| self.request.missing("schema of the subject"))?;
-        let references = Vec::from_iter(stored.references.iter().map(|it| &it.0));
+        let stored = self.stored(&key)?;
+        let references = stored.references.iter().map(|(it, id)| self.resolve(it, *id));
+        let references = references.collect::<Result<Vec<_>, _>>()?;
         Ok(json!({"schemaType": stored.format, "schema": stored.text, "references": references}))
+    }
+
+    fn stored(&self, key: &str) -> Result<Stored, Failed> {
+        self.saved(key)?.ok_or_else(|| self.request.missing("schema of the subject"))
+    }
+
+    /// A reference to the version that has the saved schema with this id today. A subject that was
+    /// restored or created again has other numbers.
+    fn resolve(&self, reference: &Reference, id: u32) -> Result<Reference, Failed> {
+        let (meant, subject) = (self.stored(&schema_key(id))?, &reference.subject);
+        let get = |rest: &str| {
+            let target = format!("/subjects/{}/versions{rest}", escape(subject));
+            let answer = self.request.cluster.json("GET", &target, None, Duration::ZERO)?;
+            if answer.status == 404 { Ok(Value::Null) } else { answer.json() }
+        };
+        let all = get("")?;
+        let others = all.as_array().into_iter().flatten().filter_map(Value::as_i64);
+        for version in [reference.version].into_iter().chain(others.map(|it| it as i32)) {
+            let found = get(&format!("/{version}"))?;
+            // A GUID depends on the numbers in the schema's own references.
+            let has_text = !meant.references.is_empty() && found["schema"] == json!(meant.text);
+            if found["guid"] == meant.guid || has_text {
+                return Ok(Reference { version, ..reference.clone() });
+            }
+        }
+        let what = format!(
+            "the subject {subject} lacks the schema that was its version {}",
+            reference.version
+        );
+        Err(Failed::new(Exit::Conflict, what).help("restore that subject first"))
     }
 
     /// Whether the cluster's subject has the level `NONE` of its own.

@@ -9,12 +9,19 @@ const MARK: &str = "used";
 
 pub struct Events {
     pub duty: Duty,
+    /// Whether the node serves a backup, and so neither runs events nor disables them.
+    pub are_frozen: bool,
     db: Database,
 }
 
 impl Events {
     pub fn new(context: &kit::Context) -> Events {
-        Events { duty: Duty::new("sql-events", context), db: context.database().clone() }
+        let are_frozen = context.settings().numbers.contains_key(crate::settings::SERVES_BACKUP);
+        Events {
+            duty: Duty::new("sql-events", context),
+            are_frozen,
+            db: context.database().clone(),
+        }
     }
 
     /// Call this before an event is stored.

@@ -12,12 +12,18 @@ use std::fmt::Write;
 pub struct Definition {
     /// The columns and indexes.
     elements: Vec<String>,
-    /// Each with its quoted name, and what follows that.
-    constraints: Vec<(String, String)>,
+    pub constraints: Vec<Constraint>,
     options: String,
 }
 
-/// A column that is not generated.
+/// A foreign key or a check.
+pub struct Constraint {
+    /// Its quoted name, and what follows that.
+    pub name: String,
+    pub body: String,
+}
+
+/// A column whose values are copied or compared.
 pub struct Column {
     name: String,
     data_type: String,
@@ -27,11 +33,11 @@ impl Definition {
     pub fn parse(text: &str) -> Definition {
         let (mut elements, mut constraints) = (Vec::new(), Vec::new());
         let mut lines = Vec::from_iter(split_outside_quotes(text, '\n').into_iter().skip(1));
-        let options = lines.split_off(lines.partition_point(|line| line.starts_with("  ")));
+        let options = lines.split_off(lines.iter().take_while(|it| it.starts_with("  ")).count());
         for line in lines.iter().map(|line| line.trim_start().trim_end_matches(',')) {
             match split_outside_quotes(line, ' ')[..] {
                 ["CONSTRAINT", name, ref rest @ ..] => {
-                    constraints.push((name.to_owned(), rest.join(" ")));
+                    constraints.push(Constraint { name: name.to_owned(), body: rest.join(" ") });
                 }
                 _ => elements.push(line.to_owned()),
             }
@@ -44,39 +50,44 @@ impl Definition {
         format!("CREATE TABLE {table} (\n{}\n{}", self.elements.join(",\n"), self.options)
     }
 
-    pub fn constraint_count(&self) -> usize {
-        self.constraints.len()
-    }
-
     pub fn has_foreign_keys(&self) -> bool {
-        self.constraints.iter().any(|(_, body)| is_foreign_key(body))
+        self.constraints.iter().any(Constraint::is_foreign_key)
     }
 
     /// Returns whether it had any.
     pub fn remove_keys_to_other_databases(&mut self) -> bool {
-        let leaves = |body: &str| is_foreign_key(body) && unquoted(body).any(|it| it.1 == '.');
-        self.constraints.extract_if(.., |(_, body)| leaves(body)).count() > 0
-    }
-
-    /// The statements that add the constraints, with their names and without. A copy gets only the
-    /// checks, under new names.
-    pub fn constraints(&self, table: &str, is_copy: bool) -> Vec<(String, String)> {
-        let add = |(name, body): &(String, String)| {
-            let unnamed = format!("ALTER TABLE {table} ADD {body}");
-            match is_copy {
-                true if is_foreign_key(body) => None,
-                true => Some((unnamed.clone(), unnamed)),
-                false => {
-                    Some((format!("ALTER TABLE {table} ADD CONSTRAINT {name} {body}"), unnamed))
-                }
-            }
+        let leaves = |key: &mut Constraint| {
+            key.is_foreign_key() && unquoted(&key.body).any(|it| it.1 == '.')
         };
-        self.constraints.iter().filter_map(add).collect()
+        self.constraints.extract_if(.., leaves).count() > 0
     }
 }
 
-fn is_foreign_key(body: &str) -> bool {
-    body.starts_with("FOREIGN KEY")
+impl Constraint {
+    pub fn is_foreign_key(&self) -> bool {
+        self.body.starts_with("FOREIGN KEY")
+    }
+
+    /// Whether it is a foreign key to this table of its own database.
+    pub fn refers_to(&self, table: &str) -> bool {
+        let words = split_outside_quotes(&self.body, ' ');
+        words.windows(2).any(|pair| pair[0] == "REFERENCES" && pair[1] == quote_name(table))
+    }
+
+    /// The body of a foreign key, with another parent.
+    pub fn to(&self, parent: &str) -> String {
+        let parent = quote_name(parent);
+        let mut words = split_outside_quotes(&self.body, ' ');
+        if let Some(word) = words.iter_mut().skip_while(|word| **word != "REFERENCES").nth(1) {
+            *word = &parent;
+        }
+        words.join(" ")
+    }
+
+    /// The clause of ALTER TABLE that drops it, if it has this quoted name.
+    pub fn removal(&self, name: &str) -> String {
+        format!("DROP {} {name}", if self.is_foreign_key() { "FOREIGN KEY" } else { "CHECK" })
+    }
 }
 
 /// A view's definition, which is stored as it was written, with another database in place of its
@@ -237,9 +248,10 @@ mod tests {
         );
         let create = "CREATE TABLE u (\n`a\n  CONSTRAINT b` int COMMENT 'it''s'\n) ENGINE=InnoDB";
         assert_eq!(definition.create("u"), create);
-        let [(check, _)] = &definition.constraints("u", true)[..] else { panic!() };
-        assert_eq!(check, "ALTER TABLE u ADD CHECK ((`a` > 0))");
-        assert!(definition.constraints("u", false)[0].0.contains("CONSTRAINT `f k` FOREIGN KEY"));
+        let [key, check] = &definition.constraints[..] else { panic!() };
+        assert_eq!((&key.name[..], &check.body[..]), ("`f k`", "CHECK ((`a` > 0))"));
+        assert!(key.refers_to("p") && !key.refers_to("a") && !check.refers_to("p"));
+        assert_eq!(key.to("q"), "FOREIGN KEY (`a`) REFERENCES `q` (`id`)");
     }
 
     #[test]

@@ -1,18 +1,17 @@
 //! `underpin restore --only sql:DATABASE[.TABLE]`.
 //!
 //! A temporary node serves the backup's tables. Each is copied with INSERT into a table of another
-//! name, and then all are renamed at once, so clients never see half of them. If tables are replaced,
-//! constraints come last, because their names are unique in a database.
+//! name, and then all are renamed at once, so clients never see half of them.
 
 mod definition;
 mod document;
 mod live;
 mod programs;
+mod publish;
 pub mod saved_binlog;
 mod staging;
 
 use crate::text::{quote_name, quote_string};
-use definition::Definition;
 use kit::cli::report::{Exit, Failed, say};
 use kit::extract::{Kind, Method, Request, TemporaryNode};
 use live::Live;
@@ -61,7 +60,6 @@ fn begin(request: Request) -> Result<Method, Failed> {
     if !request.overwrites && live.value(&to.count())? != "0" {
         return Err(request.taken(to.kind()));
     }
-    crate::settings::SERVES_BACKUP.get_or_init(|| ());
     Ok(Method::Copy(Box::new(move |node| {
         Extraction { request, from, to, saved: connect(node).map_err(unreadable)?, live }.run()
     })))
@@ -156,7 +154,7 @@ impl Extraction {
             programs::copy(&mut self, kind, name, &names)?;
         }
         self.copy_views(views.into_iter().map(|view| view.0).collect(), &names)?;
-        programs::triggers_and_events(&mut self, &tables, &names)?;
+        programs::copy_events(&mut self, &names)?;
         let new_name = &self.request.new_name;
         Ok(match self.from.table {
             Some(_) => format!("restored the table {new_name} with {rows} rows"),
@@ -201,38 +199,7 @@ impl Extraction {
         for (at, table) in tables.iter().enumerate() {
             rows += self.stage(table, &existing).map_err(|it| self.staying(it, &tables[..=at]))?;
         }
-        let has_replaced = self.publish(tables, objects).map_err(|it| self.staying(it, tables))?;
-        for table in tables.iter().filter(|_| has_replaced) {
-            self.add_constraints(table, &table.name)?;
-        }
-        Ok(rows)
-    }
-
-    /// Gives the staged tables their names. If that replaces any, they still lack their constraints,
-    /// and it returns `true`.
-    fn publish(&mut self, tables: &[Table], objects: &[String]) -> Result<bool, Failed> {
-        let (existing, names) = (self.live_tables()?, tables.iter().map(|table| &table.name));
-        let old = Vec::from_iter(names.filter(|it| existing.contains(it)).map(String::as_str));
-        if !old.is_empty() && !self.request.overwrites {
-            return Err(self.request.taken(self.to.kind()));
-        }
-        for table in tables.iter().filter(|_| old.is_empty()) {
-            self.add_constraints(table, &table.staged)?;
-        }
-        // No write may find a table without its triggers. An old table still has their names.
-        let mut triggers = String::new();
-        for Table { saved, name, staged, .. } in tables {
-            let is_replaced = existing.contains(name);
-            let on = if is_replaced { name } else { staged };
-            let text = programs::trigger_statements(self, (saved.as_str(), on.as_str()), objects)?;
-            if is_replaced {
-                triggers += &text;
-            } else if !text.is_empty() {
-                // One that fails is tried again at the end, which reports it.
-                let _ = self.live.run(&format!("{text}DO 0"));
-            }
-        }
-        self.swap(tables, &old, &triggers).map(|()| !old.is_empty())
+        self.publish(tables, objects).map(|()| rows)
     }
 
     /// Adds to a failure where the rows are.
@@ -242,25 +209,6 @@ impl Extraction {
         };
         let note = "what was copied stays there, and a repeated restore continues with it";
         tables.iter().fold(failed, add).line("note", note)
-    }
-
-    /// Adds those that the table, which has this name now, has not got from an interrupted restore.
-    fn add_constraints(&mut self, table: &Table, name: &str) -> Result<(), Failed> {
-        let (database, name) = (quote_name(&self.to.database), self.to.quote(name));
-        let statements = table.definition.constraints(&name, self.is_copy());
-        if statements.is_empty() {
-            return Ok(());
-        }
-        let shown = self.live.run(&format!("SHOW CREATE TABLE {name}"))?;
-        let present = Definition::parse(&super::cell(&shown["rows"][0][1])).constraint_count();
-        for (named, unnamed) in statements.into_iter().skip(present) {
-            // A table that was renamed out of the way still has the name.
-            if let Err(failed) = self.live.run(&format!("USE {database}; {named}")) {
-                self.live.run(&format!("USE {database}; {unnamed}"))?;
-                say(&format!("warning: a constraint has got another name: {}", failed.what));
-            }
-        }
-        Ok(())
     }
 
     /// A view may need another, so those that fail are tried again while any succeeds.

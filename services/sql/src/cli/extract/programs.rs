@@ -1,11 +1,25 @@
 //! Restores the procedures, functions, triggers and events of a database, or a table's triggers.
 
-use super::staging::Table;
 use super::{Extraction, definition, unreadable};
 use crate::cli::{cell, items};
 use crate::text::{quote_name, quote_string};
-use kit::cli::report::{Failed, say};
+use kit::cli::report::{Exit, Failed, say};
 use mysql::prelude::Queryable;
+
+/// The statements that create a saved trigger, without its name and that of its table.
+pub(super) struct Trigger {
+    pub name: String,
+    /// What stands before, between and after these two.
+    parts: [String; 3],
+}
+
+impl Trigger {
+    /// Creates it on a table under a quoted name. The last statement has its delimiter.
+    pub fn statements(&self, name: &str, table: &str) -> String {
+        let ([head, event, body], table) = (&self.parts, quote_name(table));
+        format!("{head} TRIGGER {name} {event} ON {table} FOR EACH ROW {body}\n; ")
+    }
+}
 
 /// The kinds and names of the routines that are restored.
 pub(super) fn saved_routines(it: &mut Extraction) -> Result<Vec<(String, String)>, Failed> {
@@ -28,55 +42,50 @@ fn triggers_query(database: &str, table: &str) -> String {
     )
 }
 
-fn saved_triggers(it: &mut Extraction, table: &str) -> Result<Vec<String>, Failed> {
-    it.saved.query(triggers_query(&it.from.database, table)).map_err(unreadable)
-}
-
 /// The names of the triggers of a table in the cluster.
 pub(super) fn live_triggers(it: &mut Extraction, table: &str) -> Result<Vec<String>, Failed> {
     let found = it.live.run(&triggers_query(&it.to.database, table))?;
     Ok(items(&found["rows"]).iter().map(|row| cell(&row[0])).collect())
 }
 
-/// The statements that give a saved table's triggers to the table `on`, each with its delimiter.
-pub(super) fn trigger_statements(
+/// Those triggers of a saved table that are restored, in the order in which they run.
+pub(super) fn saved_triggers(
     it: &mut Extraction,
-    (table, on): (&str, &str),
+    table: &str,
     objects: &[String],
-) -> Result<String, Failed> {
-    let names = if it.is_copy() { Vec::new() } else { saved_triggers(it, table)? };
-    let clause = |name: String| format!(" ON {name} FOR EACH ROW ");
-    let spellings = [quote_name(table), format!("\"{}\"", table.replace('"', "\"\""))].map(clause);
-    let mut all = String::new();
-    for name in names {
-        let text = statements(it, "TRIGGER", &name, objects)?;
-        let found = spellings.iter().filter_map(|old| Some((text.find(old.as_str())?, old))).min();
-        let Some((_, old)) = found else { break };
-        all += &text.replacen(old.as_str(), &clause(quote_name(on)), 1);
-        all += "\n; ";
+) -> Result<Vec<Trigger>, Failed> {
+    let names: Vec<String> =
+        it.saved.query(triggers_query(&it.from.database, table)).map_err(unreadable)?;
+    if it.is_copy() && !names.is_empty() {
+        say("warning: a table under a new name is restored without its triggers");
+        return Ok(Vec::new());
     }
-    Ok(all)
+    let read = |name: String| {
+        let text = statements(it, "TRIGGER", &name, objects)?;
+        let parts = split_at_name(&text, " TRIGGER ", &name, " ").and_then(|(head, rest)| {
+            let (event, body) = split_at_name(rest, " ON ", table, " FOR EACH ROW ")?;
+            Some([head, event, body].map(str::to_owned))
+        });
+        let what = format!("the definition of the trigger {name} cannot be understood");
+        Ok(Trigger { name, parts: parts.ok_or_else(|| Failed::new(Exit::No, what))? })
+    };
+    names.into_iter().map(read).collect()
 }
 
-/// Copies the events, and the triggers that the restored tables have not got with their names.
-pub(super) fn triggers_and_events(
-    it: &mut Extraction,
-    tables: &[Table],
-    objects: &[String],
-) -> Result<(), Failed> {
-    for table in tables {
-        let saved = saved_triggers(it, &table.saved)?;
-        if saved.is_empty() {
-            continue;
-        } else if it.is_copy() {
-            say("warning: a table under a new name is restored without its triggers");
-            continue;
-        }
-        let present = live_triggers(it, &table.name)?;
-        for name in saved.iter().filter(|name| !present.contains(name)) {
-            copy(it, "TRIGGER", name, objects)?;
-        }
-    }
+/// What precedes and follows the first clause with this name, however it is quoted.
+fn split_at_name<'a>(
+    text: &'a str,
+    before: &str,
+    name: &str,
+    after: &str,
+) -> Option<(&'a str, &'a str)> {
+    let spellings = [quote_name(name), format!("\"{}\"", name.replace('"', "\"\""))];
+    let splits = spellings.iter().filter_map(|it| text.split_once(&format!("{before}{it}{after}")));
+    splits.min_by_key(|(head, _)| head.len())
+}
+
+/// Copies the events of a database.
+pub(super) fn copy_events(it: &mut Extraction, objects: &[String]) -> Result<(), Failed> {
     if it.from.table.is_some() {
         return Ok(());
     }
@@ -130,14 +139,6 @@ pub(super) fn copy(
     if it.request.overwrites {
         text = format!("DROP {kind} IF EXISTS {}; {text}", it.to.quote(name));
     }
-    let created = it.live.run(&text);
-    match created {
-        // A table that was renamed out of the way has taken its triggers along.
-        Err(failed) if kind == "TRIGGER" && failed.what.starts_with("1359 ") => Err(failed
-            .line("trigger", name)
-            .line("note", "all tables were restored")
-            .help("drop the trigger of the other table, and repeat the restore with --overwrite")),
-        Err(failed) => Err(failed.line("program", name).line("note", "all tables were restored")),
-        Ok(_) => Ok(()),
-    }
+    let created = it.live.run(&text).map(drop);
+    created.map_err(|failed| failed.line("program", name).line("note", "all tables were restored"))
 }

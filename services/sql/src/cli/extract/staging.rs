@@ -1,10 +1,10 @@
-//! Copies a table's rows into a table of another name, and then gives that its place.
+//! Copies a table's rows into a table of another name.
 //!
 //! The staged table stays after any failure. A repeated restore adds the rows that it lacks, and
 //! then compares it with the saved one, because it may be from another point.
 
 use super::definition::{Column, Definition};
-use super::{Extraction, Name, REPORT_AFTER, programs, unreadable};
+use super::{Extraction, Name, REPORT_AFTER, unreadable};
 use crate::cli::{cell, items};
 use crate::text::{hex, quote_string};
 use kit::cli::report::{Exit, Failed, say};
@@ -15,8 +15,6 @@ use std::time::Instant;
 const INSERT_BYTES: usize = 1 << 20;
 /// How the names of staged tables begin.
 pub const STAGED: &str = "_restoring_";
-/// The same for a table between its replacement and its removal.
-const REPLACED: &str = "_replaced_";
 
 /// A table that is being restored.
 pub struct Table {
@@ -35,7 +33,7 @@ impl Table {
     }
 }
 
-fn digest(text: &str) -> String {
+pub fn digest(text: &str) -> String {
     hex(&ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref()[..8]).split_off(2)
 }
 
@@ -52,7 +50,21 @@ impl Extraction {
 
     /// Fills the staged table, and returns the number of its rows. `existing` has the live tables.
     pub(super) fn stage(&mut self, table: &Table, existing: &[String]) -> Result<u64, Failed> {
-        let (staged, columns) = (self.to.quote(&table.staged), self.columns(&table.saved)?);
+        let rows = self.fill(table, existing)?;
+        let generated = self.columns(&table.saved, "EXTRA LIKE '%STORED GENERATED%'")?;
+        if !generated.is_empty() && !self.has_same(table, &generated)? {
+            say(&format!(
+                "warning: stored generated columns of {} have other values than the saved ones, \
+                 because they were computed again with the time zone +00:00",
+                table.name
+            ));
+        }
+        Ok(rows)
+    }
+
+    fn fill(&mut self, table: &Table, existing: &[String]) -> Result<u64, Failed> {
+        let columns = self.columns(&table.saved, "COALESCE(GENERATION_EXPRESSION, '') = ''")?;
+        let staged = self.to.quote(&table.staged);
         if existing.contains(&table.staged) {
             match self.resume(table, &columns) {
                 Ok(Some(rows)) => return Ok(rows),
@@ -79,14 +91,17 @@ impl Extraction {
 
     /// Completes what an interrupted restore has left. Returns `None` if it then has other rows.
     fn resume(&mut self, table: &Table, columns: &[Column]) -> Result<Option<u64>, Failed> {
-        for trigger in programs::live_triggers(self, &table.staged)? {
-            self.live.run(&format!("DROP TRIGGER {}", self.to.quote(&trigger)))?;
-        }
+        self.strip(table)?;
         let stored = self.count(table)?;
         say(&format!("{}: continuing after {stored} rows", table.name));
         let count = self.copy_rows(table, columns, stored)?;
-        let digests = columns.iter().map(|it| format!("IFNULL(MD5({}), '-')", it.expression()));
-        let row = format!("MD5(CONCAT({}))", Vec::from_iter(digests).join(", "));
+        Ok(self.has_same(table, columns)?.then_some(count))
+    }
+
+    /// Whether the staged table has the saved one's values in these columns.
+    fn has_same(&mut self, table: &Table, columns: &[Column]) -> Result<bool, Failed> {
+        let digests = columns.iter().map(|it| format!(", IFNULL(MD5({}), '-')", it.expression()));
+        let row = format!("MD5(CONCAT(''{}))", String::from_iter(digests));
         let sum = |table: String| {
             let number = format!("CAST(CONV(LEFT({row}, 15), 16, 10) AS UNSIGNED)");
             format!("SELECT CONCAT(COUNT(*), ' ', IFNULL(SUM({number}), 0)) FROM {table}")
@@ -94,7 +109,7 @@ impl Extraction {
         let saved: Option<String> =
             self.saved.query_first(sum(self.from.quote(&table.saved))).map_err(unreadable)?;
         let found = self.live.value(&sum(self.to.quote(&table.staged)))?;
-        Ok((saved == Some(found)).then_some(count))
+        Ok(saved == Some(found))
     }
 
     fn count(&mut self, table: &Table) -> Result<u64, Failed> {
@@ -102,11 +117,11 @@ impl Extraction {
         Ok(self.live.value(&query)?.parse().unwrap_or(0))
     }
 
-    fn columns(&mut self, table: &str) -> Result<Vec<Column>, Failed> {
+    fn columns(&mut self, table: &str, condition: &str) -> Result<Vec<Column>, Failed> {
         let name = Name { table: Some(table.to_owned()), ..self.from.clone() };
         let query = format!(
             "SELECT COLUMN_NAME, DATA_TYPE FROM information_schema.COLUMNS WHERE {} \
-             AND COALESCE(GENERATION_EXPRESSION, '') = '' ORDER BY ORDINAL_POSITION",
+             AND {condition} ORDER BY ORDINAL_POSITION",
             name.condition()
         );
         self.saved.query_map(query, Column::new).map_err(unreadable)
@@ -116,7 +131,9 @@ impl Extraction {
     fn copy_rows(&mut self, table: &Table, columns: &[Column], stored: u64) -> Result<u64, Failed> {
         let names = Vec::from_iter(columns.iter().map(Column::name)).join(", ");
         let head = format!("INSERT INTO {} ({names}) VALUES ", self.to.quote(&table.staged));
-        let selected = Vec::from_iter(columns.iter().flat_map(Column::selection)).join(", ");
+        // A table may have nothing but generated columns.
+        let selected = columns.iter().flat_map(Column::selection).chain(["0".to_owned()]);
+        let selected = Vec::from_iter(selected).join(", ");
         let query = format!("SELECT {selected} FROM {} t", self.from.quote(&table.saved));
         let (mut values, mut count, mut reported) = (String::new(), 0, Instant::now());
         let mut rows = self.saved.query_iter(query).map_err(unreadable)?.peekable();
@@ -139,71 +156,5 @@ impl Extraction {
             }
         }
         Ok(count)
-    }
-
-    /// Gives all staged tables their names at once, in place of the `old` ones. Clients wait until
-    /// the statements in `triggers` have run too.
-    pub(super) fn swap(
-        &mut self,
-        tables: &[Table],
-        old: &[&str],
-        triggers: &str,
-    ) -> Result<(), Failed> {
-        let is_referenced = !old.is_empty() && self.is_referenced(old)?;
-        let Extraction { to, live, .. } = self;
-        let drop = |names: &[String]| format!("DROP TABLE IF EXISTS {}", names.join(", "));
-        let renames = tables.iter().map(|it| [&it.staged, &it.name].map(|name| to.quote(name)));
-        let mut renames = Vec::from_iter(renames.map(|names| names.join(" TO ")));
-        let aside = old.iter().map(|name| to.quote(&format!("{REPLACED}{}", digest(name))));
-        let (aside, old) =
-            (Vec::from_iter(aside), Vec::from_iter(old.iter().map(|name| to.quote(name))));
-        let is_swap = !old.is_empty() && !is_referenced;
-        let mut first = String::new();
-        if is_swap {
-            renames.splice(..0, old.iter().zip(&aside).map(|(old, new)| format!("{old} TO {new}")));
-            first = drop(&aside) + "; ";
-        } else if is_referenced {
-            // The foreign keys of other tables would follow a table that is renamed.
-            first = drop(&old) + "; ";
-        }
-        let rename = format!("{first}RENAME TABLE {}", renames.join(", "));
-        if triggers.is_empty() {
-            live.run(&rename)?;
-        } else {
-            let (locked, removal) = (old.join(" WRITE, "), drop(&aside));
-            let all =
-                format!("LOCK TABLES {locked} WRITE; {rename}; {removal}; {triggers}UNLOCK TABLES");
-            if let Err(failed) = live.run(&all) {
-                // A trigger that has failed is tried again at the end, which reports it.
-                let staged = Name { table: Some(tables[0].staged.clone()), ..to.clone() };
-                let left = live.value(&format!(
-                    "UNLOCK TABLES; SELECT COUNT(*) FROM information_schema.TABLES WHERE {}",
-                    staged.condition()
-                ));
-                if !left.is_ok_and(|count| count == "0") {
-                    return Err(failed);
-                }
-            }
-        }
-        if is_swap && let Err(failed) = live.run(&drop(&aside)) {
-            say(&format!(
-                "warning: the old rows are still in {}: {}",
-                aside.join(", "),
-                failed.what
-            ));
-        }
-        Ok(())
-    }
-
-    /// Whether any other table has a foreign key to one of these.
-    fn is_referenced(&mut self, tables: &[&str]) -> Result<bool, Failed> {
-        let names = Vec::from_iter(tables.iter().map(|name| quote_string(name))).join(", ");
-        let database = quote_string(&self.to.database);
-        let count = self.live.value(&format!(
-            "SELECT COUNT(*) FROM information_schema.KEY_COLUMN_USAGE \
-             WHERE REFERENCED_TABLE_SCHEMA = {database} AND REFERENCED_TABLE_NAME IN ({names}) \
-             AND NOT (TABLE_SCHEMA = {database} AND TABLE_NAME IN ({names}))"
-        ))?;
-        Ok(count != "0")
     }
 }

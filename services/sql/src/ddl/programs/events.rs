@@ -146,7 +146,7 @@ fn apply(op: &Operation, program: &mut StoredProgram, clauses: &EventClauses) ->
     event.status = clauses.status.unwrap_or(event.status);
     // The node's own sessions apply a source's binlog, or import from it.
     if op.session.replication.copies_rows {
-        if event.status == Status::Enabled && crate::settings::SERVES_BACKUP.get().is_none() {
+        if event.status == Status::Enabled && !op.session.engine.events.are_frozen {
             event.status = Status::ReplicaSideDisabled;
         }
         return true;
