@@ -12,8 +12,9 @@
 //!          stored cursor                the log's expected number     published
 //! ```
 //!
-//! A restored log knows no producers. There the [stamps](topics::commits) of its batches tell how
-//! far it has got, and a new producer continues.
+//! A log may have forgotten the producer, and then takes any number. A restored log knows no
+//! producers at all, and needs a new one. So a worker that finds messages which may have been sent
+//! first reads from the [stamps](topics::commits) of the log's batches how far it has got.
 
 use super::stored::{Cursor, decode_message};
 use super::worker::{Message, STEP_BYTES, Worker, overtaken, take_step};
@@ -62,8 +63,13 @@ impl Release<'_> {
             Some(stored) => Cursor::decode(stored)?,
             None => self.create_cursor(end).await?,
         };
-        // A restored log would take the number 0 without a word.
-        if cursor.sequence() == 0 { self.follow_stamps(&to, cursor).await } else { Ok(cursor) }
+        let Some(first) = self.first_inherited(&cursor).await? else { return Ok(cursor) };
+        let from = match cursor.sequence() {
+            // A restored log would take this number without a word, so nothing may be missed.
+            0 => cursor.offset,
+            _ => cursor.offset.max(earliest_offset(&to, &first).await?),
+        };
+        self.follow_stamps(&to, cursor, first.0, from).await
     }
 
     async fn create_cursor(&self, end: u64) -> Result<Cursor> {
@@ -124,7 +130,10 @@ impl Release<'_> {
     /// The cursor from which a log takes messages that has refused those at `cursor`.
     async fn catch_up(&self, to: &Partition, cursor: Cursor, expected: u32) -> Result<Cursor> {
         if expected == 0 {
-            let cursor = self.follow_stamps(to, cursor).await?;
+            let cursor = match self.first_inherited(&cursor).await? {
+                Some((first, _)) => self.follow_stamps(to, cursor, first, cursor.offset).await?,
+                None => cursor,
+            };
             return self.store(cursor, Some(self.new_producer())).await;
         }
         let ahead = expected.checked_sub(cursor.sequence()).ok_or_else(overtaken)?;
@@ -133,26 +142,35 @@ impl Release<'_> {
         if next.sequence() == expected { Ok(next) } else { Err(overtaken()) }
     }
 
-    /// Moves a cursor past the messages whose stamps are in the log. Only those of commits under
-    /// earlier managers can have got there before a restore.
-    async fn follow_stamps(&self, to: &Partition, cursor: Cursor) -> Result<Cursor> {
-        let Some(first) = self.first_inherited(&cursor).await? else { return Ok(cursor) };
-        let (inherited, mut ahead) = (first.timestamp..=self.worker.watch.began_at(), 0);
+    /// Moves a cursor past the messages whose stamps the log has from an offset on. `first` is the
+    /// place of the message behind the cursor.
+    async fn follow_stamps(
+        &self,
+        to: &Partition,
+        cursor: Cursor,
+        first: Position,
+        from: u64,
+    ) -> Result<Cursor> {
+        let (inherited, mut furthest) = (first.timestamp..=self.worker.sent_until(), (0, 0));
         let visit = &mut |stamp: Stamp, count: u32| {
             let end = stamp.sequence.wrapping_add(count);
             let distance = end.wrapping_sub(cursor.released as u32) % (2 * SEQUENCE_MAX);
             if inherited.contains(&stamp.timestamp) && distance < SEQUENCE_MAX {
-                ahead = distance.max(ahead);
+                furthest = furthest.max((distance, stamp.timestamp));
             }
         };
-        commits::visit_stamps(to, cursor.offset, visit).await?;
-        self.skip(cursor, ahead, *inherited.end()).await
+        commits::visit_stamps(to, from, visit).await?;
+        let (ahead, timestamp) = furthest;
+        let next = self.skip(cursor, ahead, timestamp).await?;
+        // A topic that was restored alone has the stamps of another cluster's messages.
+        let is_own =
+            next.released == cursor.released + u64::from(ahead) && next.last.timestamp == timestamp;
+        Ok(if is_own { next } else { cursor })
     }
 
-    async fn first_inherited(&self, cursor: &Cursor) -> Result<Option<Position>> {
-        let mut first =
-            self.worker.queue.read(cursor.last, self.worker.watch.began_at(), 1).await?;
-        Ok(first.pop().map(|(position, _)| position))
+    /// The message behind a cursor, if it may have been sent before this attempt.
+    async fn first_inherited(&self, cursor: &Cursor) -> Result<Option<Message>> {
+        Ok(self.worker.queue.read(cursor.last, self.worker.sent_until(), 1).await?.pop())
     }
 
     /// Moves a cursor past so many messages, or past all up to a timestamp.
@@ -221,4 +239,15 @@ impl Release<'_> {
     fn new_producer(&self) -> u64 {
         1 << 62 | self.worker.delivery.db().random() >> 2
     }
+}
+
+/// An offset before which a partition does not have a message. Other producers may have written
+/// much since the queue's last batch, and this saves reading it.
+async fn earliest_offset(of: &Partition, (_, message): &Message) -> Result<u64> {
+    let config = &of.topic().config;
+    if config.is_compacted() || config.uses_append_time() {
+        return Ok(0);
+    }
+    let time_ms = decode_message(message.clone())?.batch.max_timestamp_ms();
+    Ok(of.at_time(time_ms).await?.map_or(u64::MAX, |record| record.offset))
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use handle::db::log::LogId;
 use sql_store::{Position, Queue, QueueWatch};
 use std::sync::Mutex;
-use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 use tokio::sync::Notify;
 use topics::{Error, Partition, Result};
@@ -29,6 +29,8 @@ pub struct Worker<'a> {
     /// Notified after each commit that adds to the queue.
     pub woken: &'a Notify,
     destination: Destination,
+    /// The timestamp that was published when it last failed.
+    failed_at: AtomicU64,
     trouble: Mutex<Option<Trouble>>,
 }
 
@@ -54,7 +56,8 @@ impl<'a> Worker<'a> {
         woken: &'a Notify,
     ) -> Worker<'a> {
         let queue = Queue::new(delivery.db(), destination.name());
-        Worker { delivery, watch, queue, woken, destination, trouble: Mutex::default() }
+        let (failed_at, trouble) = Default::default();
+        Worker { delivery, watch, queue, woken, destination, failed_at, trouble }
     }
 
     /// Empties the queue whenever it has messages. Returns only if its topic has been deleted.
@@ -70,9 +73,15 @@ impl<'a> Worker<'a> {
             {
                 return;
             }
+            self.failed_at.store(self.watch.published(), SeqCst);
             let failing_for = self.note_failure(&error);
             self.delivery.db().sleep((failing_for / 4).clamp(TICK / 200, TICK)).await;
         }
+    }
+
+    /// No earlier manager, and no earlier attempt of this worker, has sent a later commit's message.
+    pub fn sent_until(&self) -> u64 {
+        self.watch.began_at().max(self.failed_at.load(SeqCst))
     }
 
     pub fn pages(&'a self) -> Pages<'a> {

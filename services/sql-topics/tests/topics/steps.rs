@@ -1,10 +1,11 @@
-//! One node in memory: a backup at each of its steps, a stuck queue, and a deleted topic.
+//! One node in memory: a backup at each of its steps, a forgotten producer, a stuck queue, and a
+//! deleted topic.
 
 use crate::clock;
 use crate::faults::{settle, start};
 use crate::process::{Fault, Process};
 use crate::workload::{COPIES, Client, DOOMED, KEYS, ORDERS, Values, create_topics};
-use handle::db::log::{Append, Content, Read};
+use handle::db::log::{self, Append, Content, Read};
 use handle::db::{Bucket, Database, Memory, Range};
 use handle::peers::Network;
 use kit::backup::{Producer, Row, Snapshot};
@@ -13,8 +14,8 @@ use kit::metrics::Registry;
 use sql_store::Queue;
 use std::sync::Arc;
 use std::time::Duration;
-use topics::Topics;
-use topics::records::Batch;
+use topics::records::{Batch, Compression};
+use topics::{Record, Topics};
 use underpin_sql_topics::delivery::resumption;
 
 const BUCKETS: [&str; 4] = ["_sql", "_topics", "_topic_groups", "_held"];
@@ -128,6 +129,38 @@ fn metric(metrics: &Registry, name: &str) -> u64 {
     let text = metrics.text(1);
     let line = text.lines().find(|line| line.starts_with(name)).unwrap();
     line.rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+#[test]
+fn a_log_that_has_forgotten_the_producer_gets_no_message_twice() {
+    clock::run(async {
+        let (memory, metrics) = (Arc::new(Memory::new(clock::world())), Registry::default());
+        let (process, db) =
+            (Process::new(clock::world()), Database::new(clock::world(), memory.clone()));
+        let client = node(&Database::new(Arc::new(process.clone()), memory), &metrics).await;
+        commit(&client, &[ORDERS], 1).await;
+        clock::sleep(SECOND).await;
+        commit(&client, &[ORDERS], 2).await;
+        clock::sleep(SECOND / 1_000).await;
+        assert_eq!(client.values(ORDERS).await.unwrap()[&0], [1, 2]);
+        process.kill();
+        assert_eq!(Queue::any_is_filled(&db).await, Ok(true));
+
+        let topic = Topics::new(&db).catalog().get(ORDERS).await.unwrap();
+        let log = db.log(topic.log(topic.partition_of(&[0])).unwrap());
+        let other = Record { key: Some(vec![1].into()), ..Record::default() };
+        let body = Batch::encode(&[other], Compression::None).bytes().clone();
+        for id in 0..=10_000 {
+            let producer = Some(log::Producer { id, epoch: 0, sequence: 0, transaction: None });
+            log.append(Append { body: body.clone(), count: 1, time: None, producer })
+                .await
+                .unwrap();
+        }
+        let successor = node(&db, &Registry::default()).await;
+        commit(&successor, &[ORDERS], 3).await;
+        clock::sleep(SECOND).await;
+        assert_eq!(successor.values(ORDERS).await.unwrap()[&0], [1, 2, 3]);
+    });
 }
 
 #[test]
