@@ -69,6 +69,19 @@ def values(sql, topic):
     return b"".join(sql.column(f"SELECT _value FROM underpin_topics.{topic}")).decode()
 
 
+def delete_topic(cluster, sql, topic):
+    """Statements learn of it a moment later."""
+
+    def is_gone():
+        try:
+            sql(f"SELECT 1 FROM underpin_topics.{topic} LIMIT 0")
+        except pymysql.Error as error:
+            return error.args[0] == 1146
+
+    assert cluster.http("DELETE", f"/v1/topics/{topic}")[0] < 300
+    until("the deletion", is_gone)
+
+
 def register(cluster, topic, schema, kind="AVRO"):
     text = schema if isinstance(schema, str) else json.dumps(schema)
     path, body = f"/subjects/{topic}-value/versions", {"schema": text, "schemaType": kind}
@@ -123,7 +136,7 @@ def test_a_trigger_sends_with_the_permissions_of_its_definer(cluster, sql):
     assert clerk.error(send("fired", "x")) == 1142
     clerk(insert + "(5, 'c')", "COMMIT")
     assert values(sql, "fired") == "abc"
-    assert cluster.http("DELETE", "/v1/topics/fired")[0] < 300
+    delete_topic(cluster, sql, "fired")
     assert clerk.error(insert + "(6, 'x')") == 1146
     create_topic(cluster, "fired")
     clerk(insert + "(7, 'd')")
@@ -193,7 +206,7 @@ def test_what_a_topic_refuses_fails_only_its_statement(cluster, sql):
 def test_a_topic_that_is_deleted_takes_its_uncommitted_messages_along(cluster, sql):
     create_topic(cluster, "doomed")
     sql("BEGIN", "INSERT INTO shop.t VALUES (1, 'kept')", send("doomed", "x"))
-    assert cluster.http("DELETE", "/v1/topics/doomed")[0] < 300
+    delete_topic(cluster, sql, "doomed")
     assert sql.error(send("doomed", "x")) == 1146
     create_topic(cluster, "doomed")
     sql(send("doomed", "a"), "COMMIT")
@@ -300,6 +313,55 @@ def test_so_are_those_of_protobuf_and_json_schema(cluster, sql):
     assert json.loads(read_all(cluster, "json")[0].value()[5:]) == {"price": 1.5, "name": "tea"}
 
 
+def avro_record(*fields):
+    fields = [dict(zip(["name", "type", "aliases"], field, strict=False)) for field in fields]
+    return {"type": "record", "name": "Record", "fields": fields}
+
+
+def test_old_records_are_read_as_the_formats_readers_do(cluster, sql):
+    create_topic(cluster, "evolved")
+    old = avro_record(("a", "int"), ("s", "string"), ("b", "bytes"))
+    new = avro_record(("renamed", "double", ["a"]), ("s", "bytes"), ("b", "string"))
+    register(cluster, "evolved", old)
+    sql("INSERT INTO evolved (a, s, b) VALUES (5, 'é', x'c3a9')")
+    register(cluster, "evolved", new)
+    [(value, *row)] = sql("SELECT _value, renamed, s, b FROM evolved")
+    read = fastavro.schemaless_reader(io.BytesIO(value[5:]), old, new)
+    assert row == [read["renamed"], read["s"], read["b"]] == [5, "é".encode(), "é"]
+
+    create_topic(cluster, "numbered")
+    file = 'syntax = "proto3"; message M { %s }'
+    register(cluster, "numbered", file % "int32 a = 1; int32 b = 2;", "PROTOBUF")
+    sql("INSERT INTO numbered (a, b) VALUES (5, 6)")
+    register(cluster, "numbered", file % "int32 renamed = 1; int32 b = 3;", "PROTOBUF")
+    assert sql("SELECT renamed, b FROM numbered") == [(5, 0)]
+
+    create_topic(cluster, "defaults")
+    properties = {"id": {"type": "integer"}, "n": {"type": ["integer", "null"], "default": 4}}
+    register(cluster, "defaults", {"type": "object", "properties": properties}, "JSON")
+    sql("INSERT INTO defaults (id) VALUES (1)")
+    other = """CONCAT(LEFT(_value, 5), '{"id": 2.0, "n": null}')"""
+    sql(f"INSERT INTO defaults (_value) SELECT {other} FROM defaults")
+    assert sql("SELECT id, n FROM defaults") == [(1, 4), (2, None)]
+
+
+def test_a_value_that_consumers_would_read_as_another_is_refused(cluster, sql):
+    create_topic(cluster, "logical")
+    at = {"type": "long", "logicalType": "timestamp-millis"}
+    price = {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2}
+    schema = avro_record(("at", at), ("price", price), ("f", "float"))
+    register(cluster, "logical", schema)
+    insert = "INSERT INTO logical (at, price, f) "
+    for row in ["NOW(), '', 0", "CURDATE(), '', 0", "0, 12.34, 0", "0, '', 1e300"]:
+        for source in [f"VALUES ({row})", f"SELECT {row}"]:
+            assert sql.error(insert + source) == 3819, source
+    sql("SET time_zone = '+00:00'")
+    sql(insert + "VALUES (UNIX_TIMESTAMP('2024-01-02 03:04:05.678') * 1000, x'04d2', 1)")
+    [value] = sql.column("SELECT _value FROM logical")
+    read = fastavro.schemaless_reader(io.BytesIO(value[5:]), schema)
+    assert (str(read["at"]), str(read["price"])) == ("2024-01-02 03:04:05.678000+00:00", "12.34")
+
+
 def test_the_group_follows_the_rows_of_its_offsets(cluster, sql):
     create_topic(cluster, "read", 2)
     sql(
@@ -343,7 +405,14 @@ def test_the_permissions_of_topics_and_groups_apply(cluster, sql):
     assert app("UPDATE offsets SET next_offset = 9", "SELECT next_offset FROM offsets") == [(9,)]
     assert sql("SELECT next_offset FROM underpin_groups.offsets WHERE group_id = 'other'") == [(1,)]
     assert dba("SELECT COUNT(*) FROM underpin_groups.offsets") == [(0,)]
+    # No condition is evaluated for a hidden row.
+    assert app("SELECT 1 FROM offsets WHERE CAST(group_id AS SIGNED) = 5", "SHOW WARNINGS") == [
+        ("Warning", 1292, "Truncated incorrect INTEGER value: 'own'")
+    ]
+    upsert = "ON DUPLICATE KEY UPDATE next_offset = (@seen := next_offset)"
     for client, statement in [
+        (app, f"INSERT INTO offsets VALUES ('other', 'mine', 0, 0) {upsert}"),
+        (app, "INSERT IGNORE INTO offsets VALUES ('other', 'mine', 0, 0)"),
         (app, send("theirs", "x")),
         (app, "SELECT * FROM underpin_topics.theirs"),
         (app, "SELECT * FROM underpin_topics.missing"),

@@ -18,6 +18,8 @@ pub const PARTITION: usize = 0;
 pub const OFFSET: usize = 1;
 /// See [`PARTITION`].
 pub const TIMESTAMP: usize = 2;
+/// The position of the first column that is a field of the topic's schema.
+pub const FIRST_FIELD: usize = 6;
 
 /// The topics and groups, as one user reaches them.
 pub trait Topics: Send + Sync {
@@ -39,6 +41,9 @@ pub trait Topics: Send + Sync {
         rows: Vec<Vec<Option<Value>>>,
         cx: &'a mut Context,
     ) -> BoxFuture<'a, Result<()>>;
+
+    /// Fails unless the user may use the group of a row of the offsets.
+    fn authorize_offset(&self, row: &[Value]) -> Result<()>;
 
     /// Checks the change of a row of the offsets, and passes it on if the transaction commits.
     fn change_offset<'a>(

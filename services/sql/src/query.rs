@@ -12,7 +12,7 @@ use crate::session::replication::{await_defaults, lacks_defaults};
 use crate::session::transactions::read_only_error;
 use crate::session::{CachedPlan, Planning, Scope, Session, WRITERS_LOCK, locks};
 use crate::{forward, planned, syntax, topic_tables};
-use sql_query::schema::{Table, TableName};
+use sql_query::schema::{Table, TableKind, TableName};
 use sql_query::{Environment, Outcome, Plan, Statement, store_error};
 use sql_store::{Isolation, Mode, View, Wait};
 use sql_types::{Context, Error, Result, Type, Value};
@@ -177,6 +177,10 @@ pub async fn open_tables(
     } else {
         let foreign_key_checks = session.variables.settings.foreign_key_checks;
         session.process.set_transaction(&scope.txn, scope.read_only, foreign_key_checks);
+        // No statement changes the definition of a topic or of the offsets, so a writer saves that
+        // request. Its own lock tells it the catalog's version.
+        let locked = stored().filter(|(table, _)| !writes || table.kind == TableKind::Stored);
+        let names = locked.map(|(table, _)| &table.name).collect();
         lock_definitions(session, scope, names, writes).await?;
         scope.txn.catalog_version()
     };

@@ -327,14 +327,13 @@ fn scan(
     source: &Source,
     table: &Stored,
     access: Access,
-    mut conditions: Vec<Expr>,
+    conditions: Vec<Expr>,
     limit: Option<Limit>,
     slots: &Slots,
 ) -> Node {
     let first = source.slots.start;
     let visible = topic::visible_offsets(&table.layout.table, first);
     let is_filtered = visible.is_some();
-    conditions.splice(..0, visible);
     // A lock is taken on the row itself, so the row is read anyway.
     let covering = access.covering && table.lock.is_none();
     // The executor may have to check that an index entry still belongs to its row.
@@ -361,7 +360,7 @@ fn scan(
         backward: access.backward == Some(true),
         saves_sort: access.saves_sort,
         covering,
-        filter: Expr::all(conditions),
+        filter: topic::guarded(visible, Expr::all(conditions)),
         lock,
         limit,
     };

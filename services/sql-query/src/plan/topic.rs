@@ -100,3 +100,12 @@ pub(super) fn visible_offsets(table: &Table, first: Slot) -> Option<Expr> {
         Expr::new(Op::Session(MAY_USE_GROUP.into()), vec![group], Type::boolean().not_null())
     })
 }
+
+/// A filter that is evaluated only for visible rows. Its warnings, errors and assignments would
+/// show the values of the others.
+pub(super) fn guarded(visible: Option<Expr>, filter: Option<Expr>) -> Option<Expr> {
+    match (visible, filter) {
+        (Some(visible), Some(filter)) => Some(Expr::logical(Op::And, vec![visible, filter])),
+        (visible, filter) => visible.or(filter),
+    }
+}

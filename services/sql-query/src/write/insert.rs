@@ -8,7 +8,7 @@ use sql_types::{Error, Result, Value};
 
 use super::editor::{Change, Editor, Image};
 use super::ids::Ids;
-use super::messages::Messages;
+use super::messages::{Messages, check_field};
 use super::values::{Place, forgive};
 use super::{Assignment, BATCH_ROWS, OWN, OnDuplicate, TableWriter, Target};
 use crate::bind::{Bindings, bulk_rows};
@@ -125,7 +125,9 @@ impl InsertPlan {
             }
             for (value, &at) in row.iter().zip(&self.columns) {
                 let Some(value) = value else { continue };
-                let value = target.recode(at, run.evaluate(value).await?, value);
+                let evaluated = run.evaluate(value).await?;
+                check_field(target.table(), at, &evaluated)?;
+                let value = target.recode(at, evaluated, value);
                 let value = given[at].insert(target.convert(at, value, place, run)?);
                 if let Some(first) = row_slot {
                     run.slots[first + at] = value.clone();
@@ -147,6 +149,7 @@ impl InsertPlan {
         while cursor.next(run).await? {
             let mut values = run.evaluate_all(&query.outputs).await?;
             for ((value, output), &at) in values.iter_mut().zip(&query.outputs).zip(&self.columns) {
+                check_field(self.writer.own().table(), at, value)?;
                 *value = self.writer.own().recode(at, std::mem::take(value), output);
             }
             rows.push(Bytes::new(), values)?;
@@ -255,6 +258,10 @@ impl<'w> Inserter<'w> {
             }
         }
         let mut values = target.complete(given, place, run).await?;
+        if target.table().kind == TableKind::Offsets {
+            // An upsert reads the existing row, even if it changes nothing.
+            run.session.topics()?.authorize_offset(&values)?;
+        }
         let checked = target.check(&mut values, run);
         if forgive(checked, ignores, run)?.is_none() {
             return Ok(());

@@ -1,11 +1,12 @@
 //! Collects the rows of an INSERT into a topic, and hands them to the session in batches.
 
 use resources::memory::Charge;
-use sql_types::{Result, Value};
+use sql_types::{Collation, Error, Kind, Result, Value};
 
 use super::BATCH_ROWS;
 use crate::exec::Run;
-use crate::schema::Table;
+use crate::schema::{Table, TableKind};
+use crate::topics::FIRST_FIELD;
 
 /// What a message takes in a transaction beyond its values.
 const MESSAGE_BYTES: usize = 256;
@@ -40,4 +41,28 @@ impl Messages {
         let (topics, rows) = (run.session.topics()?, std::mem::take(&mut self.rows));
         topics.produce(run.transaction, table, rows, run.cx).await
     }
+}
+
+/// Refuses a value for a field of a topic's schema if SQL would store its digits. Consumers would
+/// read them as another time or number, since such fields are Avro's dates, times and decimals.
+pub(super) fn check_field(table: &Table, at: usize, value: &Value) -> Result<()> {
+    if !matches!(table.kind, TableKind::Topic { .. }) || at < FIRST_FIELD {
+        return Ok(());
+    }
+    let (name, ty) = (&table.columns[at].name, &table.columns[at].ty);
+    let why = match value {
+        Value::Date(_) | Value::DateTime(_) | Value::Timestamp(_) | Value::Time(_)
+            if ty.kind == Kind::BigInt =>
+        {
+            "an integer, not a date or a time; give it in the schema's unit, such as \
+             UNIX_TIMESTAMP(NOW(3)) * 1000 for timestamp-millis"
+        }
+        Value::Int(_) | Value::UInt(_) | Value::Float(_) | Value::Double(_) | Value::Decimal(_)
+            if ty.kind == Kind::LongText && ty.collation == Collation::Binary =>
+        {
+            "bytes, not a number; give a decimal as its unscaled value in two's complement"
+        }
+        _ => return Ok(()),
+    };
+    Err(Error::new(3819, format!("The row is refused: the field {name} takes {why}")))
 }

@@ -17,6 +17,7 @@ use sql_store::Transaction;
 use sql_types::{Context, Result, Value};
 use std::sync::Arc;
 use topics::commits;
+use topics::permissions::GROUP;
 
 /// The tables, as one user reaches them.
 pub struct Client {
@@ -47,7 +48,7 @@ impl Client {
 
     async fn shape(&self, table: &Table) -> Result<Shape> {
         let (decoder, schema) = (self.tables.decoder.clone(), schema_of(table));
-        Ok(Shape { decoder, schema, fields: self.tables.fields(schema).await? })
+        Ok(Shape::new(decoder, schema, self.tables.fields(schema).await?))
     }
 
     async fn send(
@@ -59,8 +60,8 @@ impl Client {
     ) -> Result<()> {
         self.tables.require_enabled().await?;
         let (topics, shape) = (self.tables.delivery.topics(), self.shape(table).await?);
-        // A cached topic may have been deleted, and its messages would be dropped.
-        let topic = topics.catalog().get(&table.name.name).await.map_err(topic_error)?;
+        // A new topic of the same name is not created before all caches have lost the old one.
+        let topic = topics.catalog().cached(&table.name.name).await.map_err(topic_error)?;
         let now_ms = topics.now_ms().await.map_err(topic_error)?.cast_signed();
         // As in Kafka's Java client, records without a key stay together.
         let sticky = (topics.database().random() % u64::from(topic.partitions)) as u32;
@@ -107,6 +108,10 @@ impl Topics for Client {
         cx: &'a mut Context,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.send(txn, table, rows, cx))
+    }
+
+    fn authorize_offset(&self, row: &[Value]) -> Result<()> {
+        self.authorize(&GROUP, row.first().and_then(Value::as_str).unwrap_or_default())
     }
 
     fn change_offset<'a>(

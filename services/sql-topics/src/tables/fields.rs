@@ -7,6 +7,9 @@ use serde_json::Value as Document;
 use sql_types::{Collation, Context, Json, Kind, Result, Type, Value};
 use std::sync::Arc;
 
+/// Below this, a floating-point number holds every integer.
+const EXACT_END: f64 = (1_u64 << 53) as f64;
+
 pub fn blob() -> Type {
     Type { collation: Collation::Binary, ..Type::new(Kind::LongText) }
 }
@@ -23,25 +26,59 @@ pub fn column_type(kind: FieldKind) -> Type {
     }
 }
 
+/// The name and the kind that a field has in the records of some version.
+pub struct Source {
+    name: String,
+    kind: FieldKind,
+}
+
+/// Finds a field among those with which a record was written, as the readers of its format do.
+pub fn source(field: &Field, written: &[Field]) -> Option<Source> {
+    let named = |name: &String| written.iter().find(|it| it.name == *name);
+    let found = if field.number.is_some() && written.iter().any(|it| it.number.is_some()) {
+        written.iter().find(|it| it.number == field.number)?
+    } else {
+        // A JSON object may have properties that its schema does not list.
+        std::iter::once(&field.name).chain(&field.aliases).find_map(named).unwrap_or(field)
+    };
+    Some(Source { name: found.name.clone(), kind: found.kind })
+}
+
 /// The value of a field in a record of any version. Returns `None` if the column cannot hold it.
-pub fn read(field: &Field, record: &Document) -> Option<Value> {
-    let found = record.get(&field.name).or(field.default.as_ref());
-    let Some(found) = found.filter(|it| !it.is_null()) else { return Some(Value::Null) };
+pub fn read(field: &Field, source: Option<&Source>, record: &Document) -> Option<Value> {
+    let written = source.and_then(|it| Some((it.kind, record.get(&it.name)?)));
+    let found = written.or(field.default.as_ref().map(|it| (field.kind, it)));
+    let Some((kind, found)) = found.filter(|it| !it.1.is_null()) else { return Some(Value::Null) };
     let text = found.as_str();
+    // JSON Schema counts 2.0 as an integer.
+    let whole = || found.as_f64().filter(|it| it.fract() == 0.0 && it.abs() < EXACT_END);
     Some(match field.kind {
         FieldKind::Boolean => Value::Int(found.as_bool()?.into()),
-        FieldKind::Integer => Value::Int(found.as_i64().or_else(|| text?.parse().ok())?),
+        FieldKind::Integer => {
+            let number = found.as_i64().or_else(|| text?.parse().ok());
+            Value::Int(number.or_else(|| whole().map(|it| it as i64))?)
+        }
         FieldKind::Unsigned => Value::UInt(found.as_u64().or_else(|| text?.parse().ok())?),
         FieldKind::Float => Value::Double(found.as_f64()?),
-        // Protobuf has the number of a symbol that its schema lacks.
-        FieldKind::Text => Value::Text(text.map_or_else(|| found.to_string(), String::from).into()),
-        FieldKind::Latin1Bytes => {
-            let bytes = text?.chars().map(|it| u8::try_from(it).ok());
-            Value::Binary(bytes.collect::<Option<Vec<u8>>>()?.into())
+        FieldKind::Text => Value::Text(match text {
+            Some(text) => String::from_utf8(bytes(kind, text)?).ok()?.into(),
+            // Protobuf has the number of a symbol that its schema lacks.
+            None => found.to_string().into(),
+        }),
+        FieldKind::Latin1Bytes | FieldKind::Base64Bytes => {
+            Value::Binary(bytes(kind, text?)?.into())
         }
-        FieldKind::Base64Bytes => Value::Binary(base64::decode(text?)?.into()),
         FieldKind::Other => json(found).ok()?,
     })
+}
+
+/// The encoded bytes of a string or of bytes. A new version may read the one as the other.
+fn bytes(kind: FieldKind, text: &str) -> Option<Vec<u8>> {
+    match kind {
+        FieldKind::Latin1Bytes => text.chars().map(|it| u8::try_from(it).ok()).collect(),
+        FieldKind::Base64Bytes => base64::decode(text),
+        _ => Some(text.into()),
+    }
 }
 
 /// The inverse of [`read`], for a value of the field's column. Returns `None` to leave it out.

@@ -2,13 +2,14 @@
 
 use super::definition::OWN_COLUMNS;
 use super::errors::{refused, schema_error};
-use super::fields;
+use super::fields::{self, Source};
 use base::base64;
 use bytes::Bytes;
-use schemas::{DecodeError, Decoder, Field};
+use schemas::{DecodeError, Decoded, Decoder, Field};
 use serde_json::{Map, Value as Document};
 use sql_query::topics::{OFFSET, PARTITION, TIMESTAMP};
 use sql_types::{Context, DateTime, Error, Level, Result, Value};
+use std::collections::BTreeMap;
 use topics::Record;
 
 const KEY: usize = 3;
@@ -18,17 +19,25 @@ const HEADERS: usize = 5;
 const BINARY: &str = "base64:type15:";
 /// The end of the year 9999.
 const TIMESTAMP_MS_END: i64 = 253_402_300_800_000;
+/// A query remembers where so many schemas have its fields.
+const SOURCES_MAX: usize = 64;
 
 type Header = (Bytes, Option<Bytes>);
 
 /// The schema of a table, with those of its fields that are columns.
 pub struct Shape {
-    pub decoder: Decoder,
-    pub schema: Option<u32>,
-    pub fields: Vec<Field>,
+    decoder: Decoder,
+    schema: Option<u32>,
+    fields: Vec<Field>,
+    /// Where records have those fields, by the id of their own schema.
+    sources: BTreeMap<u32, Vec<Option<Source>>>,
 }
 
 impl Shape {
+    pub fn new(decoder: Decoder, schema: Option<u32>, fields: Vec<Field>) -> Shape {
+        Shape { decoder, schema, fields, sources: BTreeMap::new() }
+    }
+
     /// The record of a new row, and its partition if the row names one.
     pub async fn record(
         &self,
@@ -61,7 +70,7 @@ impl Shape {
 
     /// The row of a record. Columns that are not `wanted` may be NULL.
     pub async fn row(
-        &self,
+        &mut self,
         (partition, record): (u32, Record),
         wanted: &[bool],
         cx: &mut Context,
@@ -78,15 +87,16 @@ impl Shape {
         }
         let (own, wanted) = (OWN_COLUMNS.len(), &wanted[OWN_COLUMNS.len()..]);
         if let Some(value) = record.value.as_ref().filter(|_| wanted.contains(&true)) {
-            let decoded = self.decoder.decode(value).await;
+            let decoded = self.decode(value).await;
             let warn = |why: String| {
                 let place = format!("Incorrect value in partition {partition} at offset {offset}");
                 cx.record(Level::Warning, Error::new(1366, format!("{place}: {why}")));
             };
             match decoded {
                 Ok(decoded) => {
+                    let sources = &self.sources[&decoded.id];
                     for (at, field) in self.fields.iter().enumerate().filter(|it| wanted[it.0]) {
-                        match fields::read(field, &decoded.json) {
+                        match fields::read(field, sources[at].as_ref(), &decoded.json) {
                             Some(value) => row[own + at] = value,
                             None => warn(format!("the column {} cannot hold it", field.name)),
                         }
@@ -99,6 +109,20 @@ impl Shape {
         row[KEY] = record.key.map_or(Value::Null, Value::Binary);
         row[VALUE] = record.value.map_or(Value::Null, Value::Binary);
         Ok(row)
+    }
+
+    /// Decodes a value, and makes sure that `sources` has its schema.
+    async fn decode(&mut self, value: &[u8]) -> std::result::Result<Decoded, DecodeError> {
+        let decoded = self.decoder.decode(value).await?;
+        if !self.sources.contains_key(&decoded.id) {
+            let written = self.decoder.fields(decoded.id).await?;
+            if self.sources.len() >= SOURCES_MAX {
+                self.sources.clear();
+            }
+            let sources = self.fields.iter().map(|field| fields::source(field, &written));
+            self.sources.insert(decoded.id, sources.collect());
+        }
+        Ok(decoded)
     }
 
     /// The fields of a row, unless `_value` is its value.

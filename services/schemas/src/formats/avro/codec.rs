@@ -75,7 +75,11 @@ impl Codec<'_> {
                 put_zigzag(value.as_i64().filter(fits).ok_or_else(wrong)?, out);
             }
             (Type::Long, _) => put_zigzag(value.as_i64().ok_or_else(wrong)?, out),
-            (Type::Float, _) => out.extend((float(value).ok_or_else(wrong)? as f32).to_le_bytes()),
+            (Type::Float, _) => {
+                let overflows = |number: &f64| number.is_finite() && (*number as f32).is_infinite();
+                let number = float(value).filter(|it| self.checks_default || !overflows(it));
+                out.extend((number.ok_or_else(wrong)? as f32).to_le_bytes());
+            }
             (Type::Double, _) => out.extend(float(value).ok_or_else(wrong)?.to_le_bytes()),
             (Type::String, Value::String(text)) => put_bytes(text.as_bytes(), out),
             (Type::Bytes, _) => put_bytes(&latin1(value).ok_or_else(wrong)?, out),

@@ -9,6 +9,8 @@ impl Schema {
         let Shape::Record(fields) = &self.named[root].shape else { return Vec::new() };
         let describe = |field: &super::Field| Field {
             name: field.name.clone(),
+            aliases: field.aliases.clone(),
+            number: None,
             kind: self.kind_of(&field.kind),
             is_nullable: match &field.kind {
                 Type::Union(branches) => branches.contains(&Type::Null),

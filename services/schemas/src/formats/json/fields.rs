@@ -32,7 +32,8 @@ fn describe(name: &str, property: Node) -> Field {
         ["string"] => FieldKind::Text,
         _ => FieldKind::Other,
     };
-    Field { name: name.to_owned(), kind, is_nullable, default: None }
+    let default = property.json.get("default").cloned();
+    Field { name: name.to_owned(), aliases: Vec::new(), number: None, kind, is_nullable, default }
 }
 
 fn own_types(node: Node<'_>) -> Vec<&str> {
