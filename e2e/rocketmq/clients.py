@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 import confluent_kafka as kafka
+import pymysql
 import requests
 import rocketmq as mq
 from common import (
@@ -175,6 +176,20 @@ def read_with_kafka(topic, count):
     return found
 
 
+def from_sql():
+    create("committed", "normal")
+    port = int(os.environ["UNDERPIN_MYSQL"])
+    cursor = pymysql.connect(host="127.0.0.1", port=port, user="default").cursor()
+    insert = "INSERT INTO underpin_topics.committed (_key, _value, _headers) VALUES ('key', %s, %s)"
+    for body, end in [("a", "COMMIT"), ("aborted", "ROLLBACK"), ("b", "COMMIT")]:
+        cursor.execute(insert, [body, '{"rocketmq.tag": "t", "city": "Oslo"}'])
+        cursor.execute(end)
+    client = consumer("committed", "workers", mq.FilterExpression("t"))
+    found = take(client, 2)
+    assert bodies(found) == ["a", "b"] and not client.receive(16, 30)
+    assert (set(found[0].keys), found[0].properties["city"]) == ({"key"}, "Oslo")
+
+
 def from_kafka():
     create("mixed", "delay")
     config = {"bootstrap.servers": os.environ["UNDERPIN_KAFKA"], "enable.idempotence": True}
@@ -250,6 +265,7 @@ run(
         delay,
         transactions,
         from_kafka,
+        from_sql,
         access_keys,
         check_back_url,
         quota,

@@ -21,11 +21,13 @@ struct Brokers {
 
 impl Brokers {
     fn start(checks: u32) -> Brokers {
-        let (servers, first_port) = (Servers::formatted(3), place::ports(6));
+        let (servers, first_port) = (Servers::formatted(3), place::ports(9));
         for (node, port) in (0..3).zip(first_port..) {
             let file = servers.home(node).join("underpin.toml");
-            let listen =
-                format!("[listen]\ngrpc = '127.0.0.1:{port}'\nkafka = '127.0.0.1:{}'\n", port + 3);
+            let mut listen = String::from("[listen]\n");
+            for (name, port) in [("grpc", port), ("kafka", port + 3), ("mysql", port + 6)] {
+                listen += &format!("{name} = '127.0.0.1:{port}'\n");
+            }
             let config = fs::read_to_string(&file).unwrap().replace("[listen]\n", &listen);
             fs::write(file, config).unwrap();
         }
@@ -55,7 +57,8 @@ impl Brokers {
                 list(&|node| format!("http://{}", self.servers.http(node.into()))),
             )
             .env("UNDERPIN_GRPC", list(&local))
-            .env("UNDERPIN_KAFKA", local(3));
+            .env("UNDERPIN_KAFKA", local(3))
+            .env("UNDERPIN_MYSQL", (self.first_port + 6).to_string());
         command
     }
 }
