@@ -104,6 +104,12 @@ def test_only_writes_that_a_replica_can_repeat_are_logged_as_statements(db):
     rows(db, "REPLACE INTO t SELECT 3, COUNT(*) FROM t")
     for statement in [
         "UPDATE t SET a = RAND()",
+        "UPDATE t SET a = `rand`()",
+        "UPDATE t SET a = WEEK('2024-12-30')",
+        "UPDATE t SET a = CONVERT_TZ('2024-01-01', 'UTC', 'Asia/Tokyo')",
+        "UPDATE t, counted SET t.a = counted.id",
+        "REPLACE INTO t SELECT 4, SUM(a) FROM t",
+        "REPLACE INTO t SELECT COUNT(*), ANY_VALUE(a) FROM t",
         "UPDATE t SET a = @a",
         "DELETE FROM t LIMIT 1",
         "REPLACE INTO t SELECT 4, a FROM t",
@@ -112,6 +118,17 @@ def test_only_writes_that_a_replica_can_repeat_are_logged_as_statements(db):
         assert error_of(rows, db, statement) == 1235, statement
     assert rows(db, "TABLE t") == [(1, 1), (2, 2), (3, 2)]
     assert error_of(rows, db, "SET GLOBAL binlog_format = STATEMENT") == 1235
+
+
+def test_clauses_that_a_mysql_replica_would_refuse_are_refused(db):
+    rows(db, "CREATE TABLE t (a INT, b INT)")
+    for clauses in [
+        "RENAME COLUMN a TO c, MODIFY a TEXT",
+        "ADD c INT, ALTER c SET DEFAULT 4",
+        "DROP a, ADD a INT, MODIFY a BIGINT",
+    ]:
+        assert error_of(rows, db, f"ALTER TABLE t {clauses}") == 1054, clauses
+    rows(db, "ALTER TABLE t CHANGE a b INT, CHANGE b c INT, ADD a INT")
 
 
 def test_binlog_events_are_listed_with_their_positions(db):

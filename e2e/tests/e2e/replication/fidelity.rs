@@ -154,6 +154,32 @@ const ANY_SOURCE: &[Case] = &[
     ),
     ("SET binlog_format = MIXED;\nDELETE FROM tree WHERE up IS NULL", Stop("refers to itself")),
     (
+        "CREATE TABLE user (name TEXT, d DATE, FULLTEXT (name));\nSET binlog_format = STATEMENT;
+        INSERT INTO user (name, d) VALUES ('pear', '2024-03-01')",
+        Same("SELECT * FROM user"),
+    ),
+    ("SET binlog_format = STATEMENT;\nUPDATE user SET name = `uuid`()", Stop("depend on UUID()")),
+    (
+        "CREATE VIEW localized AS SELECT MONTHNAME(d) AS name FROM user;
+        SET binlog_format = STATEMENT, lc_time_names = 'de_DE';
+        INSERT INTO user (name) SELECT name FROM localized",
+        Stop("lc_time_names"),
+    ),
+    (
+        "CREATE VIEW found AS SELECT d FROM user WHERE MATCH (name) AGAINST ('März');
+        SET binlog_format = STATEMENT;\nINSERT INTO user (d) SELECT d FROM found",
+        Stop("a full-text search"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;\nUPDATE user SET name = LAST_INSERT_ID(LAST_INSERT_ID() + 1)",
+        Stop("the order of rows in LAST_INSERT_ID()"),
+    ),
+    (
+        "CREATE TABLE unassigned (t TEXT CHARSET gbk);\nINSERT INTO unassigned VALUES (x'aaa1');
+        SET sql_mode = '';\nALTER TABLE unassigned MODIFY t TEXT CHARSET utf8mb4",
+        Stop("may convert otherwise"),
+    ),
+    (
         "SET binlog_format = STATEMENT;
         INSERT INTO named SELECT COUNT(*) FROM information_schema.ENGINES",
         Stop("the source's own catalog"),
@@ -292,6 +318,13 @@ const ANY_SOURCE: &[Case] = &[
 ];
 
 const MARIADB: &[Case] = &[
+    (
+        "CREATE TABLE resorted (k VARCHAR(5)) CHARSET utf8mb4 PARTITION BY RANGE COLUMNS (k)
+            (PARTITION a VALUES LESS THAN ('g'), PARTITION z VALUES LESS THAN (MAXVALUE));
+        INSERT INTO resorted VALUES ('_');
+        ALTER TABLE resorted CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+        Stop("the wrong partitions"),
+    ),
     (
         "CREATE TABLE first (id INT PRIMARY KEY);
         CREATE TABLE bereft (a INT, FOREIGN KEY (a) REFERENCES first (id) ON DELETE CASCADE);
@@ -595,6 +628,11 @@ const MARIADB: &[Case] = &[
 ];
 
 const MYSQL: &[Case] = &[
+    (
+        "CREATE TABLE replacing (id INT PRIMARY KEY);\nSET binlog_format = STATEMENT;
+        REPLACE INTO replacing TABLE named",
+        Stop("the order of a query's rows"),
+    ),
     (
         r#"CREATE TABLE edited (id INT PRIMARY KEY, i JSON, j JSON);
         INSERT INTO edited VALUES (1, '1', JSON_OBJECT('a b', JSON_ARRAY(1, 2, 3), 'c', REPEAT('x', 500)));

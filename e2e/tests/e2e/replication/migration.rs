@@ -221,6 +221,56 @@ fn an_import_keeps_missing_labels_compares_cascades_and_minds_the_case_of_names(
 }
 
 #[test]
+fn programs_and_views_are_compared_and_the_status_names_those_that_are_missing() {
+    let maria = MySql::start_mariadb_with(1, &["--binlog-format=ROW"]);
+    let underpin = Underpin::start(1);
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    let own_dialect = "FOR i IN 1..2 DO DO i; END FOR";
+    source.run(&format!(
+        "{LEDGER};\nUSE shop;\nCREATE PROCEDURE early() {own_dialect};
+        CREATE FUNCTION f(t TEXT) RETURNS INT DETERMINISTIC RETURN t = 'it''s é';
+        CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO DO 1;\nCREATE VIEW v AS SELECT id FROM ledger;
+        ALTER DATABASE shop COLLATE utf8mb4_bin"
+    ));
+    let options = source_options(maria.address);
+    replica.run(&format!(
+        "CHANGE REPLICATION SOURCE TO {options};\nCOPY FROM REPLICATION SOURCE;\nSTART REPLICA"
+    ));
+    // The function has its former collation, and the database has never had it.
+    assert_eq!(replica.value("SELECT shop.f('IT''S É')"), "1");
+    let events = replica.rows("SHOW BINLOG EVENTS");
+    assert!(!events.iter().any(|row| text(&row[5]).contains("ALTER DATABASE")));
+    source.run(&format!(
+        "CREATE TRIGGER late BEFORE DELETE ON ledger FOR EACH ROW {own_dialect};
+        CREATE TRIGGER shop.plain BEFORE UPDATE ON ledger FOR EACH ROW SET NEW.amount = 1"
+    ));
+    let compare = "COMPARE WITH REPLICATION SOURCE";
+    let found = differences(&mut replica, compare);
+    assert!(
+        found[0].starts_with("PROCEDURE `shop`.`early`: it is only on the source"),
+        "{found:?}"
+    );
+    assert!(found.len() == 2 && found[1].starts_with("TRIGGER `shop`.`late`"), "{found:?}");
+    let missing = replica.status()["Missing_Programs"].clone();
+    let names = Vec::from_iter(missing.lines().filter_map(|line| line.split(':').next()));
+    assert_eq!(names, ["PROCEDURE shop.early", "TRIGGER shop.late"]);
+    assert_eq!(replica.error("SWITCHOVER"), 1032);
+
+    source.run(
+        "DROP PROCEDURE early;\nDROP TRIGGER late;\nSET sql_log_bin = 0;\nDROP VIEW v;
+        ALTER EVENT e ON SCHEDULE EVERY 2 DAY DO DO 2;\nSET sql_log_bin = 1",
+    );
+    let found = differences(&mut replica, compare);
+    assert!(found[0].starts_with("EVENT `shop`.`e`: it differs in its body"), "{found:?}");
+    assert_eq!(found[1..], ["VIEW `shop`.`v`: it is only here"]);
+    assert_eq!(replica.status()["Missing_Programs"], "");
+
+    source.run(&format!("CREATE OR REPLACE EVENT e ON SCHEDULE EVERY 1 DAY DO {own_dialect}"));
+    wait_for(&mut replica, "Replica_SQL_Running", "No");
+    assert!(replica.status()["Last_SQL_Error"].contains("drop the program here"));
+}
+
+#[test]
 fn a_former_source_that_comes_back_is_made_read_only_and_its_own_transactions_are_reported() {
     let (mut maria, folder) = (mariadb(), Folder::new("fence"));
     let setting = format!("[sql]\nfence_command = [\"touch\", {:?}]", folder.join("{port}"));

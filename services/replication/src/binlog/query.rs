@@ -80,6 +80,8 @@ pub enum Setting {
     DivisionDigits(u8),
     /// The source's global `default_storage_engine`, which no event has, is not InnoDB.
     OtherDefaultEngine,
+    /// The source's global `old_alter_table`, which no event has, is on.
+    OldAlterTable,
     /// The source has shown that the engine of the statement's table is not InnoDB.
     OtherEngine,
     /// The source did not show the statement's table when it was asked for the engine.

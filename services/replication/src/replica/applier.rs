@@ -17,7 +17,7 @@ use super::triggers::Trigger;
 use super::triggers::Triggers;
 use super::verifier::Verifier;
 use super::xa::{self, Phase};
-use super::{Replica, database_error, is_transient, renames};
+use super::{Replica, database_error, is_transient, missing, renames};
 use crate::binlog::event::Event;
 use crate::binlog::query::Query;
 use crate::binlog::statement::Statement;
@@ -404,6 +404,7 @@ impl<'a> Applier<'a> {
             self.facts.check_program(program)?;
         }
         self.facts.check_case(&query, &subject)?;
+        missing::follow(&self.replica.db, &query, &subject).await?;
         self.session.define(&query, claim).await?;
         self.verifier.note(&subject);
         Ok(())

@@ -11,10 +11,10 @@ use sql_query::schema::{TableName, same_name};
 use sql_types::Result;
 use std::collections::BTreeSet;
 
-/// One table on both sides.
+/// One table on both sides, or a view or a stored program that is not the same.
 #[derive(Default)]
 pub struct Comparison {
-    /// Its quoted name.
+    /// Its quoted name, which follows its kind unless it is a table.
     pub table: String,
     /// The number of its rows on the other server.
     pub theirs: Option<u64>,
@@ -105,6 +105,7 @@ impl Sides<'_> {
             differences: Some("the table is only here".into()),
             ..Comparison::default()
         }));
+        comparisons.extend(self.differing_programs(filter, &databases).await?);
         self.connection.query("COMMIT").await?;
         self.target.execute(b"COMMIT").await.map(|()| comparisons)
     }

@@ -1,5 +1,6 @@
 //! What the statements of replication do. They work on any node.
 
+use super::missing::{self, MissingProgram};
 use super::state::{self, Applied, BUCKET, CONFIG, Config, RECEIVED, Received};
 use super::{Coordinates, Failure, Replica, Role, Source, database_error, progress, relay};
 use crate::{GtidSet, Identity, Uuid};
@@ -43,6 +44,8 @@ pub struct Status {
     pub skip: u64,
     /// Whether an import has begun, and the replica has been neither started nor reset since.
     pub is_importing: bool,
+    /// The programs that could not be created. An administrator may have created some since.
+    pub missing_programs: Vec<MissingProgram>,
 }
 
 impl Roles {
@@ -81,6 +84,7 @@ impl Replica {
             lag_seconds: oldest.map_or(0, |time| now.saturating_sub(time.into())),
             skip: applied.skip,
             is_importing,
+            missing_programs: missing::all(&self.db).await?,
         }))
     }
 
@@ -179,6 +183,9 @@ impl Replica {
             Config { source, epoch: epoch + 1, start: (String::new(), 4), ..Config::default() };
         self.update(|config| stopped(config).map(|_| (!all).then(|| kept.clone()))).await?;
         progress::forget(&self.db).await?;
+        if all {
+            missing::forget(&self.db).await?;
+        }
         super::renames::forget_unchecked(&self.db).await?;
         self.forget_prepared().await?;
         relay::delete_before(&self.db, epoch + 1, 0).await

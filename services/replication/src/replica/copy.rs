@@ -11,19 +11,20 @@ use super::hold::{Hold, REPLICA_BROKEN};
 use super::inventory::{self, literal, path, quote};
 use super::literals::{Form, missing_labels, write_row};
 use super::plan::{Item, Plan};
+use super::programs::Aspects;
 use super::progress::{Entry, Import};
 use super::renames::{self, Renames};
 use super::state::Config;
-use super::{Mark, Replica, Roles, Source, columns, is_transient, snapshot};
+use super::{Mark, Replica, Roles, Source, columns, is_transient, missing, snapshot};
 use crate::Identity;
 use crate::binlog::text;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use handle::db::Database;
 use sql_query::schema::TableName;
 use sql_query::store_error;
 use sql_store::{Mode, Wait};
-use sql_types::SqlMode;
-use sql_types::{Error, Result, Value};
+use sql_types::{Collation, Error, Result, SqlMode, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -58,9 +59,14 @@ pub trait Target: Send {
     fn read<'a>(&'a mut self, query: &'a str, visit: RowVisitor<'a>) -> BoxFuture<'a, Result<()>>;
     /// Checks a definition without running it. Returns the parents of its foreign keys.
     fn inspect(&mut self, database: &str, definition: &[u8]) -> Result<Vec<TableName>>;
-    /// Checks the definition of a stored program without running it.
-    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<()>;
-
+    /// Checks the definition of a stored program without running it, and returns its parts.
+    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<Aspects>;
+    /// Creates a program as if its database had this collation.
+    fn create_program<'a>(
+        &'a mut self,
+        definition: &'a [u8],
+        database_collation: Option<Collation>,
+    ) -> BoxFuture<'a, Result<()>>;
     /// Shows how far the work is.
     fn report(&self, progress: String);
 }
@@ -110,8 +116,13 @@ impl<'a> Copier<'a> {
         let mut renames = Renames::since(mark.clone());
         self.continue_from(mark, own).await?;
         create_databases(target, &plan).await?;
+        missing::forget(db).await?;
+        let unreadable =
+            plan.programs.iter().filter_map(|(it, why)| Some(it.as_missing(why.as_ref()?)));
+        missing::add(db, unreadable.collect()).await?;
         // Views may call them.
-        let failed_functions = create_programs(target, &plan, |kind| kind == "FUNCTION").await?;
+        let failed_functions =
+            create_programs(db, target, &plan, |kind| kind == "FUNCTION").await?;
         self.create_all(target, &mut plan, &finished).await?;
         for table in plan.tables() {
             let name = &table.object.name;
@@ -134,7 +145,7 @@ impl<'a> Copier<'a> {
             finished.insert(name.clone(), count);
         }
         self.connection.query("UNLOCK TABLES").await?;
-        let failed = create_programs(target, &plan, |kind| kind != "FUNCTION").await?;
+        let failed = create_programs(db, target, &plan, |kind| kind != "FUNCTION").await?;
         let mut copied = self.finish(plan, &finished).await?;
         copied.extend(failed_functions.into_iter().chain(failed));
         Import { is_complete: true, ..import }.write(db).await.map(|()| copied)
@@ -400,6 +411,7 @@ async fn create_databases(target: &mut dyn Target, plan: &Plan) -> Result<()> {
 
 /// Creates the programs of some kinds, and returns those that have failed.
 async fn create_programs(
+    db: &Database,
     target: &mut dyn Target,
     plan: &Plan,
     is_wanted: fn(&str) -> bool,
@@ -410,6 +422,7 @@ async fn create_programs(
         match program.create(target).await {
             Err(error) if is_transient(&error) || error.code == 1317 => return Err(error),
             Err(error) => {
+                missing::add(db, vec![program.as_missing(&error.message)]).await?;
                 failed.push(Copied { table: program.description(), rows: Err(error.message) })
             }
             Ok(()) => {}

@@ -48,6 +48,9 @@ pub struct Facts {
     /// Whether the global `default_storage_engine` is another than InnoDB.
     #[serde(default)]
     has_other_engine: bool,
+    /// Whether MySQL's global `old_alter_table` has been on in this epoch.
+    #[serde(default)]
+    has_old_alter_table: bool,
     /// The tables that were not InnoDB when a statement of this epoch depended on their engine.
     #[serde(default)]
     other_engine_tables: BTreeSet<TableName>,
@@ -104,6 +107,8 @@ impl Facts {
         connection.query("SET NAMES utf8mb4").await?;
         let grants = triggers::grants(connection, "TRIGGER").await?;
         let (trigger_grants, trigger_revokes) = grants.map(|it| (it.objects, it.revoked)).unzip();
+        let has_old_alter_table = connection.flavor.is_mysql()
+            && connection.first_row("SELECT @@global.old_alter_table").await? == ["1"];
         let mut indirections = BTreeSet::new();
         if has_filter {
             for question in [
@@ -126,6 +131,7 @@ impl Facts {
             division_digits: digits.parse().ok(),
             ignores_case: case != "0",
             has_other_engine: engine != "InnoDB",
+            has_old_alter_table,
             ..Facts::default()
         })
     }
@@ -320,6 +326,7 @@ impl Facts {
     pub fn add_settings(&self, query: &mut Query) {
         query.settings.extend(self.division_digits.map(Setting::DivisionDigits));
         query.settings.extend(self.has_other_engine.then_some(Setting::OtherDefaultEngine));
+        query.settings.extend(self.has_old_alter_table.then_some(Setting::OldAlterTable));
         for (tables, setting) in [
             (&self.other_engine_tables, Setting::OtherEngine),
             (&self.unknown_engine_tables, Setting::UnknownEngine),
@@ -343,6 +350,7 @@ impl Facts {
         self.division_digits = newer.division_digits;
         self.ignores_case = newer.ignores_case;
         self.has_other_engine = newer.has_other_engine;
+        self.has_old_alter_table |= newer.has_old_alter_table;
         self.trigger_grants.clone_from(&newer.trigger_grants);
         self.zone.clone_from(&newer.zone);
         self.logs_temporary_tables |= newer.logs_temporary_tables;

@@ -10,6 +10,7 @@
 //! | `snapshot` | a snapshot of the source at a known position, without stalling its writers |
 //! | `hold` | keeps the applier at that position |
 //! | `compare`, `digest` | compares tables with the source's, and names the rows that differ |
+//! | `compare_programs` | compares stored programs and views |
 //! | `downstream` | brings a MySQL replica of this cluster to the position of a comparison |
 //! | `coverage` | whether the source shows all of its tables, and logs all of their changes |
 //! | `literals` | writes copied rows as SQL |
@@ -20,6 +21,7 @@
 //! | `receiver`, `assembler` | from the source's events to whole transactions in the relay log |
 //! | `annotation`, `functions` | which of MariaDB's row events do not stand for a REPLACE |
 //! | `programs` | the stored programs that an import copies |
+//! | `missing` | those that could not be created here |
 //! | `facts`, `triggers`, `zone` | what the source's statements depend on and its binlog does not tell |
 //! | `probe` | lets the applier look at a table of the source |
 //! | `dialect` | spells out what a definition means on another server |
@@ -41,6 +43,7 @@ mod applier;
 mod assembler;
 mod columns;
 mod compare;
+mod compare_programs;
 mod connection;
 mod control;
 mod copy;
@@ -58,6 +61,7 @@ mod hold;
 mod inventory;
 mod literals;
 mod login;
+mod missing;
 mod obstacles;
 mod plan;
 mod probe;
@@ -87,8 +91,10 @@ pub use copy::{Copied, Copier, RowVisitor, Target};
 pub use downstream::compare_with_replica;
 pub use fence::{FormerSource, FormerState};
 pub use filter::Filter;
+pub use missing::{MissingProgram, program_name};
 pub use obstacles::Obstacle;
 pub use probe::Probe;
+pub use programs::Aspects;
 pub use state::{BUCKET, Coordinates, Fault, Role, Source};
 pub use triggers::{Trigger, Triggers};
 pub use upstream::{Answer, Mark, Upstream};

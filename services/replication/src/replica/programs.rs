@@ -4,8 +4,11 @@ use super::connection::Connection;
 use super::copy::{Target, texts};
 use super::filter::Filter;
 use super::inventory::{IS_USERS, SETTINGS, answered, literal, path, quote};
+use super::missing::MissingProgram;
+use super::zone;
 use sql_query::schema::TableName;
 use sql_types::{Collation, Result, SqlMode};
+use std::collections::BTreeMap;
 
 /// Each lists the kind, the database, the name, the definer and the table. Triggers come in the
 /// order in which they run.
@@ -26,6 +29,15 @@ const QUESTIONS: [(&str, &str); 3] = [
         "2, 3",
     ),
 ];
+
+/// The parts of a definition by their names, such as `body`.
+pub type Aspects = BTreeMap<&'static str, String>;
+
+/// Answers small queries.
+pub enum Server<'a> {
+    Other(&'a mut Connection),
+    Own(&'a mut dyn Target),
+}
 
 /// A stored program of the source.
 #[derive(Clone, PartialEq, Eq)]
@@ -51,18 +63,50 @@ pub struct Definition {
     database_collation: String,
 }
 
-/// The programs that pass a filter.
+impl Server<'_> {
+    pub async fn query(&mut self, query: &str) -> Result<Vec<Vec<String>>> {
+        match self {
+            Server::Other(connection) => connection.query(query).await,
+            Server::Own(target) => texts(&mut **target, query).await,
+        }
+    }
+}
+
+/// The programs of another server that pass a filter. Its system time zone gets its name, because
+/// `SYSTEM` is UTC here.
 pub async fn list(connection: &mut Connection, filter: &Filter) -> Result<Vec<Program>> {
+    let mut programs = list_on(&mut Server::Other(&mut *connection), filter).await?;
+    let is_local =
+        |it: &Program| it.definition.as_ref().is_ok_and(|it| it.zone.as_deref() == Some("SYSTEM"));
+    if !programs.iter().any(is_local)
+        || connection.first_row("SELECT @@global.system_time_zone").await? == ["UTC"]
+    {
+        return Ok(programs);
+    }
+    let zone = zone::identify(connection).await?;
+    connection.query(SETTINGS).await?;
+    for program in programs.iter_mut().filter(|it| is_local(it)) {
+        match (&mut program.definition, &zone) {
+            (Ok(definition), Some(_)) => definition.zone.clone_from(&zone),
+            (definition, _) => {
+                *definition = Err("its system time zone matches none that is known here".into());
+            }
+        }
+    }
+    Ok(programs)
+}
+
+pub async fn list_on(server: &mut Server<'_>, filter: &Filter) -> Result<Vec<Program>> {
     let mut programs = Vec::new();
     for (question, order) in QUESTIONS {
-        let cells = connection.query(&format!("{question} {IS_USERS} ORDER BY {order}")).await?;
+        let cells = server.query(&format!("{question} {IS_USERS} ORDER BY {order}")).await?;
         for [kind, database, name, definer, table] in cells.concat().as_chunks().0.iter().cloned() {
             let named = |name| TableName { database: database.clone(), name };
             let (name, table) = (named(name), (kind == "TRIGGER").then(|| named(table)));
             if !filter.has_database(&database) || table.iter().any(|it| !filter.has_table(it)) {
                 continue;
             }
-            let shown = connection.query(&format!("SHOW CREATE {kind} {}", path(&name))).await;
+            let shown = server.query(&format!("SHOW CREATE {kind} {}", path(&name))).await;
             let shown = answered(shown)?.map_err(|error| error.message);
             let definition = shown.and_then(|rows| Definition::read(&kind, rows.concat()));
             programs.push(Program { kind, name, definer, table, definition });
@@ -79,14 +123,28 @@ impl Program {
 
     /// Why it cannot be created here, as far as that is known without trying.
     pub fn problem(&self, target: &mut dyn Target) -> Option<String> {
-        let definition = match &self.definition {
-            Ok(definition) => definition,
-            Err(problem) => return Some(problem.clone()),
-        };
-        let mode = SqlMode::parse(&definition.mode);
-        let inspected =
-            mode.and_then(|mode| target.inspect_program(definition.text.as_bytes(), mode));
-        inspected.err().map(|error| error.message)
+        self.aspects(target).err()
+    }
+
+    /// What two servers must agree on, or why the definition cannot be read here.
+    pub fn aspects(&self, target: &mut dyn Target) -> std::result::Result<Aspects, String> {
+        let definition = self.definition.as_ref().map_err(String::clone)?;
+        let mode = SqlMode::parse(&definition.mode).map_err(|error| error.message)?;
+        let inspected = target.inspect_program(definition.text.as_bytes(), mode);
+        let mut aspects = inspected.map_err(|error| error.message)?;
+        // MariaDB does not show these two, which its statements get here.
+        let implied = SqlMode::ONLY_FULL_GROUP_BY.0 | SqlMode::TIME_TRUNCATE_FRACTIONAL.0;
+        aspects.insert("sql_mode", (mode.0 | implied).to_string());
+        aspects.insert("definer", self.definer.clone());
+        if let Ok(collation) = Collation::from_name(&definition.database_collation) {
+            aspects.insert("database collation", collation.name().into());
+        }
+        Ok(aspects)
+    }
+
+    pub fn as_missing(&self, reason: &str) -> MissingProgram {
+        let Program { kind, name, table, .. } = self.clone();
+        MissingProgram { kind, name, table, reason: reason.into() }
     }
 
     /// Creates it in place of any that an earlier run has left.
@@ -98,22 +156,12 @@ impl Program {
             .execute(format!("DROP {} IF EXISTS {}", self.kind, path(&self.name)).as_bytes())
             .await?;
         // Its variables have the collation that its database had when it was created.
-        let current = texts(target, "SELECT @@collation_database").await?.concat().concat();
-        let is_known = Collation::from_name(&definition.database_collation).is_ok();
-        let differs = is_known && current != definition.database_collation;
-        let alter =
-            |collation: &str| format!("ALTER DATABASE {database} COLLATE {}", quote(collation));
-        if differs {
-            target.execute(alter(&definition.database_collation).as_bytes()).await?;
-        }
+        let collation = Collation::from_name(&definition.database_collation).ok();
         let mut result = target.execute(definition.settings().as_bytes()).await;
         if result.is_ok() {
-            result = target.execute(definition.text.as_bytes()).await;
+            result = target.create_program(definition.text.as_bytes(), collation).await;
         }
         target.execute(SETTINGS.as_bytes()).await?;
-        if differs {
-            target.execute(alter(&current).as_bytes()).await?;
-        }
         result
     }
 }

@@ -33,7 +33,8 @@ impl Copier<'_> {
         if let Some(first) = different.next() {
             let what = first.differences.as_deref().unwrap_or(first.result());
             let message = format!(
-                "Nothing was changed, because {} tables are not the same. {}: {what:.300}",
+                "Nothing was changed, because {} tables, views or programs are not the same. {}: \
+                 {what:.300}",
                 1 + different.count(),
                 first.table
             );

@@ -2,6 +2,7 @@
 
 pub mod comments;
 pub mod generated;
+pub mod repeatable;
 pub mod statements;
 
 use crate::access;

@@ -3,18 +3,34 @@
 //! pt-table-checksum needs that: a replica must compute the checksums from its own rows. A write that
 //! could have another effect on an equal replica is refused. Changefeeds still get the rows.
 
+use super::repeatable;
 use crate::catalog::Object;
 use crate::session::Session;
-use crate::syntax::varying::{is_word, varying_part};
+use crate::syntax::varying::{is_call, is_word, varying_part};
 use replication::source::Recorder;
 use sql_query::schema::{Column, ColumnDefault, TableName};
-use sql_query::syntax::tokenize;
-use sql_query::{Call, Outcome, Plan, Privilege};
+use sql_query::syntax::{Token, tokenize};
+use sql_query::{Call, Outcome, Plan, Privilege, Statement};
 use sql_store::{Isolation, Transaction};
 use sql_types::{Context, Error, Result};
 
 /// A privilege that a plan needs on a table, or on one of its columns.
 type Used = (Privilege, TableName, Option<String>);
+
+/// Call this before a write runs. What it finds fails the write only if that is going to be logged.
+pub async fn prepare(session: &mut Session, statement: &Statement, text: &[u8]) -> Result<()> {
+    session.refresh().await?;
+    let found = dependency(session, statement).unwrap_or_else(|error| Some(error.message));
+    session.replication.statement_dependency = found;
+    session.replication.statement = Some(bytes::Bytes::copy_from_slice(text));
+    Ok(())
+}
+
+fn dependency(session: &mut Session, statement: &Statement) -> Result<Option<String>> {
+    let (ungrouped, cx) =
+        (repeatable::ungrouped_column(session, statement)?, session.new_context());
+    Ok(ungrouped.or(repeatable::differing_call(&statement.calls(session, &cx)?, false)))
+}
 
 /// Call this after a plan has run. `used` are the tables and views that it names.
 pub fn record(
@@ -44,6 +60,9 @@ pub fn record(
         () if let Some(why) = obstacle(session, plan) => why,
         () => {
             check_text(text, cx, outcome)?;
+            if let Some(part) = &session.replication.statement_dependency {
+                return Err(refusal(&format!("depends on {part}")));
+            }
             let query = super::query(session, cx, session.database.clone(), text.clone());
             return Recorder::statement(txn, &query);
         }
@@ -58,7 +77,7 @@ fn obstacle(session: &Session, plan: &Plan) -> Option<&'static str> {
         column.auto_increment.is_some()
             || matches!(column.default, Some(ColumnDefault::Expression(_)))
     };
-    let calls = [Call::Division, Call::GroupConcat, Call::JsonArrayAgg];
+    let calls = [Call::Division, Call::Week, Call::GroupConcat, Call::JsonArrayAgg];
     match () {
         () if table.columns.iter().any(varies) => Some("may generate ids or default values"),
         () if session.catalog.cascades_from(&table.name) => Some("may cascade"),
@@ -72,15 +91,21 @@ fn obstacle(session: &Session, plan: &Plan) -> Option<&'static str> {
 fn check_text(text: &[u8], cx: &Context, outcome: &Outcome) -> Result<()> {
     let tokens = tokenize(text, cx.mode)?;
     let has = |word: &str| tokens.iter().any(|it| is_word(it, word));
-    if let Some(part) = varying_part(&tokens) {
+    if let Some(part) = varying_part(&tokens).or_else(|| repeatable::differing_part(&tokens)) {
         return Err(refusal(&format!("depends on {part}")));
     }
-    if has("LAST_INSERT_ID") || tokens.iter().any(crate::syntax::varying::is_user_variable) {
+    let calls_id = (0..tokens.len()).any(|at| is_call(&tokens[at..], "LAST_INSERT_ID"));
+    if calls_id || tokens.iter().any(crate::syntax::varying::is_user_variable) {
         return Err(refusal("depends on a value of the session"));
     }
     // With several rows, their order may decide which of them wins or is skipped.
     let is_single = ["Records: 0 ", "Records: 1 "].iter().any(|it| outcome.info.starts_with(it));
-    if (has("SELECT") || has("TABLE") || has("IGNORE") || has("JOIN")) && !is_single {
+    let mut tables = tokens.iter().take_while(|it| !is_word(it, "SET"));
+    let is_update = tokens.first().is_some_and(|it| is_word(it, "UPDATE"));
+    let joins = has("JOIN")
+        || has("STRAIGHT_JOIN")
+        || is_update && tables.any(|it| it.token == Token::Comma);
+    if (has("SELECT") || has("TABLE") || has("IGNORE") || joins) && !is_single {
         return Err(refusal("may depend on the order of rows"));
     }
     Ok(())

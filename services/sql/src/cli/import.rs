@@ -121,7 +121,8 @@ impl Import<'_> {
             report::say("the cluster still follows; to switch to it, run: underpin sql switchover");
             return report::put(&format!("all {} tables are the same", tables.len()));
         }
-        let failed = Failed::new(Exit::No, format!("{} tables are not the same", different.len()));
+        let message = format!("{} tables, views or programs are not the same", different.len());
+        let failed = Failed::new(Exit::No, message);
         let failed = different.iter().fold(failed, |failed, row| {
             let what = row.get("Differences").filter(|it| !it.is_empty()).unwrap_or(&row["Result"]);
             failed.line("table", format!("{}: {what}", row["Table"]))

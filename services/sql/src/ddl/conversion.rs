@@ -7,7 +7,7 @@ use super::operation::Operation;
 use crate::schema::expression;
 use crate::text::quote_name;
 use sql_query::schema::{Column, Table};
-use sql_types::{Error, FLOATING, Kind, Result, SqlMode, Type};
+use sql_types::{Charset, Error, FLOATING, Kind, Result, SqlMode, Type};
 
 /// The columns of `old` that the other server may convert to other values than this one does, each
 /// with a condition that holds for the rows in question.
@@ -23,6 +23,10 @@ pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a 
             Kind::Time if is_plain => format!("CONVERT({name} USING latin1) REGEXP '[A-Za-z]'"),
             Kind::Float | Kind::Double if from.kind == to.kind && to.scale < FLOATING => {
                 return is_rounded(&name, from, to).map(|condition| (column, condition));
+            }
+            // A code that gbk leaves unassigned becomes `?` in MySQL, and a private character here.
+            _ if is_gbk(from) && to.is_text() && !is_gbk(to) => {
+                format!("LOCATE(x'F4', CAST(CONVERT({name} USING utf8mb4) AS BINARY)) > 0")
             }
             // MySQL cuts such a text in the middle of a character.
             _ if from.is_text()
@@ -62,6 +66,10 @@ pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a 
         Some((column, condition))
     };
     old.columns.iter().filter_map(condition).collect()
+}
+
+fn is_gbk(ty: &Type) -> bool {
+    ty.is_text() && ty.collation.charset() == Charset::Gbk
 }
 
 /// The column whose new type may give a stored generated column other values here. The other

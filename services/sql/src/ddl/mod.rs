@@ -21,6 +21,7 @@
 //! | `numbering` | gives the rows of a table the ids of a new AUTO_INCREMENT column |
 //! | `repeat` | logs the rows of an altered table, where a replica could compute others |
 //! | `defaults` | logs a new column whose default has another value each time |
+//! | `clauses` | refuses combinations of clauses that a MySQL replica would refuse |
 //! | `changefeeds` | tells changefeeds what a statement does to rows |
 //! | `conversion` | the values that are in doubt in changed and added columns |
 
@@ -28,6 +29,7 @@ pub mod alter;
 pub mod batch_size;
 mod build;
 mod changefeeds;
+mod clauses;
 pub mod conversion;
 mod copy;
 mod create;
@@ -119,6 +121,7 @@ async fn run(op: &mut Operation<'_>, definition: &Definition) -> Result<Outcome>
         }
         Definition::CreateTable(table) => return create::table(op, table).await,
         Definition::AlterTable(name, changes) => {
+            clauses::check(op, name, changes)?;
             return alter::table(op, name, changes).await;
         }
         Definition::DropTables { names, temporary, if_exists } => {

@@ -10,10 +10,10 @@ use crate::results::Collected;
 use crate::scratch;
 use crate::text::quote_name;
 use serde::{Deserialize, Serialize};
-use sql_query::schema::Table;
+use sql_query::schema::{ColumnDefault, Table};
 use sql_query::{layout, store_error};
 use sql_store::Mode;
-use sql_types::Result;
+use sql_types::{Result, SqlMode};
 use std::sync::Arc;
 
 /// What the statement has noticed in the rows.
@@ -82,6 +82,17 @@ pub async fn set_next_id(op: &mut Operation<'_>, table: &Arc<Table>, next: u64) 
     txn.set_counter(&layout::auto_increment_counter(table.id), last).await.map_err(store_error)
 }
 
+/// A MySQL replica that copies a table checks all its dates again, and would stop at a zero that has
+/// stayed here. In a strict statement that has succeeded, only expressions depend on these modes.
+fn logged_mode(mode: SqlMode, table: &Table) -> SqlMode {
+    let computes = table.columns.iter().any(|it| {
+        it.generated.is_some() || matches!(it.default, Some(ColumnDefault::Expression(_)))
+    });
+    let zeros = SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0 | SqlMode::TRADITIONAL.0;
+    let has_dates = table.columns.iter().any(|it| it.ty.has_date());
+    if mode.is_strict() && has_dates && !computes { SqlMode(mode.0 & !zeros) } else { mode }
+}
+
 /// Puts the new definition in place of the old one, and has the data removed that only that had.
 async fn replace(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTable) -> Result<()> {
     let (old_id, new_id) = (old.table.id, new.table.id);
@@ -115,8 +126,12 @@ async fn replace(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTable
         false => defaults::remove(op.text, op.cx.mode)?,
     };
     references::store(&mut edit, Some(&old.table), new)?;
-    op.publish_text(edit, &[&text[..], if repeats { repeat::ROWS_FOLLOW } else { b"" }].concat())
-        .await?;
+    let text = [&text[..], if repeats { repeat::ROWS_FOLLOW } else { b"" }].concat();
+    let mode = op.cx.mode;
+    op.cx.mode = logged_mode(mode, &table);
+    let published = op.publish_text(edit, &text).await;
+    op.cx.mode = mode;
+    published?;
     if old_id != new_id {
         op.session.discarded.retain(|id| *id != new_id);
         scratch::forget_counters(&op.session.store, &[Arc::clone(&old.table)]).await;

@@ -8,7 +8,7 @@ use crate::session::{PREPARED_MAX, Prepared, Session, locks, transactions};
 use crate::statements::{accounts, lock_tables, replication, roles, set, show, xa};
 use crate::syntax::Statement;
 use crate::syntax::show::{Show, Subject};
-use crate::{access, checksum, ddl, forward, maintenance, query, syntax};
+use crate::{access, binlog, checksum, ddl, forward, maintenance, query, syntax};
 use futures_util::future::BoxFuture;
 use sql_query::Outcome;
 use sql_types::{Context, Error, Result, Value};
@@ -28,7 +28,7 @@ pub async fn run(
     }
     match statement {
         Statement::Query(query) if session.variables.logs_statements && query.changes_rows() => {
-            session.replication.statement = Some(bytes::Bytes::copy_from_slice(text));
+            Box::pin(binlog::statements::prepare(session, query, text)).await?;
             let result = Box::pin(query::run_unprepared(session, cx, query, sink)).await;
             session.replication.statement = None;
             result

@@ -2,6 +2,8 @@
 //!
 //! The `replication` library reads the source. It writes and reads here through a session of its own.
 
+mod aspects;
+
 use super::Request;
 use crate::listing::{Listing, row};
 use crate::process::Process;
@@ -15,7 +17,7 @@ use crate::syntax::{self, Statement};
 use crate::{access, execution, schema};
 use futures_util::future::BoxFuture;
 use replication::replica::{
-    Comparison, Copied, Copier, RowVisitor, Source, Target, compare_with_replica,
+    Aspects, Comparison, Copied, Copier, RowVisitor, Source, Target, compare_with_replica,
 };
 use sql_query::schema::{Table, TableName};
 use sql_query::{ResultColumn, RowSink};
@@ -160,11 +162,21 @@ impl Target for Worker {
         Ok(stored.table.foreign_keys.iter().map(|key| key.parent.clone()).collect())
     }
 
-    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<()> {
-        match syntax::parse(definition, mode)? {
-            Statement::Definition(Definition::Program(it)) if it.header.verb == "CREATE" => Ok(()),
-            _ => Err(Error::syntax("the source has shown no definition of a stored program")),
-        }
+    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<Aspects> {
+        aspects::of_program(definition, mode)
+    }
+
+    fn create_program<'a>(
+        &'a mut self,
+        definition: &'a [u8],
+        database_collation: Option<Collation>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.session.replication.database_collation = database_collation;
+            let result = self.execute(definition).await;
+            self.session.replication.database_collation = None;
+            result
+        })
     }
 
     fn report(&self, progress: String) {

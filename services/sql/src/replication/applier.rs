@@ -331,9 +331,8 @@ impl Applier {
         determinism::check_triggers(&tokens, &written, triggers)?;
         determinism::refuse(plan.calls_functions().then(|| "a stored function".into()))?;
         settings::check_calls(&statement.query, &plan)?;
-        row_order::check(&mut self.session, &parsed, &tokens)?;
         let calls = parsed.calls(&mut self.session, &cx)?;
-        row_order::check_calls(&calls, false)?;
+        row_order::check(&mut self.session, &statement.query, (&parsed, &tokens, &calls), false)?;
         if statement.query.is_mariadb {
             if statement.query.foreign_key_checks {
                 let catalog = &self.session.catalog;

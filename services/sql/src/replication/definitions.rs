@@ -11,12 +11,14 @@ use crate::syntax::change::Change;
 use crate::syntax::column::ColumnSpec;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::definition::Definition;
+use crate::syntax::table::partition::PartitionChange;
 use crate::syntax::{self, Statement};
 use crate::text::{quote_name, quote_names};
 use crate::{execution, schema};
 use replication::replica::{Probe, dialect};
 use replication::{Query, Setting};
 use sql_query::Call;
+use sql_query::partition::Source;
 use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Table, same_name};
 use sql_query::syntax::{Token, TokenWithSpan, byte_range, tokenize};
 use sql_types::{Charset, Error, Kind, Result, SqlMode, Type};
@@ -145,9 +147,9 @@ pub async fn check(
                 let select = sql_query::parse(text, query.mode)?;
                 let plan = select.plan(session, &cx, &[])?;
                 settings::check_calls(query, &plan)?;
-                row_order::check(session, &select, tokens)?;
                 let calls = select.calls(session, &cx)?;
-                row_order::check_calls(&calls, true)?;
+                row_order::check(session, query, (&select, tokens, &calls), true)?;
+                determinism::check_creation(tokens, &tokenize(text, query.mode)?)?;
                 determinism::refuse(mariadb::differing_call(&calls).filter(|_| query.is_mariadb))?;
                 let as_number =
                     mariadb::string_as_number(text, &tokenize(text, query.mode)?, &calls);
@@ -169,7 +171,7 @@ pub async fn check(
                 let empty = schema::draft::empty(name, collation, false, &cx);
                 computed::check_fractions(&schema::apply(&empty, &cx, &table.changes)?.table, &cx)?;
             }
-            determinism::check_creation(tokens)
+            Ok(())
         }
         Definition::AlterTable(name, changes) => {
             session.refresh().await?;
@@ -185,6 +187,7 @@ pub async fn check(
                 check_default_times(query, tokens, new.table.columns.iter().any(is_fractional))?;
                 computed::check_fractions(&new.table, &session.new_context())?;
             }
+            check_partitions(session, query, (&old.table, &new.table), changes).await?;
             check_defaults(session, &old.table, &new.table).await?;
             check_computed(session, query, &old.table, &new.table, changes).await?;
             if query.text.ends_with(repeat::ROWS_FOLLOW) {
@@ -273,6 +276,36 @@ fn check_on_update(old: &Table, changes: &[Change]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// A later DROP PARTITION or TRUNCATE PARTITION must remove the same rows as on the source.
+async fn check_partitions(
+    session: &mut Session,
+    query: &Query,
+    (old, new): (&Table, &Table),
+    changes: &[Change],
+) -> Result<()> {
+    let collation = |table: &Table, name: &str| {
+        table.column_named(name).map(|at| table.columns[at].ty.collation)
+    };
+    let is_resorted = new.partitioning.iter().any(|it| {
+        matches!(&it.source, Source::Columns(names)
+            if names.iter().any(|it| collation(old, it).is_some_and(|old| Some(old) != collation(new, it))))
+    });
+    let what = match schema::partitions::clause(changes) {
+        Some(PartitionChange::Drop(_)) if query.settings.contains(&Setting::OldAlterTable) => {
+            "DROP PARTITION while the source has old_alter_table=ON, with which it keeps the rows"
+        }
+        None if query.is_mariadb && is_resorted => {
+            "changing the collation of a partitioning column, since MariaDB may leave rows in the \
+             wrong partitions"
+        }
+        _ => return Ok(()),
+    };
+    match count_to_two(session, old, "TRUE").await? {
+        0 => Ok(()),
+        _ => Err(Error::unsupported(format!("{what}; copy the table again"))),
+    }
 }
 
 /// The rows that exist get the default of a new column, which the binlog does not have.

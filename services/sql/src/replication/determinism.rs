@@ -11,7 +11,6 @@ use sql_query::syntax::{TokenWithSpan, tokenize};
 use sql_types::{Error, Result, SqlMode};
 
 const ORDER: &str = "the order of a query's rows";
-const SEARCH: &str = "a full-text search";
 
 /// `written` are the tables that the statement may change.
 pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]) -> Result<()> {
@@ -20,17 +19,11 @@ pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]
     let inserts = is_word(&tokens[0], "INSERT") || is_word(&tokens[0], "REPLACE");
     // Which row gets which id, or wins against which, depends on the order of the query's rows.
     let resolves = is_word(&tokens[0], "REPLACE") || has("IGNORE") || has("DUPLICATE");
-    if inserts
-        && has("SELECT")
-        && has("FROM")
-        && !gives_one_row(tokens)
-        && (resolves || statement.insert_id.is_some())
-    {
+    let reads_rows = has("SELECT") && has("FROM") && !gives_one_row(tokens) || has("TABLE");
+    if inserts && reads_rows && (resolves || statement.insert_id.is_some()) {
         reason = Some(ORDER.into());
     } else if is_word(&tokens[0], "UPDATE") && has("IGNORE") {
         reason = Some("the order in which rows are updated".into());
-    } else if has("MATCH") && has("AGAINST") {
-        reason = Some(SEARCH.into());
     }
     for column in
         written.iter().filter(|_| inserts || has("DEFAULT")).flat_map(|table| &table.columns)
@@ -79,14 +72,12 @@ pub fn check_triggers(
     }))
 }
 
-/// The same as [`check`] for CREATE TABLE, which may have a query.
-pub fn check_creation(tokens: &[TokenWithSpan]) -> Result<()> {
-    let Some(query) = tokens.iter().position(|it| is_word(it, "SELECT")) else { return Ok(()) };
+/// The same as [`check`] for a CREATE TABLE that ends with a query.
+pub fn check_creation(tokens: &[TokenWithSpan], query: &[TokenWithSpan]) -> Result<()> {
     let is_ordered =
         |token| ["AUTO_INCREMENT", "IGNORE", "REPLACE"].iter().any(|it| is_word(token, it));
-    let order = tokens[..query].iter().any(is_ordered).then(|| ORDER.into());
-    let search = tokens[query..].iter().any(|it| is_word(it, "AGAINST")).then(|| SEARCH.into());
-    refuse(varying_part(tokens).or(order).or(search))
+    let head = &tokens[..tokens.len().saturating_sub(query.len())];
+    refuse(varying_part(tokens).or(head.iter().any(is_ordered).then(|| ORDER.into())))
 }
 
 pub fn refuse(reason: Option<String>) -> Result<()> {

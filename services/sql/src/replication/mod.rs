@@ -6,7 +6,7 @@
 //! | `applier` | executes the events of the relay log |
 //! | `gaps` | completes rows of which an event has only a part |
 //! | `determinism` | refuses statements whose result may differ from run to run |
-//! | `row_order` | refuses queries whose result depends on the order of their rows |
+//! | `row_order` | refuses queries whose result depends on the order of their rows, and checks their views |
 //! | `mariadb` | lists the calls that give the same result on MariaDB |
 //! | `settings` | refuses statements that depended on a setting that the applier lacks |
 //! | `warnings` | refuses statements for whose bad values the source may store other substitutes |

@@ -1,7 +1,8 @@
 //! Applies the definitions of stored programs.
 //!
 //! They change no rows, and nothing runs them while the cluster is a replica. So one that cannot
-//! exist here, such as a body in MariaDB's own dialect, is left out with a warning.
+//! exist here, such as a body in MariaDB's own dialect, is left out, and the replica's status
+//! names it.
 
 use super::settings;
 use crate::ddl;
@@ -12,6 +13,7 @@ use crate::syntax::program::Header;
 use crate::syntax::{self, Statement};
 use crate::variables::Dialect;
 use replication::Query;
+use replication::replica::program_name;
 use sql_types::{Collation, Context, Error, Result};
 
 /// The errors about a program, its table or its neighbor that was left out before, and about what
@@ -31,10 +33,7 @@ pub async fn apply(
             Ok(Statement::Definition(definition)) => definition,
             Ok(_) => return Err(Error::internal("the statement defines no program")),
             Err(error) if error.is_interruption() => return Err(error),
-            Err(error) => {
-                leave_out(&header, text, &error);
-                return Ok(());
-            }
+            Err(error) => return leave_out(session, (query, text), &header, error).await,
         };
     // A source logs ALTER EVENT as it was typed, and names its user beside the text.
     if let Definition::Program(change) = &mut definition
@@ -51,16 +50,28 @@ pub async fn apply(
     let own = session.variables.adopt(Dialect { client, ..session.variables.dialect() });
     let result = ddl::execute(session, cx, &definition, text).await;
     session.variables.adopt(own);
-    // A program that exists here must not keep its old definition.
     let tolerated: &[u16] = if header.verb == "ALTER" { &MISSING } else { &LEFT_OUT };
     match result {
-        Err(error) if tolerated.contains(&error.code) => leave_out(&header, text, &error),
-        result => drop(result?),
+        Err(error) if tolerated.contains(&error.code) => {
+            leave_out(session, (query, text), &header, error).await
+        }
+        result => result.map(drop),
     }
-    Ok(())
 }
 
-fn leave_out(header: &Header, text: &[u8], error: &Error) {
+async fn leave_out(
+    session: &mut Session,
+    (query, text): (&Query, &[u8]),
+    header: &Header,
+    error: Error,
+) -> Result<()> {
+    // A program that exists here must not keep its old definition.
+    session.refresh().await?;
+    if program_name(query).is_none_or(|it| session.catalog.programs.get(header.kind, &it).is_some())
+    {
+        let advice = "drop the program here, and the replica goes on without it";
+        return Err(Error::new(error.code, format!("{}; {advice}", error.message)));
+    }
     let statement =
         String::from_utf8_lossy(&crate::redaction::masked(&text[..text.len().min(200)]))
             .into_owned();
@@ -72,4 +83,5 @@ fn leave_out(header: &Header, text: &[u8], error: &Error) {
         header.verb,
         header.kind.name()
     );
+    session.engine.replication.replica.note_missing(query, &error.message).await
 }

@@ -7,6 +7,7 @@ use super::{collations, mariadb};
 use crate::binlog::comments;
 use crate::schema::expression;
 use crate::syntax::cursor::is_string;
+use crate::syntax::varying::is_call;
 use replication::{Query, Setting};
 use sql_query::schema::{Column, ColumnDefault, Table};
 use sql_query::syntax::{Token, TokenWithSpan, string_bytes};
@@ -91,12 +92,13 @@ pub fn check_expressions(query: &Query, tokens: &[TokenWithSpan]) -> Result<()> 
     let is_in_catalog = has("SELECT") && query.database.as_deref().is_some_and(is_catalog);
     refuse(catalog_part(tokens).or(is_in_catalog.then(|| CATALOG.into())))?;
     let tests_null = |pair: &[TokenWithSpan]| is_word(&pair[0], "IS") && is_word(&pair[1], "NULL");
+    let calls = |name| (0..tokens.len()).any(|at| is_call(&tokens[at..], name));
     let matters = |setting: &Setting| match setting {
         Setting::ThreadSpecific => Some(
             "a temporary table or the connection's id, as the source also says of a DELETE with a join",
         ),
         Setting::AutoIsNull if tokens.windows(2).any(tests_null) => Some("sql_auto_is_null"),
-        Setting::Locale if LOCALIZED.into_iter().any(has) => Some("lc_time_names"),
+        Setting::Locale if LOCALIZED.into_iter().any(calls) => Some("lc_time_names"),
         Setting::EmptyStringIsNull if has_empty_string(tokens) => Some("EMPTY_STRING_IS_NULL"),
         Setting::SimultaneousAssignment if has("UPDATE") => Some("SIMULTANEOUS_ASSIGNMENT"),
         _ => None,
@@ -182,7 +184,7 @@ pub fn statement_dependency(
 }
 
 /// Why a text that names a database which describes the server has another result here.
-pub fn catalog_part(tokens: &[TokenWithSpan]) -> Option<String> {
+fn catalog_part(tokens: &[TokenWithSpan]) -> Option<String> {
     let names =
         |it: &TokenWithSpan| matches!(&it.token, Token::Word(word) if is_catalog(&word.value));
     tokens.iter().any(names).then(|| CATALOG.into())

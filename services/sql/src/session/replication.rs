@@ -7,7 +7,7 @@ use replication::source::Recorder;
 use replication::{GtidSet, Identity};
 use sql_query::TableWriter;
 use sql_query::schema::Table;
-use sql_types::{Context, Error, Result, SqlMode};
+use sql_types::{Collation, Context, Error, Result, SqlMode};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +21,10 @@ pub struct ReplicationState {
     pub recorder: Recorder,
     /// The text of the running write, if `binlog_format` is `STATEMENT`.
     pub statement: Option<bytes::Bytes>,
+    /// What that write depends on that may be different on a replica.
+    pub statement_dependency: Option<String>,
+    /// Set while an import creates a program: the collation that its database had on the source.
+    pub database_collation: Option<Collation>,
     /// Set while CREATE TABLE ... SELECT inserts its rows.
     pub fills_table: bool,
     /// The position that goes with the applier's running statement, and whether it is stored.

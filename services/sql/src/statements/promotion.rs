@@ -1,5 +1,6 @@
 //! PROMOTE REPLICA, and SHOW FORMER SOURCE.
 
+use super::replica_status;
 use super::replication::set_read_only;
 use crate::listing::{Listing, row};
 use crate::session::Session;
@@ -22,7 +23,8 @@ pub async fn promote(session: &mut Session, manner: Manner) -> Result<Listing> {
     let engine = Arc::clone(&session.engine);
     let replica = &engine.replication.replica;
     replica.end_import().await?;
-    let status = replica.drain().await?;
+    let mut status = replica.drain().await?;
+    replica_status::forget_created(&mut status, &*engine.newest_catalog().await?);
     let prepared = replica.prepared_transactions().await?;
     // The former source must skip these, because they only repeat what it has.
     let (identity, mut own) = (engine.identity().await?, GtidSet::default());
@@ -82,7 +84,13 @@ fn warning(status: &Status, manner: Manner, prepared: &[String]) -> String {
     })];
     let ignored = status.source.filter.ignored_tables.iter();
     let ignored = Vec::from_iter(ignored.map(|it| format!("{}.{}", it.database, it.name)));
-    for (what, names) in [("tables", &ignored[..]), ("prepared XA transactions", prepared)] {
+    let programs = status.missing_programs.iter().map(|it| &it.name);
+    let programs = Vec::from_iter(programs.map(|it| format!("{}.{}", it.database, it.name)));
+    for (what, names) in [
+        ("tables", &ignored[..]),
+        ("stored programs", &programs[..]),
+        ("prepared XA transactions", prepared),
+    ] {
         if !names.is_empty() {
             sentences
                 .push(format!("These {what} are only on the source: {:.1000}.", names.join(" ")));

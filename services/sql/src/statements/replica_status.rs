@@ -1,9 +1,11 @@
-//! SHOW REPLICA STATUS, with the columns of MySQL 8.4 in their order.
+//! SHOW REPLICA STATUS, with the columns of MySQL 8.4 in their order, and then `Missing_Programs`.
 
+use crate::catalog::Catalog;
 use crate::listing::Listing;
 use crate::settings::IMPORTING;
+use crate::syntax::program::Kind;
 use replication::GtidSet;
-use replication::replica::{Role, Status};
+use replication::replica::{MissingProgram, Role, Status};
 use sql_query::schema::TableName;
 use sql_types::{DateTime, Value};
 use std::collections::BTreeSet;
@@ -23,7 +25,15 @@ const HEADINGS: &str = "Replica_IO_State,Source_Host,Source_User,Source_Port:uin
     Last_IO_Error_Timestamp,Last_SQL_Error_Timestamp,Source_SSL_Crl,Source_SSL_Crlpath,\
     Retrieved_Gtid_Set:text,Executed_Gtid_Set:text,Auto_Position:uint,Replicate_Rewrite_DB,\
     Channel_Name,Source_TLS_Version,Source_public_key_path,Get_Source_public_key:uint,\
-    Network_Namespace";
+    Network_Namespace,Missing_Programs:text";
+
+/// Removes the missing programs that an administrator has created since.
+pub fn forget_created(status: &mut Status, catalog: &Catalog) {
+    status.missing_programs.retain(|MissingProgram { kind, name, .. }| {
+        let kind = Kind::ALL.into_iter().find(|it| it.name() == kind);
+        kind.is_none_or(|kind| catalog.programs.get(kind, name).is_none())
+    });
+}
 
 pub fn listing(status: Option<Status>, executed: &GtidSet, old_names: bool) -> Listing {
     let row = |status: Status| HEADINGS.split(',').map(|it| value(it, &status, executed)).collect();
@@ -87,6 +97,12 @@ fn value(heading: &str, status: &Status, executed: &GtidSet) -> Value {
         }
         "Last_IO_Error_Timestamp" | "Last_SQL_Error_Timestamp" => {
             fault(role).map(|it| timestamp(it.seconds)).unwrap_or_default().into()
+        }
+        "Missing_Programs" => {
+            let line = |MissingProgram { kind, name, reason, .. }: &MissingProgram| {
+                format!("{kind} {}.{}: {reason}", name.database, name.name)
+            };
+            Vec::from_iter(status.missing_programs.iter().map(line)).join("\n").into()
         }
         "Until_Condition" => "None".into(),
         "SQL_Remaining_Delay" => Value::Null,

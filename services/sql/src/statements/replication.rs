@@ -92,11 +92,11 @@ async fn execute(
                 &engine.identity().await?,
             )
             .await?;
-            return Ok(Some(replica_status::listing(
-                replica.status().await?,
-                &executed.gtids,
-                *old_names,
-            )));
+            let mut status = replica.status().await?;
+            if let Some(status) = status.as_mut().filter(|it| !it.missing_programs.is_empty()) {
+                replica_status::forget_created(status, &*engine.newest_catalog().await?);
+            }
+            return Ok(Some(replica_status::listing(status, &executed.gtids, *old_names)));
         }
         Command::ShowPosition { of_snapshot } => {
             let identity = engine.identity().await?;

@@ -5,9 +5,6 @@ use sql_query::syntax::{Token, TokenWithSpan};
 
 /// The functions whose results depend on the server, the session or chance.
 const FUNCTIONS: &[&str] = &[
-    "CONNECTION_ID",
-    "CURRENT_ROLE",
-    "FOUND_ROWS",
     "GET_LOCK",
     "IS_FREE_LOCK",
     "IS_USED_LOCK",
@@ -15,13 +12,21 @@ const FUNCTIONS: &[&str] = &[
     "MASTER_POS_WAIT",
     "RAND",
     "RANDOM_BYTES",
-    "RELEASE_ALL_LOCKS",
     "RELEASE_LOCK",
-    "ROW_COUNT",
-    "SESSION_USER",
     "SLEEP",
     "SOURCE_POS_WAIT",
     "SYSDATE",
+    "WAIT_FOR_EXECUTED_GTID_SET",
+];
+/// The others, which take no arguments. So `INSERT INTO user (name)` calls none.
+const WITHOUT_ARGUMENTS: &[&str] = &[
+    "CONNECTION_ID",
+    "CURRENT_ROLE",
+    "CURRENT_USER",
+    "FOUND_ROWS",
+    "RELEASE_ALL_LOCKS",
+    "ROW_COUNT",
+    "SESSION_USER",
     "SYSTEM_USER",
     "USER",
     "UUID",
@@ -29,17 +34,33 @@ const FUNCTIONS: &[&str] = &[
     "VERSION",
 ];
 
+/// Whether a function is one of these.
+pub fn is_varying(name: &str) -> bool {
+    FUNCTIONS.iter().chain(WITHOUT_ARGUMENTS).any(|it| it.eq_ignore_ascii_case(name))
+}
+
+/// Whether tokens begin with a call of a function, whose name may be quoted.
+pub fn is_call(tokens: &[TokenWithSpan], function: &str) -> bool {
+    let [name, next, ..] = tokens else { return false };
+    next.token == Token::LParen
+        && matches!(&name.token, Token::Word(word) if word.value.eq_ignore_ascii_case(function))
+}
+
 /// What in a text may have another value each time.
 pub fn varying_part(tokens: &[TokenWithSpan]) -> Option<String> {
     tokens.iter().enumerate().find_map(|(at, token)| {
-        let is_call = tokens.get(at + 1).is_some_and(|next| next.token == Token::LParen);
+        let sees = |offset: usize, wanted: Token| {
+            tokens.get(at + offset).is_some_and(|it| it.token == wanted)
+        };
         match &token.token {
             Token::Word(word) if word.quote_style == Some('$') => Some("a system variable".into()),
             Token::Assignment => Some("the order of assignments to a user variable".into()),
             _ if is_word(token, "LIMIT") => Some("the rows that LIMIT chooses".into()),
             _ if is_word(token, "CURRENT_USER") => Some("CURRENT_USER".into()),
-            _ if is_call => {
-                FUNCTIONS.iter().find(|it| is_word(token, it)).map(|it| format!("{it}()"))
+            _ if sees(1, Token::LParen) => {
+                let others: &[&str] = if sees(2, Token::RParen) { WITHOUT_ARGUMENTS } else { &[] };
+                let mut names = FUNCTIONS.iter().chain(others);
+                names.find(|it| is_call(&tokens[at..], it)).map(|it| format!("{it}()"))
             }
             _ => None,
         }

@@ -23,7 +23,7 @@ use crate::syntax::set::Assignment;
 use crate::{access, schema, variables};
 use sql_query::schema::TableName;
 use sql_query::syntax::tokenize;
-use sql_types::{Error, Level, Result};
+use sql_types::{Collation, Error, Level, Result};
 
 pub async fn change(op: &mut Operation<'_>, change: &ProgramChange) -> Result<()> {
     let (kind, name) = (change.header.kind, op.session.resolve(&change.name));
@@ -77,7 +77,7 @@ fn define(
         return Err(Error::new(1458, format!("Incorrect routine name '{}'", name.name)));
     }
     Ok(StoredProgram {
-        database_collation: edit.catalog().collation_of(&name.database)?,
+        database_collation: database_collation(op, edit, &name)?,
         name,
         definer: definer(op, change)?,
         mode: op.cx.mode.0,
@@ -89,6 +89,12 @@ fn define(
         altered_micros: op.cx.now_micros,
         detail,
     })
+}
+
+/// The default collation of a new program's variables.
+fn database_collation(op: &Operation, edit: &Edit, name: &TableName) -> Result<Collation> {
+    let current = edit.catalog().collation_of(&name.database)?;
+    Ok(op.session.replication.database_collation.unwrap_or(current))
 }
 
 /// Only an administrator may name another user.

@@ -26,7 +26,7 @@ pub async fn create(
         return Err(Error::new(1320, format!("No RETURN found in FUNCTION {database}.{name}")));
     }
     let mut edit = op.edit().await?;
-    let collation = edit.catalog().collation_of(&name.database)?;
+    let collation = super::database_collation(op, &edit, &name)?;
     let parameters = spec
         .parameters
         .iter()

@@ -1,0 +1,136 @@
+//! Compares the stored programs and the views of another server with ours.
+//!
+//! Servers print one program in different ways, so both texts are parsed and their parts compared.
+//! MySQL rewrites the query of a view, so only the names of a view's columns are compared.
+
+use super::compare::{Comparison, Sides};
+use super::copy::{Target, texts};
+use super::filter::Filter;
+use super::inventory::{self, answered, path, quote};
+use super::programs::{self, Aspects, Program, Server};
+use super::triggers::{self, Triggers};
+use super::{columns, is_transient};
+use sql_query::schema::TableName;
+use sql_types::Result;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// By the kind and the quoted name: the parts of a definition, or why it cannot be read.
+type Described = BTreeMap<(String, String), (String, std::result::Result<Aspects, String>)>;
+
+impl Sides<'_> {
+    /// The programs and the views of some databases that are not the same.
+    pub async fn differing_programs(
+        &mut self,
+        filter: &Filter,
+        databases: &BTreeSet<&String>,
+    ) -> Result<Vec<Comparison>> {
+        self.target.report("comparing views and stored programs".into());
+        let mut theirs = programs::list(self.connection, filter).await?;
+        let mut ours = programs::list_on(&mut Server::Own(&mut *self.target), filter).await?;
+        for side in [&mut theirs, &mut ours] {
+            side.retain(|it| databases.contains(&it.name.database));
+        }
+        let [mut theirs, mut ours] = [theirs, ours].map(|it| describe(&it, &mut *self.target));
+        self.describe_views(filter, databases, [&mut theirs, &mut ours]).await?;
+        let mut found = self.hidden_programs(databases).await?;
+        for (key, (table, aspects)) in theirs {
+            let (error, differences) = match (aspects, ours.remove(&key).map(|it| it.1)) {
+                (Ok(_), None) => (None, Some(format!("it is only on the {}", self.other))),
+                (Err(why), None) => {
+                    (None, Some(format!("it is only on the {}: {why}", self.other)))
+                }
+                (Err(error), _) | (_, Some(Err(error))) => (Some(error), None),
+                (Ok(theirs), Some(Ok(ours))) => (None, difference(&theirs, &ours)),
+            };
+            if error.is_some() || differences.is_some() {
+                found.push(Comparison { table, error, differences, ..Comparison::default() });
+            }
+        }
+        found.extend(ours.into_values().map(|(table, _)| Comparison {
+            table,
+            differences: Some("it is only here".into()),
+            ..Comparison::default()
+        }));
+        Ok(found)
+    }
+
+    async fn describe_views(
+        &mut self,
+        filter: &Filter,
+        databases: &BTreeSet<&String>,
+        [theirs, ours]: [&mut Described; 2],
+    ) -> Result<()> {
+        let own = Server::Own(&mut *self.target);
+        for (mut server, side) in [(Server::Other(&mut *self.connection), theirs), (own, ours)] {
+            let objects = server.query(&inventory::objects_query()).await?;
+            let mut views = inventory::read_objects(objects, filter);
+            views.retain(|it| it.is_view && databases.contains(&it.name.database));
+            for view in views {
+                // A view whose table is gone has no columns.
+                let rows = match answered(server.query(&columns::query(&view.name)).await)? {
+                    Err(error) if is_transient(&error) || error.code == 1317 => return Err(error),
+                    rows => rows.unwrap_or_default(),
+                };
+                let names = Vec::from_iter(rows.iter().filter_map(|row| row.first().cloned()));
+                let columns = ("columns", format!("{names:?}").to_lowercase());
+                let aspects = Aspects::from_iter((!names.is_empty()).then_some(columns));
+                let name = path(&view.name);
+                side.insert(("VIEW".into(), name.clone()), (format!("VIEW {name}"), Ok(aspects)));
+            }
+        }
+        Ok(())
+    }
+
+    /// A server lists no triggers or events to a user who lacks their privilege.
+    async fn hidden_programs(&mut self, databases: &BTreeSet<&String>) -> Result<Vec<Comparison>> {
+        let tables = texts(self.target, &inventory::objects_query()).await?;
+        let (mut found, tables) = (Vec::new(), inventory::read_objects(tables, &Filter::default()));
+        for privilege in ["TRIGGER", "EVENT"] {
+            let Some(grants) = triggers::grants(self.connection, privilege).await? else {
+                continue;
+            };
+            let (objects, revoked) = (Some(&grants.objects[..]), Some(&grants.revoked[..]));
+            let granted = Triggers { known: &[], grants: objects, revoked };
+            for &database in databases {
+                let whole = TableName { database: database.clone(), name: String::new() };
+                let mut own = tables.iter().filter(|it| it.name.database == *database);
+                let covers_tables = privilege == "TRIGGER"
+                    && own.all(|it| it.is_view || granted.are_shown(&it.name));
+                if !granted.are_shown(&whole) && !covers_tables {
+                    let error = format!(
+                        "the {} may hide programs; grant {privilege} to the user",
+                        self.other
+                    );
+                    let (table, error) = (format!("DATABASE {}", quote(database)), Some(error));
+                    found.push(Comparison { table, error, ..Comparison::default() });
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Triggers come in the order in which they run.
+fn describe(programs: &[Program], target: &mut dyn Target) -> Described {
+    let (mut described, mut counts) = (Described::new(), BTreeMap::new());
+    for program in programs {
+        let (kind, name) = (&program.kind, path(&program.name));
+        let mut aspects = program.aspects(target);
+        if let (Some(table), Ok(aspects)) = (&program.table, &mut aspects) {
+            let count = counts.entry((table, aspects.get("timing").cloned())).or_insert(0);
+            *count += 1;
+            aspects.extend([("table", path(table)), ("order", count.to_string())]);
+        }
+        let key = if program.table.is_some() { name.clone() } else { name.to_lowercase() };
+        described.insert((kind.clone(), key), (format!("{kind} {name}"), aspects));
+    }
+    described
+}
+
+/// A part that only one side knows does not count.
+fn difference(theirs: &Aspects, ours: &Aspects) -> Option<String> {
+    let differs =
+        |(name, value): &(&&str, &String)| ours.get(**name).is_some_and(|it| it != *value);
+    let names = Vec::from_iter(theirs.iter().filter(differs).map(|(name, _)| *name));
+    (!names.is_empty()).then(|| format!("it differs in its {}", names.join(", ")))
+}

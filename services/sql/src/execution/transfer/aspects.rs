@@ -1,0 +1,66 @@
+//! The parts of a stored program's definition, in a form that is the same whichever server has
+//! printed it.
+
+use crate::schema::programs::declared_type;
+use crate::syntax::definition::Definition;
+use crate::syntax::program::event::{EventClauses, ScheduleSpec};
+use crate::syntax::program::{Action, RoutineSpec, event_name, timing_name};
+use crate::syntax::{self, Statement};
+use replication::replica::Aspects;
+use sql_query::syntax::{Token, tokenize};
+use sql_types::{Collation, Error, Result, SqlMode};
+
+/// Reads what SHOW CREATE has printed.
+pub fn of_program(text: &[u8], mode: SqlMode) -> Result<Aspects> {
+    let wrong = || Error::syntax("the source has shown no definition of a stored program");
+    let Statement::Definition(Definition::Program(change)) = syntax::parse(text, mode)? else {
+        return Err(wrong());
+    };
+    match &change.action {
+        Action::CreateRoutine(spec) => of_routine(spec, mode),
+        Action::CreateEvent(clauses) => of_event(clauses, mode),
+        Action::CreateTrigger(spec) => Ok(Aspects::from([
+            ("timing", format!("{} {}", timing_name(spec.timing), event_name(spec.event))),
+            ("body", words(spec.body.as_bytes(), mode)?),
+        ])),
+        _ => Err(wrong()),
+    }
+}
+
+fn of_routine(spec: &RoutineSpec, mode: SqlMode) -> Result<Aspects> {
+    let result = spec.returns.as_ref().map(|ty| declared_type("", ty, Collation::DEFAULT));
+    // MariaDB prints a display width for each integer.
+    let result = result.transpose()?.map(|ty| match ty.is_integer() {
+        true => format!("{:?}", ty.range()),
+        false => ty.sql(),
+    });
+    Ok(Aspects::from([
+        ("parameters", words(spec.parameter_text.as_bytes(), mode)?),
+        ("result", result.unwrap_or_default()),
+        ("SQL SECURITY", (spec.characteristics.runs_as_invoker == Some(true)).to_string()),
+        ("body", words(spec.body.as_bytes(), mode)?),
+    ]))
+}
+
+/// Its status is left out, because a replica's events are disabled.
+fn of_event(clauses: &EventClauses, mode: SqlMode) -> Result<Aspects> {
+    let part = |text: &Option<Vec<u8>>| words(text.as_deref().unwrap_or_default(), mode);
+    let schedule = match &clauses.schedule {
+        Some(ScheduleSpec::At(at)) => words(at, mode)?,
+        Some(ScheduleSpec::Every { amount, unit, starts, ends }) => {
+            format!("{} {unit} {} {}", words(amount, mode)?, part(starts)?, part(ends)?)
+        }
+        None => String::new(),
+    };
+    Ok(Aspects::from([
+        ("schedule", schedule),
+        ("ON COMPLETION", (clauses.is_preserved == Some(true)).to_string()),
+        ("body", words(clauses.body.as_deref().unwrap_or_default().as_bytes(), mode)?),
+    ]))
+}
+
+/// A text without its spaces and comments.
+fn words(text: &[u8], mode: SqlMode) -> Result<String> {
+    let tokens = tokenize(text, mode)?;
+    Ok(format!("{:?}", Vec::<&Token>::from_iter(tokens.iter().map(|it| &it.token))))
+}
