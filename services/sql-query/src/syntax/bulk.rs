@@ -1,17 +1,19 @@
-//! Long INSERT statements whose rows have only literals and simple calls, as dumps have them.
+//! Long INSERT statements whose rows have only literals, operators and built-in functions.
 //!
 //! A syntax tree and a plan take dozens of times the memory of such a text. So only the
 //! first two rows are parsed with the statement. The others stay text, and are parsed and bound a
 //! few at a time while the statement runs.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use resources::memory::{self, Charge};
 use sql_types::work::spend;
-use sql_types::{Charset, Result, SqlMode};
+use sql_types::{Aggregate, Charset, Function, Result, SqlMode};
 
 use super::lexer::{Tokens, tokens};
-use super::token::{Token, TokenWithSpan, bare_word, byte_range, is_word};
+use super::token::{Token, bare_word, byte_range, is_word};
+use crate::statement::Call;
 
 /// Shorter statements are parsed as a whole.
 const STATEMENT_BYTES_MIN: usize = 32 << 10;
@@ -19,16 +21,17 @@ const CHUNK_BYTES: usize = 4 << 10;
 /// With these, the statement is planned as one of several rows.
 const PARSED_ROWS: usize = 2;
 
-/// The functions that such rows may call. They need no session, and have no special syntax.
+/// The reserved words that such rows may have, besides those that `Words::accepts` treats itself.
 #[rustfmt::skip]
-const FUNCTIONS: [&str; 15] = [
-    "CONCAT", "CURDATE", "CURRENT_DATE", "CURRENT_TIMESTAMP", "FROM_BASE64", "FROM_UNIXTIME",
-    "JSON_ARRAY", "JSON_OBJECT", "MD5", "NOW", "STR_TO_DATE", "UNHEX", "UTC_TIMESTAMP", "UUID",
-    "UUID_TO_BIN",
+const KEYWORDS: [&str; 26] = [
+    "NULL", "TRUE", "FALSE", "CURRENT_TIMESTAMP", "CURRENT_DATE", "CURRENT_TIME", "UTC_TIMESTAMP",
+    "UTC_DATE", "UTC_TIME", "LOCALTIME", "LOCALTIMESTAMP", "AND", "OR", "XOR", "NOT", "IS", "IN",
+    "LIKE", "BETWEEN", "DIV", "MOD", "BINARY", "WHEN", "THEN", "ELSE", "REGEXP",
 ];
-/// Those of them that need no parentheses.
-const BARE_FUNCTIONS: [&str; 3] = ["CURRENT_DATE", "CURRENT_TIMESTAMP", "UTC_TIMESTAMP"];
-const CALL_DEPTH_MAX: usize = 4;
+/// The functions that the parser or the binder implements, and that need no session either.
+#[rustfmt::skip]
+const SPECIAL_FUNCTIONS: [&str; 9] =
+    ["CAST", "CONVERT", "IF", "IFNULL", "COALESCE", "DATE_ADD", "DATE_SUB", "ADDDATE", "SUBDATE"];
 
 /// The rows of an INSERT that follow those in its syntax tree. All have as many values as those.
 pub(crate) struct BulkRows {
@@ -39,6 +42,8 @@ pub(crate) struct BulkRows {
     pub place: Range<usize>,
     pub count: usize,
     pub mode: SqlMode,
+    /// The calls in the rows whose results may depend on settings.
+    pub calls: BTreeSet<Call>,
     _charge: Charge,
 }
 
@@ -50,10 +55,10 @@ impl BulkRows {
             return Ok(None);
         }
         let (mut chunks, mut place) = (Vec::<Range<usize>>::new(), 0..0);
-        let (mut count, mut first_width) = (0, None);
+        let (mut count, mut first_width, mut words) = (0, None, Words::default());
         loop {
             spend(0)?;
-            let Some((row, width)) = simple_row(&mut tokens) else { return Ok(None) };
+            let Some((row, width)) = simple_row(&mut tokens, &mut words) else { return Ok(None) };
             if *first_width.get_or_insert(width) != width || tokens.is_in_code_comment() {
                 return Ok(None);
             }
@@ -71,7 +76,8 @@ impl BulkRows {
         }
         let Some(count @ 1..) = count.checked_sub(PARSED_ROWS) else { return Ok(None) };
         let _charge = memory::charge(place.end)?;
-        Ok(Some(BulkRows { text: sql[..place.end].to_vec(), chunks, place, count, mode, _charge }))
+        let (text, calls) = (sql[..place.end].to_vec(), words.calls);
+        Ok(Some(BulkRows { text, chunks, place, count, mode, calls, _charge }))
     }
 
     pub fn chunks(&self) -> impl Iterator<Item = &[u8]> {
@@ -104,63 +110,89 @@ fn skip_head(tokens: &mut Tokens) -> Option<()> {
     }
 }
 
-/// Reads values in parentheses, and returns their place and their number.
-fn simple_row(tokens: &mut Tokens) -> Option<(Range<usize>, usize)> {
+/// Reads values in parentheses, and returns their place and their number. They must need nothing
+/// but their own text: no column, variable, parameter, subquery or session.
+fn simple_row(tokens: &mut Tokens, words: &mut Words) -> Option<(Range<usize>, usize)> {
     let open = tokens.next()?.ok().filter(|open| open.token == Token::LParen)?;
     if tokens.is_in_code_comment() {
         return None;
     }
-    let (end, width @ 1..) = values(tokens, 0)? else { return None };
-    Some((byte_range(&open).start..end, width))
-}
-
-/// Reads values and the parenthesis that closes them. Returns its end, and their number.
-fn values(tokens: &mut Tokens, depth: usize) -> Option<(usize, usize)> {
-    for count in 0.. {
-        let first = tokens.next()?.ok()?;
-        if count == 0 && first.token == Token::RParen {
-            return Some((byte_range(&first).end, 0));
-        }
-        let after = value(&first.token, tokens, depth)?;
-        match after.token {
-            Token::Comma => {}
-            Token::RParen => return Some((byte_range(&after).end, count + 1)),
-            _ => break,
+    let mut following = tokens.next()?.ok().filter(|first| first.token != Token::RParen)?;
+    let (mut depth, mut width) = (0usize, 1);
+    while depth > 0 || following.token != Token::RParen {
+        let current = std::mem::replace(&mut following, tokens.next()?.ok()?);
+        match current.token {
+            Token::LParen => depth += 1,
+            Token::RParen => {
+                words.in_type.take_if(|at| *at == depth);
+                depth -= 1;
+            }
+            Token::Comma => width += usize::from(depth == 0),
+            Token::Div => drop(words.calls.insert(Call::Division)),
+            Token::Placeholder(_) | Token::Period | Token::SemiColon | Token::LBrace => {
+                return None;
+            }
+            ref word @ Token::Word(_) => {
+                words.accepts(word, &following.token, depth).then_some(())?
+            }
+            _ => {}
         }
     }
-    None
+    let is_complete = words.in_type.is_none() && words.intervals == 0 && words.cases == 0;
+    is_complete.then(|| (byte_range(&open).start..byte_range(&following).end, width))
 }
 
-/// Reads the rest of a literal or a call, and returns the token after it.
-fn value(first: &Token, tokens: &mut Tokens, depth: usize) -> Option<TokenWithSpan> {
-    let is_string = |token: &Token| {
-        matches!(
-            token,
-            Token::SingleQuotedString(_)
-                | Token::ByteString(_)
-                | Token::BitStringLiteral(_)
-                | Token::HexStringLiteral(_)
-        )
-    };
-    let is_one_of = |words: &[&str]| words.iter().any(|word| is_word(first, word));
-    let is_simple = match first {
-        Token::Number(_) => true,
-        Token::Minus => matches!(next(tokens)?, Token::Number(_)),
-        _ if is_string(first) || is_one_of(&["NULL", "TRUE", "FALSE", "DEFAULT"]) => true,
-        _ if is_one_of(&["DATE", "TIME", "TIMESTAMP"]) => {
-            matches!(next(tokens)?, Token::SingleQuotedString(_))
+/// Tells the keywords in a row from the names of columns.
+#[derive(Default)]
+struct Words {
+    /// The depth of the parentheses in which AS or USING has begun a type or a character set.
+    in_type: Option<usize>,
+    follows_collate: bool,
+    /// How many intervals still lack their unit, and how many CASE their END.
+    intervals: usize,
+    cases: usize,
+    calls: BTreeSet<Call>,
+}
+
+impl Words {
+    fn accepts(&mut self, token: &Token, following: &Token, depth: usize) -> bool {
+        let Some(word) = bare_word(token) else { return false };
+        let is_one_of = |words: &[&str]| words.iter().any(|it| word.eq_ignore_ascii_case(it));
+        let is_call = *following == Token::LParen;
+        if self.in_type.is_some() || std::mem::take(&mut self.follows_collate) {
+            return true;
+        } else if is_one_of(&["AS", "USING"]) {
+            self.in_type = Some(depth);
+        } else if is_one_of(&["COLLATE"]) {
+            self.follows_collate = true;
+        } else if is_one_of(&["CASE"]) {
+            self.cases += 1;
+        } else if is_one_of(&["END"]) && self.cases > 0 {
+            self.cases -= 1;
+        } else if is_one_of(&["INTERVAL"]) && !is_call {
+            self.intervals += 1;
+        } else if self.intervals > 0 && !is_call && is_one_of(&super::calls::UNITS) {
+            self.intervals -= 1;
+        } else if is_call && !is_one_of(&KEYWORDS) {
+            self.calls.extend(is_one_of(&["WEEK"]).then_some(Call::Week));
+            return is_one_of(&SPECIAL_FUNCTIONS)
+                || Function::exists(word) && !Aggregate::exists(&word.to_ascii_lowercase());
+        } else if is_string(following) && !is_one_of(&KEYWORDS) {
+            let charset = word.strip_prefix('_').map(Charset::from_name);
+            return is_one_of(&["DATE", "TIME", "TIMESTAMP"]) || matches!(charset, Some(Ok(_)));
+        } else {
+            return is_one_of(&KEYWORDS) || is_one_of(&["DEFAULT"]);
         }
-        _ if is_one_of(&FUNCTIONS) => {
-            let after = tokens.next()?.ok()?;
-            if after.token != Token::LParen {
-                return is_one_of(&BARE_FUNCTIONS).then_some(after);
-            }
-            depth < CALL_DEPTH_MAX && values(tokens, depth + 1).is_some()
-        }
-        _ => {
-            let charset = bare_word(first)?.strip_prefix('_')?;
-            Charset::from_name(charset).is_ok() && is_string(&next(tokens)?)
-        }
-    };
-    if is_simple { tokens.next()?.ok() } else { None }
+        true
+    }
+}
+
+fn is_string(token: &Token) -> bool {
+    matches!(
+        token,
+        Token::SingleQuotedString(_)
+            | Token::ByteString(_)
+            | Token::BitStringLiteral(_)
+            | Token::HexStringLiteral(_)
+    )
 }

@@ -109,8 +109,8 @@ async fn a_long_insert_of_literals_takes_little_memory_and_stores_the_same() {
             "id INT PRIMARY KEY, d DECIMAL(3,1), s VARCHAR(20), n INT, b VARCHAR(1), h INT";
         c.ok(&format!("CREATE TABLE {name} ({columns})")).await;
     }
-    // One expression makes it an ordinary statement.
-    let ordinary = format!("INSERT INTO a VALUES {rows}, (0 + 7, 0, '', 0, '', 0)");
+    // One subquery makes it an ordinary statement.
+    let ordinary = format!("INSERT INTO a VALUES {rows}, ((SELECT 7), 0, '', 0, '', 0)");
     let upsert = " ON DUPLICATE KEY UPDATE n = 9";
     let ordinary = ordinary + upsert;
     assert_eq!(request(2 << 20).scope(Box::pin(c.code(&ordinary))).await, 1041);
@@ -132,7 +132,8 @@ async fn a_long_insert_with_simple_calls_takes_little_memory_and_stores_the_same
     let mut c = Connection::new();
     let row = |id| {
         format!(
-            "({id}, CONCAT(MD5({id}), UNHEX('41'), NOW(), CURRENT_TIMESTAMP, CURRENT_DATE(), \
+            "(-(0 - {id}), CONCAT(MD5(CAST({id} / 2 AS DECIMAL(9, 1))), LOWER(UNHEX('41')), \
+             NOW() + INTERVAL 1 DAY, CASE WHEN 1 IN (1) THEN IF(1, '', NULL) END, CURRENT_TIMESTAMP, CURRENT_DATE(), \
              CURDATE(), UTC_TIMESTAMP(0), DATE '2020-1-2', FROM_BASE64('QQ=='), FROM_UNIXTIME(9), \
              JSON_OBJECT('a', JSON_ARRAY()), STR_TO_DATE('1.2.2020', '%d.%m.%Y')), \
              MD5(UUID_TO_BIN(UUID())))"
@@ -140,7 +141,7 @@ async fn a_long_insert_with_simple_calls_takes_little_memory_and_stores_the_same
     };
     let rows = Vec::from_iter((1..=200).map(row)).join(",");
     c.ok("CREATE TABLE a (id INT PRIMARY KEY, s VARCHAR(300), u VARCHAR(40))").await;
-    let ordinary = format!("INSERT INTO a VALUES {rows}, (0 + 0, '', '')");
+    let ordinary = format!("INSERT INTO a VALUES {rows}, ((SELECT 0), '', '')");
     assert_eq!(request(2 << 20).scope(Box::pin(c.code(&ordinary))).await, 1041);
     c.ok(&ordinary).await;
     // The times of two statements may differ.
