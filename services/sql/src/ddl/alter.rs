@@ -150,6 +150,8 @@ pub async fn rename(op: &mut Operation<'_>, pairs: &[(Name, Name)]) -> Result<()
         edit.check_vacant(&new)?;
         match object {
             Object::Table(stored) => {
+                let strict = op.session.variables.settings.foreign_key_checks;
+                references::check_as_parent(edit.catalog(), (&new, &*stored), strict)?;
                 let mut renamed = StoredTable::clone(&stored);
                 Arc::make_mut(&mut renamed.table).name = new;
                 references::store(&mut edit, Some(&stored.table), renamed)?;
@@ -211,6 +213,9 @@ async fn define(
             || numbering::may_differ(op, &old.table, table)
             || !conversion::uncertain(&old.table, table, false).is_empty()
             || table.columns.iter().any(is_retyped);
+    }
+    if !op.session.catalog.objects.contains_key(&new_name) {
+        references::check_as_parent(&op.session.catalog, (&new_name, &new), strict)?;
     }
     let next_id = operation::next_id(changes);
     let (name, emptied_partitions) = (new_name, Vec::new());

@@ -73,6 +73,8 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
     }
     let columns = source.as_ref().map_or(&[][..], |source| &source.columns);
     let mut stored = define(op, name, statement, columns)?;
+    let strict = op.session.variables.settings.foreign_key_checks;
+    references::check_as_parent(&op.session.catalog, (&stored.table.name, &stored), strict)?;
     let id = op.new_table_id().await?;
     Arc::make_mut(&mut stored.table).id = id;
     if let Some(next @ 2..) = operation::next_id(&statement.changes) {

@@ -41,6 +41,27 @@ pub fn check(catalog: &Catalog, old: &Table, new: &mut Table, strict: bool) -> R
     Ok(())
 }
 
+/// Checks a table that gets `name` against the foreign keys that name it already. They were made,
+/// or have lost their parent, while `foreign_key_checks` was off.
+pub fn check_as_parent(
+    catalog: &Catalog,
+    (name, stored): (&TableName, &StoredTable),
+    strict: bool,
+) -> Result<()> {
+    let mut children = catalog.children(name).map(|child| &*child.table).peekable();
+    // As in MySQL, only an InnoDB table counts as a parent.
+    if stored.table.temporary || stored.has_other_engine || children.peek().is_none() {
+        return Ok(());
+    }
+    let parent = Table { name: name.clone(), ..Table::clone(&stored.table) };
+    for child in children {
+        for key in child.foreign_keys.iter().filter(|key| key.parent == *name) {
+            check_key(child, &mut key.clone(), &parent, strict)?;
+        }
+    }
+    Ok(())
+}
+
 /// Whether a table has this very foreign key.
 pub fn is_in(table: &Table, key: &ForeignKey) -> bool {
     table.foreign_keys.iter().any(|known| {
