@@ -19,8 +19,8 @@ pub struct Edit {
     /// The newest catalog with this edit's changes and generation.
     catalog: Catalog,
     changed: BTreeSet<Key>,
-    /// Whether a table had partitions or a FULLTEXT index before, which proves the upgrade.
-    had_search_format: bool,
+    /// The catalog without them. A definition in it proves that all nodes can read its format.
+    before: Arc<Catalog>,
     /// Whether nodes of an earlier release may write index entries. Then no index gets a revision.
     pub has_older_writers: bool,
     /// Whether a node may be of an earlier release, which cannot read all definitions.
@@ -34,19 +34,18 @@ impl Edit {
         let Some(Locked::Value(generation)) = locked.map_err(store_error)?.pop() else {
             return Err(Error::internal("the lock of the catalog was skipped"));
         };
-        let mut catalog = Catalog::clone(&*cache.at_least(store, txn.catalog_version()).await?);
+        let before = cache.at_least(store, txn.catalog_version()).await?;
+        let mut catalog = Catalog::clone(&before);
         if catalog.generation != stored::generation(generation)? {
             // Another edit has committed, so this transaction has lost its lock.
             return Err(Error::deadlock());
         }
         catalog.generation += 1;
-        let had_search_format =
-            catalog.objects.values().filter_map(Object::as_table).any(|it| it.has_search_format());
         Ok(Edit {
             txn: txn.clone(),
             catalog,
             changed: BTreeSet::new(),
-            had_search_format,
+            before,
             has_older_writers: false,
             has_older_readers: false,
         })
@@ -67,7 +66,12 @@ impl Edit {
         }
         if self.has_older_readers
             && matches!(&record, Record::Table(stored) if stored.has_search_format())
-            && !self.had_search_format
+            && !self
+                .before
+                .objects
+                .values()
+                .filter_map(Object::as_table)
+                .any(|it| it.has_search_format())
         {
             return Err(needs_upgrade("FULLTEXT indexes and partitions"));
         }
