@@ -331,6 +331,14 @@ impl Expr {
         !self.volatile && !self.reads(|_| true)
     }
 
+    /// Returns whether it calls a stored function outside of subqueries. Even one that is declared
+    /// DETERMINISTIC may have effects, so it must not be evaluated more often than in MySQL.
+    pub fn calls_function(&self) -> bool {
+        report(VISIT_WORK);
+        self.waits
+            && (matches!(self.op, Op::Stored(_)) || self.args.iter().any(Expr::calls_function))
+    }
+
     /// Returns whether both are written alike, as GROUP BY and DISTINCT require.
     pub fn is_same(&self, other: &Expr) -> bool {
         report(VISIT_WORK);
@@ -358,6 +366,7 @@ impl Expr {
             (Op::InList(a), Op::InList(b)) => all_same(&a.items, &b.items),
             (Op::Convert, Op::Convert) | (Op::Retype, Op::Retype) => same_type(),
             (Op::ValidText, Op::ValidText) | (Op::ValidIn(..), Op::ValidIn(..)) => true,
+            (Op::Keep(_), Op::Keep(_)) | (Op::Kept(_), Op::Kept(_)) => true,
             (Op::And, Op::And) | (Op::Or, Op::Or) => true,
             (Op::Coalesce, Op::Coalesce) | (Op::Grouping, Op::Grouping) => true,
             _ => false,

@@ -40,7 +40,7 @@ pub use bind::{native_name, with_stack};
 pub use errors::store_error;
 pub use programs::{
     Enclosing, Program, Programs, StoredCall, StoredFunction, Timing, Trigger, TriggerEvent,
-    TriggerRows, store_local, table_in_use,
+    TriggerRows, is_about_one_row, store_local, table_in_use,
 };
 pub use session::{
     Environment, Outcome, Privilege, Relation, ResultColumn, RowSink, Session, Settings,

@@ -135,6 +135,14 @@ pub fn store_local(
     sql_types::store(value, to, name, 1, cx)
 }
 
+/// Returns whether an error has refused one row or one value, and has left the rows before it whole.
+/// MySQL keeps these if a handler in a function or a trigger takes the error. The other errors come
+/// from locks, limits or the store, and may strike in the middle of a row.
+pub fn is_about_one_row(error: &Error) -> bool {
+    const OTHERS: [u16; 10] = [1071, 1105, 1118, 1180, 1197, 1205, 1213, 1297, 1712, 3572];
+    error.signal.is_some() || !(error.is_interruption() || OTHERS.contains(&error.code))
+}
+
 /// The error of a program that changes a table which an enclosing statement uses.
 pub fn table_in_use(table: &str) -> Error {
     let message = format!(

@@ -355,7 +355,10 @@ impl Plan {
             (None, Action::Query(query)) => Box::pin(query.store(run)).await,
             (None, Action::Insert(insert)) => {
                 run.cx.strict = strict && insert.on_duplicate != OnDuplicate::Ignore;
-                Box::pin(insert.execute(run)).await
+                match insert.interleaved_query(run) {
+                    Some(query) => Box::pin(insert.interleave(query, run)).await,
+                    None => Box::pin(insert.execute(run)).await,
+                }
             }
             (None, Action::Change(change)) => {
                 run.cx.strict = strict && !change.ignore;
@@ -423,12 +426,18 @@ impl Query {
         // A local variable is assigned as a column is.
         let has_locals = self.into.iter().any(|it| matches!(it, Variable::Local(_)));
         run.cx.strict = has_locals && run.cx.mode.is_strict();
-        let values = run.evaluate_all(&self.rows.outputs).await?;
-        for ((target, value), output) in self.into.iter().zip(values).zip(&self.rows.outputs) {
-            match (target, run.session.programs()) {
-                (Variable::User(name), _) => run.assign_variable(name, value, &output.ty)?,
-                (Variable::Local(at), Some(it)) => it.set_local(*at, value, &output.ty, run.cx)?,
-                (Variable::Local(_), None) => return Err(Error::internal("no program runs")),
+        // As in MySQL, each expression sees the variables that those before it have been given.
+        for (target, output) in self.into.iter().zip(&self.rows.outputs) {
+            match (target, run.evaluate(output).await, run.session.programs()) {
+                (Variable::User(name), value, _) => {
+                    run.assign_variable(name, value?, &output.ty)?
+                }
+                (Variable::Local(at), value, Some(programs)) => {
+                    let stored = value.as_ref().map_or(Value::Null, Value::clone);
+                    programs.set_local(*at, stored, &output.ty, run.cx)?;
+                    value?;
+                }
+                (Variable::Local(_), _, None) => return Err(Error::internal("no program runs")),
             }
         }
         run.cx.strict = false;

@@ -77,7 +77,9 @@ impl<'a> Binder<'a> {
             values = left.split_off(1);
         }
         let is_mixed = |at: usize| are_mixed([&left[at], &values[at]].into_iter());
-        let hashes = items.len() > SHORT_LIST_MAX && !(0..left.len()).any(is_mixed);
+        // The comparisons of rows would each evaluate the left side again.
+        let repeats = left.len() > 1 && left.iter().any(|it| it.volatile || it.calls_function());
+        let hashes = (items.len() > SHORT_LIST_MAX || repeats) && !(0..left.len()).any(is_mixed);
         let spelled_out = (left.len() > 1).then(|| Expr::logical(Op::Or, alternatives));
         let column = |at: usize| hashable_type(values[at..].iter().step_by(left.len()));
         let common: Option<Vec<&Type>> = (0..left.len()).map(column).collect();

@@ -86,6 +86,9 @@ impl<'a> Binder<'a> {
                     matches!(&query.body, QueryBody::Select(it) if it.from.iter().all(is_dual));
                 let columns = subquery.rows.outputs.iter().enumerate().map(|(at, output)| {
                     let ty = output.ty.clone().with_nullable(true);
+                    if is_bare && is_one_call(&subquery) {
+                        return output.with_type(ty);
+                    }
                     let column = Expr::new(Op::Scalar(subquery.clone(), at), Vec::new(), ty);
                     if is_bare { column } else { without_labels(column) }
                 });
@@ -116,6 +119,13 @@ impl<'a> Binder<'a> {
         args.push(otherwise.map_or(Ok(Expr::null()), |result| self.expression(result))?);
         self.conditional(args, "case")
     }
+}
+
+/// Returns whether a subquery without tables has no clause, and only an expression that calls a
+/// stored function. Its result must not be kept for later rows.
+fn is_one_call(subquery: &Subquery) -> bool {
+    matches!(subquery.rows.node.operator, crate::plan::Operator::Values { ref rows, .. } if rows.len() == 1)
+        && matches!(&subquery.rows.outputs[..], [only] if only.calls_function())
 }
 
 fn is_dual(from: &ast::Joins) -> bool {
@@ -155,11 +165,11 @@ pub(super) fn without_json(operands: Vec<Expr>) -> Vec<Expr> {
 
 /// Returns an expression for the first use of `expr`, and one for later uses of the same value.
 fn once(expr: Expr) -> (Expr, Expr) {
-    if !expr.volatile {
+    if !expr.volatile && !expr.calls_function() {
         return (expr.clone(), expr);
     }
     let (id, ty) = (CacheId::new(), expr.ty.clone());
-    let kept = Expr::with_volatility(Op::Kept(id), Vec::new(), ty.clone(), true);
+    let kept = Expr::with_volatility(Op::Kept(id), Vec::new(), ty.clone(), expr.volatile);
     (Expr::new(Op::Keep(id), vec![expr], ty), kept)
 }
 

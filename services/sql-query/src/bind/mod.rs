@@ -157,6 +157,9 @@ struct Dependencies {
     /// The slots that it reads and that belong to something else.
     outer: Vec<Slot>,
     volatile: bool,
+    /// Whether it cannot be merged into the query that uses it. As in MySQL, that holds for what is
+    /// volatile, except for stored functions.
+    is_materialized: bool,
 }
 
 impl<'a> Binder<'a> {
@@ -217,6 +220,8 @@ impl<'a> Binder<'a> {
     ) -> Result<(T, Dependencies)> {
         let first_own = self.bindings.slots.count();
         let (mark, volatile_count) = (self.bindings.resolved.len(), self.bindings.volatile_count);
+        let built_in = |it: &Bindings| it.volatile_count - it.volatile_stored_count;
+        let built_in_before = built_in(&*self.bindings);
         let bound = bind(self)?;
         // An aggregate in a subquery may belong to an enclosing query.
         let is_outer = |slot: &Slot| {
@@ -227,7 +232,8 @@ impl<'a> Binder<'a> {
         outer.sort_unstable();
         outer.dedup();
         let volatile = self.bindings.volatile_count > volatile_count;
-        Ok((bound, Dependencies { outer, volatile }))
+        let is_materialized = built_in(&*self.bindings) > built_in_before;
+        Ok((bound, Dependencies { outer, volatile, is_materialized }))
     }
 
     /// Binds one level of a query, within the limits on size and depth.
@@ -250,7 +256,7 @@ impl<'a> Binder<'a> {
     }
 
     fn plan_subquery(&mut self, block: Block, dependencies: Dependencies) -> Arc<Subquery> {
-        let Dependencies { outer, volatile } = dependencies;
+        let Dependencies { outer, volatile, .. } = dependencies;
         let rows = plan_block(block, !outer.is_empty(), &mut self.bindings.slots);
         Arc::new(Subquery { id: CacheId::new(), rows, outer, volatile })
     }

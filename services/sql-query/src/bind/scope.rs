@@ -252,7 +252,9 @@ impl<'a> Binder<'a> {
         if aggregated && scope.in_aggregate {
             return Err(Error::new(1111, "Invalid use of group function"));
         }
-        if expr.volatile && !windowed {
+        // The column of a merged view is a key as it is, so that its other uses are found to be one.
+        let is_column = || scope.fields.iter().any(|field| field.item.expr.is_same(&expr));
+        if expr.volatile && !windowed && !(scope.clause == Clause::Group && is_column()) {
             let slot = self.bindings.slots.allocate_used();
             scope.items[at].expr = Expr::slot(slot, expr.ty.clone());
             let early = scope.clause == Clause::Group || scope.in_aggregate;

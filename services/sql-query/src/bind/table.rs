@@ -169,7 +169,7 @@ impl<'a> Binder<'a> {
         database: &str,
     ) -> Result<Joined> {
         // MySQL's FOR UPDATE reaches only into a view that it merges. Only views have a database.
-        if database.is_empty() || dependencies.volatile {
+        if database.is_empty() || dependencies.is_materialized {
             block.from.shield_from_locks();
         }
         let (joined, items) = if is_mergeable(&block, &dependencies) {
@@ -202,10 +202,10 @@ pub(super) fn is_mergeable(block: &Block, dependencies: &Dependencies) -> bool {
         _ => true,
     };
     let sources = block.from.sources();
-    block.is_simple()
+    block.only_projects()
         && block.order.is_empty()
         && block.items.iter().all(|item| item.expr.size <= MERGED_SIZE_MAX)
-        && !dependencies.volatile
+        && !dependencies.is_materialized
         && !sources.is_empty()
         && sources.iter().all(is_planned_once)
 }

@@ -138,8 +138,6 @@ impl Binder<'_> {
         // Earlier releases stored no collation, and used the reader's.
         let readers = Some(self.cx.collation).filter(|it| it.charset() == Charset::Utf8mb4);
         let collation = view.collation.or(readers).unwrap_or(Collation::DEFAULT);
-        let built_in = |it: &Bindings| it.volatile_count - it.volatile_stored_count;
-        let built_in_before = built_in(&*self.bindings);
         let bound = self.tracked(|outer| {
             let session = outer.session.as_deref_mut().map(|session| session as _);
             let mut binder = Binder::new(session, outer.cx, outer.bindings);
@@ -156,11 +154,8 @@ impl Binder<'_> {
             block.items = items.collect::<Option<_>>().ok_or_else(|| view.invalid())?;
         }
         rename(&mut block.items, view.columns.iter())?;
-        // As in MySQL, a stored function in a condition does not keep the view from being merged.
-        dependencies.volatile &= built_in(&*self.bindings) > built_in_before
-            || block.items.iter().any(|item| item.expr.volatile);
-        // What is volatile is not merged, and so cannot be written.
-        dependencies.volatile |= view.materialized;
+        // What is not merged cannot be written.
+        dependencies.is_materialized |= view.materialized;
         if view.checks_writes {
             let sources = block.from.sources();
             let always = || Expr::constant(Value::Int(1), Type::boolean());

@@ -59,6 +59,7 @@ impl<'a> Binder<'a> {
         }
         let columns =
             self.insert_columns(insert, &target).and_then(|c| c.ok_or_else(not_insertable))?;
+        let named_before = std::mem::take(&mut self.bindings.named);
         let (rows, updates) = match &insert.source {
             InsertSource::Rows(rows) => {
                 self.targets = vec![(target.table.id, name.name.clone())];
@@ -71,8 +72,12 @@ impl<'a> Binder<'a> {
                 self.insert_select(insert, query, &columns, &target, existing)?
             }
         };
+        let read = self.bindings.named.clone();
+        self.bindings.named.extend(named_before);
         let changes_rows = insert.replace || updates.is_some();
         let mut writer = self.writer(&target, changes_rows)?;
+        let changes = writer.tables().any(|(it, written)| written && read.contains_key(&it.id));
+        writer.changes_source = changes;
         writer.replaceable = Expr::all(from.conditions.clone()).map(|condition| ViewCheck {
             view: name.clone(),
             first: target.slots.start,
@@ -132,6 +137,7 @@ impl<'a> Binder<'a> {
                 row.iter().zip(columns).map(|(value, &at)| self.assigned(value, target, at));
             bound.push(values.collect::<Result<Vec<_>>>()?);
         }
+        self.bindings.calls.extend(insert.bulk.iter().flat_map(|bulk| &bulk.calls));
         if let (Some(bulk), Some(_)) = (&insert.bulk, &self.bindings.seen) {
             for chunk in bulk.chunks() {
                 bulk_rows(chunk, bulk.mode, &target.table, columns, self.cx, self.bindings)?;
@@ -448,6 +454,7 @@ pub(crate) fn bulk_rows(
 ) -> Result<(Vec<Vec<Option<Expr>>>, Charge)> {
     let (rows, charge) = parse_rows(chunk, mode)?;
     let (mut binder, mut bound) = (Binder::new(None, cx, bindings), Vec::new());
+    binder.scopes.push(Scope::new(Clause::Assignment));
     let target = Written { table: table.clone(), slots: 0..0 };
     for row in &rows {
         let values =

@@ -34,7 +34,7 @@ use sql_types::{Context, Error, Result, Value, key};
 use tokio::time::Instant;
 
 use crate::bind::with_stack;
-use crate::expr::{CacheId, Expr, Slot};
+use crate::expr::{CacheId, Expr, Op, Slot};
 use crate::fulltext::Searches;
 use crate::plan::{Limit, Node, Operator, SortKey};
 use crate::session::{Environment, Session, Settings};
@@ -146,8 +146,16 @@ impl<'a> Run<'a> {
 
     /// Returns the count and the offset.
     pub fn limit(&mut self, limit: &Limit) -> Result<(u64, u64)> {
-        let offset = limit.offset.as_ref().map_or(Ok(0), |offset| self.count(offset, "LIMIT"))?;
-        Ok((self.count(&limit.count, "LIMIT")?, offset))
+        let mut number = |number: &Expr| match number.op {
+            // MySQL reads a program's variable as unsigned, and NULL as 0.
+            Op::Local(_) => match self.compute(number)? {
+                Value::Null => Ok(0),
+                value => value.to_i128(self.cx).map(|it| it.try_into().unwrap_or(u64::MAX)),
+            },
+            _ => self.count(number, "LIMIT"),
+        };
+        let offset = limit.offset.as_ref().map_or(Ok(0), &mut number)?;
+        Ok((number(&limit.count)?, offset))
     }
 
     /// Returns how many rows must be produced for a limit.

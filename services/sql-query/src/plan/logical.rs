@@ -27,15 +27,19 @@ pub(crate) struct Block {
 }
 
 impl Block {
-    /// Returns whether it only joins, filters and projects.
+    /// Returns whether it only joins, filters and projects, and has no volatile item.
     pub fn is_simple(&self) -> bool {
+        self.only_projects() && !self.items.iter().any(|item| item.expr.volatile)
+    }
+
+    /// Returns whether it only joins, filters and projects.
+    pub fn only_projects(&self) -> bool {
         self.grouping.is_none()
             && self.having.is_none()
             && self.windows.is_empty()
             && self.early.is_empty()
             && !self.distinct
             && self.limit.is_none()
-            && !self.items.iter().any(|item| item.expr.volatile)
     }
 }
 

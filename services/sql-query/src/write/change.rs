@@ -2,9 +2,11 @@
 //!
 //! The statement first finds and locks all its rows and computes their new values, and only then
 //! writes them. So it never meets its own changes. If triggers or stored functions may run, an
-//! update of one table computes the values of each row just before it writes that row.
+//! update of one table computes the values of each row just before it writes that row. If the
+//! statement calls a stored function, that must see the rows written so far, as in MySQL. So a
+//! statement on one table then writes each row as soon as it has found it.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use sql_types::{Error, Result, Value};
@@ -17,8 +19,9 @@ use crate::exec::memory::row_bytes;
 use crate::exec::sorter::{Sorted, Sorter};
 use crate::exec::{Cursor, Run};
 use crate::expr::Slot;
-use crate::plan::Node;
-use crate::programs::{Timing, TriggerEvent};
+use crate::layout::PRIMARY;
+use crate::plan::{Node, Operator, Scan};
+use crate::programs::{Timing, TriggerEvent, is_about_one_row};
 use crate::session::Outcome;
 
 const AMBIGUOUS: &str = "statement events whose join gives one row different values; set \
@@ -46,30 +49,10 @@ impl ChangePlan {
         if run.settings.safe_updates {
             safe_updates::check(self)?;
         }
-        let (found, matched) = self.find(run).await?;
-        let mut changed = 0;
-        for (at, (target, mut rows)) in self.targets.iter().zip(found).enumerate() {
-            let cascades_back =
-                target.writer.targets.iter().flat_map(|t| &t.children).any(|c| c.target == OWN);
-            let mut pass = Pass {
-                plan: self,
-                target,
-                editor: Editor::new(&target.writer),
-                ids: Ids::new(target.writer.own().table()),
-                reloads: at > 0 || cascades_back || self.runs_programs(target),
-                number: 0,
-            };
-            loop {
-                let batch = rows.next_batch(if pass.reloads { 1 } else { BATCH_ROWS })?;
-                if batch.is_empty() {
-                    break;
-                }
-                changed += pass.write(batch, run).await?;
-            }
-            if let Some(ids) = &mut pass.ids {
-                ids.flush(run).await?;
-            }
-        }
+        let (matched, changed) = match &self.targets[..] {
+            [target] if self.interleaves(target) => Box::pin(self.interleave(target, run)).await?,
+            _ => self.find_and_write(run).await?,
+        };
         if self.deletes {
             return Ok(Outcome { affected_rows: changed, ..Outcome::default() });
         }
@@ -79,6 +62,67 @@ impl ChangePlan {
             info: format!("Rows matched: {matched}  Changed: {changed}  Warnings: {warnings}"),
             ..Outcome::default()
         })
+    }
+
+    /// Returns how many rows were found, and how many were changed.
+    async fn find_and_write(&self, run: &mut Run<'_>) -> Result<(u64, u64)> {
+        let mut found: Vec<_> =
+            self.targets.iter().map(|_| Sorter::new(&run.memory, None)).collect();
+        let matched = match self.find(&mut found, run).await {
+            // A handler in a function or a trigger goes on with the rows before this one.
+            Err(it) if run.settings.enclosing.is_some() && !self.joins && is_about_one_row(&it) => {
+                Err(it)
+            }
+            matched => Ok(matched?),
+        };
+        let found = found.into_iter().map(Sorter::finish).collect::<Result<Vec<Sorted>>>()?;
+        let mut changed = 0;
+        for (at, (target, mut rows)) in self.targets.iter().zip(found).enumerate() {
+            let mut pass = Pass::new(self, target, at > 0);
+            loop {
+                let batch = rows.next_batch(if pass.reloads { 1 } else { BATCH_ROWS })?;
+                if batch.is_empty() {
+                    break;
+                }
+                changed += pass.write(batch, run).await?;
+            }
+            pass.finish(run).await?;
+        }
+        Ok((matched?, changed))
+    }
+
+    /// MySQL too finds all rows first if the statement assigns a column of the index that it reads.
+    fn interleaves(&self, target: &ChangeTarget) -> bool {
+        let is_assigned = |column| target.assignments.iter().any(|it| it.column == column);
+        let keeps_keys = |scan: &Scan| {
+            let indexes = scan.probes.iter().map(|probe| probe.index).chain([PRIMARY]);
+            !indexes.flat_map(|at| &scan.layout.indexes[at].parts).any(|it| is_assigned(it.column))
+        };
+        target.writer.calls_functions
+            && !self.joins
+            && only_scan(&self.node).is_some_and(keeps_keys)
+    }
+
+    /// Like `find_and_write`, but writes each row before it looks for the next.
+    async fn interleave(&self, target: &ChangeTarget, run: &mut Run<'_>) -> Result<(u64, u64)> {
+        let (mut cursor, mut pass) = (Cursor::new(&self.node), Pass::new(self, target, false));
+        // A trigger or a generated column may move a row to where the scan has yet to come.
+        let (mut written, mut reservation) = (HashSet::<Bytes>::new(), run.memory.reserve());
+        let (mut matched, mut changed) = (0, 0);
+        let last = target.first + target.writer.own().table().columns.len();
+        while cursor.next(run).await? {
+            if matches!(&run.slots[last], Value::Binary(key) if written.contains(&key[..])) {
+                continue;
+            }
+            matched += 1;
+            let row = run.slots[target.first..=last].to_vec();
+            changed += pass.write(vec![row], run).await?;
+            if let Some(key) = pass.last_key.take() {
+                reservation.require(row_bytes(&key, &[]), "the keys of the changed rows")?;
+                written.insert(Bytes::copy_from_slice(&key));
+            }
+        }
+        pass.finish(run).await.map(|()| (matched, changed))
     }
 
     fn runs_programs(&self, target: &ChangeTarget) -> bool {
@@ -91,11 +135,10 @@ impl ChangePlan {
         !self.joins && self.runs_programs(target)
     }
 
-    /// Returns the rows of each target, and their number. Each row is its old values, its key, and
-    /// the values of the assignments.
-    async fn find(&self, run: &mut Run<'_>) -> Result<(Vec<Sorted>, u64)> {
-        let mut found: Vec<_> =
-            self.targets.iter().map(|_| (Sorter::new(&run.memory, None), HashMap::new())).collect();
+    /// Collects the rows of each target, and returns their number. Each row is its old values, its
+    /// key, and the values of the assignments.
+    async fn find(&self, found: &mut [Sorter], run: &mut Run<'_>) -> Result<u64> {
+        let mut found: Vec<_> = found.iter_mut().map(|rows| (rows, HashMap::new())).collect();
         let (mut cursor, mut reservation, mut matched) =
             (Cursor::new(&self.node), run.memory.reserve(), 0);
         while cursor.next(run).await? {
@@ -134,7 +177,19 @@ impl ChangePlan {
                 rows.push(Bytes::new(), row)?;
             }
         }
-        Ok((found.into_iter().map(|(rows, _)| rows.finish()).collect::<Result<_>>()?, matched))
+        Ok(matched)
+    }
+}
+
+/// Returns the scan of a plan that reads one table, and passes each row on as it comes.
+fn only_scan(node: &Node) -> Option<&Scan> {
+    match &node.operator {
+        Operator::Scan(scan) => Some(scan),
+        Operator::Filter { input, .. }
+        | Operator::Guard { input, .. }
+        | Operator::Project { input, .. }
+        | Operator::Limit { input, .. } => only_scan(input),
+        _ => None,
     }
 }
 
@@ -147,9 +202,32 @@ struct Pass<'p> {
     /// Whether a row may have changed since it was found, by a cascade or through another target.
     reloads: bool,
     number: u64,
+    /// The key that the last updated row has now.
+    last_key: Option<Bytes>,
 }
 
-impl Pass<'_> {
+impl<'p> Pass<'p> {
+    fn new(plan: &'p ChangePlan, target: &'p ChangeTarget, follows_another: bool) -> Pass<'p> {
+        let mut children = target.writer.targets.iter().flat_map(|it| &it.children);
+        let cascades_back = children.any(|child| child.target == OWN);
+        Pass {
+            plan,
+            target,
+            editor: Editor::new(&target.writer),
+            ids: Ids::new(target.writer.own().table()),
+            reloads: follows_another || cascades_back || plan.runs_programs(target),
+            number: 0,
+            last_key: None,
+        }
+    }
+
+    async fn finish(&mut self, run: &mut Run<'_>) -> Result<()> {
+        match &mut self.ids {
+            Some(ids) => ids.flush(run).await,
+            None => Ok(()),
+        }
+    }
+
     /// Returns how many rows it changed.
     async fn write(&mut self, batch: Vec<Vec<Value>>, run: &mut Run<'_>) -> Result<u64> {
         self.editor.clear();
@@ -175,6 +253,7 @@ impl Pass<'_> {
                 Box::pin(self.editor.fire(Timing::After, change, run)).await?;
             }
             changed += 1;
+            self.last_key = change.new.map(|new| new.row.key.clone());
             if let (Some(ids), Some(old), Some(new)) = (&mut self.ids, change.old, change.new)
                 && old.row.values[ids.column] != new.row.values[ids.column]
             {

@@ -12,6 +12,7 @@ mod finder;
 mod foreign;
 mod ids;
 mod insert;
+mod interleaved;
 mod maintenance;
 mod messages;
 mod postings;
@@ -76,6 +77,8 @@ pub struct TableWriter {
     pub(crate) slot_count: usize,
     /// Whether its statement calls a stored function.
     pub(crate) calls_functions: bool,
+    /// Whether it may change a table that the query of its INSERT reads.
+    pub(crate) changes_source: bool,
     triggers: Vec<Trigger>,
     /// The table itself, and then those that its foreign keys can reach.
     targets: Vec<Target>,
@@ -164,6 +167,7 @@ impl TableWriter {
             replaceable: None,
             slot_count: 0,
             calls_functions: false,
+            changes_source: false,
             triggers: Vec::new(),
             targets,
         })

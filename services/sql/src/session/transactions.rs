@@ -10,7 +10,7 @@ use crate::syntax::replication::{Command, Transfer};
 use crate::syntax::{Control, Maintenance, Statement};
 use crate::variables::Variables;
 use sql_query::schema::TableName;
-use sql_query::store_error;
+use sql_query::{is_about_one_row, store_error};
 use sql_store::{Isolation, Savepoint, Transaction};
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;
@@ -329,14 +329,6 @@ pub fn commit_error(error: sql_store::Error) -> Error {
         error if error.ends_transaction() || matches!(error, Unknown(_)) => store_error(error),
         error => store_error(Aborted(format!("it was rolled back, because {error}"))),
     }
-}
-
-/// Whether an error has refused one row, and has left those before it whole. MySQL keeps these if a
-/// handler in a function or a trigger takes the error.
-fn is_about_one_row(error: &Error) -> bool {
-    const CODES: [u16; 12] =
-        [1048, 1062, 1264, 1265, 1292, 1364, 1366, 1369, 1406, 1451, 1452, 3819];
-    error.signal.is_some() || CODES.contains(&error.code)
 }
 
 pub fn read_only_error() -> Error {

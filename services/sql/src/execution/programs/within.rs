@@ -31,7 +31,9 @@ impl sql_query::Programs for Session {
         let frame = self.programs.frame.as_mut();
         let frame = frame.ok_or_else(|| Error::internal("no stored program runs"))?;
         let name = &frame.code.variables[local].name;
-        let value = sql_query::store_local((value, ty), type_of(frame, local)?, name, cx)?;
+        let value = sql_query::store_local((value, ty), type_of(frame, local)?, name, cx);
+        // As in MySQL, a handler finds the variable NULL.
+        let value = value.or_else(|error| frame.put(local, Value::Null).and(Err(error)))?;
         frame.is_assigned[local] = true;
         frame.put(local, value)
     }
