@@ -19,8 +19,7 @@ KNOWN = [
     ("ALTER TABLE .* ADD INDEX", "INDEX|but ALTER", "1142", "ok"),
     # ALL on a table includes LOCK TABLES.
     ("LOCK TABLES", "ALL on tables", "1044", "ok"),
-    # PROCESS and REPLICATION CLIENT are one privilege, and a replica may read its source's state.
-    (".*processlist", "REPLICATION CLIENT", "0_rows", "1_rows"),
+    # PROCESS includes REPLICATION CLIENT, and a replica may read its source's state.
     ("SHOW (BINARY LOGS|REPLICA STATUS)", "PROCESS|REPLICATION SLAVE", "1227", "ok"),
     # Users are not rows of a database `mysql`.
     ("ALTER USER|SHOW GRANTS FOR", r"\*\.\*", "ok|1141", "1227|1142"),

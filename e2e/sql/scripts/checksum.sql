@@ -59,3 +59,6 @@ b> START TRANSACTION;
 b> DELETE FROM fixed;
 b> ROLLBACK;
 b> SHOW SESSION STATUS WHERE Variable_name IN ('Com_select', 'Com_insert', 'Com_delete', 'Com_begin', 'Com_rollback', 'Com_commit');
+CREATE TABLE virtual_between (b INT, j INT AS (b + 1), k INT);
+INSERT INTO virtual_between (b, k) VALUES (1, NULL), (NULL, 2);
+CHECKSUM TABLE virtual_between;

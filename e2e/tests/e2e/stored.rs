@@ -122,6 +122,14 @@
 //! CALL note(1, 'green tea'), and CALL note(2, 'fresh milk') in the prepared XA transaction 'open';
 //! the offset 1 of the group billing; the user app with REQUIRE SSL and the default role reader
 //! ```
+//!
+//! `sql-5`, SQL's catalog format 5, has only this:
+//!
+//! ```text
+//! shop.places with POINT(59.9 10.7) in a column of SRID 4326 that has a SPATIAL index, committed
+//! together with the message `opened` for the topic orders; the function origin, which returns a
+//! POINT; the user dumper with RELOAD
+//! ```
 
 use std::path::Path;
 use std::process::Command;
@@ -150,6 +158,24 @@ fn programs_searches_partitions_roles_and_messages_open_whole() {
     }
     let messages = output_of(&dev, &["topic", "consume", "orders"]);
     assert_eq!(messages, "green tea\nfresh milk\nbrown bread\n");
+}
+
+#[test]
+fn spatial_columns_and_narrow_privileges_open_whole() {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/stored/sql-5.tar.gz");
+    let dev = Dev::start_with(&stored);
+    let place = "ST_SRID(POINT(10.7, 59.9), 4326)";
+    for (query, stored) in [
+        (&*format!("SELECT ST_AsText(p) FROM shop.places WHERE p = {place}"), "POINT(59.9 10.7)"),
+        ("SHOW CREATE TABLE shop.places", "point NOT NULL /*!80003 SRID 4326 */"),
+        ("SHOW CREATE TABLE shop.places", "SPATIAL KEY `p` (`p`)"),
+        ("SHOW CREATE FUNCTION shop.origin", "RETURNS point"),
+        ("SHOW GRANTS FOR dumper", "GRANT RELOAD ON"),
+        ("SELECT CONCAT(COUNT(*), ' message') FROM underpin_topics.orders", "1 message"),
+    ] {
+        let found = output_of(&dev, &["sql", query]);
+        assert!(found.contains(stored), "{query}: {found}");
+    }
 }
 
 #[test]

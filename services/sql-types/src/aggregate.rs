@@ -2,6 +2,7 @@
 
 use crate::decimal::SCALE_MAX;
 use crate::functions::{bit_pattern, combine_bytes, json_name, json_value};
+use crate::geometry::no_geojson;
 use crate::types::common_collation;
 use crate::work::{Meter, spend};
 use crate::{Coercibility, Comparator, Context, Decimal, Error, Json, Kind, Result, Type, Value};
@@ -89,7 +90,12 @@ impl Aggregate {
     /// its separator.
     pub fn resolve(name: &str, arguments: &[Type], cx: &Context) -> Result<Aggregate> {
         let name = name.to_ascii_lowercase();
+        let is_spatial = arguments.iter().any(Type::is_spatial);
         let (mut ty, empty) = match (name.as_str(), arguments) {
+            ("json_arrayagg" | "json_objectagg", _) if is_spatial => return Err(no_geojson()),
+            (other, _) if is_spatial && !matches!(other, "count" | "group_concat") => {
+                return Err(Error::wrong_arguments(other));
+            }
             ("count", _) => (Type::integer(20, false).not_null(), State::Count),
             ("sum" | "avg", [argument]) => sum(argument, name == "avg", cx),
             ("min" | "max", [argument]) => {

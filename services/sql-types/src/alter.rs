@@ -24,7 +24,9 @@ pub fn alter(
     row: u64,
     cx: &Context,
 ) -> Result<Value> {
-    if value.is_null() && to.kind == Kind::Timestamp && !to.nullable {
+    if value.is_null() && to.is_spatial() && !to.nullable {
+        return Err(Error::new(1138, "Invalid use of NULL value"));
+    } else if value.is_null() && to.kind == Kind::Timestamp && !to.nullable {
         cx.warn(Error::new(1138, "Invalid use of NULL value"))?;
         return Ok(Value::Timestamp(DateTime::from_unix_micros(cx.now_micros).truncate(to.scale)));
     } else if value.is_null() || from.kind == to.kind {

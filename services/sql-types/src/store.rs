@@ -15,6 +15,10 @@ pub fn store(value: Value, to: &Type, column: &str, row: u64, cx: &Context) -> R
         return Ok(value);
     }
     work::spend(20 + value.string_bytes())?;
+    if let Some(spatial) = to.spatial {
+        let bytes = value.to_bytes(cx);
+        return spatial.check(&bytes, column).map(|()| Value::Binary(bytes));
+    }
     let target = Target { ty: to, column, row, cx };
     match to.kind {
         Kind::Null => Ok(Value::Null),

@@ -59,6 +59,30 @@ pub const REPLICATE: Action =
 pub const ADMIN: Action =
     action("admin", "Use SET GLOBAL, KILL and FLUSH, and write despite read_only; on server", true);
 
+pub const CREATE_VIEW: Action = action("createview", "Create the view DATABASE.TABLE", true);
+pub const MONITOR: Action =
+    action("monitor", "See the state of the binlog and of replication; on server", false);
+pub const RELOAD: Action = action("reload", "Use FLUSH, also WITH READ LOCK; on server", true);
+pub const CONNECTIONS: Action =
+    action("connections", "KILL any session, and write despite read_only; on server", true);
+pub const VARIABLES: Action =
+    action("variables", "Use SET GLOBAL, and set sql_log_bin; on server", true);
+pub const ANY_DEFINER: Action =
+    action("anydefiner", "Name any account as a DEFINER; on server", true);
+pub const RECOVER: Action =
+    action("recover", "See and finish the XA branches of all users; on server", true);
+
+/// The actions that another one includes, each with that other one.
+const INCLUDED: [(Action, Action); 7] = [
+    (CREATE_VIEW, CREATE),
+    (MONITOR, PROCESS),
+    (RELOAD, ADMIN),
+    (CONNECTIONS, ADMIN),
+    (VARIABLES, ADMIN),
+    (ANY_DEFINER, ADMIN),
+    (RECOVER, ADMIN),
+];
+
 pub const ACTIONS: &[Action] = &[
     SELECT,
     INSERT,
@@ -80,6 +104,13 @@ pub const ACTIONS: &[Action] = &[
     PROCESS,
     REPLICATE,
     ADMIN,
+    CREATE_VIEW,
+    MONITOR,
+    RELOAD,
+    CONNECTIONS,
+    VARIABLES,
+    ANY_DEFINER,
+    RECOVER,
 ];
 
 /// It allows nothing. It is no rule of `sql`, so that earlier releases do not take it for a grant.
@@ -90,18 +121,29 @@ const STRICT: Action = action("strict", "", false);
 pub const SERVER: &str = "server";
 pub const INFORMATION_SCHEMA: &str = "information_schema";
 
-/// The actions that make a table visible to a user.
-const ON_TABLES: [Action; 11] =
-    [SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES, SHOW_VIEW, TRIGGER];
+/// The actions that make a table visible to a user. CREATE does so by including CREATE VIEW.
+const ON_TABLES: [Action; 11] = [
+    SELECT,
+    INSERT,
+    UPDATE,
+    DELETE,
+    CREATE_VIEW,
+    DROP,
+    ALTER,
+    INDEX,
+    REFERENCES,
+    SHOW_VIEW,
+    TRIGGER,
+];
 
-/// MySQL's privileges with their actions. The first name of an action is the one that is shown.
+/// MySQL's privileges with their actions.
 pub const PRIVILEGES: &[(&str, Action)] = &[
     ("SELECT", SELECT),
     ("INSERT", INSERT),
     ("UPDATE", UPDATE),
     ("DELETE", DELETE),
     ("CREATE", CREATE),
-    ("CREATE VIEW", CREATE),
+    ("CREATE VIEW", CREATE_VIEW),
     ("DROP", DROP),
     ("REFERENCES", REFERENCES),
     ("INDEX", INDEX),
@@ -115,14 +157,14 @@ pub const PRIVILEGES: &[(&str, Action)] = &[
     ("EVENT", EVENT),
     ("TRIGGER", TRIGGER),
     ("PROCESS", PROCESS),
-    ("REPLICATION CLIENT", PROCESS),
+    ("REPLICATION CLIENT", MONITOR),
     ("REPLICATION SLAVE", REPLICATE),
     ("SUPER", ADMIN),
-    ("RELOAD", ADMIN),
-    ("XA_RECOVER_ADMIN", ADMIN),
-    ("SET_ANY_DEFINER", ADMIN),
-    ("CONNECTION_ADMIN", ADMIN),
-    ("SYSTEM_VARIABLES_ADMIN", ADMIN),
+    ("RELOAD", RELOAD),
+    ("XA_RECOVER_ADMIN", RECOVER),
+    ("SET_ANY_DEFINER", ANY_DEFINER),
+    ("CONNECTION_ADMIN", CONNECTIONS),
+    ("SYSTEM_VARIABLES_ADMIN", VARIABLES),
 ];
 
 /// The privileges that everybody has.
@@ -422,7 +464,7 @@ impl Access {
         if self.authorize(action, &resource_of(table)) {
             return Ok(());
         }
-        let verb = if *action == SHOW_VIEW { "SHOW VIEW" } else { &action.name.to_uppercase() };
+        let verb = &action.name.to_uppercase().replace("VIEW", " VIEW");
         Err(self.table_denied(verb, &table.name))
     }
 
@@ -461,7 +503,13 @@ impl Access {
         let may = |caller| {
             self.context.may(caller, action, resource) || self.role_allows(caller, action, resource)
         };
-        self.caller.as_ref().is_none_or(may)
+        self.caller.as_ref().is_none_or(may) || self.wider(action, resource).is_some()
+    }
+
+    /// The action that includes this one, if the user has it.
+    fn wider(&self, action: &Action, resource: &str) -> Option<Action> {
+        let (_, wider) = INCLUDED.into_iter().find(|(own, _)| own == action)?;
+        self.allows(&wider, resource).then_some(wider)
     }
 
     fn role_allows(&self, caller: &Caller, action: &Action, resource: &str) -> bool {
@@ -476,7 +524,9 @@ impl Access {
 
     fn authorize(&self, action: &Action, resource: &str) -> bool {
         let Some(caller) = &self.caller else { return true };
-        if !self.role_allows(caller, action, resource) {
+        if let Some(wider) = self.wider(action, resource) {
+            return self.authorize(&wider, resource);
+        } else if !self.role_allows(caller, action, resource) {
             return self.context.authorize(caller, action, resource).is_ok();
         }
         if action.audited {
@@ -516,7 +566,7 @@ pub fn routine_parts(resource: &str) -> Option<(String, String, String)> {
 
 /// The databases of a resource as GRANT names them. Beside a wildcard, `_` is shown not to be one.
 pub fn database_pattern(part: &str) -> String {
-    let name = unescape(&part.replace('*', "%25"));
+    let name = Vec::from_iter(part.split('*').map(|it| unescape(it).replace('%', "\\%"))).join("%");
     if part.contains('*') { name.replace('_', "\\_") } else { name }
 }
 

@@ -1,4 +1,5 @@
-//! FULLTEXT indexes and partitions in replication, dumps, backups and crashes, and beside MySQL.
+//! FULLTEXT indexes, spatial columns and partitions in replication, dumps, backups and crashes, and
+//! beside MySQL.
 
 use super::servers::{Client, MySql, PATIENCE, Underpin, output, text};
 use super::{BY_GTID, LEDGER};
@@ -16,6 +17,10 @@ CREATE TABLE docs (id INT PRIMARY KEY, s TEXT, z TEXT, FULLTEXT (s)) ENCRYPTION 
 INSERT INTO docs VALUES (1, 'ripe pear', '数据库'), (2, 'plum jam', '仓库'), (3, 'pear tart', NULL);
 ALTER TABLE docs ADD FULLTEXT (z) WITH PARSER ngram;
 DELETE FROM docs WHERE MATCH (s) AGAINST ('tart');
+CREATE TABLE places (g GEOMETRY SRID 0 NOT NULL, name TEXT CHARSET latin1, p POINT, SPATIAL (g));
+INSERT INTO places VALUES (POINT(1, 2), 'é', NULL), (POINT(3, 4), 'b', POINT(5, 6));
+UPDATE places SET g = ST_GeomFromText('LINESTRING(0 0,1 1)'), p = ST_SRID(POINT(7, 8), 4326);
+DELETE FROM places WHERE name = 'b';
 CREATE TABLE days (d DATE PRIMARY KEY) PARTITION BY RANGE (YEAR(d)) \
     (PARTITION a VALUES LESS THAN (2000), PARTITION b VALUES LESS THAN (2010));
 ALTER TABLE days ADD PARTITION (PARTITION c VALUES LESS THAN MAXVALUE);
@@ -39,13 +44,16 @@ fn answers(client: &mut Client, database: &str) -> Vec<String> {
         "SELECT * FROM days PARTITION (c)",
         "SELECT COUNT(*) FROM days",
         "SELECT SUM(n) FROM hashed PARTITION (p2)",
+        "SELECT CONCAT(ST_AsText(g), HEX(name), ST_AsText(p)) FROM places",
     ];
     let mut found = Vec::from_iter(queries.map(|query| client.value(query)));
     assert_eq!(found[..4], ["1", "2", "2015-01-01", "1"]);
-    for table in ["docs", "days", "hashed"] {
+    assert_eq!(found[5], "LINESTRING(0 0,1 1)E9POINT(8 7)");
+    for table in ["docs", "days", "hashed", "places"] {
         assert_eq!(text(&client.rows(&format!("CHECK TABLE {table}"))[0][3]), "OK");
         let shown = text(&client.rows(&format!("SHOW CREATE TABLE {table}"))[0][1]);
-        let lines = shown.lines().filter(|it| it.contains("FULLTEXT") || it.contains("PARTITION"));
+        let words = ["FULLTEXT", "PARTITION", "SPATIAL", "SRID"];
+        let lines = shown.lines().filter(|it| words.iter().any(|word| it.contains(word)));
         found.extend(lines.map(String::from));
     }
     found
@@ -84,21 +92,35 @@ fn indexes_and_partitions_reach_a_replica_and_come_back_from_a_backup() {
 fn deep_a_dropped_partition_goes_whole_although_the_node_is_killed() {
     let mut underpin = Underpin::start(1);
     let (mut client, mut dropper) = (underpin.client(0), underpin.client(0));
-    client.run(
-        "CREATE DATABASE d;
-        CREATE TABLE d.t (n INT PRIMARY KEY) PARTITION BY LIST (n % 2) \
-            (PARTITION even VALUES IN (0), PARTITION odd VALUES IN (1));
-        INSERT INTO d.t WITH RECURSIVE s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s \
-            WHERE n < 199) SELECT a.n * 200 + b.n FROM s a, s b",
-    );
-    std::thread::scope(|scope| {
-        let dropping = scope.spawn(|| dropper.0.query_drop("ALTER TABLE d.t DROP PARTITION even"));
-        let state = "SELECT 1 FROM information_schema.processlist WHERE state LIKE 'altering%'";
-        wait::until("the copy", PATIENCE, || {
-            (dropping.is_finished() || !client.rows(state).is_empty()).then_some(())
-        });
-        underpin.nodes.servers.kill(0);
-    });
+    let mut kill_during_the_statement = || {
+        client.run(
+            "DROP DATABASE IF EXISTS d;
+            CREATE DATABASE d;
+            CREATE TABLE d.t (n INT PRIMARY KEY) PARTITION BY LIST (n % 2) \
+                (PARTITION even VALUES IN (0), PARTITION odd VALUES IN (1));
+            INSERT INTO d.t WITH RECURSIVE s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s \
+                WHERE n < 199) SELECT a.n * 200 + b.n FROM s a, s b",
+        );
+        std::thread::scope(|scope| {
+            let dropping =
+                scope.spawn(|| dropper.0.query_drop("ALTER TABLE d.t DROP PARTITION even"));
+            let state = "SELECT 1 FROM information_schema.processlist WHERE state LIKE 'altering%'";
+            wait::until("the copy", PATIENCE, || {
+                (dropping.is_finished() || !client.rows(state).is_empty()).then_some(())
+            });
+            // The statement cannot end while a transaction that has found a dropped row is open.
+            client.run("BEGIN");
+            let found = client.0.query_first::<u32, _>("SELECT n FROM d.t WHERE n = 39998");
+            let is_under_way = found.is_ok_and(|row| row.is_some());
+            match is_under_way {
+                true => underpin.nodes.servers.kill(0),
+                false => client.run("ROLLBACK"),
+            }
+            assert_eq!(dropping.join().unwrap().is_err(), is_under_way);
+            is_under_way
+        })
+    };
+    assert!((0..10).any(|_| kill_during_the_statement()), "the statement always ended first");
     underpin.nodes.servers.start(0);
     wait::until("the end of the statement", PATIENCE, || {
         let counts = underpin.nodes.try_query(0, "SELECT COUNT(*), SUM(n % 2) FROM d.t").ok()?;

@@ -27,8 +27,12 @@ fn null_bits(table: &Table, row: &[Value]) -> Vec<u8> {
     let varies = |it: &Column| it.ty.is_blob() || matches!(it.ty.kind, Kind::VarChar | Kind::Json);
     // Rows of fixed length begin with a bit that is always set.
     let mut bits = Vec::from_iter((!table.columns.iter().any(varies)).then_some(true));
-    let nullable = table.columns.iter().zip(row).filter(|(column, _)| column.ty.nullable);
-    bits.extend(nullable.map(|(_, value)| value.is_null()));
+    // The bits of virtual columns come last.
+    for is_virtual in [false, true] {
+        let has_bit = |it: &Column| it.ty.nullable && it.is_virtual() == is_virtual;
+        let nullable = table.columns.iter().zip(row).filter(|(column, _)| has_bit(column));
+        bits.extend(nullable.map(|(_, value)| value.is_null()));
+    }
     let byte = |bits: &[bool]| bits.iter().rfold(u8::MAX, |byte, bit| byte << 1 | u8::from(*bit));
     let mut bytes = Vec::from_iter(bits.chunks(8).map(byte));
     if bits.len() % 8 == 0 {

@@ -6,11 +6,11 @@ use super::metadata::{
     SET_LABELS, has_sign,
 };
 use super::table::TableMap;
-use super::value::{BLOB, Format};
+use super::value::{BLOB, Format, GEOMETRY};
 use super::{Decoded, ReadExt, text};
 use base::codec::{DecodeError, Reader};
 use sql_query::schema::TableName;
-use sql_types::{Collation, Kind, Type};
+use sql_types::{Collation, Geometry, Kind, Type};
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -34,7 +34,7 @@ impl Shape {
             ty.nullable = nullable[index / 8] >> (index % 8) & 1 == 1;
             if has_sign(&ty) {
                 ty.unsigned = signs.next().unwrap_or_default();
-            } else if ty.is_string() {
+            } else if ty.is_string() && !ty.is_spatial() {
                 describe_string(&mut ty, &mut fields)?;
             }
             columns.push((text(&field(&mut fields, NAMES)?.packed_bytes()?), ty));
@@ -80,6 +80,7 @@ fn base_type(Format { code, parameters: [first, second] }: Format) -> Decoded<Ty
         (BLOB, 2) => Type::new(Kind::Text),
         (BLOB, 3) => Type::new(Kind::MediumText),
         (BLOB, 4) => Type::new(Kind::LongText),
+        (GEOMETRY, 4) => Type::geometry(Geometry::Any),
         (254, 247) => Type::new(Kind::Enum),
         (254, 248) => Type::new(Kind::Set),
         (254, _) => sized(Kind::Char, u16::from_le_bytes([second, (first ^ 254) >> 4]).into()),

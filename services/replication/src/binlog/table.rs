@@ -378,10 +378,12 @@ fn write_metadata(table: &Table, columns: &[&Column], out: &mut Writer) {
     });
     for (tag, labelled) in [(3, false), (11, true)] {
         field(tag, &|out| {
-            let strings = types().filter(|ty| ty.is_string() && has_labels(ty.kind) == labelled);
+            let strings = types().filter(|ty| ty.is_string() && !ty.is_spatial());
+            let strings = strings.filter(|ty| has_labels(ty.kind) == labelled);
             strings.for_each(|ty| out.packed(ty.collation.id().into()));
         });
     }
+    field(7, &|out| types().filter_map(|ty| ty.spatial).for_each(|it| out.packed(it.class as u64)));
     field(4, &|out| columns.iter().for_each(|column| out.packed_bytes(column.name.as_bytes())));
     for (tag, kind) in [(5, Kind::Set), (6, Kind::Enum)] {
         field(tag, &|out| {

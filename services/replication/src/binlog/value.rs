@@ -9,6 +9,7 @@ use std::sync::Arc;
 pub const JSON: u8 = 245;
 pub const BLOB: u8 = 252;
 pub const STRING: u8 = 254;
+pub const GEOMETRY: u8 = 255;
 const DATETIME_BIAS: u64 = 1 << 39;
 
 /// How a table map describes a column: the number of its type, and that type's parameters.
@@ -23,6 +24,7 @@ impl Format {
     pub fn of(ty: &Type) -> Format {
         let [low, high, ..] = ty.max_bytes().to_le_bytes();
         let (code, parameters) = match ty.kind {
+            _ if ty.is_spatial() => (GEOMETRY, [4, 0]),
             Kind::TinyInt => (1, [0, 0]),
             Kind::SmallInt => (2, [0, 0]),
             Kind::Int => (3, [0, 0]),
@@ -54,7 +56,7 @@ impl Format {
     pub fn parameter_count(code: u8) -> usize {
         match code {
             15 | 16 | 246..=248 | 253 | STRING => 2,
-            4 | 5 | 17..=19 | 242 | 245 | 249..=BLOB | 255 => 1,
+            4 | 5 | 17..=19 | 242 | 245 | 249..=BLOB | GEOMETRY => 1,
             _ => 0,
         }
     }

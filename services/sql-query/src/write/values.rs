@@ -107,7 +107,10 @@ impl Target {
         if !value.is_null() || column.ty.nullable {
             return Ok(value);
         }
-        if place.refuses_null {
+        if column.ty.is_spatial() {
+            // No value can stand in for a geometry.
+            return Err(Error::new(3673, Error::null_in_column(&column.name).message));
+        } else if place.refuses_null {
             return Err(Error::null_in_column(&column.name));
         }
         run.cx.warn(Error::null_in_column(&column.name))?;
@@ -150,6 +153,9 @@ impl Target {
             return Ok(value);
         }
         let column = &self.table().columns[at];
+        if column.ty.is_spatial() {
+            return Err(Error::no_default(&column.name));
+        }
         run.cx.warn(Error::no_default(&column.name))?;
         Ok(column.ty.zero())
     }

@@ -42,6 +42,12 @@ pub enum Cast {
 impl Function {
     /// The function that casts values of the type `from`.
     pub fn cast(from: &Type, to: Cast, cx: &Context) -> Result<Function> {
+        match to {
+            _ if !from.is_spatial() => {}
+            Cast::Binary(_) | Cast::Char(..) => {}
+            Cast::Json => return Err(crate::geometry::no_geojson()),
+            _ => return Err(crate::Error::wrong_arguments("cast")),
+        }
         let digits = |digits: u8| check_precision("CAST", digits.into(), 6).map(|_| digits);
         let (mut ty, body): (Type, Body) = match to {
             Cast::Signed => (Type::integer(20, false).not_null(), |c| Ok((bits(c)? as i64).into())),

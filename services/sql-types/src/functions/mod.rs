@@ -24,6 +24,7 @@ mod regexp_folding;
 mod regexp_pattern;
 mod regexp_stepwise;
 mod regexp_syntax;
+mod spatial;
 mod strings;
 #[cfg(test)]
 mod tests;
@@ -81,6 +82,7 @@ impl Function {
         if !(definition.least..=definition.most).contains(&arguments.len()) {
             return Err(wrong_count(name));
         }
+        spatial::check_arguments(name, arguments)?;
         Function::bind(name, definition, arguments, cx)
     }
 
@@ -298,16 +300,17 @@ static DEFINITIONS: LazyLock<BTreeMap<&str, &Definition>> = LazyLock::new(|| {
         network::FUNCTIONS,
         operand::FUNCTIONS,
         regexp::FUNCTIONS,
+        spatial::FUNCTIONS,
         strings::FUNCTIONS,
     ];
     let all = tables.into_iter().flatten();
     all.flat_map(|function| function.names.split(',').map(move |name| (name, function))).collect()
 });
 
-/// MySQL's functions that are missing here, besides the spatial ones.
+/// MySQL's functions that are missing here, besides most spatial ones.
 const MISSING: &str = "aes_decrypt aes_encrypt benchmark compress extractvalue format_bytes \
     format_pico_time json_schema_valid json_schema_validation_report json_storage_free \
-    json_storage_size linestring load_file name_const point polygon icu_version \
+    json_storage_size load_file name_const icu_version \
     statement_digest statement_digest_text uncompress uncompressed_length updatexml \
     validate_password_strength";
 

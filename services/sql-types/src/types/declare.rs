@@ -97,6 +97,9 @@ impl Type {
 
     /// The name without parameters: `DATA_TYPE` of `information_schema.COLUMNS`.
     pub fn name(&self) -> &'static str {
+        if let Some(spatial) = self.spatial {
+            return spatial.class.name();
+        }
         let string = |text, binary| if self.is_text() { text } else { binary };
         match self.kind {
             Kind::Null => "binary",

@@ -11,7 +11,7 @@ pub use wire::Wire;
 
 use crate::convert::{bits, string};
 use crate::decimal::{PRECISION_MAX, SCALE_MAX};
-use crate::{Charset, Collation, DateTime, Decimal, Error, Result, Time, Value};
+use crate::{Charset, Collation, DateTime, Decimal, Error, Result, Spatial, Time, Value};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -97,6 +97,9 @@ pub struct Type {
     /// The labels of an ENUM or SET.
     #[serde(with = "shared_labels")]
     pub labels: Option<Arc<Vec<String>>>,
+    /// What makes a LONGBLOB a GEOMETRY or one of its subtypes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spatial: Option<Spatial>,
 }
 
 impl Type {
@@ -131,6 +134,7 @@ impl Type {
             collation: if is_text { Collation::DEFAULT } else { Collation::Binary },
             coercibility: Coercibility::Implicit,
             labels: None,
+            spatial: None,
         }
     }
 

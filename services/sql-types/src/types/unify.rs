@@ -1,7 +1,7 @@
 //! The common type and the common collation of several expressions.
 
 use super::{Coercibility, Kind, Type};
-use crate::{Charset, Collation, Error, Result};
+use crate::{Charset, Collation, Error, Geometry, Result};
 
 impl Type {
     /// The result type of CASE, IF, COALESCE or UNION. `operation` appears in error messages.
@@ -16,6 +16,8 @@ impl Type {
             Type { length, scale, ..Type::new(first.kind) }
         } else if all(&|ty| ty.is_numeric() || matches!(ty.kind, Kind::Year | Kind::Bit)) {
             common_number(&known, scale)
+        } else if all(&Type::is_spatial) {
+            Type::geometry(Geometry::Any)
         } else if all(&Type::is_temporal) {
             Type::datetime(scale)
         } else {

@@ -30,6 +30,7 @@ impl Type {
     /// Describes the type to a client that receives text in the collation `results`.
     pub fn wire(&self, results: Collation) -> Wire {
         let code = match self.kind {
+            _ if self.is_spatial() => 255,
             Kind::TinyInt => 1,
             Kind::SmallInt => 2,
             Kind::Int => 3,

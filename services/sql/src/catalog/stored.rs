@@ -15,14 +15,15 @@
 //! The entry of a table has format 2 during its [`Rebuild`]. A node that does not know rebuilds
 //! refuses that format, so it cannot write the table without keeping its change log. The entry of a
 //! stored program has format 4, so that no node of an earlier release writes past a trigger. For the same
-//! reason, it has format 3 if the table has partitions or a FULLTEXT index.
+//! reason, it has format 3 if the table has partitions or a FULLTEXT index. An entry with a spatial
+//! type has format 5, because an earlier release would take that type for a LONGBLOB.
 
 use super::programs::{ProgramKey, StoredProgram};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::{ColumnId, IndexId, Statistics, Table, TableId, TableName, View};
-use sql_types::{Collation, Error, Result, Value};
+use sql_types::{Collation, Error, Result, Type, Value};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -30,6 +31,7 @@ const FORMAT: u8 = 1;
 const REBUILD_FORMAT: u8 = 2;
 const PROGRAM_FORMAT: u8 = 4;
 const SEARCH_FORMAT: u8 = 3;
+const SPATIAL_FORMAT: u8 = 5;
 pub const LOG_LENGTH: u64 = 256;
 pub const GENERATION: Bytes = Bytes::from_static(b"cg");
 pub const ENTRIES: &[u8] = b"ce";
@@ -184,6 +186,21 @@ impl StoredTable {
             || self.table.indexes.iter().any(|index| index.fulltext.is_some())
             || self.rebuild.as_ref().is_some_and(|it| it.alteration.new.has_search_format())
     }
+
+    /// Whether it has a spatial column, or gets one by its rebuild.
+    pub fn has_spatial_format(&self) -> bool {
+        self.table.columns.iter().any(|column| column.ty.is_spatial())
+            || self.rebuild.as_ref().is_some_and(|it| it.alteration.new.has_spatial_format())
+    }
+}
+
+impl StoredProgram {
+    /// Whether a parameter or its result has a spatial type.
+    pub fn has_spatial_format(&self) -> bool {
+        self.routine().is_some_and(|it| {
+            it.parameters.iter().map(|(_, _, ty)| ty).chain(&it.returns).any(Type::is_spatial)
+        })
+    }
 }
 
 impl StoredView {
@@ -206,7 +223,18 @@ impl Key {
 }
 
 impl Record {
+    pub fn has_spatial_format(&self) -> bool {
+        match self {
+            Record::Table(stored) => stored.has_spatial_format(),
+            Record::Program(program) => program.has_spatial_format(),
+            _ => false,
+        }
+    }
+
     pub fn encode(&self) -> Bytes {
+        if self.has_spatial_format() {
+            return encode_as(SPATIAL_FORMAT, self);
+        }
         if let Record::Program(_) = self {
             return encode_as(PROGRAM_FORMAT, self);
         }
@@ -260,12 +288,10 @@ fn encode_as(format: u8, value: &impl Serialize) -> Bytes {
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     match bytes {
-        [FORMAT | REBUILD_FORMAT | SEARCH_FORMAT | PROGRAM_FORMAT, json @ ..] => {
-            serde_json::from_slice(json)
-                .map_err(|error| Error::internal(format!("the SQL catalog is damaged: {error}")))
-        }
+        [FORMAT..=SPATIAL_FORMAT, json @ ..] => serde_json::from_slice(json)
+            .map_err(|error| Error::internal(format!("the SQL catalog is damaged: {error}"))),
         _ => Err(Error::internal(format!(
-            "the SQL catalog has format {:?}, and this node reads up to {PROGRAM_FORMAT}: upgrade it",
+            "the SQL catalog has format {:?}, and this node reads up to {SPATIAL_FORMAT}: upgrade it",
             bytes.first()
         ))),
     }

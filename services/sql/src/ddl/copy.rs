@@ -27,7 +27,8 @@ impl Converter {
         let (sources, targets) = column_pairs(old, new);
         let mut target = Table { foreign_keys: Vec::new(), ..Table::clone(new) };
         for column in target.columns.iter_mut().filter(|it| it.id.0 >= old.next_column_id) {
-            if column.auto_increment.is_none() && column.generated.is_none() {
+            let has_none = column.ty.is_spatial() && !column.ty.nullable;
+            if column.auto_increment.is_none() && column.generated.is_none() && !has_none {
                 column.default.get_or_insert(ColumnDefault::Value(column.absent_value.clone()));
             }
         }

@@ -3,7 +3,7 @@
 
 use super::repair;
 use crate::binlog;
-use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
+use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock, needs_upgrade};
 use crate::session::Session;
 use crate::syntax::change::Change;
 use crate::views;
@@ -121,11 +121,26 @@ impl Operation<'_> {
         database: Option<String>,
         text: &[u8],
     ) -> Result<()> {
+        self.check_readable(&edit).await?;
         binlog::definition(self.session, self.cx, edit.transaction(), (database, text)).await?;
         edit.commit().await?;
         // The statement has succeeded, and the next one catches up if this fails.
         let _ = self.session.refresh().await;
         Ok(())
+    }
+
+    /// Fails if the edit stores the first spatial type while a node may not know those.
+    pub async fn check_readable(&mut self, edit: &Edit) -> Result<()> {
+        let has_spatial = |catalog: &Catalog| {
+            let mut tables = catalog.objects.values().filter_map(|it| it.as_table());
+            tables.any(|it| it.has_spatial_format())
+                || catalog.programs.iter().any(|it| it.has_spatial_format())
+        };
+        let engine = &self.session.engine;
+        let is_readable = engine.knows_spatial().await
+            || !has_spatial(edit.catalog())
+            || has_spatial(&engine.catalog.current());
+        if is_readable { Ok(()) } else { Err(needs_upgrade("Spatial types")) }
     }
 
     pub async fn new_table_id(&self) -> Result<TableId> {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()> {
     let name = op.session.resolve(&statement.name)?;
     check_name(&name.name, 1103, "table")?;
-    op.session.access.require(&access::CREATE, &name)?;
+    op.session.access.require(&access::CREATE_VIEW, &name)?;
     if statement.existing != ExistingView::Forbidden {
         op.session.access.require(&access::DROP, &name)?;
     }
@@ -24,7 +24,7 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
     let named = statement.definer.as_ref().map(|it| user.user_of(it));
     let (definer, account) = match named.filter(|name| name != user.user()) {
         Some(other) if other != user.account_name() => {
-            user.require_on_server(&access::ADMIN)?;
+            user.require_on_server(&access::ANY_DEFINER)?;
             (other.clone(), other)
         }
         _ => (user.user().to_owned(), user.account_name()),

@@ -7,7 +7,7 @@ mod write_counts;
 
 use self::replication::Replication;
 use crate::catalog::{Cache, Catalog};
-use crate::process::{Processes, RELEASE};
+use crate::process::{PROGRAMS_RELEASE, Processes, SPATIAL_RELEASE};
 use crate::scratch::Scratch;
 use crate::settings::MYSQL;
 use crate::statistics::Statistics;
@@ -62,8 +62,10 @@ pub struct Engine {
     pub is_repairing: AtomicBool,
     /// Set when all nodes are known to compute index entries as this one does.
     pub is_upgraded: AtomicBool,
-    /// Set when all nodes are known to be of this release or a later one.
+    /// Set when all nodes are known to be of [`PROGRAMS_RELEASE`] or a later one.
     is_current: AtomicBool,
+    /// The same for [`SPATIAL_RELEASE`].
+    knows_spatial: AtomicBool,
     /// The port that the node tells its clients, once a session has been opened.
     pub port: OnceCell<u16>,
     on_new_catalog: CatalogHook,
@@ -78,7 +80,7 @@ impl Engine {
         let asking = Arc::clone(&processes);
         let is_upgraded: UpgradeCheck = Box::new(move || {
             let asking = Arc::clone(&asking);
-            Box::pin(async move { asking.all_nodes_have(RELEASE).await })
+            Box::pin(async move { asking.all_nodes_have(PROGRAMS_RELEASE).await })
         });
         let delivery = Delivery::start(&store, &context.peers(), context.metrics());
         Arc::new(Engine {
@@ -99,6 +101,7 @@ impl Engine {
             is_repairing: AtomicBool::new(false),
             is_upgraded: AtomicBool::new(false),
             is_current: AtomicBool::new(false),
+            knows_spatial: AtomicBool::new(false),
             port: OnceCell::new(),
             on_new_catalog,
             seen_version: AtomicU64::new(0),
@@ -117,16 +120,23 @@ impl Engine {
         self.port.get_or_init(find).await;
     }
 
-    /// Whether every node can read what this release stores.
+    /// Whether every node can read what [`PROGRAMS_RELEASE`] stores.
     pub async fn is_current(&self) -> bool {
-        let is_so =
-            self.is_current.load(Ordering::Relaxed) || self.processes.all_nodes_have(RELEASE).await;
+        let is_so = self.is_current.load(Ordering::Relaxed)
+            || self.processes.all_nodes_have(PROGRAMS_RELEASE).await;
         self.is_current.fetch_or(is_so, Ordering::Relaxed) || is_so
     }
 
     /// Fails unless that is so. `what` is the feature, in the plural.
     pub async fn require_upgraded(&self, what: &str) -> Result<()> {
         if self.is_current().await { Ok(()) } else { Err(crate::catalog::needs_upgrade(what)) }
+    }
+
+    /// Whether every node can read definitions with spatial types.
+    pub async fn knows_spatial(&self) -> bool {
+        let is_so = self.knows_spatial.load(Ordering::Relaxed)
+            || self.processes.all_nodes_have(SPATIAL_RELEASE).await;
+        self.knows_spatial.fetch_or(is_so, Ordering::Relaxed) || is_so
     }
 
     /// Fails unless every node can read stored programs. That was checked for the first one, so

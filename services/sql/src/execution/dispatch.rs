@@ -116,7 +116,7 @@ fn run_rare<'a>(
             Statement::LockAll => locks::lock_all(session).await?,
             Statement::UnlockTables => locks::unlock_tables(session).await?,
             Statement::Flush => {
-                session.access.require_on_server(&access::ADMIN)?;
+                session.access.require_on_server(&access::RELOAD)?;
                 session.transactions.commit().await?;
             }
             Statement::Kill { query_only, id } => {

@@ -103,7 +103,11 @@ pub fn statistics(table: &Table) -> Vec<Row> {
                 part.prefix.map(i64::from),
                 NULL,
                 if column.ty.nullable { "YES" } else { "" },
-                if index.fulltext.is_some() { "FULLTEXT" } else { "BTREE" },
+                match index.fulltext {
+                    Some(_) => "FULLTEXT",
+                    None if column.ty.is_spatial() => "SPATIAL",
+                    None => "BTREE",
+                },
                 "",
                 &*index.comment,
                 yes_no(!index.invisible),
@@ -213,14 +217,14 @@ fn column_row(table: &Table, column: &Column, number: u64, privileges: &str, cx:
         privileges,
         &*column.comment,
         column.generated.as_ref().map_or("", |generated| &generated.expression),
-        NULL,
+        ty.spatial.and_then(|it| it.srid).map(u64::from),
     ]);
     row
 }
 
 /// The lengths in characters and in bytes, the precision, the scale and the digits of a time.
 pub fn sizes(ty: &Type) -> Row {
-    let bytes = ty.is_string().then(|| ty.max_bytes() as i64);
+    let bytes = (ty.is_string() && !ty.is_spatial()).then(|| ty.max_bytes() as i64);
     let characters = bytes.map(|bytes| if ty.is_blob() { bytes } else { ty.length.into() });
     let has_scale =
         (ty.is_numeric() && !matches!(ty.kind, Kind::Bit | Kind::Year)) && ty.scale <= 30;

@@ -48,6 +48,11 @@ pub const LISTED: &[(&str, Level)] = &[
     ("CONNECTION_ADMIN", Level::Global),
 ];
 
+/// Whether a privilege can be granted only on `*.*`.
+pub fn is_global(privilege: &str) -> bool {
+    LISTED.contains(&(privilege, Level::Global))
+}
+
 /// The rows of USER_PRIVILEGES, SCHEMA_PRIVILEGES or TABLE_PRIVILEGES.
 pub fn rows(session: &Session, level: Level) -> Vec<Row> {
     let (access, directory, mut rows) = (&session.access, session.engine.users.read(), Vec::new());
@@ -116,7 +121,7 @@ fn positions(
     granted
 }
 
-/// Whether a rule stands for a privilege. As in SHOW GRANTS, a single action has only one name.
+/// Whether a rule stands for a privilege.
 fn gives(action: &str, resource: &str, privilege: &str, access: &Access) -> bool {
     let known = PRIVILEGES.iter().find(|(name, _)| *name == privilege);
     match PRIVILEGES.iter().find(|(_, it)| it.name == action) {
@@ -130,8 +135,7 @@ fn gives(action: &str, resource: &str, privilege: &str, access: &Access) -> bool
 fn target(resource: &str) -> (Level, Vec<String>) {
     let name = |part: &str| access::unescape(&part.replace('*', "%25"));
     match resource.split_once('.').unwrap_or((resource, "*")) {
-        ("*", "*") => (Level::Global, Vec::new()),
-        _ if resource == access::SERVER => (Level::Global, Vec::new()),
+        _ if matches!(resource, "*" | access::SERVER) => (Level::Global, Vec::new()),
         (database, "*") => (Level::Database, vec![access::database_pattern(database)]),
         (database, table) => (Level::Table, vec![name(database), name(table)]),
     }

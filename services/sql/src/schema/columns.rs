@@ -1,7 +1,7 @@
 //! Applies the clauses that add, change and drop columns, and checks the result.
 
 use super::draft::{Draft, cannot_drop, check_name};
-use super::expression;
+use super::{expression, spatial};
 use crate::syntax::change::{Change, ColumnPosition};
 use crate::syntax::column::{ColumnSpec, DefaultSpec};
 use crate::text::quote_name;
@@ -154,7 +154,11 @@ fn define(
         declaration.kind = holding(&old.ty, declaration.collation);
     }
     declaration.labels = storable(&declaration.labels, declaration.collation.charset());
-    let ty = Type::declare(name, declaration)?;
+    let ty = match spec.ty.geometry {
+        Some(class) => Type::geometry(class),
+        None => Type::declare(name, declaration)?,
+    };
+    let ty = spatial::with_srid(ty, spec.srid)?;
     // MySQL keeps such a space, and the type here would lose it.
     if ty.collation == Collation::Binary && spec.ty.labels.iter().any(|it| it.ends_with(' ')) {
         return Err(Error::unsupported(format!(

@@ -1,7 +1,7 @@
 //! The text of SHOW CREATE TABLE, in MySQL's normal form, which many libraries parse.
 
 use super::indexes::public_indexes;
-use super::{columns, indexes, partition_text};
+use super::{columns, indexes, partition_text, spatial};
 use crate::access::Definer;
 use crate::catalog::{StoredTable, StoredView};
 use crate::text::{hex, quote_name, quote_names, quote_string};
@@ -125,6 +125,7 @@ fn column_line(column: &Column, inherited: Collation, explicit: bool, cx: &Conte
     if !column.ty.nullable || ty.kind == Kind::Timestamp {
         words.push(if column.ty.nullable { "NULL" } else { "NOT NULL" }.into());
     }
+    words.extend(ty.spatial.and_then(|it| it.srid).map(|srid| format!("/*!80003 SRID {srid} */")));
     words.extend(default_clause(column, cx).map(|default| format!("DEFAULT {default}")));
     words.extend(column.on_update_now.then(|| format!("ON UPDATE {}", now_text(ty))));
     words.extend(column.auto_increment.map(|ids| match ids {
@@ -138,7 +139,8 @@ fn column_line(column: &Column, inherited: Collation, explicit: bool, cx: &Conte
 
 fn default_clause(column: &Column, cx: &Context) -> Option<String> {
     let Some(text) = default_text(column, cx) else {
-        let has_null = column.ty.nullable && column.generated.is_none() && !column.ty.is_blob();
+        let is_blob = column.ty.is_blob() && !column.ty.is_spatial();
+        let has_null = column.ty.nullable && column.generated.is_none() && !is_blob;
         return has_null.then(|| "NULL".into());
     };
     Some(match column.default.as_ref()? {
@@ -157,6 +159,9 @@ fn index_line(table: &Table, index: &Index) -> String {
     let mut words = vec![match index.unique {
         _ if index.id == IndexId::PRIMARY => "PRIMARY KEY".into(),
         _ if index.fulltext.is_some() => format!("FULLTEXT KEY {}", quote_name(&index.name)),
+        _ if spatial::is_spatial(table, index) => {
+            format!("SPATIAL KEY {}", quote_name(&index.name))
+        }
         true => format!("UNIQUE KEY {}", quote_name(&index.name)),
         false => format!("KEY {}", quote_name(&index.name)),
     }];
@@ -171,7 +176,7 @@ fn index_line(table: &Table, index: &Index) -> String {
 
 fn part_text(table: &Table, part: &IndexPart) -> String {
     let column = indexes::column_of(table, part);
-    let text = match (&column.generated, part.prefix) {
+    let text = match (&column.generated, part.prefix.filter(|_| !column.ty.is_spatial())) {
         (Some(generated), _) if columns::is_hidden(column) => format!("({})", generated.expression),
         (_, Some(prefix)) => format!("{}({prefix})", quote_name(&column.name)),
         (_, None) => quote_name(&column.name),

@@ -1,7 +1,7 @@
 //! Applies the clauses that add, rename and drop indexes, and checks the result.
 
 use super::draft::{Draft, cannot_drop, has_constraint};
-use super::{columns, expression, fulltext};
+use super::{columns, expression, fulltext, spatial};
 use crate::syntax::change::{Change, IndexKind, IndexSpec, PartSource};
 use sql_query::describe_expression;
 use sql_query::revision::REVISION;
@@ -129,6 +129,7 @@ pub fn add(draft: &mut Draft, spec: &IndexSpec) -> Result<IndexId> {
         }
         parts.push(IndexPart { column, prefix, descending: part.descending });
     }
+    spatial::check_declared(&draft.table, spec, &parts)?;
     let unique = matches!(spec.kind, IndexKind::Primary | IndexKind::Unique);
     let fulltext = if let IndexKind::FullText(parser) = spec.kind { Some(parser) } else { None };
     let (revision, invisible) = (REVISION, spec.invisible);
@@ -226,7 +227,9 @@ fn hidden_column(draft: &mut Draft, text: &[u8]) -> Result<ColumnId> {
     let name = format!("!hidden!{}", draft.table.next_column_id);
     let mut ty = describe_expression(&expression, &draft.table, draft.cx)?.ty;
     ty.coercibility = sql_types::Coercibility::Implicit;
-    if ty.is_blob() || ty.kind == Kind::Json {
+    if ty.is_spatial() {
+        return Err(Error::new(3760, "Spatial functional index is not supported."));
+    } else if ty.is_blob() || ty.kind == Kind::Json {
         let message = "Cannot create a functional index on an expression that returns a BLOB, a \
                        TEXT or JSON. Please consider using CAST.";
         return Err(Error::new(3757, message));
@@ -253,6 +256,7 @@ fn check_parts(draft: &mut Draft, position: usize) -> Result<()> {
         draft.table.indexes[position] = index;
         return Ok(());
     }
+    spatial::check(&draft.old.table, &draft.table, &mut index)?;
     let is_primary = index.id == IndexId::PRIMARY;
     if is_primary && index.invisible {
         return Err(Error::new(3522, "A primary key index cannot be invisible"));

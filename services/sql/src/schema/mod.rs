@@ -9,7 +9,7 @@
 //! | --- | --- |
 //! | `draft` | holds a definition while it is being changed |
 //! | `columns`, `indexes`, `constraints` | apply the clauses about each of these |
-//! | `fulltext` | checks FULLTEXT indexes |
+//! | `fulltext`, `spatial` | check FULLTEXT and SPATIAL indexes |
 //! | `partitions`, `partition_text` | apply and print the clauses about partitions |
 //! | `expression` | converts expressions to their stored form |
 //! | `create_table` | writes the text of SHOW CREATE TABLE |
@@ -25,6 +25,7 @@ pub mod indexes;
 pub mod partition_text;
 pub mod partitions;
 pub mod programs;
+pub mod spatial;
 pub mod system_tables;
 
 use crate::catalog::StoredTable;

@@ -296,6 +296,8 @@ fn check(table: &Arc<Table>) -> Result<()> {
         return Err(Error::new(1517, format!("Duplicate partition name {}", it.name)));
     } else if table.indexes.iter().any(|index| index.fulltext.is_some()) {
         return Err(Error::new(1214, "The used table type doesn't support FULLTEXT indexes"));
+    } else if table.columns.iter().any(|column| column.ty.is_spatial()) {
+        return Err(Error::new(1178, "The storage engine for the table doesn't support GEOMETRY"));
     } else if !table.foreign_keys.is_empty() {
         return Err(has_foreign_key());
     }

@@ -11,6 +11,9 @@ use sql_types::{Collation, Context, Result, SqlMode, Type, Value};
 
 /// The type of a variable, a parameter or a result in a database with this default collation.
 pub fn declared_type(name: &str, ty: &TypeSpec, collation: Collation) -> Result<Type> {
+    if let Some(class) = ty.geometry {
+        return Ok(Type::geometry(class));
+    }
     Type::declare(name, ty.declaration(collation)?).map(|ty| ty.with_nullable(true))
 }
 

@@ -166,7 +166,7 @@ pub async fn any_is_marked(txn: &Transaction, tables: &[&TableName]) -> Result<b
 
 /// FLUSH TABLES WITH READ LOCK.
 pub async fn lock_all(session: &mut Session) -> Result<()> {
-    session.access.require_on_server(&access::ADMIN)?;
+    session.access.require_on_server(&access::RELOAD)?;
     session.transactions.commit().await?;
     // mysqldump reads the GTIDs under this lock, when the identity could not be created.
     session.engine.identity().await?;

@@ -299,7 +299,9 @@ impl Session {
         let option = match () {
             () if self.access.caller().is_none() => return Ok(()),
             () if is_on("super_read_only") => "super-read-only",
-            () if is_on("read_only") && !self.access.may_on_server(&access::ADMIN) => "read-only",
+            () if is_on("read_only") && !self.access.may_on_server(&access::CONNECTIONS) => {
+                "read-only"
+            }
             () => return self.locks.check_not_frozen(),
         };
         let message = format!(
@@ -309,9 +311,10 @@ impl Session {
         Err(Error::new(1290, message))
     }
 
-    /// KILL. Without the permission `admin`, only the user's own sessions can be killed.
+    /// KILL. Without the permission `connections`, only the user's own sessions can be killed.
     pub async fn kill(&self, id: u64, query_only: bool) -> Result<()> {
-        let owner = self.access.caller().filter(|_| !self.access.may_on_server(&access::ADMIN));
+        let owner =
+            self.access.caller().filter(|_| !self.access.may_on_server(&access::CONNECTIONS));
         let (short, owner) = (u32::try_from(id).unwrap_or(0), owner.map(|it| &it.user[..]));
         let processes = &self.engine.processes;
         let may_own = short == self.process.id || !self.access.is_deleted();

@@ -4,6 +4,7 @@ use super::{roles, users};
 use crate::access::{self, Access, EMPTY_PRIVILEGES, PRIVILEGES, rule_parts};
 use crate::catalog::programs::Detail;
 use crate::engine::Engine;
+use crate::information_schema::privileges::is_global;
 use crate::session::Session;
 use crate::syntax::account::{Account as Statement, Grant, Target, User};
 use crate::text::quote_name;
@@ -203,7 +204,9 @@ impl<'a> Accounts<'a> {
             for rule in found.grants {
                 let Some((action, on)) = rule_parts(&rule) else { continue };
                 if on == resource && action == "*" && !all {
-                    let each = access::ACTIONS.iter().map(|it| format!("sql:{}:{on}", it.name));
+                    let fitting =
+                        PRIVILEGES.iter().filter(|(name, _)| on == "*" || !is_global(name));
+                    let each = fitting.map(|(_, it)| format!("sql:{}:{on}", it.name));
                     change.grant.extend(each.filter(|rule| !rules.contains(rule)));
                 } else if !(rules.contains(&rule) || all && (on == resource || resource == "*")) {
                     continue;
@@ -228,6 +231,17 @@ impl<'a> Accounts<'a> {
                                EXECUTE and ALTER ROUTINE";
                 return Err(Error::new(1144, message));
             }
+            match grant.target {
+                Target::Database(_) if is_global(privilege) => {
+                    let message = "Incorrect usage of DB GRANT and GLOBAL PRIVILEGES";
+                    return Err(Error::new(1221, message));
+                }
+                Target::Table(..) if is_global(privilege) => {
+                    let message = format!("Illegal GRANT/REVOKE command; {privilege} needs ON *.*");
+                    return Err(Error::new(1144, message));
+                }
+                _ => {}
+            }
             let action = match PRIVILEGES.iter().find(|(name, _)| name == privilege) {
                 Some((_, action)) => action.name,
                 None if privilege == "ALL" => "*",
@@ -251,8 +265,9 @@ fn resource(session: &Session, target: &Target) -> Result<String> {
         Target::Database(name) => {
             // In a database's name `%` is a wildcard. `_` stands only for itself, escaped or not.
             let name = session.database_or_current(name.as_deref())?.replace("\\_", "_");
-            let parts: Vec<_> = name.split('%').map(access::escape).collect();
-            format!("{}.*", parts.join("*"))
+            let pattern = |it: &str| Vec::from_iter(it.split('%').map(access::escape)).join("*");
+            let parts = Vec::from_iter(name.split("\\%").map(pattern));
+            format!("{}.*", parts.join(&access::escape("%")))
         }
         Target::Routine(kind, database, name) => {
             let database = session.database_or_current(database.as_deref())?;
@@ -284,8 +299,8 @@ pub fn target_text(resource: &str) -> String {
         "*" => part.to_owned(),
         _ => quote_name(&access::unescape(&part.replace('*', "%25"))),
     };
-    let (database, table) = resource.split_once('.').unwrap_or(("*", "*"));
-    if database != "*" && table == "*" {
+    let Some((database, table)) = resource.split_once('.') else { return "*.*".into() };
+    if table == "*" {
         return format!("{}.*", quote_name(&access::database_pattern(database)));
     }
     format!("{}.{}", name(database), name(table))

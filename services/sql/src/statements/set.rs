@@ -71,7 +71,7 @@ async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) ->
                 };
                 let value = definition.check(&value, cx)?;
                 if definition.name == "binlog_format" && value != definition.default_value() {
-                    session.access.require_on_server(&access::ADMIN)?;
+                    session.access.require_on_server(&access::VARIABLES)?;
                     if *scope == Scope::Global {
                         return Err(Error::unsupported(
                             "binlog_format = STATEMENT for all sessions",
@@ -147,7 +147,7 @@ fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Resu
             1228,
             format!("Variable '{name}' is a SESSION variable and can't be used with SET GLOBAL"),
         ),
-        (Scope::Global, _) => return session.access.require_on_server(&access::ADMIN),
+        (Scope::Global, _) => return session.access.require_on_server(&access::VARIABLES),
         (_, VarScope::Global) => (
             1229,
             format!("Variable '{name}' is a GLOBAL variable and should be set with SET GLOBAL"),
@@ -169,7 +169,7 @@ fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Resu
             1560,
             "Cannot change the binary logging format inside a stored function or trigger".into(),
         ),
-        _ if name == "sql_log_bin" => return session.access.require_on_server(&access::ADMIN),
+        _ if name == "sql_log_bin" => return session.access.require_on_server(&access::VARIABLES),
         _ => return Ok(()),
     };
     Err(Error::new(code, message))

@@ -109,7 +109,10 @@ fn privilege_lines(holders: &[&Account], grantee: &str) -> Vec<String> {
         let known = PRIVILEGES.iter().find(|(_, known)| known.name == action);
         let target = target_text(resource);
         let rank = u8::from(target != "*.*") + u8::from(!target.ends_with(".*"));
-        by_target.entry((rank, target)).or_default().push(known.map_or(ALL, |(name, _)| name));
+        let name = known.map_or(ALL, |(name, _)| name);
+        // MySQL gives its dynamic privileges a line of their own, after the first.
+        let rank = if name.contains('_') { 1 } else { 2 * rank };
+        by_target.entry((rank, target)).or_default().push(name);
     }
     let line = |((_, target), mut names): ((u8, String), Vec<&str>)| {
         names.sort_by_key(|name| LISTED.iter().position(|(listed, _)| listed == name));
@@ -117,6 +120,10 @@ fn privilege_lines(holders: &[&Account], grantee: &str) -> Vec<String> {
         let what = match names[..] {
             [] => "USAGE".into(),
             [ALL, ..] => ALL.into(),
+            [first, ..] if first.contains('_') => {
+                names.sort_unstable();
+                names.join(",")
+            }
             _ => names.join(", "),
         };
         format!("GRANT {what} ON {target} TO {grantee}")

@@ -132,7 +132,7 @@ fn may_roll_back(session: &Session, xid: &Xid) -> bool {
 fn sees(session: &Session, note: &Note) -> bool {
     let access = &session.access;
     note.user == access.account_name() && !access.is_deleted()
-        || access.may_on_server(&access::ADMIN)
+        || access.may_on_server(&access::RECOVER)
 }
 
 /// As in MySQL, two ids that differ only in their format cannot be used at once.

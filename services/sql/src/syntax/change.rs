@@ -73,6 +73,7 @@ pub enum IndexKind {
     Unique,
     Plain,
     FullText(TextParser),
+    Spatial,
 }
 
 pub struct IndexSpec {

@@ -3,7 +3,7 @@
 use super::cursor::Cursor;
 use sql_query::schema::AutoIncrement;
 use sql_query::syntax::Token;
-use sql_types::{Charset, Collation, Declaration, Error, Kind, Result, SqlMode, Value};
+use sql_types::{Charset, Collation, Declaration, Error, Geometry, Kind, Result, SqlMode, Value};
 
 /// A column as it was written.
 #[derive(Default)]
@@ -21,6 +21,7 @@ pub struct ColumnSpec {
     pub stored: bool,
     pub invisible: bool,
     pub comment: String,
+    pub srid: Option<u64>,
 }
 
 /// A type as it was written.
@@ -35,6 +36,8 @@ pub struct TypeSpec {
     pub text: CollationSpec,
     /// The attribute BINARY, which asks for the character set's `_bin` collation.
     pub binary: bool,
+    /// The class of a spatial type, which has no other parameters.
+    pub geometry: Option<Geometry>,
 }
 
 /// The options CHARACTER SET and COLLATE.
@@ -143,7 +146,7 @@ const SPATIAL_TYPES: &[&str] = &[
 /// Reads the type of a column.
 pub fn data_type(cursor: &mut Cursor, mode: SqlMode) -> Result<TypeSpec> {
     if let Some(name) = cursor.take_any(SPATIAL_TYPES) {
-        return Err(Error::unsupported(format!("the spatial type {name}")));
+        return Ok(TypeSpec { geometry: Geometry::from_name(name), ..TypeSpec::default() });
     }
     if cursor.take_any(&["BOOL", "BOOLEAN"]).is_some() {
         return Ok(TypeSpec { kind: Kind::TinyInt, length: Some(1), ..TypeSpec::default() });

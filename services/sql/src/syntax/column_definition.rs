@@ -64,6 +64,8 @@ fn attribute(
         constraints.push(Change::AddIndex(IndexSpec::on(&column.name, IndexKind::Primary)));
     } else if cursor.take_any(&["UNIQUE KEY", "UNIQUE"]).is_some() {
         constraints.push(Change::AddIndex(IndexSpec::on(&column.name, IndexKind::Unique)));
+    } else if cursor.take("SRID") {
+        column.srid = Some(cursor.number()?);
     } else if cursor.take("COMMENT") {
         column.comment = cursor.string()?;
     } else if cursor.take_any(&["GENERATED ALWAYS AS", "AS"]).is_some() {

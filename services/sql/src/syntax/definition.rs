@@ -56,13 +56,13 @@ pub fn create(cursor: &mut Cursor, mode: SqlMode) -> Result<Definition> {
     if let Some(kind) = cursor.take_any(&["TABLE", "TEMPORARY TABLE"]) {
         return table::create(cursor, mode, kind != "TABLE").map(Definition::CreateTable);
     }
-    if cursor.take("SPATIAL") {
-        return Err(Error::unsupported("SPATIAL indexes"));
-    }
-    if let Some(kind) = cursor.take_any(&["INDEX", "UNIQUE INDEX", "FULLTEXT INDEX"]) {
+    if let Some(kind) =
+        cursor.take_any(&["INDEX", "UNIQUE INDEX", "FULLTEXT INDEX", "SPATIAL INDEX"])
+    {
         let kind = match kind {
             "INDEX" => IndexKind::Plain,
             "UNIQUE INDEX" => IndexKind::Unique,
+            "SPATIAL INDEX" => IndexKind::Spatial,
             _ => IndexKind::FullText(sql_query::schema::TextParser::Words),
         };
         let (name, changes) = table::create_index(cursor, kind)?;

@@ -113,15 +113,15 @@ fn sees_query(cursor: &Cursor) -> bool {
 
 /// Reads a column, a key or a check. `placed` allows FIRST and AFTER.
 fn element(cursor: &mut Cursor, mode: SqlMode, placed: bool, out: &mut Vec<Change>) -> Result<()> {
-    if cursor.take("SPATIAL") {
-        return Err(Error::unsupported("SPATIAL indexes"));
-    }
     let constraint = constraint_name(cursor)?;
     let kind = match cursor.take_any(&["PRIMARY KEY", "UNIQUE KEY", "UNIQUE INDEX", "UNIQUE"]) {
         Some("PRIMARY KEY") => Some(IndexKind::Primary),
         Some(_) => Some(IndexKind::Unique),
         None if cursor.take_any(&["FULLTEXT KEY", "FULLTEXT INDEX", "FULLTEXT"]).is_some() => {
             Some(IndexKind::FullText(TextParser::Words))
+        }
+        None if cursor.take_any(&["SPATIAL KEY", "SPATIAL INDEX", "SPATIAL"]).is_some() => {
+            Some(IndexKind::Spatial)
         }
         None => cursor.take_any(&["KEY", "INDEX"]).map(|_| IndexKind::Plain),
     };

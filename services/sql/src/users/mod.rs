@@ -81,7 +81,10 @@ impl Users {
     /// The accounts as this node knows them now. The cost grows with their number.
     pub fn read(&self) -> Arc<Directory> {
         // Under the lock, an older reading cannot replace a newer one.
-        let mut latest = locked(&self.latest);
+        self.renew(&mut locked(&self.latest))
+    }
+
+    fn renew(&self, latest: &mut Option<(Instant, Arc<Directory>)>) -> Arc<Directory> {
         let enforces_hosts = self.context.settings().choice(ACCOUNT_HOSTS) == "enforce";
         let entry = |user: kit::User| (user.name.clone(), Account::new(user, enforces_hosts));
         let accounts = self.context.users().list().into_iter().map(entry).collect();
@@ -97,11 +100,27 @@ impl Users {
 
     /// A recent reading, in which the caller's user is not missing for being new.
     pub fn recent(&self, caller: &Caller) -> Arc<Directory> {
-        let latest = locked(&self.latest).clone().filter(|(read, _)| read.elapsed() < KEPT_FOR);
-        let is_complete = |it: &Arc<Directory>| {
-            it.of(caller).is_some() || self.context.users().is_deleted(caller)
-        };
-        latest.map(|(_, it)| it).filter(is_complete).unwrap_or_else(|| self.read())
+        self.recent_if(|it| it.of(caller).is_some() || self.context.users().is_deleted(caller))
+    }
+
+    /// A recent reading that is right about whether this user exists. So logins, which any client
+    /// can attempt, cause no more readings than changes and the passing time do.
+    pub fn recent_for(&self, user: &str) -> Arc<Directory> {
+        let incarnation = self.context.users().incarnation(user.as_bytes());
+        self.recent_if(|it| it.get(user).map(|account| account.user.incarnation) == incarnation)
+    }
+
+    /// Those who find the reading too old at the same time share one new reading.
+    fn recent_if(&self, is_complete: impl Fn(&Directory) -> bool) -> Arc<Directory> {
+        let known = locked(&self.latest).clone().filter(|(read, _)| read.elapsed() < KEPT_FOR);
+        if let Some((_, known)) = known.filter(|(_, it)| is_complete(it)) {
+            return known;
+        }
+        let mut latest = locked(&self.latest);
+        match &*latest {
+            Some((read, it)) if read.elapsed() < KEPT_FOR && is_complete(it) => Arc::clone(it),
+            _ => self.renew(&mut latest),
+        }
     }
 
     /// Whether an account can be used with a password, or only without one or not at all.
@@ -252,4 +271,18 @@ pub fn restricts(rule: &str) -> bool {
 /// What the node's checks of passwords need to know, when a session asks for one.
 pub fn own_connection(address: SocketAddr) -> Connection {
     Connection { address, certified_user: None, exposed: false, tls: false, client: <_>::default() }
+}
+
+#[cfg(test)]
+#[tokio::test(start_paused = true)]
+async fn logins_share_a_reading_until_it_is_old_or_lacks_their_user() {
+    let cluster = kit::testing::Cluster::new(1);
+    let users = Users::new(&cluster.context(&crate::SERVICE, 1));
+    let first = users.recent_for("default");
+    assert!(["default", "nobody"].iter().all(|it| Arc::ptr_eq(&first, &users.recent_for(it))));
+    cluster.users().add("new", "secret", &[]);
+    assert!(users.recent_for("new").get("new").is_some());
+    cluster.users().add("new", "secret", &[LOCKED]);
+    tokio::time::sleep(KEPT_FOR).await;
+    assert!(users.recent_for("new").get("new").is_some_and(Account::is_locked));
 }

@@ -61,7 +61,7 @@ pub async fn open_session(
     let mut session =
         Session::open(Arc::clone(engine), greeting.id, Some(caller), user, peer.client.clone())
             .await?;
-    if peer.client.is_over_limit() && !session.access.may_on_server(&crate::access::ADMIN) {
+    if peer.client.is_over_limit() && !session.access.may_on_server(&crate::access::CONNECTIONS) {
         return Err(Error::new(1040, "Too many connections"));
     }
     peer.client.keep_over_limit();
@@ -107,13 +107,12 @@ async fn authenticate(
 ) -> Result<Caller, Denied> {
     let (context, users) = (&engine.context, engine.context.users());
     if peer.certified_user.as_ref() == Some(&login.user) {
-        let caller = context.login_as(LOGIN, peer, Credentials::None).await;
-        engine.users.forget();
-        return caller;
+        return context.login_as(LOGIN, peer, Credentials::None).await;
     }
     // The call waits until the node knows the users, so it comes before the list is read.
     let (mut user, mut verifiers) = (&login.user[..], users.verifiers(peer, &login.user).await?);
-    let (directory, name) = (engine.users.read(), String::from_utf8_lossy(&login.user));
+    let name = String::from_utf8_lossy(&login.user);
+    let directory = engine.users.recent_for(&name);
     if let Some(account) = directory.for_login(&name, peer.address.ip()) {
         user = account.user.name.as_bytes();
     } else if user.is_empty()
