@@ -62,3 +62,7 @@ b> SHOW SESSION STATUS WHERE Variable_name IN ('Com_select', 'Com_insert', 'Com_
 CREATE TABLE virtual_between (b INT, j INT AS (b + 1), k INT);
 INSERT INTO virtual_between (b, k) VALUES (1, NULL), (NULL, 2);
 CHECKSUM TABLE virtual_between;
+CREATE TABLE after_hidden (a INT, b INT, KEY ((a + 1)));
+ALTER TABLE after_hidden ADD c INT;
+INSERT INTO after_hidden VALUES (1, NULL, 2), (NULL, 1, NULL);
+CHECKSUM TABLE after_hidden;

@@ -3,6 +3,7 @@
 //! MySQL reads the row as it lies in its memory: the bits of the nullable columns, and then each
 //! value. A value of fixed length has the same bytes there as in a row image.
 
+use super::table::is_logged;
 use super::value;
 use base::codec::Writer;
 use sql_query::schema::{Column, ColumnDefault, Table};
@@ -12,7 +13,7 @@ use sql_types::{Charset, Context, Decimal, Kind, Result, Value};
 pub fn row_checksum(table: &Table, row: &[Value]) -> Result<u32> {
     let mut crc = crc32fast::Hasher::new();
     crc.update(&null_bits(table, row));
-    for (column, value) in table.columns.iter().zip(row) {
+    for (column, value) in in_order(table, row) {
         // The place of a NULL holds the column's default.
         let value = match (value, &column.default) {
             (Value::Null, Some(ColumnDefault::Value(default))) => default,
@@ -23,6 +24,15 @@ pub fn row_checksum(table: &Table, row: &[Value]) -> Result<u32> {
     Ok(crc.finalize())
 }
 
+/// In MySQL, the hidden columns of indexes on expressions follow all others.
+fn in_order<'a>(
+    table: &'a Table,
+    row: &'a [Value],
+) -> impl Iterator<Item = (&'a Column, &'a Value)> {
+    let all = table.columns.iter().zip(row);
+    all.clone().filter(|(it, _)| is_logged(it)).chain(all.filter(|(it, _)| !is_logged(it)))
+}
+
 fn null_bits(table: &Table, row: &[Value]) -> Vec<u8> {
     let varies = |it: &Column| it.ty.is_blob() || matches!(it.ty.kind, Kind::VarChar | Kind::Json);
     // Rows of fixed length begin with a bit that is always set.
@@ -30,7 +40,7 @@ fn null_bits(table: &Table, row: &[Value]) -> Vec<u8> {
     // The bits of virtual columns come last.
     for is_virtual in [false, true] {
         let has_bit = |it: &Column| it.ty.nullable && it.is_virtual() == is_virtual;
-        let nullable = table.columns.iter().zip(row).filter(|(column, _)| has_bit(column));
+        let nullable = in_order(table, row).filter(|(column, _)| has_bit(column));
         bits.extend(nullable.map(|(_, value)| value.is_null()));
     }
     let byte = |bits: &[bool]| bits.iter().rfold(u8::MAX, |byte, bit| byte << 1 | u8::from(*bit));
