@@ -34,7 +34,7 @@ pub async fn run(
         if !session.access.may_on_server(&access::ADMIN)
             && !session.access.may_on_server(&access::REPLICATE)
         {
-            session.access.require_on_server(&access::PROCESS)?;
+            session.access.require_on_server(&access::MONITOR)?;
         }
     } else if let Command::ShowEvents { .. } = command {
         session.access.require_on_server(&access::REPLICATE)?;

@@ -106,8 +106,8 @@ fn definer(op: &Operation, change: &ProgramChange) -> Result<Definer> {
     let host = named.and_then(|it| it.host.clone()).unwrap_or_else(|| "%".into());
     let definer = Definer { user, host };
     if !access.is_definer(&definer) {
-        access.require_on_server(&access::ADMIN)?;
-    } else if !access.may_on_server(&access::ADMIN) {
+        access.require_on_server(&access::ANY_DEFINER)?;
+    } else if !access.may_on_server(&access::ANY_DEFINER) {
         // Another host must not come to mean an account that is created later.
         return Ok(access.as_definer());
     }

@@ -69,7 +69,7 @@ pub async fn alter(
     let takes_definer = given.runs_as_invoker == Some(false)
         && found.routine().is_some_and(|it| it.runs_as_invoker);
     if takes_definer && !op.session.access.is_definer(&program.definer) {
-        op.session.access.require_on_server(&access::ADMIN)?;
+        op.session.access.require_on_server(&access::ANY_DEFINER)?;
     }
     characterize(op, &mut program, given)?;
     edit.put(Record::Program(program))?;
