@@ -17,7 +17,8 @@ CREATE TABLE docs (id INT PRIMARY KEY, s TEXT, z TEXT, FULLTEXT (s)) ENCRYPTION 
 INSERT INTO docs VALUES (1, 'ripe pear', '数据库'), (2, 'plum jam', '仓库'), (3, 'pear tart', NULL);
 ALTER TABLE docs ADD FULLTEXT (z) WITH PARSER ngram;
 DELETE FROM docs WHERE MATCH (s) AGAINST ('tart');
-CREATE TABLE places (g GEOMETRY SRID 0 NOT NULL, name TEXT CHARSET latin1, p POINT, SPATIAL (g));
+CREATE TABLE places (g GEOMETRY SRID 0 NOT NULL, name CHAR(1) CHARSET latin1 PRIMARY KEY, \
+    p POINT, SPATIAL (g));
 INSERT INTO places VALUES (POINT(1, 2), 'é', NULL), (POINT(3, 4), 'b', POINT(5, 6));
 UPDATE places SET g = ST_GeomFromText('LINESTRING(0 0,1 1)'), p = ST_SRID(POINT(7, 8), 4326);
 DELETE FROM places WHERE name = 'b';
