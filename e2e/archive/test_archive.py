@@ -92,14 +92,45 @@ def test_a_standby_takes_over_and_pruning_keeps_what_points_need(tmp_path):
                 second.process.terminate()
                 second.process.wait()
         keys.set("last", 1)
+        oldest = min(archive.glob("points/*"))
+        content = oldest.read_bytes()
         cluster.run("archive", "run", archive, "--once", "--keep=1ms")
         cluster.run("archive", "run", archive, "--once", "--keep=1ms")
     assert points(archive)[0]["point"] > 20 and not list(archive.glob("data/000000000002-*"))
+    # Points are deleted from the newest to the oldest, so an interruption leaves this.
+    assert not oldest.exists()
+    oldest.write_bytes(content)
     assert "is whole" in underpin("archive", "verify", archive)
     with Cluster(tmp_path) as restored:
         restored.run("archive", "restore", archive, "--time=latest")
         assert sorted(restored.redis().keys()) == [b"k:17", b"k:18", b"k:19", b"last"]
         assert restored.values("events") == [str(n) for n in range(20)]
+
+
+def test_an_archiver_notices_that_files_are_gone(tmp_path):
+    archive = tmp_path / "archive"
+    with Cluster(tmp_path) as cluster:
+        keys, run = cluster.redis(), ["archive", "run", archive]
+        keys.set("first", 1)
+        with Background(tmp_path / "log", *run, "--every=100ms", *cluster.flags) as archiver:
+            archiver.wait_for("point 1 ")
+            for folder, number in [("data", 2), ("points", 1)]:
+                before = archiver.log.read_text().count(f"point {number} ")
+                (archive / folder).rename(tmp_path / folder)
+                (archive / folder).mkdir()
+                archiver.wait_for(f"warning: {folder}/")
+                said = archiver.log.read_text
+                until("a base", lambda n=number, c=before, s=said: s().count(f"point {n} ") > c)
+            archiver.process.terminate()
+            archiver.process.wait()
+        keys.set("second", 2)
+        earlier = set(archive.glob("data/*"))
+        cluster.run(*run, "--once")
+        for pack in set(archive.glob("data/*")) - earlier:
+            pack.unlink()
+        assert "is missing" in cluster.run(*run, "--once")
+        cluster.run("archive", "restore", archive, "--time=latest", "--only=keys:0", "--as=1")
+        assert cluster.redis(1).mget("first", "second") == [b"1", b"2"]
 
 
 def test_an_interrupted_restore_continues(tmp_path):

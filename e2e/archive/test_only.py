@@ -45,9 +45,21 @@ def saved(tmp_path_factory):
             DOCUMENTS,
             "CREATE TABLE wide.computed (n INT AS (1) STORED)",
             "INSERT INTO wide.computed VALUES ()",
-            "CREATE TABLE wide.local (t TIMESTAMP, d DATETIME AS (t) STORED)",
+            "CREATE TABLE wide.local (t TIMESTAMP, d DATETIME AS (t) STORED, KEY (d),"
+            " h INT AS (HOUR(d)), CHECK (h = 0))",
             "SET time_zone = '+05:00'",
             "INSERT INTO wide.local (t) VALUES ('2020-01-02')",
+            "SET time_zone = '-03:00'",
+            "INSERT INTO wide.local (t) VALUES ('2020-01-03')",
+            "CREATE TABLE wide.places (p POINT NOT NULL SRID 4326, g GEOMETRY, SPATIAL KEY (p))",
+            "INSERT INTO wide.places VALUES (ST_GeomFromText('POINT(1 2)', 4326), POINT(-1, 0.1))",
+            "CREATE TABLE wide.orders (id INT)",
+            "CREATE FUNCTION shop.twice (n INT) RETURNS INT DETERMINISTIC RETURN 2 * n",
+            "SET collation_connection = utf8mb4_bin",
+            "CREATE VIEW wide.exact AS SELECT 'a' = 'A'",
+            "USE shop",
+            "CREATE VIEW wide.far AS WITH c AS (TABLE orders)"
+            " SELECT twice(id) FROM c WHERE id = 1 AND EXISTS (TABLE orders)",
             "SET GLOBAL sql_select_limit = 1",
         )
         cluster.run("archive", "run", folder / "archive", "--once")
@@ -71,8 +83,13 @@ def restoring(request, saved):
 
 def test_all_rows_all_members_of_a_set_and_the_types_in_a_document_come_back(saved):
     cluster, commands = saved
-    said = cluster.run(*commands["file"], "--only=sql:wide", "--as=again")
-    assert re.findall("generated columns of (.*) have other", said) == ["local"]
+    for more in [[], ["--overwrite"]]:
+        cluster.run(*commands["file"], "--only=sql:wide", "--as=again", *more)
+        days = cluster.sql("SELECT DAY(d), h FROM again.local WHERE d > '2020-01-01' ORDER BY d")
+        assert days == [(2, 0), (3, 0)]
+    assert cluster.sql("TABLE again.places") == cluster.sql("TABLE wide.places")
+    assert cluster.sql("TABLE again.exact") == [(0,)]
+    assert cluster.sql("TABLE again.far") == [(2,)]
     assert cluster.sql("SELECT n FROM again.computed") == [(1,)]
     assert sorted(cluster.sql("SELECT s FROM again.sets")) == [("m0,m63",), ("m1,m54,m55",)]
     select = f"SELECT j, JSON_TYPE(j), {TYPES} FROM {{}}.documents ORDER BY id"
@@ -235,3 +252,30 @@ def test_a_reference_keeps_its_meaning_when_versions_get_other_numbers(saved, tm
     cluster.run(*restore, "schema:user")
     found = json.loads(cluster.http("GET", "/subjects/user/versions/latest")[2])
     assert found["references"] == [reference | {"version": 1}]
+
+
+def test_versions_with_one_text_are_told_apart_by_their_references(saved, tmp_path):
+    cluster, restore = saved[0], ["restore", tmp_path / "backup", "--only"]
+
+    def register(subject, name, kind, *reference):
+        schema = {"type": "record", "name": name, "fields": [{"name": "f", "type": kind}]}
+        references = [{"name": kind, "subject": it[0], "version": it[1]} for it in reference]
+        body = {"schema": json.dumps(schema), "references": references}
+        cluster.http("PUT", f"/config/{subject}", {"compatibility": "NONE"})
+        assert cluster.http("POST", f"/subjects/{subject}/versions", body)[0] == 200
+
+    def target(subject, version):
+        found = json.loads(cluster.http("GET", f"/subjects/{subject}/versions/{version}")[2])
+        return found["references"][0]["version"]
+
+    for version, kind in enumerate(["int", "long", "string"], 1):
+        register("low", "L", kind)
+        register("middle", "M", "L", ("low", version))
+    register("top", "T", "M", ("middle", 2))
+    cluster.http("DELETE", "/subjects/middle/versions/1")
+    cluster.run("backup", restore[1])
+    for path in ["top", "top?permanent=true", "middle", "middle?permanent=true"]:
+        assert cluster.http("DELETE", f"/subjects/{path}")[0] == 200
+    cluster.run(*restore, "schema:middle")
+    cluster.run(*restore, "schema:top")
+    assert target("middle", target("top", "latest")) == 2

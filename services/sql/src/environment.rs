@@ -3,6 +3,7 @@
 
 use crate::access::{self, INFORMATION_SCHEMA};
 use crate::builtins::{functions, gtids, variables};
+use crate::restore::STAGED;
 use crate::schema::system_tables;
 use crate::session::Session;
 use crate::syntax::program::Kind;
@@ -53,7 +54,17 @@ impl sql_query::Session for Session {
             // A user must not learn which tables exist from the kind of error.
             self.access.require(&access::SELECT, name)?;
         }
-        Ok(Some(self.catalog.object(name)?.relation()))
+        let mut relation = self.catalog.object(name)?.relation();
+        // Whoever can give a table such a name could also change its columns.
+        if let Relation::Table(table) = &mut relation
+            && self.variables.keeps_generated
+            && name.name.starts_with(STAGED)
+        {
+            for column in &mut Arc::make_mut(table).columns {
+                column.generated.take_if(|it| it.stored);
+            }
+        }
+        Ok(Some(relation))
     }
 
     fn parent(&mut self, name: &TableName) -> Option<Arc<Table>> {

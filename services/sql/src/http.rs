@@ -90,7 +90,10 @@ pub fn routes(engine: Arc<Engine>) -> Router {
 
 /// Whether the values of the type with this name are bytes rather than text.
 pub fn is_binary(type_name: &str) -> bool {
-    type_name == "bit" || type_name.ends_with("binary") || type_name.ends_with("blob")
+    ["bit", "geometry", "geomcollection"].contains(&type_name)
+        || ["binary", "blob", "point", "linestring", "polygon"]
+            .iter()
+            .any(|it| type_name.ends_with(it))
 }
 
 async fn run_text(

@@ -13,6 +13,9 @@ use sql_store::restore::{BUCKET, FENCE, is_bookkeeping, rewrite, skip_feed};
 /// without events elects no scheduler, and no transaction manager for it.
 pub const EVENTS_BUCKET: Bucket = Bucket::system("_sql_events");
 
+/// How the names of tables begin while `restore --only` fills them.
+pub const STAGED: &str = "_restoring_";
+
 pub const RULES: &[Rule] = &[Rule::Whole(Whole {
     what: "SQL data",
     flag: "without-sql",

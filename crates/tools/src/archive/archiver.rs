@@ -163,6 +163,11 @@ impl<'a> Archiver<'a> {
         Ok(Prepared { point, began_ms, oldest_ms, pause_ms, bases })
     }
 
+    /// A file that is gone, although the point that was just prepared needs it.
+    pub fn find_missing(&self, is_thorough: bool) -> Result<Option<String>, Failed> {
+        self.settings.archive.find_missing(&self.head.point, &self.draft, is_thorough)
+    }
+
     /// What was last read before a cut began, and when.
     fn older(&self, cut: &Cut) -> Vec<(String, u64)> {
         let resting = |Bucket { number, name, .. }: &Bucket| {

@@ -128,7 +128,8 @@ struct Verifier<'a> {
 pub fn verify(args: &Verify, hooks: &Hooks) -> Done {
     let archive = &Archive::new(&args.location)?;
     let numbers = archive.some_numbers()?;
-    let (first, last) = (numbers[0], numbers[numbers.len() - 1]);
+    let last = numbers[numbers.len() - 1];
+    let first = numbers[0].max(archive.first_kept()).min(last);
     let ((checked, flawed, damages), progress) =
         (Default::default(), Progress::new("checked", None).of("point"));
     let mut verifier = Verifier { archive, hooks, checked, flawed, damages, progress };
@@ -152,7 +153,15 @@ pub fn verify(args: &Verify, hooks: &Hooks) -> Done {
             }
         }
     }
-    verifier.report(&whole, last - first + 1)
+    // The archiver may have pruned meanwhile.
+    let kept = if verifier.damages.is_empty() { first } else { archive.first_kept().max(first) };
+    if kept > last {
+        let what = "all points that were checked have been pruned meanwhile";
+        return Err(Failed::new(Exit::Unavailable, what).help("run the command again"));
+    }
+    verifier.damages.retain(|_, damage| damage.points.is_some_and(|(_, last)| last >= kept));
+    whole.retain(|(number, _)| *number >= kept);
+    verifier.report(&whole, last - kept + 1)
 }
 
 impl Verifier<'_> {

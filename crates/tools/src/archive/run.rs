@@ -28,6 +28,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 const TICK: Duration = Duration::from_secs(1);
 /// How many cuts one attempt takes at most.
 const CUTS_MAX: usize = 5;
+/// How often the location is listed to find files that have got lost.
+const LIST_AFTER: Duration = Duration::from_secs(3_600);
 
 struct Runner<'a> {
     args: &'a Run,
@@ -44,6 +46,8 @@ struct Runner<'a> {
     archiver: Option<(Archiver<'a>, Option<u64>)>,
     wants_new_base: bool,
     is_pruning_due: bool,
+    /// When this archiver last found all files that it builds on.
+    listed_at: Option<Instant>,
 }
 
 /// Runs until it is told to stop.
@@ -86,6 +90,7 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
         archiver,
         wants_new_base,
         is_pruning_due,
+        listed_at: None,
     };
     if args.once { runner.run_once() } else { runner.run() }
 }
@@ -102,6 +107,8 @@ fn follows(
         let noted = txn.get(key)?.and_then(|it| str::from_utf8(&it).ok()?.parse::<u64>().ok());
         let follows = last.id == 0 || noted >= Some(last.number);
         if let Some(next) = next.filter(|_| follows) {
+            // An archiver that has lost its lease must not take back its successor's number.
+            let next = noted.filter(|_| last.id != 0).map_or(next, |noted| noted.max(next));
             txn.write(Command::write(["SET", key, &next.to_string()]));
         }
         Ok(follows)
@@ -203,6 +210,11 @@ impl Runner<'_> {
         }
         let (archiver, known_in) = self.archiver.as_mut().expect("it has just taken over");
         let prepared = prepare(archiver)?;
+        let is_thorough = self.listed_at.is_none_or(|at| at.elapsed() > LIST_AFTER);
+        if let Some(name) = archiver.find_missing(is_thorough)? {
+            return self.start_over(term, &name);
+        }
+        self.listed_at = is_thorough.then(Instant::now).or(self.listed_at);
         if let Some(point) = prepared.point {
             let lost = || Failed::new(Exit::Unavailable, "another archiver may have taken over");
             let Point { number, ended_ms, written_bytes, .. } = point;
@@ -238,6 +250,21 @@ impl Runner<'_> {
         metrics.pause_ms_max = metrics.pause_ms_max.max(prepared.pause_ms);
         drop(metrics);
         self.prune()
+    }
+
+    /// Makes a point that needs no earlier file, because one is missing.
+    fn start_over(&mut self, term: u64, missing: &str) -> Done {
+        let was_base = self.archiver.take().is_none_or(|it| it.0.head.point.id == 0);
+        self.wants_new_base = true;
+        if was_base {
+            let what = format!("{missing} has disappeared since it was written");
+            return Err(Failed::new(Exit::Unavailable, what));
+        }
+        locked(&self.metrics).failures += 1;
+        say(&format!(
+            "warning: {missing} is missing, so earlier points are damaged; everything is copied again"
+        ));
+        self.step(term)
     }
 
     fn prune(&mut self) -> Done {
@@ -290,7 +317,7 @@ impl Runner<'_> {
                 std::thread::sleep(pause);
             }
         });
-        self.archiver = Some((archiver, Some(term)));
+        (self.archiver, self.listed_at) = (Some((archiver, Some(term))), None);
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! An archive at its location: finding, reading, publishing and pruning points.
 
-use super::catalog::{self, Catalog};
+use super::catalog::{self, Catalog, Pack};
 use super::frames::{Secret, check_key, damaged, is_damage};
 use super::location::{Directory, Location};
 use super::point::{self, FORMAT, Point};
@@ -12,6 +12,9 @@ use std::collections::BTreeSet;
 
 /// Says whose archive it is. Only a writer needs it.
 const LABEL: &str = "archive.json";
+/// Begins the name of an empty file among the packs. It names the checkpoint before which all points
+/// are given up, since pruning may be interrupted, or go on while the archive is verified.
+const PRUNED: &str = "pruned-";
 
 pub struct Archive {
     pub location: Box<dyn Location>,
@@ -188,11 +191,64 @@ impl Archive {
         let mut names = Vec::from_iter(points.map(point::file_name));
         let used =
             BTreeSet::from_iter(catalog.values().flat_map(|it| it.extents()).map(|it| it.pack));
-        let packs = self.location.list(packs::FOLDER)?;
-        let packs = packs.iter().filter_map(|name| packs::parse(name));
+        if !names.is_empty() {
+            let name = format!("{}/{PRUNED}{:012}-{:032x}", packs::FOLDER, point.number, point.id);
+            // A full location must be pruned all the same.
+            drop(self.location.create(&name, b""));
+        }
+        let files = self.location.list(packs::FOLDER)?;
+        let marks = files.iter().filter(|it| mark(it).is_some_and(|it| it.point < point.number));
+        names.extend(marks.map(|name| format!("{}/{name}", packs::FOLDER)));
+        let packs = files.iter().filter_map(|name| packs::parse(name));
         let unused = packs.filter(|pack| pack.point <= point.number && !used.contains(pack));
         names.extend(unused.map(packs::file_name));
         names.iter().try_for_each(|name| self.location.delete(name))?;
         Ok(names.len())
     }
+
+    /// The number of the first point that pruning has not given up, or 0.
+    pub fn first_kept(&self) -> u64 {
+        let files = self.location.list(packs::FOLDER).unwrap_or_default();
+        // An archive that has lost all its points uses their numbers again.
+        let is_valid = |mark: &Pack| self.point(mark.point).is_ok_and(|it| it.0.id == mark.id);
+        let marks = files.iter().filter_map(|name| mark(name)).filter(is_valid);
+        marks.map(|mark| mark.point).max().unwrap_or(0)
+    }
+
+    /// A file that is gone, although the point after `last` needs it for this catalog.
+    ///
+    /// Unless it `is_thorough`, it only asks for the oldest point and the oldest pack, which go first
+    /// when a folder is lost or files expire. A location that cannot be listed is a failure.
+    pub fn find_missing(
+        &self,
+        last: &Point,
+        catalog: &Catalog,
+        is_thorough: bool,
+    ) -> Result<Option<String>, Failed> {
+        let chain = || (last.checkpoint..=last.number).filter(|_| last.id != 0);
+        let used = || catalog.values().flat_map(|it| it.extents()).map(|it| it.pack);
+        let first_missing = |names: Vec<String>| -> Result<Option<String>, Failed> {
+            for name in names {
+                if self.location.get(&name, Some(0..1))?.is_none() {
+                    return Ok(Some(name));
+                }
+            }
+            Ok(None)
+        };
+        let oldest = [chain().next().map(point::file_name), used().min().map(packs::file_name)];
+        if !is_thorough && first_missing(oldest.into_iter().flatten().collect())?.is_none() {
+            return Ok(None);
+        }
+        let (numbers, files) = (self.numbers()?, self.location.list(packs::FOLDER)?);
+        let stored = BTreeSet::from_iter(files.iter().filter_map(|name| packs::parse(name)));
+        let points = chain().filter(|it| numbers.binary_search(it).is_err()).map(point::file_name);
+        let unlisted = BTreeSet::from_iter(used().filter(|pack| !stored.contains(pack)));
+        // The lists of some servers lag behind.
+        first_missing(points.chain(unlisted.into_iter().map(packs::file_name)).collect())
+    }
+}
+
+/// The number and the id of the checkpoint, if this is the name of a [mark](PRUNED).
+fn mark(name: &str) -> Option<Pack> {
+    packs::parse(name.strip_prefix(PRUNED)?)
 }

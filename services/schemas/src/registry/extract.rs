@@ -11,7 +11,7 @@ use kit::cli::{Response, escape};
 use kit::extract::{Kind, Method, Reader, Request};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub const EXTRACT: Kind =
@@ -100,20 +100,13 @@ impl Extraction {
     /// A reference to the version that has the saved schema with this id today. A subject that was
     /// restored or created again has other numbers.
     fn resolve(&self, reference: &Reference, id: u32) -> Result<Reference, Failed> {
-        let (meant, subject) = (self.stored(&schema_key(id))?, &reference.subject);
-        let get = |rest: &str| {
-            let target = format!("/subjects/{}/versions{rest}", escape(subject));
-            let answer = self.request.cluster.json("GET", &target, None, Duration::ZERO)?;
-            if answer.status == 404 { Ok(Value::Null) } else { answer.json() }
-        };
-        let all = get("")?;
+        let subject = &reference.subject;
+        let all = self.versions(subject, "")?;
         let others = all.as_array().into_iter().flatten().filter_map(Value::as_i64);
         for version in [reference.version].into_iter().chain(others.map(|it| it as i32)) {
-            let found = get(&format!("/{version}"))?;
-            // A GUID depends on the numbers in the schema's own references.
-            let has_text = !meant.references.is_empty() && found["schema"] == json!(meant.text);
-            if found["guid"] == meant.guid || has_text {
-                return Ok(Reference { version, ..reference.clone() });
+            let candidate = Reference { version, ..reference.clone() };
+            if self.leads_to(&candidate, id)? {
+                return Ok(candidate);
             }
         }
         let what = format!(
@@ -121,6 +114,41 @@ impl Extraction {
             reference.version
         );
         Err(Failed::new(Exit::Conflict, what).help("restore that subject first"))
+    }
+
+    /// Whether a reference leads to the saved schema with this id, and so do the references of that
+    /// schema. Neither a text nor a GUID says what these mean today.
+    fn leads_to(&self, reference: &Reference, id: u32) -> Result<bool, Failed> {
+        let first = (reference.subject.clone(), i64::from(reference.version), id);
+        let (mut left, mut seen) = (vec![first], BTreeSet::new());
+        while let Some(next) = left.pop() {
+            if !seen.insert(next.clone()) {
+                continue;
+            }
+            let (subject, version, id) = next;
+            let meant = self.stored(&schema_key(id))?;
+            let found = self.versions(&subject, &format!("/{version}"))?;
+            let has_text = !meant.references.is_empty() && found["schema"] == json!(meant.text);
+            let own = found["references"].as_array().map_or(&[][..], Vec::as_slice);
+            if found["guid"] != meant.guid && !has_text || own.len() != meant.references.len() {
+                return Ok(false);
+            }
+            for (saved, id) in meant.references {
+                let Some(own) = own.iter().find(|it| it["name"] == saved.name) else {
+                    return Ok(false);
+                };
+                let subject = own["subject"].as_str().unwrap_or_default().to_owned();
+                left.push((subject, own["version"].as_i64().unwrap_or(0), id));
+            }
+        }
+        Ok(true)
+    }
+
+    /// The list of a subject's versions in the cluster, or one of them. It is null if there is none.
+    fn versions(&self, subject: &str, rest: &str) -> Result<Value, Failed> {
+        let target = format!("/subjects/{}/versions{rest}", escape(subject));
+        let answer = self.request.cluster.json("GET", &target, None, Duration::ZERO)?;
+        if answer.status == 404 { Ok(Value::Null) } else { answer.json() }
     }
 
     /// Whether the cluster's subject has the level `NONE` of its own.

@@ -58,6 +58,15 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
+    /// While a view is expanded, notes that a name means a table of the default database.
+    pub(super) fn note_bare_table(&mut self, path: &[ast::Ident]) {
+        if let (Some(edits), [name]) = (&mut self.edits, path)
+            && self.ctes.iter().all(|cte| cte.definition.alias.name != name.value)
+        {
+            edits.bare_tables.insert(name.span.start);
+        }
+    }
+
     /// Binds a reference to the common table expression `name`, if there is one.
     pub(super) fn cte_reference(&mut self, name: &str, alias: &str) -> Result<Option<Joined>> {
         let named = |cte: &Cte| cte.definition.alias.name == name;

@@ -161,6 +161,7 @@ impl<'a> Binder<'a> {
             Factor::Dual => Ok(Joined::default()),
             Factor::Table(table) => {
                 let path = names(&table.path);
+                self.note_bare_table(&table.path);
                 let joined = self.named_table(&path, table.alias.as_deref(), &table.hints)?;
                 self.read_partitions(joined, &path, &table.partitions)
             }

@@ -44,6 +44,9 @@ impl Binder<'_> {
         args: Vec<Expr>,
     ) -> Result<Expr> {
         self.session("a stored function")?;
+        if let (Some(edits), None) = (&mut self.edits, database) {
+            edits.bare_functions.insert(name.to_lowercase());
+        }
         let database = database.or(self.database.as_deref()).ok_or_else(Error::no_database)?;
         let name = TableName { database: database.to_owned(), name: name.to_owned() };
         let shown = format!("{}.{}", name.database, name.name);

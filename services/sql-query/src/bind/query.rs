@@ -183,6 +183,7 @@ impl<'a> Binder<'a> {
     ) -> Result<(Block, Vec<Field>)> {
         self.scopes.push(Scope::new(Clause::From));
         self.scope().locking.clauses = tail.locks;
+        self.note_bare_table(table);
         let mut from = self.named_table(&names(table), None, &[])?;
         self.lock(&mut from, tail.locks)?;
         let fields = self.wildcard(&[])?;

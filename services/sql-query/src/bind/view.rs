@@ -63,11 +63,17 @@ pub fn expand_stored_view(view: &View, session: &mut dyn Session) -> Result<Stri
 }
 
 /// Returns the text from which CREATE VIEW makes the same view today. In a new view a column hides
-/// an alias in an expression of ORDER BY, so such an alias is replaced by its select item.
+/// an alias in an expression of ORDER BY, so such an alias is replaced by its select item. Whoever
+/// loads the text is in the view's database, so names from another default database get that.
 pub fn restate_view(view: &View, session: &mut dyn Session) -> Result<String> {
     let query = parse_query(view.query.as_bytes(), SqlMode::default())?;
     let (edits, mut text) = (bind_alone(view, &query, session)?.1, String::new());
-    edits.inline_aliases(&view.query, 0..view.query.len(), &mut text).map(|()| text)
+    edits.inline_aliases(&view.query, 0..view.query.len(), &mut text)?;
+    let Some(other) = view.default_database.as_ref().filter(|it| **it != view.name.database) else {
+        return Ok(text);
+    };
+    let query = parse_query(text.as_bytes(), SqlMode::default())?;
+    bind_alone(view, &query, session)?.1.add_database(&text, other)
 }
 
 fn bind_alone(

@@ -1,6 +1,6 @@
 //! Writes into the text of a query what the binder found its names to mean.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use sql_types::{Error, Result, SqlMode};
@@ -33,6 +33,9 @@ pub(crate) struct Edits {
     aliases: BTreeMap<usize, String>,
     /// The uses of aliases that a column now hides, by offset: their end, and their select item.
     hidden: BTreeMap<usize, (usize, Range<usize>)>,
+    /// What is named without its database: tables by offset, and stored functions in lower case.
+    pub bare_tables: BTreeSet<usize>,
+    pub bare_functions: BTreeSet<String>,
 }
 
 /// MySQL refuses a longer alias in a view, so one is written only if the query refers to it.
@@ -73,6 +76,26 @@ impl Edits {
         }
         *out += &sql[copied..part.end];
         Ok(())
+    }
+
+    /// Puts a database before each table and stored function that has none.
+    pub fn add_database(&self, sql: &str, database: &str) -> Result<String> {
+        let tokens = tokenize(sql.as_bytes(), SqlMode::default())?;
+        let word = |at: usize| tokens.get(at).map_or("", |token| &sql[byte_range(token)]);
+        let (database, mut text, mut copied) =
+            (quoted(&[database.to_owned()], ""), String::new(), 0);
+        for (at, place) in tokens.iter().map(byte_range).enumerate() {
+            let name = word(at).strip_prefix('`').and_then(|it| it.strip_suffix('`'));
+            let name = name.map_or(word(at).to_owned(), |it| it.replace("``", "`"));
+            let is_call = word(at + 1) == "("
+                && (at == 0 || word(at - 1) != ".")
+                && self.bare_functions.contains(&name.to_lowercase());
+            if is_call || self.bare_tables.contains(&place.start) {
+                text += &format!("{}{database}.{}", &sql[copied..place.start], quoted(&[name], ""));
+                copied = place.end;
+            }
+        }
+        Ok(text + &sql[copied..])
     }
 
     pub fn apply(self, sql: &str) -> Result<String> {

@@ -33,12 +33,13 @@ pub fn settings_to_log(
     table: &Arc<Table>,
     (before, after): (Option<&[Value]>, Option<&[Value]>),
 ) -> Result<Option<(String, SqlMode)>> {
-    // An import writes through a definition in which the stored columns are ordinary ones.
+    // An import or a restore writes through a definition in which the stored columns are ordinary.
     let is_import = session.replication.copies_rows && session.overlay.is_some();
-    let defined = is_import.then(|| session.catalog.table(&table.name)).flatten();
+    let is_given = is_import || session.variables.keeps_generated;
+    let defined = is_given.then(|| session.catalog.table(&table.name)).flatten();
     let table = defined.map(|it| &it.table).filter(|it| it.id == table.id).unwrap_or(table);
     let (columns, has_dates) = (stored_columns(table), stores_dates(table));
-    if columns.is_empty() || !has_dates && !session.replication.copies_rows {
+    if columns.is_empty() || !has_dates && !session.replication.copies_rows && !is_given {
         return Ok(None);
     }
     let (table, row) = (Arc::clone(table), after.or(before).unwrap_or_default());

@@ -233,6 +233,7 @@ pub const ALL: &[Definition] = &[
     constant("tmpdir", Kind::Text, ""),
     both("transaction_isolation", ISOLATION, "REPEATABLE-READ"),
     both("transaction_read_only", Kind::Switch, "OFF"),
+    session("underpin_keep_generated", Kind::Switch, "OFF"),
     both("underpin_max_staleness", Kind::Number(0, 4_000), "0"),
     both("unique_checks", Kind::Switch, "ON"),
     constant("version", Kind::Text, VERSION),

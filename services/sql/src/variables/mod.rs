@@ -27,6 +27,8 @@ pub struct Variables {
     pub read_only: bool,
     /// `sql_log_bin`.
     pub logs_changes: bool,
+    /// `underpin_keep_generated`, with which a restore gives stored generated columns their values.
+    pub keeps_generated: bool,
     /// Whether `binlog_format` is `STATEMENT`.
     pub logs_statements: bool,
     pub mode: SqlMode,
@@ -226,6 +228,7 @@ impl Variables {
         self.isolation = isolation(&self.text("transaction_isolation"));
         self.read_only = self.number("transaction_read_only") == 1;
         self.logs_changes = self.number("sql_log_bin") == 1;
+        self.keeps_generated = self.number("underpin_keep_generated") == 1;
         self.logs_statements = self.text("binlog_format") == "STATEMENT";
         self.mode = SqlMode::parse(&self.text("sql_mode"))?;
         self.zone = TimeZone::parse(&self.text("time_zone"))?;

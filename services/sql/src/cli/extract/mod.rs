@@ -164,11 +164,11 @@ impl Extraction {
         })
     }
 
-    /// The statement that creates a saved table or view.
-    fn show(&mut self, kind: &str, name: &str) -> Result<String, Failed> {
+    /// A column of SHOW CREATE for a saved table or view. Column 1 has the statement.
+    fn show(&mut self, kind: &str, name: &str, column: usize) -> Result<String, Failed> {
         let query = format!("SHOW CREATE {kind} {}", quote_name(name));
         let row: Option<mysql::Row> = self.saved.query_first(query).map_err(unreadable)?;
-        let text: Vec<u8> = row.and_then(|row| row.get(1)).unwrap_or_default();
+        let text: Vec<u8> = row.and_then(|row| row.get(column)).unwrap_or_default();
         String::from_utf8(text).map_err(|_| {
             Failed::new(Exit::No, format!("the definition of {name} is not valid UTF-8"))
         })
@@ -182,7 +182,7 @@ impl Extraction {
 
     /// Decides how a saved table is restored.
     fn plan(&mut self, saved: String) -> Result<Table, Failed> {
-        let (text, name) = (self.show("TABLE", &saved)?, self.to.table.clone());
+        let (text, name) = (self.show("TABLE", &saved, 1)?, self.to.table.clone());
         let mut table = Table::new(saved.clone(), name.unwrap_or(saved), &text);
         if self.to != self.from && table.definition.remove_keys_to_other_databases() {
             say("warning: a copy is restored without its foreign keys to other databases");
@@ -218,14 +218,17 @@ impl Extraction {
         while !views.is_empty() {
             let (before, mut failure) = (views.len(), None);
             for view in std::mem::take(&mut views) {
-                let create = self.show("VIEW", &view)?.replacen("CREATE", replace, 1);
+                let collation = quote_string(&self.show("VIEW", &view, 3)?);
+                let create = self.show("VIEW", &view, 1)?.replacen("CREATE", replace, 1);
                 let create = definition::moved(
                     &create,
                     "",
                     (&self.from.database, &self.to.database),
                     objects,
                 );
-                if let Err(failed) = self.live.run(&format!("USE {database}; {create}")) {
+                let all =
+                    format!("USE {database}; SET collation_connection = {collation}; {create}");
+                if let Err(failed) = self.live.run(&all) {
                     failure = Some(failed.line("view", &view));
                     views.push(view);
                 }

@@ -6,6 +6,7 @@
 use super::definition::{Column, Definition};
 use super::{Extraction, Name, REPORT_AFTER, unreadable};
 use crate::cli::{cell, items};
+pub use crate::restore::STAGED;
 use crate::text::{hex, quote_string};
 use kit::cli::report::{Exit, Failed, say};
 use mysql::prelude::Queryable;
@@ -13,8 +14,6 @@ use std::time::Instant;
 
 /// An INSERT takes no more rows once it has this size.
 const INSERT_BYTES: usize = 1 << 20;
-/// How the names of staged tables begin.
-pub const STAGED: &str = "_restoring_";
 
 /// A table that is being restored.
 pub struct Table {
@@ -50,23 +49,44 @@ impl Extraction {
 
     /// Fills the staged table, and returns the number of its rows. `existing` has the live tables.
     pub(super) fn stage(&mut self, table: &Table, existing: &[String]) -> Result<u64, Failed> {
-        let rows = self.fill(table, existing)?;
-        let generated = self.columns(&table.saved, "EXTRA LIKE '%STORED GENERATED%'")?;
-        if !generated.is_empty() && !self.has_same(table, &generated)? {
-            say(&format!(
-                "warning: stored generated columns of {} have other values than the saved ones, \
-                 because they were computed again with the time zone +00:00",
+        let stored = self.columns(&table.saved, "EXTRA NOT LIKE '%VIRTUAL GENERATED%'")?;
+        let given = self.columns(&table.saved, "COALESCE(GENERATION_EXPRESSION, '') = ''")?;
+        if given.len() == stored.len() {
+            return self.fill(table, &given, existing);
+        }
+        // Stored generated values may depend on the time zones of the sessions that wrote them.
+        match self.live.run("SET underpin_keep_generated = ON") {
+            Ok(_) => {
+                let rows = self.fill(table, &stored, existing);
+                let reset = self.live.run("SET underpin_keep_generated = OFF");
+                return rows.and_then(|rows| reset.map(|_| rows));
+            }
+            Err(failed) if failed.what.starts_with("1193 ") => {}
+            Err(failed) => return Err(failed),
+        }
+        let rows = self.fill(table, &given, existing)?;
+        if !self.has_same(table, &stored)? {
+            let what = format!(
+                "a node of an earlier version gives the generated columns of {} other values than \
+                 the saved ones",
                 table.name
-            ));
+            );
+            return Err(
+                Failed::new(Exit::Conflict, what).help("upgrade it, and repeat the restore")
+            );
         }
         Ok(rows)
     }
 
-    fn fill(&mut self, table: &Table, existing: &[String]) -> Result<u64, Failed> {
-        let columns = self.columns(&table.saved, "COALESCE(GENERATION_EXPRESSION, '') = ''")?;
+    fn fill(
+        &mut self,
+        table: &Table,
+        columns: &[Column],
+        existing: &[String],
+    ) -> Result<u64, Failed> {
         let staged = self.to.quote(&table.staged);
         if existing.contains(&table.staged) {
-            match self.resume(table, &columns) {
+            match self.resume(table, columns) {
                 Ok(Some(rows)) => return Ok(rows),
                 Err(failed) if failed.exit != Exit::No => return Err(failed),
                 // A duplicate key also shows that it has other rows.
@@ -81,7 +101,7 @@ impl Extraction {
             self.live.run(&format!("DROP TABLE IF EXISTS {}", self.to.quote(left)))?;
         }
         self.live.run(&table.definition.create(&staged))?;
-        let (count, found) = (self.copy_rows(table, &columns, 0)?, self.count(table)?);
+        let (count, found) = (self.copy_rows(table, columns, 0)?, self.count(table)?);
         if found != count {
             let what = format!("the copy of {} has {found} rows, expected {count}", table.saved);
             return Err(Failed::new(Exit::Conflict, what).help("repeat the restore"));
