@@ -59,7 +59,7 @@ def saved(tmp_path_factory):
             "CREATE VIEW wide.exact AS SELECT 'a' = 'A'",
             "USE shop",
             "CREATE VIEW wide.far AS WITH c AS (TABLE orders)"
-            " SELECT twice(id) FROM c WHERE id = 1 AND EXISTS (TABLE orders)",
+            " SELECT twice(id) FROM c WHERE id = 2 AND EXISTS (TABLE orders)",
             "SET GLOBAL sql_select_limit = 1",
         )
         cluster.run("archive", "run", folder / "archive", "--once")
@@ -89,7 +89,7 @@ def test_all_rows_all_members_of_a_set_and_the_types_in_a_document_come_back(sav
         assert days == [(2, 0), (3, 0)]
     assert cluster.sql("TABLE again.places") == cluster.sql("TABLE wide.places")
     assert cluster.sql("TABLE again.exact") == [(0,)]
-    assert cluster.sql("TABLE again.far") == [(2,)]
+    assert cluster.sql("TABLE again.far") == [(4,)]
     assert cluster.sql("SELECT n FROM again.computed") == [(1,)]
     assert sorted(cluster.sql("SELECT s FROM again.sets")) == [("m0,m63",), ("m1,m54,m55",)]
     select = f"SELECT j, JSON_TYPE(j), {TYPES} FROM {{}}.documents ORDER BY id"
