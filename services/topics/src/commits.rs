@@ -8,6 +8,7 @@
 //! look at it, and deduplicates by a producer that is sent beside the batch. Unlike a producer, a
 //! stamp is kept by backups. A backup leaves out the batches whose commits its snapshot lacks, and a
 //! restored cluster reads from the stamps which of its queued messages the partition already has.
+//! So compaction keeps the last stamp of a partition, even if none of its records remain.
 
 use crate::held::rows::{self, Timer};
 use crate::held::{self, State, Waiting};
@@ -91,7 +92,8 @@ pub async fn visit_stamps(
     let bounds = of.bounds().await?;
     let mut offset = from.max(bounds.start);
     while offset < bounds.end {
-        let found = of.read(Read { offset, bytes_max: 1 << 20, ..Read::default() }).await?;
+        let found =
+            of.read_with_emptied(Read { offset, bytes_max: 1 << 20, ..Read::default() }).await?;
         for stored in found.batches {
             if let Content::Records(body) = stored.content
                 && let Some(stamp) = Stamp::of(&Batch::parse(body)?)

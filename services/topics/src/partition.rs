@@ -115,8 +115,25 @@ impl Partition {
         self.ask(|| self.log.append(append.clone())).await
     }
 
-    /// Reads batches as they are stored.
-    pub async fn read(&self, read: Read) -> Result<log::Records> {
+    /// Reads batches as they are stored, except for those without records. Some clients would ask
+    /// for such a batch again and again.
+    pub async fn read(&self, mut read: Read) -> Result<log::Records> {
+        loop {
+            let mut found = self.read_with_emptied(read).await?;
+            let had_batches = !found.batches.is_empty();
+            found.batches.retain(|stored| match &stored.content {
+                Content::Records(body) => !Batch::is_emptied(body),
+                Content::Marker(_) => true,
+            });
+            if !had_batches || !found.batches.is_empty() || found.next <= read.offset {
+                return Ok(found);
+            }
+            read.offset = found.next;
+        }
+    }
+
+    /// The same with the batches that compaction has kept only for their [`Stamp`].
+    pub(crate) async fn read_with_emptied(&self, read: Read) -> Result<log::Records> {
         self.ask(|| self.log.read(read)).await
     }
 

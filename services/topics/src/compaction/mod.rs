@@ -10,6 +10,9 @@
 //! it to know that they have caught up. Producers' state is in the log's rows, not in its batches.
 //! None is dropped for some minutes after a backup has read a page of the partition.
 //!
+//! The last batch with a [`Stamp`] stays as a header without records. It tells a restored cluster
+//! which of SQL's queued messages the partition has had.
+//!
 //! A pass that is interrupted, paused or run twice at once does no harm: the log refuses a span
 //! that was rewritten since it was read, and the checkpoint is written by a compare-and-set.
 
@@ -20,6 +23,7 @@ mod tests;
 pub(crate) use segment::is_segment_key;
 
 use crate::catalog::{decode_row, encode_row};
+use crate::commits::Stamp;
 use crate::partition::committed;
 use crate::{Error, Partition, Result, Topics};
 use base::checksum::hash64;
@@ -39,6 +43,9 @@ const PASSES_MAX: usize = 64;
 const KEEP_FOR: Duration = Duration::from_secs(300);
 /// How long that request is tried.
 const KEEP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The timestamp of a batch without records, which no lookup by time may find.
+const NO_TIME: i64 = -1;
 
 /// What earlier passes have done.
 #[derive(Debug, Default)]
@@ -62,6 +69,8 @@ struct Pass<'a> {
     /// The end of the log. The offset before it is never emptied.
     end: u64,
     has_new_tombstones: bool,
+    /// The offset of the last batch with a stamp that has been noted, or 0.
+    last_stamp: u64,
 }
 
 /// Compacts a partition if enough of it is new, or if tombstones are due.
@@ -105,6 +114,7 @@ pub async fn compact(topics: &Topics, partition: &Partition) -> Result<()> {
         horizon,
         end: bounds.end,
         has_new_tombstones: false,
+        last_stamp: 0,
     };
     let lags = config.number("min.compaction.lag.ms") != Some(0);
     let newest_ms = if lags { before("min.compaction.lag.ms") as i64 } else { i64::MAX };
@@ -178,6 +188,9 @@ impl Pass<'_> {
                 }
                 self.has_new_tombstones |= matches!(stored.content, Content::Marker(_));
                 let Some(batch) = committed(stored, &found.aborted)? else { continue };
+                if Stamp::of(&batch).is_some() {
+                    self.last_stamp = stored.offset;
+                }
                 for record in batch.records(stored.offset)? {
                     let record = record?;
                     self.has_new_tombstones |= record.value.is_none();
@@ -239,8 +252,15 @@ impl Pass<'_> {
             is_last && (record.value.is_some() || self.keeps_tombstone(offset))
         });
         let rest = rest.map_err(Error::Batch)?;
-        let content = Content::Records(rest.bytes().clone());
-        Ok((rest.record_count() > 0).then(|| log::Batch { content, ..stored.clone() }))
+        if rest.record_count() > 0 {
+            let content = Content::Records(rest.bytes().clone());
+            return Ok(Some(log::Batch { content, ..stored.clone() }));
+        }
+        let is_needed = Stamp::of(&rest).is_some() && stored.offset >= self.last_stamp;
+        Ok(is_needed.then(|| {
+            let content = Content::Records(rest.with_timestamp(NO_TIME, false).bytes().clone());
+            log::Batch { content, time: NO_TIME, ..stored.clone() }
+        }))
     }
 
     /// Whether a tombstone or a marker at this offset stays.

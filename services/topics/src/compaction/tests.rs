@@ -144,3 +144,23 @@ async fn a_topic_of_an_earlier_version_has_no_active_segment_until_it_is_configu
         assert_eq!(offsets(&partition, 0, 10).await.0, kept);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_last_stamp_outlives_its_records_and_no_consumer_sees_its_batch() {
+    let (topics, partition) = partition(&COMPACT).await;
+    for (sequence, kept) in [(0, 1), (1, 3)] {
+        let by = log::Producer { id: 9, epoch: 0, sequence, transaction: None };
+        let (old, stamp) = ([record("k", "old", 9)], Stamp { timestamp: 7, sequence });
+        crate::commits::append(&topics, &partition, &old, stamp, by).await.unwrap();
+        partition.produce(&[record("k", "new", 5)]).await.unwrap();
+        settle(&topics, &partition).await;
+
+        let mut stamps = Vec::new();
+        let visit = &mut |stamp: Stamp, count: u32| stamps.push((stamp, count));
+        crate::commits::visit_stamps(&partition, 0, visit).await.unwrap();
+        assert_eq!(stamps, [(stamp, 1)]);
+        let found = partition.read(log::Read { bytes_max: 1, ..Default::default() }).await.unwrap();
+        assert_eq!(Vec::from_iter(found.batches.iter().map(|it| it.offset)), [kept]);
+        assert_eq!(partition.at_largest_time().await.unwrap().unwrap().offset, kept);
+    }
+}

@@ -97,7 +97,7 @@ pub(super) async fn export(
     let read = Read { offset, bytes_max: 2 << 20, committed: !from.uncommitted, wait_ms };
     let (found, compaction) = match partition.topic().config.is_compacted() {
         true => read_compacted(&session.topics, &partition, read, from.offset == 0).await?,
-        false => (partition.read(read).await?, Value::Null),
+        false => (partition.read_with_emptied(read).await?, Value::Null),
     };
     let releaser = Held::new(&session.topics).releasing_producer(&partition).await?;
     let (mut batches, mut released) = (Vec::new(), Vec::new());
@@ -135,12 +135,12 @@ async fn read_compacted(
     is_first: bool,
 ) -> crate::Result<(Records, Value)> {
     let began_ms = topics.now_ms().await?;
-    let mut found = partition.read(read).await?;
+    let mut found = partition.read_with_emptied(read).await?;
     if found.next < found.bounds.end {
         compaction::keep_tombstones(topics, partition.id()).await?;
         if is_first {
             // Nothing has kept the tombstones of the values that were read before that.
-            found = partition.read(read).await?;
+            found = partition.read_with_emptied(read).await?;
         }
     }
     let facts = json!({

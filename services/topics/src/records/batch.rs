@@ -179,6 +179,11 @@ impl Batch {
         Ok(Batch::seal(bytes))
     }
 
+    /// Whether a stored batch has no records, since compaction has left only its header.
+    pub(crate) fn is_emptied(stored: &[u8]) -> bool {
+        stored.len() == RECORDS
+    }
+
     /// A stored batch that ends at its last record, if compaction has removed the ones behind it.
     pub fn trimmed(stored: &Bytes) -> Option<Batch> {
         let batch = Batch(Some(stored).filter(|stored| stored.len() >= RECORDS)?.clone());
