@@ -1,17 +1,21 @@
 //! Computes the ranges of keys that the probes of a scan stand for.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
 use resources::memory::Charge;
-use sql_store::KeyRange;
+use sql_store::{Direction, Isolation, KeyRange, View};
 use sql_types::work::{self, spend};
 use sql_types::{Kind, Result, Type, Value, key};
 
 use super::Run;
+use super::scan::Found;
+use crate::errors::store_error;
 use crate::expr::Expr;
-use crate::layout::{Layout, Part};
+use crate::layout::{Layout, PRIMARY, Part};
 use crate::plan::{Bound, Choice, Probe, Scan};
+use crate::schema::TableKind;
+use crate::topics::MAY_USE_GROUP;
 
 /// Lists for several parts of an index are not combined into more keys than this.
 const COMBINATIONS_MAX: usize = 10_000;
@@ -63,7 +67,77 @@ pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
         }
         overlaps
     });
+    let locks = scan.lock.is_some() || run.transaction.isolation() == Isolation::Serializable;
+    if locks && scan.layout.table.kind == TableKind::Offsets {
+        return Box::pin(within_own_groups(scan, spans, run)).await;
+    }
     Ok(spans)
+}
+
+/// Cuts the spans of the offsets down to the groups that the user may use, so that it locks neither
+/// the rows nor the gaps of others.
+async fn within_own_groups(scan: &Scan, spans: Vec<Span>, run: &mut Run<'_>) -> Result<Vec<Span>> {
+    // Only a rule for all groups covers this name.
+    if may_use_group(&Value::Text(String::from("*").into()), run).await? {
+        return Ok(spans);
+    }
+    let (index, mut prefixes) = (&scan.layout.indexes[PRIMARY], BTreeSet::new());
+    for group in groups_in(scan, &spans, run).await? {
+        if may_use_group(&group, run).await? {
+            prefixes.insert(extend(&scan.layout, &index.prefix, index.parts[0], &group));
+        }
+    }
+    let mut own = Vec::new();
+    for group in prefixes.iter().map(|prefix| KeyRange::of_prefix(prefix)) {
+        let ends_before = |it: &Span| it.range.end.as_ref().is_some_and(|end| *end <= group.start);
+        let later = spans[spans.partition_point(ends_before)..].iter();
+        let cut = later.map(|span| Span { range: span.range.and(&group), ..*span });
+        own.extend(cut.take_while(|span| !span.range.is_empty()));
+    }
+    Ok(own)
+}
+
+/// The groups that a scan of the offsets names, or else those that have rows in its spans.
+async fn groups_in(scan: &Scan, spans: &[Span], run: &mut Run<'_>) -> Result<Vec<Value>> {
+    let part = scan.layout.indexes[PRIMARY].parts[0];
+    let (mut groups, mut names_all) = (Vec::new(), true);
+    for probe in &scan.probes {
+        let named = match probe.equal.first() {
+            Some(choice) => choice_values(&scan.layout, part, choice, run).await?,
+            None => None,
+        };
+        names_all &= named.is_some();
+        groups.extend(named.into_iter().flatten());
+    }
+    if names_all {
+        return Ok(groups);
+    }
+    let mut bytes = SpanBytes::default();
+    for span in spans {
+        let mut rows = run.transaction.scan(span.range.clone(), Direction::Forward, View::Newest);
+        loop {
+            let page = rows.next_page().await.map_err(store_error)?;
+            if page.is_empty() {
+                break;
+            }
+            for (key, data) in page {
+                let row = Found::new(scan, PRIMARY, key, data)?;
+                row.load(scan, run)?;
+                let group = &run.slots[scan.first];
+                if groups.last().and_then(Value::as_str) != group.as_str() {
+                    bytes.add(&row.key)?;
+                    groups.push(group.clone());
+                }
+            }
+            run.pause().await?;
+        }
+    }
+    Ok(groups)
+}
+
+async fn may_use_group(group: &Value, run: &mut Run<'_>) -> Result<bool> {
+    let answer = run.session.call(MAY_USE_GROUP, std::slice::from_ref(group)).await?;
+    Ok(answer.truth(run.cx)? == Some(true))
 }
 
 async fn add_spans(

@@ -191,6 +191,10 @@ impl<'w> Editor<'w> {
     ) -> Result<()> {
         let (mut locked, mut read) = (Vec::new(), Vec::new());
         for change in changes {
+            if let Some(new) = change.new.filter(|_| target.table().kind == TableKind::Offsets) {
+                // The search for a duplicate would lock a hidden row, and show that it exists.
+                run.session.topics()?.authorize_offset(&new.row.values)?;
+            }
             locked.extend(change.new_key().cloned());
             locked.extend(change.log_keys(target));
             // A new row id cannot exist.
