@@ -345,6 +345,36 @@ def test_old_records_are_read_as_the_formats_readers_do(cluster, sql):
     assert sql("SELECT id, n FROM defaults") == [(1, 4), (2, None)]
 
 
+def test_unions_and_nested_records_have_the_form_of_the_newest_version(cluster, sql):
+    def inner(*fields):
+        return avro_record(*fields) | {"name": "Inner"}
+
+    create_topic(cluster, "nested")
+    old = avro_record(("a", "int"), ("b", ["int", "long"]), ("n", inner(("x", "int"))))
+    new = avro_record(("a", ["int", "string"]), ("b", "long"), ("n", inner(("y", "long", ["x"]))))
+    new["fields"].append({"name": "u", "type": ["int", "string"], "default": 3})
+    register(cluster, "nested", old)
+    sql("""INSERT INTO nested (a, b, n) VALUES (1, '2', '{"x": 4}')""")
+    [value] = sql.column("SELECT _value FROM nested")
+    register(cluster, "nested", new)
+    [(u, a, b, n)] = sql("SELECT u, a, b, n FROM nested")
+    text = io.StringIO()
+    fastavro.json_writer(text, new, [fastavro.schemaless_reader(io.BytesIO(value[5:]), old, new)])
+    row = {"a": json.loads(a), "b": b, "n": json.loads(n), "u": json.loads(u)}
+    assert row == json.loads(text.getvalue())
+
+
+def test_a_record_of_another_protobuf_message_has_no_fields(cluster, sql):
+    create_topic(cluster, "mixed")
+    file = 'syntax = "proto3"; %s message Order { int32 count = 1; }'
+    register(cluster, "mixed", file % "", "PROTOBUF")
+    sql("INSERT INTO mixed (count) VALUES (5)")
+    register(cluster, "mixed", file % "message Item { int32 price = 1; }", "PROTOBUF")
+    sql("INSERT INTO mixed (price) VALUES (6)")
+    assert sql.column("SELECT price FROM mixed") == [None, 6]
+    assert [warning[1] for warning in sql("SHOW WARNINGS")] == [1366]
+
+
 def test_a_value_that_consumers_would_read_as_another_is_refused(cluster, sql):
     create_topic(cluster, "logical")
     at = {"type": "long", "logicalType": "timestamp-millis"}
@@ -420,10 +450,22 @@ def test_the_permissions_of_topics_and_groups_apply(cluster, sql):
         (app, "INSERT INTO offsets VALUES ('another', 'mine', 0, 1)"),
         (app, "REPLACE INTO offsets VALUES ('own', 'theirs', 0, 1)"),
         (app, "UPDATE offsets SET group_id = 'another'"),
+        (app, "UPDATE offsets SET group_id = 'other'"),
         (dba, send("mine", "x")),
         (dba, "SELECT * FROM underpin_topics.mine"),
     ]:
         assert client.error(statement) == 1142, statement
+    row = "offsets WHERE group_id = '%s' AND topic = 'mine' AND partition_id = 0 FOR UPDATE NOWAIT"
+    sql("USE underpin_groups")
+    for level, statement in [
+        ("REPEATABLE READ", "SELECT * FROM offsets FOR UPDATE"),
+        ("REPEATABLE READ", "DELETE FROM offsets WHERE group_id IN ('other', 'own', 'unused')"),
+        ("SERIALIZABLE", "SELECT * FROM offsets"),
+    ]:
+        app(f"SET TRANSACTION ISOLATION LEVEL {level}", "BEGIN", statement)
+        assert [len(sql(f"SELECT 1 FROM {row % it}")) for it in ["other", "unused"]] == [1, 0]
+        assert sql.error(f"SELECT 1 FROM {row % 'own'}") == 3572
+        app("ROLLBACK")
 
 
 def test_they_stay_out_of_the_binlog_and_of_dumps(cluster, sql):

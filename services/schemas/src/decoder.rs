@@ -45,6 +45,18 @@ impl Decoder {
         Ok(Decoded { id, json: json.map_err(|why| misfit(id, &why))? })
     }
 
+    /// Decodes such a record as a consumer with the schema `reader` does, and returns that id. A
+    /// record of another format keeps its own schema.
+    pub async fn decode_as(&self, reader: u32, record: &[u8]) -> Result<Decoded, DecodeError> {
+        let (id, rest) = split_frame(record).map_err(DecodeError::Invalid)?;
+        let (written, read) = (self.0.schema(id).await?, self.0.schema(reader).await?);
+        let (json, shown_as) = match written.decode_framed_as(&read, rest) {
+            Some(json) => (json, reader),
+            None => (written.decode_framed(rest), id),
+        };
+        Ok(Decoded { id: shown_as, json: json.map_err(|why| misfit(id, &why))? })
+    }
+
     /// Checks that such a record certainly fits its schema, and returns the schema's id.
     pub async fn validate(&self, record: &[u8]) -> Result<u32, DecodeError> {
         let (id, rest) = split_frame(record).map_err(DecodeError::Invalid)?;

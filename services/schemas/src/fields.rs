@@ -7,10 +7,6 @@ use serde_json::Value;
 pub struct Field {
     /// Its name, which is its key in a record's JSON.
     pub name: String,
-    /// The names that an Avro field may have had in earlier versions.
-    pub aliases: Vec<String>,
-    /// The number by which Protobuf knows it, whatever its name has been.
-    pub number: Option<u32>,
     /// What it holds.
     pub kind: FieldKind,
     /// Whether it can be null, as opposed to absent.

@@ -203,6 +203,18 @@ impl Schema {
             Schema::Avro(_) | Schema::Json(_) => self.decode(bytes, None),
         }
     }
+
+    /// The same as the readers of another schema see it, unless that has another format.
+    pub fn decode_framed_as(&self, reader: &Schema, bytes: &[u8]) -> Option<Result<Value, String>> {
+        Some(match (self, reader) {
+            (Schema::Avro(own), Schema::Avro(reader)) if !std::ptr::eq(own, reader) => {
+                avro::decode_as(reader, own, bytes)
+            }
+            (Schema::Protobuf(own), Schema::Protobuf(reader)) => own.decode_as(reader, bytes),
+            _ if self.format() == reader.format() => self.decode_framed(bytes),
+            _ => return None,
+        })
+    }
 }
 
 /// Splits a record in Confluent's framing into its schema's id and the rest.

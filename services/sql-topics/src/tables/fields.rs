@@ -26,27 +26,15 @@ pub fn column_type(kind: FieldKind) -> Type {
     }
 }
 
-/// The name and the kind that a field has in the records of some version.
-pub struct Source {
-    name: String,
-    kind: FieldKind,
+/// The kind that a field has in the records of a schema, which may be of another format.
+pub fn kind_in(written: &[Field], field: &Field) -> FieldKind {
+    // A JSON object may have properties that its schema does not list.
+    written.iter().find(|it| it.name == field.name).unwrap_or(field).kind
 }
 
-/// Finds a field among those with which a record was written, as the readers of its format do.
-pub fn source(field: &Field, written: &[Field]) -> Option<Source> {
-    let named = |name: &String| written.iter().find(|it| it.name == *name);
-    let found = if field.number.is_some() && written.iter().any(|it| it.number.is_some()) {
-        written.iter().find(|it| it.number == field.number)?
-    } else {
-        // A JSON object may have properties that its schema does not list.
-        std::iter::once(&field.name).chain(&field.aliases).find_map(named).unwrap_or(field)
-    };
-    Some(Source { name: found.name.clone(), kind: found.kind })
-}
-
-/// The value of a field in a record of any version. Returns `None` if the column cannot hold it.
-pub fn read(field: &Field, source: Option<&Source>, record: &Document) -> Option<Value> {
-    let written = source.and_then(|it| Some((it.kind, record.get(&it.name)?)));
+/// The value of a field, which a record has as `kind`. Returns `None` if the column cannot hold it.
+pub fn read(field: &Field, kind: FieldKind, record: &Document) -> Option<Value> {
+    let written = record.get(&field.name).map(|it| (kind, it));
     let found = written.or(field.default.as_ref().map(|it| (field.kind, it)));
     let Some((kind, found)) = found.filter(|it| !it.1.is_null()) else { return Some(Value::Null) };
     let text = found.as_str();

@@ -2,10 +2,10 @@
 
 use super::definition::OWN_COLUMNS;
 use super::errors::{refused, schema_error};
-use super::fields::{self, Source};
+use super::fields;
 use base::base64;
 use bytes::Bytes;
-use schemas::{DecodeError, Decoded, Decoder, Field};
+use schemas::{DecodeError, Decoded, Decoder, Field, FieldKind};
 use serde_json::{Map, Value as Document};
 use sql_query::topics::{OFFSET, PARTITION, TIMESTAMP};
 use sql_types::{Context, DateTime, Error, Level, Result, Value};
@@ -19,8 +19,8 @@ const HEADERS: usize = 5;
 const BINARY: &str = "base64:type15:";
 /// The end of the year 9999.
 const TIMESTAMP_MS_END: i64 = 253_402_300_800_000;
-/// A query remembers where so many schemas have its fields.
-const SOURCES_MAX: usize = 64;
+/// A query remembers the kinds of its fields in so many schemas.
+const SCHEMAS_MAX: usize = 64;
 
 type Header = (Bytes, Option<Bytes>);
 
@@ -29,13 +29,13 @@ pub struct Shape {
     decoder: Decoder,
     schema: Option<u32>,
     fields: Vec<Field>,
-    /// Where records have those fields, by the id of their own schema.
-    sources: BTreeMap<u32, Vec<Option<Source>>>,
+    /// The kinds of those fields, by the id of the schema as which a record is decoded.
+    kinds: BTreeMap<u32, Vec<FieldKind>>,
 }
 
 impl Shape {
     pub fn new(decoder: Decoder, schema: Option<u32>, fields: Vec<Field>) -> Shape {
-        Shape { decoder, schema, fields, sources: BTreeMap::new() }
+        Shape { decoder, schema, fields, kinds: BTreeMap::new() }
     }
 
     /// The record of a new row, and its partition if the row names one.
@@ -94,9 +94,9 @@ impl Shape {
             };
             match decoded {
                 Ok(decoded) => {
-                    let sources = &self.sources[&decoded.id];
+                    let kinds = &self.kinds[&decoded.id];
                     for (at, field) in self.fields.iter().enumerate().filter(|it| wanted[it.0]) {
-                        match fields::read(field, sources[at].as_ref(), &decoded.json) {
+                        match fields::read(field, kinds[at], &decoded.json) {
                             Some(value) => row[own + at] = value,
                             None => warn(format!("the column {} cannot hold it", field.name)),
                         }
@@ -111,16 +111,19 @@ impl Shape {
         Ok(row)
     }
 
-    /// Decodes a value, and makes sure that `sources` has its schema.
+    /// Decodes a value, and makes sure that `kinds` has its schema.
     async fn decode(&mut self, value: &[u8]) -> std::result::Result<Decoded, DecodeError> {
-        let decoded = self.decoder.decode(value).await?;
-        if !self.sources.contains_key(&decoded.id) {
+        let decoded = match self.schema {
+            Some(reader) => self.decoder.decode_as(reader, value).await?,
+            None => self.decoder.decode(value).await?,
+        };
+        if !self.kinds.contains_key(&decoded.id) {
             let written = self.decoder.fields(decoded.id).await?;
-            if self.sources.len() >= SOURCES_MAX {
-                self.sources.clear();
+            if self.kinds.len() >= SCHEMAS_MAX {
+                self.kinds.clear();
             }
-            let sources = self.fields.iter().map(|field| fields::source(field, &written));
-            self.sources.insert(decoded.id, sources.collect());
+            let kinds = self.fields.iter().map(|field| fields::kind_in(&written, field));
+            self.kinds.insert(decoded.id, kinds.collect());
         }
         Ok(decoded)
     }

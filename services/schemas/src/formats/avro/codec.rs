@@ -40,6 +40,21 @@ pub(super) fn check_default(
     result
 }
 
+/// A field's default in the form that a stored value has. A schema names no branch of a union in
+/// it, and may leave out the fields of a record.
+pub(super) fn decoded_default(
+    schema: &Schema,
+    field: &Field,
+    budget: &mut usize,
+) -> Result<Option<Value>, Fault> {
+    let Some(default) = &field.default else { return Ok(None) };
+    let (mut codec, mut bytes) = (Codec { schema, budget: *budget, checks_default: true }, vec![]);
+    let written = codec.write(&field.kind, default, &mut bytes, 0);
+    let value = written.and_then(|()| codec.read(&field.kind, &mut &bytes[..], 0));
+    *budget = codec.budget;
+    value.map(Some)
+}
+
 struct Codec<'a> {
     schema: &'a Schema,
     budget: usize,
@@ -244,7 +259,7 @@ impl Codec<'_> {
     }
 }
 
-fn is_optional(branches: &[Type]) -> bool {
+pub(super) fn is_optional(branches: &[Type]) -> bool {
     branches.len() == 2 && branches.contains(&Type::Null)
 }
 
@@ -252,11 +267,11 @@ fn first(object: &Map<String, Value>) -> Option<(&String, &Value)> {
     object.iter().next()
 }
 
-fn latin1(value: &Value) -> Option<Vec<u8>> {
+pub(super) fn latin1(value: &Value) -> Option<Vec<u8>> {
     value.as_str()?.chars().map(|next| u8::try_from(next).ok()).collect()
 }
 
-fn from_latin1(bytes: &[u8]) -> Value {
+pub(super) fn from_latin1(bytes: &[u8]) -> Value {
     bytes.iter().copied().map(char::from).collect::<String>().into()
 }
 

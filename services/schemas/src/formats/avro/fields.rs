@@ -1,22 +1,21 @@
 //! The fields of an Avro record. A logical type counts as the type that it annotates.
 
+use super::codec::{BUDGET, decoded_default};
 use super::{Schema, Shape, Type};
 use crate::{Field, FieldKind};
 
 impl Schema {
     pub fn fields(&self) -> Vec<Field> {
-        let Type::Named(root) = self.root else { return Vec::new() };
-        let Shape::Record(fields) = &self.named[root].shape else { return Vec::new() };
+        let fields = self.fields_of(&self.root).unwrap_or_default();
+        let mut budget = BUDGET;
         let describe = |field: &super::Field| Field {
             name: field.name.clone(),
-            aliases: field.aliases.clone(),
-            number: None,
             kind: self.kind_of(&field.kind),
             is_nullable: match &field.kind {
                 Type::Union(branches) => branches.contains(&Type::Null),
                 other => *other == Type::Null,
             },
-            default: field.default.clone(),
+            default: decoded_default(self, field, &mut budget).ok().flatten(),
         };
         fields.iter().map(describe).collect()
     }

@@ -4,11 +4,13 @@
 //! to named types nor their aliases, and its errors have no position.
 
 mod codec;
+mod evolution;
 mod fields;
 mod parser;
 mod resolution;
 
 pub use codec::{decode, encode};
+pub use evolution::decode_as;
 pub use resolution::problems;
 
 use serde_json::Value;
@@ -78,6 +80,13 @@ struct Field {
 }
 
 impl Schema {
+    /// The fields of a type that is a record.
+    fn fields_of(&self, kind: &Type) -> Option<&[Field]> {
+        let Type::Named(index) = kind else { return None };
+        let Shape::Record(fields) = &self.named[*index].shape else { return None };
+        Some(fields)
+    }
+
     /// The name that stands for a type in messages and in the JSON encoding of a union.
     fn name_of(&self, kind: &Type) -> &str {
         match kind {

@@ -56,9 +56,7 @@ impl Check<'_> {
             return branches.iter().for_each(|branch| self.types(reader, branch, place));
         }
         let written = self.writer.name_of(writer);
-        let mut matching = candidates.iter().filter(|reader| self.matches(reader, writer));
-        let exact = matching.clone().find(|reader| self.reader.name_of(reader) == written);
-        match (exact.or_else(|| matching.next()), writer) {
+        match (choose((self.reader, self.writer), candidates, writer), writer) {
             (Some(Type::Array(reader)), Type::Array(writer))
             | (Some(Type::Map(reader)), Type::Map(writer)) => self.types(reader, writer, place),
             (Some(Type::Named(reader)), Type::Named(writer)) => {
@@ -71,25 +69,6 @@ impl Check<'_> {
                 let read = self.reader.name_of(reader);
                 self.report(format!("{place}: the reader's {read} cannot read {written}"));
             }
-        }
-    }
-
-    /// Whether the reader would choose this type for the writer's, whatever is inside them.
-    fn matches(&self, reader: &Type, writer: &Type) -> bool {
-        match (reader, writer) {
-            (Type::Named(reader), Type::Named(writer)) => {
-                let (reader, writer) = (&self.reader.named[*reader], &self.writer.named[*writer]);
-                split_name(&reader.full_name).1 == split_name(&writer.full_name).1
-                    || reader.aliases.contains(&writer.full_name)
-            }
-            (Type::Array(_), Type::Array(_))
-            | (Type::Map(_), Type::Map(_))
-            | (Type::Long | Type::Float | Type::Double, Type::Int)
-            | (Type::Float | Type::Double, Type::Long)
-            | (Type::Double, Type::Float)
-            | (Type::String, Type::Bytes)
-            | (Type::Bytes, Type::String) => true,
-            _ => reader == writer,
         }
     }
 
@@ -134,5 +113,36 @@ impl Check<'_> {
         if self.problems.len() < PROBLEMS_MAX {
             self.problems.push(problem);
         }
+    }
+}
+
+/// The type as which a reader takes a written one. `schemas` are the reader's and the writer's.
+pub(super) fn choose<'a>(
+    schemas: (&Schema, &Schema),
+    candidates: &'a [Type],
+    writer: &Type,
+) -> Option<&'a Type> {
+    let mut matching = candidates.iter().filter(|reader| matches(schemas, reader, writer));
+    let written = schemas.1.name_of(writer);
+    let exact = matching.clone().find(|reader| schemas.0.name_of(reader) == written);
+    exact.or_else(|| matching.next())
+}
+
+/// Whether the reader would choose this type for the writer's, whatever is inside them.
+fn matches(schemas: (&Schema, &Schema), reader: &Type, writer: &Type) -> bool {
+    match (reader, writer) {
+        (Type::Named(reader), Type::Named(writer)) => {
+            let (reader, writer) = (&schemas.0.named[*reader], &schemas.1.named[*writer]);
+            split_name(&reader.full_name).1 == split_name(&writer.full_name).1
+                || reader.aliases.contains(&writer.full_name)
+        }
+        (Type::Array(_), Type::Array(_))
+        | (Type::Map(_), Type::Map(_))
+        | (Type::Long | Type::Float | Type::Double, Type::Int)
+        | (Type::Float | Type::Double, Type::Long)
+        | (Type::Double, Type::Float)
+        | (Type::String, Type::Bytes)
+        | (Type::Bytes, Type::String) => true,
+        _ => reader == writer,
     }
 }

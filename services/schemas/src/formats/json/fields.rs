@@ -33,7 +33,7 @@ fn describe(name: &str, property: Node) -> Field {
         _ => FieldKind::Other,
     };
     let default = property.json.get("default").cloned();
-    Field { name: name.to_owned(), aliases: Vec::new(), number: None, kind, is_nullable, default }
+    Field { name: name.to_owned(), kind, is_nullable, default }
 }
 
 fn own_types(node: Node<'_>) -> Vec<&str> {

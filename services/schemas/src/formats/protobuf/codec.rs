@@ -36,16 +36,39 @@ impl Schema {
 
     /// Decodes a record that begins with its message's path.
     pub fn decode_indexed(&self, mut bytes: &[u8]) -> Result<Value, String> {
+        let message = self.take_message(&mut bytes)?;
+        to_json(message, bytes)
+    }
+
+    /// Decodes such a record as the first message of a version, if it is of that type.
+    pub fn decode_as(&self, reader: &Schema, mut bytes: &[u8]) -> Result<Value, String> {
+        let (written, read) = (self.take_message(&mut bytes)?, reader.message(None)?);
+        let lacks =
+            |schema: &Schema, name: &str| schema.file.messages().all(|it| it.name() != name);
+        let is_same = written.name() == read.name() && written.parent_message().is_none();
+        let is_renamed = || {
+            self.message(None).is_ok_and(|first| first == written)
+                && lacks(reader, written.name())
+                && lacks(self, read.name())
+        };
+        if !is_same && !is_renamed() {
+            return Err(format!("got the message {}, expected {}", written.name(), read.name()));
+        }
+        to_json(read, bytes)
+    }
+
+    /// Reads the path of a message.
+    fn take_message(&self, bytes: &mut &[u8]) -> Result<MessageDescriptor, String> {
         let mut message: Option<MessageDescriptor> = None;
-        for _ in 0..take_zigzag(&mut bytes)? {
-            let index = usize::try_from(take_zigzag(&mut bytes)?).unwrap_or(usize::MAX);
+        for _ in 0..take_zigzag(bytes)? {
+            let index = usize::try_from(take_zigzag(bytes)?).unwrap_or(usize::MAX);
             let inner = match &message {
                 Some(outer) => outer.child_messages().nth(index),
                 None => self.file.messages().nth(index),
             };
             message = Some(inner.ok_or("its message indexes name no message of the schema")?);
         }
-        to_json(message.map_or_else(|| self.message(None), Ok)?, bytes)
+        message.map_or_else(|| self.message(None), Ok)
     }
 
     fn message(&self, name: Option<&str>) -> Result<MessageDescriptor, String> {

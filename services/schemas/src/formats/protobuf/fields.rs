@@ -27,6 +27,5 @@ fn describe(field: &FieldDescriptor) -> Field {
     };
     // A field without presence is not encoded while it has its zero value.
     let default = (!field.supports_presence()).then_some(zero);
-    let (name, number) = (field.name().to_owned(), Some(field.number()));
-    Field { name, aliases: Vec::new(), number, kind, is_nullable: false, default }
+    Field { name: field.name().to_owned(), kind, is_nullable: false, default }
 }
