@@ -99,6 +99,7 @@ def test_the_privileges_on_routines_are_listed(db, database):
 def test_only_writes_that_a_replica_can_repeat_are_logged_as_statements(db):
     rows(db, "CREATE TABLE t (id INT PRIMARY KEY, a DOUBLE)")
     rows(db, "CREATE TABLE counted (id SERIAL)")
+    rows(db, "CREATE TABLE two_keys (a INT UNIQUE, b INT UNIQUE)")
     rows(db, "INSERT INTO t VALUES (1, 1), (2, 2)")
     rows(db, "SET binlog_format = STATEMENT")
     rows(db, "REPLACE INTO t SELECT 3, COUNT(*) FROM t")
@@ -111,6 +112,10 @@ def test_only_writes_that_a_replica_can_repeat_are_logged_as_statements(db):
         "REPLACE INTO t SELECT 4, SUM(a) FROM t",
         "REPLACE INTO t SELECT COUNT(*), ANY_VALUE(a) FROM t",
         "UPDATE t SET a = @a",
+        "UPDATE t SET a = TAN(a)",
+        "REPLACE INTO t SELECT 4, COUNT(*) FROM t FOR UPDATE SKIP LOCKED",
+        "REPLACE INTO t SELECT 4, RANK() OVER () FROM t WHERE id = 1",
+        "INSERT INTO two_keys VALUES (1, 2) ON DUPLICATE KEY UPDATE a = 3",
         "DELETE FROM t LIMIT 1",
         "REPLACE INTO t SELECT 4, a FROM t",
         "INSERT INTO counted VALUES ()",

@@ -5,6 +5,7 @@ use super::{BY_GTID, LEDGER, mariadb_in_zone, wait_for};
 use Expected::{Same, Stop};
 use std::net::SocketAddr;
 use std::process::Command;
+use underpin_e2e::metrics::Metrics;
 use underpin_e2e::{place, wait};
 
 enum Expected {
@@ -43,9 +44,57 @@ const ANY_SOURCE: &[Case] = &[
         Same("SELECT * FROM garbled ORDER BY e"),
     ),
     (
-        "SET sql_mode = '';\nALTER TABLE shown CONVERT TO CHARACTER SET latin1, ALTER t DROP DEFAULT",
+        "CREATE TABLE lossy (e ENUM('a', 'é'), s SET('a', 'é'), t TEXT) CHARSET utf8mb4;
+        INSERT INTO lossy VALUES ('é', 'a,é', 'é'), ('a', 'a', '');
+        SET sql_mode = '';\nALTER TABLE lossy CONVERT TO CHARACTER SET latin1",
+        Same("SELECT *, e + 0, s + 0 FROM lossy ORDER BY e"),
+    ),
+    (
+        "CREATE TABLE mistaken (e ENUM('e', 'é')) COLLATE utf8mb4_bin;\nINSERT INTO mistaken VALUES (2);
+        SET sql_mode = '';\nALTER TABLE mistaken CONVERT TO CHARACTER SET latin1",
         Stop("labels that are not ASCII"),
     ),
+    (
+        "CREATE TABLE elder (id INT PRIMARY KEY, n INT);\nINSERT INTO elder VALUES (1, 0), (2, 0), (3, 0);
+        CREATE TABLE younger (a INT, b INT,
+            FOREIGN KEY (a) REFERENCES elder (id) ON DELETE CASCADE ON UPDATE CASCADE);
+        INSERT INTO younger VALUES (1, 2), (2, 3), (3, 1);\nSET binlog_format = STATEMENT;
+        UPDATE elder JOIN younger ON elder.id = younger.a SET n = b",
+        Same("SELECT * FROM elder"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;
+        UPDATE elder SET id = id + 10, n = (SELECT SUM(a) FROM younger WHERE b <> elder.id)",
+        Stop("its own cascades"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;
+        DELETE FROM elder WHERE (SELECT COUNT(*) FROM younger WHERE a = elder.id AND b = 2) > 0",
+        Stop("its own cascades"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;\nDELETE IGNORE FROM elder WHERE n > 0",
+        Stop("its own cascades"),
+    ),
+    (
+        "CREATE TABLE upserted (a INT UNIQUE, b INT UNIQUE, t TEXT);\nSET binlog_format = STATEMENT;
+        INSERT INTO upserted VALUES (1, 2, '') ON DUPLICATE KEY UPDATE t = 'x'",
+        Stop("the order of unique keys"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;
+        INSERT INTO upserted (b) SELECT a FROM upserted WHERE a = 1 FOR UPDATE SKIP LOCKED",
+        Stop("the locks of other sessions"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;\nINSERT INTO upserted (t) SELECT COUNT(*) FROM lossy GROUP BY t",
+        Stop("max_sort_length"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;\nINSERT INTO upserted (t) SELECT COUNT(*) OVER () FROM lossy",
+        Stop("own OVER"),
+    ),
+    ("SET binlog_format = STATEMENT;\nUPDATE upserted SET t = TAN(a)", Stop("own TAN()")),
     (
         "CREATE TABLE owner (id INT PRIMARY KEY);\nINSERT INTO owner VALUES (1);
         CREATE TABLE orphans (a INT, FOREIGN KEY (a) REFERENCES owner (id) ON DELETE CASCADE)
@@ -629,6 +678,21 @@ const MARIADB: &[Case] = &[
 
 const MYSQL: &[Case] = &[
     (
+        "SET binlog_format = STATEMENT;\nINSERT INTO upserted (t) SELECT user FROM mysql.user",
+        Stop("own rows in mysql.user"),
+    ),
+    (
+        "CREATE TABLE relabelled (e ENUM('a', 'é'), s SET('a', 'é', 'b')) CHARSET utf8mb4;
+        INSERT INTO relabelled VALUES ('é', 'a,é'), ('a', ''), (NULL, 'b');
+        ALTER TABLE relabelled CONVERT TO CHARACTER SET latin1",
+        Same("SELECT *, e + 0, s + 0 FROM relabelled ORDER BY e"),
+    ),
+    (
+        "CREATE TABLE signed_zeros (f DOUBLE);\nINSERT INTO signed_zeros VALUES (-0e0), (0e0);
+        SET binlog_format = STATEMENT;\nINSERT INTO upserted (t) SELECT MIN(f) FROM signed_zeros",
+        Stop("between 0 and -0"),
+    ),
+    (
         "CREATE TABLE replacing (id INT PRIMARY KEY);\nSET binlog_format = STATEMENT;
         REPLACE INTO replacing TABLE named",
         Stop("the order of a query's rows"),
@@ -745,6 +809,32 @@ fn skip_to_the_end(source: &mut Client, replica: &mut Client) -> Vec<String> {
 fn a_replica_of_mariadb_has_the_same_rows_or_stops() {
     let maria = mariadb_in_zone("CST-8");
     check(maria.address, "SOURCE_AUTO_POSITION = 0", [ANY_SOURCE, MARIADB]);
+}
+
+#[test]
+fn changes_of_a_table_without_an_index_take_one_scan_and_not_one_for_each_row() {
+    const ROWS: f64 = 900.0;
+    let (maria, underpin) = (mariadb_in_zone("UTC"), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(&format!(
+        "{LEDGER};\nCREATE TABLE shop.heap (a INT);
+        INSERT INTO shop.heap WITH RECURSIVE s (n) AS
+            (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < {ROWS}) SELECT n FROM s"
+    ));
+    replica.follow(maria.address, "SOURCE_AUTO_POSITION = 0");
+    replica.await_total(&mut source);
+    let examined = || {
+        let metrics = Metrics::of(underpin.nodes.servers.http(0)).unwrap();
+        metrics.value("underpin_sql_rows_examined_total")
+    };
+    let before = examined();
+    // In this order, a scan for each row would read all rows before it.
+    source.run("UPDATE shop.heap SET a = -a ORDER BY a DESC;\nDELETE FROM shop.heap ORDER BY a");
+    let end = source.rows("SHOW MASTER STATUS").remove(0);
+    wait_for(&mut replica, "Exec_Source_Log_Pos", &super::servers::text(&end[1]));
+    let scans = (examined() - before) / ROWS;
+    assert!((1.0..5.0).contains(&scans), "{scans} scans");
+    assert_eq!(replica.value("SELECT COUNT(*) FROM shop.heap"), "0");
 }
 
 #[test]

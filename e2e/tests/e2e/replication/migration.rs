@@ -265,6 +265,22 @@ fn programs_and_views_are_compared_and_the_status_names_those_that_are_missing()
     assert_eq!(found[1..], ["VIEW `shop`.`v`: it is only here"]);
     assert_eq!(replica.status()["Missing_Programs"], "");
 
+    // The source prints these otherwise, and makes up other names for the columns of the first.
+    source.run(
+        "CREATE VIEW kept AS SELECT 1 /* one */ + id, 'q ', NOW(6) FROM ledger WHERE NOT id > 5;
+        CREATE VIEW other_rows AS SELECT COUNT(*) AS n FROM ledger;
+        CREATE VIEW other_table AS SELECT 1 AS n FROM ledger WHERE FALSE;\nSET sql_log_bin = 0;
+        ALTER VIEW other_rows AS SELECT COUNT(*) + 1 AS n FROM ledger;
+        ALTER SQL SECURITY INVOKER VIEW other_table AS SELECT 1 AS m FROM total WHERE FALSE;
+        SET sql_log_bin = 1",
+    );
+    let expected = [
+        "VIEW `shop`.`other_rows`: it differs in its query",
+        "VIEW `shop`.`other_table`: it differs in its SQL SECURITY, columns, query",
+        "VIEW `shop`.`v`: it is only here",
+    ];
+    assert_eq!(differences(&mut replica, compare)[1..], expected);
+
     source.run(&format!("CREATE OR REPLACE EVENT e ON SCHEDULE EVERY 1 DAY DO {own_dialect}"));
     wait_for(&mut replica, "Replica_SQL_Running", "No");
     assert!(replica.status()["Last_SQL_Error"].contains("drop the program here"));

@@ -1,7 +1,7 @@
 //! Compares the stored programs and the views of another server with ours.
 //!
 //! Servers print one program in different ways, so both texts are parsed and their parts compared.
-//! MySQL rewrites the query of a view, so only the names of a view's columns are compared.
+//! MySQL rewrites the query of a view, so the [`Target`] compares what the two queries do.
 
 use super::compare::{Comparison, Sides};
 use super::copy::{Target, texts};
@@ -60,25 +60,35 @@ impl Sides<'_> {
         databases: &BTreeSet<&String>,
         [theirs, ours]: [&mut Described; 2],
     ) -> Result<()> {
-        let own = Server::Own(&mut *self.target);
-        for (mut server, side) in [(Server::Other(&mut *self.connection), theirs), (own, ours)] {
-            let objects = server.query(&inventory::objects_query()).await?;
-            let mut views = inventory::read_objects(objects, filter);
-            views.retain(|it| it.is_view && databases.contains(&it.name.database));
-            for view in views {
-                // A view whose table is gone has no columns.
-                let rows = match answered(server.query(&columns::query(&view.name)).await)? {
-                    Err(error) if is_transient(&error) || error.code == 1317 => return Err(error),
-                    rows => rows.unwrap_or_default(),
-                };
-                let names = Vec::from_iter(rows.iter().filter_map(|row| row.first().cloned()));
-                let columns = ("columns", format!("{names:?}").to_lowercase());
-                let aspects = Aspects::from_iter((!names.is_empty()).then_some(columns));
-                let name = path(&view.name);
+        let other = view_columns(Server::Other(&mut *self.connection), filter, databases).await?;
+        let own = view_columns(Server::Own(&mut *self.target), filter, databases).await?;
+        let mut differing = BTreeMap::new();
+        for (view, columns) in &other {
+            let Some(own) = own.get(view) else { continue };
+            let mut parts = self.differing_parts(view).await?;
+            parts.extend(have_other_names(columns, own).then_some("columns"));
+            differing.insert(view, parts);
+        }
+        for (label, views, side) in [("theirs", &other, theirs), ("ours", &own, ours)] {
+            for view in views.keys() {
+                let parts = differing.get(view).into_iter().flatten();
+                let aspects = Aspects::from_iter(parts.map(|part| (*part, label.to_owned())));
+                let name = path(view);
                 side.insert(("VIEW".into(), name.clone()), (format!("VIEW {name}"), Ok(aspects)));
             }
         }
         Ok(())
+    }
+
+    /// A server shows no definition to a user who lacks `SHOW VIEW`.
+    async fn differing_parts(&mut self, view: &TableName) -> Result<Vec<&'static str>> {
+        let question = format!("SHOW CREATE VIEW {}", path(view));
+        let cells = match answered(self.connection.query(&question).await)? {
+            Err(error) if is_transient(&error) || error.code == 1317 => return Err(error),
+            rows => rows.unwrap_or_default().concat(),
+        };
+        let Some(definition) = cells.get(1) else { return Ok(Vec::new()) };
+        self.target.compare_view(view, definition).await
     }
 
     /// A server lists no triggers or events to a user who lacks their privilege.
@@ -108,6 +118,39 @@ impl Sides<'_> {
         }
         Ok(found)
     }
+}
+
+/// The names of each view's columns, in lower case. A view whose table is gone has none.
+async fn view_columns(
+    mut server: Server<'_>,
+    filter: &Filter,
+    databases: &BTreeSet<&String>,
+) -> Result<BTreeMap<TableName, Vec<String>>> {
+    let objects = inventory::read_objects(server.query(&inventory::objects_query()).await?, filter);
+    let mut views = BTreeMap::new();
+    for view in objects {
+        if !view.is_view || !databases.contains(&view.name.database) {
+            continue;
+        }
+        let rows = match answered(server.query(&columns::query(&view.name)).await)? {
+            Err(error) if is_transient(&error) || error.code == 1317 => return Err(error),
+            rows => rows.unwrap_or_default(),
+        };
+        let names = Vec::from_iter(rows.iter().filter_map(|row| Some(row.first()?.to_lowercase())));
+        views.insert(view.name, names);
+    }
+    Ok(views)
+}
+
+/// Servers make up different names for an expression without an alias: they number some, keep or
+/// drop its comments, and may replace a character with `?`.
+fn have_other_names(theirs: &[String], ours: &[String]) -> bool {
+    const MADE_UP: [&str; 6] = ["name_exp_", "my_exp_", "?", "/*", "-- ", "#"];
+    let is_made_up = |name: &String| MADE_UP.iter().any(|it| name.contains(it));
+    let differs = |(a, b): (&String, &String)| a != b && !is_made_up(a) && !is_made_up(b);
+    !theirs.is_empty()
+        && !ours.is_empty()
+        && (theirs.len() != ours.len() || theirs.iter().zip(ours).any(differs))
 }
 
 /// Triggers come in the order in which they run.

@@ -67,6 +67,13 @@ pub trait Target: Send {
         definition: &'a [u8],
         database_collation: Option<Collation>,
     ) -> BoxFuture<'a, Result<()>>;
+    /// Compares a view with what SHOW CREATE VIEW has printed on another server, and returns the
+    /// names of the parts that differ.
+    fn compare_view<'a>(
+        &'a mut self,
+        view: &'a TableName,
+        definition: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<&'static str>>>;
     /// Shows how far the work is.
     fn report(&self, progress: String);
 }

@@ -25,6 +25,8 @@ pub struct RowFinder {
     expected: HashMap<u64, (usize, BTreeSet<Bytes>)>,
     /// How many of them have no key yet.
     unlocated: usize,
+    /// How many rows the scans have read.
+    examined: u64,
 }
 
 impl RowFinder {
@@ -34,6 +36,11 @@ impl RowFinder {
             self.expected.entry(hash(table, row, cx)).or_default().0 += 1;
             self.unlocated += 1;
         }
+    }
+
+    /// Returns how many rows the scans have read since the last call.
+    pub fn take_examined(&mut self) -> u64 {
+        std::mem::take(&mut self.examined)
     }
 
     /// Notes where a row is, and returns whether it is one that had no key yet.
@@ -126,6 +133,7 @@ impl TableWriter {
                 let Some(stored) = stored else { continue };
                 data = stored;
             }
+            finder.examined += 1;
             let stored = target.decode(key, &data, run)?;
             if found.is_none() && self.difference(&stored.values, row, run).is_none() {
                 found = Some(stored.key);

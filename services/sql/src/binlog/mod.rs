@@ -2,6 +2,7 @@
 
 pub mod comments;
 pub mod generated;
+pub mod known;
 pub mod repeatable;
 pub mod statements;
 

@@ -5,8 +5,9 @@
 
 use crate::session::{Planning, Session};
 use crate::syntax::varying::{is_call, is_varying, is_word};
+use sql_query::schema::{IndexId, Table};
 use sql_query::syntax::TokenWithSpan;
-use sql_query::{BoundCall, Statement};
+use sql_query::{BoundCall, Plan, Statement};
 use sql_types::{Argument, Charset, Coercibility, Kind, Result, SqlMode, Value};
 
 /// The functions that choose among rows that tie, or that round after each row.
@@ -43,12 +44,13 @@ pub fn ungrouped_column(session: &mut Session, statement: &Statement) -> Result<
     }
 }
 
-/// What the calls do not show: `ANY_VALUE`, a frame of rows, and a search, which depends on the
-/// settings that the index was built with.
+/// What the calls do not show: `ANY_VALUE`, a frame of rows, `SKIP LOCKED`, and a search, which
+/// depends on the settings that the index was built with.
 pub fn differing_part(tokens: &[TokenWithSpan]) -> Option<String> {
     let has = |word| tokens.iter().any(|it| is_word(it, word));
     Some(String::from(match () {
         () if has("OVER") && has("ROWS") => "the order of rows in a window's frame",
+        () if has("SKIP") && has("LOCKED") => "the locks of other sessions",
         () if has("MATCH") && has("AGAINST") => "a full-text search",
         () if (0..tokens.len()).any(|at| is_call(&tokens[at..], "ANY_VALUE")) => {
             "the order of rows in ANY_VALUE()"
@@ -57,19 +59,33 @@ pub fn differing_part(tokens: &[TokenWithSpan]) -> Option<String> {
     }))
 }
 
+/// A row may collide with two others, and servers check their secondary keys in different orders.
+pub fn differing_key(tokens: &[TokenWithSpan], plan: &Plan) -> Option<String> {
+    let has_choice = |(table, is_written): (&Table, bool)| {
+        let keys = table.indexes.iter().filter(|it| it.unique && it.id != IndexId::PRIMARY);
+        is_written && keys.count() > 1
+    };
+    let updates =
+        tokens.windows(2).any(|it| is_word(&it[0], "DUPLICATE") && is_word(&it[1], "KEY"));
+    (updates && plan.named_tables().any(has_choice))
+        .then(|| "the order of unique keys in ON DUPLICATE KEY UPDATE".into())
+}
+
 /// `stores_all` says that the statement stores all of its query's columns.
 pub fn differing_call(calls: &[BoundCall], stores_all: bool) -> Option<String> {
     let has_insert_id =
         |count| calls.iter().any(|it| it.name == "last_insert_id" && it.arguments.len() == count);
-    let chooses = |call: &BoundCall| {
-        matches!(&*call.name, "min" | "max" | "distinct") && call.arguments.iter().any(may_tie)
+    let chooses = |ties: fn(&Argument) -> bool| {
+        let is_choice = |call: &BoundCall| {
+            matches!(&*call.name, "min" | "max" | "distinct") && call.arguments.iter().any(ties)
+        };
+        calls.iter().any(is_choice) && (stores_all || calls.iter().any(|it| shows_choice(it, ties)))
     };
     calls.iter().find_map(dependency).or_else(|| {
         Some(String::from(match () {
             () if has_insert_id(0) && has_insert_id(1) => "the order of rows in LAST_INSERT_ID()",
-            () if calls.iter().any(chooses) && (stores_all || calls.iter().any(shows_choice)) => {
-                "the choice among texts that compare as equal"
-            }
+            () if chooses(may_tie) => "the choice among texts that compare as equal",
+            () if chooses(has_two_zeros) => "the choice between 0 and -0",
             () => return None,
         }))
     })
@@ -100,10 +116,10 @@ fn dependency(BoundCall { name, arguments }: &BoundCall) -> Option<String> {
     })
 }
 
-fn shows_choice(BoundCall { name, arguments }: &BoundCall) -> bool {
+fn shows_choice(BoundCall { name, arguments }: &BoundCall, ties: fn(&Argument) -> bool) -> bool {
     match &**name {
         "min" | "max" | "distinct" | "order" | "count" | "isnull" => false,
-        "store" => may_tie(&arguments[0]),
+        "store" => ties(&arguments[0]),
         "=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>" | "in" | "between" => {
             let deciding = arguments
                 .iter()
@@ -111,8 +127,12 @@ fn shows_choice(BoundCall { name, arguments }: &BoundCall) -> bool {
             let mut pairs = deciding.clone().zip(deciding.skip(1));
             pairs.any(|(a, b)| a.ty.collation != b.ty.collation)
         }
-        _ => arguments.iter().any(may_tie),
+        _ => arguments.iter().any(ties),
     }
+}
+
+fn has_two_zeros(Argument { ty, constant }: &Argument) -> bool {
+    constant.is_none() && matches!(ty.kind, Kind::Float | Kind::Double)
 }
 
 /// Whether two of its values can be equal without being the same.

@@ -3,7 +3,7 @@
 //! pt-table-checksum needs that: a replica must compute the checksums from its own rows. A write that
 //! could have another effect on an equal replica is refused. Changefeeds still get the rows.
 
-use super::repeatable;
+use super::{known, repeatable};
 use crate::catalog::Object;
 use crate::session::Session;
 use crate::syntax::varying::{is_call, is_word, varying_part};
@@ -29,7 +29,8 @@ pub async fn prepare(session: &mut Session, statement: &Statement, text: &[u8]) 
 fn dependency(session: &mut Session, statement: &Statement) -> Result<Option<String>> {
     let (ungrouped, cx) =
         (repeatable::ungrouped_column(session, statement)?, session.new_context());
-    Ok(ungrouped.or(repeatable::differing_call(&statement.calls(session, &cx)?, false)))
+    let calls = statement.calls(session, &cx)?;
+    Ok(ungrouped.or(repeatable::differing_call(&calls, false)).or(known::other_call(&calls)))
 }
 
 /// Call this after a plan has run. `used` are the tables and views that it names.
@@ -59,7 +60,7 @@ pub fn record(
         () if !used.iter().all(|(_, name, _)| is_table(name)) => "uses a view or a temporary table",
         () if let Some(why) = obstacle(session, plan) => why,
         () => {
-            check_text(text, cx, outcome)?;
+            check_text(text, cx, plan, outcome)?;
             if let Some(part) = &session.replication.statement_dependency {
                 return Err(refusal(&format!("depends on {part}")));
             }
@@ -88,10 +89,14 @@ fn obstacle(session: &Session, plan: &Plan) -> Option<&'static str> {
     }
 }
 
-fn check_text(text: &[u8], cx: &Context, outcome: &Outcome) -> Result<()> {
+fn check_text(text: &[u8], cx: &Context, plan: &Plan, outcome: &Outcome) -> Result<()> {
     let tokens = tokenize(text, cx.mode)?;
     let has = |word: &str| tokens.iter().any(|it| is_word(it, word));
-    if let Some(part) = varying_part(&tokens).or_else(|| repeatable::differing_part(&tokens)) {
+    let part = varying_part(&tokens)
+        .or_else(|| repeatable::differing_part(&tokens))
+        .or_else(|| repeatable::differing_key(&tokens, plan))
+        .or_else(|| known::other_keyword(&tokens));
+    if let Some(part) = part {
         return Err(refusal(&format!("depends on {part}")));
     }
     let calls_id = (0..tokens.len()).any(|at| is_call(&tokens[at..], "LAST_INSERT_ID"));

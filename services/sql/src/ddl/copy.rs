@@ -4,10 +4,11 @@ use super::alter::holds_the_same;
 use super::batch_size::{BATCH_ROWS_FIRST, next_batch, next_written_batch};
 use super::numbering;
 use super::operation::Operation;
+use crate::schema::columns::garbled;
 use sql_query::schema::{ColumnDefault, ColumnId, IndexId, Table};
 use sql_query::{OnDuplicate, StoredRow, TableWriter, layout, store_error};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Error, Result, SqlMode, Value, alter};
+use sql_types::{Charset, Context, Error, Result, SqlMode, Type, Value, alter};
 use std::sync::Arc;
 
 /// Turns rows of one definition into values for another.
@@ -17,6 +18,8 @@ pub struct Converter {
     /// The positions in `old` and in `new` of the columns whose values are copied.
     sources: Vec<usize>,
     pub targets: Vec<usize>,
+    /// The positions in `old` of the columns whose labels are found by their numbers.
+    relabelled: Vec<usize>,
     /// Writes `new`, and fills its other columns.
     pub writer: TableWriter,
 }
@@ -46,7 +49,14 @@ impl Converter {
         }
         op.session.overlay = Some(Arc::clone(new));
         let writer = TableWriter::new(Arc::new(target), op.session, op.cx)?;
-        Ok(Converter { old: Arc::clone(old), new: Arc::clone(new), sources, targets, writer })
+        // A source's strict statement would have failed at such a label if it had made a copy.
+        let keeps_numbers = op.session.replication.copies_rows && op.cx.mode.is_strict();
+        let relabelled = sources.iter().zip(&targets).filter(|&(&from, &to)| {
+            keeps_numbers && is_garbled(&old.columns[from].ty, &new.columns[to].ty)
+        });
+        let relabelled = relabelled.map(|(&from, _)| from).collect();
+        let (old, new) = (Arc::clone(old), Arc::clone(new));
+        Ok(Converter { old, new, sources, targets, relabelled, writer })
     }
 
     /// Replaces the values of rows with those for the columns `targets`.
@@ -55,7 +65,12 @@ impl Converter {
         for (number, row) in (first_row..).zip(rows) {
             let value = |(&from, &to): (&usize, &usize)| {
                 let (value, to) = (std::mem::take(&mut row.values[from]), &self.new.columns[to]);
-                alter(value, &self.old.columns[from].ty, &to.ty, &to.name, number, cx)
+                match value {
+                    Value::Enum(at @ 1.., _) if self.relabelled.contains(&from) => {
+                        Ok(Value::UInt(at))
+                    }
+                    _ => alter(value, &self.old.columns[from].ty, &to.ty, &to.name, number, cx),
+                }
             };
             let values: Result<Vec<Value>> =
                 self.sources.iter().zip(&self.targets).map(value).collect();
@@ -115,6 +130,13 @@ pub async fn validate(op: &mut Operation<'_>, table: &Arc<Table>, unchecked: Tab
         checker.validate(op.environment(&txn), &rows).await?;
     }
     Ok(())
+}
+
+fn is_garbled(from: &Type, to: &Type) -> bool {
+    let charsets = (from.collation.charset(), to.collation.charset());
+    matches!(charsets, (Charset::Utf8mb4 | Charset::Utf8mb3, Charset::Latin1))
+        && from.kind == to.kind
+        && from.labels().iter().map(|it| garbled(it)).eq(to.labels().iter().cloned())
 }
 
 fn column_pairs(old: &Table, new: &Table) -> (Vec<usize>, Vec<usize>) {

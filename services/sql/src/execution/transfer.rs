@@ -3,6 +3,7 @@
 //! The `replication` library reads the source. It writes and reads here through a session of its own.
 
 mod aspects;
+mod views;
 
 use super::Request;
 use crate::listing::{Listing, row};
@@ -177,6 +178,14 @@ impl Target for Worker {
             self.session.replication.database_collation = None;
             result
         })
+    }
+
+    fn compare_view<'a>(
+        &'a mut self,
+        view: &'a TableName,
+        definition: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<&'static str>>> {
+        Box::pin(views::differences(self, view, definition))
     }
 
     fn report(&self, progress: String) {

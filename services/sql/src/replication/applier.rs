@@ -1,9 +1,10 @@
 //! The session in which the replica's applier runs.
 
 use super::{
-    cascades, collations, computed, definitions, determinism, engines, gaps, local_times, mariadb,
-    programs, row_order, settings, warnings,
+    cascades, collations, computed, definitions, determinism, engines, gaps, labels, local_times,
+    mariadb, programs, row_order, settings, warnings,
 };
+use crate::binlog::repeatable;
 use crate::catalog::metadata_lock;
 use crate::engine::Engine;
 use crate::results::Collected;
@@ -151,6 +152,7 @@ impl replica::Session for Applier {
                 let environment = Environment { session, transaction: txn, context: &mut cx };
                 writer.apply_row(environment, before.as_deref(), after.as_deref(), finder).await?;
             }
+            session.engine.statistics.rows_examined.add(finder.take_examined());
             Ok(())
         })
     }
@@ -313,6 +315,7 @@ impl Applier {
         let mut cx = self.adopt(&statement.query).await?;
         let parsed = sql_query::parse(text, cx.mode)?;
         self.adopt_values(statement);
+        self.session.planning = Default::default();
         self.session.catch_up(txn.catalog_version()).await?;
         let plan = loop {
             let plan = parsed.plan(&mut self.session, &cx, &[])?;
@@ -333,12 +336,13 @@ impl Applier {
         settings::check_calls(&statement.query, &plan)?;
         let calls = parsed.calls(&mut self.session, &cx)?;
         row_order::check(&mut self.session, &statement.query, (&parsed, &tokens, &calls), false)?;
+        determinism::refuse(repeatable::differing_key(&tokens, &plan))?;
+        cascades::check_reads(&self.session, &statement.query, &tokens, &plan)?;
         if statement.query.is_mariadb {
             if statement.query.foreign_key_checks {
                 let catalog = &self.session.catalog;
                 written.iter().try_for_each(|it| cascades::check_types(catalog, it))?;
             }
-            determinism::refuse(mariadb::differing_call(&calls))?;
             determinism::refuse(mariadb::string_as_number(text, &tokens, &calls))?;
         }
         determinism::refuse(collations::dependency(&statement.query, &calls))?;
@@ -451,7 +455,7 @@ impl Applier {
         }
         engines::ignore_keys(query, &mut definition);
         engines::add_default(query, &mut definition);
-        definitions::adopt_labels(&mut self.session, &mut definition).await?;
+        labels::adopt(&mut self.session, query, &mut definition).await?;
         definitions::check(&mut self.session, query, &definition, &tokens).await?;
         check_local_times(&self.session, &cx)?;
         definitions::adopt_types(&mut self.session, query, &mut definition).await?;

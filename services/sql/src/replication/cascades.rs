@@ -2,13 +2,16 @@
 //! the rows that InnoDB changes for one.
 
 use super::determinism::{is_word, refuse};
-use crate::catalog::{Catalog, StoredTable};
+use crate::catalog::{Catalog, Object, StoredTable};
 use crate::ddl::{alter, references};
+use crate::session::Session;
 use crate::syntax::change::Change;
 use replication::Query;
-use sql_query::schema::{Column, ForeignKey, ReferentialAction, Table, same_name};
+use sql_query::Plan;
+use sql_query::schema::{Column, ForeignKey, ReferentialAction, Table, TableName, same_name};
 use sql_query::syntax::{Token, TokenWithSpan};
 use sql_types::{Error, Result};
+use std::collections::BTreeSet;
 
 /// Checks an ALTER TABLE of the source.
 pub fn check_change(
@@ -90,4 +93,73 @@ pub fn check_delete(query: &Query, tokens: &[TokenWithSpan], written: &[&Table])
     };
     let reason = "the order in which the rows of a table that refers to itself are deleted";
     refuse(written.iter().any(sees_cascade).then(|| reason.into()))
+}
+
+/// A source may run each row's cascades before it looks at the next row. So a statement must not read
+/// what they change, and must not skip the rows that other foreign keys restrict.
+pub fn check_reads(
+    session: &Session,
+    query: &Query,
+    tokens: &[TokenWithSpan],
+    plan: &Plan,
+) -> Result<()> {
+    let has = |word| tokens.iter().any(|it| is_word(it, word));
+    let deletes = has("DELETE") || is_word(&tokens[0], "REPLACE");
+    if !query.foreign_key_checks || !deletes && !has("UPDATE") {
+        return Ok(());
+    }
+    let mut objects =
+        session.planning.privileges.iter().map(|it| session.catalog.objects.get(&it.1));
+    let has_view = objects.any(|it| matches!(it, Some(Object::View(_))));
+    for (table, _) in plan.named_tables().filter(|(_, is_written)| *is_written) {
+        let may_change = |name: &String| {
+            let column = table.column_named(name).map(|at| &table.columns[at]);
+            let is_computed = column.is_some_and(|it| it.generated.is_some() || it.on_update_now);
+            has_view || is_computed || is_assigned(name, tokens)
+        };
+        let acts = |key: &ForeignKey| deletes || key.parent_columns.iter().any(may_change);
+        let changed = cascaded(&session.catalog, &table.name, acts);
+        let is_read = |(other, _): (&Table, bool)| {
+            changed.contains(&other.name) && (other.id != table.id || has("SELECT"))
+        };
+        if plan.named_tables().any(is_read) || deletes && has("IGNORE") && !changed.is_empty() {
+            return refuse(Some("the order of rows, since it sees its own cascades".into()));
+        }
+    }
+    Ok(())
+}
+
+/// The tables that cascades may change. `acts` chooses among the keys that refer to `table` itself.
+fn cascaded(
+    catalog: &Catalog,
+    table: &TableName,
+    acts: impl Fn(&ForeignKey) -> bool,
+) -> BTreeSet<TableName> {
+    let (mut pending, mut found) = (vec![table.clone()], BTreeSet::new());
+    while let Some(parent) = pending.pop() {
+        let cascades = |key: &ForeignKey| {
+            key.parent == parent && key.changes_rows() && (parent != *table || acts(key))
+        };
+        for child in catalog.children(&parent).map(|it| &*it.table) {
+            if child.foreign_keys.iter().any(cascades) && found.insert(child.name.clone()) {
+                pending.push(child.name.clone());
+            }
+        }
+    }
+    found
+}
+
+/// Whether a name, with any qualifiers, begins an assignment.
+fn is_assigned(column: &str, tokens: &[TokenWithSpan]) -> bool {
+    let is_column = |it: &Token| matches!(it, Token::Word(word) if same_name(&word.value, column));
+    (2..tokens.len()).any(|at| {
+        let mut before = at - 2;
+        while before >= 2 && tokens[before].token == Token::Period {
+            before -= 2;
+        }
+        let start = &tokens[before];
+        tokens[at].token == Token::Eq
+            && is_column(&tokens[at - 1].token)
+            && (start.token == Token::Comma || is_word(start, "SET") || is_word(start, "UPDATE"))
+    })
 }

@@ -21,7 +21,7 @@ use sql_query::Call;
 use sql_query::partition::Source;
 use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Table, same_name};
 use sql_query::syntax::{Token, TokenWithSpan, byte_range, tokenize};
-use sql_types::{Charset, Error, Kind, Result, SqlMode, Type};
+use sql_types::{Error, Kind, Result, SqlMode, Type};
 use std::sync::Arc;
 
 /// What the type JSON is another name for on MariaDB.
@@ -94,31 +94,6 @@ pub async fn adopt_types(
     Ok(())
 }
 
-/// A source that converts a table from UTF-8 to latin1 keeps the bytes of its labels, so `é` becomes
-/// `Ã©`. This does the same, unless a row has such a label, whose fate depends on the algorithm.
-pub async fn adopt_labels(session: &mut Session, definition: &mut Definition) -> Result<()> {
-    let Definition::AlterTable(name, changes) = definition else { return Ok(()) };
-    let is_to_latin1 = |change: &Change| {
-        matches!(change, Change::Convert(to)
-            if to.resolve().is_ok_and(|it| it.is_some_and(|it| it.charset() == Charset::Latin1)))
-    };
-    if !changes.iter().any(is_to_latin1) {
-        return Ok(());
-    }
-    session.refresh().await?;
-    let table = Arc::clone(&session.base_table(&session.resolve(name)?)?.table);
-    for Column { name, ty, .. } in &table.columns {
-        let is_used = format!("LENGTH({0}) <> CHAR_LENGTH({0})", quote_name(name));
-        if matches!(ty.collation.charset(), Charset::Utf8mb4 | Charset::Utf8mb3)
-            && !ty.labels().concat().is_ascii()
-            && count_to_two(session, &table, &is_used).await? == 0
-        {
-            changes.insert(0, Change::GarbleLabels(name.clone()));
-        }
-    }
-    Ok(())
-}
-
 /// Whether a column of a kind can be what the source has made of a result, and not of a later ALTER.
 fn is_alike(result: &Type, kind: Kind) -> bool {
     let family = |ty: &Type| (ty.is_integer() || ty.kind == Kind::Decimal, ty.is_string());
@@ -148,11 +123,10 @@ pub async fn check(
                 let plan = select.plan(session, &cx, &[])?;
                 settings::check_calls(query, &plan)?;
                 let calls = select.calls(session, &cx)?;
-                row_order::check(session, query, (&select, tokens, &calls), true)?;
-                determinism::check_creation(tokens, &tokenize(text, query.mode)?)?;
-                determinism::refuse(mariadb::differing_call(&calls).filter(|_| query.is_mariadb))?;
-                let as_number =
-                    mariadb::string_as_number(text, &tokenize(text, query.mode)?, &calls);
+                let own_tokens = tokenize(text, query.mode)?;
+                determinism::check_creation(tokens, &own_tokens)?;
+                row_order::check(session, query, (&select, &own_tokens, &calls), true)?;
+                let as_number = mariadb::string_as_number(text, &own_tokens, &calls);
                 determinism::refuse(as_number.filter(|_| query.is_mariadb))?;
                 determinism::refuse(collations::dependency(query, &calls))?;
                 // The setting also decides the type of the new column.
@@ -451,7 +425,7 @@ async fn check_numbering(
 }
 
 /// How many rows meet a condition: 0, 1, or 2 for more.
-async fn count_to_two(session: &mut Session, table: &Table, condition: &str) -> Result<usize> {
+pub async fn count_to_two(session: &mut Session, table: &Table, condition: &str) -> Result<usize> {
     let name = quote_names([&*table.name.database, &*table.name.name], ".");
     let (query, mut found) =
         (format!("SELECT 1 FROM {name} WHERE {condition} LIMIT 2"), Collected::default());

@@ -19,7 +19,8 @@ pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]
     let inserts = is_word(&tokens[0], "INSERT") || is_word(&tokens[0], "REPLACE");
     // Which row gets which id, or wins against which, depends on the order of the query's rows.
     let resolves = is_word(&tokens[0], "REPLACE") || has("IGNORE") || has("DUPLICATE");
-    let reads_rows = has("SELECT") && has("FROM") && !gives_one_row(tokens) || has("TABLE");
+    let has_source = ["FROM", "EXCEPT", "INTERSECT", "ORDER"].into_iter().any(has);
+    let reads_rows = has("SELECT") && has_source && !gives_one_row(tokens) || has("TABLE");
     if inserts && reads_rows && (resolves || statement.insert_id.is_some()) {
         reason = Some(ORDER.into());
     } else if is_word(&tokens[0], "UPDATE") && has("IGNORE") {
@@ -74,8 +75,9 @@ pub fn check_triggers(
 
 /// The same as [`check`] for a CREATE TABLE that ends with a query.
 pub fn check_creation(tokens: &[TokenWithSpan], query: &[TokenWithSpan]) -> Result<()> {
-    let is_ordered =
-        |token| ["AUTO_INCREMENT", "IGNORE", "REPLACE"].iter().any(|it| is_word(token, it));
+    let is_ordered = |token| {
+        ["AUTO_INCREMENT", "SERIAL", "IGNORE", "REPLACE"].iter().any(|it| is_word(token, it))
+    };
     let head = &tokens[..tokens.len().saturating_sub(query.len())];
     refuse(varying_part(tokens).or(head.iter().any(is_ordered).then(|| ORDER.into())))
 }

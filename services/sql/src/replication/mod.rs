@@ -15,6 +15,7 @@
 //! | `engines` | refuses foreign keys and rollbacks that the source's engine ignores |
 //! | `cascades` | refuses what makes foreign keys change other rows than on the source |
 //! | `collations` | refuses comparisons under another default collation than the source's |
+//! | `labels` | garbles labels as the source's conversion to latin1 does |
 //! | `programs` | applies the definitions of stored programs |
 //! | `definitions` | gives a schema change the meaning that it had on the source, or refuses it |
 
@@ -26,6 +27,7 @@ mod definitions;
 mod determinism;
 mod engines;
 mod gaps;
+mod labels;
 mod local_times;
 mod mariadb;
 mod programs;

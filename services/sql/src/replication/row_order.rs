@@ -3,7 +3,7 @@
 
 use super::determinism::{is_word, refuse, varying_part};
 use super::{mariadb, settings};
-use crate::binlog::repeatable;
+use crate::binlog::{known, repeatable};
 use crate::catalog::Object;
 use crate::session::Session;
 use replication::Query;
@@ -24,6 +24,7 @@ pub fn check(
 ) -> Result<()> {
     if tokens.iter().any(|it| READING.iter().any(|word| is_word(it, word))) {
         refuse(repeatable::ungrouped_column(session, statement)?)?;
+        refuse(known::other_table(session))?;
         for (_, name, _) in &session.planning.privileges {
             if let Some(Object::View(stored)) = session.catalog.objects.get(name) {
                 check_view(query, stored.view.query.as_bytes(), calls)?;
@@ -31,12 +32,16 @@ pub fn check(
         }
     }
     refuse(repeatable::differing_part(tokens))?;
-    refuse(repeatable::differing_call(calls, stores_all))
+    refuse(repeatable::differing_call(calls, stores_all))?;
+    // The list for MariaDB is shorter, and its reason names the types.
+    refuse(mariadb::differing_call(calls).filter(|_| query.is_mariadb))?;
+    refuse(known::other_call(calls).or_else(|| known::other_keyword(tokens)))
 }
 
 fn check_view(query: &Query, text: &[u8], calls: &[BoundCall]) -> Result<()> {
     let tokens = tokenize(text, SqlMode::default())?;
     refuse(varying_part(&tokens).or_else(|| repeatable::differing_part(&tokens)))?;
     refuse(mariadb::string_as_number(text, &tokens, calls).filter(|_| query.is_mariadb))?;
+    refuse(known::other_keyword(&tokens))?;
     settings::check_expressions(query, &tokens)
 }

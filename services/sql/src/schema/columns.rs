@@ -205,13 +205,15 @@ fn storable(labels: &[String], charset: Charset) -> Vec<String> {
     labels.iter().map(replace).collect()
 }
 
+/// The label that has the same bytes in latin1.
+pub fn garbled(label: &str) -> String {
+    String::from_utf8_lossy(&Charset::Latin1.decode(label.as_bytes())).into_owned()
+}
+
 fn garble_labels(draft: &mut Draft, name: &str) -> Result<()> {
     let position = new_position(&draft.table, name)?;
     let ty = &mut draft.table.columns[position].ty;
-    let garble = |label: &String| {
-        String::from_utf8_lossy(&Charset::Latin1.decode(label.as_bytes())).into_owned()
-    };
-    ty.labels = Some(Vec::from_iter(ty.labels().iter().map(garble)).into());
+    ty.labels = Some(Vec::from_iter(ty.labels().iter().map(|it| garbled(it))).into());
     ty.collation = Collation::Latin1SwedishCi;
     Ok(())
 }
