@@ -199,7 +199,7 @@ async fn define(
     let (table, strict) =
         (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
     references::check(&op.session.catalog, &old.table, table, strict)?;
-    conversion::check_added_dates(op, &old.table, table).await?;
+    conversion::check_added_zeros(op, &old.table, table).await?;
     if switch::may_repeat(op, table) {
         if breaks_cascades(&op.session.catalog, &old.table, table, changes) {
             return Err(Error::unsupported(
@@ -409,6 +409,7 @@ fn reads_old_rows(old: &Table, column: &Column) -> bool {
     let generated = |c: &Column| c.generated.as_ref().map(|g| (g.expression.clone(), g.stored));
     let Some(before) = old.columns.iter().find(|known| known.id == column.id) else {
         return column.auto_increment.is_none()
+            && (column.ty.nullable || !column.ty.is_spatial())
             && !matches!(column.default, Some(ColumnDefault::Expression(_)))
             && column.generated.as_ref().is_none_or(|it| !it.stored && column.ty.nullable);
     };
@@ -420,8 +421,8 @@ fn reads_old_rows(old: &Table, column: &Column) -> bool {
 
 pub(super) fn holds_the_same(old: &Type, new: &Type) -> bool {
     let labels = |ty: &Type| ty.labels.as_deref().cloned().unwrap_or_default();
-    (old.kind, old.unsigned, old.scale, old.collation)
-        == (new.kind, new.unsigned, new.scale, new.collation)
+    (old.kind, old.unsigned, old.scale, old.collation, old.spatial)
+        == (new.kind, new.unsigned, new.scale, new.collation, new.spatial)
         && match new.kind {
             Kind::VarChar => old.length <= new.length,
             Kind::Enum | Kind::Set => labels(new).starts_with(&labels(old)),

@@ -89,21 +89,24 @@ pub fn retyped_input<'a>(old: &Table, new: &'a Table, column: &Column) -> Option
     names.iter().filter_map(|name| Some(&new.columns[new.column_named(name)?])).find(is_retyped)
 }
 
-/// Refuses to fill a new column with zero dates if the mode forbids them.
-pub(super) async fn check_added_dates(op: &Operation<'_>, old: &Table, new: &Table) -> Result<()> {
+/// Refuses to fill a new column with empty geometries, or with zero dates if the mode forbids them.
+pub(super) async fn check_added_zeros(op: &Operation<'_>, old: &Table, new: &Table) -> Result<()> {
+    let forbids = op.cx.mode.is_strict() && op.cx.mode.has(SqlMode::NO_ZERO_DATE);
     let gets_zeros = |column: &&Column| {
+        let is_date = matches!(column.ty.kind, Kind::Date | Kind::DateTime);
         column.id.0 >= old.next_column_id
-            && matches!(column.ty.kind, Kind::Date | Kind::DateTime)
+            && (is_date && forbids || column.ty.is_spatial())
             && !column.ty.nullable
             && column.default.is_none()
             && column.generated.is_none()
     };
-    let forbids = op.cx.mode.is_strict() && op.cx.mode.has(SqlMode::NO_ZERO_DATE);
-    let Some(column) = new.columns.iter().find(gets_zeros).filter(|_| forbids) else {
+    let Some(column) = new.columns.iter().find(gets_zeros) else {
         return Ok(());
     };
     if !has_rows(op, old).await? {
         return Ok(());
+    } else if column.ty.is_spatial() {
+        return Err(Error::new(1138, "Invalid use of NULL value"));
     }
     let (kind, zero, name) = (column.ty.name(), column.ty.zero().to_text(op.cx), &column.name);
     Err(Error::new(1292, format!("Incorrect {kind} value: '{zero}' for column '{name}' at row 1")))

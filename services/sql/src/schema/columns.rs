@@ -118,7 +118,6 @@ pub fn finish(draft: &mut Draft) -> Result<()> {
         return Err(Error::new(1075, message));
     }
     check_row_size(table)?;
-    spatial::check_altered(&draft.old.table, table)?;
     (0..table.columns.len()).try_for_each(|position| check_expressions(draft, position))
 }
 

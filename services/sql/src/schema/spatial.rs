@@ -6,7 +6,7 @@
 use super::indexes::column_of;
 use crate::syntax::change::{IndexKind, IndexSpec};
 use sql_query::schema::{Index, IndexPart, Table};
-use sql_types::{Error, Geometry, Kind, Result, Spatial, Type};
+use sql_types::{Error, Result, Spatial, Type};
 
 /// What MySQL shows as the SUB_PART of such an index.
 const PREFIX_BYTES: u32 = 32;
@@ -18,32 +18,6 @@ pub fn with_srid(mut ty: Type, srid: Option<u64>) -> Result<Type> {
         ty.spatial.as_mut().ok_or_else(misplaced)?.srid = Some(Spatial::check_srid(srid)?);
     }
     Ok(ty)
-}
-
-/// Refuses the changes of a table whose rows would stay unchecked, and may not fit a spatial column.
-pub fn check_altered(old: &Table, new: &Table) -> Result<()> {
-    for column in new.columns.iter().filter(|_| !old.columns.is_empty()) {
-        let (Some(spatial), name) = (column.ty.spatial, &column.name) else { continue };
-        let is_wider = |before: Spatial| {
-            [Geometry::Any, before.class].contains(&spatial.class)
-                && [None, before.srid].contains(&spatial.srid)
-        };
-        let is_filled =
-            column.ty.nullable || column.default.is_some() || column.generated.is_some();
-        let what = match old.columns.iter().find(|it| it.id == column.id).map(|it| &it.ty) {
-            None if !is_filled => format!(
-                "adding the spatial column {name} as NOT NULL without a default; add it as NULL, \
-                 fill it, and then use MODIFY"
-            ),
-            Some(ty) if ty.kind == Kind::LongText && !ty.spatial.is_some_and(is_wider) => format!(
-                "narrowing the column {name} to this spatial type or SRID in one step; change it to \
-                 MEDIUMBLOB first"
-            ),
-            _ => continue,
-        };
-        return Err(Error::unsupported(what));
-    }
-    Ok(())
 }
 
 pub fn is_spatial(table: &Table, index: &Index) -> bool {
