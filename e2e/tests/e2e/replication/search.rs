@@ -90,6 +90,25 @@ fn indexes_and_partitions_reach_a_replica_and_come_back_from_a_backup() {
 
 #[test]
 #[ignore = "deep tier"]
+fn deep_mariadbs_collation_for_a_spatial_column_is_not_taken_for_the_next_columns() {
+    let maria =
+        MySql::start_mariadb_with(1, &["--binlog-row-metadata=FULL", "--binlog-format=ROW"]);
+    let underpin = Underpin::start(1);
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(&format!(
+        "{LEDGER};
+        CREATE TABLE shop.places (p POINT, c CHAR(3), l CHAR(3) CHARSET latin1) CHARSET utf8mb4;
+        INSERT INTO shop.places VALUES (POINT(1, 2), 'é', 'é')"
+    ));
+    source.book(1);
+    replica.follow(maria.address, "SOURCE_LOG_FILE = 'bin.000001', SOURCE_LOG_POS = 4");
+    replica.await_total(&mut source);
+    let query = "SELECT HEX(p), HEX(c), HEX(l) FROM shop.places";
+    assert_eq!(replica.rows(query), source.rows(query));
+}
+
+#[test]
+#[ignore = "deep tier"]
 fn deep_a_dropped_partition_goes_whole_although_the_node_is_killed() {
     let mut underpin = Underpin::start(1);
     let (mut client, mut dropper) = (underpin.client(0), underpin.client(0));

@@ -4,7 +4,7 @@
 //! labels, or be two that have changed places. The map's optional fields have the sign and the
 //! character set with `binlog_row_metadata=MINIMAL`, which is MySQL's default, and all with `FULL`.
 
-use super::value::{BLOB, Format, STRING};
+use super::value::{BLOB, Format, GEOMETRY, STRING};
 use super::{Decoded, ReadExt};
 use base::codec::Reader;
 use bytes::Bytes;
@@ -73,8 +73,11 @@ pub fn mismatches(
     mut fields: Fields,
     formats: &[Format],
     columns: &[&Column],
+    is_mariadb: bool,
 ) -> Decoded<Mismatches> {
-    let text_count = formats.iter().filter(|format| has_collation(**format)).count();
+    // Unlike MySQL, MariaDB lists a collation for a spatial column too.
+    let is_listed = |format: Format| has_collation(format) || is_mariadb && format.code == GEOMETRY;
+    let text_count = formats.iter().filter(|format| is_listed(**format)).count();
     let mut collations = collations(&mut fields, text_count)?.into_iter();
     let (mut signs, mut found) = (signs(&mut fields), BTreeMap::new());
     let names: Vec<Bytes> = match fields.get_mut(&NAMES) {
@@ -85,7 +88,7 @@ pub fn mismatches(
         let mismatch = if has_sign(ty) {
             let differs = signs.next().is_some_and(|is_unsigned| is_unsigned != ty.unsigned);
             (differs && ty.is_integer()).then_some(Mismatch::Sign)
-        } else if has_collation(*format) {
+        } else if is_listed(*format) {
             collations.next().and_then(|id| other_encoding(id, ty))
         } else {
             other_labels(&mut fields, ty)?

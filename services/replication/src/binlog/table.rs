@@ -45,6 +45,8 @@ pub struct Gaps {
 /// What a table map tells about the source's table.
 #[derive(Debug)]
 pub struct TableMap {
+    /// Whether MariaDB has logged it, which the event itself does not tell.
+    pub is_mariadb: bool,
     pub id: u64,
     pub name: TableName,
     pub(super) lacks_primary_key: bool,
@@ -150,6 +152,7 @@ impl TableMap {
         let formats = codes.iter().map(format).collect::<Decoded<_>>()?;
         let nullable = input.raw(codes.len().div_ceil(8))?;
         Ok(TableMap {
+            is_mariadb: false,
             id,
             name,
             lacks_primary_key,
@@ -181,7 +184,8 @@ impl TableMap {
                 ));
             }
         }
-        metadata::mismatches(self.fields.clone(), &self.formats, &columns).map_err(damaged)
+        metadata::mismatches(self.fields.clone(), &self.formats, &columns, self.is_mariadb)
+            .map_err(damaged)
     }
 }
 

@@ -82,7 +82,8 @@ pub fn read(
     for event in events {
         match event.kind {
             event::TABLE_MAP => {
-                let map = TableMap::from_event(event).map_err(damaged)?;
+                let mut map = TableMap::from_event(event).map_err(damaged)?;
+                map.is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
                 maps.insert(map.id, Arc::new(map));
             }
             kind if Rows::is_rows(kind) => {
