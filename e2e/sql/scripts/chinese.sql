@@ -59,3 +59,5 @@ SET NAMES utf8mb4;
 CREATE TABLE loaded (a VARCHAR(9), b VARCHAR(9) CHARSET gbk, c BLOB);
 LOAD DATA LOCAL INFILE '{scripts}/chinese.txt' INTO TABLE loaded CHARACTER SET gbk FIELDS TERMINATED BY '|' OPTIONALLY ENCLOSED BY '"';
 SELECT a, HEX(b), HEX(c) FROM loaded;
+SELECT INSERT('啊', 2, 1, '国') a, INSERT('啊', 3, 1, '国') b, INSERT('a', 2, 1, '国') c, INSERT('aé', 3, -1, 'x') d, INSERT('', 1, 1, 'x') e, INSERT('啊啊', 4, 1, 'x') f;
+SELECT INSERT(CONVERT('é' USING latin1), 2, 1, 'x') a, INSERT(CONVERT('啊' USING gbk), 2, 0, 'x') b, HEX(INSERT(BINARY 'é', 3, 1, 'x')) c;

@@ -345,7 +345,10 @@ fn append_repeated(text: &[u8], length: usize, out: &mut Vec<u8>) -> Result<()> 
 
 fn insert(c: &Call) -> Result<Value> {
     let (from, replaced) = (c.integer(1)?, c.integer(2)?);
-    if !(1..=length(c)).contains(&from) {
+    // MySQL compares the position with the length in bytes, so it appends to a multibyte text.
+    let is_multibyte = || c.site.collation.charset().encode(&c.bytes(0)).len() as i64 >= from;
+    let count = length(c);
+    if !((1..=count).contains(&from) || from == count + 1 && is_multibyte()) {
         return c.string(c.bytes(0));
     }
     let end = if replaced < 0 { i64::MAX } else { (from - 1).saturating_add(replaced) };
