@@ -6,7 +6,7 @@ use crate::catalog::programs::Detail;
 use crate::engine::Engine;
 use crate::information_schema::privileges::is_global;
 use crate::session::Session;
-use crate::syntax::account::{Account as Statement, Grant, Target, User};
+use crate::syntax::account::{Account as Statement, Grant, Target, Tolerance, User};
 use crate::text::quote_name;
 use crate::users::{Account, Directory, Users, restricts};
 use kit::{UserChange, UserError};
@@ -40,11 +40,13 @@ pub async fn execute(session: &Session, cx: &Context, statement: &Statement) -> 
         }
         Statement::Rename(pairs) => users::rename(accounts, pairs).await,
         Statement::Grant(grant) => accounts.grant(session, grant).await,
-        Statement::Revoke(grant) => accounts.revoke(session, grant).await,
+        Statement::Revoke(grant, tolerance) => accounts.revoke(session, grant, *tolerance).await,
         Statement::GrantRoles { roles, users, with_admin } => {
             roles::grant(accounts, roles, users, *with_admin).await
         }
-        Statement::RevokeRoles { roles, users } => roles::revoke(accounts, roles, users).await,
+        Statement::RevokeRoles { roles, users, tolerance } => {
+            roles::revoke(accounts, roles, users, *tolerance).await
+        }
         Statement::DefaultRoles { roles, users } => {
             roles::set_default(accounts, roles, users).await
         }
@@ -89,6 +91,29 @@ impl<'a> Accounts<'a> {
         own().filter(is_alias).or_else(|| directory.find(name, user.host()))
     }
 
+    /// The accounts after the FROM of a REVOKE. `unknown` makes the error for a missing one.
+    pub fn holders<'u, 'd>(
+        &self,
+        directory: &'d Directory,
+        users: &'u [User],
+        tolerance: Tolerance,
+        unknown: fn(&User) -> Error,
+    ) -> Result<Vec<(&'u User, &'d Account)>> {
+        let mut holders = Vec::new();
+        for user in users {
+            match self.find(directory, user) {
+                Some(account) => holders.push((user, account)),
+                None if tolerance.of_users => {
+                    let name = user.name.as_deref().unwrap_or_default();
+                    let message = format!("Authorization ID {name} does not exist.");
+                    self.cx.record(Level::Warning, Error::new(3162, message));
+                }
+                None => return Err(unknown(user)),
+            }
+        }
+        Ok(holders)
+    }
+
     pub fn is_own(&self, account: &Account) -> bool {
         self.access.caller().is_some_and(|it| *it == account.caller(it.address))
     }
@@ -117,6 +142,15 @@ impl<'a> Accounts<'a> {
             && !self.read().all().any(|it| it.user.grants.iter().any(is_new))
         {
             self.engine.require_upgraded("Roles, hosts, REQUIRE SSL and ACCOUNT LOCK").await?;
+        }
+        if change.grant.iter().any(|rule| is_narrow(rule))
+            && !self.read().all().any(|it| it.user.grants.iter().any(|rule| is_narrow(rule)))
+            && !self.engine.knows_spatial().await
+        {
+            return Err(crate::catalog::needs_upgrade(
+                "CREATE VIEW, RELOAD, REPLICATION CLIENT, the dynamic privileges and a REVOKE of a \
+                 part of ALL",
+            ));
         }
         let changed = self.users.context.users().change(self.caller()?, user, change).await;
         self.users.forget();
@@ -190,33 +224,27 @@ impl<'a> Accounts<'a> {
         })
     }
 
-    async fn revoke(&self, session: &Session, grant: &Grant) -> Result<()> {
+    async fn revoke(&self, session: &Session, grant: &Grant, tolerance: Tolerance) -> Result<()> {
         self.require_grantor(session, &grant.target)?;
         let (rules, resource) = (self.rules(session, grant)?, resource(session, &grant.target)?);
         let all = grant.privileges.iter().any(|privilege| privilege == "ALL");
-        for user in &grant.users {
-            let directory = self.read();
-            let found = self.find(&directory, user).ok_or_else(|| no_grant(user))?.user.clone();
-            if found.administrator {
+        // All accounts are checked before the first one is changed.
+        let (directory, mut changes) = (self.read(), Vec::new());
+        for (user, account) in self.holders(&directory, &grant.users, tolerance, no_grant)? {
+            if account.user.administrator {
                 return Err(Error::unsupported("REVOKE from a user with +@all ~*"));
             }
-            let mut change = UserChange::default();
-            for rule in found.grants {
-                let Some((action, on)) = rule_parts(&rule) else { continue };
-                if on == resource && action == "*" && !all {
-                    let fitting =
-                        PRIVILEGES.iter().filter(|(name, _)| on == "*" || !is_global(name));
-                    let each = fitting.map(|(_, it)| format!("sql:{}:{on}", it.name));
-                    change.grant.extend(each.filter(|rule| !rules.contains(rule)));
-                } else if !(rules.contains(&rule) || all && (on == resource || resource == "*")) {
-                    continue;
-                }
-                change.revoke.push(rule);
-            }
-            if change.revoke.is_empty() && !all {
+            let change = revocation(account, &rules, &resource, all);
+            if all || !change.revoke.is_empty() {
+                changes.push((account, change));
+            } else if tolerance.of_grants {
+                self.cx.record(Level::Warning, no_grant(user));
+            } else {
                 return Err(no_grant(user));
             }
-            self.change(&found.name, change).await?;
+        }
+        for (account, change) in changes {
+            self.change(&account.user.name, change).await?;
         }
         Ok(())
     }
@@ -257,6 +285,31 @@ impl<'a> Accounts<'a> {
         }
         Ok(rules)
     }
+}
+
+/// What takes these rules, or `all` rules on the resource, from an account.
+fn revocation(account: &Account, rules: &[String], resource: &str, all: bool) -> UserChange {
+    let mut change = UserChange::default();
+    for rule in &account.user.grants {
+        let Some((action, on)) = rule_parts(rule) else { continue };
+        if on == resource && action == "*" && !all {
+            let fitting = PRIVILEGES.iter().filter(|(name, _)| on == "*" || !is_global(name));
+            let each = fitting.map(|(_, it)| format!("sql:{}:{on}", it.name));
+            change.grant.extend(each.filter(|rule| !rules.contains(rule)));
+        } else if !(rules.contains(rule) || all && (on == resource || resource == "*")) {
+            continue;
+        }
+        change.revoke.push(rule.clone());
+    }
+    change
+}
+
+/// Whether a rule has an action that came with the spatial types. An earlier release would not
+/// allow it, and would show it as ALL PRIVILEGES.
+fn is_narrow(rule: &str) -> bool {
+    use access::{ANY_DEFINER, CONNECTIONS, CREATE_VIEW, MONITOR, RECOVER, RELOAD, VARIABLES};
+    let narrow = [CREATE_VIEW, MONITOR, RELOAD, CONNECTIONS, VARIABLES, ANY_DEFINER, RECOVER];
+    rule_parts(rule).is_some_and(|(action, _)| narrow.iter().any(|it| it.name == action))
 }
 
 fn resource(session: &Session, target: &Target) -> Result<String> {

@@ -2,7 +2,7 @@
 
 use super::accounts::{Accounts, strictness};
 use crate::session::Session;
-use crate::syntax::account::{Roles, User};
+use crate::syntax::account::{Roles, Tolerance, User};
 use crate::users::{self, Account, Directory, rule};
 use kit::UserChange;
 use sql_types::{Context, Error, Level, Result};
@@ -58,12 +58,24 @@ pub async fn grant(
     Ok(())
 }
 
-pub async fn revoke(accounts: &Accounts<'_>, roles: &[User], users: &[User]) -> Result<()> {
+pub async fn revoke(
+    accounts: &Accounts<'_>,
+    roles: &[User],
+    users: &[User],
+    tolerance: Tolerance,
+) -> Result<()> {
     accounts.require_administrator()?;
-    let directory = accounts.read();
-    let roles = find(accounts, &directory, roles, 3523)?;
-    for grantee in grantees(accounts, &directory, users)? {
-        let revoke = roles.iter().flat_map(|role| rules_of(&role.user.name)).collect();
+    let (directory, mut found) = (accounts.read(), Vec::new());
+    for role in roles {
+        if tolerance.of_grants && accounts.find(&directory, role).is_none() {
+            accounts.cx.record(Level::Warning, unknown(3523, role));
+        } else {
+            found.extend(find(accounts, &directory, std::slice::from_ref(role), 3523)?);
+        }
+    }
+    let holders = accounts.holders(&directory, users, tolerance, |user| unknown(3523, user))?;
+    for (_, grantee) in holders {
+        let revoke = found.iter().flat_map(|role| rules_of(&role.user.name)).collect();
         accounts.change(&grantee.user.name, UserChange { revoke, ..<_>::default() }).await?;
     }
     Ok(())

@@ -14,9 +14,9 @@ pub enum Account {
     Drop { users: Vec<User>, if_exists: bool, are_roles: bool },
     Rename(Vec<(User, User)>),
     Grant(Grant),
-    Revoke(Grant),
+    Revoke(Grant, Tolerance),
     GrantRoles { roles: Vec<User>, users: Vec<User>, with_admin: bool },
-    RevokeRoles { roles: Vec<User>, users: Vec<User> },
+    RevokeRoles { roles: Vec<User>, users: Vec<User>, tolerance: Tolerance },
     DefaultRoles { roles: Roles, users: Vec<User> },
 }
 
@@ -95,6 +95,15 @@ pub struct Grant {
     pub privileges: Vec<String>,
     pub target: Target,
     pub users: Vec<User>,
+}
+
+/// What may be missing in a REVOKE, with a warning instead of an error.
+#[derive(Clone, Copy)]
+pub struct Tolerance {
+    /// IF EXISTS: the privilege or the role.
+    pub of_grants: bool,
+    /// IGNORE UNKNOWN USER.
+    pub of_users: bool,
 }
 
 /// What a privilege applies to.
@@ -183,15 +192,26 @@ pub fn names_roles(cursor: &Cursor) -> bool {
     !cursor.sees("ALL") && ahead.list(user).is_ok() && (ahead.sees("TO") || ahead.sees("FROM"))
 }
 
-/// Reads that list and what follows it.
-pub fn grant_roles(cursor: &mut Cursor, is_grant: bool) -> Result<Account> {
+/// Reads that list and what follows it in a GRANT.
+pub fn grant_roles(cursor: &mut Cursor) -> Result<Account> {
     let roles = cursor.list(user)?;
-    cursor.expect(if is_grant { "TO" } else { "FROM" })?;
+    cursor.expect("TO")?;
     let users = cursor.list(user)?;
-    Ok(match is_grant {
-        true => Account::GrantRoles { roles, users, with_admin: cursor.take("WITH ADMIN OPTION") },
-        false => Account::RevokeRoles { roles, users },
-    })
+    Ok(Account::GrantRoles { roles, users, with_admin: cursor.take("WITH ADMIN OPTION") })
+}
+
+/// Reads what follows REVOKE.
+pub fn revoke(cursor: &mut Cursor) -> Result<Account> {
+    let of_grants = cursor.take("IF EXISTS");
+    let tolerance =
+        |cursor: &mut Cursor| Tolerance { of_grants, of_users: cursor.take("IGNORE UNKNOWN USER") };
+    if !names_roles(cursor) {
+        return Ok(Account::Revoke(grant(cursor, "FROM")?, tolerance(cursor)));
+    }
+    let roles = cursor.list(user)?;
+    cursor.expect("FROM")?;
+    let users = cursor.list(user)?;
+    Ok(Account::RevokeRoles { roles, users, tolerance: tolerance(cursor) })
 }
 
 /// Reads what follows GRANT, whose `preposition` is TO, or REVOKE, whose is FROM.

@@ -152,12 +152,12 @@ fn statement(cursor: &mut Cursor, mode: SqlMode) -> Result<Statement> {
         "DROP" if cursor.take("ROLE") => Statement::Account(account::drop(cursor, true)?),
         "SET" if cursor.take("ROLE") => Statement::SetRole(account::active_roles(cursor)?),
         "SET" if cursor.take("DEFAULT ROLE") => Statement::Account(account::default_roles(cursor)?),
-        "GRANT" | "REVOKE" if account::names_roles(cursor) => {
-            Statement::Account(account::grant_roles(cursor, keyword == "GRANT")?)
+        "GRANT" if account::names_roles(cursor) => {
+            Statement::Account(account::grant_roles(cursor)?)
         }
         "SET" if cursor.take("PASSWORD") => Statement::Account(account::set_password(cursor)?),
         "GRANT" => Statement::Account(Account::Grant(account::grant(cursor, "TO")?)),
-        "REVOKE" => Statement::Account(Account::Revoke(account::grant(cursor, "FROM")?)),
+        "REVOKE" => Statement::Account(account::revoke(cursor)?),
         "DROP" | "DEALLOCATE" if cursor.take("PREPARE") => Statement::Deallocate(label(cursor)?),
         "RENAME" if cursor.take("USER") => Statement::Account(account::rename(cursor)?),
         "CREATE" => Statement::Definition(definition::create(cursor, mode)?),
