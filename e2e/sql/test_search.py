@@ -167,7 +167,9 @@ def test_the_rows_of_a_partition_go_at_once_and_no_others(db, database, verb):
 def test_what_would_not_be_exact_is_refused(db):
     rows(db, "CREATE TABLE k (s varchar(9)) PARTITION BY KEY (s) PARTITIONS 2")
     rows(db, "INSERT INTO k VALUES ('a'), ('b')")
+    rows(db, DOCS)
     for statement in [
+        "ALTER TABLE docs DROP INDEX words, ADD FULLTEXT words (s) WITH PARSER ngram",
         "SELECT * FROM k PARTITION (p0)",
         "ALTER TABLE k TRUNCATE PARTITION p0",
         "ALTER TABLE k EXCHANGE PARTITION p0 WITH TABLE other",

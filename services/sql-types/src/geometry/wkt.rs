@@ -6,6 +6,8 @@ use crate::number::double_text;
 use crate::work::{Meter, spend};
 
 const ITEM_WORK: usize = 200;
+/// MySQL writes a coordinate with an exponent if it would be longer than this without one.
+const COORDINATE_WIDTH: usize = 25;
 const COLLECTION: &str = "GEOMETRYCOLLECTION";
 
 /// Translates a text to WKB. The reader of WKB checks the numbers of points, and the rings.
@@ -17,7 +19,7 @@ pub fn parse(text: &[u8], meter: &Meter) -> Read<Vec<u8>> {
 
 /// Appends the text of a part.
 pub fn write(part: Part, out: &mut String) {
-    let pair = |[x, y]: wkb::Point| format!("{} {}", double_text(x), double_text(y));
+    let pair = |[x, y]: wkb::Point| format!("{} {}", coordinate_text(x), coordinate_text(y));
     match part {
         Part::Header { is_named: false, .. } | Part::Close(0) => {}
         Part::Header { class: Geometry::Collection, .. } => out.push_str(COLLECTION),
@@ -29,6 +31,11 @@ pub fn write(part: Part, out: &mut String) {
         Part::Vertex(point) => out.push_str(&pair(point)),
         Part::Position(point) => out.push_str(&format!("({})", pair(point))),
     }
+}
+
+fn coordinate_text(coordinate: f64) -> String {
+    let text = double_text(coordinate);
+    if text.len() <= COORDINATE_WIDTH { text } else { format!("{coordinate:e}") }
 }
 
 struct Parser<'a> {

@@ -1,8 +1,26 @@
 //! Checks the definition of a FULLTEXT index.
 
 use super::indexes::column_of;
-use sql_query::schema::{Column, Index, Table};
+use sql_query::schema::{Column, Index, Table, same_name};
 use sql_types::{Error, Kind, Result};
+
+/// Refuses an index that replaces one which differs only in its parser. MySQL would keep the old
+/// index in silence, so a replica would find other rows than its source.
+pub fn check_replaced(old: &Table, index: &Index) -> Result<()> {
+    let is_replaced = |it: &Index| {
+        it.fulltext.is_some()
+            && it.fulltext != index.fulltext
+            && same_name(&it.name, &index.name)
+            && it.parts == index.parts
+    };
+    if !old.indexes.iter().any(is_replaced) {
+        return Ok(());
+    }
+    Err(Error::unsupported(format!(
+        "another parser for the index {} in one statement; drop the index first, or use a new name",
+        index.name
+    )))
+}
 
 /// Checks an index against the final columns. Like MySQL, it ignores the lengths of prefixes.
 pub fn check(table: &Table, index: &mut Index) -> Result<()> {

@@ -253,6 +253,9 @@ fn check_parts(draft: &mut Draft, position: usize) -> Result<()> {
     let (mut index, mut total) = (draft.table.indexes[position].clone(), 0);
     if index.fulltext.is_some() {
         fulltext::check(&draft.table, &mut index)?;
+        if index.id.0 >= draft.old.table.next_index_id {
+            fulltext::check_replaced(&draft.old.table, &index)?;
+        }
         draft.table.indexes[position] = index;
         return Ok(());
     }

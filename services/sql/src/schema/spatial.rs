@@ -45,11 +45,12 @@ pub fn check(old: &Table, table: &Table, index: &mut Index) -> Result<()> {
         return if was_spatial { Err(not_spatial()) } else { Ok(()) };
     }
     let column = column_of(table, &index.parts[0]);
+    let was_ordered = old.indexes.iter().any(|it| it.id == index.id && !is_spatial(old, it));
     let (code, message) = if index.parts.len() > 1 {
         (1070, "Too many key parts specified; max 1 parts allowed")
     } else if index.unique {
         (3728, "Spatial indexes can't be primary or unique indexes.")
-    } else if index.parts[0].descending {
+    } else if index.parts[0].descending || was_ordered {
         (1221, "Incorrect usage of spatial/fulltext/hash index and explicit index order")
     } else if column.is_virtual() {
         (
