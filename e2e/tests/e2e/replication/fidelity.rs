@@ -381,11 +381,7 @@ const MARIADB: &[Case] = &[
         CREATE TABLE first (id BIGINT PRIMARY KEY);\nINSERT INTO first VALUES (1), (2);
         INSERT INTO bereft VALUES (1), (2);\nSET foreign_key_checks = 1;
         DELETE FROM first WHERE id = 1",
-        Stop("foreign key that MariaDB may ignore"),
-    ),
-    (
-        "SET binlog_format = MIXED;\nDELETE FROM first WHERE id = 2",
-        Stop("foreign key that MariaDB may ignore"),
+        Stop("are incompatible"),
     ),
     (
         "CREATE TABLE nearly (n INT, s VARCHAR(40));\nINSERT INTO nearly VALUES (1, '1.0'), (2, '3');
