@@ -122,9 +122,8 @@ def test_a_dump_goes_to_underpin_and_back_unchanged():
     load(MYSQL, dump(UNDERPIN))
     # MySQL shows a collation that a dump has spelled out, also if it is the default.
     plain = re.compile(rb" (CHARACTER SET utf8mb4 )?COLLATE utf8mb4_0900_ai_ci")
-    # A view comes back with a list of its columns, and without the host of its definer.
+    # A view comes back with a list of its columns.
     original = original.replace(b"`available` AS select", b"`available` (`title`) AS select")
-    original = original.replace(b"50013 DEFINER=`root`@`localhost`", b"50013 DEFINER=`root`@`%`")
     assert plain.sub(b"", dump(MYSQL)).splitlines() == plain.sub(b"", original).splitlines()
 
 

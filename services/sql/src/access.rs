@@ -294,7 +294,8 @@ impl Access {
     pub fn definer_for(&self, user: &str) -> Definer {
         let all =
             self.caller.as_ref().map_or_else(|| self.users.read(), |it| self.users.recent(it));
-        let (user, host) = all.get(user).map_or((user, ANY_HOST), |it| (&*it.name, &*it.host));
+        let (user, host) =
+            all.get(user).map_or((user, ANY_HOST), |it| (&*it.name, &*it.named_host));
         Definer { user: user.to_owned(), host: host.to_owned() }
     }
 

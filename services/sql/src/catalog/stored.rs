@@ -19,6 +19,7 @@
 //! type has format 5, because an earlier release would take that type for a LONGBLOB.
 
 use super::programs::{ProgramKey, StoredProgram};
+use crate::access::Definer;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -149,6 +150,9 @@ pub struct StoredView {
     #[serde(with = "shared")]
     pub view: Arc<View>,
     pub definer: String,
+    /// The host that DEFINER has named. It is only shown; no account need have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub definer_host: Option<String>,
     pub created_micros: i64,
 }
 
@@ -204,6 +208,11 @@ impl StoredProgram {
 }
 
 impl StoredView {
+    /// Its DEFINER, given the account that it belongs to.
+    pub fn shown_definer(&self, account: Definer) -> Definer {
+        Definer { host: self.definer_host.clone().unwrap_or(account.host), user: account.user }
+    }
+
     /// The word after SQL SECURITY.
     pub fn security(&self) -> &'static str {
         if self.view.definer.is_some() { "DEFINER" } else { "INVOKER" }

@@ -63,7 +63,9 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
         expanded: false,
     };
     let view = expanded_view(op.session, edit.catalog(), &view, sql_query::expand_view)?;
-    edit.put(Record::View(StoredView { view, definer, created_micros: op.cx.now_micros }))?;
+    let definer_host = statement.definer.as_ref().map(|it| it.host.clone());
+    let created_micros = op.cx.now_micros;
+    edit.put(Record::View(StoredView { view, definer, definer_host, created_micros }))?;
     op.session.locks.fence(edit.transaction());
     op.publish_as(edit, op.session.database.clone(), &logged).await
 }

@@ -79,7 +79,7 @@ pub fn view(session: &Session, catalog: &Catalog, object: &Object) -> Option<Row
     let is_shown = session.access.sees_definition(&stored.view.name, &stored.definer);
     let query = if is_shown { &*stored.view.query } else { "" };
     let charset = ("utf8mb4", stored.view.collation.unwrap_or_default().name());
-    let definer = session.access.definer_for(&stored.definer);
+    let definer = stored.shown_definer(session.access.definer_for(&stored.definer));
     let definer = format!("{}@{}", definer.user, definer.host);
     let security = stored.security();
     let check = if stored.view.checks_writes { "CASCADED" } else { "NONE" };

@@ -263,7 +263,8 @@ async fn definition(session: &Session, cx: &Context, object: Object) -> Result<L
                 view => view?,
             };
             let stored = StoredView { view, ..StoredView::clone(stored) };
-            let text = create_table::view(&stored, &session.access.definer_for(&stored.definer));
+            let definer = stored.shown_definer(session.access.definer_for(&stored.definer));
+            let text = create_table::view(&stored, &definer);
             let row = row![name, text, "utf8mb4", collation.name()];
             Listing::with("View,Create View,character_set_client,collation_connection", vec![row])
         }
