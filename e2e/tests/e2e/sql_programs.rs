@@ -56,9 +56,13 @@ fn the_memory_budget_ends_a_program_despite_its_handlers() {
            RETURN n;
          END//",
     );
+    let set = |value: &str| String::from_iter((0..50).map(|n| format!("SET @v{n} = {value};")));
+    let body = set("REPEAT('x', 2000000)") + &set("NULL");
+    let head = "CREATE FUNCTION d.sets() RETURNS INT NO SQL";
+    nodes.query(0, &format!("DELIMITER //\n{head} BEGIN {body} RETURN 1; END//"));
     nodes.query(0, "SET GLOBAL max_sp_recursion_depth = 255");
     nodes.query(0, "CALL d.holds(2); DO d.writes(1)");
-    for statement in ["CALL d.holds(100)", "DO d.writes(100)"] {
+    for statement in ["CALL d.holds(100)", "DO d.writes(100)", "DO d.sets()"] {
         let error = nodes.try_query(0, statement).unwrap_err();
         assert!(error.contains("ERROR 1041") || error.contains("ERROR 4081"), "{error}");
     }

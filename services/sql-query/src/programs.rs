@@ -13,6 +13,7 @@ use sql_types::{Context, Error, Kind, Result, Type, Value, convert, recode};
 
 use crate::bind::without_padding;
 use crate::schema::Table;
+use crate::session::Settings;
 
 /// The definition of a stored program, which only the session can read.
 pub type Program = Arc<dyn Any + Send + Sync>;
@@ -49,6 +50,10 @@ pub trait Programs: Send {
         transaction: &'a Transaction,
         cx: &'a Context,
     ) -> BoxFuture<'a, Result<Vec<(usize, Value)>>>;
+
+    /// Applies the session variables that the last function or trigger has set to the rest of its
+    /// statement. Returns whether `time_zone` is one of them.
+    fn pass_variables(&mut self, cx: &mut Context, settings: &mut Settings) -> bool;
 }
 
 /// A stored function as the binder sees it.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use resources::compute;
 use resources::memory::charge;
 use sql_types::work::spend;
-use sql_types::{Context, Error, Level, Result, SqlMode, Type, Value};
+use sql_types::{Context, Error, Kind, Level, Result, SqlMode, Type, Value};
 
 use crate::bind::{Binder, Bindings, BoundCall, parameter_type, with_stack};
 use crate::exec::{Cursor, Run};
@@ -216,10 +216,19 @@ impl Statement {
         let is_do = matches!(self.0.body, Body::Do(_));
         bindings.default_lock = if is_do { Some(Lock::SHARED) } else { self.1 };
         bindings.default_lock.take_if(|_| session.settings().enclosing == Some(Enclosing::Query));
-        let mut binder = Binder::new(Some(session), cx, bindings);
+        let mut binder = Binder::new(Some(&mut *session), cx, bindings);
         Ok(match &self.0.body {
             Body::Insert(insert) => Action::Insert(binder.insert(insert)?),
-            Body::Change(change) => Action::Change(binder.change(change)?),
+            Body::Change(change) => {
+                let plan = binder.change(change)?;
+                drop(binder);
+                match bindings.restart_for_copies(&plan) {
+                    true => {
+                        Action::Change(Binder::new(Some(session), cx, bindings).change(change)?)
+                    }
+                    false => Action::Change(plan),
+                }
+            }
             Body::Do(exprs) => Action::Do(
                 exprs.iter().map(|expr| binder.lone_expression(expr)).collect::<Result<_>>()?,
             ),
@@ -355,10 +364,7 @@ impl Plan {
             (None, Action::Query(query)) => Box::pin(query.store(run)).await,
             (None, Action::Insert(insert)) => {
                 run.cx.strict = strict && insert.on_duplicate != OnDuplicate::Ignore;
-                match insert.interleaved_query(run) {
-                    Some(query) => Box::pin(insert.interleave(query, run)).await,
-                    None => Box::pin(insert.execute(run)).await,
-                }
+                Box::pin(insert.execute(run)).await
             }
             (None, Action::Change(change)) => {
                 run.cx.strict = strict && !change.ignore;
@@ -403,6 +409,7 @@ impl Query {
         while (found < end || self.counted.is_some()) && cursor.next(run).await? {
             if (offset..end).contains(&found) {
                 let row = run.evaluate_all(&self.rows.outputs).await?;
+                self.check_zone(run)?;
                 // The sink copies the row.
                 let bytes: usize = row.iter().map(Value::string_bytes).sum();
                 let _charge = (bytes > LARGE_ROW_BYTES).then(|| charge(bytes)).transpose()?;
@@ -413,6 +420,18 @@ impl Query {
             found += 1;
         }
         Ok(Outcome { found_rows: Some(found), ..Outcome::default() })
+    }
+
+    /// A result shows all its TIMESTAMP values in the zone that the session had at its start.
+    fn check_zone(&self, run: &Run<'_>) -> Result<()> {
+        let is_timestamp = |output: &Expr| output.ty.kind == Kind::Timestamp;
+        if run.has_changed_zone && self.rows.outputs.iter().any(is_timestamp) {
+            return Err(Error::unsupported(
+                "TIMESTAMP columns in the result of a query whose stored function changes \
+                 time_zone; set it before the query",
+            ));
+        }
+        Ok(())
     }
 
     /// Runs `SELECT … INTO`.

@@ -88,6 +88,12 @@ pub(crate) struct Bindings {
     pub locks_for_update: bool,
     /// The lock on tables that have no locking clause.
     pub default_lock: Option<Lock>,
+    /// Each use of a stored table so far, in order.
+    uses: Vec<TableId>,
+    /// Whether a derived table, a view or a subquery reads a table that the statement changes.
+    reads_target: bool,
+    /// Whether such a derived table or view is materialized.
+    copies_targets: bool,
     /// The types of the user variables that the statement has assigned so far.
     assigned: HashMap<String, Type>,
     /// Every slot that a name has resolved to, in order.
@@ -111,7 +117,22 @@ impl Bindings {
         Bindings { parameters, assigns, ..Bindings::default() }
     }
 
+    /// Returns whether an UPDATE or a DELETE must be bound again, and prepares for that.
+    ///
+    /// A statement that writes while it still evaluates expressions must not meet its own changes
+    /// in a derived table. So that has to be a copy, as it always is in MySQL.
+    pub fn restart_for_copies(&mut self, plan: &crate::write::ChangePlan) -> bool {
+        let restarts = self.reads_target && plan.may_write_early();
+        if restarts {
+            let (seen, default_lock) = (self.seen.take().map(|_| Vec::new()), self.default_lock);
+            let fresh = Bindings::new(std::mem::take(&mut self.parameters), self.assigns);
+            *self = Bindings { seen, default_lock, copies_targets: true, ..fresh };
+        }
+        restarts
+    }
+
     pub fn add_table(&mut self, table: &Arc<Table>, written: bool) {
+        self.uses.push(table.id);
         match self.tables.iter_mut().find(|(known, _)| known.id == table.id) {
             Some((_, known)) => *known |= written,
             None => self.tables.push((table.clone(), written)),
@@ -158,7 +179,7 @@ struct Dependencies {
     outer: Vec<Slot>,
     volatile: bool,
     /// Whether it cannot be merged into the query that uses it. As in MySQL, that holds for what is
-    /// volatile, except for stored functions.
+    /// volatile, except for stored functions. See also [`Bindings::restart_for_copies`].
     is_materialized: bool,
 }
 
@@ -222,6 +243,7 @@ impl<'a> Binder<'a> {
         let (mark, volatile_count) = (self.bindings.resolved.len(), self.bindings.volatile_count);
         let built_in = |it: &Bindings| it.volatile_count - it.volatile_stored_count;
         let built_in_before = built_in(&*self.bindings);
+        let uses_before = self.bindings.uses.len();
         let bound = bind(self)?;
         // An aggregate in a subquery may belong to an enclosing query.
         let is_outer = |slot: &Slot| {
@@ -232,7 +254,11 @@ impl<'a> Binder<'a> {
         outer.sort_unstable();
         outer.dedup();
         let volatile = self.bindings.volatile_count > volatile_count;
-        let is_materialized = built_in(&*self.bindings) > built_in_before;
+        let uses = &self.bindings.uses[uses_before..];
+        let reads_target = self.targets.iter().any(|(id, _)| uses.contains(id));
+        self.bindings.reads_target |= reads_target;
+        let is_materialized = built_in(&*self.bindings) > built_in_before
+            || reads_target && self.bindings.copies_targets;
         Ok((bound, Dependencies { outer, volatile, is_materialized }))
     }
 

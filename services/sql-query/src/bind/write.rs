@@ -12,8 +12,10 @@ use super::{Binder, Bindings};
 use crate::expr::{Expr, Slot, slots_of};
 use crate::plan::logical::{Block, Item, Joined, SourceKind};
 use crate::plan::{Lock, OnConflict, Strength, plan_block};
-use crate::schema::{Table, TableName};
+use crate::programs::TriggerEvent;
+use crate::schema::{Table, TableId, TableName};
 use crate::session::Privilege;
+use crate::statement::Call;
 use crate::syntax::statement::{Action, Change, Insert, InsertSource, parse_rows};
 use crate::syntax::tree::{self as ast, Path};
 use crate::write::{
@@ -262,6 +264,7 @@ impl<'a> Binder<'a> {
         self.changed = super::privileges::Changed::of(change);
         let mut from = self.from(&change.from)?;
         let named = self.unchecked.take().unwrap_or_default();
+        let joined_tables = self.bindings.uses.clone();
         let targets = self.change_targets(&change.action, &from, &named)?;
         self.targets = targets.iter().map(|t| (t.table.id, t.table.name.name.clone())).collect();
 
@@ -316,17 +319,30 @@ impl<'a> Binder<'a> {
             }
         }
         let joins = from.sources().len() > 1;
+        let mut assigns_condition = false;
         if joins && !deletes {
             let updated = targets.iter().zip(&assignments);
             let updated = updated.map(|(it, own)| (&*it.table, it.slots.start, &own[..]));
-            self.bindings.calls.extend(super::joined_update::hazards(&from, updated));
+            let hazards = super::joined_update::hazards(&from, updated);
+            assigns_condition = hazards.contains(&Call::AssignedCondition);
+            self.bindings.calls.extend(hazards);
         }
         let items = needed.into_iter().map(carrier).collect();
+        let reads_variables = self.bindings.reads_variables;
+        let event = if deletes { TriggerEvent::Delete } else { TriggerEvent::Update };
+        let is_target = |id: TableId| targets.iter().any(|target| target.table.id == id);
         let block = Block { from, order, limit, items, ..Block::default() };
         let node = plan_block(block, false, &mut self.bindings.slots).node;
         let targets = targets.iter().zip(assignments).map(|(target, assignments)| {
             let writer = self.writer(target, true)?;
-            Ok(ChangeTarget { writer, first: target.slots.start, assignments })
+            // Its changes must not reach the other tables of the join, or depend on theirs.
+            let is_related = |id: &&TableId| {
+                writer.tables().any(|(it, written)| it.id == **id && (written || is_target(it.id)))
+            };
+            let is_alone = joined_tables.iter().filter(is_related).count() == 1;
+            let is_observed = writer.calls_functions || writer.fires(event) && reads_variables;
+            let may_interleave = is_observed && is_alone && !assigns_condition;
+            Ok(ChangeTarget { writer, first: target.slots.start, assignments, may_interleave })
         });
         let targets = targets.collect::<Result<_>>()?;
         Ok(ChangePlan { node, targets, deletes, joins, ignore: change.ignore })

@@ -182,7 +182,10 @@ impl Run<'_> {
                 Op::Session(name) => self.session.call(name, &values).await,
                 Op::Stored(call) => match self.session.programs() {
                     Some(programs) => {
-                        programs.call_function(call, values, self.transaction, self.cx).await
+                        let call = programs.call_function(call, values, self.transaction, self.cx);
+                        let value = call.await?;
+                        self.follow_variables();
+                        Ok(value)
                     }
                     None => Err(Error::internal("this session runs no stored functions")),
                 },

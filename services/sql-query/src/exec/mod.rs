@@ -58,6 +58,9 @@ pub(crate) struct Run<'a> {
     pub searches: Searches,
     /// While assignments change a row: its first slot, and its values before them.
     pub old_row: Option<(usize, Vec<Value>)>,
+    pub interleaved: Option<Interleaved>,
+    /// Whether a stored program has changed `time_zone`.
+    pub has_changed_zone: bool,
     /// For EXPLAIN ANALYZE: what each operator did, by its address.
     pub profile: Option<HashMap<usize, Measured>>,
     parameters: &'a [Value],
@@ -68,6 +71,15 @@ pub(crate) struct Run<'a> {
     tables: Cache<Arc<lookup::RowTable>>,
     /// The rows that the last round of each recursive query added.
     working: HashMap<CacheId, Arc<Vec<Vec<Value>>>>,
+}
+
+/// The table whose rows an UPDATE or a DELETE writes while it still reads them.
+#[derive(Clone, Copy)]
+pub(crate) struct Interleaved {
+    /// The slot of its first column.
+    pub first: Slot,
+    /// Whether the change of one of its rows may change others.
+    pub cascades_back: bool,
 }
 
 /// Results, each with the values of the outer slots for which it was computed.
@@ -106,6 +118,8 @@ impl<'a> Run<'a> {
             rows_examined: 0,
             searches: Searches::default(),
             old_row: None,
+            interleaved: None,
+            has_changed_zone: false,
             profile: None,
             parameters,
             rows_since_pause: 0,
@@ -127,6 +141,13 @@ impl<'a> Run<'a> {
             self.session.check_cancelled()?;
         }
         Ok(())
+    }
+
+    /// Must be called after each stored function and trigger, which may have set variables.
+    pub fn follow_variables(&mut self) {
+        if let Some(programs) = self.session.programs() {
+            self.has_changed_zone |= programs.pass_variables(self.cx, &mut self.settings);
+        }
     }
 
     pub fn save(&self, slots: &[Slot]) -> Vec<Value> {

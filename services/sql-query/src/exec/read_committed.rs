@@ -177,6 +177,7 @@ impl<'p> RangeWalk<'p> {
                 && wanted.is_some_and(|wanted| matching.len() >= wanted)
             {
                 reach = only(last.position());
+                self.page_rows = self.page_rows.min(SHORT_PAGE_ROWS);
                 break;
             }
             if row.may_match(self.scan, run).await? {

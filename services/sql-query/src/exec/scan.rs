@@ -325,6 +325,14 @@ impl Found {
         self.entry.as_ref().map_or(&self.key, |(_, key)| key)
     }
 
+    /// Reads a locked row again. Returns false if it is gone.
+    async fn reload(&mut self, transaction: &Transaction) -> Result<bool> {
+        let stored = transaction.get_many(std::slice::from_ref(&self.key), View::Newest).await;
+        let Some(data) = stored.map_err(store_error)?.pop().flatten() else { return Ok(false) };
+        self.data = data;
+        Ok(true)
+    }
+
     /// Puts it into the slots.
     pub fn load(&self, scan: &Scan, run: &mut Run<'_>) -> Result<()> {
         let Scan { first, decoder, computed, layout, .. } = scan;
@@ -373,8 +381,14 @@ impl Advance for ScanCursor<'_> {
             if !self.started {
                 Box::pin(self.start(run)).await?;
             }
+            let interleaved = run.interleaved.filter(|it| it.first == self.scan.first);
             loop {
-                if let Some(row) = self.ready.pop_front() {
+                if let Some(mut row) = self.ready.pop_front() {
+                    if interleaved.is_some_and(|it| it.cascades_back)
+                        && !Box::pin(row.reload(run.transaction)).await?
+                    {
+                        continue;
+                    }
                     if self.accepts(row, run).await? {
                         return Ok(true);
                     }
@@ -384,7 +398,10 @@ impl Advance for ScanCursor<'_> {
                 } else if self.spans.is_empty() && self.opened.is_empty() {
                     return Ok(false);
                 } else if let Some(walk) = self.walk.as_mut().filter(|_| !self.spans[0].point) {
-                    let rows = Box::pin(walk.step(&mut self.spans, self.wanted, run)).await?;
+                    // The write of one row may decide whether the next one matches.
+                    let is_careful = interleaved.is_some() && self.scan.filter.is_some();
+                    let wanted = if is_careful { Some(1) } else { self.wanted };
+                    let rows = Box::pin(walk.step(&mut self.spans, wanted, run)).await?;
                     self.ready.extend(rows);
                 } else {
                     Box::pin(self.fetch(run.transaction)).await?;

@@ -2,11 +2,12 @@
 //!
 //! The statement first finds and locks all its rows and computes their new values, and only then
 //! writes them. So it never meets its own changes. If triggers or stored functions may run, an
-//! update of one table computes the values of each row just before it writes that row. If the
-//! statement calls a stored function, that must see the rows written so far, as in MySQL. So a
-//! statement on one table then writes each row as soon as it has found it.
+//! update of one table computes the values of each row just before it writes that row. A stored
+//! function must see the rows written so far, as in MySQL, and so must a statement that reads a
+//! variable which a trigger may set. Such a statement *interleaves*: it writes each row of the first
+//! table that it reads as soon as it has found it, and those of the other tables at its end.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use bytes::Bytes;
 use sql_types::{Error, Result, Value};
@@ -17,7 +18,7 @@ use super::values::Place;
 use super::{Assignment, BATCH_ROWS, OWN, StoredRow, TableWriter, safe_updates};
 use crate::exec::memory::row_bytes;
 use crate::exec::sorter::{Sorted, Sorter};
-use crate::exec::{Cursor, Run};
+use crate::exec::{Cursor, Interleaved, Run};
 use crate::expr::Slot;
 use crate::layout::PRIMARY;
 use crate::plan::{Node, Operator, Scan};
@@ -42,6 +43,8 @@ pub(crate) struct ChangeTarget {
     /// The slot of the table's first column. The slot after its last has the row's key.
     pub first: Slot,
     pub assignments: Vec<Assignment>,
+    /// Whether the statement interleaves if its plan allows that.
+    pub may_interleave: bool,
 }
 
 impl ChangePlan {
@@ -49,10 +52,7 @@ impl ChangePlan {
         if run.settings.safe_updates {
             safe_updates::check(self)?;
         }
-        let (matched, changed) = match &self.targets[..] {
-            [target] if self.interleaves(target) => Box::pin(self.interleave(target, run)).await?,
-            _ => self.find_and_write(run).await?,
-        };
+        let (matched, changed) = self.find_and_write(run).await?;
         if self.deletes {
             return Ok(Outcome { affected_rows: changed, ..Outcome::default() });
         }
@@ -64,11 +64,22 @@ impl ChangePlan {
         })
     }
 
+    /// Returns whether it may write a row before it has evaluated all its expressions.
+    pub fn may_write_early(&self) -> bool {
+        let assigns_late = |it| !self.deletes && self.assigns_late(it);
+        self.targets.iter().any(|it| it.may_interleave || assigns_late(it))
+    }
+
     /// Returns how many rows were found, and how many were changed.
     async fn find_and_write(&self, run: &mut Run<'_>) -> Result<(u64, u64)> {
         let mut found: Vec<_> =
             self.targets.iter().map(|_| Sorter::new(&run.memory, None)).collect();
-        let matched = match self.find(&mut found, run).await {
+        let mut early = self.interleaved_target().map(|it| Box::new(Pass::new(self, it, false)));
+        run.interleaved = early.as_ref().map(|pass| Interleaved {
+            first: pass.target.first,
+            cascades_back: pass.target.writer.cascades_back(),
+        });
+        let matched = match self.find(&mut found, early.as_deref_mut(), run).await {
             // A handler in a function or a trigger goes on with the rows before this one.
             Err(it) if run.settings.enclosing.is_some() && !self.joins && is_about_one_row(&it) => {
                 Err(it)
@@ -77,52 +88,31 @@ impl ChangePlan {
         };
         let found = found.into_iter().map(Sorter::finish).collect::<Result<Vec<Sorted>>>()?;
         let mut changed = 0;
+        if let Some(pass) = &mut early {
+            changed += pass.finish(run).await?;
+        }
         for (at, (target, mut rows)) in self.targets.iter().zip(found).enumerate() {
-            let mut pass = Pass::new(self, target, at > 0);
+            let mut pass = Pass::new(self, target, at > 0 || early.is_some());
             loop {
                 let batch = rows.next_batch(if pass.reloads { 1 } else { BATCH_ROWS })?;
                 if batch.is_empty() {
                     break;
                 }
-                changed += pass.write(batch, run).await?;
+                pass.write(batch, run).await?;
             }
-            pass.finish(run).await?;
+            changed += pass.finish(run).await?;
         }
         Ok((matched?, changed))
     }
 
     /// MySQL too finds all rows first if the statement assigns a column of the index that it reads.
-    fn interleaves(&self, target: &ChangeTarget) -> bool {
+    fn interleaved_target(&self) -> Option<&ChangeTarget> {
+        let scan = first_scan(&self.node)?;
+        let target = self.targets.iter().find(|it| it.may_interleave && it.first == scan.first)?;
         let is_assigned = |column| target.assignments.iter().any(|it| it.column == column);
-        let keeps_keys = |scan: &Scan| {
-            let indexes = scan.probes.iter().map(|probe| probe.index).chain([PRIMARY]);
-            !indexes.flat_map(|at| &scan.layout.indexes[at].parts).any(|it| is_assigned(it.column))
-        };
-        target.writer.calls_functions
-            && !self.joins
-            && only_scan(&self.node).is_some_and(keeps_keys)
-    }
-
-    /// Like `find_and_write`, but writes each row before it looks for the next.
-    async fn interleave(&self, target: &ChangeTarget, run: &mut Run<'_>) -> Result<(u64, u64)> {
-        let (mut cursor, mut pass) = (Cursor::new(&self.node), Pass::new(self, target, false));
-        // A trigger or a generated column may move a row to where the scan has yet to come.
-        let (mut written, mut reservation) = (HashSet::<Bytes>::new(), run.memory.reserve());
-        let (mut matched, mut changed) = (0, 0);
-        let last = target.first + target.writer.own().table().columns.len();
-        while cursor.next(run).await? {
-            if matches!(&run.slots[last], Value::Binary(key) if written.contains(&key[..])) {
-                continue;
-            }
-            matched += 1;
-            let row = run.slots[target.first..=last].to_vec();
-            changed += pass.write(vec![row], run).await?;
-            if let Some(key) = pass.last_key.take() {
-                reservation.require(row_bytes(&key, &[]), "the keys of the changed rows")?;
-                written.insert(Bytes::copy_from_slice(&key));
-            }
-        }
-        pass.finish(run).await.map(|()| (matched, changed))
+        let indexes = scan.probes.iter().map(|probe| probe.index).chain([PRIMARY]);
+        let mut parts = indexes.flat_map(|at| &scan.layout.indexes[at].parts);
+        (!parts.any(|part| is_assigned(part.column))).then_some(target)
     }
 
     fn runs_programs(&self, target: &ChangeTarget) -> bool {
@@ -136,8 +126,13 @@ impl ChangePlan {
     }
 
     /// Collects the rows of each target, and returns their number. Each row is its old values, its
-    /// key, and the values of the assignments.
-    async fn find(&self, found: &mut [Sorter], run: &mut Run<'_>) -> Result<u64> {
+    /// key, and the values of the assignments. The rows of `early` are written instead.
+    async fn find(
+        &self,
+        found: &mut [Sorter],
+        mut early: Option<&mut Pass<'_>>,
+        run: &mut Run<'_>,
+    ) -> Result<u64> {
         let mut found: Vec<_> = found.iter_mut().map(|rows| (rows, HashMap::new())).collect();
         let (mut cursor, mut reservation, mut matched) =
             (Cursor::new(&self.node), run.memory.reserve(), 0);
@@ -174,21 +169,31 @@ impl ChangePlan {
                     seen.insert(Bytes::copy_from_slice(&key), kept);
                 }
                 row.extend(assigned);
-                rows.push(Bytes::new(), row)?;
+                let Some(pass) = early.as_deref_mut().filter(|it| it.target.first == first) else {
+                    rows.push(Bytes::new(), row)?;
+                    continue;
+                };
+                Box::pin(pass.write(vec![row], run)).await?;
+                // A trigger or a generated column may move a row to where the scan has yet to come.
+                if let Some(key) = pass.last_key.take().filter(|it| !seen.contains_key(it)) {
+                    reservation.require(row_bytes(&key, &[]), "the keys of the changed rows")?;
+                    seen.insert(Bytes::copy_from_slice(&key), Vec::new());
+                }
             }
         }
         Ok(matched)
     }
 }
 
-/// Returns the scan of a plan that reads one table, and passes each row on as it comes.
-fn only_scan(node: &Node) -> Option<&Scan> {
+/// Returns the scan with which a plan begins, if each of its rows is passed on as it comes.
+fn first_scan(node: &Node) -> Option<&Scan> {
     match &node.operator {
         Operator::Scan(scan) => Some(scan),
         Operator::Filter { input, .. }
         | Operator::Guard { input, .. }
         | Operator::Project { input, .. }
-        | Operator::Limit { input, .. } => only_scan(input),
+        | Operator::Limit { input, .. }
+        | Operator::Join { left: input, batch: None, .. } => first_scan(input),
         _ => None,
     }
 }
@@ -202,34 +207,34 @@ struct Pass<'p> {
     /// Whether a row may have changed since it was found, by a cascade or through another target.
     reloads: bool,
     number: u64,
+    changed: u64,
     /// The key that the last updated row has now.
     last_key: Option<Bytes>,
 }
 
 impl<'p> Pass<'p> {
     fn new(plan: &'p ChangePlan, target: &'p ChangeTarget, follows_another: bool) -> Pass<'p> {
-        let mut children = target.writer.targets.iter().flat_map(|it| &it.children);
-        let cascades_back = children.any(|child| child.target == OWN);
         Pass {
             plan,
             target,
             editor: Editor::new(&target.writer),
             ids: Ids::new(target.writer.own().table()),
-            reloads: follows_another || cascades_back || plan.runs_programs(target),
+            reloads: follows_another || target.writer.cascades_back() || plan.runs_programs(target),
             number: 0,
+            changed: 0,
             last_key: None,
         }
     }
 
-    async fn finish(&mut self, run: &mut Run<'_>) -> Result<()> {
-        match &mut self.ids {
-            Some(ids) => ids.flush(run).await,
-            None => Ok(()),
+    /// Returns how many rows it has changed.
+    async fn finish(&mut self, run: &mut Run<'_>) -> Result<u64> {
+        if let Some(ids) = &mut self.ids {
+            ids.flush(run).await?;
         }
+        Ok(self.changed)
     }
 
-    /// Returns how many rows it changed.
-    async fn write(&mut self, batch: Vec<Vec<Value>>, run: &mut Run<'_>) -> Result<u64> {
+    async fn write(&mut self, batch: Vec<Vec<Value>>, run: &mut Run<'_>) -> Result<()> {
         self.editor.clear();
         let (mut images, mut failure) = (Vec::new(), Ok(()));
         for row in batch {
@@ -244,7 +249,6 @@ impl<'p> Pass<'p> {
         let changes = images.iter().map(|(old, new)| Change { old: Some(old), new: new.as_ref() });
         let changes: Vec<Change> = changes.collect();
         self.editor.prepare(OWN, &changes, run).await?;
-        let mut changed = 0;
         for change in changes {
             if !self.editor.commit_row(change, self.plan.ignore, run).await? {
                 continue;
@@ -252,7 +256,7 @@ impl<'p> Pass<'p> {
             if self.target.writer.has_triggers() {
                 Box::pin(self.editor.fire(Timing::After, change, run)).await?;
             }
-            changed += 1;
+            self.changed += 1;
             self.last_key = change.new.map(|new| new.row.key.clone());
             if let (Some(ids), Some(old), Some(new)) = (&mut self.ids, change.old, change.new)
                 && old.row.values[ids.column] != new.row.values[ids.column]
@@ -260,7 +264,7 @@ impl<'p> Pass<'p> {
                 ids.note(&new.row.values, run);
             }
         }
-        failure.map(|()| changed)
+        failure
     }
 
     /// Returns a row before and after, unless it stays as it is.

@@ -13,8 +13,7 @@ use super::values::{Place, forgive};
 use super::{Assignment, BATCH_ROWS, OWN, OnDuplicate, TableWriter, Target};
 use crate::bind::{Bindings, bulk_rows};
 use crate::errors::store_error;
-use crate::exec::sorter::Sorter;
-use crate::exec::{Cursor, Run};
+use crate::exec::Run;
 use crate::expr::{Expr, Slot};
 use crate::layout::row_id_counter;
 use crate::plan::Rows;
@@ -134,30 +133,6 @@ impl InsertPlan {
                 }
             }
             inserter.push(given, Vec::new(), place, run).await?;
-        }
-        Ok(())
-    }
-
-    /// The query runs to its end first, so that it does not see the new rows.
-    async fn feed_query(
-        &self,
-        inserter: &mut Inserter<'_>,
-        query: &Rows,
-        run: &mut Run<'_>,
-    ) -> Result<()> {
-        let (mut cursor, mut rows) = (Cursor::new(&query.node), Sorter::new(&run.memory, None));
-        while cursor.next(run).await? {
-            let mut values = run.evaluate_all(&query.outputs).await?;
-            for ((value, output), &at) in values.iter_mut().zip(&query.outputs).zip(&self.columns) {
-                check_field(self.writer.own().table(), at, value)?;
-                *value = self.writer.own().recode(at, std::mem::take(value), output);
-            }
-            rows.push(Bytes::new(), values)?;
-        }
-        let (mut rows, mut number) = (rows.finish()?, 0);
-        while let Some((_, values)) = rows.next()? {
-            number += 1;
-            inserter.push_values(&self.columns, values, number, run).await?;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ mod finder;
 mod foreign;
 mod ids;
 mod insert;
-mod interleaved;
+mod insert_select;
 mod maintenance;
 mod messages;
 mod postings;
@@ -176,6 +176,11 @@ impl TableWriter {
     /// Lets it write only the rows of some partitions.
     pub(crate) fn restrict(&mut self, partitions: Arc<Partitioner>) {
         self.targets[OWN].partitions = Some(partitions);
+    }
+
+    /// Returns whether the cascade of a foreign key may come back to its own table.
+    pub(crate) fn cascades_back(&self) -> bool {
+        self.targets.iter().flat_map(|it| &it.children).any(|child| child.target == OWN)
     }
 
     fn own(&self) -> &Target {

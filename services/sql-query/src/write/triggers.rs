@@ -32,7 +32,7 @@ impl TableWriter {
         self.calls_functions || self.fires(event)
     }
 
-    pub(super) fn fires(&self, event: TriggerEvent) -> bool {
+    pub(crate) fn fires(&self, event: TriggerEvent) -> bool {
         self.triggers.iter().any(|it| it.event == event)
     }
 
@@ -110,6 +110,7 @@ impl TableWriter {
             };
             let rows = TriggerRows { table: target.table(), old, new: Some(new) };
             let changes = programs.fire(&trigger.program, rows, run.transaction, run.cx).await?;
+            run.follow_variables();
             for (at, value) in changes {
                 if target.table().columns[at].generated.is_none() {
                     new[at] = value;
@@ -198,6 +199,7 @@ impl Editor<'_> {
             let Some(programs) = run.session.programs() else { break };
             let rows = TriggerRows { table: writer.own().table(), old, new };
             programs.fire(&trigger.program, rows, run.transaction, run.cx).await?;
+            run.follow_variables();
             self.clear();
         }
         Ok(())

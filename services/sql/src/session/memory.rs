@@ -68,6 +68,10 @@ pub fn connection_closed(why: Interrupt) -> Error {
 }
 
 impl UserVariables {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub fn get(&self, name: &str) -> Option<&(Value, Type)> {
         self.by_name.get(name)
     }

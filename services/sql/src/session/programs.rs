@@ -16,8 +16,20 @@ use sql_query::schema::TableId;
 use sql_query::{Enclosing, Plan};
 use sql_store::Transaction;
 use sql_types::{Error, Result, Type, Value};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// As in MySQL, these variables get their values back at the end of a function or a trigger.
+const RESTORED: [&str; 8] = [
+    "foreign_key_checks",
+    "sql_big_selects",
+    "sql_buffer_result",
+    "sql_log_off",
+    "sql_notes",
+    "sql_safe_updates",
+    "sql_warnings",
+    "unique_checks",
+];
 
 #[derive(Default)]
 pub struct Running {
@@ -33,8 +45,12 @@ pub struct Running {
     pub is_in_query: bool,
     /// The table whose CREATE TABLE … SELECT runs its query.
     pub table_in_creation: Option<String>,
-    /// For what functions and triggers have added to the statement's transaction.
+    /// For what functions and triggers have added to the transaction and to the user variables.
     pub written: Option<Charge>,
+    /// The session variables that the innermost function or trigger has set, with their old values.
+    pub replaced: BTreeMap<&'static str, Value>,
+    /// Those that the last function or trigger has left changed.
+    pub changed: BTreeSet<&'static str>,
     /// The programs that have run, by the address of their definition.
     pub compiled: BTreeMap<usize, Compiled>,
 }
@@ -95,6 +111,7 @@ struct OuterStatement {
     nested: Option<Nested>,
     enclosing: Option<Enclosing>,
     diagnostics: Diagnostics,
+    replaced: BTreeMap<&'static str, Value>,
 }
 
 impl Running {
@@ -185,6 +202,30 @@ impl OuterStatement {
             nested,
             enclosing,
             diagnostics: std::mem::replace(&mut session.diagnostics, own),
+            replaced: std::mem::take(&mut session.programs.replaced),
+        }
+    }
+
+    fn resume(self, session: &mut Session) {
+        let OuterStatement { nested, enclosing, mut diagnostics, replaced } = self;
+        diagnostics.rows_examined += session.diagnostics.rows_examined;
+        diagnostics.row_count = session.diagnostics.row_count;
+        (session.transactions.nested, session.diagnostics) = (nested, diagnostics);
+        session.variables.settings.enclosing = enclosing;
+        session.programs.changed.clear();
+        for (name, before) in std::mem::replace(&mut session.programs.replaced, replaced) {
+            if before == session.variables.value(name) {
+                continue;
+            } else if RESTORED.contains(&name) {
+                session.variables.set(name, before);
+                session.variables.parse().expect("the values were valid before");
+                session.plan_epoch += 1;
+            } else {
+                session.programs.changed.insert(name);
+                if session.transactions.nested.is_some() {
+                    session.programs.replaced.entry(name).or_insert(before);
+                }
+            }
         }
     }
 }
@@ -207,11 +248,8 @@ impl Drop for Entered<'_> {
         if !session.programs.is_running() {
             session.programs.login = None;
         }
-        if let Some(OuterStatement { nested, enclosing, mut diagnostics }) = outer.statement.take()
-        {
-            diagnostics.rows_examined += session.diagnostics.rows_examined;
-            (session.transactions.nested, session.diagnostics) = (nested, diagnostics);
-            session.variables.settings.enclosing = enclosing;
+        if let Some(statement) = outer.statement.take() {
+            statement.resume(session);
         }
     }
 }

@@ -122,6 +122,10 @@ async fn apply(session: &mut Session, values: Vec<(Scope, &'static str, Value)>)
                     let transactions = &mut session.transactions;
                     transactions.next_read_only.take_if(|_| name == "transaction_read_only");
                     transactions.next_isolation.take_if(|_| name == "transaction_isolation");
+                    if transactions.nested.is_some() {
+                        let replaced = session.programs.replaced.entry(name);
+                        replaced.or_insert_with(|| variables.value(name));
+                    }
                     variables.set(name, value);
                 }
             }

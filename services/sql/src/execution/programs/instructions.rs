@@ -53,7 +53,8 @@ impl<'a> Machine<'a> {
     /// The context of the next instruction. Time stands still within one statement.
     pub fn context(&self, session: &Session) -> Context {
         let mut cx = session.new_context();
-        if session.transactions.nested.is_some() {
+        let has_set_time = session.programs.replaced.contains_key("timestamp");
+        if session.transactions.nested.is_some() && !has_set_time {
             cx.now_micros = self.outer.now_micros;
         }
         cx
@@ -149,6 +150,7 @@ impl<'a> Machine<'a> {
         let within = session.transactions.nested.as_ref().map(|it| it.txn.clone());
         let charged = session.programs.written.as_ref().map_or(0, Charge::bytes);
         let written = within.as_ref().map_or(0, |txn| txn.written_bytes());
+        let variable_bytes = session.user_variables.bytes();
         if within.is_some() {
             let mut kinds = session.programs.stack.iter().rev().map(|it| it.kind());
             let kind = kinds.find(|kind| *kind != Kind::Procedure).unwrap_or(Kind::Function);
@@ -174,7 +176,9 @@ impl<'a> Machine<'a> {
         match within {
             Some(txn) => {
                 let due = charged + COPIES_OF_WRITES * txn.written_bytes().saturating_sub(written);
+                let due = (due + session.user_variables.bytes()).saturating_sub(variable_bytes);
                 let charge = session.programs.written.get_or_insert_default();
+                charge.shrink(charge.bytes().saturating_sub(due));
                 charge.grow(due.saturating_sub(charge.bytes()))?;
             }
             None => session.keep_memory().await?,

@@ -11,7 +11,7 @@ use crate::syntax::program::Kind;
 use crate::syntax::program::code::{Row, Source};
 use futures_util::future::BoxFuture;
 use sql_query::schema::Table;
-use sql_query::{Program, StoredCall, Trigger, TriggerRows};
+use sql_query::{Program, Settings, StoredCall, Trigger, TriggerRows};
 use sql_store::Transaction;
 use sql_types::{Context, Error, Result, Type, Value};
 use std::sync::Arc;
@@ -105,6 +105,26 @@ impl sql_query::Programs for Session {
             let assigned = columns.into_iter().filter(|(variable, _)| is_assigned[*variable]);
             Ok(assigned.map(|(variable, column)| (column, values[variable].clone())).collect())
         })
+    }
+
+    fn pass_variables(&mut self, cx: &mut Context, settings: &mut Settings) -> bool {
+        let (changed, new) = (std::mem::take(&mut self.programs.changed), &self.variables.settings);
+        for &name in &changed {
+            match name {
+                "time_zone" => cx.zone = self.new_context().zone,
+                "timestamp" => cx.now_micros = self.new_context().now_micros,
+                "auto_increment_increment" => {
+                    settings.auto_increment_increment = new.auto_increment_increment;
+                }
+                "auto_increment_offset" => {
+                    settings.auto_increment_offset = new.auto_increment_offset
+                }
+                "cte_max_recursion_depth" => settings.recursion_depth_max = new.recursion_depth_max,
+                "innodb_lock_wait_timeout" => settings.lock_wait = new.lock_wait,
+                _ => {}
+            }
+        }
+        changed.contains("time_zone")
     }
 }
 
