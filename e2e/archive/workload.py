@@ -2,7 +2,8 @@
 
 Each counter writes 1, 2, 3 and so on to one service, and notes when each write began and when it
 was acknowledged. A bank moves money in SQL, under a changefeed. A pipeline copies one topic to
-another in Kafka's transactions.
+another in Kafka's transactions. A chain writes each number to several services in turn, so a cut has
+it in a later one only if it is in all earlier ones.
 """
 
 import gc
@@ -16,7 +17,7 @@ import confluent_kafka as ck
 from servers import DEADLINE, until
 
 ACCOUNTS, PARTITIONS = 5, 2
-COUNTERS = ["keys", "spread", "carts", "sql", "topic", "files", "tree"]
+COUNTERS = ["keys", "spread", "carts", "sql", "topic", "files", "tree", "chain"]
 KAFKA = {"log_level": 0, "socket.timeout.ms": 10_000, "reconnect.backoff.max.ms": 500}
 
 
@@ -91,7 +92,7 @@ class Workload:
         cluster.run("bucket", "create", "carts", "--leaderless")
         cluster.run("bucket", "create", "spread", "--ordered")
         cluster.s3("PUT", "files")
-        for topic in ["input", "output", "ledger"]:
+        for topic in ["input", "output", "ledger", "chain"]:
             cluster.run("topic", "create", topic, "--partitions", PARTITIONS)
         cluster.sql(
             "CREATE DATABASE bank",
@@ -103,6 +104,7 @@ class Workload:
         self.producer = ck.Producer(kafka(cluster, enable_idempotence=True, linger_ms=0))
         self.tree = cluster.tree()
         self.tree.create("/counter", b"0")
+        self.tree.create("/chain", b"0")
         self.threads = [threading.Thread(target=self.count, args=[name]) for name in self.times]
         self.threads.append(threading.Thread(target=self.copy))
 
@@ -136,7 +138,8 @@ class Workload:
             except Exception as error:  # Every client has errors of its own.
                 print(f"{name}: {error!r:.150}")
                 time.sleep(0.3)
-            time.sleep(self.pause)
+            # The chain must be busy when a cut is taken.
+            time.sleep(0 if name == "chain" else self.pause)
         times.append((began or time.time(), float("inf")))
 
     def write(self, name, number, node):
@@ -162,6 +165,13 @@ class Workload:
         elif name == "files":
             body = b"%08d" % number * 20_000
             assert self.cluster.s3("PUT", "files/counter", body, node=node)[0] == 200
+        elif name == "chain":
+            self.cluster.redis(1, node).zadd("chain", {"number": number}, gt=True)
+            for partition in range(PARTITIONS):
+                records = {"records": [{"value": str(number), "partition": partition}]}
+                status = self.cluster.http("POST", "/v1/topics/chain/records", records, node=node)[0]
+                assert status == 200
+            self.tree.set("/chain", b"%d" % number)
         else:
             self.tree.set("/counter", b"%d" % number)
 
@@ -196,7 +206,12 @@ class Workload:
         assert body == body[:8] * 20_000
         tree = restored.tree()
         found["tree"] = int(tree.get("/counter")[0])
+        found["chain"] = int(tree.get("/chain")[0])
         tree.stop()
+        chain = [restored.redis(1).zscore("chain", "number")]
+        chain += [max(map(int, values)) for values in read_topic(restored, "chain")]
+        chain += [found["chain"], chain[0] - 1]
+        assert chain == sorted(chain, reverse=True)
         for name, times in self.times.items():
             # Times in an archive are rounded down to milliseconds.
             least = sum(acknowledged < starts[name] for _, acknowledged in times)

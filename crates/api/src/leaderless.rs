@@ -31,10 +31,23 @@ pub enum Ask {
     /// How many replicas this node holds of a bucket's keys.
     Held(Bucket),
     /// A view of all shards that have a leader, as of one moment. Answers its name; then of each shard its
-    /// number, the node whose view it is, and its bucket, 0 for all databases.
-    SnapshotStep,
+    /// number, the node whose view it is, and its bucket, 0 for all databases. If more shards have
+    /// paused, a list follows with the name and the end of each log among them.
+    Snapshot(AlsoPaused),
+    /// Ends the pause of the tree for the snapshot with this name. Answers 1 if it has lasted until
+    /// now, and otherwise 0.
+    ResumeTree(u64),
     /// What that node has of it: [`SnapshotStep`](state::kv::scan::SnapshotStep).
     Of(NodeId, WalkRequest),
+}
+
+/// The shards without keys that pause for a snapshot too, once all nodes support that.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AlsoPaused {
+    /// All logs.
+    pub logs: bool,
+    /// The tree, which stays paused until [`Ask::ResumeTree`], or for about so many milliseconds.
+    pub tree_ms: Option<u64>,
 }
 
 impl Ask {

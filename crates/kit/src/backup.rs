@@ -92,8 +92,13 @@ pub trait Saver {
         Ok(())
     }
 
-    /// Notes how far its data goes, right after the snapshot was opened. It must be quick: what
-    /// clients write until then may be saved although the snapshot lacks its causes.
+    /// Whether its data lies in logs, so that the snapshot must [have their ends](Snapshot::log_end).
+    fn reads_logs(&self) -> bool {
+        false
+    }
+
+    /// Notes how far its data goes, right after the snapshot was opened. It must be quick:
+    /// what clients write elsewhere until then may be saved although the snapshot lacks its causes.
     fn cut(&mut self, _cluster: &dyn Remote, _snapshot: &mut dyn Snapshot) -> Result<(), Failed> {
         Ok(())
     }
@@ -144,6 +149,11 @@ pub trait Snapshot {
     /// The first rows whose keys begin with a prefix, up to a number.
     fn scan(&mut self, bucket: &Bucket, prefix: &[u8], limit: usize) -> Result<Vec<Row>, Failed>;
 
+    /// Where a log ended. It is unknown while the cluster has nodes of an earlier version.
+    fn log_end(&self, _log: LogId) -> Option<u64> {
+        None
+    }
+
     /// What all services know about their [producers](Producer).
     fn producers(&mut self) -> Result<Vec<Producer>, Failed>;
 }
@@ -151,8 +161,8 @@ pub trait Snapshot {
 /// Reads a service's producers from a snapshot.
 pub type Producers = fn(&mut dyn Snapshot) -> Result<Vec<Producer>, Failed>;
 
-/// How far a producer had come in a snapshot. Logs are not part of the snapshot, so a backup leaves
-/// out the batches that the restored service would abort, or append again.
+/// How far a producer had come in a snapshot. A log may be ahead of its producer's rows, so a
+/// backup leaves out the batches that the restored service would abort, or append again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Producer {
     /// One with transactions.

@@ -6,8 +6,8 @@ use crate::core::levels::{MEMBERS_LEVEL, PARTS_LEVEL, REASONS_LEVEL};
 use crate::core::receipts::Attempt;
 use crate::core::shard_ids::KV;
 use crate::core::{Caller, Origin};
-use crate::tasks::Purpose;
 use crate::tasks::failover::Verdict;
+use crate::tasks::{Purpose, snapshot_read};
 use api::failover::Notice;
 use api::{Answer, Reply};
 use base::{ConnId, Failure, NotDone, Stamp};
@@ -201,6 +201,7 @@ impl Node {
             Purpose::SnapshotRead(id, name) => {
                 tasks.snapshot_reads.answered(cx, (id, name), shard, result)
             }
+            Purpose::ResumeTree(origin) => snapshot_read::tree_resumed(cx, origin, &result),
             Purpose::Split(to, name, step) => {
                 tasks.splits.answered(cx, (to, name), step, result);
                 tasks.splits.shrunk.drain(..).for_each(|shard| tasks.split_points.remeasure(shard));

@@ -12,7 +12,7 @@ use crate::router::streams::bulky_bytes;
 use crate::router::{Route, Router};
 use crate::tasks::catalog::{self, About};
 use crate::tasks::ids::{self, Ids};
-use crate::tasks::{Context, leaderless};
+use crate::tasks::{Context, leaderless, snapshot_read};
 use api::leaderless::Ask;
 use api::{Answer, Call, FromConn, Reply, Request, log};
 use base::{Failure, Index, NotDone, Refusal, ShardId, Stamp};
@@ -208,7 +208,8 @@ impl Node {
             Ask::Locate(bucket, key) => {
                 tasks.catalog.ask(cx, request, About::Location(bucket, key))
             }
-            Ask::SnapshotStep => tasks.snapshot_reads.begin(cx, client.0, client.1),
+            Ask::Snapshot(also) => tasks.snapshot_reads.begin(cx, client, also),
+            Ask::ResumeTree(name) => snapshot_read::resume_tree(cx, client, name),
             Ask::Of(node, walk) => leaderless::read_view(cx, client, node, walk),
             Ask::Held(bucket) => leaderless::count_held(cx, client, bucket),
             Ask::Walk(walk) => tasks.leaderless.scan(cx, client, walk),

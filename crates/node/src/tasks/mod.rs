@@ -28,7 +28,7 @@ pub mod leaderless;
 pub mod pubsub;
 mod purpose;
 mod scan;
-mod snapshot_read;
+pub mod snapshot_read;
 mod split;
 pub mod split_points;
 pub mod transaction;

@@ -1,6 +1,7 @@
 //! What a task's request is for. The node uses it to hand the answer back.
 
 use super::{split, transaction};
+use crate::core::Origin;
 use api::failover::Inquiry;
 use base::{ConnId, ShardId};
 use state::two_phase::TransactionId;
@@ -18,6 +19,8 @@ pub(crate) enum Purpose {
     Scan(u64),
     /// The second number is the name of the attempt.
     SnapshotRead(u64, u64),
+    /// The end of the tree's pause for a client's snapshot.
+    ResumeTree(Origin),
     /// A step in moving one batch of keys to this shard.
     Split(ShardId, TransactionId, split::SplitStep),
     /// The size of a shard.

@@ -15,15 +15,20 @@
 //! leader is asked in the end whether it has paused writes all the time and still leads, and the
 //! leader of `meta` which shards there were. If anything is wrong or late, all shards resume and the
 //! snapshot is retried with a longer timeout.
+//!
+//! Logs and the tree can take part. Logs pause first and resume last, so that keys do not wait for
+//! thousands of partitions, and each only says where it ends. The tree stays paused until the client
+//! has read its last changes.
 
 use super::leaderless::close_view;
 use super::{Context, Purpose, late};
 use crate::core::Origin;
-use crate::core::levels::SNAPSHOT_READS_LEVEL;
-use crate::core::shard_ids::{KV, META};
+use crate::core::levels::{CUTS_LEVEL, SNAPSHOT_READS_LEVEL};
+use crate::core::shard_ids::{KV, META, TREE};
 use crate::replica::scan::new_name;
+use api::leaderless::AlsoPaused;
 use api::{Call, Reply};
-use base::{Failure, Mono, NodeId, Refusal, ShardId};
+use base::{Bytes, Failure, Mono, NodeId, Refusal, ShardId};
 use state::kv::scan::{self, Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Bucket, Outcome};
 use state::two_phase::Vote;
@@ -33,6 +38,8 @@ use std::time::Duration;
 /// How long writes are paused at most: in the first attempt, and after many.
 const PATIENCE_MS: u64 = 200;
 const PATIENCE_MS_MAX: u64 = 2_000;
+/// So many logs add a millisecond to that.
+const LOGS_PER_MS: u64 = 20;
 /// The shortest time between two attempts.
 const REST_MS: u64 = 50;
 
@@ -52,15 +59,27 @@ struct Opening {
     tries: u32,
     /// The shards, each with the node that has opened its view.
     shards: BTreeMap<ShardId, Option<NodeId>>,
+    also: AlsoPaused,
+    /// The logs that pause, each with its name and its end.
+    logs: BTreeMap<ShardId, (Bytes, u64)>,
     /// The bucket of each shard that has one.
     buckets: BTreeMap<ShardId, u16>,
     /// Which shards there are, as this node knows and as the cluster's local shard says.
     sums: (u64, u64),
     /// Leaders that have not answered.
     waits: usize,
-    /// All views are open.
-    frees: bool,
+    stage: Stage,
+    /// How long the leaders of this attempt may take.
+    patience_ms: u64,
     again_at: Option<Mono>,
+}
+
+/// What the leaders have last been told.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    PausingLogs,
+    PausingOthers,
+    Resuming,
 }
 
 impl SnapshotReads {
@@ -70,7 +89,7 @@ impl SnapshotReads {
     }
 
     /// A client wants a snapshot.
-    pub fn begin(&mut self, cx: &mut Context, origin: Origin, until: Mono) {
+    pub fn begin(&mut self, cx: &mut Context, (origin, until): (Origin, Mono), also: AlsoPaused) {
         if cx.cluster.map.apply_level < SNAPSHOT_READS_LEVEL && !cx.core.has_just_started() {
             let why = "apply level: the cluster needs a newer version";
             return cx.core.reply(origin, Err(Failure::Refused(Refusal::Invalid(why))));
@@ -82,10 +101,13 @@ impl SnapshotReads {
             name: 0,
             tries: 0,
             shards: BTreeMap::new(),
+            also,
+            logs: BTreeMap::new(),
             buckets: BTreeMap::new(),
             sums: (0, 0),
             waits: 0,
-            frees: false,
+            stage: Stage::PausingLogs,
+            patience_ms: 0,
             again_at: Some(cx.core.now.mono),
         };
         self.open.insert(id, opening);
@@ -96,45 +118,65 @@ impl SnapshotReads {
         let now = cx.core.now.mono;
         let due = |opening: &Opening| opening.again_at.is_some_and(|at| at <= now);
         let due = self.open.iter().filter(|(_, it)| due(it)).map(|(id, _)| *id);
-        due.collect::<Vec<_>>().into_iter().for_each(|id| self.pause_writes(cx, id));
+        due.collect::<Vec<_>>().into_iter().for_each(|id| self.attempt(cx, id));
     }
 
-    fn pause_writes(&mut self, cx: &mut Context, id: u64) {
+    fn attempt(&mut self, cx: &mut Context, id: u64) {
         let number = cx.next_id();
         let name = new_name(cx.core, number);
         let knows_all = cx.cluster.hold_all(cx.core.now.mono);
-        let spans = cx.cluster.map.spans.values().filter(|span| span.belongs_in_meta());
-        let buckets: BTreeMap<ShardId, u16> = spans.map(|span| (span.shard, span.bucket)).collect();
-        let shards: Vec<ShardId> = [META, KV].into_iter().chain(buckets.keys().copied()).collect();
+        let Some(opening) = self.open.get_mut(&id) else { return };
+        let map = &cx.cluster.map;
+        if (SNAPSHOT_READS_LEVEL..CUTS_LEVEL).contains(&map.apply_level) {
+            opening.also = AlsoPaused::default();
+        }
+        let spans = map.spans.values().filter(|span| span.belongs_in_meta());
+        opening.buckets = spans.map(|span| (span.shard, span.bucket)).collect();
+        let shards = [META, KV].into_iter().chain(opening.buckets.keys().copied());
+        opening.shards = shards.map(|shard| (shard, None)).collect();
+        let logs = opening.also.logs.then(|| map.logs(None)).into_iter().flatten();
+        opening.logs = logs.map(|span| (span.shard, (span.start.clone(), 0))).collect();
+        (opening.name, opening.sums, opening.again_at) = (name, (map.shards_sum(), 0), None);
         // Nobody need wait while it is known that a leader will not answer.
         let answers = |shard: &ShardId| {
             cx.view().leader_of(*shard).is_some_and(|(leader, _)| cx.core.is_reachable(leader))
         };
-        let may = cx.cluster.map.apply_level >= SNAPSHOT_READS_LEVEL
+        let may = map.apply_level >= SNAPSHOT_READS_LEVEL
             && knows_all
-            && shards.iter().all(answers);
-        let sum = cx.cluster.map.shards_sum();
-        let Some(opening) = self.open.get_mut(&id) else { return };
-        opening.again_at = None;
-        (opening.name, opening.sums, opening.frees) = (name, (sum, 0), false);
-        opening.shards = shards.iter().map(|shard| (*shard, None)).collect();
-        (opening.buckets, opening.waits) = (buckets, shards.len());
+            && opening.shards.keys().chain(opening.logs.keys()).all(answers)
+            && opening.also.tree_ms.is_none_or(|_| answers(&TREE));
         if !may {
             return self.retry_later(cx, id);
         }
-        let ms = (PATIENCE_MS << opening.tries.min(8)).min(PATIENCE_MS_MAX);
+        opening.patience_ms = (PATIENCE_MS << opening.tries.min(8)).min(PATIENCE_MS_MAX)
+            + opening.logs.len() as u64 / LOGS_PER_MS;
         opening.tries += 1;
-        self.tell_leaders(cx, id, scan::SnapshotStep::Open { ms }, ms);
+        let stage = if opening.logs.is_empty() { Stage::PausingOthers } else { Stage::PausingLogs };
+        self.enter(cx, id, stage);
     }
 
-    fn tell_leaders(&mut self, cx: &mut Context, id: u64, step: scan::SnapshotStep, ms: u64) {
-        let Some(opening) = self.open.get(&id) else { return };
-        let (view, shards) = (opening.name, opening.shards.keys().copied().collect::<Vec<_>>());
-        let until = cx.core.now.mono + Duration::from_millis(ms);
-        for shard in shards {
-            let walk = Walk::Snapshot { view, step: step.clone() };
-            let call = Call::Walk(WalkRequest { bucket: Bucket(0), walk });
-            cx.send(shard, until, call, Purpose::SnapshotRead(id, view));
+    /// Tells the leaders that a stage concerns.
+    fn enter(&mut self, cx: &mut Context, id: u64, stage: Stage) {
+        let Some(opening) = self.open.get_mut(&id) else { return };
+        let (mut ms, shards, logs) =
+            (opening.patience_ms, opening.shards.keys(), opening.logs.keys());
+        let open = |ms| scan::SnapshotStep::Open { ms };
+        let steps: Vec<_> = match stage {
+            Stage::PausingLogs => logs.map(|log| (*log, open(2 * ms))).collect(),
+            Stage::PausingOthers => {
+                let tree = opening.also.tree_ms.map(|it| it.min(PATIENCE_MS_MAX));
+                let tree = tree.map(|tree_ms| (TREE, open(ms + tree_ms)));
+                shards.map(|shard| (*shard, open(ms))).chain(tree).collect()
+            }
+            Stage::Resuming => {
+                ms = ms.max(PATIENCE_MS_MAX);
+                shards.chain(logs).map(|shard| (*shard, scan::SnapshotStep::Resume)).collect()
+            }
+        };
+        (opening.stage, opening.waits) = (stage, steps.len());
+        let (name, until) = (opening.name, cx.core.now.mono + Duration::from_millis(ms));
+        for (shard, step) in steps {
+            cx.send(shard, until, call(name, step), Purpose::SnapshotRead(id, name));
         }
     }
 
@@ -162,35 +204,32 @@ impl SnapshotReads {
                 }
                 true
             }
-            Ok(Reply::Kv(outcome)) => Vote::of(&outcome) == Some(Vote::Yes),
-            _ => false,
-        };
-        let (over, frees) = (opening.waits == 0, opening.frees);
-        if !done {
-            if !frees {
-                self.resume_writes(cx, id);
+            Ok(Reply::Walk(WalkReply::Count(end))) => {
+                opening.logs.get_mut(&shard).map(|log| log.1 = end).is_some()
             }
-            return self.retry_later(cx, id);
+            result => is_yes(&result),
+        };
+        let (over, stage) = (opening.waits == 0, opening.stage);
+        if !done {
+            if stage != Stage::Resuming {
+                self.enter(cx, id, Stage::Resuming);
+            }
+            return self.abandon(cx, id);
         }
-        match (over, frees) {
-            (true, false) => self.resume_writes(cx, id),
-            (true, true) => self.finish(cx, id),
-            (false, _) => {}
+        match stage {
+            _ if !over => {}
+            Stage::PausingLogs => self.enter(cx, id, Stage::PausingOthers),
+            Stage::PausingOthers => self.enter(cx, id, Stage::Resuming),
+            Stage::Resuming => self.finish(cx, id),
         }
-    }
-
-    fn resume_writes(&mut self, cx: &mut Context, id: u64) {
-        let Some(opening) = self.open.get_mut(&id) else { return };
-        (opening.frees, opening.waits) = (true, opening.shards.len());
-        self.tell_leaders(cx, id, scan::SnapshotStep::Resume, PATIENCE_MS_MAX);
     }
 
     fn finish(&mut self, cx: &mut Context, id: u64) {
         let Some(opening) = self.open.get(&id) else { return };
         if opening.sums.0 != opening.sums.1 {
-            return self.retry_later(cx, id);
+            return self.abandon(cx, id);
         }
-        let Opening { origin, name, shards, buckets, .. } =
+        let Opening { origin, name, shards, buckets, also, logs, .. } =
             self.open.remove(&id).expect("just seen");
         let mut answers = vec![Answer::Bytes(name.to_string().into())];
         for (shard, node) in shards.into_iter().filter(|(shard, _)| *shard != META) {
@@ -199,11 +238,24 @@ impl SnapshotReads {
             let numbers = [shard.0, node.0, u64::from(bucket)];
             answers.extend(numbers.map(|number| Answer::Integer(number as i64)));
         }
+        if also != AlsoPaused::default() {
+            let pair = |(log, end): (Bytes, u64)| [Answer::Bytes(log), Answer::Integer(end as i64)];
+            answers.push(Answer::List(logs.into_values().flat_map(pair).collect()));
+        }
         let answers = vec![Answer::List(answers)];
         cx.core.reply(origin, Ok(Reply::Kv(Outcome::Answers(answers))));
     }
 
-    /// This attempt has failed.
+    /// Nobody will read the tree for this attempt, which has failed.
+    fn abandon(&mut self, cx: &mut Context, id: u64) {
+        if let Some(opening) = self.open.get(&id).filter(|it| it.also.tree_ms.is_some()) {
+            let until = cx.core.now.mono + Duration::from_millis(PATIENCE_MS_MAX);
+            cx.send_and_forget(TREE, until, call(opening.name, scan::SnapshotStep::Resume));
+        }
+        self.retry_later(cx, id);
+    }
+
+    /// Closes the views of this attempt, and plans the next one.
     fn retry_later(&mut self, cx: &mut Context, id: u64) {
         let now = cx.core.now.mono;
         let Some(opening) = self.open.get_mut(&id) else { return };
@@ -221,4 +273,23 @@ impl SnapshotReads {
             cx.core.reply(origin, Err(late()));
         }
     }
+}
+
+/// A client has read the tree, which has paused for its snapshot.
+pub(crate) fn resume_tree(cx: &mut Context, (origin, until): (Origin, Mono), name: u64) {
+    cx.send(TREE, until, call(name, scan::SnapshotStep::Resume), Purpose::ResumeTree(origin));
+}
+
+/// Tells that client whether the tree has paused all the time.
+pub(crate) fn tree_resumed(cx: &mut Context, origin: Origin, result: &Result<Reply, Failure>) {
+    let answers = vec![Answer::Integer(is_yes(result).into())];
+    cx.core.reply(origin, Ok(Reply::Kv(Outcome::Answers(answers))));
+}
+
+fn call(view: u64, step: scan::SnapshotStep) -> Call {
+    Call::Walk(WalkRequest { bucket: Bucket(0), walk: Walk::Snapshot { view, step } })
+}
+
+fn is_yes(result: &Result<Reply, Failure>) -> bool {
+    matches!(result, Ok(Reply::Kv(outcome)) if Vote::of(outcome) == Some(Vote::Yes))
 }

@@ -92,7 +92,7 @@ fn a_node_knows_only_the_shards_that_it_holds_or_uses_and_all_requests_work() {
     let watch = Watch { bucket, keys: Watched::Prefix(text("key")), after: None, wait_ms: 0 };
     assert!(matches!(cluster.call(node, Call::Watch(Box::new(watch))), Ok(Reply::Watch(_))));
     rest(cluster, 6);
-    assert_eq!(ask(cluster, node, Ask::SnapshotStep).len(), 1 + 3 * 61);
+    assert_eq!(ask(cluster, node, Ask::Snapshot(Default::default())).len(), 1 + 3 * 61);
     rest(cluster, 6);
     assert_eq!(one(cluster, node, bucket, Op::Flush), Answer::Done);
     assert_eq!(cluster.call(node, count), Ok(Reply::Walk(WalkReply::Count(0))));

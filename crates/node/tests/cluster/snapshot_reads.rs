@@ -114,7 +114,7 @@ impl World {
 
     /// Opens a moment and reads all of it; `None` if a node was lost under it.
     fn moment(&mut self, node: u64) -> Option<Seen> {
-        let opened = self.ask(node, Ask::SnapshotStep);
+        let opened = self.ask(node, Ask::Snapshot(Default::default()));
         let Ok(Reply::Kv(Outcome::Answers(mut answers))) = opened else { return None };
         let Some(Answer::List(answers)) = answers.pop() else { panic!("{answers:?}") };
         let Answer::Bytes(view) = &answers[0] else { panic!("{answers:?}") };

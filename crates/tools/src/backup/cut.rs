@@ -1,9 +1,9 @@
 //! One cut through all services, for a backup or for a point of an archive.
 //!
-//! The snapshot has all buckets with a leader at one instant. Logs and the tree take no part in it,
-//! so their ends and their last changes are read right after it, at the same time. All that takes
-//! long is done before or afterwards. So a cut has two times: it has all that was acknowledged
-//! before the first, and nothing that began after the second.
+//! The snapshot has all buckets with a leader and the ends of all logs at one instant. The tree stays
+//! paused from that instant until its last changes have been read. All that takes long is done before
+//! or afterwards. So a cut has two times: it has all that was acknowledged before the first, and
+//! nothing that began after the second.
 
 use super::file::{Bucket, Part};
 use super::hooks::Hooks;
@@ -13,7 +13,13 @@ use super::{buckets, functions, ids, now_ms, users};
 use client::{Client, Options};
 use cmdline::remote::Remote;
 use kit::backup::{Backup, Producer, Row, Saver, Snapshot};
-use kit::cli::report::Failed;
+use kit::cli::report::{Failed, say};
+use kit::handle::db::log::LogId;
+use std::sync::Once;
+use std::time::{Duration, Instant};
+
+/// How long the tree may stay paused, in each attempt.
+const TREE_PAUSES_MS: [u64; 3] = [500, 1_000, 2_000];
 
 /// A cut whose keys and blocks are still to be copied.
 pub struct Cut {
@@ -33,7 +39,7 @@ pub struct Cut {
     pub began_ms: u64,
     /// It has nothing that began after this time.
     pub ended_ms: u64,
-    /// How long the snapshot took to open. Writes have paused for no longer.
+    /// How long the snapshot and the tree's last changes took. Writes have paused for no longer.
     pub pause_ms: u64,
 }
 
@@ -42,17 +48,25 @@ impl Cut {
     pub fn open(
         options: &Options,
         hooks: &Hooks,
-        tree: Option<&mut Mirror>,
+        mut tree: Option<&mut Mirror>,
     ) -> Result<Cut, Failed> {
-        tree.map(Mirror::prepare).transpose()?;
+        tree.as_deref_mut().map(Mirror::prepare).transpose()?;
         let (mut client, cluster) =
             (Client::new(options.clone()), Remote::with_options(options.clone()));
         let begin = |backup: &'static Backup| Ok((backup, (backup.begin)(&cluster)?));
-        let savers = hooks.wanted().map(begin).collect::<Result<_, Failed>>()?;
-        let began_ms = now_ms();
-        let snapshot = SnapshotRead::open(&mut client)?;
+        let savers: Vec<_> = hooks.wanted().map(begin).collect::<Result<_, Failed>>()?;
+        let (began_ms, logs) = (now_ms(), savers.iter().any(|(_, saver)| saver.reads_logs()));
+        let (snapshot, pause) = match tree {
+            Some(tree) => snapshot_with_tree(&mut client, logs, tree)?,
+            None => timed(|| SnapshotRead::open_with(&mut client, logs, None))?,
+        };
+        if logs && snapshot.log_ends.is_none() {
+            static WARNED: Once = Once::new();
+            let warning = "warning: until all nodes are upgraded, topics may be ahead of the rest";
+            WARNED.call_once(|| say(warning));
+        }
         let ((buckets, parts), ended_ms) = (Default::default(), now_ms());
-        let pause_ms = ended_ms.saturating_sub(began_ms);
+        let pause_ms = pause.as_millis() as u64;
         Ok(Cut { snapshot, client, cluster, buckets, savers, parts, began_ms, ended_ms, pause_ms })
     }
 
@@ -65,16 +79,12 @@ impl Cut {
     ) -> Result<(), Failed> {
         let Cut { snapshot, client, cluster, savers, .. } = self;
         let mut rows = SystemRows { snapshot, client, hooks, buckets: None };
-        let nodes = std::thread::scope(|scope| {
-            let tree = tree.map(|tree| scope.spawn(|| tree.follow().map(|()| tree.parts())));
-            savers.iter_mut().try_for_each(|(_, saver)| saver.cut(cluster, &mut rows))?;
-            tree.map(|it| it.join().expect("reading the tree does not panic")).transpose()
-        })?;
+        savers.iter_mut().try_for_each(|(_, saver)| saver.cut(cluster, &mut rows))?;
         self.buckets = rows.buckets()?.clone();
         self.parts = functions::save(&mut self.client)?;
         // Later than the snapshot, so that no key has an id that would be given out again.
         self.parts.extend(ids::save(&mut self.client)?);
-        self.parts.extend(nodes.into_iter().flatten());
+        self.parts.extend(tree.map(Mirror::parts).into_iter().flatten());
         self.parts.extend(if with_users { users::save(&mut self.client)? } else { None });
         self.ended_ms = now_ms();
         Ok(())
@@ -91,6 +101,37 @@ impl Drop for Cut {
     fn drop(&mut self) {
         self.release();
     }
+}
+
+/// Opens a snapshot, and brings the tree's copy to the same instant. Where that fails, the copy is
+/// of a later one. It also returns how long the last attempt took.
+fn snapshot_with_tree(
+    client: &mut Client,
+    logs: bool,
+    tree: &mut Mirror,
+) -> Result<(SnapshotRead, Duration), Failed> {
+    let mut pauses = TREE_PAUSES_MS.map(Duration::from_millis).into_iter();
+    loop {
+        let pause = pauses.next().filter(|_| tree.is_worth_a_pause());
+        let (snapshot, opening) = timed(|| SnapshotRead::open_with(client, logs, pause))?;
+        let pause = pause.filter(|_| snapshot.log_ends.is_some());
+        let (began, followed) = (Instant::now(), tree.follow());
+        tree.is_late = pause.is_none() || !snapshot.resume_tree(client);
+        let reading = pause.map_or(Duration::ZERO, |_| began.elapsed());
+        if followed.is_ok() && (!tree.is_late || pause.is_none()) {
+            return Ok((snapshot, opening + reading));
+        }
+        snapshot.end(client);
+        followed?;
+        if pauses.len() == 0 && Some(reading) > pause {
+            tree.forgo_pauses();
+        }
+    }
+}
+
+fn timed<T>(work: impl FnOnce() -> Result<T, Failed>) -> Result<(T, Duration), Failed> {
+    let began = Instant::now();
+    Ok((work()?, began.elapsed()))
 }
 
 /// The snapshot as services see it.
@@ -145,6 +186,10 @@ impl Snapshot for SystemRows<'_> {
         rows.sort();
         rows.truncate(limit);
         Ok(rows)
+    }
+
+    fn log_end(&self, log: LogId) -> Option<u64> {
+        self.snapshot.log_ends.as_ref()?.get(&log).copied()
     }
 
     fn producers(&mut self) -> Result<Vec<Producer>, Failed> {

@@ -7,9 +7,10 @@ use super::file::{DUMP, Key, SLICE, SLICES_END, STRING, UNREADABLE};
 use base::Bytes;
 use client::{Client, Command, Error, ErrorReason, Value};
 use kit::cli::report::{Exit, Failed};
+use kit::handle::db::log::LogId;
 use state::keyspace::row;
 use state::redis::rdb;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// Nodes are told so often that somebody still reads; they forget after a minute.
@@ -32,6 +33,8 @@ pub struct SnapshotRead {
     name: String,
     /// Its shards. The bucket 0 stands for all databases.
     pub shards: Vec<Shard>,
+    /// The ends of the logs that have paused for it. `None` if only shards of keys have paused.
+    pub log_ends: Option<BTreeMap<LogId, u64>>,
     /// Whether the slices of a collection are joined in memory.
     pub joins_slices: bool,
     /// Whether a node has lost its part.
@@ -45,9 +48,28 @@ pub struct SnapshotRead {
 pub type Page = (Vec<Key>, Option<Bytes>);
 
 impl SnapshotRead {
-    /// Everything as it is now.
+    /// All keys as they are now.
     pub fn open(client: &mut Client) -> Result<SnapshotRead, Failed> {
-        let answer = client.call(&Command::read(["UNDERPIN.MOMENT", "OPEN"]));
+        SnapshotRead::open_with(client, false, None)
+    }
+
+    /// The same with the ends of all logs, and with a tree that stays paused for some time or until
+    /// it is [resumed](SnapshotRead::resume_tree), as far as the cluster supports that.
+    pub fn open_with(
+        client: &mut Client,
+        logs: bool,
+        tree: Option<Duration>,
+    ) -> Result<SnapshotRead, Failed> {
+        let plain = || Command::read(["UNDERPIN.MOMENT", "OPEN"]);
+        let mut command = if logs { plain().word("LOGS") } else { plain() };
+        if let Some(pause) = tree {
+            command = command.word("TREE").word(pause.as_millis().to_string());
+        }
+        let answer = match client.call(&command) {
+            // A node of an earlier version does not know these words.
+            Err(error) if error.reason() == Some(ErrorReason::Syntax) => client.call(&plain()),
+            answer => answer,
+        };
         let answer = answer.map_err(|error| match error.reason() {
             Some(ErrorReason::UnknownCommand) => {
                 Failed::new(Exit::Usage, "the cluster is of an earlier version")
@@ -61,9 +83,17 @@ impl SnapshotRead {
                 Some((of[0].integer()?, of[1].integer()?, of[2].integer()?.try_into().ok()?))
             };
             let shards = rest.chunks_exact(3).map(shard).collect::<Option<_>>()?;
+            let end = |of: &[Value]| {
+                Some((LogId::of_key(of[0].bytes()?)?, of[1].integer()?.try_into().ok()?))
+            };
+            let log_ends = match rest.last().and_then(Value::items) {
+                Some(logs) => Some(logs.chunks_exact(2).map(end).collect::<Option<_>>()?),
+                None => None,
+            };
             Some(SnapshotRead {
                 name: name.text()?.to_owned(),
                 shards,
+                log_ends,
                 joins_slices: false,
                 is_lost: false,
                 left_out: Vec::new(),
@@ -72,6 +102,12 @@ impl SnapshotRead {
         };
         snapshot_read()
             .ok_or_else(|| Failed::new(Exit::Usage, "the cluster did not return a snapshot"))
+    }
+
+    /// Lets the tree go on. Returns whether it is known to have paused until now.
+    pub fn resume_tree(&self, client: &mut Client) -> bool {
+        let answer = client.call(&Command::read(["UNDERPIN.MOMENT", "RESUME", &self.name]));
+        answer.is_ok_and(|answer| answer.integer() == Some(1))
     }
 
     fn nodes(&self) -> BTreeSet<i64> {

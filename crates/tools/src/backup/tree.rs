@@ -44,6 +44,10 @@ const REST_FACTOR: u32 = 50;
 const BLOCK_BYTES: usize = 1 << 20;
 /// Once it was read whole, so long a tree may change faster than it can be read.
 const RESTLESS_MAX: Duration = Duration::from_secs(2);
+/// The tree is not paused for a copy that has more nodes than this to read.
+const BACKLOG_MAX: usize = 1_000;
+/// After a pause was too short for the copy, the tree is not paused for so long.
+const PAUSE_REST: Duration = Duration::from_secs(600);
 /// The kind of event that says that a node's data has changed.
 const DATA_CHANGED: i32 = 3;
 /// The scheme with which an administrator of the cluster passes all access lists.
@@ -171,14 +175,29 @@ pub struct Mirror {
     stale_at: Instant,
     /// It has the changes of access lists up to this time.
     pub acls_ms: u64,
+    /// Whether it may have changes that came after the last snapshot.
+    pub is_late: bool,
+    /// From when on the tree may be paused for it.
+    pauses_at: Instant,
     has_warned: bool,
 }
 
 impl Mirror {
     /// It reads nothing yet.
     pub fn new(access: Access) -> Mirror {
-        let (client, copy, has_warned) = Default::default();
-        Mirror { access, client, copy, stale_at: Instant::now(), acls_ms: 0, has_warned }
+        let (client, copy, acls_ms, is_late, has_warned) = Default::default();
+        let (stale_at, pauses_at) = (Instant::now(), Instant::now());
+        Mirror { access, client, copy, stale_at, acls_ms, is_late, pauses_at, has_warned }
+    }
+
+    /// Whether it can be expected to catch up during a short pause of the tree.
+    pub fn is_worth_a_pause(&self) -> bool {
+        self.copy.backlog() <= BACKLOG_MAX && self.pauses_at <= Instant::now()
+    }
+
+    /// It has not caught up during the longest pause.
+    pub fn forgo_pauses(&mut self) {
+        self.pauses_at = Instant::now() + PAUSE_REST;
     }
 
     /// Reads the whole tree if that is due, so that the next [`follow`](Mirror::follow) is quick.
@@ -250,7 +269,8 @@ impl Mirror {
         // ZooKeeper shows the hashes in an access list only to those who may change it.
         let is_masked = |acl: &client::tree::Acl| acl.scheme == "digest" && acl.id.ends_with(":x");
         let masked = self.copy.nodes.values().find(|node| node.acls.iter().any(is_masked));
-        let is_incomplete = masked.is_some() || !self.copy.sees_lifetimes || self.copy.is_behind;
+        let is_incomplete =
+            masked.is_some() || !self.copy.sees_lifetimes || self.copy.is_behind || self.is_late;
         if std::mem::replace(&mut self.has_warned, is_incomplete) {
             return;
         }
@@ -258,6 +278,8 @@ impl Mirror {
             say(
                 "warning: the tree changes faster than it can be read, so it is not of one instant",
             );
+        } else if self.is_late {
+            say("warning: the tree could not be read during a pause, so it is ahead of the rest");
         }
         if !self.copy.sees_lifetimes {
             say(
@@ -277,14 +299,18 @@ impl Mirror {
 }
 
 impl Copy {
+    /// How many reads it knows to be due.
+    fn backlog(&self) -> usize {
+        [&self.left, &self.next, &self.numbers, &self.changed].iter().map(|it| it.len()).sum()
+    }
+
     /// Reads in rounds until nothing is left that it was told of, or until that takes too long.
     fn catch_up(&mut self, client: &mut TreeClient) -> Result<(), Failed> {
         let (mut progress, mut whole_at) = (Progress::new("saved", None).of("node"), None);
         client.sync().map_err(|error| failed("/", error))?;
         loop {
             self.heed(client);
-            let pending = [&self.left, &self.next, &self.numbers, &self.changed];
-            self.is_behind = pending.iter().any(|paths| !paths.is_empty());
+            self.is_behind = self.backlog() > 0;
             if !self.is_behind || whole_at.is_some_and(|at: Instant| at.elapsed() > RESTLESS_MAX) {
                 progress.clear();
                 return Ok(());

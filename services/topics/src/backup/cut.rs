@@ -1,11 +1,12 @@
 //! Which records belong to a backup's snapshot.
 //!
-//! Logs do not pause for the snapshot, so their bounds are read just before and just after it.
+//! The snapshot says where each log ends. The other bounds are read just before and just after it,
+//! and so is the end while the cluster has nodes of an earlier version.
 //!
 //! ```text
 //!          decided before the snapshot       the tail
 //! ──────────────────────────────────────┼────────────────┼──────────────▶ offsets
-//!                         stable offset before it    end after it
+//!                         stable offset before it        the end
 //! ```
 //!
 //! Nothing behind the end is saved, and no offset in the snapshot lies there. A transaction in the
@@ -52,7 +53,7 @@ pub struct Cut {
 
 /// One partition of a snapshot.
 pub struct PartitionCut {
-    /// As they were right after the snapshot.
+    /// As they were right after the snapshot, but with the snapshot's end.
     pub bounds: Bounds,
     /// Where the tail begins.
     pub tail: u64,
@@ -129,7 +130,7 @@ impl Cut {
         for topic in &topics {
             for log in (0..topic.partitions).map(|partition| LogId { set: topic.id, partition }) {
                 let bounds = match after.by_log.get(&log) {
-                    Some(bounds) => *bounds,
+                    Some(bounds) => up_to(*bounds, snapshot.log_end(log).unwrap_or(bounds.end)),
                     None if topic.pending => continue,
                     None => return Err(deleted(&topic.name)),
                 };
@@ -241,6 +242,12 @@ impl Cut {
         };
         Ok(items(&answer["producers"]).map(origin).collect())
     }
+}
+
+/// Bounds without what was appended from `end` on.
+fn up_to(bounds: Bounds, end: u64) -> Bounds {
+    let [start, stable, end] = [bounds.start, bounds.stable, bounds.end].map(|it| it.min(end));
+    Bounds { start, stable, end, ..bounds }
 }
 
 pub fn items(list: &Value) -> impl Iterator<Item = &Value> {

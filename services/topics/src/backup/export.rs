@@ -71,6 +71,10 @@ fn series(log: LogId) -> Vec<u8> {
 }
 
 impl Saver for Export {
+    fn reads_logs(&self) -> bool {
+        true
+    }
+
     fn cut(&mut self, cluster: &dyn Remote, snapshot: &mut dyn Snapshot) -> Result<(), Failed> {
         if self.before.is_none() && snapshot.scan(&TOPICS, b"name/", 1)?.is_empty() {
             return Ok(());

@@ -3,6 +3,8 @@
 //!
 //! ```text
 //! UNDERPIN.MOMENT OPEN                                   -> view, shard, node, bucket, shard, node, bucket, …
+//! UNDERPIN.MOMENT OPEN [LOGS] [TREE ms]                  -> the same, [log, end, log, end, …]
+//! UNDERPIN.MOMENT RESUME view                            -> whether the tree has paused until now
 //! UNDERPIN.MOMENT PAGE  view node shard bucket place     -> next place, [key, kind, expiry, value, key, …]
 //! UNDERPIN.MOMENT VALUE view node shard bucket key       -> nil, [key, kind, expiry, value]
 //! UNDERPIN.MOMENT VALUE … key first count                -> the same of these elements; empty behind the last
@@ -25,7 +27,7 @@ use crate::resp::reply::errors::SYNTAX;
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::Context;
 use api::Call;
-use api::leaderless::Ask;
+use api::leaderless::{AlsoPaused, Ask};
 use base::{Bytes, NodeId, ShardId};
 use state::keyspace::cursor::Cursor;
 use state::kv::Bucket;
@@ -40,12 +42,21 @@ pub fn one_bucket(context: &Context, args: &[Bytes]) -> Plan {
     Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), Format::Snapshot))
 }
 
-/// UNDERPIN.MOMENT OPEN | PAGE … | VALUE … | KEEP … | END …
+/// UNDERPIN.MOMENT OPEN … | RESUME … | PAGE … | VALUE … | KEEP … | END …
 pub fn all_buckets(args: &[Bytes]) -> Plan {
-    if let [_, word] = args
-        && is(word, "open")
-    {
-        return Ok((Call::Leaderless(Box::new(Ask::SnapshotStep)), Format::Kv(Shape::Plain)));
+    let plain = |ask| Ok((Call::Leaderless(Box::new(ask)), Format::Kv(Shape::Plain)));
+    match args {
+        [_, word, rest @ ..] if is(word, "open") => {
+            let logs = rest.first().is_some_and(|word| is(word, "logs"));
+            let tree_ms = match &rest[usize::from(logs)..] {
+                [] => None,
+                [word, ms] if is(word, "tree") => Some(natural(ms)?),
+                _ => return Err(SYNTAX),
+            };
+            return plain(Ask::Snapshot(AlsoPaused { logs, tree_ms }));
+        }
+        [_, word, view] if is(word, "resume") => return plain(Ask::ResumeTree(natural(view)?)),
+        _ => {}
     }
     let [_, word, view, node, rest @ ..] = args else { return Err(SYNTAX) };
     let (mut bucket, mut shard) = (Bucket(0), ShardId(0));

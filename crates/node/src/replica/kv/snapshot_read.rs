@@ -44,7 +44,8 @@ pub(in crate::replica) fn resume_writes(
     cx.inbox.add_unlogged(told);
 }
 
-/// Opens the view, now that the whole log is applied.
+/// Opens the view, now that the whole log is applied. A log needs none, and says where it ends. The
+/// tree is read by its own protocol while it is paused.
 pub(in crate::replica) fn open_view(
     core: &mut Core,
     data: &Data,
@@ -54,6 +55,10 @@ pub(in crate::replica) fn open_view(
 ) {
     let shards = match &data.machine {
         Machine::Meta(map) => map.shards_sum(),
+        Machine::Log(partition) => {
+            return core.reply(origin, Ok(Reply::Walk(WalkReply::Count(partition.bounds().end))));
+        }
+        Machine::Tree(_) => return core.reply(origin, Ok(Reply::Kv(Vote::Yes.into()))),
         _ => {
             scans.open_snapshot_view(core, &data.descriptor, name);
             0
