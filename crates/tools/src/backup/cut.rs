@@ -104,13 +104,14 @@ impl Drop for Cut {
 }
 
 /// Opens a snapshot, and brings the tree's copy to the same instant. Where that fails, the copy is
-/// of a later one. It also returns how long the last attempt took.
+/// of a later one. It also returns how long all attempts have paused writes.
 fn snapshot_with_tree(
     client: &mut Client,
     logs: bool,
     tree: &mut Mirror,
 ) -> Result<(SnapshotRead, Duration), Failed> {
     let mut pauses = TREE_PAUSES_MS.map(Duration::from_millis).into_iter();
+    let mut paused = Duration::ZERO;
     loop {
         let pause = pauses.next().filter(|_| tree.is_worth_a_pause());
         let (snapshot, opening) = timed(|| SnapshotRead::open_with(client, logs, pause))?;
@@ -118,8 +119,9 @@ fn snapshot_with_tree(
         let (began, followed) = (Instant::now(), tree.follow());
         tree.is_late = pause.is_none() || !snapshot.resume_tree(client);
         let reading = pause.map_or(Duration::ZERO, |_| began.elapsed());
+        paused += opening + reading;
         if followed.is_ok() && (!tree.is_late || pause.is_none()) {
-            return Ok((snapshot, opening + reading));
+            return Ok((snapshot, paused));
         }
         snapshot.end(client);
         followed?;
