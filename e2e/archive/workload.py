@@ -2,8 +2,8 @@
 
 Each counter writes 1, 2, 3 and so on to one service, and notes when each write began and when it
 was acknowledged. A bank moves money in SQL, under a changefeed. A pipeline copies one topic to
-another in Kafka's transactions. A chain writes each number to several services in turn, so a cut has
-it in a later one only if it is in all earlier ones.
+another in Kafka's transactions. A chain writes each number to several services in turn, so a cut
+has it in a later one only if it is in all earlier ones.
 """
 
 import gc
@@ -169,8 +169,8 @@ class Workload:
             self.cluster.redis(1, node).zadd("chain", {"number": number}, gt=True)
             for partition in range(PARTITIONS):
                 records = {"records": [{"value": str(number), "partition": partition}]}
-                status = self.cluster.http("POST", "/v1/topics/chain/records", records, node=node)[0]
-                assert status == 200
+                answer = self.cluster.http("POST", "/v1/topics/chain/records", records, node=node)
+                assert answer[0] == 200
             self.tree.set("/chain", b"%d" % number)
         else:
             self.tree.set("/counter", b"%d" % number)
