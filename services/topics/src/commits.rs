@@ -9,18 +9,29 @@
 //! stamp is kept by backups. A backup leaves out the batches whose commits its snapshot lacks, and a
 //! restored cluster reads from the stamps which of its queued messages the partition already has.
 //! So compaction keeps the last stamp of a partition, even if none of its records remain.
+//! Retention does not, so a backup checks that it has the stamps which the [`queued`] messages need.
 
 use crate::held::rows::{self, Timer};
 use crate::held::{self, State, Waiting};
 use crate::quota::{self, Stored};
 use crate::records::{Batch, Compression, Producer};
 use crate::{Partition, Record, Result, TopicType, Topics};
-use handle::db::Transaction;
-use handle::db::log::{self, Appended, Content, Read};
+use base::Bytes;
+use base::codec::{DecodeError, Reader};
+use handle::db::log::{self, Appended, Content, LogId, Read};
+use handle::db::{Bucket, Transaction};
+use kit::backup::{Row, Snapshot};
+use kit::cli::report::{Exit, Failed};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// The producer ids that are stamps. Kafka's ids count from 0, and those of other services lie above.
 pub(crate) const STAMPS: Range<u64> = 1 << 61..1 << 62;
+/// The bucket of SQL. A partition's queue is named `p` and the key of its log. Its cursor is the row
+/// `o` name, and its messages are the rows `m` length, name, position.
+pub(crate) const QUEUES: Bucket = Bucket::system("_sql");
+/// How many queued messages a backup reads at first.
+const FIRST_MESSAGES: usize = 256;
 
 /// Which messages of SQL a batch has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,4 +139,44 @@ pub fn hold_in(txn: &Transaction, to: &Partition, id: u128, message: &Admitted, 
 pub fn resumption(timestamp: u64) -> kit::backup::Producer {
     let id = STAMPS.start + timestamp + 1;
     kit::backup::Producer::Resuming { id, sequences: Default::default() }
+}
+
+/// The partitions for which a snapshot has messages behind their queue's cursor. Each comes with the
+/// offset from which it may have those. A queue without a cursor has sent nothing.
+pub fn queued(snapshot: &mut dyn Snapshot) -> std::result::Result<BTreeMap<LogId, u64>, Failed> {
+    let (first, mut offsets) = (snapshot.scan(&QUEUES, b"m", FIRST_MESSAGES)?, BTreeMap::new());
+    if first.is_empty() {
+        return Ok(offsets);
+    }
+    for (key, cursor) in snapshot.scan(&QUEUES, b"op", usize::MAX)? {
+        let Some(log) = LogId::of_key(&key[2..]) else { continue };
+        let (position, offset) = decode_cursor(cursor)
+            .map_err(|why| Failed::new(Exit::No, format!("the cursor of a queue of SQL: {why}")))?;
+        let mut prefix = vec![b'm', key.len() as u8 - 1];
+        prefix.extend_from_slice(&key[1..]);
+        let released = [&prefix[..], &position[..]].concat();
+        let is_later = |row: &Row| row.0.starts_with(&prefix) && row.0[..] > released[..];
+        // Messages before the cursor stay until the worker has removed them.
+        let (mut has_later, mut limit) = (first.iter().any(is_later), FIRST_MESSAGES);
+        let mut has_all = first.len() < limit;
+        while !has_later && !has_all {
+            let rows = snapshot.scan(&QUEUES, &prefix, limit)?;
+            (has_later, has_all) = (rows.iter().any(is_later), rows.len() < limit);
+            limit *= 4;
+        }
+        offsets.extend(has_later.then_some((log, offset)));
+    }
+    Ok(offsets)
+}
+
+/// The position of a cursor as the keys of messages have it, and its offset.
+fn decode_cursor(row: Bytes) -> std::result::Result<(Vec<u8>, u64), DecodeError> {
+    let mut from = Reader::new(row);
+    let format = from.u8()?;
+    if format != 1 {
+        return Err(DecodeError::unknown("format", format));
+    }
+    let position = [from.varint()?, from.varint()?, from.varint()?].map(u64::to_be_bytes);
+    let (_released, offset) = (from.varint()?, from.varint()?);
+    Ok((position.as_flattened().to_vec(), offset))
 }

@@ -5,6 +5,8 @@
 //! | `p` topic's id, partition | a record, as a batch of one |
 //! | `d` topic's id, partition | the same, after the time at which it is due |
 //! | `g` | a change of a group's offset |
+//!
+//! A backup reads the names and cursors of partitions' queues too, in [`topics::commits::queued`].
 
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;

@@ -147,6 +147,9 @@ fn a_log_that_has_forgotten_the_producer_gets_no_message_twice() {
         assert_eq!(Queue::any_is_filled(&db).await, Ok(true));
 
         let topic = Topics::new(&db).catalog().get(ORDERS).await.unwrap();
+        let rows = db.range(&Bucket::system("_sql"), &Range::prefix("")).await.unwrap();
+        let queued = topics::commits::queued(&mut SqlRows(rows)).unwrap();
+        assert_eq!(Vec::from_iter(queued), [(topic.log(topic.partition_of(&[0])).unwrap(), 1)]);
         let log = db.log(topic.log(topic.partition_of(&[0])).unwrap());
         let other = Record { key: Some(vec![1].into()), ..Record::default() };
         let body = Batch::encode(&[other], Compression::None).bytes().clone();

@@ -16,7 +16,7 @@
 
 use super::{Page, deleted, list, path, send};
 use crate::catalog::TOPICS;
-use crate::commits::STAMPS;
+use crate::commits::{self, STAMPS};
 use crate::{Topic, held};
 use handle::db::log::{Bounds, LogId};
 use kit::backup::{Producer, Snapshot};
@@ -46,6 +46,8 @@ pub struct AllBounds {
 pub struct Cut {
     pub topics: Vec<Topic>,
     pub partitions: BTreeMap<LogId, PartitionCut>,
+    /// Where partitions may have messages that the snapshot still has in a queue of SQL.
+    pub queued: BTreeMap<LogId, u64>,
     held: held::Snapshot,
     producers: BTreeMap<u64, Producer>,
     is_outdated: bool,
@@ -119,6 +121,7 @@ impl Cut {
             Producer::Transactional { id, .. } | Producer::Resuming { id, .. } => (id, producer),
         };
         let mut cut = Cut {
+            queued: commits::queued(snapshot)?,
             held: held::Snapshot::read(snapshot, &topics)?,
             producers: snapshot.producers()?.into_iter().map(with_id).collect(),
             is_outdated: before.is_outdated || after.is_outdated,

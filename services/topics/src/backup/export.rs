@@ -7,12 +7,17 @@
 //! backup reads on to the record that has superseded it. If that is not possible, it fails. If it
 //! has thereby saved later transactions, or anything later in an archive, it saves all the rest and
 //! reports a conflict. An archive then takes a new cut, which has those records.
+//!
+//! Retention goes on too. If it may have removed the last stamp of messages that the snapshot still
+//! has in a queue of SQL, a restored cluster would append them again. That is a conflict as well.
 
 use super::compacted::Compacted;
 use super::cut::{AllBounds, Cut, items};
 use super::{Page, deleted, list};
 use crate::Topic;
 use crate::catalog::TOPICS;
+use crate::commits::Stamp;
+use crate::records::Batch;
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
 use handle::db::log::LogId;
@@ -107,15 +112,16 @@ impl Export {
 
     /// Writes the records of all topics. It fails if one was deleted before it was read.
     pub fn save_all(&self, session: &dyn Session, blocks: &mut dyn Blocks) -> Result<(), Failed> {
-        let mut ahead = None;
+        let mut conflict = None;
         for topic in &self.cut.topics {
             let [first, last] = [0, u32::MAX].map(|partition| LogId { set: topic.id, partition });
             for (log, partition) in self.cut.partitions.range(first..=last) {
                 let (bounds, known) = (partition.bounds, blocks.open(&series(*log)));
                 let known = known.and_then(|note| Note::decode(&note).ok());
-                if known.as_ref().is_some_and(|it| {
+                let is_unchanged = known.as_ref().is_some_and(|it| {
                     (&it.topic, it.start, it.settled) == (&topic.name, bounds.start, bounds.end)
-                }) {
+                });
+                if is_unchanged && !self.needs_stamp(*log, bounds.start) {
                     continue;
                 }
                 let is_of_use = |note: &Note| {
@@ -123,16 +129,21 @@ impl Export {
                         && (!topic.config.is_compacted()
                             || note.bytes < 2 * bounds.bytes + SLACK_BYTES)
                 };
-                if !self.save_partition(session, topic, *log, known.filter(is_of_use), blocks)? {
-                    ahead = Some(topic);
-                }
+                let known = known.filter(is_of_use);
+                conflict = self.save_partition(session, topic, *log, known, blocks)?.or(conflict);
             }
         }
-        ahead.map_or(Ok(()), |topic| Err(overtaken(topic)))
+        conflict.map_or(Ok(()), Err)
     }
 
-    /// Continues after the settled pages of `known`, or begins anew. Returns whether what it has
-    /// saved agrees with the cut.
+    /// Whether a partition may have had queued messages of SQL before its first offset. Only a later
+    /// stamp can then tell a restored cluster so.
+    fn needs_stamp(&self, log: LogId, start: u64) -> bool {
+        self.cut.queued.get(&log).is_some_and(|offset| *offset < start)
+    }
+
+    /// Continues after the settled pages of `known`, or begins anew. Returns a conflict unless what
+    /// it has saved agrees with the cut.
     fn save_partition(
         &self,
         session: &dyn Session,
@@ -140,7 +151,7 @@ impl Export {
         log: LogId,
         known: Option<Note>,
         blocks: &mut dyn Blocks,
-    ) -> Result<bool, Failed> {
+    ) -> Result<Option<Failed>, Failed> {
         let partition = &self.cut.partitions[&log];
         let (start, mut tail, mut end) =
             (partition.bounds.start, partition.tail, partition.bounds.end);
@@ -149,7 +160,7 @@ impl Export {
             Note { topic: topic.name.clone(), start, ..known.clone().unwrap_or_default() };
         let (mut offset, mut compacted) =
             (note.settled, Compacted::new(&topic.name, log.partition));
-        let mut is_straddled = false;
+        let (mut is_straddled, mut stamped_until) = (false, 0);
         while offset < end {
             let is_tail = offset >= tail;
             let (mut page, answer) = read(session, topic, log, offset, is_tail)?;
@@ -172,6 +183,9 @@ impl Export {
             left_out.offsets.split_off(&page.next);
             compacted.check(&answer, left_out.first_undecided.filter(|at| *at < page.next))?;
             page.batches.retain(|(offset, _)| !left_out.offsets.contains(offset));
+            if self.cut.queued.contains_key(&log) {
+                stamped_until = end_of_last_stamp(&page).unwrap_or(stamped_until);
+            }
             let is_late = |it: &Value| it[4] == true && it[0].as_u64() >= Some(partition.tail);
             is_straddled |= tail > partition.tail && items(&answer["producers"]).any(is_late);
             if page.start > offset {
@@ -198,8 +212,30 @@ impl Export {
         blocks.close(note.encode());
         // Only an archive remembers a series. Its points have a time, after which nothing counts.
         let is_late = tail > partition.tail && blocks.open(&series(log)).is_some();
-        Ok(!is_straddled && !is_late)
+        if is_straddled || is_late {
+            return Ok(Some(overtaken(topic)));
+        }
+        let lacks_stamp = self.needs_stamp(log, note.start) && stamped_until <= note.start;
+        Ok(lacks_stamp.then(|| stamp_removed(topic, log)))
     }
+}
+
+/// The offset behind a page's last batch with a stamp.
+fn end_of_last_stamp(page: &Page) -> Option<u64> {
+    page.batches.iter().rev().find_map(|(offset, bytes)| {
+        let batch = Batch::parse(bytes.clone()).ok()?;
+        Stamp::of(&batch).map(|_| offset + batch.offset_count())
+    })
+}
+
+fn stamp_removed(topic: &Topic, log: LogId) -> Failed {
+    let what = format!(
+        "retention or DeleteRecords has removed records from partition {} of the topic {:?} while \
+         messages of SQL were on their way there, so a restored cluster may deliver these again",
+        log.partition, topic.name
+    );
+    Failed::new(Exit::Conflict, what)
+        .help("start again, keep the topic's records for longer, or use an archive")
 }
 
 fn overtaken(topic: &Topic) -> Failed {

@@ -1,6 +1,7 @@
 use super::export::Export;
 use super::*;
 use crate::catalog::TOPICS;
+use crate::commits::{self, QUEUES, Stamp};
 use crate::compaction::compact;
 use crate::held::{CheckPolicy, Checker, Decision, Held, Waiting};
 use crate::records::{self, Batch, Compression};
@@ -85,7 +86,8 @@ impl Node {
             (bucket.name().to_owned(), found.unwrap())
         };
         let mut export = Export::begin(self).unwrap();
-        let mut snapshot = Rows([TOPICS, held::BUCKET].map(rows).into(), producers.to_vec());
+        let mut snapshot =
+            Rows([TOPICS, held::BUCKET, QUEUES].map(rows).into(), producers.to_vec());
         meanwhile();
         export.cut_with(self, &mut snapshot).unwrap();
         (snapshot.0.remove(held::BUCKET.name()).unwrap(), export)
@@ -349,7 +351,6 @@ fn a_backup_has_the_transactions_and_rounds_that_its_snapshot_has() {
 
 #[test]
 fn a_backup_has_the_batches_of_the_sql_commits_in_its_snapshot_with_their_stamps() {
-    use crate::commits::{self, Stamp};
     let node = Node::new(&[]);
     let append = |key: &str, timestamp, sequence| {
         let by = handle::db::log::Producer { id: 9, epoch: 0, sequence, transaction: None };
@@ -372,4 +373,33 @@ fn a_backup_has_the_batches_of_the_sql_commits_in_its_snapshot_with_their_stamps
     let visit = &mut |stamp: Stamp, _| stamps.push((stamp.timestamp, stamp.sequence));
     node.runtime.block_on(commits::visit_stamps(&node.partition, 0, visit)).unwrap();
     assert_eq!(stamps, [(99, 0), (7, 1)]);
+}
+
+#[test]
+fn a_backup_reports_a_conflict_if_the_last_stamp_of_queued_messages_is_deleted() {
+    // The cursor has passed the commit 1, whose message is at offset 0. The commit 2 has two more.
+    for (queued, start, conflicts) in [(2_u64, 2, false), (2, 3, true), (2, 4, true), (1, 4, false)]
+    {
+        let node = Node::new(&[]);
+        let (db, log) = (node.topics.database(), node.partition.id().key());
+        for (timestamp, sequence, count) in [(1, 0, 1), (2, 1, 2)] {
+            let by = handle::db::log::Producer { id: 9, epoch: 0, sequence, transaction: None };
+            let (records, stamp) =
+                (vec![record("k", "v", 0); count], Stamp { timestamp, sequence });
+            let appended = commits::append(&node.topics, &node.partition, &records, stamp, by);
+            node.runtime.block_on(appended).unwrap();
+        }
+        node.produce(&[("c", "plain")]);
+        let cursor = [&b"op"[..], &log[..]].concat();
+        node.runtime.block_on(db.set(&QUEUES, cursor, vec![1_u8, 1, 0, 0, 1, 1, 9, 0])).unwrap();
+        let mut message = vec![b'm', log.len() as u8 + 1, b'p'];
+        message.extend_from_slice(&log[..]);
+        message.extend_from_slice([queued, 0, 0].map(u64::to_be_bytes).as_flattened());
+        node.runtime.block_on(db.set(&QUEUES, message, vec![1_u8])).unwrap();
+
+        let (_, export) = node.cut(&[commits::resumption(2)], || ());
+        node.runtime.block_on(node.partition.delete_before(start)).unwrap();
+        let exit = node.try_save(&export, || ()).err().map(|failed| failed.exit);
+        assert_eq!(exit, conflicts.then_some(Exit::Conflict), "commit {queued}, start {start}");
+    }
 }
