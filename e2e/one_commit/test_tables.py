@@ -336,6 +336,14 @@ def test_old_records_are_read_as_the_formats_readers_do(cluster, sql):
     register(cluster, "numbered", file % "int32 renamed = 1; int32 b = 3;", "PROTOBUF")
     assert sql("SELECT renamed, b FROM numbered") == [(5, 0)]
 
+    create_topic(cluster, "declared")
+    file = 'syntax = "proto2"; message M { optional int32 a = 1; %s }'
+    register(cluster, "declared", file % "", "PROTOBUF")
+    sql("INSERT INTO declared (a) VALUES (5)")
+    added = 'optional string s = 2 [default = "EUR"]; optional int64 n = 3 [default = -5];'
+    register(cluster, "declared", file % f"{added} optional int32 unset = 4;", "PROTOBUF")
+    assert sql("SELECT s, n, unset FROM declared") == [("EUR", -5, None)]
+
     create_topic(cluster, "defaults")
     properties = {"id": {"type": "integer"}, "n": {"type": ["integer", "null"], "default": 4}}
     register(cluster, "defaults", {"type": "object", "properties": properties}, "JSON")

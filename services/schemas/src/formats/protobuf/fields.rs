@@ -2,7 +2,7 @@
 
 use super::Schema;
 use crate::{Field, FieldKind};
-use prost_reflect::{FieldDescriptor, Kind};
+use prost_reflect::{FieldDescriptor, Kind, Value as Proto};
 use serde_json::{Value, json};
 
 impl Schema {
@@ -26,6 +26,30 @@ fn describe(field: &FieldDescriptor) -> Field {
         _ => (FieldKind::Integer, json!(0)),
     };
     // A field without presence is not encoded while it has its zero value.
-    let default = (!field.supports_presence()).then_some(zero);
+    let default = (!field.supports_presence()).then_some(zero).or_else(|| declared_default(field));
     Field { name: field.name().to_owned(), kind, is_nullable: false, default }
+}
+
+/// The `default` option of proto2. A member of a `oneof` that is not set has no value.
+fn declared_default(field: &FieldDescriptor) -> Option<Value> {
+    if field.field_descriptor_proto().default_value.is_none() || field.containing_oneof().is_some()
+    {
+        return None;
+    }
+    Some(match field.default_value() {
+        Proto::Bool(truth) => json!(truth),
+        Proto::I32(number) => json!(number),
+        Proto::I64(number) => json!(number),
+        Proto::U32(number) => json!(number),
+        Proto::U64(number) => json!(number),
+        Proto::F32(number) => json!(number),
+        Proto::F64(number) => json!(number),
+        Proto::String(text) => Value::String(text),
+        Proto::Bytes(bytes) => Value::String(base::base64::encode(&bytes)),
+        Proto::EnumNumber(number) => {
+            let symbol = field.kind().as_enum()?.get_value(number)?;
+            Value::String(symbol.name().to_owned())
+        }
+        Proto::Message(_) | Proto::List(_) | Proto::Map(_) => return None,
+    })
 }
