@@ -383,6 +383,23 @@ def test_a_record_of_another_protobuf_message_has_no_fields(cluster, sql):
     assert [warning[1] for warning in sql("SHOW WARNINGS")] == [1366]
 
 
+def test_a_protobuf_record_that_consumers_would_not_get_is_refused(cluster, sql):
+    create_topic(cluster, "required")
+    fields = "required int32 id = 1; repeated M parts = 2; map<string, M> named = 3;"
+    fields += 'optional int32 a = 4 [json_name = "b"]; optional int32 b = 5 [json_name = "c"];'
+    register(cluster, "required", f'syntax = "proto2"; message M {{ {fields} }}', "PROTOBUF")
+    insert = "INSERT INTO required (id, parts, named, b) VALUES (%s)"
+    for row in [
+        "NULL, '[]', '{}', NULL",
+        "1, '[{}]', '{}', NULL",
+        """1, '[]', '{"k": {}}', NULL""",
+        "1, '[]', '{}', 7",
+    ]:
+        assert sql.error(insert % row) == 3819, row
+    sql(insert % """0, '[{"id": 1}]', '{"k": {"id": 2}}', NULL""")
+    assert sql.column("SELECT id FROM required") == [0]
+
+
 def test_a_value_that_consumers_would_read_as_another_is_refused(cluster, sql):
     create_topic(cluster, "logical")
     at = {"type": "long", "logicalType": "timestamp-millis"}

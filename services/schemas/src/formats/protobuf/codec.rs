@@ -4,7 +4,7 @@ use super::Schema;
 use crate::formats::{DEPTH_MAX, put_zigzag, take_zigzag};
 use prost::Message;
 use prost_reflect::{
-    DynamicMessage, MessageDescriptor, ReflectMessage, SerializeOptions, Value as Proto,
+    DynamicMessage, Kind, MessageDescriptor, ReflectMessage, SerializeOptions, Value as Proto,
 };
 use serde_json::Value;
 
@@ -18,6 +18,7 @@ impl Schema {
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
         let descriptor = self.message(name)?;
+        check_fields(&descriptor, record, 0)?;
         if indexed {
             // A descriptor's path alternates between field numbers and indexes.
             let path: Vec<i32> = descriptor.path().iter().copied().skip(1).step_by(2).collect();
@@ -80,6 +81,42 @@ impl Schema {
         let found = found.or_else(|| all.iter().find(|message| message.name() == name));
         found.cloned().ok_or_else(|| format!("the schema has no message named {name}"))
     }
+}
+
+/// Refuses what the JSON mapping lets pass: a missing `required` field, without which consumers
+/// cannot parse the record, and a key that names two fields.
+fn check_fields(message: &MessageDescriptor, record: &Value, depth: usize) -> Result<(), String> {
+    let is_well_known = message.package_name() == "google.protobuf";
+    let Some(object) = record.as_object().filter(|_| !is_well_known) else { return Ok(()) };
+    if depth > DEPTH_MAX {
+        return Err(format!("the record is nested more than {DEPTH_MAX} levels deep"));
+    }
+    for field in message.fields() {
+        let (name, named) = (field.name(), object.get(field.name()));
+        if named.is_some_and(|value| !value.is_null())
+            && let Some(other) = message.get_field_by_json_name(name)
+            && other.number() != field.number()
+        {
+            let other = other.name();
+            return Err(format!("{name} is a field and also the json_name of {other}; rename one"));
+        }
+        let value = object.get(field.json_name()).or(named).filter(|value| !value.is_null());
+        if value.is_none() && field.is_required() {
+            return Err(format!("the required field {} is missing", field.full_name()));
+        }
+        let (Some(value), Kind::Message(inner)) = (value, field.kind()) else { continue };
+        let (kind, items): (Kind, Vec<&Value>) = match value {
+            Value::Object(entries) if field.is_map() => {
+                (inner.map_entry_value_field().kind(), entries.values().collect())
+            }
+            Value::Array(items) => (Kind::Message(inner), items.iter().collect()),
+            single => (Kind::Message(inner), vec![single]),
+        };
+        if let Kind::Message(inner) = kind {
+            items.into_iter().try_for_each(|item| check_fields(&inner, item, depth + 1))?;
+        }
+    }
+    Ok(())
 }
 
 fn to_json(descriptor: MessageDescriptor, bytes: &[u8]) -> Result<Value, String> {
