@@ -6,6 +6,7 @@ import json
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import fastavro
@@ -449,7 +450,7 @@ def test_the_permissions_of_topics_and_groups_apply(cluster, sql):
     for topic in ["mine", "theirs"]:
         create_topic(cluster, topic)
     sql("INSERT INTO underpin_groups.offsets VALUES ('other', 'mine', 0, 1)")
-    rules = ["%S~topics:read:mine", "%S~topics:write:mine", "%S~topics:group:own"]
+    rules = ["%S~topics:read:mine", "%S~topics:write:mine", "%S~topics:group:own*"]
     for user, given in [("app", rules), ("dba", ["%S~sql:*"])]:
         cluster.redis().execute_command("ACL", "SETUSER", user, "on", "nopass", *given)
     app, dba = Client(cluster, "app"), Client(cluster, "dba")
@@ -491,6 +492,14 @@ def test_the_permissions_of_topics_and_groups_apply(cluster, sql):
         assert [len(sql(f"SELECT 1 FROM {row % it}")) for it in ["other", "unused"]] == [1, 0]
         assert sql.error(f"SELECT 1 FROM {row % 'own'}") == 3572
         app("ROLLBACK")
+
+    # A locking read finds a row that the transaction for which it waits has moved to a new group.
+    sql("BEGIN", "UPDATE offsets SET group_id = 'own2' WHERE group_id = 'own'")
+    with ThreadPoolExecutor() as pool:
+        read = pool.submit(app, "SELECT group_id FROM offsets FOR UPDATE")
+        until("the wait", lambda: sql("SELECT 1 FROM performance_schema.data_lock_waits"))
+        sql("COMMIT")
+        assert read.result() == [("own2",)]
 
 
 def test_they_stay_out_of_the_binlog_and_of_dumps(cluster, sql):

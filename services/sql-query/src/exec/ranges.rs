@@ -9,11 +9,11 @@ use sql_types::work::{self, spend};
 use sql_types::{Kind, Result, Type, Value, key};
 
 use super::Run;
-use super::scan::Found;
+use super::scan::{Found, Locking};
 use crate::errors::store_error;
 use crate::expr::Expr;
 use crate::layout::{Layout, PRIMARY, Part};
-use crate::plan::{Bound, Choice, Probe, Scan};
+use crate::plan::{Bound, Choice, Lock, Probe, Scan};
 use crate::schema::TableKind;
 use crate::topics::MAY_USE_GROUP;
 
@@ -81,12 +81,44 @@ async fn within_own_groups(scan: &Scan, spans: Vec<Span>, run: &mut Run<'_>) -> 
     if may_use_group(&Value::Text(String::from("*").into()), run).await? {
         return Ok(spans);
     }
-    let (index, mut prefixes) = (&scan.layout.indexes[PRIMARY], BTreeSet::new());
-    for group in groups_in(scan, &spans, run).await? {
+    let mut prefixes = BTreeSet::new();
+    if let Some(groups) = named_groups(scan, run).await? {
+        add_own_groups(scan, groups, &mut prefixes, run).await?;
+        return Ok(within_prefixes(&spans, &prefixes));
+    }
+    // A plain query gets here only under SERIALIZABLE.
+    let locking = Locking::new(scan.lock.unwrap_or(Lock::SHARED), run).filter(|it| it.gaps);
+    loop {
+        let (known, groups) = (prefixes.len(), stored_groups(scan, &spans, run).await?);
+        add_own_groups(scan, groups, &mut prefixes, run).await?;
+        let own = within_prefixes(&spans, &prefixes);
+        let Some(Locking { mode, wait, .. }) = locking.filter(|_| prefixes.len() > known) else {
+            return Ok(own);
+        };
+        // A transaction that holds one of these locks may add a group, so they are listed again.
+        for span in own {
+            run.transaction.lock_range(span.range, mode, wait).await.map_err(store_error)?;
+        }
+    }
+}
+
+/// Adds the key prefixes of those groups that the user may use.
+async fn add_own_groups(
+    scan: &Scan,
+    groups: Vec<Value>,
+    prefixes: &mut BTreeSet<Vec<u8>>,
+    run: &mut Run<'_>,
+) -> Result<()> {
+    let index = &scan.layout.indexes[PRIMARY];
+    for group in groups {
         if may_use_group(&group, run).await? {
             prefixes.insert(extend(&scan.layout, &index.prefix, index.parts[0], &group));
         }
     }
+    Ok(())
+}
+
+fn within_prefixes(spans: &[Span], prefixes: &BTreeSet<Vec<u8>>) -> Vec<Span> {
     let mut own = Vec::new();
     for group in prefixes.iter().map(|prefix| KeyRange::of_prefix(prefix)) {
         let ends_before = |it: &Span| it.range.end.as_ref().is_some_and(|end| *end <= group.start);
@@ -94,24 +126,25 @@ async fn within_own_groups(scan: &Scan, spans: Vec<Span>, run: &mut Run<'_>) -> 
         let cut = later.map(|span| Span { range: span.range.and(&group), ..*span });
         own.extend(cut.take_while(|span| !span.range.is_empty()));
     }
-    Ok(own)
+    own
 }
 
-/// The groups that a scan of the offsets names, or else those that have rows in its spans.
-async fn groups_in(scan: &Scan, spans: &[Span], run: &mut Run<'_>) -> Result<Vec<Value>> {
-    let part = scan.layout.indexes[PRIMARY].parts[0];
-    let (mut groups, mut names_all) = (Vec::new(), true);
+/// The groups that a scan of the offsets names, unless it reads others too.
+async fn named_groups(scan: &Scan, run: &mut Run<'_>) -> Result<Option<Vec<Value>>> {
+    let (part, mut groups) = (scan.layout.indexes[PRIMARY].parts[0], Vec::new());
     for probe in &scan.probes {
-        let named = match probe.equal.first() {
-            Some(choice) => choice_values(&scan.layout, part, choice, run).await?,
-            None => None,
+        let Some(choice) = probe.equal.first() else { return Ok(None) };
+        let Some(named) = choice_values(&scan.layout, part, choice, run).await? else {
+            return Ok(None);
         };
-        names_all &= named.is_some();
-        groups.extend(named.into_iter().flatten());
+        groups.extend(named);
     }
-    if names_all {
-        return Ok(groups);
-    }
+    Ok(Some(groups))
+}
+
+/// The groups that have rows in some spans of the offsets.
+async fn stored_groups(scan: &Scan, spans: &[Span], run: &mut Run<'_>) -> Result<Vec<Value>> {
+    let mut groups: Vec<Value> = Vec::new();
     let mut bytes = SpanBytes::default();
     for span in spans {
         let mut rows = run.transaction.scan(span.range.clone(), Direction::Forward, View::Newest);

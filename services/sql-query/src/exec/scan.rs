@@ -412,7 +412,7 @@ impl Advance for ScanCursor<'_> {
 }
 
 impl Locking {
-    fn new(lock: Lock, run: &Run<'_>) -> Option<Locking> {
+    pub fn new(lock: Lock, run: &Run<'_>) -> Option<Locking> {
         let read_committed = run.transaction.isolation() == Isolation::ReadCommitted;
         let mode = match lock.strength {
             Strength::Source if read_committed => return None,
