@@ -25,6 +25,7 @@ pub(crate) use segment::is_segment_key;
 use crate::catalog::{decode_row, encode_row};
 use crate::commits::Stamp;
 use crate::partition::committed;
+use crate::records::Batch;
 use crate::{Error, Partition, Result, Topics};
 use base::checksum::hash64;
 use base::codec::Reader;
@@ -212,7 +213,7 @@ impl Pass<'_> {
                 // Either nothing is stored here, or the next span reaches into an open transaction.
                 break;
             }
-            let mut batches = Vec::new();
+            let mut batches: Vec<log::Batch> = Vec::new();
             for stored in &span.batches {
                 batches.extend(if stored.end() <= until {
                     self.clean(stored, &aborted)?
@@ -220,6 +221,13 @@ impl Pass<'_> {
                     Some(stored.clone())
                 });
             }
+            // A pass that has noted no stamp empties the batches of all that it supersedes.
+            let is_emptied = |stored: &log::Batch| match &stored.content {
+                Content::Records(body) => stored.end() <= until && Batch::is_emptied(body),
+                Content::Marker(_) => false,
+            };
+            let last_emptied = batches.iter().rfind(|it| is_emptied(it)).map(|it| it.offset);
+            batches.retain(|stored| !is_emptied(stored) || Some(stored.offset) == last_emptied);
             bytes += batches.iter().filter(|stored| stored.end() <= until).map(size).sum::<u64>();
             let end = span.until;
             let beyond = |stored: &&log::Batch| stored.end() > until;

@@ -164,3 +164,22 @@ async fn the_last_stamp_outlives_its_records_and_no_consumer_sees_its_batch() {
         assert_eq!(partition.at_largest_time().await.unwrap().unwrap().offset, kept);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_headers_of_earlier_stamps_go_although_no_stamp_is_new() {
+    let (topics, partition) = partition(&COMPACT).await;
+    for (sequence, key) in [(0, "a"), (1, "b"), (2, "c")] {
+        let by = log::Producer { id: 9, epoch: 0, sequence, transaction: None };
+        let (old, stamp) = ([record(key, "old", 0)], Stamp { timestamp: 7, sequence });
+        crate::commits::append(&topics, &partition, &old, stamp, by).await.unwrap();
+    }
+    partition.produce(&[record("d", "new", 0)]).await.unwrap();
+    settle(&topics, &partition).await;
+    partition.produce(&["a", "b", "c"].map(|key| record(key, "new", 0))).await.unwrap();
+    assert_eq!(settle(&topics, &partition).await, [3, 4]);
+
+    let mut sequences = Vec::new();
+    let visit = &mut |stamp: Stamp, _: u32| sequences.push(stamp.sequence);
+    crate::commits::visit_stamps(&partition, 0, visit).await.unwrap();
+    assert_eq!(sequences, [2]);
+}
