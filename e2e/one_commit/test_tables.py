@@ -373,6 +373,15 @@ def test_unions_and_nested_records_have_the_form_of_the_newest_version(cluster, 
     assert row == json.loads(text.getvalue())
 
 
+def test_a_union_takes_a_number_as_a_double_if_a_float_would_round_it(cluster, sql):
+    create_topic(cluster, "precise")
+    schema = avro_record(("g", ["float", "double"]))
+    register(cluster, "precise", schema)
+    sql("INSERT INTO precise (g) VALUES ('0.1234567890123')")
+    [value] = sql.column("SELECT _value FROM precise")
+    assert fastavro.schemaless_reader(io.BytesIO(value[5:]), schema) == {"g": 0.1234567890123}
+
+
 def test_a_record_of_another_protobuf_message_has_no_fields(cluster, sql):
     create_topic(cluster, "mixed")
     file = 'syntax = "proto3"; %s message Order { int32 count = 1; }'

@@ -163,6 +163,10 @@ impl Codec<'_> {
         let plain = branches.iter().enumerate().map(|(index, _)| (index, value));
         let mut attempts: Vec<(usize, &Value)> = plain.collect();
         self.spend(branches.len(), depth)?;
+        if !self.checks_default && value.as_f64().is_some_and(|it| f64::from(it as f32) != it) {
+            // A float would round it, and another branch may not.
+            attempts.sort_by_key(|(index, _)| branches[*index] == Type::Float);
+        }
         if let Some((name, inner)) = value.as_object().filter(|it| it.len() == 1).and_then(first)
             && let Some(index) = branches.iter().position(|it| self.schema.name_of(it) == name)
         {
