@@ -203,6 +203,14 @@ const ANY_SOURCE: &[Case] = &[
     ),
     ("SET binlog_format = MIXED;\nDELETE FROM tree WHERE up IS NULL", Stop("refers to itself")),
     (
+        "CREATE TABLE staff (id INT PRIMARY KEY, up INT,
+            FOREIGN KEY (up) REFERENCES staff (id) ON DELETE SET NULL);
+        INSERT INTO staff VALUES (1, NULL), (2, 1), (3, 2);
+        CREATE VIEW heads AS SELECT * FROM staff WHERE COALESCE(up, 0) = 0;
+        SET binlog_format = STATEMENT;\nDELETE FROM heads",
+        Stop("its own cascades"),
+    ),
+    (
         "CREATE TABLE user (name TEXT, d DATE, FULLTEXT (name));\nSET binlog_format = STATEMENT;
         INSERT INTO user (name, d) VALUES ('pear', '2024-03-01')",
         Same("SELECT * FROM user"),

@@ -120,7 +120,7 @@ pub fn check_reads(
         let acts = |key: &ForeignKey| deletes || key.parent_columns.iter().any(may_change);
         let changed = cascaded(&session.catalog, &table.name, acts);
         let is_read = |(other, _): (&Table, bool)| {
-            changed.contains(&other.name) && (other.id != table.id || has("SELECT"))
+            changed.contains(&other.name) && (other.id != table.id || has("SELECT") || has_view)
         };
         if plan.named_tables().any(is_read) || deletes && has("IGNORE") && !changed.is_empty() {
             return refuse(Some("the order of rows, since it sees its own cascades".into()));
