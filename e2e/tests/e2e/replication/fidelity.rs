@@ -211,6 +211,14 @@ const ANY_SOURCE: &[Case] = &[
         Stop("its own cascades"),
     ),
     (
+        "CREATE TABLE ring (id INT PRIMARY KEY, x INT);
+        CREATE TABLE link (a INT UNIQUE, FOREIGN KEY (a) REFERENCES ring (id) ON DELETE SET NULL);
+        INSERT INTO ring VALUES (1, NULL), (2, 1), (3, 2);\nINSERT INTO link VALUES (1), (2);
+        ALTER TABLE ring ADD FOREIGN KEY (x) REFERENCES link (a) ON UPDATE CASCADE;
+        SET binlog_format = STATEMENT;\nDELETE FROM ring WHERE COALESCE(x, 0) = 0",
+        Stop("refers to itself"),
+    ),
+    (
         "CREATE TABLE user (name TEXT, d DATE, FULLTEXT (name));\nSET binlog_format = STATEMENT;
         INSERT INTO user (name, d) VALUES ('pear', '2024-03-01')",
         Same("SELECT * FROM user"),

@@ -84,8 +84,11 @@ pub fn check_delete(query: &Query, tokens: &[TokenWithSpan], written: &[&Table])
     let sees_cascade = |table: &&Table| {
         let is_seen = |key: &ForeignKey| {
             let may_change = |it: &&Column| key.columns.contains(&it.id) || it.generated.is_some();
+            // A NULL that a cascade has stored in another table may come back as an update.
+            let follows_update = key.parent != table.name
+                && matches!(key.on_update, ReferentialAction::Cascade | ReferentialAction::SetNull);
             ignores && key.parent == table.name
-                || key.on_delete == ReferentialAction::SetNull
+                || (key.on_delete == ReferentialAction::SetNull || follows_update)
                     && written.iter().any(|it| it.name == key.parent)
                     && table.columns.iter().filter(may_change).any(|it| is_named(&it.name))
         };
