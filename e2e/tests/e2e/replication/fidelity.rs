@@ -219,6 +219,15 @@ const ANY_SOURCE: &[Case] = &[
         Stop("refers to itself"),
     ),
     (
+        "CREATE TABLE worker (o INT, id INT, n INT, PRIMARY KEY (o, id), KEY (n));
+        CREATE TABLE task (o INT, a INT, b INT,
+            FOREIGN KEY (o, a) REFERENCES worker (o, id) ON DELETE CASCADE,
+            FOREIGN KEY (o, b) REFERENCES worker (o, id) ON DELETE SET NULL);
+        INSERT INTO worker VALUES (1, 1, 2), (1, 2, 1);\nINSERT INTO task VALUES (1, 1, 2);
+        SET binlog_format = STATEMENT;\nDELETE FROM worker WHERE n > 0",
+        Stop("its rows run their cascades"),
+    ),
+    (
         "CREATE TABLE user (name TEXT, d DATE, FULLTEXT (name));\nSET binlog_format = STATEMENT;
         INSERT INTO user (name, d) VALUES ('pear', '2024-03-01')",
         Same("SELECT * FROM user"),
@@ -515,6 +524,13 @@ const MARIADB: &[Case] = &[
         BEGIN;\nINSERT INTO digits (n) VALUES (1);\nSAVEPOINT é;\nINSERT INTO digits (n) VALUES (2);
         SAVEPOINT e;\nINSERT INTO plain VALUES (1);\nROLLBACK TO é;\nCOMMIT",
         Stop("may mean several savepoints"),
+    ),
+    (
+        "CREATE TABLE grade (id INT PRIMARY KEY, n INT, KEY (n));
+        CREATE TABLE graded (a INT, FOREIGN KEY (a) REFERENCES grade (n) ON UPDATE CASCADE);
+        INSERT INTO grade VALUES (1, 2), (2, 1);\nINSERT INTO graded VALUES (1), (2);
+        SET binlog_format = STATEMENT;\nUPDATE grade SET n = n + 1 WHERE n > 0",
+        Stop("its rows run their cascades"),
     ),
     ("CREATE TABLE cut (t DATETIME(6), v DATETIME(3) AS (t))", Stop("MariaDB cuts off")),
     (

@@ -128,8 +128,47 @@ pub fn check_reads(
         if plan.named_tables().any(is_read) || deletes && has("IGNORE") && !changed.is_empty() {
             return refuse(Some("the order of rows, since it sees its own cascades".into()));
         }
+        let tables = changed.iter().filter_map(|name| session.catalog.table(name));
+        let is_reached = |name: &TableName| *name == table.name || changed.contains(name);
+        let is_chained = |key: &ForeignKey| {
+            key.parent == table.name
+                && key.on_update == ReferentialAction::Cascade
+                && key.parent_columns.iter().any(may_change)
+                && !is_unique(table, &key.parent_columns)
+        };
+        for child in tables.map(|it| &*it.table) {
+            if deletes && has_rival_keys(child, is_reached)
+                || has("UPDATE") && child.foreign_keys.iter().any(is_chained)
+            {
+                return refuse(Some("the order in which its rows run their cascades".into()));
+            }
+        }
     }
     Ok(())
+}
+
+/// Whether one key can set a column to NULL by which another key would have found the row.
+fn has_rival_keys(child: &Table, is_reached: impl Fn(&TableName) -> bool) -> bool {
+    let keys = Vec::from_iter(child.foreign_keys.iter().filter(|key| is_reached(&key.parent)));
+    let hides = |key: &ForeignKey, other: &ForeignKey| {
+        let has_same_parent_row = key.columns == other.columns
+            && key.parent == other.parent
+            && key.parent_columns == other.parent_columns;
+        key.on_delete == ReferentialAction::SetNull
+            && matches!(other.on_delete, ReferentialAction::Cascade | ReferentialAction::SetNull)
+            && key.columns.iter().any(|it| other.columns.contains(it))
+            && !has_same_parent_row
+    };
+    keys.iter().any(|&key| keys.iter().any(|&other| hides(key, other)))
+}
+
+/// Without a unique key, a row may take the value of one that is updated later, and its children
+/// then follow that row too.
+fn is_unique(table: &Table, columns: &[String]) -> bool {
+    table.indexes.iter().filter(|index| index.unique).any(|index| {
+        let mut names = index.parts.iter().map(|it| &table.columns[table.position(it.column)].name);
+        names.all(|name| columns.iter().any(|it| same_name(it, name)))
+    })
 }
 
 /// The tables that cascades may change. `acts` chooses among the keys that refer to `table` itself.
