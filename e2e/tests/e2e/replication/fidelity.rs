@@ -50,6 +50,11 @@ const ANY_SOURCE: &[Case] = &[
         Same("SELECT *, e + 0, s + 0 FROM lossy ORDER BY e"),
     ),
     (
+        "CREATE TABLE narrowed (e ENUM('a', 'é')) CHARSET utf8mb4;\nINSERT INTO narrowed VALUES (2);
+        SET sql_mode = '';\nALTER TABLE narrowed CONVERT TO CHARACTER SET ascii",
+        Stop("labels that the new character set lacks"),
+    ),
+    (
         "CREATE TABLE mistaken (e ENUM('e', 'é')) COLLATE utf8mb4_bin;\nINSERT INTO mistaken VALUES (2);
         SET sql_mode = '';\nALTER TABLE mistaken CONVERT TO CHARACTER SET latin1",
         Stop("labels that are not ASCII"),

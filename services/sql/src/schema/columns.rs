@@ -307,6 +307,14 @@ fn convert(draft: &mut Draft) -> Result<()> {
             )));
         }
         let labels = storable(old.labels(), collation.charset());
+        // MySQL keeps the bytes of these too, although they are invalid in the new character set.
+        if labels.as_slice() != old.labels() {
+            return Err(Error::unsupported(format!(
+                "CONVERT TO CHARACTER SET with labels that the new character set lacks; first \
+                 change the column '{}' with MODIFY",
+                column.name
+            )));
+        }
         let declaration = Declaration { kind, length, collation, labels, ..Declaration::default() };
         column.ty = Type::declare(&column.name, declaration)?.with_nullable(old.nullable);
     }
