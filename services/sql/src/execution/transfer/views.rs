@@ -16,7 +16,7 @@ use replication::replica::Target;
 use sql_query::Call;
 use sql_query::schema::{TableName, View};
 use sql_query::syntax::tokenize;
-use sql_types::{Result, SqlMode};
+use sql_types::{Collation, Result, SqlMode};
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -72,10 +72,22 @@ async fn queries_differ(worker: &mut Worker, view: &View, query: &[u8]) -> Resul
     worker.execute(b"SET NAMES utf8mb4, timestamp = DEFAULT, max_execution_time = 0").await?;
     // A server may show a string with other characters than its view has.
     let is_exact = !query.contains(['?', char::REPLACEMENT_CHARACTER]) && !query.contains("\\x");
+    let is_exact = is_exact && !depends_on_session(view, &query);
     Ok(theirs.zip(ours).is_some_and(|(theirs, ours)| {
         theirs.tables != ours.tables
             || is_exact && theirs.rows.zip(ours.rows).is_some_and(|(a, b)| a != b)
     }))
+}
+
+/// Whether two runs of an equal query may differ. MySQL also prints `CAST(… AS CHAR)` with a
+/// character set, which here stands for its default collation and not for the view's.
+fn depends_on_session(view: &View, query: &str) -> bool {
+    let query = query.to_lowercase();
+    let has_own_collation = view.collation.is_some_and(|it| it != Collation::DEFAULT);
+    has_own_collation && query.contains(" charset ")
+        || ["database()", "information_schema", "performance_schema"]
+            .iter()
+            .any(|it| query.contains(*it))
 }
 
 async fn effect(worker: &mut Worker, query: &str) -> Result<Effect> {
