@@ -55,6 +55,8 @@ def saved(tmp_path_factory):
             "INSERT INTO wide.places VALUES (ST_GeomFromText('POINT(1 2)', 4326), POINT(-1, 0.1))",
             "CREATE TABLE wide.orders (id INT)",
             "CREATE FUNCTION shop.twice (n INT) RETURNS INT DETERMINISTIC RETURN 2 * n",
+            "CREATE FUNCTION wide.own () RETURNS TEXT DETERMINISTIC RETURN DATABASE()",
+            "CREATE VIEW wide.spelled AS SELECT wide.OWN() AS name",
             "SET collation_connection = utf8mb4_bin",
             "CREATE VIEW wide.exact AS SELECT 'a' = 'A'",
             "USE shop",
@@ -90,6 +92,7 @@ def test_all_rows_all_members_of_a_set_and_the_types_in_a_document_come_back(sav
     assert cluster.sql("TABLE again.places") == cluster.sql("TABLE wide.places")
     assert cluster.sql("TABLE again.exact") == [(0,)]
     assert cluster.sql("TABLE again.far") == [(4,)]
+    assert cluster.sql("TABLE again.spelled") == [("again",)]
     assert cluster.sql("SELECT n FROM again.computed") == [(1,)]
     assert sorted(cluster.sql("SELECT s FROM again.sets")) == [("m0,m63",), ("m1,m54,m55",)]
     select = f"SELECT j, JSON_TYPE(j), {TYPES} FROM {{}}.documents ORDER BY id"

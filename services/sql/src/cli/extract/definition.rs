@@ -91,27 +91,33 @@ impl Constraint {
 }
 
 /// A view's definition, which is stored as it was written, with another database in place of its
-/// own. A name is that of the database if a dot and one of its `objects` follow. `mode` is the
-/// `sql_mode` for which it is written.
+/// own. A name is that of the database if a dot follows, and then one of its `objects` or a routine
+/// that is called, whose name may have any case. `mode` is the `sql_mode` for which it is written.
 pub fn moved(view: &str, mode: &str, (from, to): (&str, &str), objects: &[String]) -> String {
     if from == to {
         return view.to_owned();
     }
-    let is_word = |character: char| character.is_alphanumeric() || "_$".contains(character);
+    let is_word = |it: char| !it.is_ascii() || it.is_alphanumeric() || "_$".contains(it);
     let mut starts = Vec::from_iter(code(view, !mode.contains("NO_BACKSLASH_ESCAPES")));
     starts.dedup_by(|next, first| is_word(next.1) && is_word(first.1));
     let ends = starts.iter().skip(1).map(|next| next.0).chain([view.len()]);
     let mut tokens =
         Vec::from_iter(starts.iter().zip(ends).map(|(start, end)| &view[start.0..end]));
-    let words = Vec::from_iter((0..tokens.len()).filter(|at| !tokens[*at].trim().is_empty()));
+    let is_space =
+        |at: usize| tokens[at].trim().is_empty() || comment_length(&view[starts[at].0..]) > 0;
+    let words = Vec::from_iter((0..tokens.len()).filter(|at| !is_space(*at)));
     let is = |token: &str, name: &str| {
         token == name || token == quote_name(name) || token == format!("\"{name}\"")
     };
     let to = quote_name(to);
-    for window in words.windows(4) {
+    for (first, window) in words.windows(4).enumerate() {
         let [before, name, dot, object] = [0, 1, 2, 3].map(|at| tokens[window[at]]);
-        if before != "." && is(name, from) && dot == "." && objects.iter().any(|it| is(object, it))
-        {
+        if before == "." || dot != "." || !is(name, from) {
+            continue;
+        }
+        let is_called = before.eq_ignore_ascii_case("CALL")
+            || words.get(first + 4).is_some_and(|at| tokens[*at] == "(");
+        if is_called || objects.iter().any(|it| is(object, it)) {
             tokens[window[1]] = &to;
         }
     }
@@ -141,11 +147,15 @@ fn unquoted(text: &str) -> impl Iterator<Item = (usize, char)> {
     code(text, true)
 }
 
-/// The length of the comment with which a text begins, or 0.
+/// The length of the comment with which a text begins, or 0. Of one with code, only the start counts.
 fn comment_length(text: &str) -> usize {
     match text.as_bytes() {
         [b'#', ..] | [b'-', b'-', 0..=b' ', ..] => text.find('\n').unwrap_or(text.len()),
-        [b'/', b'*', b'!', ..] | [b'/', b'*', b'U', b'!', ..] => 0,
+        [b'/', b'*', b'!', rest @ ..] => {
+            let digits = rest.iter().take(6).take_while(|it| it.is_ascii_digit()).count();
+            if digits < 5 { 3 } else { 3 + digits }
+        }
+        [b'/', b'*', b'U', b'!', ..] => 4,
         [b'/', b'*', ..] => text[2..].find("*/").map_or(text.len(), |at| at + 4),
         _ => 0,
     }
@@ -259,6 +269,16 @@ mod tests {
         let view = "select shop.t.x, shop.y, 'shop.t' from `shop` . t join workshop.t shop";
         let expected = "select `n`.t.x, shop.y, 'shop.t' from `n` . t join workshop.t shop";
         assert_eq!(moved(view, "", ("shop", "n"), &["t".into()]), expected);
+    }
+
+    #[test]
+    fn every_spelling_of_a_name_moves() {
+        let objects = ["t", "f", "ग्राहक"].map(String::from);
+        for text in ["a {}.F()", "call {}.F", "a {}.ग्राहक", "a {}./* b */t", "a /*!50000{}.t*/"]
+        {
+            let found = moved(&text.replace("{}", "shop"), "", ("shop", "n"), &objects);
+            assert_eq!(found, text.replace("{}", "`n`"));
+        }
     }
 
     #[test]
