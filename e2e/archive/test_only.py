@@ -218,6 +218,14 @@ def test_keys(restoring):
     restore("keys:_sql", code=2)
 
 
+def test_keys_need_no_permission_for_batches(saved):
+    cluster, commands = saved
+    cluster.redis().execute_command("ACL SETUSER plain on >long-enough +@all -mset -msetnx ~*")
+    only = ["--only=keys:spread/k:", "--as=8/k:", "--user=plain"]
+    cluster.run(*commands["file"], *only, env={"UNDERPIN_PASSWORD": "long-enough"})
+    assert cluster.redis(8).dbsize() == 30
+
+
 def test_a_subtree_and_a_subject(restoring):
     cluster, restore, name = restoring
     restore("tree:/app", "--as", f"/old/{name}")

@@ -36,7 +36,9 @@ pub fn load(
     let answers = client_of(writing, database)?.pipeline(&commands);
     for (batch, answer) in plain.chunks(KEYS_MAX).zip(answers) {
         match answer {
-            Ok(Value::Integer(0)) | Err(Error::Refused { .. }) => rows.extend_from_slice(batch),
+            Ok(Value::Integer(0)) | Err(Error::Refused { .. } | Error::Denied { .. }) => {
+                rows.extend_from_slice(batch)
+            }
             answer => drop(answer.map_err(Failed::call)?),
         }
     }
