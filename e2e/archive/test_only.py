@@ -3,11 +3,12 @@
 import json
 import re
 import threading
+import time
 
 import confluent_kafka as ck
 import pytest
 import sample
-from servers import Cluster, points
+from servers import Cluster, Proxy, points, underpin
 from workload import kafka
 
 KINDS = """CREATE TABLE shop.kinds (
@@ -68,8 +69,8 @@ def saved(tmp_path_factory):
         cluster.run("backup", folder / "backup")
         cluster.sql("SET GLOBAL sql_select_limit = 18446744073709551615")
         sample.change(cluster)
-        time = points(folder / "archive")[0]["time"]
-        archive = ["archive", "restore", folder / "archive", "--time", time]
+        first = points(folder / "archive")[0]["time"]
+        archive = ["archive", "restore", folder / "archive", "--time", first]
         yield cluster, {"archive": archive, "file": ["restore", folder / "backup"]}
 
 
@@ -177,6 +178,30 @@ def test_a_topic_is_replaced_beside_its_producer(saved):
     first, *live, last = cluster.values("busy")
     assert (first, last) == ("first", "last") and set(live) <= {"live"}
     assert cluster.http("POST", "/v1/topics/busy/name", {"name": "other"})[0] == 400
+
+
+def test_a_topic_that_is_being_created_is_not_ahead_of_the_snapshot(saved, tmp_path):
+    cluster, backup, calls = saved[0], tmp_path / "backup", []
+    request = ["POST", "/v1/topics", {"name": "anew", "partitions": 1}]
+    cluster.http(*request)
+    cluster.http("DELETE", "/v1/topics/anew")
+    # Under a former name, the logs follow the topic's row only after a pause.
+    creation = threading.Thread(target=cluster.http, args=request)
+
+    def hold():
+        calls.append(None)
+        if len(calls) == 1:
+            creation.start()
+            time.sleep(0.04)
+        elif len(calls) == 2:
+            creation.join()
+            cluster.redis(9).set("cause", "the cause")
+            cluster.http("POST", "/v1/topics/anew/records", {"records": [{"value": "the effect"}]})
+
+    with Proxy(cluster, b"UNDERPIN.MOMENT", hold) as proxy:
+        underpin("backup", backup, *proxy.flags)
+    assert cluster.values("anew") == ["the effect"]
+    assert (b"the effect" in backup.read_bytes()) == (b"the cause" in backup.read_bytes())
 
 
 def test_files(restoring):

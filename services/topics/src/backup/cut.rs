@@ -132,7 +132,10 @@ impl Cut {
         }
         for topic in &topics {
             for log in (0..topic.partitions).map(|partition| LogId { set: topic.id, partition }) {
+                // A topic's row is written before its logs, which may be newer than the snapshot.
+                let is_new = !before.by_log.contains_key(&log) && snapshot.log_end(log).is_none();
                 let bounds = match after.by_log.get(&log) {
+                    Some(_) if topic.pending && is_new => continue,
                     Some(bounds) => up_to(*bounds, snapshot.log_end(log).unwrap_or(bounds.end)),
                     None if topic.pending => continue,
                     None => return Err(deleted(&topic.name)),
