@@ -34,7 +34,9 @@ pub async fn adopt(
     let has_other_engine =
         stored.has_other_engine || query.settings.contains(&Setting::OtherEngine);
     // A strict statement that has succeeded has made no copy.
+    // Whether it has made one also decides if a generated column has seen the old or the new text.
     let is_certain = !has_other_engine
+        && table.columns.iter().all(|it| it.generated.is_none())
         && query.mode.is_strict() != (query.is_mariadb || must_copy(&table, changes));
     for Column { name, ty, .. } in &table.columns {
         let is_utf8 = matches!(ty.collation.charset(), Charset::Utf8mb4 | Charset::Utf8mb3);
