@@ -81,11 +81,14 @@ pub fn check_delete(query: &Query, tokens: &[TokenWithSpan], written: &[&Table])
             .any(|it| matches!(&it.token, Token::Word(word) if same_name(&word.value, name)))
     };
     let ignores = tokens.iter().any(|it| is_word(it, "IGNORE"));
+    let mut keys = written.iter().flat_map(|table| &table.foreign_keys);
+    let sets_null = keys.any(|key| key.on_delete == ReferentialAction::SetNull);
     let sees_cascade = |table: &&Table| {
         let is_seen = |key: &ForeignKey| {
             let may_change = |it: &&Column| key.columns.contains(&it.id) || it.generated.is_some();
             // A NULL that a cascade has stored in another table may come back as an update.
-            let follows_update = key.parent != table.name
+            let follows_update = sets_null
+                && key.parent != table.name
                 && matches!(key.on_update, ReferentialAction::Cascade | ReferentialAction::SetNull);
             ignores && key.parent == table.name
                 || (key.on_delete == ReferentialAction::SetNull || follows_update)
