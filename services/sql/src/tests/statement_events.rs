@@ -84,7 +84,7 @@ async fn ordinary_statements_of_mariadb_pass_and_those_that_could_differ_stop() 
     let engine = &engine(&cluster, 1);
     let setup = "ALTER DATABASE d COLLATE utf8mb4_general_ci;
         CREATE TABLE t (n INT, d DECIMAL(5, 2), s TEXT, at DATETIME);
-        CREATE TABLE u (n INT, s TEXT); INSERT INTO u VALUES (1, 'a'), (1, 'A');
+        CREATE TABLE u (n INT, s VARCHAR(20)); INSERT INTO u VALUES (1, 'a'), (1, 'A');
         CREATE TABLE q (n INT, q DOUBLE AS (n / 3) STORED);
         CREATE TABLE w (d DATE, w INT DEFAULT (WEEK(d)))";
     run(&mut session(engine).await, setup).await.unwrap();
@@ -106,6 +106,7 @@ async fn ordinary_statements_of_mariadb_pass_and_those_that_could_differ_stop() 
         ("UPDATE t SET s = ROUND(d, 3)", "MariaDB's own STORE()"),
         ("UPDATE t SET s = (SELECT MIN(s) FROM u)", "compare as equal"),
         ("UPDATE t SET s = (SELECT DISTINCT s FROM u)", "compare as equal"),
+        ("UPDATE u SET n = (SELECT COUNT(*) FROM t GROUP BY s)", "max_sort_length"),
         ("UPDATE t SET d = (SELECT SUM(s) FROM u)", "the order of rows in SUM()"),
         ("UPDATE t JOIN u USING (n) SET t.s = u.s", "one row different values"),
         ("UPDATE t JOIN u USING (s) SET t.n = u.n, u.n = t.n", "the order of tables"),
