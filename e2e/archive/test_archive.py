@@ -117,7 +117,7 @@ def test_an_archiver_notices_that_files_are_gone(tmp_path):
             for folder, number in [("data", 2), ("points", 1)]:
                 before = archiver.log.read_text().count(f"point {number} ")
                 (archive / folder).rename(tmp_path / folder)
-                (archive / folder).mkdir()
+                (archive / folder).mkdir(exist_ok=True)
                 archiver.wait_for(f"warning: {folder}/")
                 said = archiver.log.read_text
                 until("a base", lambda n=number, c=before, s=said: s().count(f"point {n} ") > c)
