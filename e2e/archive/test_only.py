@@ -204,6 +204,38 @@ def test_a_topic_that_is_being_created_is_not_ahead_of_the_snapshot(saved, tmp_p
     assert (b"the effect" in backup.read_bytes()) == (b"the cause" in backup.read_bytes())
 
 
+def test_a_record_that_follows_the_snapshot_is_not_saved_without_its_cause(saved, tmp_path):
+    cluster, backup, calls = saved[0], tmp_path / "backup", []
+    cluster.run("topic", "create", "later", "--partitions", "1")
+
+    def hold():
+        if not calls:
+            calls.append(None)
+            cluster.redis(9).set("earlier", "the earlier key")
+            records = {"records": [{"value": "the later record"}]}
+            cluster.http("POST", "/v1/topics/later/records", records)
+
+    # The tree is resumed after the snapshot, and before the topics are looked at.
+    with Proxy(cluster, b"RESUME", hold) as proxy:
+        underpin("backup", backup, *proxy.flags)
+    assert cluster.values("later") == ["the later record"]
+    content = backup.read_bytes()
+    assert (b"the later record" in content) == (b"the earlier key" in content)
+
+
+def test_the_tree_takes_no_write_while_it_is_paused(saved):
+    keys, tree = saved[0].redis(), saved[0].tree()
+    view = keys.execute_command("UNDERPIN.MOMENT", "OPEN", "TREE", 2000)[0]
+    creation = tree.create_async("/paused")
+    time.sleep(0.2)
+    was_done = creation.ready()
+    has_paused = keys.execute_command("UNDERPIN.MOMENT", "RESUME", view)
+    assert not (was_done and has_paused)
+    assert creation.get(60) == "/paused"
+    assert keys.execute_command("UNDERPIN.MOMENT", "RESUME", view) == 0
+    tree.stop()
+
+
 def test_files(restoring):
     cluster, restore, name = restoring
     restore("files:photos/a/", "--as", f"{name}/old/")
