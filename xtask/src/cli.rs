@@ -44,7 +44,7 @@ cargo xtask COMMAND
                    at every sync, recovered and compared with a model; --images N for how many
   fuzz TARGET ARGS… a parser's body under libFuzzer, with its options (-runs=N); needs a nightly
                    toolchain. With --execs N [--seed N] instead: plain changes, on any toolchain.
-                   Targets: resp_parser resp_session peer wal snapshot rdb sql
+                   Targets: resp_parser resp_session peer wal snapshot rdb sql geometry
   counts ARGS…     instructions for each request, by callgrind, beside those that are kept;
                    `cargo xtask counts --help` for its own options
   million          a million keys on three servers: figures, and every turn of a node within its

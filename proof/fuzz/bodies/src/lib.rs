@@ -23,6 +23,7 @@
 
 pub mod allocation;
 pub mod bytes;
+pub mod geometry;
 pub mod peer;
 pub mod rdb;
 pub mod resp_parser;
@@ -50,4 +51,5 @@ pub const BODIES: &[(&str, Body)] = &[
     ("snapshot", snapshot::body),
     ("rdb", rdb::body),
     ("sql", sql::body),
+    ("geometry", geometry::body),
 ];

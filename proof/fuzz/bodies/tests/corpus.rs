@@ -70,6 +70,11 @@ fn kept_statements_are_parsed_or_refused() {
     replay("sql");
 }
 
+#[test]
+fn kept_geometries_are_read_or_refused() {
+    replay("geometry");
+}
+
 /// The bound on memory is no decoration: a body that takes too much fails.
 #[test]
 fn taking_more_memory_than_allowed_is_found() {
