@@ -111,36 +111,35 @@ fn deep_mariadbs_collation_for_a_spatial_column_is_not_taken_for_the_next_column
 #[ignore = "deep tier"]
 fn deep_a_dropped_partition_goes_whole_although_the_node_is_killed() {
     let mut underpin = Underpin::start(1);
-    let (mut client, mut dropper) = (underpin.client(0), underpin.client(0));
-    let mut kill_during_the_statement = || {
-        client.run(
-            "DROP DATABASE IF EXISTS d;
-            CREATE DATABASE d;
-            CREATE TABLE d.t (n INT PRIMARY KEY) PARTITION BY LIST (n % 2) \
-                (PARTITION even VALUES IN (0), PARTITION odd VALUES IN (1));
-            INSERT INTO d.t WITH RECURSIVE s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s \
-                WHERE n < 199) SELECT a.n * 200 + b.n FROM s a, s b",
-        );
-        std::thread::scope(|scope| {
-            let dropping =
-                scope.spawn(|| dropper.0.query_drop("ALTER TABLE d.t DROP PARTITION even"));
-            let state = "SELECT 1 FROM information_schema.processlist WHERE state LIKE 'altering%'";
-            wait::until("the copy", PATIENCE, || {
-                (dropping.is_finished() || !client.rows(state).is_empty()).then_some(())
-            });
-            // The statement cannot end while a transaction that has found a dropped row is open.
-            client.run("BEGIN");
-            let found = client.0.query_first::<u32, _>("SELECT n FROM d.t WHERE n = 39998");
-            let is_under_way = found.is_ok_and(|row| row.is_some());
-            match is_under_way {
-                true => underpin.nodes.servers.kill(0),
-                false => client.run("ROLLBACK"),
-            }
-            assert_eq!(dropping.join().unwrap().is_err(), is_under_way);
-            is_under_way
-        })
+    let [mut client, mut first, mut second, mut dropper] = [(); 4].map(|()| underpin.client(0));
+    first.run(
+        "CREATE DATABASE d;
+        CREATE TABLE d.t (n INT PRIMARY KEY) PARTITION BY LIST (n % 2) \
+            (PARTITION even VALUES IN (0), PARTITION odd VALUES IN (1));
+        INSERT INTO d.t WITH RECURSIVE s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s \
+            WHERE n < 199) SELECT a.n * 200 + b.n FROM s a, s b;
+        BEGIN;
+        SELECT n FROM d.t WHERE n = 0",
+    );
+    let mut await_waiters = |count: usize| {
+        let waiters = "SELECT 1 FROM information_schema.processlist WHERE state LIKE '%metadata%'";
+        wait::until("the waiters", PATIENCE, || {
+            (client.rows(waiters).len() == count).then_some(())
+        });
     };
-    assert!((0..10).any(|_| kill_during_the_statement()), "the statement always ended first");
+    // The statement locks the table at its start and at its end. The second transaction queues
+    // behind the first of these locks, and keeps it from getting the second.
+    std::thread::scope(|scope| {
+        let dropping = scope.spawn(|| dropper.0.query_drop("ALTER TABLE d.t DROP PARTITION even"));
+        await_waiters(1);
+        second.run("BEGIN");
+        let reading = scope.spawn(|| second.value("SELECT COUNT(*) FROM d.t WHERE n = 0"));
+        await_waiters(2);
+        first.run("COMMIT");
+        assert_eq!(reading.join().unwrap(), "1");
+        underpin.nodes.servers.kill(0);
+        assert!(dropping.join().unwrap().is_err());
+    });
     underpin.nodes.servers.start(0);
     wait::until("the end of the statement", PATIENCE, || {
         let counts = underpin.nodes.try_query(0, "SELECT COUNT(*), SUM(n % 2) FROM d.t").ok()?;
