@@ -4,8 +4,8 @@ use super::operation::Operation;
 use super::switch;
 use crate::syntax::change::Change;
 use crate::syntax::cursor::Name;
-use sql_query::schema::same_name;
 use sql_types::{Error, Result};
+use std::collections::{HashMap, HashSet};
 
 /// MySQL changes a column once, by its old name, and only if the statement does not drop it.
 pub fn check(op: &Operation, name: &Name, changes: &[Change]) -> Result<()> {
@@ -13,17 +13,18 @@ pub fn check(op: &Operation, name: &Name, changes: &[Change]) -> Result<()> {
     let stored =
         op.session.catalog.table(&name).filter(|_| !op.session.temporary.contains_key(&name));
     let Some(stored) = stored.filter(|it| switch::may_repeat(op, &it.table)) else { return Ok(()) };
-    for (at, change) in changes.iter().enumerate() {
-        let Some(column) = changed_column(change) else { continue };
-        let is_it = |other: &str| same_name(other, column);
-        let is_gone = |other: &Change| match other {
-            Change::DropColumn(dropped) => is_it(dropped),
-            _ => {
-                new_column(other).is_some_and(is_it) && stored.table.column_named(column).is_none()
-            }
-        };
-        let mut others = changes[..at].iter().chain(&changes[at + 1..]);
-        if others.any(|it| is_gone(it) || changed_column(it).is_some_and(is_it)) {
+    let old: HashSet<_> = stored.table.columns.iter().map(|it| it.name.to_lowercase()).collect();
+    // For each column, how many clauses change it, drop it or bring it into the table.
+    let mut clauses = HashMap::<String, usize>::new();
+    for change in changes {
+        let dropped = if let Change::DropColumn(name) = change { Some(&**name) } else { None };
+        let own = changed_column(change).or(dropped).map(str::to_lowercase);
+        let new = new_column(change).map(str::to_lowercase);
+        let new = new.filter(|it| !old.contains(it) && Some(it) != own.as_ref());
+        own.into_iter().chain(new).for_each(|column| *clauses.entry(column).or_default() += 1);
+    }
+    for column in changes.iter().filter_map(changed_column) {
+        if clauses[&column.to_lowercase()] > 1 {
             let error = Error::unknown_column(column, &name.name);
             let advice = "another clause adds, drops or changes it, so use two statements";
             return Err(Error::new(error.code, format!("{}; {advice}", error.message)));
