@@ -94,6 +94,8 @@ pub(crate) enum Op {
     /// A variable that was an integer, as text. A fraction that it has got since is rounded.
     IntegerVariableText(String),
     Assign(String),
+    /// A session's variable that a stored function may set. It is read once, when it is reached.
+    SystemVariable(String, CacheId),
     /// A function that the session implements.
     Session(String),
     /// A stored function.
@@ -361,6 +363,7 @@ impl Expr {
             (Op::IntegerVariableText(a), Op::IntegerVariableText(b)) => a == b,
             (Op::Match(a), Op::Match(b)) => (a.index.id, a.mode) == (b.index.id, b.mode),
             (Op::Local(a), Op::Local(b)) => a == b,
+            (Op::SystemVariable(a, _), Op::SystemVariable(b, _)) => a == b,
             (Op::Fit(_), Op::Fit(_)) => same_type(),
             (Op::Stored(a), Op::Stored(b)) => Arc::ptr_eq(&a.program, &b.program),
             (Op::InList(a), Op::InList(b)) => all_same(&a.items, &b.items),

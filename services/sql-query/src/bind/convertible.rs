@@ -7,7 +7,7 @@
 //! Views, generated columns and checks that are already stored are not checked. Earlier releases
 //! accepted them, and their tables must stay usable.
 
-use sql_types::{Charset, Context, Error, Result, Type, Value};
+use sql_types::{Charset, Comparator, Context, Error, Kind, Result, Type, Value};
 
 use super::Binder;
 use super::charsets::is_in;
@@ -23,14 +23,29 @@ const COMBINING: &str = "<> < <= > >= between in nullif strcmp field greatest le
 /// The functions that work in the character set of their first argument.
 const EDITING: &str = "replace insert lpad rpad trim ltrim rtrim substring_index instr";
 
+/// The functions that compare their first two arguments in one collation.
+const SEARCHING: &str =
+    "like strcmp find_in_set regexp rlike regexp_like regexp_instr regexp_substr regexp_replace";
+
 impl Binder<'_> {
     /// Makes the arguments of the function `name` fail where converting them would change them.
     pub(super) fn convertible(&self, name: &str, args: Vec<Expr>) -> Result<Vec<Expr>> {
+        let is_among = |names: &str| names.split(' ').any(|known| known == name);
+        if let [a, b, ..] = &args[..]
+            && a.ty.is_text()
+            && b.ty.is_text()
+            && a.ty.collation != b.ty.collation
+            && is_among(SEARCHING)
+            && !self.is_stored()
+        {
+            // Where neither collation wins, the function would compare bytes.
+            let named = |it: Error| it.message.replace("'='", &format!("'{name}'"));
+            Comparator::new(&a.ty, &b.ty).map_err(|it| Error::new(it.code, named(it)))?;
+        }
         let is_risky = |arg: &Expr| arg.ty.is_string() && !is_in(arg, Charset::Utf8mb4);
         if self.is_stored() || !args.iter().any(is_risky) {
             return Ok(args);
         }
-        let is_among = |names: &str| names.split(' ').any(|known| known == name);
         let (deciding, code) = match name {
             "locate" | "position" => (args.get(1..2), 3854),
             _ if is_among(EDITING) => (args.get(..1), 3854),
@@ -54,6 +69,20 @@ impl Binder<'_> {
             true => within(ty.collation.charset(), value, mix_code(count)),
             false => Ok(value),
         }
+    }
+
+    /// Refuses a set operation that would compare bytes, because no operand's collation wins.
+    pub(super) fn check_comparable(&self, keys: &[Expr], operands: &[&[Expr]]) -> Result<()> {
+        for at in (0..keys.len()).filter(|at| keys[*at].ty.is_text() && !self.is_stored()) {
+            let collation = keys[at].ty.collation;
+            if collation == collation.charset().binary_collation()
+                && operands.iter().all(|it| it[at].ty.collation != collation)
+                && operands.iter().all(|it| it[at].ty.is_text() && it[at].ty.kind != Kind::Json)
+            {
+                return Err(Error::new(1271, "Illegal mix of collations for operation 'UNION'"));
+            }
+        }
+        Ok(())
     }
 
     /// Keeps a `call` that compares text with bytes from being true if those are not UTF-8.

@@ -10,7 +10,7 @@ use crate::statement::Call;
 use crate::write::Assignment;
 
 /// A table that is updated, with the slot of its first column and its assignments.
-type Updated<'a> = (&'a Table, Slot, &'a [Assignment]);
+pub(super) type Updated<'a> = (&'a Table, Slot, &'a [Assignment]);
 
 pub(super) fn hazards<'a>(from: &Joined, updated: impl Iterator<Item = Updated<'a>>) -> Vec<Call> {
     let (updated, mut found) = (Vec::from_iter(updated), Vec::new());
@@ -28,16 +28,21 @@ pub(super) fn hazards<'a>(from: &Joined, updated: impl Iterator<Item = Updated<'
                 found.push(Call::AssignedValue);
             }
         }
-        let slots = first..=first + table.columns.len();
-        let is_affected = |condition: &Expr, is_outer: bool| {
-            condition.reads(|slot| changes((table, first, assignments), slot))
-                && (is_outer || condition.reads(|slot| !slots.contains(&slot)))
-        };
-        if !others.is_empty() && has_condition(from, false, &is_affected) {
+        if !others.is_empty() && assigns_condition(from, (table, first, assignments)) {
             found.push(Call::AssignedCondition);
         }
     }
     found
+}
+
+/// Whether the assignments to a table change a column that selects the rows of another.
+pub(super) fn assigns_condition(from: &Joined, updated: Updated<'_>) -> bool {
+    let (table, first, _) = updated;
+    let slots = first..=first + table.columns.len();
+    has_condition(from, false, &|condition, is_outer| {
+        condition.reads(|slot| changes(updated, slot))
+            && (is_outer || condition.reads(|slot| !slots.contains(&slot)))
+    })
 }
 
 /// Whether assignments may change the value in a slot.

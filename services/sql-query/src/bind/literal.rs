@@ -6,7 +6,7 @@ use sql_types::{
 };
 
 use super::Binder;
-use crate::expr::{Expr, Op};
+use crate::expr::{CacheId, Expr, Op};
 use crate::session::VariableScope;
 use crate::syntax::tree::{self as ast, Literal};
 
@@ -95,6 +95,9 @@ impl<'a> Binder<'a> {
         let mut ty = parameter_type(&value, Collation::Utf8mb3GeneralCi);
         if ty.is_string() {
             ty.coercibility = Coercibility::System;
+        }
+        if self.bindings.calls_functions && scope != VariableScope::Global && !value.is_null() {
+            return Ok(Expr::new(Op::SystemVariable(name, CacheId::new()), Vec::new(), ty));
         }
         Ok(Expr::constant(value, ty))
     }

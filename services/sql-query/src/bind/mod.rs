@@ -33,6 +33,7 @@ mod variables;
 mod view;
 mod window;
 mod write;
+mod write_order;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;

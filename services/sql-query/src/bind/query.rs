@@ -120,6 +120,7 @@ impl<'a> Binder<'a> {
         let keys: Vec<Expr> = items.iter().map(|item| item.expr.clone()).collect();
         if operands[1..].iter().any(|it| !it.all || it.operator != SetOperator::Union) {
             self.record_keys("distinct", &keys);
+            self.check_comparable(&keys, &Vec::from_iter(parts.iter().map(|it| &it.outputs[..])))?;
         }
 
         let mut chain = Chain { inputs: Vec::new(), distinct: false, levels: 0, keys };

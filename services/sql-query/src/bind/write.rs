@@ -8,14 +8,13 @@ use sql_types::{Context, Error, Kind, Result, SqlMode, Type};
 
 use super::scope::{Clause, Field, Scope, names};
 use super::select::Tail;
+use super::write_order::{Facts, updated};
 use super::{Binder, Bindings};
 use crate::expr::{Expr, Slot, slots_of};
 use crate::plan::logical::{Block, Item, Joined, SourceKind};
 use crate::plan::{Lock, OnConflict, Strength, plan_block};
-use crate::programs::TriggerEvent;
-use crate::schema::{Table, TableId, TableName};
+use crate::schema::{Table, TableName};
 use crate::session::Privilege;
-use crate::statement::Call;
 use crate::syntax::statement::{Action, Change, Insert, InsertSource, parse_rows};
 use crate::syntax::tree::{self as ast, Path};
 use crate::write::{
@@ -305,47 +304,42 @@ impl<'a> Binder<'a> {
             if deletes { Privilege::Delete } else { Privilege::Update },
         )?;
 
-        let values =
-            assignments.iter().flatten().filter_map(|assignment| assignment.value.as_ref());
-        let mut needed = slots_of(values);
-        needed.extend(targets.iter().flat_map(|target| target.slots.clone()));
+        let slots = Vec::from_iter(targets.iter().map(|target| target.slots.clone()));
+        let targets = targets.iter().zip(assignments).map(|(target, assignments)| {
+            Ok(ChangeTarget::new(self.writer(target, true)?, target.slots.start, assignments))
+        });
+        let mut targets = targets.collect::<Result<Vec<_>>>()?;
+        let (joins, has_limit) = (from.sources().len() > 1, limit.is_some());
+        if joins && !deletes {
+            let hazards = super::joined_update::hazards(&from, targets.iter().map(updated));
+            self.bindings.calls.extend(hazards);
+        }
+        let facts = Facts {
+            deletes,
+            has_limit,
+            calls_functions: self.bindings.calls_functions,
+            reads_variables: self.bindings.reads_variables,
+            joined: &joined_tables,
+            slots: &self.bindings.slots,
+        };
+        facts.arrange(&mut targets, &mut from);
+
+        let assignments = targets.iter().flat_map(|target| &target.assignments);
+        let mut needed = slots_of(assignments.filter_map(|assignment| assignment.value.as_ref()));
+        needed.extend(slots.iter().cloned().flatten());
         needed.iter().for_each(|&slot| self.bindings.slots.mark_used(slot));
         let conflict = if updates_one { OnConflict::WaitIfMatching } else { OnConflict::Wait };
         for source in from.sources_mut() {
             if let SourceKind::Stored(table) = &mut source.kind
-                && targets.iter().any(|target| target.slots == source.slots)
+                && slots.contains(&source.slots)
             {
                 table.lock = Some(Lock { strength: Strength::Exclusive, conflict });
             }
         }
-        let joins = from.sources().len() > 1;
-        let mut assigns_condition = false;
-        if joins && !deletes {
-            let updated = targets.iter().zip(&assignments);
-            let updated = updated.map(|(it, own)| (&*it.table, it.slots.start, &own[..]));
-            let hazards = super::joined_update::hazards(&from, updated);
-            assigns_condition = hazards.contains(&Call::AssignedCondition);
-            self.bindings.calls.extend(hazards);
-        }
         let items = needed.into_iter().map(carrier).collect();
-        let reads_variables = self.bindings.reads_variables;
-        let event = if deletes { TriggerEvent::Delete } else { TriggerEvent::Update };
-        let is_target = |id: TableId| targets.iter().any(|target| target.table.id == id);
         let block = Block { from, order, limit, items, ..Block::default() };
         let node = plan_block(block, false, &mut self.bindings.slots).node;
-        let targets = targets.iter().zip(assignments).map(|(target, assignments)| {
-            let writer = self.writer(target, true)?;
-            // Its changes must not reach the other tables of the join, or depend on theirs.
-            let is_related = |id: &&TableId| {
-                writer.tables().any(|(it, written)| it.id == **id && (written || is_target(it.id)))
-            };
-            let is_alone = joined_tables.iter().filter(is_related).count() == 1;
-            let is_observed = writer.calls_functions || writer.fires(event) && reads_variables;
-            let may_interleave = is_observed && is_alone && !assigns_condition;
-            Ok(ChangeTarget { writer, first: target.slots.start, assignments, may_interleave })
-        });
-        let targets = targets.collect::<Result<_>>()?;
-        Ok(ChangePlan { node, targets, deletes, joins, ignore: change.ignore })
+        Ok(ChangePlan { node, targets, deletes, joins, has_limit, ignore: change.ignore })
     }
 
     fn change_targets(

@@ -11,6 +11,7 @@ use sql_types::{Context, Error, Result, Type, Value, convert, recode, store};
 use super::{Run, VALUE_WORK};
 use crate::bind::{check_charset, variable_content, without_padding};
 use crate::expr::{Expr, Op};
+use crate::session::VariableScope;
 
 impl Run<'_> {
     pub async fn evaluate(&mut self, expr: &Expr) -> Result<Value> {
@@ -165,7 +166,13 @@ impl Run<'_> {
             }
             let mut arguments = Arguments::of(expr);
             for arg in &expr.args {
-                let value = self.evaluate(arg).await?;
+                // A parameter is assigned as a variable is, also in a query.
+                let is_strict = matches!(expr.op, Op::Stored(_)) && self.cx.mode.is_strict();
+                let was_strict = self.cx.strict;
+                self.cx.strict |= is_strict;
+                let value = self.evaluate(arg).await;
+                self.cx.strict = was_strict;
+                let value = value?;
                 if let Some(result) = self.add_argument(expr, value, &mut arguments)? {
                     return Ok(result);
                 }
@@ -197,7 +204,14 @@ impl Run<'_> {
 
     fn apply(&mut self, expr: &Expr, values: &[Value]) -> Result<Value> {
         if let Op::Call(_, function) = &expr.op {
-            return function.call(values, self.cx);
+            return function.call(values, self.cx).or_else(|error| {
+                let mut strings = expr.args.iter().filter(|arg| arg.ty.is_string());
+                let is_excused = error.code == 1292
+                    && error.message.starts_with("Truncated incorrect DOUBLE")
+                    && expr.args.iter().any(is_blob_field)
+                    && strings.all(is_blob_field);
+                if is_excused { function.call(values, &self.cx.quiet()) } else { Err(error) }
+            });
         }
         spend(VALUE_WORK + values.first().map_or(0, Value::string_bytes))?;
         let first = || values[0].clone();
@@ -255,6 +269,13 @@ impl Run<'_> {
                 Some((value, ty)) => convert_keeping_bytes(value, &ty, &expr.ty, self.cx),
                 None => Ok(Value::Null),
             },
+            Op::SystemVariable(name, id) => {
+                if !self.kept.contains_key(id) {
+                    let value = self.session.system_variable(VariableScope::Default, name)?;
+                    self.kept.insert(*id, value);
+                }
+                Ok(self.kept[id].clone())
+            }
             Op::Assign(name) => {
                 self.assign_variable(name, first(), &expr.ty)?;
                 Ok(without_padding(first(), &expr.ty))
@@ -269,6 +290,11 @@ impl Run<'_> {
         self.session.set_user_variable(name, value, ty);
         Ok(())
     }
+}
+
+/// MySQL reads a column or a variable of a TEXT or BLOB type as a number even in strict mode.
+fn is_blob_field(expr: &Expr) -> bool {
+    matches!(expr.op, Op::Slot(_) | Op::Local(_)) && expr.ty.is_blob()
 }
 
 /// Converts a value, and keeps the bytes of a string. Bytes that are not UTF-8 stay a binary
@@ -307,6 +333,8 @@ impl Lazy {
         let (at, last) = (self.next, self.next + 1 == expr.args.len());
         self.next += 1;
         spend(VALUE_WORK + value.string_bytes())?;
+        let quiet = is_blob_field(&expr.args[at]).then(|| cx.quiet());
+        let cx = quiet.as_ref().unwrap_or(cx);
         match expr.op {
             Op::Coalesce => Ok((last || !value.is_null()).then_some(value)),
             Op::Case if last || at % 2 == 1 => Ok(Some(value)),

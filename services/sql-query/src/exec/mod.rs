@@ -78,8 +78,8 @@ pub(crate) struct Run<'a> {
 pub(crate) struct Interleaved {
     /// The slot of its first column.
     pub first: Slot,
-    /// Whether the change of one of its rows may change others.
-    pub cascades_back: bool,
+    /// Whether the change of one of its rows may change others that the statement reads.
+    pub cascades_to_join: bool,
 }
 
 /// Results, each with the values of the outer slots for which it was computed.

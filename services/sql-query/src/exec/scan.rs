@@ -382,11 +382,11 @@ impl Advance for ScanCursor<'_> {
                 Box::pin(self.start(run)).await?;
             }
             let interleaved = run.interleaved.filter(|it| it.first == self.scan.first);
+            let may_be_stale =
+                self.locking.is_some() && run.interleaved.is_some_and(|it| it.cascades_to_join);
             loop {
                 if let Some(mut row) = self.ready.pop_front() {
-                    if interleaved.is_some_and(|it| it.cascades_back)
-                        && !Box::pin(row.reload(run.transaction)).await?
-                    {
+                    if may_be_stale && !Box::pin(row.reload(run.transaction)).await? {
                         continue;
                     }
                     if self.accepts(row, run).await? {

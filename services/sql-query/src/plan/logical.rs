@@ -192,16 +192,18 @@ impl Member {
 
     /// Returns whether `condition` fails for a row in which all of the member's slots are NULL.
     pub fn is_required_by(&self, condition: &Expr) -> bool {
-        let own = |expr: &Expr| expr.as_slot().is_some_and(|slot| self.owns(slot));
-        match (&condition.op, condition.as_call()) {
-            (Op::And, _) => condition.args.iter().any(|arg| self.is_required_by(arg)),
-            (Op::Or, _) => condition.args.iter().all(|arg| self.is_required_by(arg)),
-            (Op::InList(_), _) | (_, Some(("in" | "between" | "like", _))) => {
-                own(&condition.args[0])
-            }
-            (_, Some(("=" | "<>" | "<" | "<=" | ">" | ">=", sides))) => sides.iter().any(own),
-            (_, Some(("not", [test]))) => matches!(test.as_call(), Some(("isnull", [x])) if own(x)),
-            _ => own(condition),
-        }
+        rejects_null(condition, &|expr| expr.as_slot().is_some_and(|slot| self.owns(slot)))
+    }
+}
+
+/// Returns whether `condition` is known to fail if the expressions that `own` accepts are NULL.
+pub(crate) fn rejects_null(condition: &Expr, own: &dyn Fn(&Expr) -> bool) -> bool {
+    match (&condition.op, condition.as_call()) {
+        (Op::And, _) => condition.args.iter().any(|arg| rejects_null(arg, own)),
+        (Op::Or, _) => condition.args.iter().all(|arg| rejects_null(arg, own)),
+        (Op::InList(_), _) | (_, Some(("in" | "between" | "like", _))) => own(&condition.args[0]),
+        (_, Some(("=" | "<>" | "<" | "<=" | ">" | ">=", sides))) => sides.iter().any(own),
+        (_, Some(("not", [test]))) => matches!(test.as_call(), Some(("isnull", [x])) if own(x)),
+        _ => own(condition),
     }
 }

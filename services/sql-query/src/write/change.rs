@@ -2,10 +2,10 @@
 //!
 //! The statement first finds and locks all its rows and computes their new values, and only then
 //! writes them. So it never meets its own changes. If triggers or stored functions may run, an
-//! update of one table computes the values of each row just before it writes that row. A stored
-//! function must see the rows written so far, as in MySQL, and so must a statement that reads a
-//! variable which a trigger may set. Such a statement *interleaves*: it writes each row of the first
-//! table that it reads as soon as it has found it, and those of the other tables at its end.
+//! update of one table computes the values of each row just before it writes that row. Where the
+//! result depends on it, a statement *interleaves* as in MySQL: it writes each row of the first
+//! table that it reads as soon as it has found it, and those of the other tables at its end. The
+//! binder's `write_order` decides that.
 
 use std::collections::HashMap;
 
@@ -35,6 +35,7 @@ pub(crate) struct ChangePlan {
     pub deletes: bool,
     /// Whether the statement reads several tables, so that a row may be found more than once.
     pub joins: bool,
+    pub has_limit: bool,
     pub ignore: bool,
 }
 
@@ -45,6 +46,41 @@ pub(crate) struct ChangeTarget {
     pub assignments: Vec<Assignment>,
     /// Whether the statement interleaves if its plan allows that.
     pub may_interleave: bool,
+    /// Whether its rows are otherwise written as MySQL writes the later tables of a join. Each
+    /// assignment then sees the row's old values, and rows are deleted in the order of their keys.
+    pub is_buffered: bool,
+    /// Whether its cascades may change a table of the FROM clause.
+    pub cascades_to_join: bool,
+}
+
+impl ChangeTarget {
+    pub fn new(writer: TableWriter, first: Slot, assignments: Vec<Assignment>) -> ChangeTarget {
+        let (may_interleave, is_buffered, cascades_to_join) = (false, false, false);
+        ChangeTarget { writer, first, assignments, may_interleave, is_buffered, cascades_to_join }
+    }
+
+    /// Returns the values of the assignments for the row in the slots, and leaves that unchanged.
+    async fn assigned(
+        &self,
+        (early, place): (Option<&Pass<'_>>, Place),
+        run: &mut Run<'_>,
+    ) -> Result<Vec<Value>> {
+        let (own, first) = (self.writer.own(), self.first);
+        let is_early = early.is_some_and(|pass| pass.target.first == first);
+        let hidden = early.filter(|_| !is_early).and_then(|pass| pass.show_written(run));
+        let old = run.slots[first..first + own.table().columns.len()].to_vec();
+        let at_once = if self.is_buffered && !is_early { 1 } else { usize::MAX };
+        let mut assigned = Vec::with_capacity(self.assignments.len());
+        for assignments in self.assignments.chunks(at_once) {
+            let new = own.assign(assignments, first, place, run).await?;
+            assigned.extend(assignments.iter().map(|given| new[given.column].clone()));
+            run.fill(first, old.iter().cloned());
+        }
+        if let Some((first, values)) = hidden {
+            run.fill(first, values);
+        }
+        Ok(assigned)
+    }
 }
 
 impl ChangePlan {
@@ -77,7 +113,7 @@ impl ChangePlan {
         let mut early = self.interleaved_target().map(|it| Box::new(Pass::new(self, it, false)));
         run.interleaved = early.as_ref().map(|pass| Interleaved {
             first: pass.target.first,
-            cascades_back: pass.target.writer.cascades_back(),
+            cascades_to_join: pass.target.cascades_to_join,
         });
         let matched = match self.find(&mut found, early.as_deref_mut(), run).await {
             // A handler in a function or a trigger goes on with the rows before this one.
@@ -95,7 +131,7 @@ impl ChangePlan {
             let mut pass = Pass::new(self, target, at > 0 || early.is_some());
             loop {
                 let batch = rows.next_batch(if pass.reloads { 1 } else { BATCH_ROWS })?;
-                if batch.is_empty() {
+                if batch.is_empty() || pass.has_ended {
                     break;
                 }
                 pass.write(batch, run).await?;
@@ -152,10 +188,7 @@ impl ChangePlan {
                 let mut assigned = Vec::new();
                 if !self.deletes && !self.assigns_late(target) {
                     let place = Place { number: matched, refuses_null: false };
-                    let new = own.assign(&target.assignments, first, place, run).await?;
-                    run.fill(first, row.iter().cloned());
-                    assigned
-                        .extend(target.assignments.iter().map(|given| new[given.column].clone()));
+                    assigned = target.assigned((early.as_deref(), place), run).await?;
                 }
                 if let Some(earlier) = earlier {
                     if *earlier == assigned {
@@ -170,7 +203,8 @@ impl ChangePlan {
                 }
                 row.extend(assigned);
                 let Some(pass) = early.as_deref_mut().filter(|it| it.target.first == first) else {
-                    rows.push(Bytes::new(), row)?;
+                    let is_sorted = self.deletes && target.is_buffered;
+                    rows.push(if is_sorted { key } else { Bytes::new() }, row)?;
                     continue;
                 };
                 Box::pin(pass.write(vec![row], run)).await?;
@@ -210,20 +244,39 @@ struct Pass<'p> {
     changed: u64,
     /// The key that the last updated row has now.
     last_key: Option<Bytes>,
+    /// The old key and the new values of the last updated row.
+    last_row: Option<(Bytes, Vec<Value>)>,
+    /// As in MySQL, a sorted DELETE with a LIMIT ends at a row that its own cascade has deleted.
+    has_ended: bool,
 }
 
 impl<'p> Pass<'p> {
     fn new(plan: &'p ChangePlan, target: &'p ChangeTarget, follows_another: bool) -> Pass<'p> {
+        let mut editor = Editor::new(&target.writer);
+        editor.stamps_late = plan.joins;
         Pass {
             plan,
             target,
-            editor: Editor::new(&target.writer),
+            editor,
             ids: Ids::new(target.writer.own().table()),
             reloads: follows_another || target.writer.cascades_back() || plan.runs_programs(target),
             number: 0,
             changed: 0,
             last_key: None,
+            last_row: None,
+            has_ended: false,
         }
+    }
+
+    /// If it has updated its row in the slots, puts the new values there and returns the old ones.
+    fn show_written(&self, run: &mut Run<'_>) -> Option<(Slot, Vec<Value>)> {
+        let (first, (key, new)) = (self.target.first, self.last_row.as_ref()?);
+        if run.slots[first + new.len()].as_bytes().is_none_or(|it| it[..] != key[..]) {
+            return None;
+        }
+        let old = run.slots[first..first + new.len()].to_vec();
+        run.fill(first, new.iter().cloned());
+        Some((first, old))
     }
 
     /// Returns how many rows it has changed.
@@ -264,6 +317,7 @@ impl<'p> Pass<'p> {
                 ids.note(&new.row.values, run);
             }
         }
+        self.last_row = images.pop().and_then(|(old, new)| Some((old.row.key, new?.row.values)));
         failure
     }
 
@@ -283,7 +337,11 @@ impl<'p> Pass<'p> {
             true => self.editor.load(OWN, &key, run).await?,
             false => Some(Image::new(own, StoredRow { key: key.clone(), values: row }, run)?),
         };
-        let Some(old) = old else { return Ok(None) };
+        let Some(old) = old else {
+            self.has_ended =
+                self.plan.deletes && self.plan.has_limit && self.target.writer.cascades_back();
+            return Ok(None);
+        };
         if self.plan.deletes {
             self.editor.before_delete(&old, run).await?;
             return Ok(Some((old, None)));

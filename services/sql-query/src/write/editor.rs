@@ -114,6 +114,9 @@ impl<'c> Change<'c> {
 /// The state of one statement's writes through one writer.
 pub(super) struct Editor<'w> {
     pub writer: &'w TableWriter,
+    /// Whether ON UPDATE CURRENT_TIMESTAMP applies after the BEFORE triggers instead of before
+    /// them, as it does in MySQL's UPDATE of a join.
+    pub stamps_late: bool,
     /// The current values of keys that are locked exclusively.
     known: HashMap<Bytes, Option<Bytes>>,
     /// Keys of parent rows or of their unique entries that exist and are locked.
@@ -131,6 +134,7 @@ impl<'w> Editor<'w> {
         let (parents, childless, newer) = Default::default();
         Editor {
             writer,
+            stamps_late: false,
             written: Charge::default(),
             known: HashMap::new(),
             parents,

@@ -36,7 +36,7 @@ pub(super) struct Parent {
 
 /// A foreign key, seen from its parent.
 pub(super) struct Child {
-    key: ForeignKey,
+    pub key: ForeignKey,
     /// The child's position among the writer's targets.
     pub target: usize,
     columns: Vec<usize>,

@@ -34,7 +34,7 @@ use crate::expr::Expr;
 use crate::layout::{Decoder, Layout};
 use crate::partition::Partitioner;
 use crate::programs::Trigger;
-use crate::schema::{ColumnDefault, Table, TableId};
+use crate::schema::{ColumnDefault, ForeignKey, Table, TableId};
 use crate::session::Session;
 use foreign::{Child, Parent};
 
@@ -180,7 +180,17 @@ impl TableWriter {
 
     /// Returns whether the cascade of a foreign key may come back to its own table.
     pub(crate) fn cascades_back(&self) -> bool {
-        self.targets.iter().flat_map(|it| &it.children).any(|child| child.target == OWN)
+        self.keys_to_itself().next().is_some()
+    }
+
+    /// Returns the foreign keys of its table that its own changes may reach.
+    pub(crate) fn keys_to_itself(&self) -> impl Iterator<Item = &ForeignKey> {
+        let children = self.targets.iter().flat_map(|it| &it.children);
+        children.filter(|child| child.target == OWN).map(|child| &child.key)
+    }
+
+    pub(crate) fn table(&self) -> &Table {
+        self.own().table()
     }
 
     fn own(&self) -> &Target {

@@ -50,7 +50,10 @@ impl TableWriter {
     ) -> Result<Option<Vec<Option<Value>>>> {
         let (target, mut row) = (self.own(), Vec::with_capacity(given.len()));
         for (at, (value, column)) in given.iter().zip(&target.table().columns).enumerate() {
-            row.push(match value.clone().or_else(|| target.constant_default(at, run)) {
+            // An ENUM without a default gets its first label only after the triggers.
+            let has_default = column.default.is_some() || column.auto_increment.is_some();
+            let default = || target.constant_default(at, run).filter(|_| has_default);
+            row.push(match value.clone().or_else(default) {
                 Some(Value::Null) if column.auto_increment.is_some() => column.ty.zero(),
                 value => value.unwrap_or_default(),
             });
@@ -65,32 +68,36 @@ impl TableWriter {
         if !self.accepts_nulls(&row, &assigned, ignore, run)? {
             return Ok(None);
         }
-        assigned.into_iter().for_each(|at| given[at] = Some(row[at].clone()));
+        for at in assigned {
+            let column = &target.table().columns[at];
+            // The 0 that stands for an id yet to be generated is not a given value.
+            let lacks_id = column.auto_increment.is_some()
+                && given[at].as_ref().is_none_or(Value::is_null)
+                && row[at] == column.ty.zero();
+            if !lacks_id {
+                given[at] = Some(row[at].clone());
+            }
+        }
         Ok(Some(given))
     }
 
-    /// Runs BEFORE UPDATE on `new`, and returns all columns that have been assigned. Returns
-    /// `None` if the row is skipped.
+    /// Runs BEFORE UPDATE on `new`, and returns false if the row is skipped.
     async fn before_update(
         &self,
         (old, new): (&[Value], &mut Vec<Value>),
         assignments: &[Assignment],
         (place, ignore): (Place, bool),
         run: &mut Run<'_>,
-    ) -> Result<Option<Vec<Assignment>>> {
+    ) -> Result<bool> {
         let target = self.own();
-        if target.differs(old, new) {
-            target.stamp(new, assignments, run)?;
-        }
         let assigned = self.before(TriggerEvent::Update, Some(old), new, run).await?;
         if !self.accepts_nulls(new, &assigned, ignore, run)? {
-            return Ok(None);
+            return Ok(false);
         }
         for &Assignment { column, .. } in assignments {
             new[column] = target.reject_null(column, new[column].clone(), place, run)?;
         }
-        let all = assignments.iter().map(|given| given.column).chain(assigned);
-        Ok(Some(all.map(|column| Assignment { column, value: None }).collect()))
+        Ok(true)
     }
 
     /// Runs the triggers that may change `new`, and returns the columns that they have assigned.
@@ -152,18 +159,24 @@ impl Editor<'_> {
         (place, ignore): (Place, bool),
         run: &mut Run<'_>,
     ) -> Result<Option<Option<Vec<Value>>>> {
-        let (writer, values, mut extended) = (self.writer, &old.row.values[..], None);
+        let (writer, values) = (self.writer, &old.row.values[..]);
+        if !self.stamps_late {
+            writer.own().stamp((values, &mut new), assignments, run)?;
+        }
         if writer.has_trigger(Timing::Before, TriggerEvent::Update) {
             let before =
                 writer.before_update((values, &mut new), assignments, (place, ignore), run);
-            let Some(all) = Box::pin(before).await? else { return Ok(None) };
-            extended = Some(all);
+            if !Box::pin(before).await? {
+                return Ok(None);
+            }
+        }
+        if self.stamps_late {
+            writer.own().stamp((values, &mut new), assignments, run)?;
         }
         if writer.runs_programs(TriggerEvent::Update) {
             Box::pin(self.check_untouched(old, run)).await?;
         }
-        let assignments = extended.as_deref().unwrap_or(assignments);
-        let new = writer.own().complete_update(values, new, assignments, place, run);
+        let new = writer.own().complete_update(values, new, place, run);
         let new = forgive(new, ignore, run)?;
         if let Some(None) = new {
             self.fire(Timing::After, Change { old: Some(old), new: Some(old) }, run).await?;

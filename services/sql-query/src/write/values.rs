@@ -258,14 +258,12 @@ impl Target {
         &self,
         old: &[Value],
         mut new: Vec<Value>,
-        assignments: &[Assignment],
         place: Place,
         run: &mut Run<'_>,
     ) -> Result<Option<Vec<Value>>> {
         if !self.differs(old, &new) {
             return Ok(None);
         }
-        self.stamp(&mut new, assignments, run)?;
         self.generate(&mut new, place, run)?;
         self.check(&mut new, run)?;
         Ok(Some(new))
@@ -277,13 +275,16 @@ impl Target {
         columns.any(|(at, column)| column.generated.is_none() && old[at] != new[at])
     }
 
-    /// Sets the columns with ON UPDATE CURRENT_TIMESTAMP that have not been assigned.
+    /// If a row has changed, sets its unassigned columns with ON UPDATE CURRENT_TIMESTAMP.
     pub(super) fn stamp(
         &self,
-        new: &mut [Value],
+        (old, new): (&[Value], &mut [Value]),
         assignments: &[Assignment],
         run: &Run<'_>,
     ) -> Result<()> {
+        if !self.differs(old, new) {
+            return Ok(());
+        }
         for (at, column) in self.table().columns.iter().enumerate() {
             if column.on_update_now && assignments.iter().all(|given| given.column != at) {
                 new[at] = self.now(at, run)?;
