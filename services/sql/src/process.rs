@@ -13,7 +13,7 @@ use sql_store::{Isolation, Transaction};
 use sql_types::{Error, Result};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -36,6 +36,8 @@ pub const RELEASE: u32 = SPATIAL_RELEASE;
 pub const PROGRAMS_RELEASE: u32 = 7;
 /// The first release with spatial types.
 pub const SPATIAL_RELEASE: u32 = 8;
+/// The first release with CREATE VIEW, RELOAD and the dynamic privileges as rules of their own.
+pub const NARROW_PRIVILEGES_RELEASE: u32 = 8;
 const _: () = assert!(RELEASE >= REVISION);
 /// Asks a node for its revision. Earlier releases answer `null`.
 const REVISION_REQUEST: Bytes = Bytes::from_static(b"revision");
@@ -264,6 +266,8 @@ pub struct Processes {
     table: Mutex<Table>,
     /// Set once every node has said that it knows rebuilds.
     all_know_rebuilds: AtomicBool,
+    /// A release that all nodes have been seen to have. There is no downgrade afterwards.
+    common_release: AtomicU32,
 }
 
 #[derive(Default)]
@@ -282,8 +286,9 @@ enum Request {
 impl Processes {
     /// An empty list that answers the other nodes.
     pub fn start(peers: Peers) -> Arc<Processes> {
-        let (table, all_know_rebuilds) = Default::default();
-        let processes = Arc::new(Processes { peers: peers.clone(), table, all_know_rebuilds });
+        let (table, all_know_rebuilds, common_release) = Default::default();
+        let processes =
+            Arc::new(Processes { peers: peers.clone(), table, all_know_rebuilds, common_release });
         let weak = Arc::downgrade(&processes);
         peers.serve(move |_, request| {
             if request == REVISION_REQUEST {
@@ -353,8 +358,11 @@ impl Processes {
         !self.ask(&request, |node| node % NODES == u64::from(id >> COUNTER_BITS)).await.is_empty()
     }
 
-    /// Whether every node answers, and has at least this revision.
-    pub async fn all_nodes_have(&self, revision: u32) -> bool {
+    /// Whether all nodes are of this release or a later one. To learn that, all must answer.
+    pub async fn all_nodes_have(&self, release: u32) -> bool {
+        if self.common_release.load(Relaxed) >= release {
+            return true;
+        }
         let (nodes, own) = (self.peers.nodes().await, self.peers.node());
         if nodes.is_empty() || nodes.iter().any(|node| !node.alive) {
             return false;
@@ -362,9 +370,12 @@ impl Processes {
         let others = nodes.iter().filter(|node| node.id != own);
         let calls: Vec<_> =
             others.map(|node| self.peers.call(node.id, REVISION_REQUEST, CALL_TIMEOUT)).collect();
-        let has =
-            |answer: Bytes| serde_json::from_slice(&answer).is_ok_and(|it: u32| it >= revision);
-        join_all(calls).await.into_iter().all(|answer| answer.is_ok_and(has))
+        let answers = join_all(calls).await.into_iter();
+        let releases =
+            answers.map(|it| serde_json::from_slice(&it.unwrap_or_default()).unwrap_or(0));
+        let lowest = releases.fold(RELEASE, u32::min);
+        self.common_release.fetch_max(lowest, Relaxed);
+        lowest >= release
     }
 
     /// Whether a node that answers is of a release without rebuilds.

@@ -3,7 +3,8 @@
 
 use super::repair;
 use crate::binlog;
-use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock, needs_upgrade};
+use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
+use crate::process::{PROGRAMS_RELEASE, SPATIAL_RELEASE};
 use crate::session::Session;
 use crate::syntax::change::Change;
 use crate::views;
@@ -97,7 +98,7 @@ impl Operation<'_> {
     pub async fn edit(&mut self) -> Result<Edit> {
         let engine = &self.session.engine;
         let is_upgraded = repair::is_cluster_upgraded(engine).await;
-        let is_current = engine.is_current().await;
+        let is_current = engine.processes.all_nodes_have(PROGRAMS_RELEASE).await;
         let mut edit = Edit::begin(&engine.store, &engine.catalog, &self.txn).await?;
         (edit.has_older_writers, edit.has_older_readers) = (!is_upgraded, !is_current);
         views::expand_stored(self.session, &mut edit).map(|()| edit)
@@ -137,10 +138,10 @@ impl Operation<'_> {
                 || catalog.programs.iter().any(|it| it.has_spatial_format())
         };
         let engine = &self.session.engine;
-        let is_readable = engine.knows_spatial().await
-            || !has_spatial(edit.catalog())
-            || has_spatial(&engine.catalog.current());
-        if is_readable { Ok(()) } else { Err(needs_upgrade("Spatial types")) }
+        if !has_spatial(edit.catalog()) || has_spatial(&engine.catalog.current()) {
+            return Ok(());
+        }
+        engine.require_release(SPATIAL_RELEASE, "Spatial types").await
     }
 
     pub async fn new_table_id(&self) -> Result<TableId> {

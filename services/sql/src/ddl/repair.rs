@@ -62,13 +62,8 @@ struct Batch {
 /// Whether every node computes index entries as this one does. No index has the current revision
 /// before that is so, and there is no downgrade afterwards.
 pub async fn is_cluster_upgraded(engine: &Engine) -> bool {
-    if engine.is_upgraded.load(SeqCst) {
-        return true;
-    }
     let has_current = indexes(&engine.catalog.current()).any(|(_, it)| it.revision >= REVISION);
-    let is_upgraded = has_current || engine.processes.all_nodes_have(REVISION).await;
-    engine.is_upgraded.fetch_or(is_upgraded, SeqCst);
-    is_upgraded
+    has_current || engine.processes.all_nodes_have(REVISION).await
 }
 
 /// Has the outdated indexes of a catalog repaired.

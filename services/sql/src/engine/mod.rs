@@ -7,11 +7,11 @@ mod write_counts;
 
 use self::replication::Replication;
 use crate::catalog::{Cache, Catalog};
-use crate::process::{PROGRAMS_RELEASE, Processes, SPATIAL_RELEASE};
+use crate::process::{PROGRAMS_RELEASE, Processes};
 use crate::scratch::Scratch;
 use crate::settings::MYSQL;
 use crate::statistics::Statistics;
-use crate::users::Users;
+use crate::users::{Users, spread};
 use crate::util::now_micros;
 use ::replication::Identity;
 use kit::Context;
@@ -60,12 +60,6 @@ pub struct Engine {
     pub watched_rebuilds: Mutex<BTreeSet<TableId>>,
     /// Whether a task of this node repairs outdated indexes, or waits to.
     pub is_repairing: AtomicBool,
-    /// Set when all nodes are known to compute index entries as this one does.
-    pub is_upgraded: AtomicBool,
-    /// Set when all nodes are known to be of [`PROGRAMS_RELEASE`] or a later one.
-    is_current: AtomicBool,
-    /// The same for [`SPATIAL_RELEASE`].
-    knows_spatial: AtomicBool,
     /// The port that the node tells its clients, once a session has been opened.
     pub port: OnceCell<u16>,
     on_new_catalog: CatalogHook,
@@ -83,10 +77,12 @@ impl Engine {
             Box::pin(async move { asking.all_nodes_have(PROGRAMS_RELEASE).await })
         });
         let delivery = Delivery::start(&store, &context.peers(), context.metrics());
+        let users = Users::new(context);
+        spread::serve(&users);
         Arc::new(Engine {
             topic_tables: Tables::new(delivery, is_upgraded),
             context: context.clone(),
-            users: Users::new(context),
+            users,
             replication: Replication::new(context, &store),
             events: events::Events::new(context),
             scratch: Scratch::new(store.clone(), context.node()),
@@ -99,9 +95,6 @@ impl Engine {
             watched_repeats: Mutex::default(),
             watched_rebuilds: Mutex::default(),
             is_repairing: AtomicBool::new(false),
-            is_upgraded: AtomicBool::new(false),
-            is_current: AtomicBool::new(false),
-            knows_spatial: AtomicBool::new(false),
             port: OnceCell::new(),
             on_new_catalog,
             seen_version: AtomicU64::new(0),
@@ -120,30 +113,22 @@ impl Engine {
         self.port.get_or_init(find).await;
     }
 
-    /// Whether every node can read what [`PROGRAMS_RELEASE`] stores.
-    pub async fn is_current(&self) -> bool {
-        let is_so = self.is_current.load(Ordering::Relaxed)
-            || self.processes.all_nodes_have(PROGRAMS_RELEASE).await;
-        self.is_current.fetch_or(is_so, Ordering::Relaxed) || is_so
-    }
-
-    /// Fails unless that is so. `what` is the feature, in the plural.
-    pub async fn require_upgraded(&self, what: &str) -> Result<()> {
-        if self.is_current().await { Ok(()) } else { Err(crate::catalog::needs_upgrade(what)) }
-    }
-
-    /// Whether every node can read definitions with spatial types.
-    pub async fn knows_spatial(&self) -> bool {
-        let is_so = self.knows_spatial.load(Ordering::Relaxed)
-            || self.processes.all_nodes_have(SPATIAL_RELEASE).await;
-        self.knows_spatial.fetch_or(is_so, Ordering::Relaxed) || is_so
+    /// Fails unless all nodes are of this release or a later one. `what` is the feature that needs
+    /// it, in the plural.
+    pub async fn require_release(&self, release: u32, what: &str) -> Result<()> {
+        let is_known = self.processes.all_nodes_have(release).await;
+        if is_known { Ok(()) } else { Err(crate::catalog::needs_upgrade(what)) }
     }
 
     /// Fails unless every node can read stored programs. That was checked for the first one, so
     /// later ones can be created while a node is down.
     pub async fn require_programs(&self) -> Result<()> {
         let has_programs = self.catalog.current().programs.iter().next().is_some();
-        if has_programs { Ok(()) } else { self.require_upgraded("Stored programs").await }
+        if has_programs {
+            Ok(())
+        } else {
+            self.require_release(PROGRAMS_RELEASE, "Stored programs").await
+        }
     }
 
     /// The catalog with every edit that has committed.

@@ -4,11 +4,12 @@ use super::{roles, users};
 use crate::access::{self, Access, EMPTY_PRIVILEGES, PRIVILEGES, rule_parts};
 use crate::catalog::programs::Detail;
 use crate::engine::Engine;
-use crate::information_schema::privileges::is_global;
+use crate::information_schema::privileges::{self, LISTED, is_global};
+use crate::process::{NARROW_PRIVILEGES_RELEASE, PROGRAMS_RELEASE};
 use crate::session::Session;
 use crate::syntax::account::{Account as Statement, Grant, Target, Tolerance, User};
 use crate::text::quote_name;
-use crate::users::{Account, Directory, Users, restricts};
+use crate::users::{Account, Directory, Users, restricts, spread};
 use kit::{UserChange, UserError};
 use sql_query::schema::TableName;
 use sql_types::{Context, Error, Level, Result};
@@ -141,21 +142,22 @@ impl<'a> Accounts<'a> {
         if change.grant.iter().any(is_new)
             && !self.read().all().any(|it| it.user.grants.iter().any(is_new))
         {
-            self.engine.require_upgraded("Roles, hosts, REQUIRE SSL and ACCOUNT LOCK").await?;
+            let what = "Roles, hosts, REQUIRE SSL and ACCOUNT LOCK";
+            self.engine.require_release(PROGRAMS_RELEASE, what).await?;
         }
         if change.grant.iter().any(|rule| is_narrow(rule))
             && !self.read().all().any(|it| it.user.grants.iter().any(|rule| is_narrow(rule)))
-            && !self.engine.knows_spatial().await
         {
-            return Err(crate::catalog::needs_upgrade(
-                "CREATE VIEW, RELOAD, REPLICATION CLIENT, the dynamic privileges and a REVOKE of a \
-                 part of ALL",
-            ));
+            let what = "CREATE VIEW, RELOAD, REPLICATION CLIENT, the dynamic privileges and a \
+                        REVOKE of a part of ALL";
+            self.engine.require_release(NARROW_PRIVILEGES_RELEASE, what).await?;
         }
         let changed = self.users.context.users().change(self.caller()?, user, change).await;
         self.users.forget();
         self.access.audit("account", user, changed.is_ok());
-        changed.map_err(user_error)
+        changed.map_err(user_error)?;
+        spread::await_others(self.users, user).await;
+        Ok(())
     }
 
     /// Warns that the stored programs of an account are about to lose their definer.
@@ -182,12 +184,23 @@ impl<'a> Accounts<'a> {
     pub async fn delete(&self, user: &str) -> Result<()> {
         let deleted = self.users.context.users().delete(self.caller()?, user).await;
         self.users.forget();
-        deleted.map(drop).map_err(user_error)
+        deleted.map_err(user_error)?;
+        spread::await_others(self.users, user).await;
+        Ok(())
     }
 
     async fn grant(&self, session: &Session, grant: &Grant) -> Result<()> {
         self.require_grantor(session, &grant.target)?;
         let rules = self.rules(session, grant)?;
+        let concerns_programs = |it: &&String| {
+            ["EXECUTE", "CREATE ROUTINE", "ALTER ROUTINE", "EVENT"].contains(&it.as_str())
+        };
+        if let (Target::Table(..), Some(privilege)) =
+            (&grant.target, grant.privileges.iter().find(concerns_programs))
+        {
+            let message = format!("Illegal GRANT/REVOKE command; a table has no {privilege}");
+            return Err(Error::new(1144, message));
+        }
         if let Target::Routine(kind, database, name) = &grant.target {
             let database = session.database_or_current(database.as_deref())?;
             let name = TableName { database, name: name.clone() };
@@ -235,9 +248,11 @@ impl<'a> Accounts<'a> {
                 return Err(Error::unsupported("REVOKE from a user with +@all ~*"));
             }
             let change = revocation(account, &rules, &resource, all);
-            if all || !change.revoke.is_empty() {
+            if !change.revoke.is_empty() {
                 changes.push((account, change));
-            } else if tolerance.of_grants {
+            } else if rules.is_empty() || all && resource == "*" {
+                // Such as USAGE and GRANT OPTION, which no rule stands for.
+            } else if tolerance.of_grants || all {
                 self.cx.record(Level::Warning, no_grant(user));
             } else {
                 return Err(no_grant(user));
@@ -293,7 +308,7 @@ fn revocation(account: &Account, rules: &[String], resource: &str, all: bool) ->
     for rule in &account.user.grants {
         let Some((action, on)) = rule_parts(rule) else { continue };
         if on == resource && action == "*" && !all {
-            let fitting = PRIVILEGES.iter().filter(|(name, _)| on == "*" || !is_global(name));
+            let fitting = PRIVILEGES.iter().filter(|(name, _)| fits(name, on));
             let each = fitting.map(|(_, it)| format!("sql:{}:{on}", it.name));
             change.grant.extend(each.filter(|rule| !rules.contains(rule)));
         } else if !(rules.contains(rule) || all && (on == resource || resource == "*")) {
@@ -302,6 +317,18 @@ fn revocation(account: &Account, rules: &[String], resource: &str, all: bool) ->
         change.revoke.push(rule.clone());
     }
     change
+}
+
+/// Whether MySQL has a privilege on this kind of resource.
+fn fits(privilege: &str, resource: &str) -> bool {
+    match resource {
+        "*" => true,
+        _ if access::routine_parts(resource).is_some() => {
+            ["EXECUTE", "ALTER ROUTINE"].contains(&privilege)
+        }
+        _ if resource.ends_with(".*") => !is_global(privilege),
+        _ => LISTED.contains(&(privilege, privileges::Level::Table)),
+    }
 }
 
 /// Whether a rule has an action that came with the spatial types. An earlier release would not

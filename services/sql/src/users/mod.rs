@@ -17,6 +17,7 @@
 //! one is a user `NAME@HOST`, with a password and privileges of its own.
 
 pub mod hosts;
+pub mod spread;
 
 use crate::settings::ACCOUNT_HOSTS;
 use crate::text::{escape, quote_name, unescape};
@@ -44,7 +45,7 @@ pub const ANY_HOST: &str = "%";
 pub const HIDDEN_PASSWORD: &str =
     "$A$005$THISISACOMBINATIONOFINVALIDSALTANDPASSWORDTHATMUSTNEVERBRBEUSED";
 
-/// A change on another node or through another protocol takes effect this much later.
+/// A change through another protocol takes effect this much later.
 const KEPT_FOR: Duration = Duration::from_millis(100);
 
 /// A node's view of the accounts.
