@@ -88,16 +88,19 @@ impl Scheduler {
         for (program, event) in enabled(&catalog).filter(|_| is_switched_on(&catalog)) {
             let now = now_micros() / 1_000_000;
             let (last, next) = event.schedule.around(now, &event.zone());
-            // What lay before its last change, such as ENABLE, was never due.
+            // What lay before ENABLE or before a new schedule was never due.
+            let since = event.enabled_micros.unwrap_or(program.altered_micros) / 1_000_000;
+            // As in MySQL, a one-time event that was enabled too late stays, and does not run.
+            let was_missed = event.schedule.interval.is_none() && event.schedule.starts < since;
             let is_due = |time: &i64| {
-                *time >= program.altered_micros / 1_000_000
-                    && (event.schedule.interval.is_none() || now - time <= LATENESS_MAX)
+                *time >= since && (event.schedule.interval.is_none() || now - time <= LATENESS_MAX)
             };
             let claimed = known.remove(&event.id);
             locked(&self.claimed).extend(claimed.map(|time| (event.id, time)));
             match last.filter(is_due).filter(|time| Some(*time) > claimed) {
                 Some(_) if locked(&self.running).len() >= RUNNING_MAX => {}
                 Some(time) => self.start_one(program, event.id, time).await?,
+                None if was_missed => {}
                 None if next.is_none() && !locked(&self.running).contains(&event.id) => {
                     let mut session = Session::internal(Arc::clone(&self.engine)).await?;
                     ddl::complete_event(&mut session, program).await?;

@@ -86,6 +86,9 @@ pub struct Event {
     pub is_preserved: bool,
     /// The id of the server on which it was defined.
     pub originator: u32,
+    /// Since when it has been enabled with this schedule, if that was before its last change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled_micros: Option<i64>,
 }
 
 /// Times are seconds since the Unix epoch.

@@ -34,6 +34,7 @@ pub async fn create(
         status: Status::Enabled,
         is_preserved: false,
         originator,
+        enabled_micros: None,
     };
     let mut program = super::define(op, &edit, (change, name), (body, Detail::Event(event)))?;
     match edit.catalog().programs.get(Kind::Event, &program.name).cloned() {
@@ -82,6 +83,9 @@ pub async fn alter(
     let mut detail = old.detail.clone();
     if let Detail::Event(event) = &mut detail {
         event.originator = originator;
+        let stays_due = event.status == Status::Enabled && schedule.is_none();
+        event.enabled_micros =
+            stays_due.then(|| event.enabled_micros.unwrap_or(old.altered_micros));
         if let Some(schedule) = schedule {
             (event.schedule, event.time_zone) = (schedule, op.cx.zone.to_string());
         }
