@@ -7,6 +7,7 @@ use crate::results::{Done, ResultSink};
 use crate::session::{PREPARED_MAX, Prepared, Session, locks, transactions};
 use crate::statements::{accounts, lock_tables, replication, roles, set, show, xa};
 use crate::syntax::Statement;
+use crate::syntax::definition::Definition;
 use crate::syntax::show::{Show, Subject};
 use crate::{access, binlog, checksum, ddl, forward, maintenance, query, syntax};
 use futures_util::future::BoxFuture;
@@ -57,8 +58,35 @@ pub async fn run_prepared(
         let (done, outputs) = Box::pin(call_prepared(session, cx, statement, values, sink)).await?;
         return Box::pin(call::send_outputs(session, outputs, sink)).await.map(|()| done);
     }
-    let text = prepared::substitute(&statement.text, &statement.placeholders, values, cx);
-    run(session, cx, &syntax::parse(&text, cx.mode)?, &text, sink).await
+    Box::pin(run_reparsed(session, cx, statement, values, sink)).await
+}
+
+/// Runs any other prepared statement in the database that it was prepared in.
+async fn run_reparsed(
+    session: &mut Session,
+    cx: &mut Context,
+    prepared: &Prepared,
+    values: &[Value],
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    cx.mode = prepared.mode_under(cx.mode);
+    let text = prepared::substitute(&prepared.text, &prepared.placeholders, values, cx);
+    let statement = syntax::parse(&text, cx.mode)?;
+    if matches!(statement, Statement::Use(_)) {
+        if session.programs.is_running() {
+            return Err(Error::new(1314, "USE is not allowed in stored procedures"));
+        }
+        return run(session, cx, &statement, &text, sink).await;
+    }
+    let current = std::mem::replace(&mut session.database, prepared.database.clone());
+    let result = run(session, cx, &statement, &text, sink).await;
+    session.database = current;
+    if let (Statement::Definition(Definition::DropDatabase { name, .. }), Ok(_)) =
+        (&statement, &result)
+    {
+        session.database.take_if(|current| current == name);
+    }
+    result
 }
 
 /// Whether a statement leaves the warnings of the one before it in place.
@@ -166,7 +194,8 @@ async fn execute(
         true => run_prepared(session, cx, &mut prepared, &values, sink).await,
         false => Err(Error::wrong_arguments("EXECUTE")),
     };
-    session.prepared.insert(name.to_owned(), prepared);
+    // A procedure that it has called may have prepared another statement under this name.
+    session.prepared.entry(name.to_owned()).or_insert(prepared);
     result
 }
 
@@ -174,10 +203,12 @@ async fn execute(
 async fn call_prepared(
     session: &mut Session,
     cx: &mut Context,
-    Prepared { statement, text, database, .. }: &mut Prepared,
+    prepared: &mut Prepared,
     values: &[Value],
     sink: &mut dyn ResultSink,
 ) -> Result<(Done, Vec<call::Output>)> {
+    cx.mode = prepared.mode_under(cx.mode);
+    let Prepared { statement, text, database, .. } = prepared;
     let Statement::Call(call) = &*statement else {
         return Err(Error::internal("the prepared statement is not a CALL"));
     };

@@ -50,8 +50,8 @@ pub async fn prepare(session: &mut Session, text: &[u8]) -> Result<(Prepared, Ve
         _ => Vec::new(),
     };
     let _charge = memory::charge(STATEMENT_BYTES + 2 * text.len() + TOKEN_BYTES * tokens.len())?;
-    let (text, database) = (text.to_vec(), session.database.clone());
-    Ok((Prepared { text, statement, placeholders, database, plan: None, _charge }, columns))
+    let (text, database, mode) = (text.to_vec(), session.database.clone(), cx.mode);
+    Ok((Prepared { text, statement, placeholders, database, mode, plan: None, _charge }, columns))
 }
 
 /// Runs a prepared query or change of rows in the database that it was prepared in.
@@ -100,7 +100,13 @@ pub(super) fn substitute(
                 format!("'{}'", string.replace('\'', "''"))
             }
             Some(string) => crate::text::quote_string(string),
-            None => value.to_sql(cx),
+            None => match (value, value.to_sql(cx)) {
+                // Without an exponent, it would be read as a DECIMAL.
+                (Value::Float(_) | Value::Double(_), number) if !number.contains('e') => {
+                    number + "e0"
+                }
+                (_, literal) => literal,
+            },
         };
         result.extend([&text[copied..place.start], b" ", literal.as_bytes(), b" "].concat());
         copied = place.end;

@@ -296,12 +296,12 @@ impl Session {
     /// Fails if the server or the session is read-only.
     pub fn check_writable(&self) -> Result<()> {
         let is_on = |name| self.catalog.globals.get(name) == Some(&Value::Int(1));
+        // A function or a trigger writes as a part of its statement, whoever has defined it.
+        let user = self.programs.statement_user.as_ref().unwrap_or(&self.access);
         let option = match () {
-            () if self.access.caller().is_none() => return Ok(()),
+            () if user.caller().is_none() => return Ok(()),
             () if is_on("super_read_only") => "super-read-only",
-            () if is_on("read_only") && !self.access.may_on_server(&access::CONNECTIONS) => {
-                "read-only"
-            }
+            () if is_on("read_only") && !user.may_on_server(&access::CONNECTIONS) => "read-only",
             () => return self.locks.check_not_frozen(),
         };
         let message = format!(

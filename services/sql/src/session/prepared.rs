@@ -4,7 +4,7 @@ use crate::syntax::Statement;
 use kit::resources::memory::Charge;
 use sql_query::schema::TableName;
 use sql_query::{Plan, Privilege};
-use sql_types::Error;
+use sql_types::{Error, SqlMode};
 use std::ops::Range;
 
 /// The most statements that one session may have prepared.
@@ -17,9 +17,20 @@ pub struct Prepared {
     pub placeholders: Vec<Range<usize>>,
     /// The default database when it was prepared, which it keeps.
     pub database: Option<String>,
+    /// The `sql_mode` then, which decides how its text is read.
+    pub mode: SqlMode,
     pub plan: Option<CachedPlan>,
     pub _charge: Charge,
 }
+
+/// The modes that change what a text means.
+const SYNTAX_MODES: u64 = SqlMode::REAL_AS_FLOAT.0
+    | SqlMode::PIPES_AS_CONCAT.0
+    | SqlMode::ANSI_QUOTES.0
+    | SqlMode::IGNORE_SPACE.0
+    | SqlMode::ANSI.0
+    | SqlMode::NO_BACKSLASH_ESCAPES.0
+    | SqlMode::HIGH_NOT_PRECEDENCE.0;
 
 /// A plan with what it was made for.
 pub struct CachedPlan {
@@ -33,6 +44,11 @@ pub struct CachedPlan {
 impl Prepared {
     pub fn parameter_count(&self) -> usize {
         self.placeholders.len()
+    }
+
+    /// The mode in which it runs while the session has `current`.
+    pub fn mode_under(&self, current: SqlMode) -> SqlMode {
+        SqlMode(current.0 & !SYNTAX_MODES | self.mode.0 & SYNTAX_MODES)
     }
 
     pub fn unknown(name: &str, command: &str) -> Error {

@@ -39,6 +39,8 @@ pub struct Running {
     pub stack: Vec<Arc<StoredProgram>>,
     /// The user who has logged in, while a program runs as another.
     pub login: Option<Access>,
+    /// The user of the statement that runs functions or triggers, while those run as another.
+    pub statement_user: Option<Access>,
     /// The tables that the running statements name.
     pub tables_in_use: Vec<TableId>,
     /// Whether the outermost running statement is a plain SELECT.
@@ -99,6 +101,8 @@ pub struct Entered<'s> {
 struct Outer {
     frame: Option<Frame>,
     access: Option<Access>,
+    /// Whether that user has become the [`Running::statement_user`].
+    is_statement_user: bool,
     database: Option<String>,
     dialect: Dialect,
     stores_result: bool,
@@ -173,7 +177,14 @@ impl<'s> Entered<'s> {
         if let Some(access) = &access {
             session.programs.login.get_or_insert_with(|| access.clone());
         }
+        let is_within = within.is_some() || session.transactions.nested.is_some();
+        let is_statement_user =
+            is_within && access.is_some() && session.programs.statement_user.is_none();
+        if is_statement_user {
+            session.programs.statement_user.clone_from(&access);
+        }
         let outer = Outer {
+            is_statement_user,
             frame: session.programs.frame.replace(frame),
             access,
             database: session.database.replace(program.name.database.clone()),
@@ -245,6 +256,7 @@ impl Drop for Entered<'_> {
         if let Some(access) = outer.access.take() {
             session.access = access;
         }
+        session.programs.statement_user.take_if(|_| outer.is_statement_user);
         if !session.programs.is_running() {
             session.programs.login = None;
         }

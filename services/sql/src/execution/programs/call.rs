@@ -27,7 +27,7 @@ pub async fn run(
     (call, values): (&Call, &[Value]),
     sink: &mut dyn ResultSink,
 ) -> Result<(Done, Vec<Output>)> {
-    let program = find(session, call).await?;
+    let (program, is_strict) = (find(session, call).await?, cx.strict);
     let routine = program.routine().ok_or_else(|| Error::internal("a procedure is no routine"))?;
     check_arguments(session, call, &program, routine)?;
     let (user, mut frame) =
@@ -36,6 +36,7 @@ pub async fn run(
     let passed = pass_arguments(session, cx, (call, values), routine, &mut frame).await;
     let placeholders = session.transactions.end_parts(passed).await?;
     session.engine.statistics.program_runs[Kind::Procedure as usize].add(1);
+    cx.strict = is_strict;
     let mut entered = Entered::new(session, (&program, frame), user, None);
     let result = interpreter::run(&mut entered, cx, sink).await;
     let results = std::mem::take(&mut entered.frame().values);
@@ -134,6 +135,13 @@ fn check_arguments(
             );
             return Err(Error::new(1414, message));
         }
+        // Only a column of NEW has a path of two names.
+        if let (Some(Target::Local(path)), true) = (target, *mode != ParameterMode::In)
+            && path.len() > 1
+            && let Some(table) = session.programs.stack.last().and_then(|it| it.table())
+        {
+            session.access.require(&access::UPDATE, &table)?;
+        }
     }
     Ok(())
 }
@@ -157,7 +165,8 @@ async fn pass_arguments(
         positions.push(next);
         next += own.len();
         if *mode != ParameterMode::Out {
-            let (value, ty) = super::evaluate(session, cx, (argument, &mut None), own).await?;
+            let (value, ty) =
+                super::evaluate(session, cx, (argument, &mut None), own, true).await?;
             cx.strict = cx.mode.is_strict();
             frame.put(at, sql_query::store_local((value, &ty), to, name, cx)?)?;
             cx.strict = false;

@@ -35,7 +35,7 @@ pub async fn signal(
         (Raised::Same, handled) => handled.expect("only RESIGNAL names no condition").clone(),
     };
     for (item, expression) in &signal.items {
-        let (value, _) = super::evaluate(session, cx, (expression, &mut None), &[]).await?;
+        let (value, _) = super::evaluate(session, cx, (expression, &mut None), &[], false).await?;
         set_item(&mut raised.error, item, &value, cx)?;
     }
     if let Some(Stacked { conditions, handled, .. }) = stacked {
@@ -65,7 +65,7 @@ pub async fn get(
     };
     let mut condition = None;
     if let Some(number) = &get.condition {
-        let number = super::evaluate(session, cx, (number, &mut None), &[]).await?.0;
+        let number = super::evaluate(session, cx, (number, &mut None), &[], false).await?.0;
         let at = usize::try_from(number.to_i64(cx)?.saturating_sub(1)).ok();
         condition = at.and_then(|at| conditions.get(at)).filter(|_| !number.is_null());
         if condition.is_none() {

@@ -53,6 +53,8 @@ impl<'a> Machine<'a> {
     /// The context of the next instruction. Time stands still within one statement.
     pub fn context(&self, session: &Session) -> Context {
         let mut cx = session.new_context();
+        // SET NAMES in a body does not change its literals.
+        cx.collation = session.programs.stack.last().map_or(cx.collation, |it| it.collation);
         let has_set_time = session.programs.replaced.contains_key("timestamp");
         if session.transactions.nested.is_some() && !has_set_time {
             cx.now_micros = self.outer.now_micros;
@@ -86,8 +88,11 @@ impl<'a> Machine<'a> {
                     .or_else(|error| frame(session).put(*variable, Value::Null).and(Err(error)))?;
             }
             Op::JumpUnless(condition, to) => {
+                // As in MySQL, a condition is as strict as the statement that runs the program.
+                let is_strict = self.outer.strict && !instruction.compares_operand;
                 let plan = self.plans.cached.entry(at).or_default();
-                let (value, _) = super::evaluate(session, cx, (condition, plan), &[]).await?;
+                let evaluated = super::evaluate(session, cx, (condition, plan), &[], is_strict);
+                let (value, _) = evaluated.await?;
                 if value.truth(cx)? != Some(true) {
                     return Ok(Flow::Jump(*to));
                 }
@@ -114,11 +119,8 @@ impl<'a> Machine<'a> {
         at: usize,
         expression: &sql_query::Statement,
     ) -> Result<(Value, Type)> {
-        session.variables.settings.stores_result = true;
         let plan = self.plans.cached.entry(at).or_default();
-        let value = super::evaluate(session, cx, (expression, plan), &[]).await;
-        session.variables.settings.stores_result = false;
-        value
+        super::evaluate(session, cx, (expression, plan), &[], true).await
     }
 
     fn assign(
@@ -132,6 +134,14 @@ impl<'a> Machine<'a> {
             cx.strict = cx.mode.is_strict();
             return session.set_local(variable, value, &ty, cx);
         }
+        // An ENUM or a SET is compared as its text.
+        let (value, ty) = match value {
+            Value::Enum(_, label) => {
+                let text = Type::varchar(ty.characters() as u32, ty.collation);
+                (Value::Text(label), Type { coercibility: ty.coercibility, ..text })
+            }
+            value => (value, ty),
+        };
         if self.plans.operands.insert(variable, ty.clone()).is_some_and(|before| before != ty) {
             self.plans.cached.clear();
         }
@@ -164,6 +174,10 @@ impl<'a> Machine<'a> {
             Statement::Definition(_) | Statement::Execute { .. } | Statement::Maintain(..) => true,
             _ => false,
         };
+        if matches!(statement, Statement::Execute { .. }) {
+            cx.collation = session.new_context().collation;
+        }
+        cx.strict = self.outer.strict && matches!(statement, Statement::Call(_));
         let result = match statement {
             Statement::Query(query) => {
                 let plan = self.plans.cached.entry(at).or_default();

@@ -60,6 +60,8 @@ async fn follow(
     sink: &mut dyn ResultSink,
 ) -> Result<Option<Value>> {
     let (code, mut at, mut active) = (machine.code, 0, Vec::<Activation>::new());
+    // The value of a RETURN whose warning has started a handler. A later RETURN replaces it.
+    let mut returned = None;
     while let Some(instruction) = code.instructions.get(at) {
         pause(session).await.inspect_err(|error| session.diagnostics.fail(error))?;
         match instruction.op {
@@ -82,7 +84,6 @@ async fn follow(
 
         let handler = match &result {
             Err(error) if is_fatal(session, error) => None,
-            Ok(Flow::Return(_)) => None,
             Ok(_) if keeps || !has_warnings => None,
             _ => activate(session, code, instruction, result.is_err()),
         };
@@ -91,7 +92,10 @@ async fn follow(
             ended.inspect_err(|error| session.diagnostics.fail(error))?;
         }
         at = match (handler, result) {
-            (Some((entry, activation)), _) => {
+            (Some((entry, activation)), result) => {
+                if let Ok(Flow::Return(value)) = result {
+                    returned = Some(value);
+                }
                 active.push(activation);
                 entry
             }
@@ -101,7 +105,7 @@ async fn follow(
             (None, Ok(Flow::Next | Flow::Done(_))) => at + 1,
         };
     }
-    Ok(None)
+    Ok(returned)
 }
 
 /// Lets other tasks run, and KILL end the program.
@@ -132,9 +136,11 @@ async fn record(session: &mut Session, cx: &Context, it: &Instruction, result: &
 }
 
 /// No handler runs after KILL, a lack of memory or a misplaced GET STACKED DIAGNOSTICS, or when a
-/// deadlock has ended the transaction of an enclosing statement.
+/// deadlock or the timeout of a lock has ended an enclosing statement.
 fn is_fatal(session: &Session, error: &Error) -> bool {
-    let ends_statement = error.is_deadlock() && session.transactions.nested.is_some();
+    let is_timeout = error.code == 1205 && error.signal.is_none();
+    let ends_statement =
+        (error.is_deadlock() || is_timeout) && session.transactions.nested.is_some();
     ends_statement
         || error.signal.is_none() && (error.is_interruption() || matches!(error.code, 3004 | 4081))
 }

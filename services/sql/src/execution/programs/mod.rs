@@ -121,16 +121,21 @@ fn routine_user(session: &Session, program: &StoredProgram) -> Result<Option<Acc
     runs_as_definer.then(|| definer(session, program)).transpose()
 }
 
-/// The value and the type of an expression. It leaves FOUND_ROWS() as it is.
+/// The value and the type of an expression. It leaves FOUND_ROWS() as it is. With `is_stored`,
+/// strict mode applies as it does to the value for a column.
 async fn evaluate(
     session: &mut Session,
     cx: &mut Context,
     (expression, plan): (&Statement, &mut Option<crate::session::CachedPlan>),
     parameters: &[Value],
+    is_stored: bool,
 ) -> Result<(Value, Type)> {
     let (found_rows, mut result) =
         (session.diagnostics.found_rows, Collected::with_limit(usize::MAX));
-    Box::pin(query::run(session, cx, expression, plan, parameters, &mut result)).await?;
+    session.variables.settings.stores_result = is_stored;
+    let done = Box::pin(query::run(session, cx, expression, plan, parameters, &mut result)).await;
+    session.variables.settings.stores_result = false;
+    done?;
     session.diagnostics.found_rows = found_rows;
     let value = result.rows.pop().and_then(|mut row| row.pop()).unwrap_or_default();
     Ok((value, result.columns.pop().map_or_else(Type::null, |column| column.ty)))

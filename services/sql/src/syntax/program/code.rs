@@ -31,6 +31,8 @@ pub struct Instruction {
     pub block: Option<usize>,
     /// Where a CONTINUE handler goes on. For the test of a branch or a loop, that is after its end.
     pub resume: usize,
+    /// Whether it is the test of a WHEN against the operand of CASE.
+    pub compares_operand: bool,
 }
 
 pub enum Op {

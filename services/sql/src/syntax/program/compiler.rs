@@ -74,7 +74,8 @@ impl Compiler<'_, '_> {
     /// Adds an instruction, and returns its position.
     pub fn emit(&mut self, op: Op) -> usize {
         let (at, Scope { visible, block, .. }) = (self.here(), &self.scope);
-        let instruction = Instruction { op, visible: *visible, block: *block, resume: at + 1 };
+        let (visible, block, resume) = (*visible, *block, at + 1);
+        let instruction = Instruction { op, visible, block, resume, compares_operand: false };
         self.code.instructions.push(instruction);
         at
     }
@@ -206,6 +207,7 @@ impl Compiler<'_, '_> {
                 text = [b"`", operand.as_bytes(), b"` = (", &text, b")"].concat();
             }
             let test = self.emit(Op::JumpUnless(value_query(&text, self.mode)?, 0));
+            self.code.instructions[test].compares_operand = operand.is_some();
             tests.push(test);
             self.cursor.expect("THEN")?;
             self.statements(&[next, "ELSE", "END"])?;

@@ -306,8 +306,10 @@ fn body(
 /// of `ends`.
 fn expression_before(cursor: &mut Cursor, ends: &[&str]) -> Result<Vec<u8>> {
     let (start, mut depth, mut cases) = (cursor.clone(), 0_usize, 0_usize);
+    // Where an operand must follow, END and DO are the names of variables or columns.
+    let mut expects_operand = true;
     loop {
-        let may_end = depth == 0 && cases == 0 && cursor.position() > start.position();
+        let may_end = depth == 0 && cases == 0 && !expects_operand;
         match cursor.peek() {
             Token::EOF | Token::SemiColon => break,
             Token::Comma | Token::RParen if depth == 0 => break,
@@ -315,10 +317,21 @@ fn expression_before(cursor: &mut Cursor, ends: &[&str]) -> Result<Vec<u8>> {
             Token::LParen => depth += 1,
             Token::RParen => depth -= 1,
             _ if depth == 0 && cursor.sees("CASE") => cases += 1,
-            _ if depth == 0 && cursor.sees("END") => cases = cases.saturating_sub(1),
+            _ if depth == 0 && !expects_operand && cursor.sees("END") => {
+                cases = cases.saturating_sub(1)
+            }
             _ => {}
         }
+        expects_operand = is_operator(cursor);
         cursor.advance();
     }
     Some(cursor.text_since(&start)).filter(|text| !text.is_empty()).ok_or_else(|| cursor.error())
+}
+
+/// Whether an operand must follow the next token.
+fn is_operator(cursor: &Cursor) -> bool {
+    use Token::{Div, Eq, Gt, GtEq, Lt, LtEq, Minus, Mul, Neq, Period, Plus};
+    let words = ["CASE", "WHEN", "THEN", "ELSE", "AND", "OR", "NOT", "BETWEEN"];
+    matches!(cursor.peek(), Eq | Neq | Lt | LtEq | Gt | GtEq | Plus | Minus | Mul | Div | Period)
+        || words.iter().any(|word| cursor.sees(word))
 }

@@ -169,7 +169,8 @@ impl Compiler<'_, '_> {
     fn other_assignment(&mut self, scope: &mut &'static str) -> Result<()> {
         *scope = self.cursor.take_any(SCOPES).unwrap_or(scope);
         let start = self.cursor.clone();
-        let has_scope = start.sees_identifier() && start.peek_at(1) == &Token::Eq;
+        let has_scope =
+            start.sees_identifier() && matches!(start.peek_at(1), Token::Eq | Token::Assignment);
         let mut text = self.cursor.expression()?;
         self.note_names(start.clone())?;
         // SET takes a single word for a text, as in `SET autocommit = OFF`.
@@ -177,7 +178,8 @@ impl Compiler<'_, '_> {
         while last.position() + 2 < self.cursor.position() {
             last.advance();
         }
-        if last.take_token(&Token::Eq) && self.local(&last).is_some() {
+        let assigns = last.take_token(&Token::Eq) || last.take_token(&Token::Assignment);
+        if assigns && self.local(&last).is_some() {
             let value = self.cursor.text_since(&last);
             text = [&last.text_since(&start)[..], b" (", &value, b")"].concat();
         }
