@@ -43,7 +43,7 @@ fn an_interrupted_restore_from_a_backup_continues() {
 
 #[test]
 fn points_are_right_in_unusual_states_of_a_cluster() {
-    succeed(&mut pytest(&["test_points.py"]));
+    succeed(&mut pytest(&["test_points.py", "test_lease.py"]));
 }
 
 #[test]

@@ -130,6 +130,13 @@
 //! together with the message `opened` for the topic orders; the function origin, which returns a
 //! POINT; the user dumper with RELOAD
 //! ```
+//!
+//! `messages` has only this:
+//!
+//! ```text
+//! the compacted topic latest, whose record k=old from SQL is superseded by k=new, so that only its
+//! stamp is left; the committed messages `order 0` to `order 999`, none of which has reached orders
+//! ```
 
 use std::path::Path;
 use std::process::Command;
@@ -158,6 +165,19 @@ fn programs_searches_partitions_roles_and_messages_open_whole() {
     }
     let messages = output_of(&dev, &["topic", "consume", "orders"]);
     assert_eq!(messages, "green tea\nfresh milk\nbrown bread\n");
+}
+
+#[test]
+fn an_emptied_batch_and_undelivered_messages_open_whole() {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/stored/messages.tar.gz");
+    let dev = Dev::start_with(&stored);
+    let sql = |query: &str| output_of(&dev, &["sql", query]);
+    let orders = sql("SELECT CONCAT(COUNT(*), '/', SUM(_value = CONCAT('order ', _offset))) AS n \
+         FROM underpin_topics.orders");
+    assert!(orders.contains("1000/1000"), "{orders}");
+    sql("INSERT INTO underpin_topics.latest (_key, _value) VALUES ('other', 'next')");
+    let latest = sql("SELECT GROUP_CONCAT(_offset, _value) FROM underpin_topics.latest");
+    assert!(latest.ends_with("\n1new,2next\n"), "{latest}");
 }
 
 #[test]
