@@ -6,6 +6,7 @@ import json
 import subprocess
 import sys
 import time
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -70,17 +71,8 @@ def values(sql, topic):
     return b"".join(sql.column(f"SELECT _value FROM underpin_topics.{topic}")).decode()
 
 
-def delete_topic(cluster, sql, topic):
-    """Statements learn of it a moment later."""
-
-    def is_gone():
-        try:
-            sql(f"SELECT 1 FROM underpin_topics.{topic} LIMIT 0")
-        except pymysql.Error as error:
-            return error.args[0] == 1146
-
+def delete_topic(cluster, topic):
     assert cluster.http("DELETE", f"/v1/topics/{topic}")[0] < 300
-    until("the deletion", is_gone)
 
 
 def register(cluster, topic, schema, kind="AVRO"):
@@ -137,7 +129,7 @@ def test_a_trigger_sends_with_the_permissions_of_its_definer(cluster, sql):
     assert clerk.error(send("fired", "x")) == 1142
     clerk(insert + "(5, 'c')", "COMMIT")
     assert values(sql, "fired") == "abc"
-    delete_topic(cluster, sql, "fired")
+    delete_topic(cluster, "fired")
     assert clerk.error(insert + "(6, 'x')") == 1146
     create_topic(cluster, "fired")
     clerk(insert + "(7, 'd')")
@@ -207,11 +199,40 @@ def test_what_a_topic_refuses_fails_only_its_statement(cluster, sql):
 def test_a_topic_that_is_deleted_takes_its_uncommitted_messages_along(cluster, sql):
     create_topic(cluster, "doomed")
     sql("BEGIN", "INSERT INTO shop.t VALUES (1, 'kept')", send("doomed", "x"))
-    delete_topic(cluster, sql, "doomed")
+    delete_topic(cluster, "doomed")
     assert sql.error(send("doomed", "x")) == 1146
     create_topic(cluster, "doomed")
     sql(send("doomed", "a"), "COMMIT")
     assert (values(sql, "doomed"), sql("SELECT v FROM shop.t WHERE id = 1")) == ("a", [("kept",)])
+
+
+def test_a_statement_sees_the_changes_of_a_schema_that_were_acknowledged(cluster, sql):
+    create_topic(cluster, "changing")
+    for default in ["a", "b"]:
+        note = {"name": "note", "type": "string", "default": default}
+        fields = [{"name": "id", "type": "int"}, note]
+        register(cluster, "changing", {"type": "record", "name": "R", "fields": fields})
+        sql("INSERT INTO changing (id) VALUES (1)")
+    assert sql.column("SELECT note FROM changing") == ["a", "b"]
+    assert cluster.http("DELETE", "/subjects/changing-value")[0] == 200
+    assert sql.error("INSERT INTO changing (id) VALUES (1)") == 1054
+
+
+def test_a_read_lock_and_read_only_stop_a_transaction_that_only_sends(cluster, sql):
+    create_topic(cluster, "frozen")
+    other, freeze = Client(cluster), "FLUSH TABLES WITH READ LOCK"
+    for client in [sql, other]:
+        client("SET innodb_lock_wait_timeout = 1, lock_wait_timeout = 1")
+    other(freeze)
+    assert (sql.error(send("frozen", "x")), other.error(send("frozen", "x"))) == (1205, 1223)
+    other("UNLOCK TABLES")
+    sql("XA START 'x'", send("frozen", "a"), "XA END 'x'", "XA PREPARE 'x'")
+    assert other.error(freeze) == 1205
+    sql(send("frozen", "b"), "XA COMMIT 'x'")
+    other("SET GLOBAL super_read_only = ON")
+    assert sql.error(send("frozen", "x")) == 1290
+    other("SET GLOBAL super_read_only = OFF", "SET GLOBAL read_only = OFF")
+    assert values(sql, "frozen") == "ba"
 
 
 def test_delays_apply(cluster, sql):
@@ -268,7 +289,8 @@ def test_the_fields_of_an_avro_schema_are_columns(cluster, sql):
     first = {"type": "record", "name": "Order", "fields": fields}
     number = register(cluster, "avro", first)
     sql("""INSERT INTO avro (id, note, raw, tags) VALUES (1, 'é', x'00fe', '["a"]')""")
-    sql("INSERT INTO avro (id) VALUES (2)", "INSERT INTO avro (_key, _value) VALUES ('k', NULL)")
+    sql("INSERT INTO avro (id, tags) VALUES (2, 'null')")
+    sql("INSERT INTO avro (_key, _value, tags) VALUES ('k', NULL, 'null')")
     for statement in [
         "(note) VALUES ('no id')",
         "(id) VALUES (1 << 40)",
@@ -310,7 +332,8 @@ def test_so_are_those_of_protobuf_and_json_schema(cluster, sql):
     register(cluster, "json", {"type": "object", "properties": properties}, "JSON")
     sql("INSERT INTO json (price, name) VALUES (1.5, 'tea')")
     assert sql.error("INSERT INTO json (price) VALUES (-1)") == 3819
-    assert sql("SELECT price, name FROM json") == [(1.5, "tea")]
+    sql("""INSERT INTO json (_value) SELECT CONCAT(LEFT(_value, 5), '{"price": -1}') FROM json""")
+    assert sql("SELECT price, name FROM json") == [(1.5, "tea"), (-1, None)]
     assert json.loads(read_all(cluster, "json")[0].value()[5:]) == {"price": 1.5, "name": "tea"}
 
 
@@ -378,6 +401,10 @@ def test_a_union_takes_a_number_as_a_double_if_a_float_would_round_it(cluster, s
     schema = avro_record(("g", ["float", "double"]))
     register(cluster, "precise", schema)
     sql("INSERT INTO precise (g) VALUES ('0.1234567890123')")
+    create_topic(cluster, "branches")
+    register(cluster, "branches", avro_record(("u", ["bytes", "float", "string", "int"])))
+    sql("""INSERT INTO branches (u) VALUES ('"a"'), ('3')""")
+    assert sql.column("SELECT u FROM branches") == ['{"string": "a"}', '{"int": 3}']
     [value] = sql.column("SELECT _value FROM precise")
     assert fastavro.schemaless_reader(io.BytesIO(value[5:]), schema) == {"g": 0.1234567890123}
 
@@ -402,6 +429,7 @@ def test_a_protobuf_record_that_consumers_would_not_get_is_refused(cluster, sql)
     for row in [
         "NULL, '[]', '{}', NULL",
         "1, '[{}]', '{}', NULL",
+        """1, '[{"id": 1}, {"id": null}]', '{}', NULL""",
         """1, '[]', '{"k": {}}', NULL""",
         "1, '[]', '{}', 7",
     ]:
@@ -417,14 +445,93 @@ def test_a_value_that_consumers_would_read_as_another_is_refused(cluster, sql):
     schema = avro_record(("at", at), ("price", price), ("f", "float"))
     register(cluster, "logical", schema)
     insert = "INSERT INTO logical (at, price, f) "
-    for row in ["NOW(), '', 0", "CURDATE(), '', 0", "0, 12.34, 0", "0, '', 1e300"]:
+    times = ["NOW()", "CURDATE()", "CAST(CURDATE() AS JSON)", "1 << 60"]
+    prices = ["12.34", "'12'", "CAST(1 AS JSON)", "x'0f4240'"]
+    rows = [f"{it}, x'01', 0" for it in times] + [f"0, {it}, 0" for it in prices]
+    for row in [*rows, "0, x'01', 1e300"]:
         for source in [f"VALUES ({row})", f"SELECT {row}"]:
             assert sql.error(insert + source) == 3819, source
+    assert sql.error("INSERT IGNORE INTO logical (at, price, f) VALUES ('2024-01-02', x'01', 0)")
     sql("SET time_zone = '+00:00'")
     sql(insert + "VALUES (UNIX_TIMESTAMP('2024-01-02 03:04:05.678') * 1000, x'04d2', 1)")
     [value] = sql.column("SELECT _value FROM logical")
     read = fastavro.schemaless_reader(io.BytesIO(value[5:]), schema)
     assert (str(read["at"]), str(read["price"])) == ("2024-01-02 03:04:05.678000+00:00", "12.34")
+
+
+def test_values_within_json_reach_consumers_as_they_are(cluster, sql):
+    create_topic(cluster, "within")
+    key = {"type": "string", "logicalType": "uuid"}
+    inner = avro_record(("x", "double"), ("n", "long"), ("u", ["null", key])) | {"name": "Inner"}
+    schema = avro_record(("o", inner))
+    register(cluster, "within", schema)
+    tiny, own = 9.385958677423489e-21, uuid.uuid4()
+    insert = "INSERT INTO within (o, _headers) VALUES (JSON_OBJECT('x', %r, 'n', %s, 'u', %s), %s)"
+    for text in ["'nope'", f"_binary '{own}'"]:
+        assert sql.error(insert % (tiny, 1, text, "NULL")) == 3819, text
+    sql("CREATE TABLE shop.raw (b BLOB)", "INSERT INTO shop.raw VALUES (x'ff')")
+    headers = "(SELECT JSON_OBJECT('b', b, 'm', 10.50, 'n', 7.000) FROM shop.raw)"
+    sql(insert % (tiny, "9007199254740993.0", f"'{own}'", headers))
+    [message] = read_all(cluster, "within")
+    read = fastavro.schemaless_reader(io.BytesIO(message.value()[5:]), schema)
+    assert read == {"o": {"x": tiny, "n": 9007199254740993, "u": own}}
+    assert dict(message.headers()) == {"b": b"\xff", "m": b"10.50", "n": b"7"}
+
+    create_topic(cluster, "exact")
+    properties = {"s": {"type": "string"}, "x": {"type": "number", "minimum": tiny}}
+    register(cluster, "exact", {"type": "object", "properties": properties}, "JSON")
+    sql.cursor.execute("INSERT INTO exact (s, x) VALUES (%s, %s)", ['1"2\\', tiny])
+    assert sql("SELECT s, x FROM exact") == [('1"2\\', tiny)]
+
+
+def test_defaults_make_a_record_and_are_not_invented_for_another(cluster, sql):
+    create_topic(cluster, "filled")
+    schema = {"type": "record", "name": "R", "fields": [{"name": "n", "type": "int", "default": 5}]}
+    number = register(cluster, "filled", schema)
+    sql("INSERT INTO filled (_key, n) VALUES ('a', DEFAULT)", "INSERT INTO filled SET _key = 'a'")
+    guid = json.loads(cluster.http("GET", "/subjects/filled-value/versions/1")[2])["guid"]
+    header = f"JSON_OBJECT('__value_schema_id', x'01{uuid.UUID(guid).hex}')"
+    sql(f"INSERT INTO filled (_value, _headers) VALUES (x'0e', {header})")
+    other = register(cluster, "unrelated", avro_record(("w", "int")))
+    sql(f"INSERT INTO filled (_value) VALUES (x'00{other:08x}02')")
+    assert sql.column("SELECT n FROM filled") == [5, None, 7, None]
+    assert [warning[1] for warning in sql("SHOW WARNINGS")] == [1366]
+    assert sql("SELECT _value FROM filled LIMIT 1") == [(bytes.fromhex(f"00{number:08x}0a"),)]
+
+
+def test_a_json_schema_has_the_properties_and_defaults_of_its_parts(cluster, sql):
+    topic = "parts" * 20
+    create_topic(cluster, topic)
+    own = {"state": {"$ref": "#/$defs/state", "default": "new"}, "id": {}, "ID": {}}
+    base = {"properties": {"n": {"type": "integer"}}, "required": ["state"]}
+    parts = {"allOf": [{"$ref": "#/$defs/base"}, {"properties": own}]}
+    register(cluster, topic, parts | {"$defs": {"base": base, "state": {"enum": ["new"]}}}, "JSON")
+    assert sql.column(f"DESCRIBE {topic}") == [*OWN_COLUMNS, "n", "state"]
+    sql(f"INSERT INTO {topic} (n) VALUES (1)")
+    [(value, state)] = sql(f"SELECT _value, state FROM {topic}")
+    assert (json.loads(value[5:]), state) == ({"n": 1, "state": "new"}, "new")
+    assert sql.error(f"DESCRIBE shop.{topic}") == 1059
+    for statement in ["TRUNCATE %s", "DROP TABLE IF EXISTS %s", "LOCK TABLES %s READ"]:
+        assert sql.error(statement % "underpin_groups.offsets") == 1044, statement
+
+
+def test_protobuf_shows_zeros_numbers_and_what_its_json_mapping_cannot(cluster, sql):
+    create_topic(cluster, "shown", confluent_value_schema_validation="true")
+    imports = [f'import "google/protobuf/{it}.proto";' for it in ["any", "timestamp"]]
+    fields = "float f = 1; google.protobuf.Any a = 2; google.protobuf.Timestamp t = 3; In i = 4;"
+    inner = "message In { int32 zero = 1; int64 big = 2; }"
+    file = f'syntax = "proto3"; {" ".join(imports)} message M {{ {fields} {inner} }}'
+    number = register(cluster, "shown", file, "PROTOBUF")
+    # 0.1, an Any of the type t/y with the byte 1, 2^42 seconds, and big = 5.
+    record = "0dcdcccc3d" + "12080a03742f79120101" + "1a080880808080808001" + "22021005"
+    sql(f"INSERT INTO shown (_value) VALUES (x'00{number:08x}00{record}')")
+    [(f, *rest)] = sql("SELECT f, a, t, i FROM shown")
+    assert [f, *map(json.loads, rest)] == [
+        0.1,
+        {"@type": "t/y", "value": "AQ=="},
+        {"seconds": 1 << 42, "nanos": 0},
+        {"zero": 0, "big": 5},
+    ]
 
 
 def test_the_group_follows_the_rows_of_its_offsets(cluster, sql):
@@ -450,7 +557,16 @@ def test_the_group_follows_the_rows_of_its_offsets(cluster, sql):
         assert sql.error(f"INSERT INTO offsets VALUES ('g', {row})") == code
     assert cluster.http("DELETE", "/v1/topics/read")[0] < 300
     create_topic(cluster, "read", 2)
-    assert sql.error("UPDATE offsets SET next_offset = 8 WHERE group_id = 'g'") == 3819
+    row = "group_id = 'g' AND topic = 'read' AND partition_id = 1"
+    for statement in [
+        "UPDATE offsets SET next_offset = 8 WHERE group_id = 'g'",
+        f"UPDATE offsets SET next_offset = 1 WHERE {row} AND next_offset <= 0",
+        f"UPDATE offsets SET partition_id = 0 WHERE {row}",
+        "INSERT IGNORE INTO offsets VALUES ('g', 'read', 1, 0)",
+        "INSERT INTO offsets VALUES ('g', 'read', 1, 0) ON DUPLICATE KEY UPDATE topic = topic",
+    ]:
+        assert sql.error(statement) == 3819, statement
+    sql("BEGIN", f"DELETE FROM offsets WHERE {row}", "ROLLBACK")
     sql("REPLACE INTO offsets VALUES ('g', 'read', 1, 1)")
     until("the new topic's copy", lambda: committed(cluster, "g", "read", 2) == [-1001, 1])
 
@@ -501,6 +617,11 @@ def test_the_permissions_of_topics_and_groups_apply(cluster, sql):
         assert [len(sql(f"SELECT 1 FROM {row % it}")) for it in ["other", "unused"]] == [1, 0]
         assert sql.error(f"SELECT 1 FROM {row % 'own'}") == 3572
         app("ROLLBACK")
+
+    # The rows of other groups, through which it looks for the user's own, count as its work.
+    others = ", ".join(f"('other{number}', 'mine', 0, 1)" for number in range(50))
+    sql(f"INSERT INTO offsets VALUES {others}")
+    assert app.examined("SELECT * FROM offsets FOR UPDATE")[1] > 50
 
     # A locking read finds a row that the transaction for which it waits has moved to a new group.
     sql("BEGIN", "UPDATE offsets SET group_id = 'own2' WHERE group_id = 'own'")

@@ -42,6 +42,7 @@ impl Decoder {
     pub async fn decode(&self, record: &[u8]) -> Result<Decoded, DecodeError> {
         let (id, rest) = split_frame(record).map_err(DecodeError::Invalid)?;
         let json = self.0.schema(id).await?.decode_framed(rest);
+        compute::spend(0).map_err(Error::from)?;
         Ok(Decoded { id, json: json.map_err(|why| misfit(id, &why))? })
     }
 
@@ -54,6 +55,7 @@ impl Decoder {
             Some(json) => (json, reader),
             None => (written.decode_framed(rest), id),
         };
+        compute::spend(0).map_err(Error::from)?;
         Ok(Decoded { id: shown_as, json: json.map_err(|why| misfit(id, &why))? })
     }
 
@@ -63,6 +65,17 @@ impl Decoder {
         let checked = self.0.schema(id).await?.validate_framed(rest);
         compute::spend(0).map_err(Error::from)?;
         checked.map(|()| id).map_err(|why| misfit(id, &why))
+    }
+
+    /// The frame that a record lacks if a header names its schema by a GUID or an id.
+    pub async fn frame_of(&self, header: &[u8]) -> Result<Vec<u8>, DecodeError> {
+        let Some((guid, rest)) = header.strip_prefix(&[1]).and_then(<[u8]>::split_first_chunk)
+        else {
+            return split_frame(header).map(|_| header.to_vec()).map_err(DecodeError::Invalid);
+        };
+        let hex = format!("{:032x}", u128::from_be_bytes(*guid));
+        let guid = [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| &hex[part]).join("-");
+        Ok([&[0][..], &self.0.id_of(&guid).await?.to_be_bytes(), rest].concat())
     }
 
     /// The id of the newest version of a subject, if it has one.
@@ -75,9 +88,11 @@ impl Decoder {
         Ok(self.0.schema(id).await?.fields())
     }
 
-    /// The inverse of [`Decoder::decode`].
+    /// The inverse of [`Decoder::decode`]. A top-level field that is absent gets its default.
     pub async fn encode(&self, id: u32, record: &Value) -> Result<Vec<u8>, DecodeError> {
-        let encoded = self.0.schema(id).await?.encode(record, None, Some(id));
+        let schema = self.0.schema(id).await?;
+        let encoded =
+            schema.encode(schema.with_defaults(record).as_ref().unwrap_or(record), None, Some(id));
         compute::spend(0).map_err(Error::from)?;
         encoded.map_err(|why| misfit(id, &why))
     }

@@ -11,6 +11,8 @@ pub struct Field {
     pub kind: FieldKind,
     /// Whether it can be null, as opposed to absent.
     pub is_nullable: bool,
+    /// Whether a reader fails at a record that lacks it, unless it has a default.
+    pub is_required: bool,
     /// What it means if a record lacks it.
     pub default: Option<Value>,
 }
@@ -30,6 +32,8 @@ pub enum FieldKind {
     Text,
     /// Bytes, each as one character of a string.
     Latin1Bytes,
+    /// The same for the unscaled value of a decimal, in two's complement.
+    Decimal,
     /// Bytes in base64.
     Base64Bytes,
     /// Anything else.

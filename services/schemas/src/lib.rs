@@ -30,6 +30,7 @@ pub use converter::{Converter, Encoding};
 pub use decoder::{DecodeError, Decoded, Decoder};
 pub use fields::{Field, FieldKind};
 pub use formats::Import;
+pub use registry::VALUE_SCHEMA_LASTS;
 
 use kit::{Service, Started, Tab};
 

@@ -6,7 +6,7 @@
 
 use futures_util::future::BoxFuture;
 use sql_store::Transaction;
-use sql_types::{Context, Result, Value};
+use sql_types::{Context, Kind, Result, Value};
 
 use crate::schema::Table;
 
@@ -18,8 +18,12 @@ pub const PARTITION: usize = 0;
 pub const OFFSET: usize = 1;
 /// See [`PARTITION`].
 pub const TIMESTAMP: usize = 2;
+/// The position of `next_offset` in the table of offsets, behind the columns of its key.
+pub const NEXT_OFFSET: usize = 3;
 /// The position of the first column that is a field of the topic's schema.
 pub const FIRST_FIELD: usize = 6;
+/// The type of a field that holds a decimal's unscaled value as bytes. No other field has it.
+pub const DECIMAL_FIELD: Kind = Kind::Text;
 
 /// The topics and groups, as one user reaches them.
 pub trait Topics: Send + Sync {
@@ -32,8 +36,8 @@ pub trait Topics: Send + Sync {
         cx: &'a mut Context,
     ) -> BoxFuture<'a, Result<Box<dyn TopicRows>>>;
 
-    /// Sends rows as messages if the transaction commits. A column that the statement has left out
-    /// is `None`.
+    /// Sends rows as messages if the transaction commits. A column that the statement has left out,
+    /// or given as DEFAULT, is `None`. If it names no field of the schema, rows end before those.
     fn produce<'a>(
         &'a self,
         transaction: &'a Transaction,
@@ -44,6 +48,14 @@ pub trait Topics: Send + Sync {
 
     /// Fails unless the user may use the group of a row of the offsets.
     fn authorize_offset(&self, row: &[Value]) -> Result<()>;
+
+    /// Fails if the stored row of the offsets with this row's key belongs to a deleted topic whose
+    /// name a new one has. A consumer that relied on it would skip the new topic's records.
+    fn check_offset<'a>(
+        &'a self,
+        transaction: &'a Transaction,
+        row: &'a [Value],
+    ) -> BoxFuture<'a, Result<()>>;
 
     /// Checks the change of a row of the offsets, and passes it on if the transaction commits.
     fn change_offset<'a>(

@@ -12,11 +12,15 @@ use crate::layout::{BUCKET, CURSORS, MESSAGES, QUEUES_ENABLED};
 use crate::manager::Manager;
 use bytes::Bytes;
 use handle::db::{Database, Error, Range, Transaction};
+use kit::backup::{Row, Snapshot};
+use kit::cli::report::Failed;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// No other key of a transaction may begin with this.
 const PREFIX: &[u8] = b"\0queue/";
+/// How many messages of a backup's snapshot are read at first.
+const FIRST_SAVED: usize = 256;
 
 /// The place of a message in its queue. The default lies before all messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,6 +81,38 @@ impl Queue {
     pub async fn with_cursors(db: &Database) -> Result<Vec<Bytes>, Error> {
         let rows = db.range(&BUCKET, &Range::prefix(vec![CURSORS])).await?;
         Ok(rows.into_iter().map(|(key, _)| key.slice(1..)).collect())
+    }
+
+    /// The queues of a backup's snapshot whose names begin with a prefix, and that have a cursor and
+    /// messages behind it. `last` tells the position of a decoded cursor.
+    pub fn behind_in<C>(
+        snapshot: &mut dyn Snapshot,
+        prefix: &[u8],
+        decode: impl Fn(Bytes) -> Result<C, Failed>,
+        last: impl Fn(&C) -> Position,
+    ) -> Result<Vec<(Bytes, C)>, Failed> {
+        let (first, mut behind) = (snapshot.scan(&BUCKET, &[MESSAGES], FIRST_SAVED)?, Vec::new());
+        if first.is_empty() {
+            return Ok(behind);
+        }
+        for (key, cursor) in
+            snapshot.scan(&BUCKET, &[&[CURSORS][..], prefix].concat(), usize::MAX)?
+        {
+            let (name, cursor) = (key.slice(1..), decode(cursor)?);
+            let passed = stored_key(&name, last(&cursor));
+            let own = &passed[..passed.len() - size_of::<[u64; 3]>()];
+            let is_later = |row: &Row| row.0.starts_with(own) && row.0 > passed;
+            // Messages before the cursor stay until their reader has removed them.
+            let (mut has_later, mut limit) = (first.iter().any(is_later), FIRST_SAVED);
+            let mut has_all = first.len() < limit;
+            while !has_later && !has_all {
+                let rows = snapshot.scan(&BUCKET, own, limit)?;
+                (has_later, has_all) = (rows.iter().any(is_later), rows.len() < limit);
+                limit *= 4;
+            }
+            behind.extend(has_later.then_some((name, cursor)));
+        }
+        Ok(behind)
     }
 
     /// The first messages after a position, up to a timestamp that has been published.

@@ -197,6 +197,9 @@ pub async fn open_tables(
             return Box::pin(await_defaults(session, table)).await.map(|()| false);
         }
     }
+    if stored().any(|(table, written)| *written && matches!(table.kind, TableKind::Topic { .. })) {
+        locks::lock_sender(session, &scope.txn).await?;
+    }
     if writes {
         session.locks.fence(&scope.txn);
     }

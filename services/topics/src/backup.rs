@@ -5,11 +5,13 @@
 //! | `cut` | which records belong to a snapshot |
 //! | `export` | saving them, and continuing where an archive's last point has ended |
 //! | `compacted` | compaction that overtakes a backup |
+//! | `deleted_messages` | queued messages of SQL whose batches were deleted before the copy |
 //! | `stale_keys` | deleted keys that a merge cannot remove |
 //! | `extract` | restoring one topic under a new name |
 
 mod compacted;
 mod cut;
+mod deleted_messages;
 mod export;
 mod extract;
 mod stale_keys;
@@ -18,6 +20,7 @@ mod tests;
 
 pub use extract::EXTRACT;
 
+use crate::commits::Deleted;
 use crate::{groups, held, queue};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, base64};
@@ -31,6 +34,9 @@ use std::time::{Duration, Instant};
 
 /// For how long a request is repeated while nodes are unavailable.
 const RETRY_MAX: Duration = Duration::from_secs(60);
+/// In a block, this stands in place of an offset before the deleted messages. No batch can have it,
+/// so the restore of an earlier version fails and does not ignore them.
+const DELETED_TAG: u64 = u64::MAX;
 
 pub const BACKUP: Backup = Backup {
     flag: "without-records",
@@ -66,6 +72,8 @@ struct Page {
     next: u64,
     /// Each with its offset.
     batches: Vec<(u64, Bytes)>,
+    /// A page that has these follows all others of its partition, and has no batches.
+    deleted: Option<Deleted>,
 }
 
 #[derive(Default)]
@@ -79,7 +87,10 @@ impl Restorer for Import {
     /// skipped.
     fn store(&mut self, session: &dyn Session, block: Bytes) -> Result<(), Failed> {
         let page = Page::decode(block).map_err(malformed)?;
-        let Page { topic, id, partition, start, next, batches } = &page;
+        let Page { topic, id, partition, start, next, batches, deleted } = &page;
+        if let Some(deleted) = deleted {
+            return deleted_messages::restore(session, &page, deleted);
+        }
         let batches = batches.iter().map(|(offset, bytes)| json!([offset, base64::encode(bytes)]));
         let body =
             json!({"id": id, "start": start, "next": next, "batches": Value::from_iter(batches)});
@@ -150,6 +161,10 @@ impl Page {
             out.u64(*offset);
             out.blob(bytes);
         }
+        if let Some(deleted) = self.deleted {
+            out.u64(DELETED_TAG);
+            out.blob(&deleted.encode());
+        }
         out.finish()
     }
 
@@ -162,7 +177,10 @@ impl Page {
         while from.left() > 0 {
             batches.push((from.u64()?, from.blob()?));
         }
-        Ok(Page { topic, id, partition, start, next, batches })
+        let deleted = batches.pop_if(|(offset, _)| *offset == DELETED_TAG);
+        let deleted = deleted.map(|(_, row)| Deleted::decode(row)).transpose();
+        let deleted = deleted.map_err(|_| DecodeError::Invalid("count of deleted messages"))?;
+        Ok(Page { topic, id, partition, start, next, batches, deleted })
     }
 
     /// The cluster's page at an offset with the whole answer, unless the partition does not exist.
@@ -190,6 +208,7 @@ impl Page {
             start: answer["start"].as_u64()?,
             next: answer["next"].as_u64()?,
             batches: answer["batches"].as_array()?.iter().map(batch).collect::<Option<_>>()?,
+            deleted: None,
         })
     }
 }
@@ -201,6 +220,10 @@ fn list(session: &dyn Session) -> Result<Vec<Value>, Failed> {
 
 fn path(topic: &str, partition: u32) -> String {
     format!("/v1/topics/{}/partitions/{partition}/batches", escape(topic))
+}
+
+fn sql_messages_path(topic: &str, partition: u32) -> String {
+    format!("/v1/topics/{}/partitions/{partition}/sql-messages", escape(topic))
 }
 
 /// The answer, or `None` if the topic or the partition does not exist.

@@ -7,6 +7,7 @@
 //! | `deleted/ID` | when a topic was deleted, until its logs and offsets are certainly gone |
 //! | `former/NAME` | nothing; for a week after a deletion, it shows that the name has been in use |
 //! | `sequence/ID…` | where [an older producer](crate::sequences) has begun in a topic |
+//! | `sent/ID…` | [messages of SQL](crate::commits::deleted) that a topic has had and deleted |
 //! | `changed` | a random number that each change or deletion replaces, to empty the nodes' caches |
 //!
 //! A topic's row is written first and its logs follow. The row says *pending* until they match it,
@@ -223,8 +224,8 @@ impl Catalog {
         topic.ok_or_else(|| Error::NoSuchTopic(name.into()))
     }
 
-    /// A topic with every change that [`Topics::update`](crate::Topics::update) has finished. A
-    /// deletion may take a moment to show. Use it for each message.
+    /// A topic with every change that [`Topics::update`](crate::Topics::update) or
+    /// [`Catalog::delete`] has finished. Use it for each message.
     pub async fn cached(&self, name: &str) -> Result<Arc<Topic>> {
         let changed = self.last_change().await?;
         let known = self.cache().by_name.get(name).cloned();
@@ -365,7 +366,8 @@ impl Catalog {
         self.provision(name).await
     }
 
-    /// Deletes a topic with its records. With an `id`, only the topic that has it.
+    /// Deletes a topic with its records, and returns when no node has it in its cache. With an `id`,
+    /// only the topic that has it.
     pub async fn delete(&self, name: &str, id: Option<u128>) -> Result<Topic> {
         let now_ms = self.db.time().await?.as_millis() as u64;
         let delete = |txn: db::Transaction| async move {
@@ -393,8 +395,10 @@ impl Catalog {
         };
         self.remember(name, None, None);
         self.cache().all = None;
-        self.db.delete_logs(topic.id).await?;
-        Ok(topic)
+        let noticed_at = self.db.now() + CHANGES_NOTICED;
+        let deleted = self.db.delete_logs(topic.id).await;
+        self.db.sleep(noticed_at.saturating_sub(self.db.now())).await;
+        Ok(deleted.map(|()| topic)?)
     }
 
     /// Makes a topic's logs match its row. If the row changes meanwhile, it starts again.
@@ -486,7 +490,9 @@ impl Catalog {
     /// again, and then forgets the topic.
     pub(crate) async fn purge(&self, id: u128) -> Result<()> {
         self.db.delete_logs(id).await?;
-        self.db.delete_range(&TOPICS, &Range::prefix(id_key("sequence", id))).await?;
+        for kind in ["sequence", "sent"] {
+            self.db.delete_range(&TOPICS, &Range::prefix(id_key(kind, id))).await?;
+        }
         Ok(self.db.delete(&TOPICS, id_key("deleted", id)).await?)
     }
 

@@ -9,29 +9,31 @@
 //! stamp is kept by backups. A backup leaves out the batches whose commits its snapshot lacks, and a
 //! restored cluster reads from the stamps which of its queued messages the partition already has.
 //! So compaction keeps the last stamp of a partition, even if none of its records remain.
-//! Retention does not, so a backup checks that it has the stamps which the [`queued`] messages need.
+//! Retention and DeleteRecords do not, so a row may have to stand in for it.
+//!
+//! | file | what it is about |
+//! | --- | --- |
+//! | `queue` | the name of a partition's queue, and its cursor |
+//! | `deleted` | what stands in for the stamps of deleted batches |
+
+pub(crate) mod deleted;
+mod queue;
+
+pub use deleted::{Deleted, deleted_stamp};
+pub use queue::{Cursor, cursor_before, log_of_queue, queue_name, queued};
 
 use crate::held::rows::{self, Timer};
 use crate::held::{self, State, Waiting};
 use crate::quota::{self, Stored};
 use crate::records::{Batch, Compression, Producer};
-use crate::{Partition, Record, Result, TopicType, Topics};
-use base::Bytes;
-use base::codec::{DecodeError, Reader};
-use handle::db::log::{self, Appended, Content, LogId, Read};
-use handle::db::{Bucket, Transaction};
-use kit::backup::{Row, Snapshot};
-use kit::cli::report::{Exit, Failed};
-use std::collections::BTreeMap;
+use crate::{Error, Partition, Record, Result, TopicType, Topics};
+use deleted::Stamped;
+use handle::db::Transaction;
+use handle::db::log::{self, Appended, Content, Read, Rejection};
 use std::ops::Range;
 
 /// The producer ids that are stamps. Kafka's ids count from 0, and those of other services lie above.
 pub(crate) const STAMPS: Range<u64> = 1 << 61..1 << 62;
-/// The bucket of SQL. A partition's queue is named `p` and the key of its log. Its cursor is the row
-/// `o` name, and its messages are the rows `m` length, name, position.
-pub(crate) const QUEUES: Bucket = Bucket::system("_sql");
-/// How many queued messages a backup reads at first.
-const FIRST_MESSAGES: usize = 256;
 
 /// Which messages of SQL a batch has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,21 +102,7 @@ pub async fn visit_stamps(
     from: u64,
     visit: &mut (dyn FnMut(Stamp, u32) + Send),
 ) -> Result<()> {
-    let bounds = of.bounds().await?;
-    let mut offset = from.max(bounds.start);
-    while offset < bounds.end {
-        let found =
-            of.read_with_emptied(Read { offset, bytes_max: 1 << 20, ..Read::default() }).await?;
-        for stored in found.batches {
-            if let Content::Records(body) = stored.content
-                && let Some(stamp) = Stamp::of(&Batch::parse(body)?)
-            {
-                visit(stamp, stored.count);
-            }
-        }
-        offset = found.next.max(offset + 1);
-    }
-    Ok(())
+    visit_stamped(of, from..u64::MAX, &mut |batch| visit(batch.stamp, batch.count)).await
 }
 
 /// Stores an admitted message as a delayed one, as part of a transaction. Messages that are due at
@@ -141,42 +129,31 @@ pub fn resumption(timestamp: u64) -> kit::backup::Producer {
     kit::backup::Producer::Resuming { id, sequences: Default::default() }
 }
 
-/// The partitions for which a snapshot has messages behind their queue's cursor. Each comes with the
-/// offset from which it may have those. A queue without a cursor has sent nothing.
-pub fn queued(snapshot: &mut dyn Snapshot) -> std::result::Result<BTreeMap<LogId, u64>, Failed> {
-    let (first, mut offsets) = (snapshot.scan(&QUEUES, b"m", FIRST_MESSAGES)?, BTreeMap::new());
-    if first.is_empty() {
-        return Ok(offsets);
-    }
-    for (key, cursor) in snapshot.scan(&QUEUES, b"op", usize::MAX)? {
-        let Some(log) = LogId::of_key(&key[2..]) else { continue };
-        let (position, offset) = decode_cursor(cursor)
-            .map_err(|why| Failed::new(Exit::No, format!("the cursor of a queue of SQL: {why}")))?;
-        let mut prefix = vec![b'm', key.len() as u8 - 1];
-        prefix.extend_from_slice(&key[1..]);
-        let released = [&prefix[..], &position[..]].concat();
-        let is_later = |row: &Row| row.0.starts_with(&prefix) && row.0[..] > released[..];
-        // Messages before the cursor stay until the worker has removed them.
-        let (mut has_later, mut limit) = (first.iter().any(is_later), FIRST_MESSAGES);
-        let mut has_all = first.len() < limit;
-        while !has_later && !has_all {
-            let rows = snapshot.scan(&QUEUES, &prefix, limit)?;
-            (has_later, has_all) = (rows.iter().any(is_later), rows.len() < limit);
-            limit *= 4;
+/// Shows each batch with a stamp that has some of these offsets.
+async fn visit_stamped(
+    of: &Partition,
+    offsets: Range<u64>,
+    visit: &mut (dyn FnMut(Stamped) + Send),
+) -> Result<()> {
+    let bounds = of.bounds().await?;
+    let (mut offset, end) = (offsets.start.max(bounds.start), offsets.end.min(bounds.end));
+    while offset < end {
+        let read = Read { offset, bytes_max: 1 << 20, ..Read::default() };
+        let found = match of.read_with_emptied(read).await {
+            Err(Error::Rejected(Rejection::OutOfRange(now))) if offset < now.start => {
+                offset = now.start;
+                continue;
+            }
+            found => found?,
+        };
+        for stored in found.batches.into_iter().filter(|stored| stored.offset < offsets.end) {
+            if let Content::Records(body) = stored.content
+                && let Some(stamp) = Stamp::of(&Batch::parse(body)?)
+            {
+                visit(Stamped { offset: stored.offset, stamp, count: stored.count });
+            }
         }
-        offsets.extend(has_later.then_some((log, offset)));
+        offset = found.next.max(offset + 1);
     }
-    Ok(offsets)
-}
-
-/// The position of a cursor as the keys of messages have it, and its offset.
-fn decode_cursor(row: Bytes) -> std::result::Result<(Vec<u8>, u64), DecodeError> {
-    let mut from = Reader::new(row);
-    let format = from.u8()?;
-    if format != 1 {
-        return Err(DecodeError::unknown("format", format));
-    }
-    let position = [from.varint()?, from.varint()?, from.varint()?].map(u64::to_be_bytes);
-    let (_released, offset) = (from.varint()?, from.varint()?);
-    Ok((position.as_flattened().to_vec(), offset))
+    Ok(())
 }

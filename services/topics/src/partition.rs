@@ -1,6 +1,6 @@
 //! Writing and reading one partition.
 
-use crate::commits::Stamp;
+use crate::commits::{Stamp, deleted};
 use crate::quota::{self, Stored};
 use crate::records::{Batch, BatchError, Compression, DECOMPRESSED_BYTES_MAX, Record};
 use crate::{Error, Result, Topic, Topics, sequences, timestamps, validation};
@@ -196,6 +196,7 @@ impl Partition {
         if topic.config.is_compacted() && !topic.config.deletes() {
             return Err(Error::OnlyCompacted(topic.name.clone()));
         }
+        Box::pin(deleted::keep_stamp(self.topics.database(), self, offset)).await?;
         self.ask(|| self.log.delete_before(offset)).await
     }
 

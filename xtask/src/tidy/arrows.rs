@@ -42,7 +42,8 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("thrift", &[]),
     ("rpc", &["base", "wire", "handle", "resp-client", "kit", "thrift"]),
     ("schemas", &["base", "handle", "kit", "thrift", "sim"]),
-    ("topics", &["base", "handle", "kit", "schemas", "sim"]),
+    ("sql-store", &["base", "handle", "kit", "sim"]),
+    ("topics", &["base", "handle", "kit", "schemas", "sql-store", "sim"]),
     ("kafka", &["base", "handle", "kit", "topics", "sim"]),
     ("rocketmq", &["base", "handle", "kit", "topics", "sim"]),
     ("chunks", &["base", "handle", "resources", "sim"]),
@@ -50,7 +51,6 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("fs", &["base", "kit"]),
     ("jobs", &["base", "handle", "kit", "fs", "sim"]),
     ("sql-types", &["base", "resources"]),
-    ("sql-store", &["base", "handle", "kit", "sim"]),
     ("sql-query", &["resources", "kit", "sql-types", "sql-store"]),
     (
         "sql-topics",

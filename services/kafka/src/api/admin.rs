@@ -120,14 +120,17 @@ pub(super) fn named_twice() -> Refusal {
 
 pub async fn delete_topics(call: &Call, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let named = request.names.into_iter().map(|name| TopicToDelete { name: Some(name), id: 0 });
-    let mut topics = Vec::new();
-    for TopicToDelete { name, id } in request.topics.into_iter().chain(named) {
-        topics.push(match delete(call, name.as_deref().unwrap_or_default(), id).await {
-            Ok(topic) => DeletedTopic { name: Some(topic.name), id: topic.id, ..default() },
-            Err(Refusal { error, message }) => DeletedTopic { name, id, error, message },
-        });
-    }
-    DeleteTopicsResponse { topics, throttle_ms: 0 }
+    // Each deletion waits until the nodes' caches have lost its topic.
+    let work = request.topics.into_iter().chain(named).map(|TopicToDelete { name, id }| {
+        let delete = async move {
+            match delete(call, name.as_deref().unwrap_or_default(), id).await {
+                Ok(topic) => DeletedTopic { name: Some(topic.name), id: topic.id, ..default() },
+                Err(Refusal { error, message }) => DeletedTopic { name, id, error, message },
+            }
+        };
+        delete.boxed()
+    });
+    DeleteTopicsResponse { topics: all(work).await, throttle_ms: 0 }
 }
 
 async fn delete(call: &Call, name: &str, id: u128) -> Result<Topic, Refusal> {

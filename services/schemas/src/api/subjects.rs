@@ -36,10 +36,15 @@ pub async fn versions(call: Call) -> Result<Reply> {
 
 pub async fn register(call: Call) -> Result<Reply> {
     let (subject, node) = (call.subject(&WRITE)?, &call.node);
-    let result = node.registry.register(subject, &call.draft()?).await;
+    let draft = call.draft()?;
+    let result = node.registry.register(subject, &draft).await;
     node.incompatible.add(result.as_ref().is_err_and(|it| it.code == Code::Incompatible).into());
     let (version, is_new) = result?;
     node.added.add(is_new.into());
+    // An import sends thousands of versions one after the other.
+    if is_new && draft.id.is_none() {
+        node.registry.await_caches(subject).await;
+    }
     Ok(Reply(json!({"id": version.id, "guid": version.guid, "version": version.version})))
 }
 
@@ -66,6 +71,7 @@ pub async fn referrers(call: Call) -> Result<Reply> {
 pub async fn delete(call: Call) -> Result<Reply> {
     let (subject, version) = (call.subject(&DELETE)?, call.version()?);
     let numbers = call.node.registry.delete(subject, version, call.flag("permanent")).await?;
+    call.node.registry.await_caches(subject).await;
     Ok(Reply(if version.is_some() { json!(numbers.first()) } else { json!(numbers) }))
 }
 

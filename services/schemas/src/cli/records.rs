@@ -2,7 +2,7 @@
 
 use super::{items, path, read, read_text, usage};
 use crate::converter::{Converter, Encoding};
-use crate::formats::{Import, Schema, split_frame};
+use crate::formats::{Import, Schema, exact, split_frame};
 use crate::registry::IMPORTS_MAX;
 use kit::cli::Remote;
 use kit::cli::report::{self, Failed};
@@ -77,7 +77,7 @@ impl Conversion {
     }
 
     fn record(&self) -> Result<Value, Failed> {
-        let record = serde_json::from_str(&read_text(&self.input)?);
+        let record = exact::parse(read_text(&self.input)?.as_bytes());
         record.map_err(|why| usage(format!("the input is not one JSON value: {why}")))
     }
 

@@ -2,6 +2,7 @@
 //! only to the texts that its caller passes in, never to a file or a URL.
 
 mod avro;
+pub mod exact;
 mod footprint;
 mod json;
 mod position;
@@ -100,8 +101,14 @@ impl Schema {
         match self {
             Schema::Avro(schema) => schema.fields(),
             Schema::Protobuf(schema) => schema.fields(),
-            Schema::Json(schema) => schema.fields(),
+            Schema::Json(schema) => schema.fields().to_vec(),
         }
+    }
+
+    /// A record of JSON Schema with the defaults that it lacks. The other formats have rules for that.
+    pub fn with_defaults(&self, record: &Value) -> Option<Value> {
+        let Schema::Json(schema) = self else { return None };
+        schema.with_defaults(record)
     }
 
     /// The text that clients get.
@@ -211,6 +218,11 @@ impl Schema {
                 avro::decode_as(reader, own, bytes)
             }
             (Schema::Protobuf(own), Schema::Protobuf(reader)) => own.decode_as(reader, bytes),
+            // Consumers need not validate, and validators differ in patterns and between drafts.
+            (Schema::Json(_), Schema::Json(_)) => position::parse(bytes).and_then(|record| {
+                let why = format!("got {}, expected an object", excerpt(&record));
+                if record.is_object() { Ok(record) } else { Err(why) }
+            }),
             _ if self.format() == reader.format() => self.decode_framed(bytes),
             _ => return None,
         })
@@ -260,6 +272,11 @@ const SPECIAL_FLOATS: [(&str, f64); 3] =
 
 fn float(value: &Value) -> Option<f64> {
     value.as_f64().or_else(|| Some(SPECIAL_FLOATS.iter().find(|(name, _)| value == name)?.1))
+}
+
+/// By way of its shortest text, so that 0.1 does not become 0.10000000149.
+fn short_number(float: f32) -> Value {
+    number(float.to_string().parse().unwrap_or(0.0))
 }
 
 fn number(float: f64) -> Value {

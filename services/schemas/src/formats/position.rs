@@ -40,11 +40,19 @@ impl Fault {
 }
 
 pub fn parse(text: &[u8]) -> Result<Value, String> {
-    serde_json::from_slice(text).map_err(|error| {
-        let (message, line, column) = (error.to_string(), error.line(), error.column());
-        let what = message.rsplit_once(" at line ").map_or(&*message, |(what, _)| what);
-        format!("line {line}, column {column}: this is not JSON: {what}")
-    })
+    super::exact::parse(text).map_err(|error| not_json(&error))
+}
+
+/// The same for the normal forms of schemas, whose hashes are stored. A number with more than 15
+/// digits can be off by one unit in the last place.
+pub fn parse_for_hash(text: &[u8]) -> Result<Value, String> {
+    serde_json::from_slice(text).map_err(|error| not_json(&error))
+}
+
+fn not_json(error: &serde_json::Error) -> String {
+    let (message, line, column) = (error.to_string(), error.line(), error.column());
+    let what = message.rsplit_once(" at line ").map_or(&*message, |(what, _)| what);
+    format!("line {line}, column {column}: this is not JSON: {what}")
 }
 
 /// Valid JSON without white space, or indented. Keys keep their order and numbers their digits.

@@ -114,6 +114,9 @@ fn spelling_does_not_make_another_schema() {
     };
     assert_eq!(nested("", "F"), nested(r#""namespace":"n","#, "n.F"));
     let proto = |text| parse(Protobuf, text).canonical();
+    // Earlier releases have stored the hash of this text, whose last digit is off.
+    let long = parse(Json, r#"{"minimum": 9.385958677423489e-21}"#);
+    assert_eq!(long.canonical(), r#"{"minimum":9.385958677423487e-21}"#);
     assert_eq!(
         proto("message M { optional M a = 1; optional int32 b = 2; }"),
         proto("message M { optional int32 b = 2; /* c */ optional .M a = 1; }"),
@@ -205,6 +208,20 @@ fn the_footprint_of_a_schema_includes_the_names_that_it_repeats() {
         Schema::parse_within(format, &text, &[], &mut size).unwrap();
         assert!(size.bytes() > text.len() * PARSED_BYTES + 100 * name.len(), "{format:?}");
     }
+}
+
+#[test]
+fn checking_a_protobuf_record_costs_no_more_for_fields_that_it_lacks() {
+    let work = |count: u32| {
+        let fields =
+            String::from_iter((2..count).map(|it| format!("optional int32 f{it} = {it};")));
+        let schema = parse(Protobuf, &format!("message M {{ repeated M parts = 1; {fields} }}"));
+        let (record, before) = (json!({"parts": vec![json!({}); 10_000]}), compute::spent());
+        schema.encode(&record, None, None).unwrap();
+        compute::spent().wrapping_sub(before)
+    };
+    let (narrow, wide) = (work(3), work(500));
+    assert!(narrow > 10_000 && wide < 2 * narrow, "{narrow} and {wide}");
 }
 
 #[test]

@@ -19,7 +19,11 @@ use handle::db::{Database, Range, Transaction};
 pub(crate) use rows::BUCKET;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
+/// For so long, a node may go on using what it has read as the newest version of a subject
+/// `TOPIC-value`. A client's change of such a subject is acknowledged only after this time.
+pub const VALUE_SCHEMA_LASTS: Duration = Duration::from_millis(150);
 /// How many schemas, and how much text, one schema may refer to directly and indirectly.
 pub const IMPORTS_MAX: usize = 200;
 const IMPORT_BYTES_MAX: usize = 8 << 20;
@@ -50,6 +54,13 @@ impl Registry {
     /// A subject, which has no versions if it does not exist.
     pub async fn subject(&self, name: &str) -> Result<Subject> {
         self.db.transact(|txn| async move { Subject::read(&txn, name).await }).await
+    }
+
+    /// Waits until every node uses a subject as it is now.
+    pub async fn await_caches(&self, subject: &str) {
+        if subject.ends_with("-value") {
+            self.db.sleep(VALUE_SCHEMA_LASTS).await;
+        }
     }
 
     /// The subjects with a prefix, in order.

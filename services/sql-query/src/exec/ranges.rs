@@ -15,7 +15,7 @@ use crate::expr::Expr;
 use crate::layout::{Layout, PRIMARY, Part};
 use crate::plan::{Bound, Choice, Lock, Probe, Scan};
 use crate::schema::TableKind;
-use crate::topics::MAY_USE_GROUP;
+use crate::topics::{MAY_USE_GROUP, NEXT_OFFSET};
 
 /// Lists for several parts of an index are not combined into more keys than this.
 const COMBINATIONS_MAX: usize = 10_000;
@@ -69,9 +69,35 @@ pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
     });
     let locks = scan.lock.is_some() || run.transaction.isolation() == Isolation::Serializable;
     if locks && scan.layout.table.kind == TableKind::Offsets {
+        Box::pin(check_compared_offsets(scan, &spans, run)).await?;
         return Box::pin(within_own_groups(scan, spans, run)).await;
     }
     Ok(spans)
+}
+
+/// A consumer takes an UPDATE that matches no row as a sign that its record has been handled. So a
+/// condition on the offsets of a named group and topic fails if those are of an earlier topic.
+async fn check_compared_offsets(scan: &Scan, spans: &[Span], run: &mut Run<'_>) -> Result<()> {
+    let compares = |filter: &Expr| filter.reads(|slot| slot == scan.first + NEXT_OFFSET);
+    if !scan.filter.as_ref().is_some_and(compares)
+        || scan.probes.iter().any(|it| it.equal.len() < 2)
+    {
+        return Ok(());
+    }
+    for span in spans {
+        let mut rows = run.transaction.scan(span.range.clone(), Direction::Forward, View::Newest);
+        while let page = rows.next_page().await.map_err(store_error)?
+            && !page.is_empty()
+        {
+            for (key, data) in page {
+                run.pause().await?;
+                Found::new(scan, PRIMARY, key, data)?.load(scan, run)?;
+                let row = run.slots[scan.first..=scan.first + NEXT_OFFSET].to_vec();
+                run.session.topics()?.check_offset(run.transaction, &row).await?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Cuts the spans of the offsets down to the groups that the user may use, so that it locks neither
@@ -81,41 +107,76 @@ async fn within_own_groups(scan: &Scan, spans: Vec<Span>, run: &mut Run<'_>) -> 
     if may_use_group(&Value::Text(String::from("*").into()), run).await? {
         return Ok(spans);
     }
-    let mut prefixes = BTreeSet::new();
+    let mut own = OwnGroups::default();
     if let Some(groups) = named_groups(scan, run).await? {
-        add_own_groups(scan, groups, &mut prefixes, run).await?;
-        return Ok(within_prefixes(&spans, &prefixes));
+        for group in groups {
+            own.add(scan, &group, run).await?;
+        }
+        return Ok(within_prefixes(&spans, &own.prefixes));
     }
     // A plain query gets here only under SERIALIZABLE.
     let locking = Locking::new(scan.lock.unwrap_or(Lock::SHARED), run).filter(|it| it.gaps);
     loop {
-        let (known, groups) = (prefixes.len(), stored_groups(scan, &spans, run).await?);
-        add_own_groups(scan, groups, &mut prefixes, run).await?;
-        let own = within_prefixes(&spans, &prefixes);
-        let Some(Locking { mode, wait, .. }) = locking.filter(|_| prefixes.len() > known) else {
-            return Ok(own);
+        let known = own.prefixes.len();
+        own.add_stored(scan, &spans, run).await?;
+        let (within, has_new) =
+            (within_prefixes(&spans, &own.prefixes), own.prefixes.len() > known);
+        let Some(Locking { mode, wait, .. }) = locking.filter(|_| has_new) else {
+            return Ok(within);
         };
         // A transaction that holds one of these locks may add a group, so they are listed again.
-        for span in own {
+        for span in within {
+            run.pause().await?;
             run.transaction.lock_range(span.range, mode, wait).await.map_err(store_error)?;
         }
     }
 }
 
-/// Adds the key prefixes of those groups that the user may use.
-async fn add_own_groups(
-    scan: &Scan,
-    groups: Vec<Value>,
-    prefixes: &mut BTreeSet<Vec<u8>>,
-    run: &mut Run<'_>,
-) -> Result<()> {
-    let index = &scan.layout.indexes[PRIMARY];
-    for group in groups {
-        if may_use_group(&group, run).await? {
-            prefixes.insert(extend(&scan.layout, &index.prefix, index.parts[0], &group));
+/// The key prefixes of groups that the user may use.
+#[derive(Default)]
+struct OwnGroups {
+    prefixes: BTreeSet<Vec<u8>>,
+    bytes: SpanBytes,
+}
+
+impl OwnGroups {
+    async fn add(&mut self, scan: &Scan, group: &Value, run: &mut Run<'_>) -> Result<()> {
+        run.pause().await?;
+        if may_use_group(group, run).await? {
+            let index = &scan.layout.indexes[PRIMARY];
+            let prefix = extend(&scan.layout, &index.prefix, index.parts[0], group);
+            if !self.prefixes.contains(&prefix) {
+                self.bytes.add(&prefix)?;
+                self.prefixes.insert(prefix);
+            }
         }
+        Ok(())
     }
-    Ok(())
+
+    /// Adds those that have rows in some spans of the offsets. Each row counts as examined.
+    async fn add_stored(&mut self, scan: &Scan, spans: &[Span], run: &mut Run<'_>) -> Result<()> {
+        let mut last = Value::Null;
+        for span in spans {
+            let range = span.range.clone();
+            let mut rows = run.transaction.scan(range, Direction::Forward, View::Newest);
+            loop {
+                let page = rows.next_page().await.map_err(store_error)?;
+                if page.is_empty() {
+                    break;
+                }
+                for (key, data) in page {
+                    run.pause().await?;
+                    run.rows_examined += 1;
+                    Found::new(scan, PRIMARY, key, data)?.load(scan, run)?;
+                    if last.as_str() != run.slots[scan.first].as_str() {
+                        last = run.slots[scan.first].clone();
+                        self.add(scan, &last, run).await?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
 }
 
 fn within_prefixes(spans: &[Span], prefixes: &BTreeSet<Vec<u8>>) -> Vec<Span> {
@@ -140,32 +201,6 @@ async fn named_groups(scan: &Scan, run: &mut Run<'_>) -> Result<Option<Vec<Value
         groups.extend(named);
     }
     Ok(Some(groups))
-}
-
-/// The groups that have rows in some spans of the offsets.
-async fn stored_groups(scan: &Scan, spans: &[Span], run: &mut Run<'_>) -> Result<Vec<Value>> {
-    let mut groups: Vec<Value> = Vec::new();
-    let mut bytes = SpanBytes::default();
-    for span in spans {
-        let mut rows = run.transaction.scan(span.range.clone(), Direction::Forward, View::Newest);
-        loop {
-            let page = rows.next_page().await.map_err(store_error)?;
-            if page.is_empty() {
-                break;
-            }
-            for (key, data) in page {
-                let row = Found::new(scan, PRIMARY, key, data)?;
-                row.load(scan, run)?;
-                let group = &run.slots[scan.first];
-                if groups.last().and_then(Value::as_str) != group.as_str() {
-                    bytes.add(&row.key)?;
-                    groups.push(group.clone());
-                }
-            }
-            run.pause().await?;
-        }
-    }
-    Ok(groups)
 }
 
 async fn may_use_group(group: &Value, run: &mut Run<'_>) -> Result<bool> {

@@ -8,7 +8,7 @@ use sql_types::{Error, Result, Value};
 
 use super::editor::{Change, Editor, Image};
 use super::ids::Ids;
-use super::messages::{Messages, check_field};
+use super::messages::{Messages, check_field, convert_for, trim_fields};
 use super::values::{Place, forgive};
 use super::{Assignment, BATCH_ROWS, OWN, OnDuplicate, TableWriter, Target};
 use crate::bind::{Bindings, bulk_rows};
@@ -127,11 +127,19 @@ impl InsertPlan {
                 let evaluated = run.evaluate(value).await?;
                 check_field(target.table(), at, &evaluated)?;
                 let value = target.recode(at, evaluated, value);
-                let value = given[at].insert(target.convert(at, value, place, run)?);
+                let value = convert_for((target.table(), &[at]), run, |run| {
+                    target.convert(at, value, place, run)
+                });
+                let value = given[at].insert(value?);
                 if let Some(first) = row_slot {
                     run.slots[first + at] = value.clone();
                 }
             }
+            trim_fields(
+                target.table(),
+                &self.columns[..row.len().min(self.columns.len())],
+                &mut given,
+            );
             inserter.push(given, Vec::new(), place, run).await?;
         }
         Ok(())
@@ -208,7 +216,10 @@ impl<'w> Inserter<'w> {
     ) -> Result<()> {
         let (target, place) = (self.target(), Place { number, refuses_null: false });
         let carried = values.split_off(columns.len().min(values.len()));
-        let given = target.convert_row(columns, values, place, run)?;
+        let mut given = convert_for((target.table(), columns), run, |run| {
+            target.convert_row(columns, values, place, run)
+        })?;
+        trim_fields(target.table(), columns, &mut given);
         self.push(given, carried, place, run).await
     }
 
@@ -275,13 +286,14 @@ impl<'w> Inserter<'w> {
     pub async fn finish(mut self, fed: Result<()>, run: &mut Run<'_>) -> Result<Outcome> {
         if fed.as_ref().is_err_and(|error| matches!(error.code, 1205 | 1213 | 1297 | 1317 | 3024)) {
             self.pending.clear();
+            self.messages = Messages::default();
         }
         self.flush(run).await?;
-        fed?;
         let table = self.target().table();
         if matches!(table.kind, TableKind::Topic { .. }) {
             Box::pin(self.messages.flush(table, run)).await?;
         }
+        fed?;
         // MySQL takes back the effect of a skipped row's id, but these are given out in advance.
         let follows_explicit = self.ids.as_ref().is_some_and(|ids| ids.follows_explicit);
         if run.settings.refuses_ambiguous_updates && self.has_skipped && follows_explicit {
@@ -379,6 +391,9 @@ impl<'w> Inserter<'w> {
                 inserted
             }
         };
+        if !inserted && self.target().table().kind == TableKind::Offsets {
+            run.session.topics()?.check_offset(run.transaction, &image.row.values).await?;
+        }
         if inserted && self.editor.writer.fires(TriggerEvent::Insert) {
             Box::pin(self.editor.fire(Timing::After, change, run)).await?;
         }

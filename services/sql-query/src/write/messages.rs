@@ -6,10 +6,12 @@ use sql_types::{Collation, Error, Kind, Result, Value};
 use super::BATCH_ROWS;
 use crate::exec::Run;
 use crate::schema::{Table, TableKind};
-use crate::topics::FIRST_FIELD;
+use crate::topics::{DECIMAL_FIELD, FIRST_FIELD};
 
 /// What a message takes in a transaction beyond its values.
 const MESSAGE_BYTES: usize = 256;
+const NOT_A_NUMBER: &str = "bytes, not a number; give a decimal as a binary string with its unscaled \
+                            value in two's complement, such as x'04d2' for 1234";
 
 #[derive(Default)]
 pub(super) struct Messages {
@@ -43,26 +45,63 @@ impl Messages {
     }
 }
 
+/// Whether one of these columns is a field of a topic's schema.
+fn has_field(table: &Table, columns: &[usize]) -> bool {
+    matches!(table.kind, TableKind::Topic { .. }) && columns.iter().any(|at| *at >= FIRST_FIELD)
+}
+
+/// Ends a row for a topic before the fields, unless the statement names one of them.
+pub(super) fn trim_fields(table: &Table, named: &[usize], row: &mut Vec<Option<Value>>) {
+    if matches!(table.kind, TableKind::Topic { .. }) && !has_field(table, named) {
+        row.truncate(FIRST_FIELD);
+    }
+}
+
+/// Converts values for some columns. With a field among them it is strict, whatever IGNORE and
+/// `sql_mode` say, because consumers do not see warnings.
+pub(super) fn convert_for<T>(
+    (table, columns): (&Table, &[usize]),
+    run: &mut Run<'_>,
+    convert: impl FnOnce(&Run<'_>) -> Result<T>,
+) -> Result<T> {
+    let was_strict = run.cx.strict;
+    run.cx.strict |= has_field(table, columns);
+    let converted = convert(run);
+    run.cx.strict = was_strict;
+    converted
+}
+
 /// Refuses a value for a field of a topic's schema if SQL would store its digits. Consumers would
 /// read them as another time or number, since such fields are Avro's dates, times and decimals.
 pub(super) fn check_field(table: &Table, at: usize, value: &Value) -> Result<()> {
-    if !matches!(table.kind, TableKind::Topic { .. }) || at < FIRST_FIELD {
+    if !has_field(table, &[at]) {
         return Ok(());
     }
     let (name, ty) = (&table.columns[at].name, &table.columns[at].ty);
-    let why = match value {
-        Value::Date(_) | Value::DateTime(_) | Value::Timestamp(_) | Value::Time(_)
+    let scalar = if let Value::Json(json) = value { json.to_scalar() } else { None };
+    let why = match (value, scalar.as_ref().unwrap_or(value)) {
+        (_, Value::Date(_) | Value::DateTime(_) | Value::Timestamp(_) | Value::Time(_))
             if ty.kind == Kind::BigInt =>
         {
             "an integer, not a date or a time; give it in the schema's unit, such as \
              UNIX_TIMESTAMP(NOW(3)) * 1000 for timestamp-millis"
         }
-        Value::Int(_) | Value::UInt(_) | Value::Float(_) | Value::Double(_) | Value::Decimal(_)
-            if ty.kind == Kind::LongText && ty.collation == Collation::Binary =>
+        (
+            Value::Int(_) | Value::UInt(_) | Value::Float(_) | Value::Double(_) | Value::Decimal(_),
+            _,
+        ) if [Kind::LongText, DECIMAL_FIELD].contains(&ty.kind)
+            && ty.collation == Collation::Binary =>
         {
-            "bytes, not a number; give a decimal as its unscaled value in two's complement"
+            NOT_A_NUMBER
         }
+        (Value::Json(_), _) if ty.kind == DECIMAL_FIELD => NOT_A_NUMBER,
+        (Value::Text(text), _) if ty.kind == DECIMAL_FIELD && is_number(text) => NOT_A_NUMBER,
         _ => return Ok(()),
     };
     Err(Error::new(3819, format!("The row is refused: the field {name} takes {why}")))
+}
+
+/// Many drivers send a decimal as such a text.
+fn is_number(text: &[u8]) -> bool {
+    str::from_utf8(text).is_ok_and(|text| text.parse::<f64>().is_ok())
 }

@@ -28,7 +28,7 @@ use std::pin::pin;
 use std::sync::Mutex;
 use std::time::Duration;
 use tokio::sync::Notify;
-use topics::commits::{self, Stamp};
+use topics::commits::{self, Deleted, Stamp};
 use topics::{Error, Partition, Result};
 
 /// How long the cursor waits for further messages before it is stored.
@@ -36,6 +36,9 @@ const LINGER: Duration = Duration::from_millis(50);
 /// Sequence numbers wrap around at twice this. Nobody appends from here on, so a new producer can
 /// take over behind the batch that crosses it.
 const SEQUENCE_MAX: u32 = 1 << 30;
+/// No batch is sent later than this after the worker has last seen that it is not overtaken. A
+/// successor may have sent the same messages since, and the log may have forgotten that.
+const CHECK_LASTS: Duration = Duration::from_secs(3);
 /// How many messages are read at once only to count them.
 const SKIP_MESSAGES: u32 = 32;
 
@@ -63,6 +66,7 @@ impl Release<'_> {
             Some(stored) => Cursor::decode(stored)?,
             None => self.create_cursor(end).await?,
         };
+        let cursor = self.skip_deleted(cursor).await?;
         let Some(first) = self.first_inherited(&cursor).await? else { return Ok(cursor) };
         let from = match cursor.sequence() {
             // A restored log would take this number without a word, so nothing may be missed.
@@ -70,6 +74,14 @@ impl Release<'_> {
             _ => cursor.offset.max(earliest_offset(&to, &first).await?),
         };
         self.follow_stamps(&to, cursor, first.0, from).await
+    }
+
+    /// Moves a restored cursor past the messages that were deleted before the backup copied them.
+    async fn skip_deleted(&self, cursor: Cursor) -> Result<Cursor> {
+        let deleted = Deleted::behind(self.worker.delivery.db(), self.log, &cursor).await?;
+        let Some(Deleted { released, timestamp, .. }) = deleted else { return Ok(cursor) };
+        let count = (released - cursor.released).min(SEQUENCE_MAX.into()) as u32;
+        self.skip(cursor, count, timestamp.min(self.worker.sent_until())).await
     }
 
     async fn create_cursor(&self, end: u64) -> Result<Cursor> {
@@ -92,12 +104,17 @@ impl Release<'_> {
         let mut pages = self.worker.pages();
         loop {
             let page = pages.next(cursor.last).await?;
+            let deadline = self.worker.delivery.db().now() + CHECK_LASTS;
             self.check_not_overtaken(&cursor).await?;
             let (to, mut rest) = (self.worker.partition(self.log).await?, &page[..]);
             let bytes_max = to.topic().config.batch_bytes_max().min(STEP_BYTES);
             while !rest.is_empty() {
                 if cursor.sequence() >= SEQUENCE_MAX {
                     cursor = self.store(cursor, Some(self.new_producer())).await?;
+                }
+                if self.worker.delivery.db().now() > deadline {
+                    pages = self.worker.pages();
+                    break;
                 }
                 match self.append(&to, cursor, take_step(&mut rest, bytes_max)).await {
                     Ok(next) => cursor = next,
@@ -160,6 +177,9 @@ impl Release<'_> {
             }
         };
         commits::visit_stamps(to, from, visit).await?;
+        // DeleteRecords keeps a stamp before it removes the batch, so none is missed in this order.
+        let deleted = commits::deleted_stamp(self.worker.delivery.db(), self.log, cursor.offset);
+        deleted.await?.into_iter().for_each(|(stamp, count)| visit(stamp, count));
         let (ahead, timestamp) = furthest;
         let next = self.skip(cursor, ahead, timestamp).await?;
         // A topic that was restored alone has the stamps of another cluster's messages.

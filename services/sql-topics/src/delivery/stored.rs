@@ -6,13 +6,15 @@
 //! | `d` topic's id, partition | the same, after the time at which it is due |
 //! | `g` | a change of a group's offset |
 //!
-//! A backup reads the names and cursors of partitions' queues too, in [`topics::commits::queued`].
+//! Backups and DeleteRecords need the name and the cursor of a partition's queue too, so those are
+//! in [`topics::commits`].
+
+pub use topics::commits::Cursor;
 
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use handle::db::log::LogId;
-use sql_store::Position;
-use topics::commits::Admitted;
+use topics::commits::{self, Admitted};
 use topics::records::Batch;
 use topics::{Error, Result};
 
@@ -27,21 +29,6 @@ pub enum Destination {
     Offsets,
 }
 
-/// How much of a queue its partition is known to have.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Cursor {
-    /// The last of those messages.
-    pub last: Position,
-    /// How many there have ever been.
-    pub released: u64,
-    /// No batch with a later message lies before this offset.
-    pub offset: u64,
-    /// The producer as which the log knows the queue.
-    pub producer: u64,
-    /// How many messages had been released when that producer began.
-    pub began: u64,
-}
-
 pub struct OffsetChange {
     pub group: String,
     pub log: LogId,
@@ -51,7 +38,7 @@ pub struct OffsetChange {
 impl Destination {
     pub fn name(self) -> Bytes {
         match self {
-            Destination::Partition(log) => [&b"p"[..], &log.key()[..]].concat().into(),
+            Destination::Partition(log) => commits::queue_name(log),
             Destination::Delayed(log) => [&b"d"[..], &log.key()[..]].concat().into(),
             Destination::Offsets => Bytes::from_static(b"g"),
         }
@@ -59,45 +46,10 @@ impl Destination {
 
     pub fn decode(name: &[u8]) -> Option<Destination> {
         match name {
-            [b'p', log @ ..] => LogId::of_key(log).map(Destination::Partition),
             [b'd', log @ ..] => LogId::of_key(log).map(Destination::Delayed),
             [b'g'] => Some(Destination::Offsets),
-            _ => None,
+            _ => commits::log_of_queue(name).map(Destination::Partition),
         }
-    }
-}
-
-impl Cursor {
-    /// The producer's sequence number for the next message.
-    pub fn sequence(&self) -> u32 {
-        (self.released - self.began) as u32
-    }
-
-    /// The cursor behind further messages.
-    pub fn after(self, messages: &[(Position, Bytes)]) -> Cursor {
-        let last = messages.last().map_or(self.last, |(position, _)| *position);
-        Cursor { last, released: self.released + messages.len() as u64, ..self }
-    }
-
-    pub fn encode(&self) -> Bytes {
-        let Cursor { last, released, offset, producer, began } = *self;
-        let numbers = [last.timestamp, last.commit, last.index, released, offset, producer, began];
-        encode(|out| numbers.into_iter().for_each(|number| out.varint(number)))
-    }
-
-    pub fn decode(row: Bytes) -> Result<Cursor> {
-        decode("the cursor of a queue of SQL", row, |from| {
-            let (timestamp, commit, index) = (from.varint()?, from.varint()?, from.varint()?);
-            let (released, offset) = (from.varint()?, from.varint()?);
-            let (producer, began) = (from.varint()?, from.varint()?);
-            Ok(Cursor {
-                last: Position { timestamp, commit, index },
-                released,
-                offset,
-                producer,
-                began,
-            })
-        })
     }
 }
 

@@ -114,6 +114,14 @@ impl Topics for Client {
         self.authorize(&GROUP, row.first().and_then(Value::as_str).unwrap_or_default())
     }
 
+    fn check_offset<'a>(
+        &'a self,
+        txn: &'a Transaction,
+        row: &'a [Value],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(offsets::check_current(self, txn, row))
+    }
+
     fn change_offset<'a>(
         &'a self,
         txn: &'a Transaction,

@@ -6,7 +6,7 @@ use sql_query::schema::{
     Column, ColumnId, Index, IndexId, IndexPart, IndexState, Table, TableId, TableKind, TableName,
 };
 use sql_types::{Collation, Kind, Type, Value};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, LazyLock};
 
@@ -67,10 +67,12 @@ pub fn topic_table(topic: &str, schema: Option<u32>, fields: &[Field]) -> Arc<Ta
     Arc::new(table(TableId(hasher.finish()), (TOPICS, topic), TableKind::Topic { schema }, columns))
 }
 
-/// The fields that can be columns. SQL cannot tell names apart that differ only in case.
+/// The fields that can be columns. SQL cannot tell names apart that differ only in case, so
+/// none of those is a column.
 pub fn usable(mut fields: Vec<Field>) -> Vec<Field> {
-    let mut names = BTreeSet::from(OWN_COLUMNS.map(String::from));
-    fields.retain(|field| !field.name.is_empty() && names.insert(field.name.to_lowercase()));
+    let mut counts = BTreeMap::from(OWN_COLUMNS.map(|name| (name.to_owned(), 1_u32)));
+    fields.iter().for_each(|field| *counts.entry(field.name.to_lowercase()).or_default() += 1);
+    fields.retain(|field| !field.name.is_empty() && counts[&field.name.to_lowercase()] == 1);
     fields.truncate(COLUMNS_MAX - OWN_COLUMNS.len());
     fields
 }

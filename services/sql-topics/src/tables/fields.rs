@@ -4,11 +4,14 @@ use super::errors::refused;
 use base::base64;
 use schemas::{Field, FieldKind};
 use serde_json::Value as Document;
+use sql_query::topics::DECIMAL_FIELD;
 use sql_types::{Collation, Context, Json, Kind, Result, Type, Value};
 use std::sync::Arc;
 
 /// Below this, a floating-point number holds every integer.
 const EXACT_END: f64 = (1_u64 << 53) as f64;
+/// As deep as JSON is parsed.
+const DEPTH_MAX: usize = 128;
 
 pub fn blob() -> Type {
     Type { collation: Collation::Binary, ..Type::new(Kind::LongText) }
@@ -22,21 +25,27 @@ pub fn column_type(kind: FieldKind) -> Type {
         FieldKind::Float => Type::double(),
         FieldKind::Text => Type::new(Kind::LongText),
         FieldKind::Latin1Bytes | FieldKind::Base64Bytes => blob(),
+        FieldKind::Decimal => Type { collation: Collation::Binary, ..Type::new(DECIMAL_FIELD) },
         FieldKind::Other => Type::json(),
     }
 }
 
-/// The kind that a field has in the records of a schema, which may be of another format.
-pub fn kind_in(written: &[Field], field: &Field) -> FieldKind {
+/// A field as the records of a schema have it, which may be of another format.
+pub fn as_in(written: &[Field], field: &Field) -> Field {
     // A JSON object may have properties that its schema does not list.
-    written.iter().find(|it| it.name == field.name).unwrap_or(field).kind
+    let unlisted = || Field { is_required: true, default: None, ..field.clone() };
+    written.iter().find(|it| it.name == field.name).cloned().unwrap_or_else(unlisted)
 }
 
-/// The value of a field, which a record has as `kind`. Returns `None` if the column cannot hold it.
-pub fn read(field: &Field, kind: FieldKind, record: &Document) -> Option<Value> {
-    let written = record.get(&field.name).map(|it| (kind, it));
-    let found = written.or(field.default.as_ref().map(|it| (field.kind, it)));
-    let Some((kind, found)) = found.filter(|it| !it.1.is_null()) else { return Some(Value::Null) };
+/// Whether a record lacks a field for which its readers need a value.
+pub fn is_missing(written: &Field, record: &Document) -> bool {
+    written.is_required && written.default.is_none() && record.get(&written.name).is_none()
+}
+
+/// The value of a field that a record has as `written`. Returns `None` if the column cannot hold it.
+pub fn read(field: &Field, written: &Field, record: &Document) -> Option<Value> {
+    let (kind, found) = (written.kind, record.get(&field.name).or(written.default.as_ref()));
+    let Some(found) = found.filter(|it| !it.is_null()) else { return Some(Value::Null) };
     let text = found.as_str();
     // JSON Schema counts 2.0 as an integer.
     let whole = || found.as_f64().filter(|it| it.fract() == 0.0 && it.abs() < EXACT_END);
@@ -53,7 +62,7 @@ pub fn read(field: &Field, kind: FieldKind, record: &Document) -> Option<Value> 
             // Protobuf has the number of a symbol that its schema lacks.
             None => found.to_string().into(),
         }),
-        FieldKind::Latin1Bytes | FieldKind::Base64Bytes => {
+        FieldKind::Latin1Bytes | FieldKind::Decimal | FieldKind::Base64Bytes => {
             Value::Binary(bytes(kind, text?)?.into())
         }
         FieldKind::Other => json(found).ok()?,
@@ -63,7 +72,9 @@ pub fn read(field: &Field, kind: FieldKind, record: &Document) -> Option<Value> 
 /// The encoded bytes of a string or of bytes. A new version may read the one as the other.
 fn bytes(kind: FieldKind, text: &str) -> Option<Vec<u8>> {
     match kind {
-        FieldKind::Latin1Bytes => text.chars().map(|it| u8::try_from(it).ok()).collect(),
+        FieldKind::Latin1Bytes | FieldKind::Decimal => {
+            text.chars().map(|it| u8::try_from(it).ok()).collect()
+        }
         FieldKind::Base64Bytes => base64::decode(text),
         _ => Some(text.into()),
     }
@@ -78,11 +89,11 @@ pub fn write(field: &Field, value: &Value, cx: &Context) -> Result<Option<Docume
         (FieldKind::Unsigned, _) => value.to_u64(cx)?.into(),
         (FieldKind::Float, _) => value.to_f64(cx)?.into(),
         (FieldKind::Text, _) => value.to_text(cx).into(),
-        (FieldKind::Latin1Bytes, _) => {
+        (FieldKind::Latin1Bytes | FieldKind::Decimal, _) => {
             String::from_iter(value.to_bytes(cx).iter().copied().map(char::from)).into()
         }
         (FieldKind::Base64Bytes, _) => base64::encode(&value.to_bytes(cx)).into(),
-        (FieldKind::Other, _) => document(value, cx)?,
+        (FieldKind::Other, _) => document(value, cx, &|json| nested_scalar(field, json))?,
     }))
 }
 
@@ -90,7 +101,58 @@ pub fn json(document: &Document) -> Result<Value> {
     Ok(Value::Json(Arc::new(Json::parse(&document.to_string())?)))
 }
 
+/// Converts a number or a binary string, for which JSON's text would not be exact.
+type Scalar<'a> = &'a dyn Fn(&Json) -> Result<Document>;
+
 /// The content of a JSON column.
-pub fn document(value: &Value, cx: &Context) -> Result<Document> {
-    serde_json::from_slice(&value.to_bytes(cx)).map_err(refused)
+pub fn document(value: &Value, cx: &Context, scalar: Scalar<'_>) -> Result<Document> {
+    match value {
+        Value::Json(json) => convert(json, scalar, 0),
+        other => convert(&Json::parse(&other.to_text(cx))?, scalar, 0),
+    }
+}
+
+fn convert(json: &Json, scalar: Scalar<'_>, depth: usize) -> Result<Document> {
+    if depth > DEPTH_MAX {
+        return Err(refused(format!("its JSON is nested more than {DEPTH_MAX} levels deep")));
+    }
+    sql_types::work::spend(100)?;
+    let inner = |json: &Json| convert(json, scalar, depth + 1);
+    Ok(match json {
+        Json::Null => Document::Null,
+        Json::Bool(truth) => (*truth).into(),
+        Json::String(text) => text.as_str().into(),
+        Json::Date(_) | Json::DateTime(_) | Json::Time(_) => {
+            json.to_string().trim_matches('"').into()
+        }
+        Json::Array(items) => Document::Array(items.iter().map(inner).collect::<Result<_>>()?),
+        Json::Object(members) => {
+            let members = members.iter().map(|(name, json)| Ok((name.clone(), inner(json)?)));
+            Document::Object(members.collect::<Result<_>>()?)
+        }
+        Json::Int(_) | Json::UInt(_) | Json::Double(_) | Json::Decimal(_) | Json::Opaque(..) => {
+            scalar(json)?
+        }
+    })
+}
+
+fn nested_scalar(field: &Field, json: &Json) -> Result<Document> {
+    Ok(match json {
+        Json::Int(integer) => (*integer).into(),
+        Json::UInt(integer) => (*integer).into(),
+        Json::Double(double) => (*double).into(),
+        Json::Decimal(decimal) => {
+            let is_whole = decimal.plus(&decimal.truncate(0).negated()).is_zero();
+            let whole = is_whole.then(|| serde_json::Number::from_i128(decimal.to_i128()));
+            whole.flatten().map_or_else(|| decimal.to_f64().into(), Document::Number)
+        }
+        _ => {
+            return Err(refused(format!(
+                "the field {} has a binary string within its JSON; give text as CONVERT(x USING \
+                 utf8mb4), bytes of Protobuf in base64, and bytes of Avro with one character from \
+                 U+0000 to U+00FF for each",
+                field.name
+            )));
+        }
+    })
 }

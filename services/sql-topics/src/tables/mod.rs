@@ -39,8 +39,9 @@ use std::time::Duration;
 pub const TOPICS: &str = "underpin_topics";
 /// The database of the table `offsets`.
 pub const GROUPS: &str = "underpin_groups";
-/// For so long, a table may have the columns of a schema that has got a successor.
-pub const SCHEMA_LASTS: Duration = Duration::from_secs(1);
+/// For so long, a table may have the columns of a schema that has got a successor. The registry
+/// waits as long before it acknowledges the successor.
+pub const SCHEMA_LASTS: Duration = schemas::VALUE_SCHEMA_LASTS;
 /// A node forgets its tables when it has so many, since their topics may be deleted.
 const KNOWN_MAX: usize = 100_000;
 

@@ -38,48 +38,59 @@ pub async fn change(
     let mut topic_id = None;
     if let Some(old) = &before {
         let log = old.stored_log(txn).await?;
-        if after.as_ref().is_some_and(|new| new.key() == old.key()) {
-            topic_id = Some(log.set);
-        } else {
+        let log = log.ok_or_else(|| Error::internal("the topic of an offset is not recorded"))?;
+        topic_id = after.as_ref().filter(|new| new.topic == old.topic).map(|_| log.set);
+        if after.as_ref().is_none_or(|new| new.key() != old.key()) {
             txn.delete(old.key()).map_err(store_error)?;
             Delivery::send_offset(txn, old.group, log, None).map_err(store_error)?;
         }
     }
     match after {
-        Some(new) => set(client, txn, &new, topic_id).await,
+        Some(new) => {
+            let log = current_log(client, &new).await?;
+            if topic_id.is_some_and(|id| id != log.set) {
+                return Err(outdated(&new));
+            } else if before.is_none_or(|old| old.key() != new.key()) {
+                let value = [&[FORMAT][..], &log.key()[..]].concat();
+                txn.put(new.key(), value.into()).map_err(store_error)?;
+            }
+            Delivery::send_offset(txn, new.group, log, Some(new.offset)).map_err(store_error)
+        }
         None => Ok(()),
     }
 }
 
-/// `topic_id` is that of the row's topic, unless the row is new.
-async fn set(
-    client: &Client,
-    txn: &Transaction,
-    row: &Row<'_>,
-    topic_id: Option<u128>,
-) -> Result<()> {
+/// Fails if the stored row with this key is of an earlier topic than the one that has its name.
+pub async fn check_current(client: &Client, txn: &Transaction, row: &[Value]) -> Result<()> {
+    let row = Row::of(row)?;
+    if !client.may(&GROUP, row.group) {
+        return Ok(());
+    }
+    let Some(log) = row.stored_log(txn).await? else { return Ok(()) };
+    match client.tables.delivery.topics().catalog().cached(row.topic).await {
+        Ok(topic) if topic.id != log.set => Err(outdated(&row)),
+        Ok(_) | Err(topics::Error::NoSuchTopic(_)) => Ok(()),
+        Err(error) => Err(topic_error(error)),
+    }
+}
+
+/// Checks a row that is written, and returns its partition.
+async fn current_log(client: &Client, row: &Row<'_>) -> Result<LogId> {
     client.authorize(&READ, row.topic)?;
     Group::check_name(row.group).map_err(topic_error)?;
     let (Ok(partition), 0..) = (u32::try_from(row.partition), row.offset) else {
         return Err(refused("partition_id and next_offset must not be negative"));
     };
     let topic = client.tables.delivery.topics().catalog().cached(row.topic).await;
-    let log = topic.and_then(|topic| topic.log(partition)).map_err(topic_error)?;
-    match topic_id {
-        Some(id) if id != log.set => {
-            return Err(refused(format!(
-                "its offset is of an earlier topic {:?}, which has been deleted; delete the row \
-                 and insert it again",
-                row.topic
-            )));
-        }
-        Some(_) => {}
-        None => {
-            let value = [&[FORMAT][..], &log.key()[..]].concat();
-            txn.put(row.key(), value.into()).map_err(store_error)?;
-        }
-    }
-    Delivery::send_offset(txn, row.group, log, Some(row.offset)).map_err(store_error)
+    topic.and_then(|topic| topic.log(partition)).map_err(topic_error)
+}
+
+fn outdated(row: &Row<'_>) -> Error {
+    refused(format!(
+        "its offset is of an earlier topic {:?}, which has been deleted; delete the row and insert \
+         it again",
+        row.topic
+    ))
 }
 
 impl Row<'_> {
@@ -99,9 +110,8 @@ impl Row<'_> {
         [TOPIC_IDS, &self.partition.to_be_bytes(), topic, b"\0", group].concat().into()
     }
 
-    async fn stored_log(&self, txn: &Transaction) -> Result<LogId> {
+    async fn stored_log(&self, txn: &Transaction) -> Result<Option<LogId>> {
         let stored = txn.get(&self.key(), View::Newest).await.map_err(store_error)?;
-        let log = stored.and_then(|it| LogId::of_key(it.strip_prefix(&[FORMAT])?));
-        log.ok_or_else(|| Error::internal("the topic of an offset is not recorded"))
+        Ok(stored.and_then(|it| LogId::of_key(it.strip_prefix(&[FORMAT])?)))
     }
 }

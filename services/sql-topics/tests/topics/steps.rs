@@ -14,6 +14,7 @@ use kit::metrics::Registry;
 use sql_store::Queue;
 use std::sync::Arc;
 use std::time::Duration;
+use topics::commits::Deleted;
 use topics::records::{Batch, Compression};
 use topics::{Record, Topics};
 use underpin_sql_topics::delivery::resumption;
@@ -133,7 +134,17 @@ fn metric(metrics: &Registry, name: &str) -> u64 {
 
 #[test]
 fn a_log_that_has_forgotten_the_producer_gets_no_message_twice() {
-    clock::run(async {
+    assert_eq!(values_after_forgetting(0), [1, 2, 3]);
+}
+
+#[test]
+fn nor_does_it_if_the_batch_with_the_stamp_is_deleted() {
+    assert_eq!(values_after_forgetting(2), [3]);
+}
+
+/// A manager dies before it has stored its cursor, and the records before an offset are deleted.
+fn values_after_forgetting(start: u64) -> Vec<u64> {
+    clock::run_seed(0, async move {
         let (memory, metrics) = (Arc::new(Memory::new(clock::world())), Registry::default());
         let (process, db) =
             (Process::new(clock::world()), Database::new(clock::world(), memory.clone()));
@@ -149,7 +160,8 @@ fn a_log_that_has_forgotten_the_producer_gets_no_message_twice() {
         let topic = Topics::new(&db).catalog().get(ORDERS).await.unwrap();
         let rows = db.range(&Bucket::system("_sql"), &Range::prefix("")).await.unwrap();
         let queued = topics::commits::queued(&mut SqlRows(rows)).unwrap();
-        assert_eq!(Vec::from_iter(queued), [(topic.log(topic.partition_of(&[0])).unwrap(), 1)]);
+        let queued = Vec::from_iter(queued.into_iter().map(|(log, cursor)| (log, cursor.offset)));
+        assert_eq!(queued, [(topic.log(topic.partition_of(&[0])).unwrap(), 1)]);
         let log = db.log(topic.log(topic.partition_of(&[0])).unwrap());
         let other = Record { key: Some(vec![1].into()), ..Record::default() };
         let body = Batch::encode(&[other], Compression::None).bytes().clone();
@@ -159,10 +171,79 @@ fn a_log_that_has_forgotten_the_producer_gets_no_message_twice() {
                 .await
                 .unwrap();
         }
+        let partition = Topics::new(&db).partition(&topic, topic.partition_of(&[0])).unwrap();
+        partition.delete_before(start).await.unwrap();
         let successor = node(&db, &Registry::default()).await;
         commit(&successor, &[ORDERS], 3).await;
         clock::sleep(SECOND).await;
-        assert_eq!(successor.values(ORDERS).await.unwrap()[&0], [1, 2, 3]);
+        successor.values(ORDERS).await.unwrap().remove(&0).unwrap()
+    })
+}
+
+/// Freezes a manager so many steps after its first commit has begun. Returns how often the message
+/// arrives, in a log that is replaced meanwhile by one that knows no producers.
+async fn arrivals_after_freeze(steps: u64) -> usize {
+    let memory = Arc::new(Memory::new(clock::slow_world()));
+    let (process, db) =
+        (Process::new(clock::world()), Database::new(clock::world(), memory.clone()));
+    let frozen =
+        node(&Database::new(Arc::new(process.clone()), memory), &Registry::default()).await;
+    commit(&frozen, &[COPIES], 1).await;
+    clock::sleep(SECOND).await;
+    process.plan(steps, Fault::Pause(20 * SECOND));
+    let sender = frozen.clone();
+    frozen.db().spawn(async move {
+        let txn = sender.begin();
+        if sender.send(&txn, ORDERS, 0, 1).await.is_ok() {
+            let _ = txn.commit().await;
+        }
+    });
+    while process.is_threatened() {
+        clock::sleep(SECOND / 100).await;
+    }
+    let successor = start(&db, &Network::default(), 2, &Registry::default());
+    clock::sleep(15 * SECOND).await;
+    let arrivals = async || successor.values(ORDERS).await.unwrap().get(&0).map_or(0, Vec::len);
+    let (before, topic) = (arrivals().await, Topics::new(&db).catalog().get(ORDERS).await.unwrap());
+    db.delete_logs(topic.id).await.unwrap();
+    db.create_logs(topic.id, topic.partitions).await.unwrap();
+    clock::sleep(10 * SECOND).await;
+    before + arrivals().await
+}
+
+#[test]
+fn a_manager_that_was_frozen_does_not_repeat_what_its_successor_has_sent() {
+    let arrivals = Vec::from_iter((0..60).map(|it| clock::run_seed(0, arrivals_after_freeze(it))));
+    assert_eq!(arrivals.iter().max(), Some(&1), "{arrivals:?}");
+}
+
+#[test]
+fn a_restored_queue_skips_the_messages_that_were_deleted_during_its_backup() {
+    clock::run(async {
+        let (memory, restored) = (Arc::new(Memory::new(clock::world())), clock::database());
+        let (process, db) =
+            (Process::new(clock::world()), Database::new(clock::world(), memory.clone()));
+        let client = node(&Database::new(Arc::new(process.clone()), memory), &Registry::default());
+        let client = client.await;
+        for value in 1..=3 {
+            commit(&client, &[ORDERS, COPIES], value).await;
+        }
+        clock::sleep(SECOND / 1_000).await;
+        process.kill();
+        copy_rows(&db, &restored).await;
+        let rows = db.range(&Bucket::system("_sql"), &Range::prefix("")).await.unwrap();
+        let orders = client.topics().catalog().get(ORDERS).await.unwrap().id;
+        for (log, cursor) in topics::commits::queued(&mut SqlRows(rows)).unwrap() {
+            // What was noted for the queue of another cluster does not count.
+            let producer = cursor.producer + u64::from(log.set != orders);
+            let deleted = Deleted { producer, timestamp: u64::MAX, released: 2 };
+            deleted.store(&restored, log).await.unwrap();
+        }
+        let client = node(&restored, &Registry::default()).await;
+        commit(&client, &[ORDERS, COPIES], 4).await;
+        clock::sleep(SECOND).await;
+        assert_eq!(client.values(ORDERS).await.unwrap()[&0], [3, 4]);
+        assert_eq!(client.values(COPIES).await.unwrap()[&0], [1, 2, 3, 4]);
     });
 }
 
@@ -208,7 +289,9 @@ fn a_message_for_a_deleted_topic_does_not_reach_its_successor() {
         for txn in &late {
             client.send(txn, DOOMED, 0, 2).await.unwrap();
         }
-        client.topics().catalog().delete(DOOMED, None).await.unwrap();
+        // Another node deletes it, so this one's cache does not hear of that.
+        Topics::new(&db).catalog().delete(DOOMED, None).await.unwrap();
+        assert!(client.send(&client.begin(), DOOMED, 0, 2).await.is_err());
         create_topics(client.topics()).await.unwrap();
         for txn in &late {
             txn.commit().await.unwrap();

@@ -24,6 +24,7 @@ pub use stored::{Build, StoredTable, StoredView};
 
 use sql_query::Relation;
 use sql_query::schema::TableName;
+use sql_topics::tables::{GROUPS, TOPICS};
 use sql_types::{Collation, Error, Result, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -55,7 +56,20 @@ pub enum Object {
 
 impl Catalog {
     pub fn collation_of(&self, database: &str) -> Result<Collation> {
+        self.check_not_built_in(database)?;
         self.databases.get(database).copied().ok_or_else(|| Error::unknown_database(database))
+    }
+
+    /// Fails for the databases of the topics and the offsets, whose tables are not in the catalog.
+    pub fn check_not_built_in(&self, database: &str) -> Result<()> {
+        if ![TOPICS, GROUPS].contains(&database) || self.databases.contains_key(database) {
+            return Ok(());
+        }
+        let message = format!(
+            "Access denied to database '{database}': its tables cannot be created, changed, dropped, \
+             locked or checked; manage topics with 'underpin topic', and dump with --single-transaction"
+        );
+        Err(Error::new(1044, message))
     }
 
     pub fn table(&self, name: &TableName) -> Option<&Arc<StoredTable>> {

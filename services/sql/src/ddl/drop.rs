@@ -47,6 +47,7 @@ pub async fn tables(
         if !is_temporary && !only_temporary {
             op.session.access.require(&access::DROP, &name)?;
             op.session.locks.check_write(&name)?;
+            op.session.catalog.check_not_built_in(&name.database)?;
         }
         // A function or a trigger must not take a table away from the statement that runs it.
         let in_use = &op.session.programs.tables_in_use;

@@ -25,6 +25,8 @@ use std::time::Duration;
 pub const WRITERS_LOCK: &[u8] = b"writers";
 /// Begins the names of the locks of GET_LOCK.
 pub const USER_LOCK_PREFIX: &str = "user\0";
+/// Begins the keys that transactions lock in place of their messages. None is ever written.
+const SENDER_PREFIX: &[u8] = b"\0sender/";
 
 #[derive(Default)]
 pub struct Locks {
@@ -176,6 +178,19 @@ pub async fn lock_all(session: &mut Session) -> Result<()> {
     session.process.interruptible(locked).await?.map_err(store_error)?;
     session.locks.everything = Some(txn);
     Ok(())
+}
+
+/// Call this before a transaction sends a message. FLUSH TABLES WITH READ LOCK stops writers through
+/// the locks of their keys, and a message has none. So a transaction that has written nothing yet
+/// locks a key that no other has.
+pub async fn lock_sender(session: &Session, txn: &Transaction) -> Result<()> {
+    if txn.has_writes() {
+        return Ok(());
+    }
+    let own = session.engine.store.database().random().to_be_bytes();
+    let keys = [Bytes::from([SENDER_PREFIX, &own].concat())];
+    let locked = txn.lock(&keys, Mode::Exclusive, Wait::For(session.variables.settings.lock_wait));
+    session.process.interruptible(locked).await?.map(drop).map_err(store_error)
 }
 
 pub async fn unlock_tables(session: &mut Session) -> Result<()> {

@@ -11,7 +11,7 @@ use crate::query;
 use crate::results::{Done, ResultSink};
 use crate::schema::{create_table, draft, system_tables};
 use crate::session::Session;
-use crate::syntax::cursor::Name;
+use crate::syntax::cursor::{Name, check_length};
 use crate::syntax::program::Kind;
 use crate::syntax::show::{Filter, Show, Subject};
 use crate::topic_tables;
@@ -180,6 +180,7 @@ async fn object(session: &Session, name: &Name) -> Result<Object> {
     if system_tables::has_topic_tables(&session.catalog, &name.database) {
         return topic_tables::object(session, &name).await;
     }
+    check_length(&name.name)?;
     if !session.access.sees(&name) {
         session.access.require(&access::SELECT, &name)?;
     }

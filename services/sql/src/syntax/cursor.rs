@@ -16,6 +16,13 @@ pub struct Name {
     pub name: String,
 }
 
+pub fn check_length(identifier: &str) -> Result<()> {
+    match identifier.chars().count() {
+        ..=NAME_MAX => Ok(()),
+        _ => Err(Error::new(1059, format!("Identifier name '{identifier}' is too long"))),
+    }
+}
+
 /// Reads tokens from left to right. Keywords are given in upper case, and several keywords that
 /// must follow each other are separated by spaces.
 #[derive(Clone)]
@@ -146,12 +153,13 @@ impl<'a> Cursor<'a> {
 
     /// A name where reserved words are allowed, as after a period.
     pub fn word(&mut self) -> Result<String> {
+        let word = self.long_word()?;
+        check_length(&word).map(|()| word)
+    }
+
+    fn long_word(&mut self) -> Result<String> {
         match self.peek() {
             Token::Word(word) if !matches!(word.quote_style, Some('@' | '$')) => {
-                if word.value.chars().count() > NAME_MAX {
-                    let message = format!("Identifier name '{}' is too long", word.value);
-                    return Err(Error::new(1059, message));
-                }
                 self.advance();
                 Ok(word.value.clone())
             }
@@ -179,6 +187,17 @@ impl<'a> Cursor<'a> {
             return Ok(Name { database: None, name: first });
         }
         Ok(Name { database: Some(first), name: self.word()? })
+    }
+
+    /// The name of a table that may be a topic's, and so longer than an identifier.
+    pub fn long_name(&mut self) -> Result<Name> {
+        let first =
+            if self.sees_identifier() { self.long_word()? } else { return Err(self.error()) };
+        if !self.take_token(&Token::Period) {
+            return Ok(Name { database: None, name: first });
+        }
+        check_length(&first)?;
+        Ok(Name { database: Some(first), name: self.long_word()? })
     }
 
     pub fn sees_string(&self) -> bool {

@@ -79,7 +79,7 @@ pub fn parse(cursor: &mut Cursor) -> Result<Show> {
 
 /// Reads what follows DESCRIBE, if that is a table.
 pub fn describe(cursor: &mut Cursor) -> Result<Show> {
-    let subject = Subject::Columns(cursor.name()?);
+    let subject = Subject::Columns(cursor.long_name()?);
     let filter = (!cursor.is_done()).then(|| cursor.word_or_string()).transpose()?;
     Ok(Show { subject, full: false, filter: filter.map(Filter::Like) })
 }
@@ -101,7 +101,7 @@ fn subject(cursor: &mut Cursor, global: bool) -> Result<Subject> {
     } else if sees(&["INDEX", "INDEXES", "KEYS"]) {
         Subject::Indexes(table(cursor)?)
     } else if sees(&["CREATE TABLE"]) {
-        Subject::CreateTable(cursor.name()?)
+        Subject::CreateTable(cursor.long_name()?)
     } else if sees(&["CREATE VIEW"]) {
         Subject::CreateView(cursor.name()?)
     } else if sees(&["CREATE DATABASE", "CREATE SCHEMA"]) {
@@ -175,6 +175,6 @@ fn database(cursor: &mut Cursor) -> Result<Option<String>> {
 
 fn table(cursor: &mut Cursor) -> Result<Name> {
     cursor.expect_any(&["FROM", "IN"])?;
-    let name = cursor.name()?;
+    let name = cursor.long_name()?;
     Ok(Name { database: database(cursor)?.or(name.database), name: name.name })
 }

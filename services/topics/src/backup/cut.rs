@@ -16,7 +16,7 @@
 
 use super::{Page, deleted, list, path, send};
 use crate::catalog::TOPICS;
-use crate::commits::{self, STAMPS};
+use crate::commits::{self, Cursor, STAMPS};
 use crate::{Topic, held};
 use handle::db::log::{Bounds, LogId};
 use kit::backup::{Producer, Snapshot};
@@ -46,8 +46,8 @@ pub struct AllBounds {
 pub struct Cut {
     pub topics: Vec<Topic>,
     pub partitions: BTreeMap<LogId, PartitionCut>,
-    /// Where partitions may have messages that the snapshot still has in a queue of SQL.
-    pub queued: BTreeMap<LogId, u64>,
+    /// The cursors of SQL's queues behind which the snapshot still has messages.
+    pub queued: BTreeMap<LogId, Cursor>,
     held: held::Snapshot,
     producers: BTreeMap<u64, Producer>,
     is_outdated: bool,
@@ -147,6 +147,12 @@ impl Cut {
             }
         }
         Ok(Cut { topics, ..cut })
+    }
+
+    /// The timestamp of the snapshot's last commit of SQL.
+    pub fn last_commit(&self) -> u64 {
+        let resumed = self.producers.range(STAMPS).next();
+        resumed.map_or(0, |(id, _)| (id - STAMPS.start).saturating_sub(1))
     }
 
     /// Reads a tail with its markers.

@@ -9,11 +9,12 @@
 //! reports a conflict. An archive then takes a new cut, which has those records.
 //!
 //! Retention goes on too. If it may have removed the last stamp of messages that the snapshot still
-//! has in a queue of SQL, a restored cluster would append them again. That is a conflict as well.
+//! has in a queue of SQL, a restored cluster would append them again. A last page then says which to
+//! [skip](super::deleted_messages). If that is not known, it is a conflict as well.
 
 use super::compacted::Compacted;
 use super::cut::{AllBounds, Cut, items};
-use super::{Page, deleted, list};
+use super::{Page, deleted, deleted_messages, list};
 use crate::Topic;
 use crate::catalog::TOPICS;
 use crate::commits::Stamp;
@@ -139,7 +140,7 @@ impl Export {
     /// Whether a partition may have had queued messages of SQL before its first offset. Only a later
     /// stamp can then tell a restored cluster so.
     fn needs_stamp(&self, log: LogId, start: u64) -> bool {
-        self.cut.queued.get(&log).is_some_and(|offset| *offset < start)
+        self.cut.queued.get(&log).is_some_and(|cursor| cursor.offset < start)
     }
 
     /// Continues after the settled pages of `known`, or begins anew. Returns a conflict unless what
@@ -209,13 +210,23 @@ impl Export {
             }
             rest.map_or(Ok(()), |rest| blocks.put(rest.encode()))?;
         }
+        let mut lacks_stamp = self.needs_stamp(log, note.start) && stamped_until <= note.start;
+        if lacks_stamp
+            && let Some(found) =
+                deleted_messages::find(session, &self.cut, (topic, log), note.start)?
+        {
+            let (topic, id) = (topic.name.clone(), format!("{:032x}", topic.id));
+            let (partition, batches, deleted) = (log.partition, Vec::new(), Some(found));
+            let page = Page { topic, id, partition, start: end, next: end, batches, deleted };
+            blocks.put(page.encode())?;
+            lacks_stamp = false;
+        }
         blocks.close(note.encode());
         // Only an archive remembers a series. Its points have a time, after which nothing counts.
         let is_late = tail > partition.tail && blocks.open(&series(log)).is_some();
         if is_straddled || is_late {
             return Ok(Some(overtaken(topic)));
         }
-        let lacks_stamp = self.needs_stamp(log, note.start) && stamped_until <= note.start;
         Ok(lacks_stamp.then(|| stamp_removed(topic, log)))
     }
 }
@@ -249,7 +260,7 @@ fn overtaken(topic: &Topic) -> Failed {
 }
 
 /// A page of this very topic, with the whole answer.
-fn read(
+pub fn read(
     session: &dyn Session,
     topic: &Topic,
     log: LogId,

@@ -1,7 +1,7 @@
 use super::export::Export;
 use super::*;
 use crate::catalog::TOPICS;
-use crate::commits::{self, QUEUES, Stamp};
+use crate::commits::{self, Cursor, Deleted, Stamp};
 use crate::compaction::compact;
 use crate::held::{CheckPolicy, Checker, Decision, Held, Waiting};
 use crate::records::{self, Batch, Compression};
@@ -13,6 +13,7 @@ use handle::db::log::Marker;
 use handle::db::{Bucket, Range};
 use kit::backup::{Blocks, Producer, Row, Snapshot};
 use kit::cli::HttpAccess;
+use sql_store::restore::BUCKET as QUEUES;
 use std::sync::Arc;
 use tokio::runtime::{Builder, Runtime};
 use tower_service::Service;
@@ -375,31 +376,47 @@ fn a_backup_has_the_batches_of_the_sql_commits_in_its_snapshot_with_their_stamps
     assert_eq!(stamps, [(99, 0), (7, 1)]);
 }
 
-#[test]
-fn a_backup_reports_a_conflict_if_the_last_stamp_of_queued_messages_is_deleted() {
-    // The cursor has passed the commit 1, whose message is at offset 0. The commit 2 has two more.
-    for (queued, start, conflicts) in [(2_u64, 2, false), (2, 3, true), (2, 4, true), (1, 4, false)]
-    {
-        let node = Node::new(&[]);
-        let (db, log) = (node.topics.database(), node.partition.id().key());
-        for (timestamp, sequence, count) in [(1, 0, 1), (2, 1, 2)] {
-            let by = handle::db::log::Producer { id: 9, epoch: 0, sequence, transaction: None };
-            let (records, stamp) =
-                (vec![record("k", "v", 0); count], Stamp { timestamp, sequence });
-            let appended = commits::append(&node.topics, &node.partition, &records, stamp, by);
-            node.runtime.block_on(appended).unwrap();
-        }
-        node.produce(&[("c", "plain")]);
-        let cursor = [&b"op"[..], &log[..]].concat();
-        node.runtime.block_on(db.set(&QUEUES, cursor, vec![1_u8, 1, 0, 0, 1, 1, 9, 0])).unwrap();
-        let mut message = vec![b'm', log.len() as u8 + 1, b'p'];
-        message.extend_from_slice(&log[..]);
-        message.extend_from_slice([queued, 0, 0].map(u64::to_be_bytes).as_flattened());
-        node.runtime.block_on(db.set(&QUEUES, message, vec![1_u8])).unwrap();
+/// The cursor has passed the commit 1, whose message is at offset 0. The queue has a message of the
+/// commit `queued`. In the snapshot, two messages of the commit 2 and two other records follow.
+/// Afterwards comes one more message. Returns how many a restored cluster counts as deleted.
+fn deleted_before(start: u64, queued: u64, config: &[(&str, &str)]) -> Result<Option<u64>, Exit> {
+    let node = Node::new(config);
+    let (db, log) = (node.topics.database(), node.partition.id());
+    let append = |timestamp, sequence, count| {
+        let by = handle::db::log::Producer { id: 9, epoch: 0, sequence, transaction: None };
+        let (records, stamp) = (vec![record("k", "v", 0); count], Stamp { timestamp, sequence });
+        let appended = commits::append(&node.topics, &node.partition, &records, stamp, by);
+        node.runtime.block_on(appended).unwrap();
+    };
+    append(1, 0, 1);
+    append(2, 1, 2);
+    node.produce(&[("c", "plain"), ("d", "plain")]);
+    let cursor = Bytes::from_static(&[1, 1, 0, 0, 1, 1, 9, 0]);
+    let name = [&b"p"[..], &log.key()[..]].concat();
+    node.runtime.block_on(db.set(&QUEUES, [&b"o"[..], &name].concat(), cursor.clone())).unwrap();
+    let position = [queued, 0, 0].map(u64::to_be_bytes);
+    let message = [&[b'm', name.len() as u8][..], &name, position.as_flattened()].concat();
+    node.runtime.block_on(db.set(&QUEUES, message.clone(), vec![1_u8])).unwrap();
 
-        let (_, export) = node.cut(&[commits::resumption(2)], || ());
-        node.runtime.block_on(node.partition.delete_before(start)).unwrap();
-        let exit = node.try_save(&export, || ()).err().map(|failed| failed.exit);
-        assert_eq!(exit, conflicts.then_some(Exit::Conflict), "commit {queued}, start {start}");
-    }
+    let (_, export) = node.cut(&[commits::resumption(2)], || ());
+    append(2, 3, 1);
+    node.runtime.block_on(db.delete(&QUEUES, message)).unwrap();
+    node.runtime.block_on(node.partition.delete_before(start)).unwrap();
+    let blocks = node.try_save(&export, || ()).map_err(|failed| failed.exit)?;
+    node.empty();
+    node.restore(&blocks);
+    let cursor = Cursor::decode(cursor).unwrap();
+    let deleted = node.runtime.block_on(Deleted::behind(db, log, &cursor)).unwrap();
+    Ok(deleted.inspect(|it| assert_eq!(it.timestamp, 2)).map(|it| it.released))
+}
+
+#[test]
+fn a_backup_counts_the_queued_messages_whose_last_stamp_is_deleted() {
+    // A stamp is left, or no message is queued.
+    assert_eq!([deleted_before(2, 2, &[]), deleted_before(5, 1, &[])], [Ok(None); 2]);
+    // The message behind the snapshot's end is still there, so it must be sent.
+    assert_eq!([deleted_before(3, 2, &[]), deleted_before(5, 2, &[])], [Ok(Some(3)); 2]);
+    // It is deleted too, and any of the four offsets behind the cursor may have had a message.
+    assert_eq!(deleted_before(6, 2, &[]), Ok(Some(5)));
+    assert_eq!(deleted_before(6, 2, &[("cleanup.policy", "compact,delete")]), Err(Exit::Conflict));
 }

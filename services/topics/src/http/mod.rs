@@ -6,6 +6,7 @@
 //! | `records` | producing and reading records as JSON |
 //! | `outbox` | the messages of the outbox relay |
 //! | `batches` | a partition's batches with their offsets, for backups |
+//! | `sql_messages` | how far the messages of SQL have got in a partition, for backups |
 //! | `imported` | `…/imported-batches`: another cluster's records, for `underpin import` |
 //! | `groups` | `/v1/consumer-groups`: lag, resetting and importing offsets, deleting |
 
@@ -15,6 +16,7 @@ mod groups;
 mod imported;
 mod outbox;
 mod records;
+mod sql_messages;
 #[cfg(test)]
 mod tests;
 
@@ -68,6 +70,10 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
         .route(
             "/v1/topics/{topic}/partitions/{partition}/batches",
             get(batches::export).post(batches::import),
+        )
+        .route(
+            "/v1/topics/{topic}/partitions/{partition}/sql-messages",
+            get(sql_messages::have_arrived).post(sql_messages::skip_deleted),
         )
         .route("/v1/topics/{topic}/outbox", post(outbox::deliver))
         .route("/v1/partition-bounds", get(batches::bounds))

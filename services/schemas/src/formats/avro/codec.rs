@@ -4,9 +4,9 @@
 //! is written as the plain value. Other unions are written as `{"type": value}`. Both forms are
 //! read.
 
-use super::{Field, Schema, Shape, Type};
+use super::{Field, Logical, Schema, Shape, Type};
 use crate::formats::position::Fault;
-use crate::formats::{DEPTH_MAX, excerpt, float, number, put_zigzag, take_zigzag};
+use crate::formats::{DEPTH_MAX, excerpt, float, number, put_zigzag, short_number, take_zigzag};
 use serde_json::{Map, Value};
 
 /// How much one record may cost, roughly in bytes of memory. A few bytes of Avro can stand for
@@ -15,12 +15,14 @@ pub const BUDGET: usize = 64 << 20;
 const VALUE_COST: usize = 32;
 
 pub fn encode(schema: &Schema, record: &Value, out: &mut Vec<u8>) -> Result<(), String> {
-    let mut codec = Codec { schema, budget: BUDGET, checks_default: false };
-    codec.write(&schema.root, record, out, 0).map_err(|fault| fault.pointed())
+    let mut codec = Codec { checks_logical: true, ..Codec::new(schema, BUDGET, false) };
+    codec
+        .write((&schema.root, &schema.root_logical), record, out, 0)
+        .map_err(|fault| fault.pointed())
 }
 
 pub fn decode(schema: &Schema, mut input: &[u8]) -> Result<Value, String> {
-    let mut codec = Codec { schema, budget: BUDGET, checks_default: false };
+    let mut codec = Codec::new(schema, BUDGET, false);
     let record = codec.read(&schema.root, &mut input, 0).map_err(|fault| fault.pointed())?;
     match input.len() {
         0 => Ok(record),
@@ -34,8 +36,8 @@ pub(super) fn check_default(
     default: &Value,
     budget: &mut usize,
 ) -> Result<(), Fault> {
-    let mut codec = Codec { schema, budget: *budget, checks_default: true };
-    let result = codec.write(kind, default, &mut Vec::new(), 0);
+    let mut codec = Codec::new(schema, *budget, true);
+    let result = codec.write((kind, &Logical::None), default, &mut Vec::new(), 0);
     *budget = codec.budget;
     result
 }
@@ -48,8 +50,8 @@ pub(super) fn decoded_default(
     budget: &mut usize,
 ) -> Result<Option<Value>, Fault> {
     let Some(default) = &field.default else { return Ok(None) };
-    let (mut codec, mut bytes) = (Codec { schema, budget: *budget, checks_default: true }, vec![]);
-    let written = codec.write(&field.kind, default, &mut bytes, 0);
+    let (mut codec, mut bytes) = (Codec::new(schema, *budget, true), vec![]);
+    let written = codec.write((&field.kind, &Logical::None), default, &mut bytes, 0);
     let value = written.and_then(|()| codec.read(&field.kind, &mut &bytes[..], 0));
     *budget = codec.budget;
     value.map(Some)
@@ -60,9 +62,15 @@ struct Codec<'a> {
     budget: usize,
     /// A default may have keys that its record lacks, or be of a record that is not complete yet.
     checks_default: bool,
+    /// A default need not fit its logical type.
+    checks_logical: bool,
 }
 
-impl Codec<'_> {
+impl<'a> Codec<'a> {
+    fn new(schema: &'a Schema, budget: usize, checks_default: bool) -> Codec<'a> {
+        Codec { schema, budget, checks_default, checks_logical: false }
+    }
+
     fn spend(&mut self, cost: usize, depth: usize) -> Result<(), Fault> {
         if depth > DEPTH_MAX {
             return Err(format!("the record is nested more than {DEPTH_MAX} levels deep").into());
@@ -74,7 +82,7 @@ impl Codec<'_> {
 
     fn write(
         &mut self,
-        kind: &Type,
+        (kind, logical): (&Type, &Logical),
         value: &Value,
         out: &mut Vec<u8>,
         depth: usize,
@@ -101,7 +109,8 @@ impl Codec<'_> {
             (Type::Array(kind), Value::Array(items)) => {
                 put_count(items.len(), out);
                 for (index, item) in items.iter().enumerate() {
-                    self.write(kind, item, out, depth + 1).map_err(|fault| fault.inside(index))?;
+                    self.write((&**kind, logical.part(0)), item, out, depth + 1)
+                        .map_err(|fault| fault.inside(index))?;
                 }
                 out.push(0);
             }
@@ -109,11 +118,14 @@ impl Codec<'_> {
                 put_count(entries.len(), out);
                 for (key, item) in entries {
                     put_bytes(key.as_bytes(), out);
-                    self.write(kind, item, out, depth + 1).map_err(|fault| fault.inside(key))?;
+                    self.write((&**kind, logical.part(0)), item, out, depth + 1)
+                        .map_err(|fault| fault.inside(key))?;
                 }
                 out.push(0);
             }
-            (Type::Union(branches), _) => self.write_union(branches, value, out, depth)?,
+            (Type::Union(branches), _) => {
+                self.write_union((&branches[..], logical), value, out, depth)?
+            }
             (Type::Named(index), _) => match (&schema.named[*index].shape, value) {
                 (Shape::Record(fields), Value::Object(object)) => {
                     self.write_record(fields, object, out, depth)?;
@@ -128,7 +140,9 @@ impl Codec<'_> {
             },
             _ => return Err(wrong().into()),
         }
-        Ok(())
+        let logical =
+            if let Type::Named(index) = kind { &schema.named[*index].logical } else { logical };
+        if self.checks_logical { Ok(logical.check(value)?) } else { Ok(()) }
     }
 
     fn write_record(
@@ -140,10 +154,14 @@ impl Codec<'_> {
     ) -> Result<(), Fault> {
         let mut given = 0;
         for field in fields {
-            given += usize::from(object.contains_key(&field.name));
+            let (is_given, checks_logical) =
+                (object.contains_key(&field.name), self.checks_logical);
+            given += usize::from(is_given);
             let value = object.get(&field.name).or(field.default.as_ref());
             let value = value.ok_or_else(|| format!("the field {} is missing", field.name))?;
-            let written = self.write(&field.kind, value, out, depth + 1);
+            self.checks_logical &= is_given;
+            let written = self.write((&field.kind, &field.logical), value, out, depth + 1);
+            self.checks_logical = checks_logical;
             written.map_err(|fault| fault.inside(&field.name))?;
         }
         if given < object.len() && !self.checks_default {
@@ -155,7 +173,7 @@ impl Codec<'_> {
 
     fn write_union(
         &mut self,
-        branches: &[Type],
+        (branches, logical): (&[Type], &Logical),
         value: &Value,
         out: &mut Vec<u8>,
         depth: usize,
@@ -163,9 +181,8 @@ impl Codec<'_> {
         let plain = branches.iter().enumerate().map(|(index, _)| (index, value));
         let mut attempts: Vec<(usize, &Value)> = plain.collect();
         self.spend(branches.len(), depth)?;
-        if !self.checks_default && value.as_f64().is_some_and(|it| f64::from(it as f32) != it) {
-            // A float would round it, and another branch may not.
-            attempts.sort_by_key(|(index, _)| branches[*index] == Type::Float);
+        if !self.checks_default {
+            attempts.sort_by_key(|(index, _)| self.distance(&branches[*index], value));
         }
         if let Some((name, inner)) = value.as_object().filter(|it| it.len() == 1).and_then(first)
             && let Some(index) = branches.iter().position(|it| self.schema.name_of(it) == name)
@@ -176,7 +193,7 @@ impl Codec<'_> {
         let mut failure = Fault::from(format!("{} fits no type of the union", excerpt(value)));
         for (index, value) in attempts {
             put_zigzag(index as i64, out);
-            match self.write(&branches[index], value, out, depth + 1) {
+            match self.write((&branches[index], logical.part(index)), value, out, depth + 1) {
                 Ok(()) => return Ok(()),
                 Err(fault) if is_optional(branches) && branches[index] != Type::Null => {
                     failure = fault;
@@ -186,6 +203,17 @@ impl Codec<'_> {
             out.truncate(start);
         }
         Err(failure)
+    }
+
+    /// A union prefers the branch of a value's own kind, and then one that does not round it.
+    fn distance(&self, branch: &Type, value: &Value) -> u8 {
+        match branch {
+            Type::Float if value.as_f64().is_some_and(|it| f64::from(it as f32) != it) => 2,
+            Type::Float | Type::Double => u8::from(!value.is_f64()),
+            Type::Bytes => 1,
+            Type::Named(index) => matches!(self.schema.named[*index].shape, Shape::Fixed(_)).into(),
+            _ => 0,
+        }
     }
 
     fn read(&mut self, kind: &Type, input: &mut &[u8], depth: usize) -> Result<Value, Fault> {
@@ -198,10 +226,7 @@ impl Codec<'_> {
             },
             Type::Int => i32::try_from(take_zigzag(input)?).or(Err("an int is too large"))?.into(),
             Type::Long => take_zigzag(input)?.into(),
-            // By way of its shortest text, so that 0.1 does not become 0.10000000149.
-            Type::Float => {
-                number(f32::from_le_bytes(take_array(input)?).to_string().parse().unwrap_or(0.0))
-            }
+            Type::Float => short_number(f32::from_le_bytes(take_array(input)?)),
             Type::Double => number(f64::from_le_bytes(take_array(input)?)),
             Type::Bytes => from_latin1(take_bytes(input)?),
             Type::String => take_text(input)?.into(),

@@ -1,6 +1,7 @@
 //! Shows a record as the readers of another version see it, by the rules of "Schema Resolution".
 //!
 //! Where those rules find no match, the value stays as it was written, and a field is left out.
+//! But a record of the reader must match, or else its defaults would pass for values.
 
 use super::codec::{BUDGET, decode, decoded_default, from_latin1, is_optional, latin1};
 use super::resolution::choose;
@@ -57,7 +58,15 @@ impl Conversion<'_> {
                 text.ok_or("a string is not UTF-8")?.into()
             }
             _ => match (reader.fields_of(read), writer.fields_of(written)) {
-                (Some(read), Some(written)) => self.record(read, written, value)?,
+                (Some(fields), Some(sources))
+                    if choose((reader, writer), std::slice::from_ref(read), written).is_some() =>
+                {
+                    self.record(fields, sources, value)?
+                }
+                (Some(_), _) => {
+                    let (got, expected) = (writer.name_of(written), reader.name_of(read));
+                    return Err(format!("got {got}, expected the record {expected}").into());
+                }
                 _ => value.clone(),
             },
         })

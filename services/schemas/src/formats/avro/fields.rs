@@ -1,7 +1,8 @@
-//! The fields of an Avro record. A logical type counts as the type that it annotates.
+//! The fields of an Avro record. Except for a decimal, a logical type counts as the type that it
+//! annotates.
 
 use super::codec::{BUDGET, decoded_default};
-use super::{Schema, Shape, Type};
+use super::{Logical, Schema, Shape, Type};
 use crate::{Field, FieldKind};
 
 impl Schema {
@@ -10,7 +11,8 @@ impl Schema {
         let mut budget = BUDGET;
         let describe = |field: &super::Field| Field {
             name: field.name.clone(),
-            kind: self.kind_of(&field.kind),
+            kind: self.kind_of(&field.kind, &field.logical),
+            is_required: true,
             is_nullable: match &field.kind {
                 Type::Union(branches) => branches.contains(&Type::Null),
                 other => *other == Type::Null,
@@ -20,20 +22,25 @@ impl Schema {
         fields.iter().map(describe).collect()
     }
 
-    fn kind_of(&self, kind: &Type) -> FieldKind {
+    fn kind_of(&self, kind: &Type, logical: &Logical) -> FieldKind {
+        let bytes = |logical: &Logical| match logical {
+            Logical::Decimal(_) => FieldKind::Decimal,
+            _ => FieldKind::Latin1Bytes,
+        };
         match kind {
             Type::Boolean => FieldKind::Boolean,
             Type::Int | Type::Long => FieldKind::Integer,
             Type::Float | Type::Double => FieldKind::Float,
             Type::String => FieldKind::Text,
-            Type::Bytes => FieldKind::Latin1Bytes,
+            Type::Bytes => bytes(logical),
             Type::Named(index) => match self.named[*index].shape {
                 Shape::Enum { .. } => FieldKind::Text,
-                Shape::Fixed(_) => FieldKind::Latin1Bytes,
+                Shape::Fixed(_) => bytes(&self.named[*index].logical),
                 Shape::Record(_) => FieldKind::Other,
             },
             Type::Union(branches) => match &branches[..] {
-                [Type::Null, other] | [other, Type::Null] => self.kind_of(other),
+                [Type::Null, other] => self.kind_of(other, logical.part(1)),
+                [other, Type::Null] => self.kind_of(other, logical.part(0)),
                 _ => FieldKind::Other,
             },
             Type::Null | Type::Array(_) | Type::Map(_) => FieldKind::Other,

@@ -6,6 +6,7 @@
 mod codec;
 mod evolution;
 mod fields;
+mod logical;
 mod parser;
 mod resolution;
 
@@ -13,6 +14,7 @@ pub use codec::{decode, encode};
 pub use evolution::decode_as;
 pub use resolution::problems;
 
+use logical::Logical;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -24,6 +26,7 @@ pub struct Schema {
     /// Why a default does not fit its field, if one does not. Such a field counts as having none.
     pub wrong_default: Option<String>,
     root: Type,
+    root_logical: Logical,
     /// The named types, including those of the imports.
     named: Vec<Named>,
 }
@@ -62,6 +65,7 @@ struct Named {
     /// Full names.
     aliases: Vec<String>,
     shape: Shape,
+    logical: Logical,
 }
 
 #[derive(Debug)]
@@ -76,6 +80,7 @@ struct Field {
     name: String,
     aliases: Vec<String>,
     kind: Type,
+    logical: Logical,
     default: Option<Value>,
 }
 

@@ -1,6 +1,6 @@
 //! Checks an Avro schema, and writes its normal form on the way.
 
-use super::{Field, Named, PRIMITIVES, Schema, Shape, Type, codec, split_name};
+use super::{Field, Logical, Named, PRIMITIVES, Schema, Shape, Type, codec, split_name};
 use crate::formats::position::{self, Fault};
 use crate::formats::{Footprint, Import, excerpt};
 use serde_json::{Map, Value};
@@ -27,8 +27,8 @@ impl Schema {
         size: &mut Footprint,
         is_strict: bool,
     ) -> Result<Schema, String> {
-        let (root, named) = (Type::Null, Vec::new());
-        let schema = Schema { text: String::new(), wrong_default: None, root, named };
+        let (root, root_logical, named) = (Type::Null, Logical::None, Vec::new());
+        let schema = Schema { text: String::new(), wrong_default: None, root, root_logical, named };
         let (indexes, budget) = (BTreeMap::new(), codec::BUDGET);
         let mut parser = Parser { schema, indexes, budget, is_strict: false, size };
         for import in imports {
@@ -53,10 +53,11 @@ struct Parser<'a> {
 
 impl Parser<'_> {
     fn document(&mut self, text: &str) -> Result<(), String> {
-        let mut json = position::parse(text.as_bytes())?;
+        let mut json = position::parse_for_hash(text.as_bytes())?;
         json.sort_all_objects();
         self.schema.text.clear();
         self.schema.root = self.kind(&json, "").map_err(|fault| fault.located(text))?;
+        self.schema.root_logical = Logical::of(&json);
         Ok(())
     }
 
@@ -64,7 +65,13 @@ impl Parser<'_> {
         match json {
             Value::String(name) => self.reference(name, namespace),
             Value::Array(branches) => self.union(branches, namespace),
-            Value::Object(object) => self.complex(object, namespace),
+            Value::Object(object) => {
+                let (known, kind) = (self.schema.named.len(), self.complex(object, namespace)?);
+                if kind == Type::Named(known) {
+                    self.schema.named[known].logical = Logical::of(json);
+                }
+                Ok(kind)
+            }
             other => Err(format!("got {}, expected a type", excerpt(other)).into()),
         }
     }
@@ -148,8 +155,8 @@ impl Parser<'_> {
         let aliases = texts(object, "aliases")?;
         self.size.grow((3 + aliases.len()) * full_name.len())?;
         let aliases = aliases.iter().map(|it| qualify(it, namespace)).collect();
-        let shape = Shape::Record(Vec::new());
-        self.schema.named.push(Named { full_name: full_name.clone(), aliases, shape });
+        let (shape, logical) = (Shape::Record(Vec::new()), Logical::None);
+        self.schema.named.push(Named { full_name: full_name.clone(), aliases, shape, logical });
 
         self.put(&format!("{{\"type\":\"{word}\",\"name\":\"{name}\""));
         if namespace != enclosing {
@@ -203,7 +210,8 @@ impl Parser<'_> {
             default = None;
         }
         self.finish(object, &["name", "type"]);
-        Ok(Field { name: name.to_owned(), aliases: texts(object, "aliases")?, kind, default })
+        let (aliases, logical) = (texts(object, "aliases")?, Logical::of(&json["type"]));
+        Ok(Field { name: name.to_owned(), aliases, kind, logical, default })
     }
 
     /// Writes the attributes that are not `written` yet, and closes the object.

@@ -1,27 +1,66 @@
 //! The `properties` of a JSON Schema.
 
-use super::{Node, Schema, items};
+use super::{Node, STEP_WORK, Schema, Unchecked, entries, items, validate};
 use crate::{Field, FieldKind};
+use kit::resources::compute;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// How many references in a row are followed.
-const REFERENCES_MAX: usize = 16;
+/// How many parts of one schema are looked at.
+const PARTS_MAX: usize = 32;
+/// How many parts of all properties together.
+const NODES_MAX: usize = 100_000;
 
 impl Schema {
-    pub fn fields(&self) -> Vec<Field> {
-        let root = resolved(self.root());
-        let properties = root.json["properties"].as_object().into_iter().flatten();
-        properties.map(|(name, json)| describe(name, resolved(root.with(json)))).collect()
+    pub fn fields(&self) -> &[Field] {
+        self.fields.get_or_init(|| self.find_fields())
+    }
+
+    fn find_fields(&self) -> Vec<Field> {
+        let (mut properties, mut required) = (BTreeMap::<_, Vec<Node>>::new(), BTreeSet::new());
+        let mut known = 0;
+        for part in parts(self.root()) {
+            required.extend(items(&part.json["required"]).iter().filter_map(Value::as_str));
+            for (name, json) in entries(&part.json["properties"]) {
+                if known >= NODES_MAX {
+                    break;
+                }
+                let found = parts(part.with(json));
+                known += found.len();
+                properties.entry(name.as_str()).or_default().extend(found);
+            }
+        }
+        properties
+            .iter()
+            .map(|(name, parts)| describe(name, parts, required.contains(name)))
+            .collect()
+    }
+
+    /// A record with the defaults of the properties that it lacks, which consumers do not add. It is
+    /// `None` if it lacks none, or if the schema refuses its own defaults.
+    pub fn with_defaults(&self, record: &Value) -> Option<Value> {
+        let given = record.as_object()?;
+        let lacking = self.fields().iter().filter(|field| !given.contains_key(&field.name));
+        let default = |field: &Field| {
+            let usable = field.default.clone().filter(|it| field.is_nullable || !it.is_null());
+            Some((field.name.clone(), usable?))
+        };
+        let mut defaults = lacking.filter_map(default).peekable();
+        defaults.peek()?;
+        let filled = given.clone().into_iter().chain(defaults).collect();
+        Some(Value::Object(filled)).filter(|it| validate(self, it, Unchecked::Refuse).is_ok())
     }
 }
 
-fn describe(name: &str, property: Node) -> Field {
-    // Confluent's serializers write an optional field as one of null and its type.
-    let choices = property.children("oneOf").chain(property.children("anyOf")).map(resolved);
-    let mut types = own_types(property);
+fn describe(name: &str, property: &[Node], is_required: bool) -> Field {
+    let mut types = first_types(property);
     if types.is_empty() {
-        types = choices
-            .flat_map(|it| Some(own_types(it)).filter(|it| !it.is_empty()).unwrap_or(vec!["any"]))
-            .collect();
+        // Confluent's serializers write an optional field as one of null and its type.
+        let choices =
+            property.iter().flat_map(|it| it.children("oneOf").chain(it.children("anyOf")));
+        let of_choice = |choice| Some(first_types(&parts(choice))).filter(|it| !it.is_empty());
+        types =
+            choices.take(PARTS_MAX).flat_map(|it| of_choice(it).unwrap_or(vec!["any"])).collect();
     }
     let is_nullable = types.contains(&"null");
     types.retain(|it| *it != "null");
@@ -32,15 +71,30 @@ fn describe(name: &str, property: Node) -> Field {
         ["string"] => FieldKind::Text,
         _ => FieldKind::Other,
     };
-    let default = property.json.get("default").cloned();
-    Field { name: name.to_owned(), kind, is_nullable, default }
+    let default = property.iter().find_map(|it| it.json.get("default")).cloned();
+    Field { name: name.to_owned(), kind, is_nullable, is_required, default }
+}
+
+fn first_types<'a>(parts: &[Node<'a>]) -> Vec<&'a str> {
+    parts.iter().map(|it| own_types(*it)).find(|it| !it.is_empty()).unwrap_or_default()
 }
 
 fn own_types(node: Node<'_>) -> Vec<&str> {
-    let types = &node.json["type"];
+    let (types, symbols) = (&node.json["type"], items(&node.json["enum"]));
+    if types.is_null() && !symbols.is_empty() && symbols.iter().all(Value::is_string) {
+        return vec!["string"];
+    }
     items(types).iter().chain([types]).filter_map(|it| it.as_str()).collect()
 }
 
-fn resolved(node: Node<'_>) -> Node<'_> {
-    std::iter::successors(Some(node), |it| it.target()).take(REFERENCES_MAX).last().unwrap_or(node)
+/// A schema, and those that apply with it through `$ref` and `allOf`.
+fn parts(node: Node<'_>) -> Vec<Node<'_>> {
+    let (mut parts, mut done) = (vec![node], 0);
+    while let Some(&part) = parts.get(done) {
+        let _ = compute::spend(STEP_WORK);
+        let room = PARTS_MAX - parts.len();
+        parts.extend(part.target().into_iter().chain(part.children("allOf")).take(room));
+        done += 1;
+    }
+    parts
 }

@@ -13,6 +13,7 @@ use kit::resources::compute;
 use regex_lite::{Regex, RegexBuilder};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 const TYPES: [&str; 7] = ["null", "boolean", "integer", "number", "string", "array", "object"];
 /// The most schemas that one comparison or validation visits.
@@ -30,6 +31,7 @@ pub struct Schema {
     /// The imports with their names, and the schema itself last.
     documents: Vec<(String, Value)>,
     index: Index,
+    fields: OnceLock<Vec<crate::Field>>,
 }
 
 /// What is collected while the documents are checked.
@@ -57,8 +59,12 @@ struct Node<'a> {
 
 impl Schema {
     pub fn parse(text: &str, imports: &[Import], size: &mut Footprint) -> Result<Schema, String> {
-        let mut schema =
-            Schema { text: String::new(), documents: Vec::new(), index: Index::default() };
+        let mut schema = Schema {
+            text: String::new(),
+            documents: Vec::new(),
+            index: Index::default(),
+            fields: OnceLock::new(),
+        };
         let texts = imports.iter().map(|import| (import.name.as_str(), import.text.as_str()));
         for (document, (name, text)) in texts.chain([("", text)]).enumerate() {
             let json = position::parse(text.as_bytes())?;
@@ -80,7 +86,7 @@ impl Schema {
     }
 
     pub fn canonical(&self) -> String {
-        let mut json = self.root().json.clone();
+        let mut json = position::parse_for_hash(self.text.as_bytes()).unwrap_or_default();
         json.sort_all_objects();
         json.to_string()
     }

@@ -1,12 +1,21 @@
 //! Converts between Protobuf's binary encoding and its JSON mapping.
 
-use super::Schema;
+use super::{Schema, values};
 use crate::formats::{DEPTH_MAX, put_zigzag, take_zigzag};
+use kit::resources::compute;
 use prost::Message;
 use prost_reflect::{
     DynamicMessage, Kind, MessageDescriptor, ReflectMessage, SerializeOptions, Value as Proto,
 };
 use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) const ANY: &str = "google.protobuf.Any";
+/// The work of looking at a field, in the units of [`compute::spend`].
+const FIELD_WORK: usize = 100;
+
+/// How many `required` fields the messages have that a record has used so far, by their names.
+type RequiredCounts = BTreeMap<String, usize>;
 
 impl Schema {
     /// With `indexed`, the message's path in the file comes first, as in Confluent's framing.
@@ -18,7 +27,7 @@ impl Schema {
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
         let descriptor = self.message(name)?;
-        check_fields(&descriptor, record, 0)?;
+        check_fields(&descriptor, record, 0, &mut RequiredCounts::new())?;
         if indexed {
             // A descriptor's path alternates between field numbers and indexes.
             let path: Vec<i32> = descriptor.path().iter().copied().skip(1).step_by(2).collect();
@@ -41,7 +50,8 @@ impl Schema {
         to_json(message, bytes)
     }
 
-    /// Decodes such a record as the first message of a version, if it is of that type.
+    /// Decodes such a record as the first message of a version, if it is of that type. It has the
+    /// [values](values) that a program reads.
     pub fn decode_as(&self, reader: &Schema, mut bytes: &[u8]) -> Result<Value, String> {
         let (written, read) = (self.take_message(&mut bytes)?, reader.message(None)?);
         let lacks =
@@ -55,7 +65,7 @@ impl Schema {
         if !is_same && !is_renamed() {
             return Err(format!("got the message {}, expected {}", written.name(), read.name()));
         }
-        to_json(read, bytes)
+        values::show(&parse(read, bytes)?)
     }
 
     /// Reads the path of a message.
@@ -85,26 +95,33 @@ impl Schema {
 
 /// Refuses what the JSON mapping lets pass: a missing `required` field, without which consumers
 /// cannot parse the record, and a key that names two fields.
-fn check_fields(message: &MessageDescriptor, record: &Value, depth: usize) -> Result<(), String> {
+fn check_fields(
+    message: &MessageDescriptor,
+    record: &Value,
+    depth: usize,
+    counts: &mut RequiredCounts,
+) -> Result<(), String> {
+    spend(message.full_name().len())?;
     let is_well_known = message.package_name() == "google.protobuf";
     let Some(object) = record.as_object().filter(|_| !is_well_known) else { return Ok(()) };
     if depth > DEPTH_MAX {
         return Err(format!("the record is nested more than {DEPTH_MAX} levels deep"));
     }
-    for field in message.fields() {
-        let (name, named) = (field.name(), object.get(field.name()));
-        if named.is_some_and(|value| !value.is_null())
-            && let Some(other) = message.get_field_by_json_name(name)
-            && other.number() != field.number()
-        {
-            let other = other.name();
-            return Err(format!("{name} is a field and also the json_name of {other}; rename one"));
-        }
-        let value = object.get(field.json_name()).or(named).filter(|value| !value.is_null());
-        if value.is_none() && field.is_required() {
-            return Err(format!("the required field {} is missing", field.full_name()));
-        }
-        let (Some(value), Kind::Message(inner)) = (value, field.kind()) else { continue };
+    let mut required = BTreeSet::new();
+    for (key, value) in object.iter().filter(|(_, value)| !value.is_null()) {
+        spend(key.len())?;
+        let field = match (message.get_field_by_json_name(key), message.get_field_by_name(key)) {
+            (Some(other), Some(named)) if other.number() != named.number() => {
+                let other = other.name();
+                return Err(format!(
+                    "{key} is a field and also the json_name of {other}; rename one"
+                ));
+            }
+            (Some(field), _) | (None, Some(field)) => field,
+            (None, None) => continue,
+        };
+        required.extend(field.is_required().then(|| field.number()));
+        let Kind::Message(inner) = field.kind() else { continue };
         let (kind, items): (Kind, Vec<&Value>) = match value {
             Value::Object(entries) if field.is_map() => {
                 (inner.map_entry_value_field().kind(), entries.values().collect())
@@ -113,18 +130,46 @@ fn check_fields(message: &MessageDescriptor, record: &Value, depth: usize) -> Re
             single => (Kind::Message(inner), vec![single]),
         };
         if let Kind::Message(inner) = kind {
-            items.into_iter().try_for_each(|item| check_fields(&inner, item, depth + 1))?;
+            items.into_iter().try_for_each(|item| check_fields(&inner, item, depth + 1, counts))?;
         }
     }
+    check_required(message, &required, counts)
+}
+
+/// Walks all fields of a message only when a record first uses it, or lacks one.
+fn check_required(
+    message: &MessageDescriptor,
+    given: &BTreeSet<u32>,
+    counts: &mut RequiredCounts,
+) -> Result<(), String> {
+    if counts.get(message.full_name()) == Some(&given.len()) {
+        return Ok(());
+    }
+    spend(FIELD_WORK * message.fields().len())?;
+    if let Some(field) =
+        message.fields().find(|it| it.is_required() && !given.contains(&it.number()))
+    {
+        return Err(format!("the required field {} is missing", field.full_name()));
+    }
+    counts.insert(message.full_name().to_owned(), given.len());
     Ok(())
 }
 
+pub(super) fn spend(work: usize) -> Result<(), String> {
+    compute::spend(FIELD_WORK + work).map_err(|why| why.to_string())
+}
+
+/// In the JSON mapping, unless that has no form for one of its values.
 fn to_json(descriptor: MessageDescriptor, bytes: &[u8]) -> Result<Value, String> {
-    let message = DynamicMessage::decode(descriptor, bytes).map_err(|error| error.to_string())?;
-    check_depth(&message, 0)?;
-    let options = SerializeOptions::new().use_proto_field_name(true);
+    let (message, options) = (parse(descriptor, bytes)?, SerializeOptions::new());
+    let options = options.use_proto_field_name(true);
     let json = message.serialize_with_options(serde_json::value::Serializer, &options);
-    json.map_err(|error| error.to_string())
+    json.or_else(|_| values::show(&message))
+}
+
+fn parse(descriptor: MessageDescriptor, bytes: &[u8]) -> Result<DynamicMessage, String> {
+    let message = DynamicMessage::decode(descriptor, bytes).map_err(|error| error.to_string())?;
+    check_depth(&message, 0).map(|()| message)
 }
 
 /// The decoder limits nesting, but the JSON mapping opens each `Any` with a new allowance.
@@ -132,6 +177,8 @@ fn check_depth(message: &DynamicMessage, depth: usize) -> Result<(), String> {
     if depth > DEPTH_MAX / 2 {
         return Err(format!("the record is nested more than {} levels deep", DEPTH_MAX / 2));
     }
+    // This pays in advance for showing it, which walks all fields of its type.
+    spend(FIELD_WORK * message.descriptor().fields().len())?;
     if let Some(packed) = unpack_any(message) {
         return check_depth(&packed, depth + 1);
     }
@@ -148,8 +195,8 @@ fn check_depth(message: &DynamicMessage, depth: usize) -> Result<(), String> {
     Ok(())
 }
 
-fn unpack_any(message: &DynamicMessage) -> Option<DynamicMessage> {
-    let any = Some(message.descriptor()).filter(|it| it.full_name() == "google.protobuf.Any")?;
+pub(super) fn unpack_any(message: &DynamicMessage) -> Option<DynamicMessage> {
+    let any = Some(message.descriptor()).filter(|it| it.full_name() == ANY)?;
     let (url, value) = (message.get_field_by_number(1)?, message.get_field_by_number(2)?);
     let inner = any.parent_pool().get_message_by_name(url.as_str()?.rsplit('/').next()?)?;
     DynamicMessage::decode(inner, value.as_bytes()?.clone()).ok()

@@ -1,6 +1,7 @@
 //! The fields of a file's first message.
 
 use super::Schema;
+use crate::formats::short_number;
 use crate::{Field, FieldKind};
 use prost_reflect::{FieldDescriptor, Kind, Value as Proto};
 use serde_json::{Value, json};
@@ -27,11 +28,12 @@ fn describe(field: &FieldDescriptor) -> Field {
     };
     // A field without presence is not encoded while it has its zero value.
     let default = (!field.supports_presence()).then_some(zero).or_else(|| declared_default(field));
-    Field { name: field.name().to_owned(), kind, is_nullable: false, default }
+    let is_required = field.is_required();
+    Field { name: field.name().to_owned(), kind, is_nullable: false, is_required, default }
 }
 
 /// The `default` option of proto2. A member of a `oneof` that is not set has no value.
-fn declared_default(field: &FieldDescriptor) -> Option<Value> {
+pub(super) fn declared_default(field: &FieldDescriptor) -> Option<Value> {
     if field.field_descriptor_proto().default_value.is_none() || field.containing_oneof().is_some()
     {
         return None;
@@ -42,7 +44,7 @@ fn declared_default(field: &FieldDescriptor) -> Option<Value> {
         Proto::I64(number) => json!(number),
         Proto::U32(number) => json!(number),
         Proto::U64(number) => json!(number),
-        Proto::F32(number) => json!(number),
+        Proto::F32(number) => short_number(number),
         Proto::F64(number) => json!(number),
         Proto::String(text) => Value::String(text),
         Proto::Bytes(bytes) => Value::String(base::base64::encode(&bytes)),

@@ -4,6 +4,7 @@ mod codec;
 mod compatibility;
 mod fields;
 mod printer;
+mod values;
 
 pub use compatibility::problems;
 
