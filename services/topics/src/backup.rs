@@ -34,6 +34,8 @@ use std::time::{Duration, Instant};
 
 /// For how long a request is repeated while nodes are unavailable.
 const RETRY_MAX: Duration = Duration::from_secs(60);
+/// A node refuses a read if records are deleted at that moment. The next one begins behind them.
+const READ_RETRIES: usize = 100;
 /// In a block, this stands in place of an offset before the deleted messages. No batch can have it,
 /// so the restore of an earlier version fails and does not ignore them.
 const DELETED_TAG: u64 = u64::MAX;
@@ -193,7 +195,10 @@ impl Page {
     ) -> Result<Option<(Page, Value)>, Failed> {
         let target =
             format!("{}?offset={offset}&uncommitted={uncommitted}", path(topic, partition));
-        let Some(answer) = send(session, "GET", &target, None)? else { return Ok(None) };
+        let mut answers = std::iter::repeat_with(|| send(session, "GET", &target, None));
+        let is_taken = |it: &Result<_, Failed>| !matches!(it, Err(why) if why.exit == Exit::Usage);
+        let answer = answers.by_ref().take(READ_RETRIES).find(is_taken).or_else(|| answers.next());
+        let Some(answer) = answer.transpose()?.flatten() else { return Ok(None) };
         let malformed = || Failed::new(Exit::No, "a node sent malformed batches");
         Ok(Some((Page::of(topic, partition, &answer).ok_or_else(malformed)?, answer)))
     }
