@@ -59,6 +59,7 @@ pub fn forwards_writes(source: &mut Client, replica: SocketAddr) {
 
     forwards_the_session(source, &mut client);
     forwards_character_sets(source, &mut client);
+    forwards_no_session_into_programs(source, &mut client);
 
     // A read waits for the session's own writes, and for no others.
     admin.run("STOP REPLICA SQL_THREAD");
@@ -97,13 +98,43 @@ pub fn forwards_writes(source: &mut Client, replica: SocketAddr) {
 /// A variable keeps its bytes and its character set on its way to the source.
 fn forwards_character_sets(source: &mut Client, client: &mut Client) {
     client.run("SET @bytes = UNHEX('C3A9'), @digits = BINARY '12', @latin = _latin1 X'E9'");
-    for (expression, expected) in
-        [("CHAR_LENGTH(@bytes)", "2"), ("@digits + 1", "13"), ("LENGTH(@latin)", "1")]
-    {
+    client.run("SET @exact = _utf8mb4 'a' COLLATE utf8mb4_bin");
+    for (expression, expected) in [
+        ("CHAR_LENGTH(@bytes)", "2"),
+        ("@digits + 1", "13"),
+        ("LENGTH(@latin)", "1"),
+        ("@exact = 'A'", "0"),
+    ] {
         client.run(&format!("INSERT INTO ledger (amount) VALUES ({expression})"));
         let last = source.value("SELECT amount FROM shop.ledger ORDER BY id DESC LIMIT 1");
         assert_eq!(last, expected, "{expression}");
     }
+}
+
+/// On the source, a program would have the variables and the privileges of the replica's user.
+fn forwards_no_session_into_programs(source: &mut Client, client: &mut Client) {
+    let functions = [
+        ("tenant", "RETURN @tenant"),
+        ("invoked", "SQL SECURITY INVOKER RETURN 1"),
+        ("indirect", "RETURN invoked()"),
+        ("locking", "RETURN GET_LOCK('local', 0)"),
+        ("counted", "RETURN (SELECT COUNT(*) FROM ledger)"),
+    ];
+    for (name, body) in functions {
+        source.run(&format!("CREATE FUNCTION shop.{name}() RETURNS INT READS SQL DATA {body}"));
+    }
+    // The read waits for this write, and so for the functions.
+    client.run("UPDATE ledger SET amount = LAST_INSERT_ID(0) WHERE id = 1;\nTABLE total");
+    assert_eq!(client.value("SELECT LAST_INSERT_ID()"), "0");
+    for (name, _) in &functions[..4] {
+        assert_eq!(client.error(&format!("DELETE FROM ledger WHERE id = -{name}()")), 1235);
+    }
+    assert_eq!(client.error("SELECT locking()"), 1235);
+    let catalog = "INSERT INTO ledger (amount) SELECT ID FROM information_schema.PROCESSLIST";
+    assert_eq!(client.error(catalog), 1235);
+    client.run("BEGIN;\nDELETE FROM ledger");
+    assert_eq!(client.value("SELECT counted()"), "0");
+    client.run("ROLLBACK");
 }
 
 /// A forwarded statement behaves as if the client's session were on the source.

@@ -1,6 +1,6 @@
 //! A connection over which a session of the replica runs statements on the source.
 
-use super::connection::{Connection, malformed};
+use super::connection::{Connection, Flavor, malformed};
 use super::state::place;
 use super::{Coordinates, Replica, Source, login};
 use crate::GtidSet;
@@ -49,6 +49,11 @@ impl Upstream {
     /// Whether it leads to this source, and has not been closed from there.
     pub fn is_usable_for(&mut self, source: &Source) -> bool {
         self.source == *source && !self.connection.has_ended()
+    }
+
+    /// Whether the source has `utf8mb4_0900_ai_ci`.
+    pub fn knows_default_collation(&self) -> bool {
+        matches!(self.connection.flavor, Flavor::MySql | Flavor::Underpin)
     }
 
     /// The source that it leads to.

@@ -6,6 +6,7 @@
 //! the source, so everything that ends a transaction ends both. Before the session reads here
 //! again, it waits until the replica has applied what it wrote.
 
+mod reach;
 mod text;
 
 use crate::results::{Done, ResultSink};
@@ -48,7 +49,8 @@ pub async fn run(
             crate::planned::check_explain(session, query, &checked)?;
             // The statement is planned again, here or there.
             cx.take_warnings();
-            if !locks && plan.tables().iter().all(|(table, _)| table.temporary) {
+            let is_local = plan.tables().iter().all(|(table, _)| table.temporary);
+            if !locks && is_local && !plan.calls_functions() {
                 return Ok(None);
             }
             let needs_source = is_forwarded || locks || plan.writes() && may_write(session);
@@ -61,6 +63,7 @@ pub async fn run(
                     let what = "forwarding statements that use temporary tables or set variables";
                     return Err(Error::unsupported(what));
                 }
+                reach::check(session, &plan, &checked)?;
                 let text = text::statement(session, cx, text, values).await?;
                 crate::planned::audit_writes(session, &plan, &checked);
                 return forward(session, cx, &text, Some(&plan), &lock_calls, sink).await.map(Some);
@@ -92,6 +95,22 @@ pub async fn run(
         session.process.set_state("executing");
     }
     Ok(None)
+}
+
+/// Fails for a call about named locks that would run here while others are forwarded, and so would
+/// exclude nobody on the source.
+pub async fn check_local_lock(session: &mut Session, function: &str) -> Result<()> {
+    if text::LOCK_FUNCTIONS.contains(&function)
+        && session.catalog.globals.contains_key(SWITCH)
+        && session.check_writable().is_err_and(|error| error.code == 1290)
+        && session.engine.replication.replica.source().await?.is_some()
+    {
+        return Err(Error::unsupported(
+            "named locks in a stored program, under LOCK TABLES or in an XA transaction while \
+             writes are forwarded",
+        ));
+    }
+    Ok(())
 }
 
 /// A session that has locked tables would block the applier, and then wait for it. An XA
@@ -131,7 +150,7 @@ async fn connect(session: &mut Session) -> Result<bool> {
 async fn forward(
     session: &mut Session,
     cx: &Context,
-    text: &[u8],
+    text: &text::Forwarded,
     plan: Option<&Plan>,
     lock_calls: &[&str],
     sink: &mut dyn ResultSink,
@@ -141,16 +160,26 @@ async fn forward(
     if is_autocommit {
         session.transactions.forget_next();
     }
-    let prelude = text::prelude(session, isolation);
     let mut link = session.transactions.link.take().expect("the session is connected");
+    let knows_default = link.knows_default_collation();
+    let prelude = text::prelude(session, isolation, knows_default);
+    let variables = text::assignments(session, cx, &text.variables, knows_default);
     let process = Arc::clone(&session.process);
     process.set_state("Waiting for the source");
     // Whoever takes a lock must then read what its last holder wrote, as if it were its own write.
     let takes_lock = lock_calls.contains(&"get_lock");
-    let writes = takes_lock || plan.is_some_and(Plan::writes);
+    let writes = takes_lock || plan.is_some_and(|it| it.writes() || it.calls_functions());
     let work = async {
         let upstream = link.prepare(prelude, is_autocommit, writes).await?;
-        exchange(session, cx, upstream, (text, plan), sink).await
+        if let Some(set) = &variables {
+            upstream.query(set).await?;
+        }
+        let done = exchange(session, cx, upstream, (&text.statement, plan), sink).await?;
+        if text.sets_insert_id {
+            let id = upstream.query("SELECT LAST_INSERT_ID()").await?.concat().concat();
+            session.diagnostics.last_insert_id = id.parse().unwrap_or_default();
+        }
+        Ok::<_, Failure>(done)
     };
     let result = process.interruptible(work).await;
     let is_cut_short = matches!(&result, Err(_) | Ok(Err(Failure::CutShort(_))));

@@ -4,12 +4,14 @@ use crate::builtins::functions;
 use crate::session::Session;
 use crate::session::source_link::{Prelude, RUNNING_CLOCK};
 use crate::syntax::cursor::bare_word;
+use crate::syntax::varying::is_word;
 use crate::text::{quote_name, quote_string};
 use bytes::Bytes;
 use sql_query::ResultColumn;
 use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_store::Isolation;
 use sql_types::{Charset, Collation, Context, Error, Kind, Result, SqlMode, Type, Value};
+use std::collections::BTreeSet;
 
 /// The variables that the source's session takes over, besides the mode and the zone.
 const NUMBERS: [&str; 7] = [
@@ -33,14 +35,24 @@ const LOCAL_FUNCTIONS: [&str; 7] = [
     "user",
 ];
 /// The functions about named locks, which must exclude the source's other clients.
-const LOCK_FUNCTIONS: [&str; 5] =
+pub const LOCK_FUNCTIONS: [&str; 5] =
     ["get_lock", "is_free_lock", "is_used_lock", "release_all_locks", "release_lock"];
-pub fn prelude(session: &Session, isolation: Isolation) -> Prelude {
+
+/// A statement as it is sent.
+pub struct Forwarded {
+    pub statement: Vec<u8>,
+    /// The names of its user variables, in lower case.
+    pub variables: BTreeSet<String>,
+    /// Whether it calls LAST_INSERT_ID with an argument.
+    pub sets_insert_id: bool,
+}
+
+/// `knows_default` says that the source has this server's default collation.
+pub fn prelude(session: &Session, isolation: Isolation, knows_default: bool) -> Prelude {
     let (variables, cx) = (&session.variables, session.new_context());
-    // The source's system may be in another zone. MariaDB does not know the default collation.
+    // The source's system may be in another zone.
     let zone = Some(cx.zone.to_string()).filter(|zone| zone != "SYSTEM");
-    let is_named = cx.collation != Collation::DEFAULT && cx.collation != Collation::Binary;
-    let collation = if is_named { cx.collation.name() } else { "@@collation_connection" };
+    let collation = quote_string(source_collation(cx.collation, knows_default).name());
     let mut set = format!(
         "SET autocommit = 1, sql_mode = '{}', time_zone = {}, collation_connection = {collation}",
         cx.mode,
@@ -69,6 +81,38 @@ pub fn prelude(session: &Session, isolation: Isolation) -> Prelude {
     Prelude { settings, last_insert_id: session.diagnostics.last_insert_id }
 }
 
+fn source_collation(own: Collation, knows_default: bool) -> Collation {
+    if own == Collation::DEFAULT && !knows_default { Collation::Utf8mb4GeneralCi } else { own }
+}
+
+/// The SET that gives user variables on the source their values and types.
+pub fn assignments(
+    session: &Session,
+    cx: &Context,
+    names: &BTreeSet<String>,
+    knows_default: bool,
+) -> Option<String> {
+    let assignment = |name: &String| {
+        let value = match session.user_variables.get(name) {
+            None => "NULL".into(),
+            Some((Value::UInt(number), _)) => format!("CAST({number} AS UNSIGNED)"),
+            Some((Value::Text(text), ty)) if ty.is_text() => {
+                let (charset, collation) =
+                    (ty.collation.charset(), source_collation(ty.collation, knows_default));
+                format!(
+                    "{} COLLATE {}",
+                    introduced(charset, &charset.encode(text)),
+                    collation.name()
+                )
+            }
+            Some((value, _)) => literal(value, cx),
+        };
+        format!("@{} = {value}", quote_name(name))
+    };
+    (!names.is_empty())
+        .then(|| format!("SET {}", Vec::from_iter(names.iter().map(assignment)).join(", ")))
+}
+
 /// The functions about named locks that a statement calls.
 pub fn lock_calls(text: &[u8], mode: SqlMode) -> Result<Vec<&'static str>> {
     if !text.windows(5).any(|part| part.eq_ignore_ascii_case(b"_lock")) {
@@ -84,18 +128,25 @@ fn function(token: &Token, names: &[&'static str]) -> Option<&'static str> {
     names.iter().copied().find(|name| name.eq_ignore_ascii_case(word))
 }
 
-/// The statement with the values of its parameters, its user variables and the functions about its
-/// session. It has only the tokens that were checked here: the source might execute what is a
+/// The statement with the values of its parameters and of the functions about its session.
+/// It has only the tokens that were checked here: the source might execute what is a
 /// comment to us.
 pub async fn statement(
     session: &mut Session,
     cx: &Context,
     text: &[u8],
     values: &[Value],
-) -> Result<Vec<u8>> {
+) -> Result<Forwarded> {
     let (mut out, mut end, mut values) = (Vec::new(), 0, values.iter());
     let (tokens, mut at) = (tokenize(text, cx.mode)?, 0);
+    let (mut variables, mut sets_insert_id, mut is_in_keys) = (BTreeSet::new(), false, false);
+    // IS_USED_LOCK answers with the id of a connection of the source.
+    let keeps_id = lock_calls(text, cx.mode)?.contains(&"is_used_lock");
     while let Some(token) = tokens.get(at) {
+        is_in_keys = is_word(token, "BY") || is_in_keys && !is_word(token, "LIMIT");
+        let may_be_position = is_in_keys
+            && at > 0
+            && (tokens[at - 1].token == Token::Comma || is_word(&tokens[at - 1], "BY"));
         // The table of `INSERT INTO user () VALUES ()` is no call.
         let is_table = at > 0
             && function(&tokens[at - 1].token, &["into", "insert", "replace", "ignore"]).is_some();
@@ -103,7 +154,8 @@ pub async fn statement(
             if open.token == Token::LParen && close.token == Token::RParen && !is_table);
         let name =
             function(&token.token, &LOCAL_FUNCTIONS).filter(|it| is_call || *it == "current_user");
-        let result = match name {
+        sets_insert_id |= is_word(token, "LAST_INSERT_ID") && !is_call;
+        let result = match name.filter(|it| !keeps_id || *it != "connection_id") {
             Some(name) => Some(functions::call(session, name, &[]).await?),
             None => None,
         };
@@ -111,8 +163,8 @@ pub async fn statement(
         let value = match &token.token {
             Token::Placeholder(_) => values.next().map(|value| literal(value, cx)),
             Token::Word(word) if word.quote_style == Some('@') => {
-                let variable = session.user_variables.get(&word.value.to_lowercase());
-                Some(variable.map_or("NULL".into(), |(value, ty)| typed_literal(value, ty, cx)))
+                variables.insert(word.value.to_lowercase());
+                None
             }
             _ => result.map(|value| literal(&value, cx)),
         };
@@ -123,22 +175,15 @@ pub async fn statement(
         }
         end = place.end;
         match value {
+            // A bare number in ORDER BY or GROUP BY would be the position of a column.
+            Some(value) if may_be_position && value.bytes().all(|it| it.is_ascii_digit()) => {
+                out.extend(format!(" ({value} + 0) ").bytes());
+            }
             Some(value) => out.extend(format!(" {value} ").bytes()),
             None => out.extend(&text[place]),
         }
     }
-    Ok(out)
-}
-
-/// A plain literal would take the character set of the connection, and lose that of `ty`.
-fn typed_literal(value: &Value, ty: &Type, cx: &Context) -> String {
-    let charset = ty.collation.charset();
-    match value {
-        Value::Text(text) if !text.is_ascii() && charset != cx.collation.charset() => {
-            introduced(charset, &charset.encode(text))
-        }
-        _ => literal(value, cx),
-    }
+    Ok(Forwarded { statement: out, variables, sets_insert_id })
 }
 
 /// Without its introducer, a hexadecimal literal would be a number in arithmetic.

@@ -60,6 +60,11 @@ impl Link {
         !matches!(self.written, Written::Nothing)
     }
 
+    /// Whether the source that it is connected to has `utf8mb4_0900_ai_ci`.
+    pub fn knows_default_collation(&self) -> bool {
+        self.upstream.as_ref().is_some_and(Upstream::knows_default_collation)
+    }
+
     pub async fn connect(&mut self, source: Source, found_rows: bool) -> Result<()> {
         if !self.upstream.as_mut().is_some_and(|it| it.is_usable_for(&source)) {
             (self.upstream, self.settings, self.last_insert_id) = Default::default();
