@@ -279,7 +279,27 @@ fn programs_and_views_are_compared_and_the_status_names_those_that_are_missing()
         "VIEW `shop`.`other_table`: it differs in its SQL SECURITY, columns, query",
         "VIEW `shop`.`v`: it is only here",
     ];
-    assert_eq!(differences(&mut replica, compare)[1..], expected);
+    let found = differences(&mut replica, compare);
+    assert!(
+        found[1].starts_with("VIEW `shop`.`kept`: a column has the generated name"),
+        "{found:?}"
+    );
+    assert_eq!(found[2..], expected);
+
+    // Equal views may give other rows, and some views cannot be compared at all.
+    source.run(
+        "DROP VIEW kept, other_rows, other_table;\nCREATE VIEW chance AS SELECT UUID() AS u;
+        CREATE VIEW place AS SELECT DATABASE() AS d;\nCREATE VIEW failing AS SELECT 1 AS n;
+        SET sql_log_bin = 0;\nALTER VIEW failing AS SELECT COLUMN_EXISTS('', 1) AS n;
+        SET sql_log_bin = 1",
+    );
+    let rows = replica.rows(compare);
+    let result = |view: &str| {
+        let row = rows.iter().find(|row| text(&row[0]) == format!("VIEW `shop`.`{view}`"));
+        row.map_or("same".into(), |row| text(&row[3]))
+    };
+    assert_eq!([result("chance"), result("place")], ["uncertain", "same"]);
+    assert!(result("failing").starts_with("it could not be compared"), "{rows:?}");
 
     source.run(&format!("CREATE OR REPLACE EVENT e ON SCHEDULE EVERY 1 DAY DO {own_dialect}"));
     wait_for(&mut replica, "Replica_SQL_Running", "No");

@@ -24,6 +24,19 @@ pub struct Comparison {
     pub error: Option<String>,
     /// What differs, if anything does.
     pub differences: Option<String>,
+    /// Why a view in which nothing was found to differ may still be another.
+    pub doubt: Option<String>,
+}
+
+/// What the comparison of a view has found.
+#[derive(Default)]
+pub struct ViewFindings {
+    /// The names of the parts that differ.
+    pub differing: Vec<&'static str>,
+    /// Why its query could not be compared.
+    pub error: Option<String>,
+    /// Why equal queries could look as different as these do.
+    pub doubt: Option<String>,
 }
 
 /// Two snapshots of the same state.
@@ -35,9 +48,13 @@ pub struct Sides<'a> {
 }
 
 impl Comparison {
-    /// `same`, `different`, or the error.
+    /// `same`, `different`, `uncertain`, or the error.
     pub fn result(&self) -> &str {
-        let verdict = if self.differences.is_some() { "different" } else { "same" };
+        let verdict = match (&self.differences, &self.doubt) {
+            (Some(_), _) => "different",
+            (None, Some(_)) => "uncertain",
+            (None, None) => "same",
+        };
         self.error.as_deref().unwrap_or(verdict)
     }
 }

@@ -3,7 +3,7 @@
 //! Servers print one program in different ways, so both texts are parsed and their parts compared.
 //! MySQL rewrites the query of a view, so the [`Target`] compares what the two queries do.
 
-use super::compare::{Comparison, Sides};
+use super::compare::{Comparison, Sides, ViewFindings};
 use super::copy::{Target, texts};
 use super::filter::Filter;
 use super::inventory::{self, answered, path, quote};
@@ -30,8 +30,7 @@ impl Sides<'_> {
         for side in [&mut theirs, &mut ours] {
             side.retain(|it| databases.contains(&it.name.database));
         }
-        let [mut theirs, mut ours] = [theirs, ours].map(|it| describe(&it, &mut *self.target));
-        self.describe_views(filter, databases, [&mut theirs, &mut ours]).await?;
+        let [theirs, mut ours] = [theirs, ours].map(|it| describe(&it, &mut *self.target));
         let mut found = self.hidden_programs(databases).await?;
         for (key, (table, aspects)) in theirs {
             let (error, differences) = match (aspects, ours.remove(&key).map(|it| it.1)) {
@@ -51,44 +50,53 @@ impl Sides<'_> {
             differences: Some("it is only here".into()),
             ..Comparison::default()
         }));
+        found.extend(self.differing_views(filter, databases).await?);
         Ok(found)
     }
 
-    async fn describe_views(
+    async fn differing_views(
         &mut self,
         filter: &Filter,
         databases: &BTreeSet<&String>,
-        [theirs, ours]: [&mut Described; 2],
-    ) -> Result<()> {
+    ) -> Result<Vec<Comparison>> {
         let other = view_columns(Server::Other(&mut *self.connection), filter, databases).await?;
-        let own = view_columns(Server::Own(&mut *self.target), filter, databases).await?;
-        let mut differing = BTreeMap::new();
+        let mut own = view_columns(Server::Own(&mut *self.target), filter, databases).await?;
+        let (named, mut found) = (|view: &TableName| format!("VIEW {}", path(view)), Vec::new());
         for (view, columns) in &other {
-            let Some(own) = own.get(view) else { continue };
-            let mut parts = self.differing_parts(view).await?;
-            parts.extend(have_other_names(columns, own).then_some("columns"));
-            differing.insert(view, parts);
-        }
-        for (label, views, side) in [("theirs", &other, theirs), ("ours", &own, ours)] {
-            for view in views.keys() {
-                let parts = differing.get(view).into_iter().flatten();
-                let aspects = Aspects::from_iter(parts.map(|part| (*part, label.to_owned())));
-                let name = path(view);
-                side.insert(("VIEW".into(), name.clone()), (format!("VIEW {name}"), Ok(aspects)));
+            let mut comparison = Comparison { table: named(view), ..Comparison::default() };
+            if let Some(own) = own.remove(view) {
+                let mut findings = self.compare_view(view).await?;
+                compare_names(columns, &own, &mut findings);
+                let ViewFindings { mut differing, error, doubt } = findings;
+                differing.sort_unstable();
+                comparison.error = error.map(|why| format!("it could not be compared: {why}"));
+                comparison.doubt = doubt;
+                comparison.differences = (!differing.is_empty())
+                    .then(|| format!("it differs in its {}", differing.join(", ")));
+            } else {
+                comparison.differences = Some(format!("it is only on the {}", self.other));
             }
+            found.extend(Some(comparison).filter(|it| it.result() != "same"));
         }
-        Ok(())
+        found.extend(own.keys().map(|view| Comparison {
+            table: named(view),
+            differences: Some("it is only here".into()),
+            ..Comparison::default()
+        }));
+        Ok(found)
     }
 
     /// A server shows no definition to a user who lacks `SHOW VIEW`.
-    async fn differing_parts(&mut self, view: &TableName) -> Result<Vec<&'static str>> {
+    async fn compare_view(&mut self, view: &TableName) -> Result<ViewFindings> {
         let question = format!("SHOW CREATE VIEW {}", path(view));
-        let cells = match answered(self.connection.query(&question).await)? {
+        let why = match answered(self.connection.query(&question).await)?.map(|it| it.concat()) {
+            Ok(cells) if cells.len() > 1 => return self.target.compare_view(view, &cells[1]).await,
+            Ok(_) => "the answer is empty".into(),
             Err(error) if is_transient(&error) || error.code == 1317 => return Err(error),
-            rows => rows.unwrap_or_default().concat(),
+            Err(error) => error.message,
         };
-        let Some(definition) = cells.get(1) else { return Ok(Vec::new()) };
-        self.target.compare_view(view, definition).await
+        let error = format!("the {} hides its definition; grant SHOW VIEW ({why})", self.other);
+        Ok(ViewFindings { error: Some(error), ..ViewFindings::default() })
     }
 
     /// A server lists no triggers or events to a user who lacks their privilege.
@@ -144,13 +152,23 @@ async fn view_columns(
 
 /// Servers make up different names for an expression without an alias: they number some, keep or
 /// drop its comments, and may replace a character with `?`.
-fn have_other_names(theirs: &[String], ours: &[String]) -> bool {
-    const MADE_UP: [&str; 6] = ["name_exp_", "my_exp_", "?", "/*", "-- ", "#"];
-    let is_made_up = |name: &String| MADE_UP.iter().any(|it| name.contains(it));
-    let differs = |(a, b): (&String, &String)| a != b && !is_made_up(a) && !is_made_up(b);
-    !theirs.is_empty()
-        && !ours.is_empty()
-        && (theirs.len() != ours.len() || theirs.iter().zip(ours).any(differs))
+fn compare_names(theirs: &[String], ours: &[String], findings: &mut ViewFindings) {
+    let is_numbered = |name: &str| name.starts_with("name_exp_") || name.starts_with("my_exp_");
+    let is_rewritten = |name: &str| ["?", "/*", "-- ", "#"].iter().any(|it| name.contains(it));
+    let is_alias = |name: &str| name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_');
+    let is_made_up = |a: &str, b: &str| is_numbered(a) || is_rewritten(a) && !is_alias(b);
+    let pairs = Vec::from_iter(theirs.iter().zip(ours).filter(|(a, b)| a != b));
+    if theirs.is_empty() || ours.is_empty() {
+        findings.error.get_or_insert_with(|| "one side does not show its columns".into());
+    } else if theirs.len() != ours.len()
+        || pairs.iter().any(|(a, b)| !is_made_up(a, b) && !is_made_up(b, a))
+    {
+        findings.differing.push("columns");
+    } else if let Some((theirs, ours)) = pairs.first() {
+        let why = format!("a column has the generated name '{ours}' here, and '{theirs}' there");
+        findings.doubt =
+            Some(findings.doubt.take().map_or(why.clone(), |it| format!("{it}; {why}")));
+    }
 }
 
 /// Triggers come in the order in which they run.

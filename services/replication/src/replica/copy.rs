@@ -67,13 +67,12 @@ pub trait Target: Send {
         definition: &'a [u8],
         database_collation: Option<Collation>,
     ) -> BoxFuture<'a, Result<()>>;
-    /// Compares a view with what SHOW CREATE VIEW has printed on another server, and returns the
-    /// names of the parts that differ.
+    /// Compares a view with what SHOW CREATE VIEW has printed on another server.
     fn compare_view<'a>(
         &'a mut self,
         view: &'a TableName,
         definition: &'a str,
-    ) -> BoxFuture<'a, Result<Vec<&'static str>>>;
+    ) -> BoxFuture<'a, Result<super::ViewFindings>>;
     /// Shows how far the work is.
     fn report(&self, progress: String);
 }

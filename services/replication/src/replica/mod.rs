@@ -85,7 +85,7 @@ mod xa;
 mod zone;
 
 pub use applier::{Changes, Claim, Session};
-pub use compare::Comparison;
+pub use compare::{Comparison, ViewFindings};
 pub use control::{Roles, Status};
 pub use copy::{Copied, Copier, RowVisitor, Target};
 pub use downstream::compare_with_replica;

@@ -13,8 +13,8 @@ const PATIENCE: Duration = Duration::from_secs(3);
 
 impl Copier<'_> {
     /// Compares the tables, makes the source read-only, and applies its last transaction. If that
-    /// fails, the source takes writes as before.
-    pub async fn hand_over(&mut self, target: &mut dyn Target) -> Result<()> {
+    /// fails, the source takes writes as before. Returns the views whose comparison is uncertain.
+    pub async fn hand_over(&mut self, target: &mut dyn Target) -> Result<Vec<String>> {
         if !self.replica.config().await?.is_some_and(|config| config.is_running()) {
             return Err(Error::new(
                 1872,
@@ -28,7 +28,8 @@ impl Copier<'_> {
         }
         // A missing privilege shows before the long comparison.
         self.unfinished_transaction().await?;
-        let comparisons = self.compare(target).await?;
+        let (uncertain, comparisons): (Vec<_>, Vec<_>) =
+            self.compare(target).await?.into_iter().partition(|it| it.result() == "uncertain");
         let mut different = comparisons.iter().filter(|it| it.result() != "same");
         if let Some(first) = different.next() {
             let what = first.differences.as_deref().unwrap_or(first.result());
@@ -47,7 +48,7 @@ impl Copier<'_> {
         if result.is_err() && was_writable {
             self.connection.query("SET GLOBAL read_only = OFF").await?;
         }
-        result
+        result.map(|()| uncertain.into_iter().map(|it| it.table).collect())
     }
 
     async fn apply_the_rest(&mut self) -> Result<()> {

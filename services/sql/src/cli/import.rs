@@ -116,6 +116,11 @@ impl Import<'_> {
 
     fn compare(&self, cluster: &Cluster) -> Result<(), Failed> {
         let tables = self.watch(cluster, "COMPARE WITH REPLICATION SOURCE", &|| false)?;
+        let (uncertain, tables): (Vec<Row>, Vec<Row>) =
+            tables.into_iter().partition(|row| row["Result"] == "uncertain");
+        for row in &uncertain {
+            report::say(&format!("{} may differ: {}", row["Table"], row["Differences"]));
+        }
         let different: Vec<&Row> = tables.iter().filter(|row| row["Result"] != "same").collect();
         if different.is_empty() {
             report::say("the cluster still follows; to switch to it, run: underpin sql switchover");

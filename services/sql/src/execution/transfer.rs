@@ -18,7 +18,8 @@ use crate::syntax::{self, Statement};
 use crate::{access, execution, schema};
 use futures_util::future::BoxFuture;
 use replication::replica::{
-    Aspects, Comparison, Copied, Copier, RowVisitor, Source, Target, compare_with_replica,
+    Aspects, Comparison, Copied, Copier, RowVisitor, Source, Target, ViewFindings,
+    compare_with_replica,
 };
 use sql_query::schema::{Table, TableName};
 use sql_query::{ResultColumn, RowSink};
@@ -80,8 +81,8 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
             verdicts("Replica", compare_with_replica(replica, &server, worker).await?)
         }
         Transfer::Switchover => {
-            Copier::connect(replica).await?.hand_over(worker).await?;
-            promotion::promote(session, Manner::Switchover).await?
+            let uncertain = Copier::connect(replica).await?.hand_over(worker).await?;
+            promotion::promote(session, Manner::Switchover, &uncertain).await?
         }
     })
 }
@@ -93,7 +94,7 @@ fn verdicts(other: &str, comparisons: Vec<Comparison>) -> Listing {
             it.theirs,
             it.ours,
             it.result(),
-            it.differences.as_deref().unwrap_or_default()
+            it.differences.as_deref().or(it.doubt.as_deref()).unwrap_or_default()
         ]
     };
     let headings = format!("Table,{other}_Rows:uint,Rows:uint,Result:text,Differences:text");
@@ -184,7 +185,7 @@ impl Target for Worker {
         &'a mut self,
         view: &'a TableName,
         definition: &'a str,
-    ) -> BoxFuture<'a, Result<Vec<&'static str>>> {
+    ) -> BoxFuture<'a, Result<ViewFindings>> {
         Box::pin(views::differences(self, view, definition))
     }
 

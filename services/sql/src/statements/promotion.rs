@@ -19,7 +19,12 @@ pub enum Manner {
     Switchover,
 }
 
-pub async fn promote(session: &mut Session, manner: Manner) -> Result<Listing> {
+/// `uncertain` are the views that a switchover could not confirm.
+pub async fn promote(
+    session: &mut Session,
+    manner: Manner,
+    uncertain: &[String],
+) -> Result<Listing> {
     let engine = Arc::clone(&session.engine);
     let replica = &engine.replication.replica;
     replica.end_import().await?;
@@ -36,7 +41,7 @@ pub async fn promote(session: &mut Session, manner: Manner) -> Result<Listing> {
         replica.watch_former_source(&status).await?;
     }
     replica.reset(true).await?;
-    let (applied, warning) = (&status.applied, warning(&status, manner, &prepared));
+    let (applied, warning) = (&status.applied, warning(&status, manner, &prepared, uncertain));
     let row = row![&*applied.file, applied.offset, applied.gtids_text(), warning, own.to_string()];
     let headings =
         "Source_Log_File,Source_Log_Pos:uint,Source_Gtids:text,Warning:text,Own_Gtids:text";
@@ -70,7 +75,7 @@ pub fn former_source(former: Option<FormerSource>) -> Listing {
     Listing::with(headings, former.map(row).into_iter().collect())
 }
 
-fn warning(status: &Status, manner: Manner, prepared: &[String]) -> String {
+fn warning(status: &Status, manner: Manner, prepared: &[String], uncertain: &[String]) -> String {
     let mut sentences = vec![String::from(match (manner, status.is_connected) {
         (Manner::Switchover, _) => "",
         (_, true) => {
@@ -95,6 +100,9 @@ fn warning(status: &Status, manner: Manner, prepared: &[String]) -> String {
             sentences
                 .push(format!("These {what} are only on the source: {:.1000}.", names.join(" ")));
         }
+    }
+    if !uncertain.is_empty() {
+        sentences.push(format!("The comparison could not confirm {:.1000}.", uncertain.join(", ")));
     }
     sentences.join(" ").trim_start().to_owned()
 }

@@ -81,7 +81,7 @@ async fn execute(
         Command::ShowChangefeeds => return changefeeds::listing(session).await.map(Some),
         Command::Promote { fences } => {
             let manner = if *fences { Manner::Fenced } else { Manner::Unfenced };
-            return promotion::promote(session, manner).await.map(Some);
+            return promotion::promote(session, manner, &[]).await.map(Some);
         }
         Command::ShowFormerSource => {
             return Ok(Some(promotion::former_source(replica.former_source().await?)));
