@@ -136,6 +136,37 @@ def test_clauses_that_a_mysql_replica_would_refuse_are_refused(db):
     rows(db, "ALTER TABLE t CHANGE a b INT, CHANGE b c INT, ADD a INT")
 
 
+def test_definitions_that_would_stop_a_mysql_replica_are_refused(db):
+    """The numbers are MySQL's, except for 1235."""
+    rows(db, "CREATE TABLE p (id INT PRIMARY KEY, b BINARY(8))")
+    rows(db, "CREATE TABLE t (a INT, FOREIGN KEY (a) REFERENCES p (id) ON UPDATE CASCADE)")
+    rows(db, "INSERT INTO t VALUES (NULL)")
+    rows(db, "SET auto_increment_increment = 5")
+    for clauses, code in [
+        ("CONVERT TO CHARSET latin1, CONVERT TO CHARSET utf8mb4", 1302),
+        ("CHARSET latin1 CHARSET utf8mb4", 1302),
+        ("ADD v INT AS (a + 1), ADD g INT AS (v) STORED", 1215),
+        ("ADD CHECK (a > 0)", 3823),
+        ("ADD g POINT NOT NULL DEFAULT (POINT(0, 0))", 1138),
+        ("ADD e ENUM('a', 'b') DEFAULT 2", 1067),
+        ("ADD n INT AUTO_INCREMENT UNIQUE", 1235),
+    ]:
+        assert error_of(rows, db, f"ALTER TABLE t {clauses}") == code, clauses
+    rows(db, "ALTER TABLE p MODIFY b BLOB, CONVERT TO CHARSET latin1")
+    assert rows(db, "SHOW COLUMNS FROM p")[1][1] == "tinyblob"
+    rows(db, "SET sql_log_bin = 0")
+    rows(db, "ALTER TABLE t ADD g INT AS (a + 1) STORED")
+
+
+def test_explain_counts_the_chunks_of_pt_table_checksum(db):
+    rows(db, "CREATE TABLE t (a INT, b INT, PRIMARY KEY (a, b))")
+    rows(db, "INSERT INTO t VALUES (1, 1), (1, 2), (2, 1), (2, 2), (3, 1)")
+    chunk = "(a > 1 OR a = 1 AND b >= 2) AND (a < 2 OR a = 2 AND b <= 2)"
+    (plan,) = rows(db, f"EXPLAIN SELECT COUNT(*) FROM t FORCE INDEX (PRIMARY) WHERE {chunk}")
+    assert plan[9] == 3
+    assert rows(db, "EXPLAIN SELECT * FROM t WHERE 1 = 1")[0][9] == 5
+
+
 def test_binlog_events_are_listed_with_their_positions(db):
     rows(db, "CREATE TABLE t (id INT PRIMARY KEY)")
     file, start, *_ = rows(db, "SHOW BINARY LOG STATUS")[0]

@@ -42,15 +42,17 @@ pub(crate) fn columns(format: Explain) -> Vec<ResultColumn> {
     names.split(' ').map(column).collect()
 }
 
+/// `counted` replaces the estimate for a query of one table.
 pub(crate) fn rows(
     action: &Action,
     format: Explain,
     profile: Option<&HashMap<usize, Measured>>,
+    counted: Option<u64>,
 ) -> Vec<Vec<Value>> {
     let mut walk = Walk { lines: Vec::new(), queries: 1, seen: HashSet::new() };
     walk.action(action);
     let text = match format {
-        Explain::Table => return table(&walk.lines),
+        Explain::Table => return table(&walk.lines, counted),
         Explain::Json => json(&mut walk.lines.iter().peekable()).to_string(),
         Explain::Tree | Explain::Analyze => {
             walk.lines.iter().map(|line| tree_line(line, profile)).collect()
@@ -325,7 +327,7 @@ fn json(lines: &mut std::iter::Peekable<std::slice::Iter<Line>>) -> Json {
     Json::Object(members)
 }
 
-fn table(lines: &[Line]) -> Vec<Vec<Value>> {
+fn table(lines: &[Line], counted: Option<u64>) -> Vec<Vec<Value>> {
     let (mut rows, mut extra) = (Vec::new(), Vec::new());
     for Line { node, query: (id, kind), .. } in lines {
         let Some(node) = node else { continue };
@@ -360,7 +362,8 @@ fn table(lines: &[Line]) -> Vec<Vec<Value>> {
             [Value::UInt(*id), Value::from(*kind), Value::from(alias.as_str()), Value::Null];
         let lengths = Value::from(scan.filter(|_| method != "ALL").map(|scan| key_lengths(scan)));
         let access = [Value::from(method), key.clone(), key, lengths, Value::Null];
-        let estimate = [Value::UInt(node.rows.ceil() as u64), Value::Double(100.0), notes];
+        let count = counted.filter(|_| rows.is_empty()).unwrap_or(node.rows.ceil() as u64);
+        let estimate = [Value::UInt(count), Value::Double(100.0), notes];
         rows.push(place.into_iter().chain(access).chain(estimate).collect());
     }
     if rows.is_empty() {

@@ -17,12 +17,14 @@
 
 mod bind;
 mod errors;
+mod estimate;
 mod exec;
 mod explain;
 mod expr;
 mod fulltext;
 mod indexed;
 pub mod layout;
+pub mod narrow;
 pub mod partition;
 mod plan;
 mod programs;

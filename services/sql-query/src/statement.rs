@@ -12,8 +12,8 @@ use sql_types::{Context, Error, Kind, Level, Result, SqlMode, Type, Value};
 
 use crate::bind::{Binder, Bindings, BoundCall, parameter_type, with_stack};
 use crate::exec::{Cursor, Run};
-use crate::explain;
 use crate::expr::Expr;
+use crate::narrow::{self, Inputs, Verdict};
 use crate::plan::{Limit, Lock, Rows, plan_block};
 use crate::programs::Enclosing;
 use crate::schema::{Table, TableId};
@@ -23,6 +23,7 @@ use crate::syntax::statement::{
 };
 use crate::syntax::tree::QueryBody;
 use crate::write::{ChangePlan, InsertPlan, OnDuplicate, TableWriter};
+use crate::{estimate, explain};
 
 const LARGE_ROW_BYTES: usize = 64 << 10;
 
@@ -60,6 +61,8 @@ pub struct Plan {
     calls_functions: bool,
     has_triggers: bool,
     is_plain_query: bool,
+    /// Whether it is a query of one table with FORCE INDEX.
+    forces_index: bool,
     calls: BTreeSet<Call>,
     /// The types of the parameters that it was made for.
     parameters: Vec<Type>,
@@ -190,6 +193,7 @@ impl Statement {
             calls_functions: bindings.calls_functions,
             has_triggers: bindings.has_triggers,
             is_plain_query: matches!(self.0.body, Body::Query(_)) && self.1.is_none(),
+            forces_index: estimate::forces_index(&self.0.body),
             calls: bindings.calls,
             locks_for_update: bindings.locks_for_update && self.0.explain.is_none(),
             parameters: bindings.parameters,
@@ -205,6 +209,11 @@ impl Statement {
         bindings.seen = Some(Vec::new());
         with_stack(|| self.bind(session, cx, &mut bindings))?;
         Ok(bindings.seen.unwrap_or_default())
+    }
+
+    /// Returns whether every server would change the same rows. It must have been planned.
+    pub fn narrow_shape(&self, inputs: Inputs) -> Result<Verdict> {
+        narrow::judge(&self.0.body, inputs)
     }
 
     fn bind(
@@ -389,7 +398,13 @@ impl Plan {
                 run.evaluate_all(&query.rows.outputs).await?;
             }
         }
-        for row in explain::rows(&self.action, format, run.profile.as_ref()) {
+        let counted = match (format, &self.action) {
+            (Explain::Table, Action::Query(query)) => {
+                estimate::count(&query.rows.node, self.forces_index, run).await?
+            }
+            _ => None,
+        };
+        for row in explain::rows(&self.action, format, run.profile.as_ref(), counted) {
             if sink.push(&row)? {
                 sink.flush().await?;
             }

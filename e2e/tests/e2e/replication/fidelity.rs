@@ -18,6 +18,9 @@ enum Expected {
 /// Statements that run in a new session of the source, which is in its system's time zone.
 type Case = (&'static str, Expected);
 
+/// A statement event that reads more than one table, or does more than search it.
+const WIDE: Expected = Stop("more than a search of one table");
+
 const ANY_SOURCE: &[Case] = &[
     (
         "CREATE TABLE tended (id INT PRIMARY KEY) PARTITION BY HASH (id) PARTITIONS 2;
@@ -65,21 +68,21 @@ const ANY_SOURCE: &[Case] = &[
             FOREIGN KEY (a) REFERENCES elder (id) ON DELETE CASCADE ON UPDATE CASCADE);
         INSERT INTO younger VALUES (1, 2), (2, 3), (3, 1);\nSET binlog_format = STATEMENT;
         UPDATE elder JOIN younger ON elder.id = younger.a SET n = b",
-        Same("SELECT * FROM elder"),
+        WIDE,
     ),
     (
         "SET binlog_format = STATEMENT;
         UPDATE elder SET id = id + 10, n = (SELECT SUM(a) FROM younger WHERE b <> elder.id)",
-        Stop("its own cascades"),
+        WIDE,
     ),
     (
         "SET binlog_format = STATEMENT;
         DELETE FROM elder WHERE (SELECT COUNT(*) FROM younger WHERE a = elder.id AND b = 2) > 0",
-        Stop("its own cascades"),
+        WIDE,
     ),
     (
         "SET binlog_format = STATEMENT;\nDELETE IGNORE FROM elder WHERE n > 0",
-        Stop("its own cascades"),
+        Stop("which rows IGNORE skips"),
     ),
     (
         "CREATE TABLE upserted (a INT UNIQUE, b INT UNIQUE, t TEXT);\nSET binlog_format = STATEMENT;
@@ -93,13 +96,13 @@ const ANY_SOURCE: &[Case] = &[
     ),
     (
         "SET binlog_format = STATEMENT;\nINSERT INTO upserted (t) SELECT COUNT(*) FROM lossy GROUP BY t",
-        Stop("max_sort_length"),
+        WIDE,
     ),
     (
         "SET binlog_format = STATEMENT;\nINSERT INTO upserted (t) SELECT COUNT(*) OVER () FROM lossy",
-        Stop("own OVER"),
+        WIDE,
     ),
-    ("SET binlog_format = STATEMENT;\nUPDATE upserted SET t = TAN(a)", Stop("own TAN()")),
+    ("SET binlog_format = STATEMENT;\nUPDATE upserted SET t = TAN(a)", Stop("depend on TAN()")),
     (
         "CREATE TABLE owner (id INT PRIMARY KEY);\nINSERT INTO owner VALUES (1);
         CREATE TABLE orphans (a INT, FOREIGN KEY (a) REFERENCES owner (id) ON DELETE CASCADE)
@@ -213,7 +216,7 @@ const ANY_SOURCE: &[Case] = &[
         INSERT INTO staff VALUES (1, NULL), (2, 1), (3, 2);
         CREATE VIEW heads AS SELECT * FROM staff WHERE COALESCE(up, 0) = 0;
         SET binlog_format = STATEMENT;\nDELETE FROM heads",
-        Stop("its own cascades"),
+        Stop("no replicated table"),
     ),
     (
         "CREATE TABLE ring (id INT PRIMARY KEY, x INT);
@@ -242,16 +245,16 @@ const ANY_SOURCE: &[Case] = &[
         "CREATE VIEW localized AS SELECT MONTHNAME(d) AS name FROM user;
         SET binlog_format = STATEMENT, lc_time_names = 'de_DE';
         INSERT INTO user (name) SELECT name FROM localized",
-        Stop("lc_time_names"),
+        Stop("no replicated table"),
     ),
     (
         "CREATE VIEW found AS SELECT d FROM user WHERE MATCH (name) AGAINST ('März');
         SET binlog_format = STATEMENT;\nINSERT INTO user (d) SELECT d FROM found",
-        Stop("a full-text search"),
+        Stop("no replicated table"),
     ),
     (
         "SET binlog_format = STATEMENT;\nUPDATE user SET name = LAST_INSERT_ID(LAST_INSERT_ID() + 1)",
-        Stop("the order of rows in LAST_INSERT_ID()"),
+        Stop("LAST_INSERT_ID()"),
     ),
     (
         "CREATE TABLE unassigned (t TEXT CHARSET gbk);\nINSERT INTO unassigned VALUES (x'aaa1');
@@ -261,12 +264,12 @@ const ANY_SOURCE: &[Case] = &[
     (
         "SET binlog_format = STATEMENT;
         INSERT INTO named SELECT COUNT(*) FROM information_schema.ENGINES",
-        Stop("the source's own catalog"),
+        Stop("no replicated table"),
     ),
     (
         "SET binlog_format = STATEMENT;
         INSERT INTO named VALUES (CONVERT_TZ('2024-01-01', 'UTC', 'Asia/Tokyo') IS NULL)",
-        Stop("tables of time zones"),
+        Stop("CONVERT_TZ()"),
     ),
     (
         "CREATE TABLE keyless (a INT);
@@ -398,6 +401,49 @@ const ANY_SOURCE: &[Case] = &[
 
 const MARIADB: &[Case] = &[
     (
+        "CREATE TABLE everyday (id BIGINT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(20) UNIQUE,
+            n INT NOT NULL DEFAULT 0, price DECIMAL(18, 2), f FLOAT, state ENUM('new', 'paid'),
+            day DATE, at DATETIME, seen TIMESTAMP NULL, b BIT(1), twice INT AS (n * 2) STORED);
+        SET binlog_format = MIXED;
+        INSERT INTO everyday (name, n, price, f, state, day, at, b) VALUES
+            ('é', '1', '10.50', 0.1, 'new', '2024-02-29', '2024-02-29 10:00:00.7', b'1'),
+            (7, TRUE, 1.25e0, '2e-3', 'paid', CURDATE(), NOW(), 0);
+        INSERT INTO everyday SET name = 'É', n = 5
+            ON DUPLICATE KEY UPDATE n = n + VALUES(n), seen = NOW() - INTERVAL 1 DAY;
+        UPDATE everyday SET price = ROUND(price * 1.075, 2), n = n + '2', name = CONCAT(name, id)
+            WHERE id IN ('1', '2') AND price BETWEEN '1.25' AND 11 AND at < NOW() + INTERVAL 1 HOUR;
+        UPDATE everyday SET n = CASE WHEN state = 'new' THEN GREATEST(n - 1, 0) ELSE n | 8 END
+            WHERE name LIKE '_%' AND (seen IS NULL OR seen > '2020-01-01');
+        INSERT INTO everyday (id, n) SELECT id + 10, n FROM everyday WHERE b = 1;
+        DELETE FROM everyday WHERE day < '2000-01-01' OR id % 2 = 0 AND n < 0",
+        Same("SELECT * FROM everyday ORDER BY id"),
+    ),
+    (
+        "SET binlog_format = MIXED, sql_mode = '';\nUPDATE everyday SET n = n * 2000000000",
+        Stop("Out of range value"),
+    ),
+    ("ALTER TABLE everyday ADD v INT DEFAULT x'31'", Stop("MariaDB reads as a string")),
+    (
+        "CREATE TABLE mysql.own (a INT);\nSET binlog_format = MIXED;\nINSERT INTO mysql.own VALUES (1);
+        TRUNCATE mysql.own;\nDROP TABLE mysql.own",
+        Same("SELECT * FROM total"),
+    ),
+    (
+        "CREATE TABLE nulls (n INT, KEY (n));\nINSERT INTO nulls VALUES (NULL);
+        SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';\nALTER TABLE nulls MODIFY n INT AUTO_INCREMENT",
+        Stop("NO_AUTO_VALUE_ON_ZERO"),
+    ),
+    (
+        "CREATE TABLE casts (s TEXT CHARSET utf8mb4);\nINSERT INTO casts VALUES ('é');
+        SET character_set_connection = latin1;
+        ALTER TABLE casts ADD g TEXT AS (HEX(CAST(s AS CHAR))) STORED",
+        Stop("character_set_connection in the column g"),
+    ),
+    (
+        "SET character_set_connection = latin1;\nALTER TABLE casts ADD d VARCHAR(9) DEFAULT '中'",
+        Stop("character set latin1 cannot hold"),
+    ),
+    (
         "CREATE TABLE resorted (k VARCHAR(5)) CHARSET utf8mb4 PARTITION BY RANGE COLUMNS (k)
             (PARTITION a VALUES LESS THAN ('g'), PARTITION z VALUES LESS THAN (MAXVALUE));
         INSERT INTO resorted VALUES ('_');
@@ -416,40 +462,35 @@ const MARIADB: &[Case] = &[
     (
         "CREATE TABLE nearly (n INT, s VARCHAR(40));\nINSERT INTO nearly VALUES (1, '1.0'), (2, '3');
         SET binlog_format = MIXED;\nDELETE FROM nearly WHERE n = s",
-        Same("SELECT * FROM nearly"),
-    ),
-    (
-        "INSERT INTO nearly VALUES (1, '1.00000000000000000001');
-        SET binlog_format = MIXED;\nDELETE FROM nearly WHERE n = s",
-        Stop("a text of more than 15 digits"),
+        Stop("compares INT and VARCHAR"),
     ),
     (
         "CREATE TABLE lacking (e ENUM('a', 'é'), s SET('a', 'é'), t TIME) CHARSET ascii;
         SET binlog_format = MIXED;\nINSERT INTO lacking VALUES ('é', 'a,ü', '-838:59:59')",
-        Same("SELECT * FROM lacking"),
+        Stop("in the ENUM column e"),
     ),
     (
         "SET binlog_format = MIXED;\nINSERT IGNORE INTO lacking (t) VALUES (20240101)",
-        Stop("what the source stores in the column t"),
+        Stop("in the TIME column t"),
     ),
     (
         "SET binlog_format = MIXED;\nDELETE FROM lacking WHERE t = '00:00:00.2'",
-        Stop("MariaDB's own =() for (TIME, VARCHAR)"),
+        Stop("compares TIME and VARCHAR"),
     ),
     (
         "CREATE TABLE required (e ENUM('a', 'b') NOT NULL, n TINYINT NOT NULL, x INT DEFAULT (1 + 2));
         SET binlog_format = MIXED;
-        INSERT IGNORE INTO required (e, n) VALUES ('c', NULL), ('b', 300), ('a', 0x01);
+        INSERT IGNORE INTO required (e, n) VALUES ('b', '3'), (1, -1);
         CREATE TABLE selected SELECT * FROM required;\nINSERT INTO selected (n) VALUES (2)",
         Same("SELECT * FROM selected ORDER BY n"),
     ),
     (
         "SET binlog_format = MIXED;\nINSERT IGNORE INTO required (e, n) VALUES (NULL, 1)",
-        Stop("what the source stores in the column e"),
+        Stop("cannot be null"),
     ),
     (
         "SET binlog_format = MIXED, sql_mode = '';\nUPDATE selected SET x = x'01'",
-        Stop("reading of x'…' as a number"),
+        Stop("in the INT column x"),
     ),
     (
         "CREATE TABLE touched (t DATETIME DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP);
@@ -506,23 +547,22 @@ const MARIADB: &[Case] = &[
         "CREATE TABLE digits (s TEXT, n BIGINT);
         INSERT INTO digits VALUES ('1', 1234567890123456788), ('2', 1234567890123456789), ('3', 3);
         SET binlog_format = MIXED;
-        DELETE FROM digits WHERE n = '1234567890123456789' OR n IN ('1234567890123456787', '4');
-        DELETE FROM digits WHERE s = 3",
+        DELETE FROM digits WHERE n = '1234567890123456789' OR n IN ('1234567890123456787', '4')",
         Same("SELECT * FROM digits"),
     ),
-    // The length of a variable's text is not known when the statement is checked.
+    // Unlike a literal, a variable is not converted to the type of its column.
     (
-        "SET binlog_format = MIXED, @n = '4';\nDELETE FROM digits WHERE n = @n",
-        Stop("MariaDB's own =()"),
+        "SET binlog_format = MIXED, @n = '1234567890123456787';\nDELETE FROM digits WHERE n = @n",
+        Stop("compares BIGINT and VARCHAR"),
     ),
     (
         "SET binlog_format = MIXED;\nDELETE FROM digits WHERE s = 1234567890123456789",
-        Stop("MariaDB's own =()"),
+        Stop("compares TEXT and BIGINT"),
     ),
     (
         r"SET binlog_format = MIXED, sql_mode = 'NO_BACKSLASH_ESCAPES';
         UPDATE digits SET n = s LIKE 'a\_b'",
-        Stop("MariaDB's own LIKE"),
+        Stop("such a LIKE"),
     ),
     (
         "CREATE TABLE plain (a INT) ENGINE = MyISAM;
@@ -578,13 +618,13 @@ const MARIADB: &[Case] = &[
         "CREATE TABLE bytes (t TEXT CHARSET utf8mb4, l TEXT CHARSET latin1, b BLOB);
         SET binlog_format = MIXED, NAMES latin1;
         INSERT INTO bytes VALUES ('é', 'é', 'é'), (_binary 'ü', _binary 'ü', _binary 'ü');
-        UPDATE bytes SET b = CONCAT(b, 'ß', l) WHERE b = 'é'",
+        UPDATE bytes SET b = 'ß' WHERE b = 'é'",
         Same("SELECT HEX(t), HEX(l), HEX(b) FROM bytes ORDER BY b"),
     ),
     (
         "CREATE TABLE shares (id INT AUTO_INCREMENT PRIMARY KEY, n DECIMAL(5, 2), text TEXT);
         SET binlog_format = MIXED, div_precision_increment = 12;
-        INSERT INTO shares (n, text) VALUES (10.0 / 3, WEEK('2024-12-30', 3))",
+        INSERT INTO shares (n, text) VALUES (10.0 * 0.3335, 12)",
         Same("SELECT * FROM shares"),
     ),
     (
@@ -594,7 +634,7 @@ const MARIADB: &[Case] = &[
     (
         "SET binlog_format = MIXED, default_week_format = 3;
         UPDATE shares SET n = WEEK('2024-12-30')",
-        Stop("default_week_format"),
+        Stop("WEEK()"),
     ),
     (
         "SET binlog_format = MIXED, div_precision_increment = 0;\nUPDATE shares SET n = 10 / 3",
@@ -605,31 +645,15 @@ const MARIADB: &[Case] = &[
         INSERT INTO amounts VALUES (1, 0.1, 1e20), (1, 0.2, 1), (1, 0.3, -1e20);
         SET binlog_format = STATEMENT;
         UPDATE shares SET n = (SELECT SUM(exact) FROM amounts GROUP BY k)",
-        Same("SELECT n FROM shares"),
-    ),
-    (
-        "SET binlog_format = STATEMENT;
-        UPDATE shares SET n = (SELECT SUM(approximate) FROM amounts)",
-        Stop("the order of rows in SUM()"),
-    ),
-    (
-        "SET binlog_format = STATEMENT;
-        UPDATE shares SET n = (SELECT exact FROM amounts GROUP BY k)",
-        Stop("an ungrouped column"),
-    ),
-    // With MIXED, MariaDB would log the rows of this statement.
-    (
-        "SET binlog_format = STATEMENT;
-        UPDATE shares SET text = (SELECT GROUP_CONCAT(a) FROM staged)",
-        Stop("group_concat_max_len"),
+        WIDE,
     ),
     (
         "SET binlog_format = MIXED;\nUPDATE shares SET text = JSON_OBJECT('b', 1, 'a', 2)",
-        Stop("MariaDB's own JSON_OBJECT()"),
+        Stop("JSON_OBJECT()"),
     ),
     (
         "SET binlog_format = MIXED;\nUPDATE shares SET text = JSON_EXTRACT('[1.50]', '$')",
-        Stop("MariaDB's own JSON_EXTRACT()"),
+        Stop("JSON_EXTRACT()"),
     ),
     (
         "CREATE TABLE years (d DATE);\nINSERT INTO years VALUES ('2024-01-31');
@@ -648,21 +672,20 @@ const MARIADB: &[Case] = &[
     ),
     (
         "SET binlog_format = MIXED, sql_mode = '';
-        CREATE TABLE derived SELECT LENGTH(a) AS n, CONVERT(a USING utf8mb4) AS t FROM texts;
-        UPDATE derived SET n = 1e12 WHERE t = 's'",
-        Same("SELECT * FROM derived"),
+        CREATE TABLE derived SELECT LENGTH(a) AS n, CONVERT(a USING utf8mb4) AS t FROM texts",
+        Stop("LENGTH()"),
     ),
     ("ALTER TABLE parent ADD u TEXT DEFAULT (UUID())", Stop("values depend on UUID()")),
     (
         "SET binlog_format = MIXED, lc_time_names = 'de_DE';
         INSERT INTO texts (a) VALUES (MONTHNAME('2024-03-01'))",
-        Stop("lc_time_names"),
+        Stop("MONTHNAME()"),
     ),
     (
         "CREATE TABLE days (d DATE, name CHAR(12) DEFAULT (DATE_FORMAT(d, '%W')));
         SET binlog_format = STATEMENT, lc_time_names = 'de_DE';
         INSERT INTO days (d) VALUES ('2024-03-01')",
-        Stop("lc_time_names in the column name"),
+        Stop("DATE_FORMAT() in the column name"),
     ),
     (
         "CREATE TABLE undone (a INT);\nCREATE TABLE lasting (a INT) ENGINE = MyISAM;
@@ -685,7 +708,7 @@ const MARIADB: &[Case] = &[
         "CREATE TABLE checked (a INT, CHECK (a > 5));
         SET binlog_format = MIXED, check_constraint_checks = 0;
         INSERT IGNORE INTO checked VALUES (1)",
-        Stop("check_constraint_checks"),
+        Stop("which rows IGNORE skips"),
     ),
     (
         "CREATE TABLE sorted (c VARCHAR(5), e INT AS (c = 'E') STORED) CHARSET latin1;
@@ -711,8 +734,40 @@ const MARIADB: &[Case] = &[
 
 const MYSQL: &[Case] = &[
     (
+        "CREATE TABLE ranges (id INT PRIMARY KEY) PARTITION BY RANGE (id) (
+            PARTITION a VALUES LESS THAN (2), PARTITION b VALUES LESS THAN (3),
+            PARTITION z VALUES LESS THAN MAXVALUE);
+        INSERT INTO ranges VALUES (1), (2), (3);\nALTER TABLE ranges DROP PARTITION a",
+        Same("SELECT * FROM ranges ORDER BY id"),
+    ),
+    ("SET old_alter_table = ON;\nALTER TABLE ranges DROP PARTITION b", Stop("old_alter_table")),
+    (
+        "CREATE TABLE varying_key (id VARCHAR(9) PRIMARY KEY) COLLATE utf8mb4_0900_ai_ci;
+        CREATE TABLE padded_key (a CHAR(5), FOREIGN KEY (a) REFERENCES varying_key (id)
+            ON DELETE CASCADE) COLLATE utf8mb4_0900_ai_ci;
+        INSERT INTO varying_key VALUES ('1');\nSET foreign_key_checks = 0;
+        INSERT INTO padded_key VALUES ('1');\nSET foreign_key_checks = 1;\nDELETE FROM varying_key",
+        Stop("a padded CHAR"),
+    ),
+    (
+        "CREATE TABLE spaces (a CHAR(3)) CHARSET latin1;\nINSERT INTO spaces VALUES ('a');
+        ALTER TABLE spaces CONVERT TO CHARACTER SET binary",
+        Stop("may convert otherwise"),
+    ),
+    (
+        "CREATE TABLE optimized (s TEXT, t TIMESTAMP, d DATE AS (DATE(t)) STORED, FULLTEXT (s));
+        SET time_zone = '+08:00';\nINSERT INTO optimized (t) VALUES ('2024-01-02 03:00:00');
+        SET time_zone = '+00:00';\nOPTIMIZE TABLE optimized",
+        Stop("computed in another time zone"),
+    ),
+    (
+        "SET default_storage_engine = BLACKHOLE;\nCREATE TABLE hole (a INT);
+        INSERT INTO hole VALUES (1)",
+        Stop("BLACKHOLE"),
+    ),
+    (
         "SET binlog_format = STATEMENT;\nINSERT INTO upserted (t) SELECT user FROM mysql.user",
-        Stop("own rows in mysql.user"),
+        Stop("mysql.user, which is no replicated table"),
     ),
     (
         "CREATE TABLE relabelled (e ENUM('a', 'é'), s SET('a', 'é', 'b')) CHARSET utf8mb4;
@@ -723,12 +778,12 @@ const MYSQL: &[Case] = &[
     (
         "CREATE TABLE signed_zeros (f DOUBLE);\nINSERT INTO signed_zeros VALUES (-0e0), (0e0);
         SET binlog_format = STATEMENT;\nINSERT INTO upserted (t) SELECT MIN(f) FROM signed_zeros",
-        Stop("between 0 and -0"),
+        Stop("MIN()"),
     ),
     (
         "CREATE TABLE replacing (id INT PRIMARY KEY);\nSET binlog_format = STATEMENT;
         REPLACE INTO replacing TABLE named",
-        Stop("the order of a query's rows"),
+        WIDE,
     ),
     (
         r#"CREATE TABLE edited (id INT PRIMARY KEY, i JSON, j JSON);
@@ -910,7 +965,7 @@ fn a_time_of_the_repeated_hour_is_the_sources_instant_or_stops_the_replica() {
         ),
         (
             "SET binlog_format = MIXED;\nCREATE TABLE parsed (s TIMESTAMP NULL) SELECT s FROM autumn",
-            Stop("a local time that occurs twice"),
+            Stop("how CREATE TABLE stores"),
         ),
     ];
     let maria = mariadb_in_zone("Europe/Berlin");

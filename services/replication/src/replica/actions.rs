@@ -1,7 +1,7 @@
 //! Turns the events of a transaction into what the applier has to do.
 
 use super::facts::Facts;
-use super::filter::Filter;
+use super::filter::{Filter, SYSTEM_DATABASES};
 use super::relay::{Gtid, Relayed};
 use super::subject::Subject;
 use crate::binlog::event::{self, Event};
@@ -14,8 +14,6 @@ use sql_types::{Collation, Error, Result, SqlMode};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The source's own tables, which do not exist here.
-const SYSTEM_DATABASES: [&str; 3] = ["mysql", "sys", "performance_schema"];
 /// The first words of the statements that change rows.
 const VERBS: [&str; 7] = ["INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "SELECT", "DO"];
 
@@ -128,9 +126,18 @@ pub fn read(
     Ok(actions)
 }
 
-/// Whether a statement changes only a table that the filter leaves out.
+/// Whether a statement changes only a table that the filter leaves out, or one of the source's own.
 fn is_filtered(query: &Query, facts: &Facts, filter: &Filter) -> Result<bool> {
-    match (!filter.is_empty()).then(|| Subject::of(query)) {
+    // Most statements are not worth reading.
+    let may_name = |name: &&str| {
+        query.database.as_deref() == Some(*name)
+            || query.text.windows(name.len()).any(|it| it == name.as_bytes())
+    };
+    let may_be_left_out = !filter.is_empty() || SYSTEM_DATABASES.iter().any(may_name);
+    match may_be_left_out.then(|| Subject::of(query)) {
+        Some(Subject::Rows(table)) if SYSTEM_DATABASES.contains(&table.database.as_str()) => {
+            Ok(true)
+        }
         Some(Subject::Rows(table)) if !filter.has_table(&table) => {
             filter.check_left_out(&table, facts)?;
             facts.check_confined(query, Some(&table)).map(|()| true)

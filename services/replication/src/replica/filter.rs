@@ -11,6 +11,9 @@ use sql_query::schema::TableName;
 use sql_types::{Collation, Error, Result};
 use std::collections::BTreeSet;
 
+/// The source's own tables, which do not exist here.
+pub(super) const SYSTEM_DATABASES: [&str; 3] = ["mysql", "sys", "performance_schema"];
+
 /// The rules of `CHANGE REPLICATION FILTER`. Without any, everything passes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -57,7 +60,15 @@ impl Filter {
         subject: &Subject,
         facts: &Facts,
     ) -> Result<Option<Query>> {
+        let is_own = |database: &String| SYSTEM_DATABASES.contains(&database.as_str());
         let tables = match subject {
+            Subject::Database(name) if is_own(name) => return Ok(None),
+            Subject::Program(it) if is_own(&it.name.database) => return Ok(None),
+            Subject::Tables(it) | Subject::Dropped(it)
+                if !it.names.is_empty() && it.names.iter().all(|it| is_own(&it.database)) =>
+            {
+                return Ok(None);
+            }
             Subject::Database(name) if self.has_database(name) => return Ok(Some(query)),
             Subject::Database(name) => {
                 let passes = |lower: &Filter| lower.has_database(&name.to_lowercase());

@@ -9,8 +9,9 @@ use super::{Replica, database_error};
 use crate::binlog::query::Query;
 use handle::db::Database;
 use serde::{Deserialize, Serialize};
-use sql_query::schema::{TableName, same_name};
+use sql_query::schema::TableName;
 use sql_types::{Error, Result};
+use std::collections::BTreeSet;
 
 const KEY: &str = "missing programs";
 /// With more than these, the replica stops.
@@ -31,11 +32,14 @@ pub struct MissingProgram {
 
 impl MissingProgram {
     fn is(&self, kind: &str, name: &TableName) -> bool {
-        self.kind == kind
-            && self.name.database == name.database
-            && (self.name.name == name.name
-                || kind != "TRIGGER" && same_name(&self.name.name, &name.name))
+        key(&self.kind, &self.name) == key(kind, name)
     }
+}
+
+/// Only the names of triggers are case-sensitive.
+fn key(kind: &str, TableName { database, name }: &TableName) -> [String; 3] {
+    let name = if kind == "TRIGGER" { name.clone() } else { name.to_lowercase() };
+    [kind.into(), database.clone(), name]
 }
 
 impl Replica {
@@ -62,11 +66,7 @@ pub async fn all(db: &Database) -> Result<Vec<MissingProgram>> {
 }
 
 pub async fn add(db: &Database, programs: Vec<MissingProgram>) -> Result<()> {
-    let mut all = all(db).await?;
-    for program in programs {
-        all.retain(|it| !it.is(&program.kind, &program.name));
-        all.push(MissingProgram { reason: format!("{:.200}", program.reason), ..program });
-    }
+    let all = merged(all(db).await?, programs);
     if all.len() > PROGRAMS_MAX {
         return Err(Error::unsupported(format!(
             "more than {PROGRAMS_MAX} stored programs that cannot be created here; leave their \
@@ -74,6 +74,16 @@ pub async fn add(db: &Database, programs: Vec<MissingProgram>) -> Result<()> {
         )));
     }
     write(db, &all).await
+}
+
+/// Of several notes about one program, the last stays.
+fn merged(known: Vec<MissingProgram>, new: Vec<MissingProgram>) -> Vec<MissingProgram> {
+    let shorten =
+        |it: MissingProgram| MissingProgram { reason: format!("{:.200}", it.reason), ..it };
+    let (all, mut seen) = (known.into_iter().chain(new.into_iter().map(shorten)), BTreeSet::new());
+    let mut all = Vec::from_iter(all.rev().filter(|it| seen.insert(key(&it.kind, &it.name))));
+    all.reverse();
+    all
 }
 
 /// Removes the programs that a definition drops, and lets triggers follow their tables' names.
@@ -110,4 +120,16 @@ pub async fn forget(db: &Database) -> Result<()> {
 
 async fn write(db: &Database, all: &[MissingProgram]) -> Result<()> {
     db.set(&BUCKET, KEY, crate::encode(&all)).await.map(drop).map_err(database_error)
+}
+
+#[cfg(test)]
+#[test]
+fn a_later_note_replaces_that_of_the_same_program() {
+    let note = |kind: &str, name: &str| {
+        let name = TableName { database: "d".into(), name: name.into() };
+        MissingProgram { kind: kind.into(), name, table: None, reason: String::new() }
+    };
+    let known = vec![note("EVENT", "e"), note("TRIGGER", "t")];
+    let all = merged(known, vec![note("TRIGGER", "T"), note("EVENT", "E"), note("FUNCTION", "e")]);
+    assert_eq!(Vec::from_iter(all.iter().map(|it| &*it.name.name)), ["t", "T", "E", "e"]);
 }

@@ -3,7 +3,7 @@
 //! The source has moved on since the event, so the table may have changed or be gone.
 
 use super::Replica;
-use super::connection::Connection;
+use super::connection::{Connection, Flavor};
 use super::control::no_source;
 use super::inventory::{self, quote};
 use bytes::Bytes;
@@ -29,6 +29,18 @@ impl Probe {
         let found = self.connection.first_row(&format!("SHOW CREATE TABLE {}", self.path)).await;
         self.quit().await;
         found.map(|[_, text]| text)
+    }
+
+    /// Whether a row meets a condition. Another cluster is not asked, since it has no setting with
+    /// which its definitions would leave other rows.
+    pub async fn has_row(mut self, condition: &str) -> Result<bool> {
+        let question = format!("SELECT 1 FROM {} WHERE {condition} LIMIT 1", self.path);
+        let found = match self.connection.flavor {
+            Flavor::Underpin => Ok(Vec::new()),
+            _ => self.connection.query(&question).await,
+        };
+        self.quit().await;
+        found.map(|rows| !rows.is_empty())
     }
 
     /// Asks for some columns of all rows.

@@ -117,9 +117,19 @@ pub async fn stale_column<'a>(
 
 /// The positions in `old` of the columns that [`stale_column`] looks at.
 pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
-    let mut columns = if involves_dates(old) { stored_columns(old) } else { Vec::new() };
+    let mut columns =
+        if involves_dates(old) || divides(old) { stored_columns(old) } else { Vec::new() };
     columns.retain(|at| new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
     columns
+}
+
+/// Whether a generated column may depend on `div_precision_increment`.
+pub fn divides(table: &Table) -> bool {
+    table
+        .columns
+        .iter()
+        .filter_map(|it| it.generated.as_ref())
+        .any(|it| it.expression.contains('/'))
 }
 
 /// Whether a table has stored generated columns that may depend on the time zone or the mode.

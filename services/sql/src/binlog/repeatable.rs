@@ -1,14 +1,12 @@
-//! Finds the parts of a statement that may give another server other rows. A source that logs
-//! statements and a replica that applies them both refuse these.
+//! Finds the parts of a query that may give other rows with another plan or on another server.
 //!
 //! The calls come from binding the statement, so they include those in its views.
 
 use crate::session::{Planning, Session};
 use crate::syntax::varying::{is_call, is_varying, is_word};
-use sql_query::schema::{IndexId, Table};
 use sql_query::syntax::TokenWithSpan;
-use sql_query::{BoundCall, Plan, Statement};
-use sql_types::{Argument, Charset, Coercibility, Kind, Result, SqlMode, Value};
+use sql_query::{BoundCall, Statement};
+use sql_types::{Argument, Charset, Kind, Result, SqlMode, Value};
 
 /// The functions that choose among rows that tie, or that round after each row.
 const ORDERED: &[&str] = &[
@@ -59,31 +57,15 @@ pub fn differing_part(tokens: &[TokenWithSpan]) -> Option<String> {
     }))
 }
 
-/// A row may collide with two others, and servers check their secondary keys in different orders.
-pub fn differing_key(tokens: &[TokenWithSpan], plan: &Plan) -> Option<String> {
-    let has_choice = |(table, is_written): (&Table, bool)| {
-        let keys = table.indexes.iter().filter(|it| it.unique && it.id != IndexId::PRIMARY);
-        is_written && keys.count() > 1
-    };
-    let updates =
-        tokens.windows(2).any(|it| is_word(&it[0], "DUPLICATE") && is_word(&it[1], "KEY"));
-    (updates && plan.named_tables().any(has_choice))
-        .then(|| "the order of unique keys in ON DUPLICATE KEY UPDATE".into())
-}
-
-/// `stores_all` says that the statement stores all of its query's columns.
-pub fn differing_call(calls: &[BoundCall], stores_all: bool) -> Option<String> {
-    let has_insert_id =
-        |count| calls.iter().any(|it| it.name == "last_insert_id" && it.arguments.len() == count);
+/// What the calls of a query depend on.
+pub fn differing_call(calls: &[BoundCall]) -> Option<String> {
     let chooses = |ties: fn(&Argument) -> bool| {
-        let is_choice = |call: &BoundCall| {
+        calls.iter().any(|call| {
             matches!(&*call.name, "min" | "max" | "distinct") && call.arguments.iter().any(ties)
-        };
-        calls.iter().any(is_choice) && (stores_all || calls.iter().any(|it| shows_choice(it, ties)))
+        })
     };
     calls.iter().find_map(dependency).or_else(|| {
         Some(String::from(match () {
-            () if has_insert_id(0) && has_insert_id(1) => "the order of rows in LAST_INSERT_ID()",
             () if chooses(may_tie) => "the choice among texts that compare as equal",
             () if chooses(has_two_zeros) => "the choice between 0 and -0",
             () => return None,
@@ -91,7 +73,8 @@ pub fn differing_call(calls: &[BoundCall], stores_all: bool) -> Option<String> {
     })
 }
 
-fn dependency(BoundCall { name, arguments }: &BoundCall) -> Option<String> {
+/// What one call depends on besides its arguments.
+pub fn dependency(BoundCall { name, arguments }: &BoundCall) -> Option<String> {
     let is_exact = |it: &Argument| it.ty.is_integer() || it.ty.kind == Kind::Decimal;
     let is_offset = |it: &Argument| {
         it.constant.as_ref().and_then(Value::as_str).is_some_and(|it| it.starts_with(['+', '-']))
@@ -114,21 +97,6 @@ fn dependency(BoundCall { name, arguments }: &BoundCall) -> Option<String> {
         }
         () => return None,
     })
-}
-
-fn shows_choice(BoundCall { name, arguments }: &BoundCall, ties: fn(&Argument) -> bool) -> bool {
-    match &**name {
-        "min" | "max" | "distinct" | "order" | "count" | "isnull" => false,
-        "store" => ties(&arguments[0]),
-        "=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>" | "in" | "between" => {
-            let deciding = arguments
-                .iter()
-                .filter(|it| it.ty.is_string() && it.ty.coercibility <= Coercibility::Implicit);
-            let mut pairs = deciding.clone().zip(deciding.skip(1));
-            pairs.any(|(a, b)| a.ty.collation != b.ty.collation)
-        }
-        _ => arguments.iter().any(ties),
-    }
 }
 
 fn has_two_zeros(Argument { ty, constant }: &Argument) -> bool {

@@ -1,18 +1,20 @@
 //! Logs a write as its text, for a session that has set `binlog_format` to `STATEMENT`.
 //!
-//! pt-table-checksum needs that: a replica must compute the checksums from its own rows. A write that
-//! could have another effect on an equal replica is refused. Changefeeds still get the rows.
+//! pt-table-checksum needs that: a replica must compute the checksums from its own rows. A write is
+//! refused unless it has a [narrow shape](sql_query::narrow), which a replica accepts. Changefeeds still get the rows.
 
-use super::{known, repeatable};
 use crate::catalog::Object;
 use crate::session::Session;
-use crate::syntax::varying::{is_call, is_word, varying_part};
 use replication::source::Recorder;
-use sql_query::schema::{Column, ColumnDefault, TableName};
-use sql_query::syntax::{Token, tokenize};
-use sql_query::{Call, Outcome, Plan, Privilege, Statement};
+use sql_query::narrow::{Inputs, Shape, Verdict};
+use sql_query::schema::TableName;
+use sql_query::{Outcome, Plan, Privilege, Statement};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Error, Result};
+use sql_types::{Context, Error, Level, Result};
+
+/// After these warnings all servers have the same rows: a duplicate that IGNORE has skipped, and a
+/// column that has got its type's implicit default.
+const HARMLESS_WARNINGS: [u16; 2] = [1062, 1364];
 
 /// A privilege that a plan needs on a table, or on one of its columns.
 type Used = (Privilege, TableName, Option<String>);
@@ -20,17 +22,25 @@ type Used = (Privilege, TableName, Option<String>);
 /// Call this before a write runs. What it finds fails the write only if that is going to be logged.
 pub async fn prepare(session: &mut Session, statement: &Statement, text: &[u8]) -> Result<()> {
     session.refresh().await?;
-    let found = dependency(session, statement).unwrap_or_else(|error| Some(error.message));
-    session.replication.statement_dependency = found;
+    let verdict = judge(session, statement).unwrap_or_else(|error| Err(error.message));
+    session.replication.statement_verdict = Some(verdict);
     session.replication.statement = Some(bytes::Bytes::copy_from_slice(text));
     Ok(())
 }
 
-fn dependency(session: &mut Session, statement: &Statement) -> Result<Option<String>> {
-    let (ungrouped, cx) =
-        (repeatable::ungrouped_column(session, statement)?, session.new_context());
-    let calls = statement.calls(session, &cx)?;
-    Ok(ungrouped.or(repeatable::differing_call(&calls, false)).or(known::other_call(&calls)))
+fn judge(session: &mut Session, statement: &Statement) -> Result<Verdict> {
+    let cx = &session.new_context();
+    session.planning = Default::default();
+    let plan = statement.plan(session, cx, &[])?;
+    let tables = &Vec::from_iter(plan.named_tables().map(|(table, _)| table));
+    let database = session.database.as_deref();
+    statement.narrow_shape(Inputs {
+        tables,
+        database,
+        variables: &[],
+        has_last_insert_id: false,
+        cx,
+    })
 }
 
 /// Call this after a plan has run. `used` are the tables and views that it names.
@@ -39,13 +49,15 @@ pub fn record(
     cx: &Context,
     txn: &Transaction,
     (plan, used): (&Plan, &[Used]),
-    outcome: &Outcome,
+    _outcome: &Outcome,
 ) -> Result<()> {
     let writes_stored = plan.tables().iter().any(|(table, written)| *written && !table.temporary);
     if !session.variables.logs_statements || !super::records_rows(session) || !writes_stored {
         return Ok(());
     }
-    let Some(text) = &session.replication.statement else {
+    let state = &session.replication;
+    let Some((text, verdict)) = state.statement.as_ref().zip(state.statement_verdict.as_ref())
+    else {
         return Err(refusal("is prepared, or is part of another statement"));
     };
     let is_table = |name: &TableName| {
@@ -60,8 +72,8 @@ pub fn record(
         () if !used.iter().all(|(_, name, _)| is_table(name)) => "uses a view or a temporary table",
         () if let Some(why) = obstacle(session, plan) => why,
         () => {
-            check_text(text, cx, plan, outcome)?;
-            if let Some(part) = &session.replication.statement_dependency {
+            let doubt = verdict.clone().map_or_else(Some, |shape| doubtful_warning(shape, cx));
+            if let Some(part) = doubt {
                 return Err(refusal(&format!("depends on {part}")));
             }
             let query = super::query(session, cx, session.database.clone(), text.clone());
@@ -74,46 +86,32 @@ pub fn record(
 fn obstacle(session: &Session, plan: &Plan) -> Option<&'static str> {
     let written = Vec::from_iter(plan.tables().iter().filter(|(_, written)| *written));
     let [(table, _)] = &written[..] else { return Some("changes several tables") };
-    let varies = |column: &Column| {
-        column.auto_increment.is_some()
-            || matches!(column.default, Some(ColumnDefault::Expression(_)))
-    };
-    let calls = [Call::Division, Call::Week, Call::GroupConcat, Call::JsonArrayAgg];
     match () {
-        () if table.columns.iter().any(varies) => Some("may generate ids or default values"),
-        () if session.catalog.cascades_from(&table.name) => Some("may cascade"),
-        () if calls.iter().any(|it| plan.has_call(*it)) => {
-            Some("depends on the replica's settings")
+        () if table.columns.iter().any(|it| it.auto_increment.is_some()) => {
+            Some("may generate ids")
         }
+        () if session.catalog.cascades_from(&table.name) => Some("may cascade"),
         () => None,
     }
 }
 
-fn check_text(text: &[u8], cx: &Context, plan: &Plan, outcome: &Outcome) -> Result<()> {
-    let tokens = tokenize(text, cx.mode)?;
-    let has = |word: &str| tokens.iter().any(|it| is_word(it, word));
-    let part = varying_part(&tokens)
-        .or_else(|| repeatable::differing_part(&tokens))
-        .or_else(|| repeatable::differing_key(&tokens, plan))
-        .or_else(|| known::other_keyword(&tokens));
-    if let Some(part) = part {
-        return Err(refusal(&format!("depends on {part}")));
-    }
-    let calls_id = (0..tokens.len()).any(|at| is_call(&tokens[at..], "LAST_INSERT_ID"));
-    if calls_id || tokens.iter().any(crate::syntax::varying::is_user_variable) {
-        return Err(refusal("depends on a value of the session"));
-    }
-    // With several rows, their order may decide which of them wins or is skipped.
-    let is_single = ["Records: 0 ", "Records: 1 "].iter().any(|it| outcome.info.starts_with(it));
-    let mut tables = tokens.iter().take_while(|it| !is_word(it, "SET"));
-    let is_update = tokens.first().is_some_and(|it| is_word(it, "UPDATE"));
-    let joins = has("JOIN")
-        || has("STRAIGHT_JOIN")
-        || is_update && tables.any(|it| it.token == Token::Comma);
-    if (has("SELECT") || has("TABLE") || has("IGNORE") || joins) && !is_single {
-        return Err(refusal("may depend on the order of rows"));
-    }
-    Ok(())
+/// Servers store different substitutes for a value that does not fit. The warnings stay in `cx`.
+pub fn doubtful_warning(shape: Shape, cx: &Context) -> Option<String> {
+    let is_strict = cx.mode.is_strict() && !shape.ignores;
+    let (count, warnings) = (cx.warning_count(), cx.take_warnings());
+    let doubtful = warnings
+        .iter()
+        .find(|it| it.level != Level::Note && !HARMLESS_WARNINGS.contains(&it.error.code));
+    let reason = match doubtful {
+        _ if shape.is_checksum => None,
+        Some(it) => Some(format!("what a server does after \"{}\"", it.error.message)),
+        None if count > warnings.len() && !is_strict && !shape.is_checked => {
+            Some("more warnings than are kept".into())
+        }
+        None => None,
+    };
+    warnings.into_iter().for_each(|it| cx.record(it.level, it.error));
+    reason
 }
 
 pub fn refusal(why: &str) -> Error {

@@ -15,7 +15,7 @@ use super::operation::Operation;
 use super::switch::{self, Findings};
 use super::{
     build, changefeeds, conversion, copy, create, defaults, numbering, operation, partitions,
-    rebuild, references,
+    portable, rebuild, references,
 };
 use crate::binlog::generated;
 use crate::catalog::stored::{Alteration, Key, Record, RowWork};
@@ -200,6 +200,8 @@ async fn define(
         (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
     references::check(&op.session.catalog, &old.table, table, strict)?;
     conversion::check_added_zeros(op, &old.table, table).await?;
+    portable::check(op, &old.table, table, changes)?;
+    portable::check_rows(op, &old.table, table).await?;
     if switch::may_repeat(op, table) {
         if breaks_cascades(&op.session.catalog, &old.table, table, changes) {
             return Err(Error::unsupported(
@@ -212,7 +214,8 @@ async fn define(
         new.repeats_rows = !new.unlogged_defaults.is_empty()
             || numbering::may_differ(op, &old.table, table)
             || !conversion::uncertain(&old.table, table, false).is_empty()
-            || table.columns.iter().any(is_retyped);
+            || table.columns.iter().any(is_retyped)
+            || portable::has_uncertain_default(op, &old.table, table)?;
     }
     if !op.session.catalog.objects.contains_key(&new_name) {
         references::check_as_parent(&op.session.catalog, (&new_name, &new), strict)?;

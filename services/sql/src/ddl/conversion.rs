@@ -38,7 +38,21 @@ pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a 
                 let next = to.max_bytes() + 1;
                 format!("ASCII(SUBSTRING(CAST({name} AS BINARY), {next})) BETWEEN 128 AND 191")
             }
+            // MySQL may keep the spaces with which it has padded the text.
+            Kind::Char
+                if from.kind == Kind::Char && from.is_text() && !to.is_text() && !is_mariadb =>
+            {
+                format!("LENGTH({name}) < {}", to.length)
+            }
             _ if !is_mariadb => return None,
+            // What `utf8` and a time as a date mean depends on `old_mode`, which no event has.
+            _ if from.collation.charset() == Charset::Utf8mb4
+                && !has_labels
+                && to.collation.charset() == Charset::Utf8mb3 =>
+            {
+                format!("HEX({name}) <> HEX(CONVERT({name} USING utf8mb3))")
+            }
+            _ if from.kind == Kind::Time && to.has_date() => format!("{name} IS NOT NULL"),
             _ if from.is_string() && !from.is_text() && to.is_text() => {
                 let text = format!("CONVERT({name} USING {})", to.collation.charset().name());
                 format!("NOT ({name} <=> CAST({text} AS BINARY))")

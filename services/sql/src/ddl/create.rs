@@ -1,7 +1,7 @@
 //! CREATE DATABASE and CREATE TABLE.
 
 use super::operation::Operation;
-use super::{operation, references};
+use super::{operation, portable, references};
 use crate::catalog::StoredTable;
 use crate::catalog::stored::Record;
 use crate::results::Collected;
@@ -13,7 +13,7 @@ use crate::syntax::table::CreateTable;
 use crate::{access, schema};
 use sql_query::schema::{Column, ColumnDefault, Table, TableName, same_name};
 use sql_query::{OnDuplicate, Outcome, ResultColumn, TableWriter, layout, store_error};
-use sql_types::{Collation, Error, Result, SqlMode};
+use sql_types::{Charset, Collation, Error, Result, SqlMode};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -113,6 +113,9 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
     references::store(&mut edit, None, stored)?;
     // The text is written for the default syntax, and its defaults have been checked already.
     op.cx.mode = SqlMode::ALLOW_INVALID_DATES;
+    if op.cx.collation.charset() != Charset::Utf8mb4 {
+        op.cx.collation = Collation::Utf8mb4GeneralCi;
+    }
     op.publish_as(edit, database, text.as_bytes()).await.map(|()| outcome)
 }
 
@@ -172,6 +175,10 @@ fn define(
     }
     let strict = op.session.variables.settings.foreign_key_checks;
     references::check(catalog, &empty.table, table, strict)?;
+    portable::check(op, &empty.table, table, &statement.changes)?;
+    if statement.query.is_some() {
+        portable::check_filled(op, table)?;
+    }
     Ok(stored)
 }
 

@@ -22,6 +22,7 @@
 //! | `repeat` | logs the rows of an altered table, where a replica could compute others |
 //! | `defaults` | logs a new column whose default has another value each time |
 //! | `clauses` | refuses combinations of clauses that a MySQL replica would refuse |
+//! | `portable` | refuses definitions that a MySQL replica would refuse or read otherwise |
 //! | `changefeeds` | tells changefeeds what a statement does to rows |
 //! | `conversion` | the values that are in doubt in changed and added columns |
 
@@ -38,6 +39,7 @@ mod drop;
 pub mod numbering;
 mod operation;
 mod partitions;
+mod portable;
 mod programs;
 mod rebuild;
 pub mod references;

@@ -1,10 +1,9 @@
 //! The session in which the replica's applier runs.
 
 use super::{
-    cascades, collations, computed, definitions, determinism, engines, gaps, labels, local_times,
-    mariadb, programs, row_order, settings, warnings,
+    cascades, computed, definitions, determinism, engines, gaps, labels, local_times, programs,
+    settings,
 };
-use crate::binlog::repeatable;
 use crate::catalog::metadata_lock;
 use crate::engine::Engine;
 use crate::results::Collected;
@@ -17,13 +16,13 @@ use crate::syntax::definition::Definition;
 use crate::syntax::{self, Statement};
 use crate::text::quote_string;
 use crate::{ddl, execution};
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use replication::replica::{self, Changes, Claim, Filter, Triggers};
 use replication::{Query, RowChange, Setting};
 use sql_query::layout::{auto_increment_counter, table_range};
 use sql_query::schema::{AutoIncrement, Table, TableId, TableName};
-use sql_query::{Call, Environment, RowFinder, TableWriter, store_error};
+use sql_query::syntax::TokenWithSpan;
+use sql_query::{Environment, Plan, RowFinder, TableWriter, store_error};
 use sql_store::{Mode, Transaction, Wait};
 use sql_types::{Charset, Collation, Context, Error, Result, SqlMode};
 use std::borrow::Cow;
@@ -45,11 +44,7 @@ const ACCOUNTS: &[&str] = &[
     "SET DEFAULT ROLE",
 ];
 /// The statements that change neither rows nor definitions.
-const MAINTENANCE: &[&str] = &["FLUSH", "ANALYZE", "OPTIMIZE", "REPAIR"];
-/// The lowest and the highest `div_precision_increment`.
-const DIVISION_DIGITS: [u8; 2] = [0, 30];
-/// The errors that say nothing about a statement's result: it waited in vain, or was interrupted.
-const INTERRUPTIONS: [u16; 4] = [1205, 1213, 1297, 1317];
+const MAINTENANCE: &[&str] = &["FLUSH", "ANALYZE", "REPAIR"];
 
 struct Applier {
     session: Session,
@@ -313,12 +308,12 @@ impl Applier {
     ) -> Result<()> {
         settings::check_text(&statement.query)?;
         let mut cx = self.adopt(&statement.query).await?;
-        let parsed = sql_query::parse(text, cx.mode)?;
+        let parsed = sql_query::parse(text, cx.mode).map_err(determinism::advise)?;
         self.adopt_values(statement);
         self.session.planning = Default::default();
         self.session.catch_up(txn.catalog_version()).await?;
         let plan = loop {
-            let plan = parsed.plan(&mut self.session, &cx, &[])?;
+            let plan = parsed.plan(&mut self.session, &cx, &[]).map_err(determinism::advise)?;
             let names = Vec::from_iter(plan.tables().iter().map(|(table, _)| &table.name));
             if !self.lock_definitions(txn, names).await? {
                 break plan;
@@ -328,54 +323,44 @@ impl Applier {
         let written = Vec::from_iter(written.map(|(table, _)| &**table));
         let tokens = sql_query::syntax::tokenize(text, cx.mode)?;
         settings::check_change(&statement.query, &tokens, plan.tables())?;
-        determinism::check(statement, &tokens, &written)?;
-        cascades::check_delete(&statement.query, &tokens, &written)?;
-        written.iter().try_for_each(|it| cascades::check_parent(&self.session.catalog, it))?;
         determinism::check_triggers(&tokens, &written, triggers)?;
-        determinism::refuse(plan.calls_functions().then(|| "a stored function".into()))?;
-        settings::check_calls(&statement.query, &plan)?;
-        let calls = parsed.calls(&mut self.session, &cx)?;
-        row_order::check(&mut self.session, &statement.query, (&parsed, &tokens, &calls), false)?;
-        determinism::refuse(repeatable::differing_key(&tokens, &plan))?;
-        cascades::check_reads(&self.session, &statement.query, &tokens, &plan)?;
-        if statement.query.is_mariadb {
-            if statement.query.foreign_key_checks {
-                let catalog = &self.session.catalog;
-                written.iter().try_for_each(|it| cascades::check_types(catalog, it))?;
-            }
-            determinism::refuse(mariadb::string_as_number(text, &tokens, &calls))?;
-        }
-        determinism::refuse(collations::dependency(&statement.query, &calls))?;
-        settings::check_columns(&statement.query, &tokens, plan.tables(), &cx)?;
-        if statement.query.settings.contains(&Setting::RolledBack) {
-            engines::check_rollback(&self.session, &written).await?;
-        }
-        let mut trials = Vec::new();
-        if plan.has_call(Call::Division) {
-            for digits in DIVISION_DIGITS {
-                trials.push(self.try_with_digits(txn, statement, &parsed, digits).await?);
-            }
-        }
-        let start = txn.begin_statement();
+        let shape = determinism::shape(&self.session, (&parsed, &plan), &statement.variables, &cx)?;
+        self.check_source_tables(&statement.query, &tokens, &plan, &written).await?;
+        txn.begin_statement();
         let environment =
             Environment { session: &mut self.session, transaction: txn, context: &mut cx };
         let outcome = plan.execute(environment, &[], &mut Collected::default()).await?;
-        let inserts = ["INSERT", "REPLACE"].iter().any(|it| determinism::is_word(&tokens[0], it));
-        if let Some(table) = written.first().filter(|_| inserts && outcome.affected_rows > 0) {
+        if let Some(table) = written.first().filter(|_| shape.inserts && outcome.affected_rows > 0)
+        {
             if statement.query.settings.contains(&Setting::NoTransactions) {
                 engines::note_other(&mut self.session, table).await?;
             } else if statement.query.settings.contains(&Setting::MixedEngines) {
                 engines::check_written(table)?;
             }
         }
-        if trials.into_iter().any(|changes| changes != Some(txn.events_since(start))) {
-            return determinism::refuse(Some("div_precision_increment".into()));
-        }
-        if statement.query.is_mariadb {
-            determinism::refuse(mariadb::rounded_comparison(&calls, &cx))?;
-        }
         check_local_times(&self.session, &cx)?;
-        warnings::check(&statement.query, &written, &cx)
+        determinism::check_outcome(shape, statement.insert_id, &outcome, &cx)
+    }
+
+    /// Checks the cascades of a statement event, and the engines that the source has for its tables.
+    async fn check_source_tables(
+        &mut self,
+        query: &Query,
+        tokens: &[TokenWithSpan],
+        plan: &Plan,
+        written: &[&Table],
+    ) -> Result<()> {
+        let catalog = &self.session.catalog;
+        cascades::check_delete(query, tokens, written)?;
+        written.iter().try_for_each(|it| cascades::check_parent(catalog, it))?;
+        cascades::check_reads(&self.session, query, tokens, plan)?;
+        if query.is_mariadb && query.foreign_key_checks {
+            written.iter().try_for_each(|it| cascades::check_types(catalog, it))?;
+        }
+        if query.settings.contains(&Setting::RolledBack) {
+            engines::check_rollback(&self.session, written).await?;
+        }
+        Ok(())
     }
 
     /// Gives the session the ids and the user variables that a statement had on the source.
@@ -383,32 +368,6 @@ impl Applier {
         self.session.variables.settings.insert_id = statement.insert_id;
         self.session.diagnostics.last_insert_id = statement.last_insert_id;
         self.session.user_variables = statement.variables.iter().cloned().collect();
-    }
-
-    /// The source's session may have divided with other digits than the global setting gives. This
-    /// runs a statement with these digits and undoes it. Returns the row changes that it has
-    /// logged, or `None` if it has failed.
-    async fn try_with_digits(
-        &mut self,
-        txn: &Transaction,
-        statement: &replication::Statement,
-        parsed: &sql_query::Statement,
-        digits: u8,
-    ) -> Result<Option<Vec<Bytes>>> {
-        let mut cx = self.adopt(&statement.query).await?;
-        cx.div_precision_increment = digits;
-        let plan = parsed.plan(&mut self.session, &cx, &[])?;
-        let start = txn.begin_statement();
-        let environment =
-            Environment { session: &mut self.session, transaction: txn, context: &mut cx };
-        let result = plan.execute(environment, &[], &mut Collected::default()).await;
-        let changes = txn.events_since(start);
-        txn.rollback_to(start);
-        self.adopt_values(statement);
-        match result {
-            Err(error) if INTERRUPTIONS.contains(&error.code) => Err(error),
-            result => Ok(result.is_ok().then_some(changes)),
-        }
     }
 
     async fn change_definition(&mut self, query: &Query, text: &[u8]) -> Result<()> {
@@ -423,6 +382,8 @@ impl Applier {
             let mut cx = self.adopt(query).await?;
 
             return programs::apply(&mut self.session, &mut cx, (query, text), header).await;
+        } else if cursor.take("OPTIMIZE") {
+            return self.check_optimize(query, cursor).await;
         } else if cursor.take_any(MAINTENANCE).is_some() || maintains_partitions(&mut cursor) {
             return Ok(());
         }
@@ -458,8 +419,24 @@ impl Applier {
         labels::adopt(&mut self.session, query, &mut definition).await?;
         definitions::check(&mut self.session, query, &definition, &tokens).await?;
         check_local_times(&self.session, &cx)?;
-        definitions::adopt_types(&mut self.session, query, &mut definition).await?;
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
+    }
+
+    /// OPTIMIZE TABLE may copy a table, and then computes its stored generated columns again. The
+    /// event has a time zone only if that was used.
+    async fn check_optimize(&mut self, query: &Query, mut cursor: Cursor<'_>) -> Result<()> {
+        if query.time_zone.is_none() || cursor.take_any(&["TABLE", "TABLES"]).is_none() {
+            return Ok(());
+        }
+        self.adopt(query).await?;
+        self.session.refresh().await?;
+        for name in cursor.list(Cursor::name)? {
+            if let Ok(stored) = self.session.base_table(&self.session.resolve(&name)?) {
+                definitions::check_generated(&mut self.session, &stored.table, &stored.table)
+                    .await?;
+            }
+        }
+        Ok(())
     }
 }
 

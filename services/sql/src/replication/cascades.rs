@@ -2,7 +2,7 @@
 //! the rows that InnoDB changes for one.
 
 use super::determinism::{is_word, refuse};
-use crate::catalog::{Catalog, Object, StoredTable};
+use crate::catalog::{Catalog, StoredTable};
 use crate::ddl::{alter, references};
 use crate::session::Session;
 use crate::syntax::change::Change;
@@ -114,19 +114,16 @@ pub fn check_reads(
     if !query.foreign_key_checks || !deletes && !has("UPDATE") {
         return Ok(());
     }
-    let mut objects =
-        session.planning.privileges.iter().map(|it| session.catalog.objects.get(&it.1));
-    let has_view = objects.any(|it| matches!(it, Some(Object::View(_))));
     for (table, _) in plan.named_tables().filter(|(_, is_written)| *is_written) {
         let may_change = |name: &String| {
             let column = table.column_named(name).map(|at| &table.columns[at]);
             let is_computed = column.is_some_and(|it| it.generated.is_some() || it.on_update_now);
-            has_view || is_computed || is_assigned(name, tokens)
+            is_computed || is_assigned(name, tokens)
         };
         let acts = |key: &ForeignKey| deletes || key.parent_columns.iter().any(may_change);
         let changed = cascaded(&session.catalog, &table.name, acts);
         let is_read = |(other, _): (&Table, bool)| {
-            changed.contains(&other.name) && (other.id != table.id || has("SELECT") || has_view)
+            changed.contains(&other.name) && (other.id != table.id || has("SELECT"))
         };
         if plan.named_tables().any(is_read) || deletes && has("IGNORE") && !changed.is_empty() {
             return refuse(Some("the order of rows, since it sees its own cascades".into()));

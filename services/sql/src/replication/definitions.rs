@@ -1,6 +1,6 @@
 //! Makes a replicated definition give the source's table and rows, or refuses it.
 
-use super::{cascades, collations, computed, determinism, engines, mariadb, row_order, settings};
+use super::{cascades, computed, determinism, engines, partitions, settings};
 use crate::binlog::generated;
 use crate::catalog::StoredTable;
 use crate::ddl::{alter, conversion, numbering, repeat};
@@ -8,20 +8,18 @@ use crate::results::Collected;
 use crate::schema::draft::names_other_engine;
 use crate::session::Session;
 use crate::syntax::change::Change;
-use crate::syntax::column::ColumnSpec;
+use crate::syntax::column::{ColumnSpec, DefaultSpec};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::definition::Definition;
-use crate::syntax::table::partition::PartitionChange;
 use crate::syntax::{self, Statement};
 use crate::text::{quote_name, quote_names};
 use crate::{execution, schema};
-use replication::replica::{Probe, dialect};
+use replication::replica::dialect;
 use replication::{Query, Setting};
-use sql_query::Call;
-use sql_query::partition::Source;
-use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Table, same_name};
+use sql_query::OnDuplicate;
+use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Table};
 use sql_query::syntax::{Token, TokenWithSpan, byte_range, tokenize};
-use sql_types::{Error, Kind, Result, SqlMode, Type};
+use sql_types::{Error, Kind, Result, SqlMode, Type, Value};
 use std::sync::Arc;
 
 /// What the type JSON is another name for on MariaDB.
@@ -45,63 +43,6 @@ pub fn translate(query: &Query, text: &[u8]) -> Result<Vec<u8>> {
     with_json_as_text(dialect::with_foreign_keys(&text, query.mode)?, query.mode)
 }
 
-/// MariaDB gives the expressions of CREATE TABLE … SELECT other types than MySQL does, and its
-/// statement event does not name them. So these columns are declared as the source has them.
-pub async fn adopt_types(
-    session: &mut Session,
-    query: &Query,
-    definition: &mut Definition,
-) -> Result<()> {
-    let Definition::CreateTable(table) = &*definition else { return Ok(()) };
-    let Some((select, _)) = table.query.as_ref().filter(|_| query.is_mariadb) else {
-        return Ok(());
-    };
-    let (name, cx) = (session.resolve(&table.name)?, session.new_context());
-    let plan = sql_query::parse(select, query.mode)?.plan(session, &cx, &[])?;
-    let is_declared = |name: &str| columns(definition).any(|it| same_name(&it.name, name));
-    let results = plan.columns().unwrap_or_default().iter();
-    let computed =
-        Vec::from_iter(results.filter(|it| it.origin.is_none() && !is_declared(&it.name)));
-    if computed.is_empty() || session.catalog.objects.contains_key(&name) {
-        return Ok(());
-    }
-    let refusal = |cause: &str| {
-        Error::unsupported(format!(
-            "CREATE TABLE … SELECT with MariaDB's types, unless the source shows them: {cause}; \
-             set binlog_format=ROW on the source"
-        ))
-    };
-    let replica = &session.engine.replication.replica;
-    let shown = async { Probe::connect(replica, &name).await?.definition().await };
-    let shown = shown.await.map_err(|error| refusal(&error.message))?;
-    let source = Query { mode: SqlMode::default(), ..query.clone() };
-    let shown = translate(&source, shown.as_bytes())?;
-    let Statement::Definition(Definition::CreateTable(shown)) = syntax::parse(&shown, source.mode)?
-    else {
-        return Err(refusal("it has no such table"));
-    };
-    let mut adopted = shown.changes;
-    adopted.retain(|change| {
-        matches!(change, Change::AddColumn(spec, _) if computed.iter().any(|result| {
-            same_name(&result.name, &spec.name) && is_alike(&result.ty, spec.ty.kind)
-        }))
-    });
-    if adopted.len() < computed.len() {
-        return Err(refusal("a column is missing there, or holds another kind of values"));
-    } else if let Definition::CreateTable(table) = definition {
-        table.changes.splice(..0, adopted);
-    }
-    Ok(())
-}
-
-/// Whether a column of a kind can be what the source has made of a result, and not of a later ALTER.
-fn is_alike(result: &Type, kind: Kind) -> bool {
-    let family = |ty: &Type| (ty.is_integer() || ty.kind == Kind::Decimal, ty.is_string());
-    result.kind == kind
-        || result.kind == Kind::Null
-        || family(result) != (false, false) && family(result) == family(&Type::new(kind))
-}
-
 /// Fails if a statement could leave other rows or other rules for them than on the source.
 pub async fn check(
     session: &mut Session,
@@ -115,24 +56,15 @@ pub async fn check(
     check_default_times(query, tokens, columns(definition).any(is_fractional))?;
     match definition {
         Definition::CreateTable(table) => {
-            if let Some((text, _)) = &table.query {
-                settings::check_expressions(query, tokens)?;
-                session.refresh().await?;
-                let cx = session.new_context();
-                let select = sql_query::parse(text, query.mode)?;
-                let plan = select.plan(session, &cx, &[])?;
-                settings::check_calls(query, &plan)?;
-                let calls = select.calls(session, &cx)?;
-                let own_tokens = tokenize(text, query.mode)?;
-                determinism::check_creation(tokens, &own_tokens)?;
-                row_order::check(session, query, (&select, &own_tokens, &calls), true)?;
-                let as_number = mariadb::string_as_number(text, &own_tokens, &calls);
-                determinism::refuse(as_number.filter(|_| query.is_mariadb))?;
-                determinism::refuse(collations::dependency(query, &calls))?;
-                // The setting also decides the type of the new column.
-                let divides = plan.has_call(Call::Division);
-                determinism::refuse(divides.then(|| "div_precision_increment".into()))?;
+            if let Some((text, on_duplicate)) = &table.query {
+                let converts = columns(definition).next().is_some();
+                let is_plain = !converts && *on_duplicate == OnDuplicate::Fail;
+                determinism::refuse(
+                    (!is_plain).then(|| "how CREATE TABLE stores a query's rows".into()),
+                )?;
+                check_copy(session, query, text, tokens).await?;
             }
+            check_hex_defaults(query, None, &table.changes)?;
             let has_other_engine = names_other_engine(&table.changes) == Some(true);
             engines::check_keys(has_other_engine && !table.ignores_foreign_keys, &table.changes)?;
             let is_virtual_time = |it: &ColumnSpec| {
@@ -161,13 +93,19 @@ pub async fn check(
                 check_default_times(query, tokens, new.table.columns.iter().any(is_fractional))?;
                 computed::check_fractions(&new.table, &session.new_context())?;
             }
-            check_partitions(session, query, (&old.table, &new.table), changes).await?;
+            check_hex_defaults(query, Some(&*old.table), changes)?;
+            partitions::check(session, query, (&old.table, &new.table), changes).await?;
             check_defaults(session, &old.table, &new.table).await?;
             check_computed(session, query, &old.table, &new.table, changes).await?;
             if query.text.ends_with(repeat::ROWS_FOLLOW) {
                 return Ok(());
             }
-            if query.time_zone.is_some() || alter::copies(&old.table, &new.table, changes) {
+            let may_divide_again = generated::divides(&old.table)
+                && alter::mysql_may_copy(&old.table, &new.table, changes);
+            if query.time_zone.is_some()
+                || may_divide_again
+                || alter::copies(&old.table, &new.table, changes)
+            {
                 check_generated(session, &old.table, &new.table).await?;
             }
             check_conversions(session, query, &old.table, &new.table).await?;
@@ -175,6 +113,46 @@ pub async fn check(
         }
         _ => Ok(()),
     }
+}
+
+/// Checks the query of CREATE TABLE … SELECT.
+async fn check_copy(
+    session: &mut Session,
+    query: &Query,
+    text: &[u8],
+    tokens: &[TokenWithSpan],
+) -> Result<()> {
+    session.refresh().await?;
+    let cx = session.new_context();
+    let select = sql_query::parse(text, query.mode).map_err(determinism::advise)?;
+    let plan = select.plan(session, &cx, &[]).map_err(determinism::advise)?;
+    settings::check_change(query, tokens, plan.tables())?;
+    determinism::shape(session, (&select, &plan), &[], &cx).map(drop)
+}
+
+/// MariaDB reads `x'31'` as the string `'1'`, where MySQL reads the number 49.
+fn check_hex_defaults(query: &Query, old: Option<&Table>, changes: &[Change]) -> Result<()> {
+    let is_misread = |change: &Change| {
+        let (kind, default) = match change {
+            Change::AddColumn(spec, _) | Change::ReplaceColumn(_, spec, _) => {
+                (Some(spec.ty.kind), &spec.default)
+            }
+            Change::SetDefault(name, default) => {
+                (old.and_then(|it| Some(it.columns[it.column_named(name)?].ty.kind)), default)
+            }
+            _ => return false,
+        };
+        matches!(default, Some(DefaultSpec::Literal(Value::Bits(_), _)))
+            && kind.is_some_and(|it| it == Kind::Year || Type::new(it).is_numeric())
+    };
+    let has_quoted = || query.text.windows(2).any(|it| it.eq_ignore_ascii_case(b"x'"));
+    if query.is_mariadb && changes.iter().any(is_misread) && has_quoted() {
+        return Err(Error::unsupported(
+            "x'…' as the default of a number, which MariaDB reads as a string; run the statement \
+             here with the default that the source shows, and skip it",
+        ));
+    }
+    Ok(())
 }
 
 fn check_settings(query: &Query, definition: &Definition, tokens: &[TokenWithSpan]) -> Result<()> {
@@ -250,36 +228,6 @@ fn check_on_update(old: &Table, changes: &[Change]) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// A later DROP PARTITION or TRUNCATE PARTITION must remove the same rows as on the source.
-async fn check_partitions(
-    session: &mut Session,
-    query: &Query,
-    (old, new): (&Table, &Table),
-    changes: &[Change],
-) -> Result<()> {
-    let collation = |table: &Table, name: &str| {
-        table.column_named(name).map(|at| table.columns[at].ty.collation)
-    };
-    let is_resorted = new.partitioning.iter().any(|it| {
-        matches!(&it.source, Source::Columns(names)
-            if names.iter().any(|it| collation(old, it).is_some_and(|old| Some(old) != collation(new, it))))
-    });
-    let what = match schema::partitions::clause(changes) {
-        Some(PartitionChange::Drop(_)) if query.settings.contains(&Setting::OldAlterTable) => {
-            "DROP PARTITION while the source has old_alter_table=ON, with which it keeps the rows"
-        }
-        None if query.is_mariadb && is_resorted => {
-            "changing the collation of a partitioning column, since MariaDB may leave rows in the \
-             wrong partitions"
-        }
-        _ => return Ok(()),
-    };
-    match count_to_two(session, old, "TRUE").await? {
-        0 => Ok(()),
-        _ => Err(Error::unsupported(format!("{what}; copy the table again"))),
-    }
 }
 
 /// The rows that exist get the default of a new column, which the binlog does not have.
@@ -383,7 +331,7 @@ async fn check_conversions(
 
 /// A server that copies a table computes its stored generated columns again, in the statement's
 /// time zone. The source may have chosen another way than this cluster does.
-async fn check_generated(session: &mut Session, old: &Table, new: &Table) -> Result<()> {
+pub async fn check_generated(session: &mut Session, old: &Table, new: &Table) -> Result<()> {
     let cx = &mut session.new_context();
     let Some(column) = generated::stale_column(session, cx, old, new).await? else { return Ok(()) };
     Err(Error::unsupported(format!(
@@ -407,6 +355,16 @@ async fn check_numbering(
     let is_ordered = numbering::has_certain_order(table)
         && !old.has_other_engine
         && !query.settings.contains(&Setting::OtherEngine);
+    let keeps_zero = query.is_mariadb && query.mode.has(SqlMode::NO_AUTO_VALUE_ON_ZERO);
+    if keeps_zero && !is_added(table, column) {
+        let name = quote_name(&table.columns[table.position(column.id)].name);
+        if count_to_two(session, table, &format!("{name} IS NULL")).await? > 0 {
+            return Err(Error::unsupported(
+                "numbering NULLs under NO_AUTO_VALUE_ON_ZERO, with which MariaDB makes them 0; \
+                 copy the table again",
+            ));
+        }
+    }
     if is_consecutive && is_ordered {
         return Ok(());
     }

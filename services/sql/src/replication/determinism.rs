@@ -1,53 +1,45 @@
 //! Whether a statement event is sure to have the same effect here as on the source.
 //!
-//! This errs on the side of refusing. A source with `binlog_format=MIXED` logs rows for the
-//! statements that are refused here.
+//! [`sql_query::narrow`] has the few shapes that are accepted.
 
+use crate::binlog::statements;
+use crate::session::Session;
 pub use crate::syntax::varying::{is_word, varying_part};
-use replication::Statement;
 use replication::replica::{Trigger, Triggers};
-use sql_query::schema::{ColumnDefault, Table};
-use sql_query::syntax::{TokenWithSpan, tokenize};
-use sql_types::{Error, Result, SqlMode};
+use sql_query::narrow::{Inputs, Shape};
+use sql_query::schema::Table;
+use sql_query::syntax::TokenWithSpan;
+use sql_query::{Outcome, Plan, Statement};
+use sql_types::{Context, Error, Result, Type, Value};
 
+const ADVICE: &str = "set binlog_format=ROW on the source";
 const ORDER: &str = "the order of a query's rows";
 
-/// `written` are the tables that the statement may change.
-pub fn check(statement: &Statement, tokens: &[TokenWithSpan], written: &[&Table]) -> Result<()> {
-    let has = |word: &str| tokens.iter().any(|it| is_word(it, word));
-    let mut reason = varying_part(tokens);
-    let inserts = is_word(&tokens[0], "INSERT") || is_word(&tokens[0], "REPLACE");
-    // Which row gets which id, or wins against which, depends on the order of the query's rows.
-    let resolves = is_word(&tokens[0], "REPLACE") || has("IGNORE") || has("DUPLICATE");
-    let has_source = ["FROM", "EXCEPT", "INTERSECT", "ORDER"].into_iter().any(has);
-    let reads_rows = has("SELECT") && has_source && !gives_one_row(tokens) || has("TABLE");
-    if inserts && reads_rows && (resolves || statement.insert_id.is_some()) {
-        reason = Some(ORDER.into());
-    } else if is_word(&tokens[0], "UPDATE") && has("IGNORE") {
-        reason = Some("the order in which rows are updated".into());
-    }
-    for column in
-        written.iter().filter(|_| inserts || has("DEFAULT")).flat_map(|table| &table.columns)
-    {
-        if let Some(ColumnDefault::Expression(sql)) = &column.default {
-            reason = reason.or(varying_part(&tokenize(sql.as_bytes(), SqlMode::default())?));
-        }
-    }
-    refuse(reason)
+/// `variables` are the user variables that were logged with the statement.
+pub fn shape(
+    session: &Session,
+    (statement, plan): (&Statement, &Plan),
+    variables: &[(String, (Value, Type))],
+    cx: &Context,
+) -> Result<Shape> {
+    refuse(plan.calls_functions().then(|| "a stored function".into()))?;
+    let tables = &Vec::from_iter(plan.named_tables().map(|(table, _)| table));
+    let database = session.database.as_deref();
+    let inputs = Inputs { tables, database, variables, has_last_insert_id: true, cx };
+    statement.narrow_shape(inputs)?.map_err(|reason| refusal(&reason))
 }
 
-/// Whether a statement's only query counts without groups, as those of pt-table-checksum do.
-fn gives_one_row(tokens: &[TokenWithSpan]) -> bool {
-    const MORE: [&str; 7] = ["SELECT", "GROUP", "OVER", "UNION", "EXCEPT", "INTERSECT", "TABLE"];
-    let query =
-        tokens.iter().position(|it| is_word(it, "SELECT")).map_or(&[][..], |at| &tokens[at + 1..]);
-    let counts = |pair: &[TokenWithSpan]| {
-        is_word(&pair[0], "COUNT") && pair[1].token == sql_query::syntax::Token::LParen
-    };
-    let is_first = !tokens.iter().any(|it| is_word(it, "WITH"));
-    is_first
-        && query.windows(2).any(counts)
-        && !query.iter().any(|it| MORE.iter().any(|word| is_word(it, word)))
+/// Checks a statement that has run. `insert_id` is the first id that the source has generated.
+pub fn check_outcome(
+    shape: Shape,
+    insert_id: Option<u64>,
+    outcome: &Outcome,
+    cx: &Context,
+) -> Result<()> {
+    refuse((shape.is_unordered && insert_id.is_some()).then(|| ORDER.into()))?;
+    let lacks_id = outcome.generated_id.is_some() && insert_id.is_none();
+    refuse(lacks_id.then(|| "an id that the source has not logged".into()))?;
+    refuse(statements::doubtful_warning(shape, cx))
 }
 
 /// A statement event lacks what the source's triggers did, because a replica is to run its own.
@@ -73,18 +65,18 @@ pub fn check_triggers(
     }))
 }
 
-/// The same as [`check`] for a CREATE TABLE that ends with a query.
-pub fn check_creation(tokens: &[TokenWithSpan], query: &[TokenWithSpan]) -> Result<()> {
-    let is_ordered = |token| {
-        ["AUTO_INCREMENT", "SERIAL", "IGNORE", "REPLACE"].iter().any(|it| is_word(token, it))
-    };
-    let head = &tokens[..tokens.len().saturating_sub(query.len())];
-    refuse(varying_part(tokens).or(head.iter().any(is_ordered).then(|| ORDER.into())))
+pub fn refuse(reason: Option<String>) -> Result<()> {
+    reason.map_or(Ok(()), |reason| Err(refusal(&reason)))
 }
 
-pub fn refuse(reason: Option<String>) -> Result<()> {
-    let Some(reason) = reason else { return Ok(()) };
-    Err(Error::unsupported(format!(
-        "statement events that depend on {reason}; set binlog_format=ROW on the source"
-    )))
+/// A statement that cannot be parsed or planned here needs the same advice as one that is refused.
+pub fn advise(error: Error) -> Error {
+    match error.code {
+        1064 | 1235 | 1305 => Error::new(error.code, format!("{}; {ADVICE}", error.message)),
+        _ => error,
+    }
+}
+
+fn refusal(reason: &str) -> Error {
+    Error::unsupported(format!("statement events that depend on {reason}; {ADVICE}"))
 }

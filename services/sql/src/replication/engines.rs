@@ -104,6 +104,13 @@ pub fn check_written(table: &Table) -> Result<()> {
 pub async fn note_other(session: &mut Session, table: &Table) -> Result<()> {
     check_written(table)?;
     if session.catalog.table(&table.name).is_some_and(|it| !it.has_other_engine) {
+        let replica = &session.engine.replication.replica;
+        let shown = async { Probe::connect(replica, &table.name).await?.definition().await };
+        if shown.await.is_ok_and(|text| text.contains("\n) ENGINE=BLACKHOLE")) {
+            return Err(Error::unsupported(
+                "rows that the source's engine BLACKHOLE discards; leave the table out with a filter",
+            ));
+        }
         ddl::amend(session, table, |stored| stored.has_other_engine = true).await?;
     }
     Ok(())

@@ -1,12 +1,12 @@
-//! The calls that give the same result on MariaDB as here. A statement event may have no others.
+//! The calls that give the same result on MariaDB as here. The values of a default or a generated
+//! column that has any other are checked against the source's.
 //!
 //! Each entry was compared on MariaDB 10.11, MySQL 8.4 and Underpin with boundary values. A
 //! signature has one word for each argument, and its last word also holds for further arguments.
 //! An argument must belong to one of the classes whose letters its word has: see [`is_in`].
 
 use sql_query::BoundCall;
-use sql_query::syntax::{TokenWithSpan, byte_range};
-use sql_types::{Argument, Context, Kind, Value};
+use sql_types::{Argument, Kind, Value};
 
 const ANY: &str = "idftbDTo";
 const COMPARISONS: &str = "=,<>,<,<=,>,>=,<=>,between,in,nullif";
@@ -112,38 +112,6 @@ fn rounds_text(arguments: &[Argument]) -> bool {
     };
     let mut wide = arguments.iter().filter(|it| is_wide(it));
     wide.any(|number| arguments.iter().any(|it| differs_from(number, it)))
-}
-
-/// For a statement that has run. [`rounds_text`] goes by types, which cannot tell that a text has
-/// more digits than a double beside a number that has few.
-pub fn rounded_comparison(calls: &[BoundCall], cx: &Context) -> Option<String> {
-    let mixes = |BoundCall { name, arguments }: &BoundCall| {
-        COMPARISONS.split(',').any(|it| it == name)
-            && arguments.iter().any(|it| it.ty.is_string())
-            && arguments.iter().any(|it| it.ty.is_numeric())
-    };
-    (cx.has_rounded_text() && calls.iter().any(mixes))
-        .then(|| "MariaDB's own comparison of a number with a text of more than 15 digits".into())
-}
-
-/// MariaDB reads `x'01'` as a string where MySQL reads a number. They agree about `0x01`.
-pub fn string_as_number(
-    text: &[u8],
-    tokens: &[TokenWithSpan],
-    calls: &[BoundCall],
-) -> Option<String> {
-    let is_quoted =
-        |token: &TokenWithSpan| matches!(text[byte_range(token)], [b'x' | b'X', b'\'', ..]);
-    let mixes = |BoundCall { name, arguments }: &BoundCall| {
-        let is_number = |it: &Argument| match it.ty.kind {
-            Kind::Bit => name != "store",
-            kind => it.ty.is_numeric() || kind == Kind::Year,
-        };
-        let is_bytes = |it: &Argument| matches!(it.constant, Some(Value::Bits(_)));
-        arguments.iter().any(is_bytes) && arguments.iter().any(is_number)
-    };
-    (tokens.iter().any(is_quoted) && calls.iter().any(mixes))
-        .then(|| "MariaDB's own reading of x'…' as a number".into())
 }
 
 /// Whether an argument belongs to a class. `rescales` says that the statement has such a call.

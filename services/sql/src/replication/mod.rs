@@ -5,17 +5,16 @@
 //! | --- | --- |
 //! | `applier` | executes the events of the relay log |
 //! | `gaps` | completes rows of which an event has only a part |
-//! | `determinism` | refuses statements whose result may differ from run to run |
-//! | `row_order` | refuses queries whose result depends on the order of their rows, and checks their views |
-//! | `mariadb` | lists the calls that give the same result on MariaDB |
+//! | `determinism` | refuses statement events that have no narrow shape, or that fire triggers |
+//! | `mariadb` | lists the calls with which MariaDB computes the same columns |
 //! | `settings` | refuses statements that depended on a setting that the applier lacks |
-//! | `warnings` | refuses statements for whose bad values the source may store other substitutes |
 //! | `local_times` | resolves or refuses the times of the hour that the clocks repeat |
 //! | `computed` | checks computed columns against the source's values |
 //! | `engines` | refuses foreign keys and rollbacks that the source's engine ignores |
 //! | `cascades` | refuses what makes foreign keys change other rows than on the source |
-//! | `collations` | refuses comparisons under another default collation than the source's |
+//! | `collations` | finds comparisons under another default collation than the source's |
 //! | `labels` | garbles labels as the source's conversion to latin1 does |
+//! | `partitions` | refuses changes of partitions that leave other rows on the source |
 //! | `programs` | applies the definitions of stored programs |
 //! | `definitions` | gives a schema change the meaning that it had on the source, or refuses it |
 
@@ -30,10 +29,11 @@ mod gaps;
 mod labels;
 mod local_times;
 mod mariadb;
+mod partitions;
 mod programs;
-mod row_order;
 mod settings;
-mod warnings;
+
+pub use settings::column_dependency;
 
 use crate::engine::Engine;
 use std::sync::Arc;

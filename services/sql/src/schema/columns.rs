@@ -134,7 +134,8 @@ fn holding(old: &Type, collation: Collation) -> Kind {
 }
 
 /// With `converts`, the statement has CONVERT TO, which overrides the character set of a text. As in
-/// MySQL, a modified TEXT that is no LONGTEXT and has no length then takes its size from the old column.
+/// MySQL, a modified TEXT or BLOB below the LONG size and without a length then takes its size from the
+/// old column.
 fn define(
     draft: &mut Draft,
     spec: &ColumnSpec,
@@ -147,10 +148,8 @@ fn define(
     if converts && spec.ty.text.resolve()?.is_some_and(|it| it != Collation::Binary) {
         declaration.collation = draft.collation()?;
     }
-    let is_text =
-        declaration.collation != Collation::Binary && SHORTER_TEXTS.contains(&declaration.kind);
-    if let Some(old) = old.as_ref().filter(|_| converts && is_text && declaration.length.is_none())
-    {
+    let is_sized = SHORTER_TEXTS.contains(&declaration.kind) && declaration.length.is_none();
+    if let Some(old) = old.as_ref().filter(|_| converts && is_sized) {
         declaration.kind = holding(&old.ty, declaration.collation);
     }
     declaration.labels = storable(&declaration.labels, declaration.collation.charset());

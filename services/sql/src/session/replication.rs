@@ -21,8 +21,8 @@ pub struct ReplicationState {
     pub recorder: Recorder,
     /// The text of the running write, if `binlog_format` is `STATEMENT`.
     pub statement: Option<bytes::Bytes>,
-    /// What that write depends on that may be different on a replica.
-    pub statement_dependency: Option<String>,
+    /// The shape of that write, or what it depends on that may be different on a replica.
+    pub statement_verdict: Option<sql_query::narrow::Verdict>,
     /// Set while an import creates a program: the collation that its database had on the source.
     pub database_collation: Option<Collation>,
     /// Set while CREATE TABLE ... SELECT inserts its rows.

@@ -55,11 +55,21 @@ pub enum DefaultSpec {
     Expression(Vec<u8>),
 }
 
+/// The error for a statement that names two character sets or collations for one thing.
+pub fn conflicting_charsets(first: &str, second: &str) -> Error {
+    let message =
+        format!("Conflicting declarations: 'CHARACTER SET {first}' and 'CHARACTER SET {second}'");
+    Error::new(1302, message)
+}
+
 impl CollationSpec {
     /// Reads one of the two options, if it comes next.
     pub fn take(&mut self, cursor: &mut Cursor) -> Result<bool> {
         if cursor.take_any(&["CHARACTER SET", "CHAR SET", "CHARSET"]).is_some() {
-            self.charset = Some(Charset::from_name(&cursor.skip_equals().word_or_string()?)?);
+            let charset = Charset::from_name(&cursor.skip_equals().word_or_string()?)?;
+            if let Some(earlier) = self.charset.replace(charset).filter(|it| *it != charset) {
+                return Err(conflicting_charsets(earlier.name(), charset.name()));
+            }
         } else if cursor.take("COLLATE") {
             self.collation = Some(Collation::from_name(&cursor.skip_equals().word_or_string()?)?);
         } else {

@@ -1,0 +1,210 @@
+//! Refuses the definitions that a MySQL replica would refuse or read otherwise.
+//!
+//! Most checks hold only for a client's statement that is logged. An import, a replica and a restore
+//! must be able to make every table that exists elsewhere.
+
+use super::alter::has_rows;
+use super::operation::Operation;
+use super::{numbering, switch};
+use crate::replication::column_dependency;
+use crate::restore::STAGED;
+use crate::schema::expression;
+use crate::syntax::change::Change;
+use crate::syntax::column::{DefaultSpec, conflicting_charsets};
+use sql_query::expression_calls;
+use sql_query::schema::{Column, ColumnDefault, ForeignKey, ReferentialAction, Table};
+use sql_types::{Charset, Error, Kind, Result, SqlMode, Value};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Checks a CREATE TABLE, whose `old` has no columns, or an ALTER TABLE.
+pub fn check(op: &Operation, old: &Table, new: &Table, changes: &[Change]) -> Result<()> {
+    check_charsets(changes)?;
+    changes.iter().try_for_each(|it| check_default(op, new, it))?;
+    if !is_logged(op, new) {
+        return Ok(());
+    }
+    // A table of an earlier version may have such a key already, and must remain alterable.
+    let was_wrong = |key: &ForeignKey| {
+        old.foreign_keys.iter().any(|it| it.name == key.name && key_conflict(old, it).is_some())
+    };
+    let mut keys = new.foreign_keys.iter().filter(|key| !was_wrong(key));
+    keys.find_map(|key| key_conflict(new, key)).map_or(Ok(()), Err)?;
+    check_casts(op, old, new)
+}
+
+/// Checks what an ALTER TABLE does to existing rows.
+pub async fn check_rows(op: &Operation<'_>, old: &Table, new: &Table) -> Result<()> {
+    let fills_geometry = new.columns.iter().any(|it| {
+        is_added(old, it) && it.ty.is_spatial() && !it.ty.nullable && it.generated.is_none()
+    });
+    let settings = &op.session.variables.settings;
+    let has_gaps = (settings.auto_increment_increment, settings.auto_increment_offset) != (1, 1);
+    // MySQL begins at another id, and could not find the rows that are logged to correct that.
+    let loses_rows = numbering::column(old, new).is_some_and(|column| {
+        has_gaps
+            && new.primary_key().is_none_or(|key| key.parts.iter().any(|it| it.column == column.id))
+    });
+    if !(fills_geometry || loses_rows) || !is_logged(op, new) || !has_rows(op, old).await? {
+        return Ok(());
+    }
+    Err(match fills_geometry {
+        true => Error::new(
+            1138,
+            "Invalid use of NULL value; add the spatial column as NULL, and then make it NOT NULL",
+        ),
+        false => Error::unsupported(
+            "numbering rows that have no other primary key with gaps, after which a MySQL replica \
+             would stop; set auto_increment_increment and auto_increment_offset to 1",
+        ),
+    })
+}
+
+/// Checks a table that a query fills.
+pub fn check_filled(op: &Operation, table: &Table) -> Result<()> {
+    if table.foreign_keys.is_empty() || !is_logged(op, table) {
+        return Ok(());
+    }
+    let message = "Foreign key creation is not allowed with CREATE TABLE as SELECT and CREATE \
+                   TABLE with START TRANSACTION statement.";
+    Err(Error::new(3978, message))
+}
+
+/// Whether a replica may give the existing rows other values for a new column's default.
+pub fn has_uncertain_default(op: &Operation, old: &Table, new: &Table) -> Result<bool> {
+    let is_computed = |it: &&Column| matches!(it.default, Some(ColumnDefault::Expression(_)));
+    for column in new.columns.iter().filter(|it| is_added(old, it)).filter(is_computed) {
+        if column_dependency(false, &Arc::new(new.clone()), column, op.cx)?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn is_logged(op: &Operation, table: &Table) -> bool {
+    switch::may_repeat(op, table)
+        && !op.session.replication.copies_rows
+        && !table.name.name.starts_with(STAGED)
+}
+
+fn is_added(old: &Table, column: &Column) -> bool {
+    column.id.0 >= old.next_column_id
+}
+
+/// MySQL refuses two character sets. Of two collations, it converts to one and keeps the other.
+fn check_charsets(changes: &[Change]) -> Result<()> {
+    let (mut named, mut converts) = (Vec::new(), false);
+    for change in changes {
+        if let Change::Collation(text) | Change::Convert(text) = change {
+            named.extend(text.resolve()?);
+            converts |= matches!(change, Change::Convert(_));
+        }
+    }
+    for (first, second) in named.iter().zip(named.iter().skip(1)) {
+        if first.charset() != second.charset() {
+            return Err(conflicting_charsets(first.charset().name(), second.charset().name()));
+        } else if converts && first != second {
+            let what = "CONVERT TO together with another collation; use two statements";
+            return Err(Error::unsupported(what));
+        }
+    }
+    Ok(())
+}
+
+/// Other servers convert a default to the connection's character set, and MySQL takes no number for
+/// a label.
+fn check_default(op: &Operation, table: &Table, change: &Change) -> Result<()> {
+    let (name, default) = match change {
+        Change::AddColumn(spec, _) | Change::ReplaceColumn(_, spec, _) => {
+            (&spec.name, &spec.default)
+        }
+        Change::SetDefault(name, default) => (name, default),
+        _ => return Ok(()),
+    };
+    let Some(DefaultSpec::Literal(value, None)) = default else { return Ok(()) };
+    let charset = op.cx.collation.charset();
+    let is_lost = matches!(value, Value::Text(_))
+        && charset != Charset::Binary
+        && value.as_str().is_some_and(|text| !text.chars().all(|it| charset.contains(it)));
+    let is_enum =
+        table.column_named(name).is_some_and(|at| table.columns[at].ty.kind == Kind::Enum);
+    let is_number = matches!(value, Value::Int(_) | Value::UInt(_));
+    if is_lost {
+        let charset = charset.name();
+        return Err(Error::unsupported(format!(
+            "a default for '{name}' that the connection's character set {charset} cannot hold; \
+             run SET NAMES utf8mb4"
+        )));
+    } else if is_enum && is_number && is_logged(op, table) {
+        return Err(Error::new(1067, format!("Invalid default value for '{name}'")));
+    }
+    Ok(())
+}
+
+/// MySQL binds a generated column's casts with the settings of the session that defines it.
+fn check_casts(op: &Operation, old: &Table, new: &Table) -> Result<()> {
+    let charset = op.cx.collation.charset();
+    let has_other_text = !matches!(charset, Charset::Utf8mb4 | Charset::Utf8mb3);
+    let has_other_real = op.cx.mode.has(SqlMode::REAL_AS_FLOAT);
+    let added =
+        new.columns.iter().filter(|it| (has_other_text || has_other_real) && is_added(old, it));
+    for (column, generated) in added.filter_map(|it| Some((it, it.generated.as_ref()?))) {
+        let sql = &generated.expression;
+        let is_implicit = |kind: Kind, is_text: bool| {
+            has_other_text && is_text && !sql.contains(" charset ") && !sql.contains(" using ")
+                || has_other_real && kind == Kind::Double && sql.contains(" real")
+        };
+        let calls = expression_calls(sql, &Arc::new(new.clone()), op.cx)?;
+        let mut targets =
+            calls.iter().filter(|it| it.name == "cast").flat_map(|it| it.arguments.last());
+        if targets.any(|it| is_implicit(it.ty.kind, it.ty.is_text())) {
+            return Err(Error::unsupported(format!(
+                "a cast in the column '{}' that depends on character_set_connection or \
+                 REAL_AS_FLOAT; name its character set, or write FLOAT",
+                column.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// InnoDB runs cascades without computing columns or checks, so MySQL refuses keys that need either.
+fn key_conflict(table: &Table, key: &ForeignKey) -> Option<Error> {
+    let updates = key.on_delete == ReferentialAction::SetNull
+        || matches!(key.on_update, ReferentialAction::Cascade | ReferentialAction::SetNull);
+    key.columns.iter().map(|id| &table.columns[table.position(*id)]).find_map(|column| {
+        let is_checked =
+            |it: &sql_query::schema::Check| expression::mentions(&it.expression, &column.name);
+        let (code, what) = match () {
+            () if updates && column.generated.is_some() => (3104, "is generated"),
+            () if column.is_virtual() => (3733, "is virtual"),
+            () if key.changes_rows() && feeds_stored(table, column) => {
+                (1215, "is read by a stored generated column")
+            }
+            () if updates && table.checks.iter().any(is_checked) => {
+                (3823, "is used in a check constraint")
+            }
+            () => return None,
+        };
+        let (key, column) = (&key.name, &column.name);
+        Some(Error::new(
+            code,
+            format!(
+                "Cannot add foreign key constraint '{key}', because its column '{column}' {what}; \
+                 a MySQL replica would stop, so it needs sql_log_bin = 0"
+            ),
+        ))
+    })
+}
+
+/// Whether a stored generated column reads a column, directly or through virtual ones.
+fn feeds_stored(table: &Table, base: &Column) -> bool {
+    let mut inputs = BTreeSet::from([base.name.to_lowercase()]);
+    table.columns.iter().any(|column| {
+        let Some(generated) = &column.generated else { return false };
+        let names = expression::columns(&generated.expression);
+        let reads = names.iter().any(|it| inputs.contains(&it.to_lowercase()));
+        inputs.extend(reads.then(|| column.name.to_lowercase()));
+        reads && generated.stored
+    })
+}
