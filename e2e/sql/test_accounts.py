@@ -150,6 +150,7 @@ def test_definitions_that_would_stop_a_mysql_replica_are_refused(db):
         ("ADD g POINT NOT NULL DEFAULT (POINT(0, 0))", 1138),
         ("ADD e ENUM('a', 'b') DEFAULT 2", 1067),
         ("ADD n INT AUTO_INCREMENT UNIQUE", 1235),
+        ("ADD v INT AS (a + 1), ADD d INT DEFAULT (v)", 1235),
     ]:
         assert error_of(rows, db, f"ALTER TABLE t {clauses}") == code, clauses
     rows(db, "ALTER TABLE p MODIFY b BLOB, CONVERT TO CHARSET latin1")

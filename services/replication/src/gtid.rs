@@ -47,6 +47,12 @@ impl GtidSet {
         self.0.remove(&uuid);
     }
 
+    /// Takes over the GTIDs of each server that another set has, in place of its own.
+    pub fn replace_servers(&mut self, other: &GtidSet) {
+        other.0.keys().for_each(|uuid| self.remove_server(*uuid));
+        self.extend(other);
+    }
+
     /// Its GTIDs that another set does not have.
     pub fn without(&self, other: &GtidSet) -> GtidSet {
         let mut rest = GtidSet::default();

@@ -199,7 +199,7 @@ impl sql_query::Session for Session {
         before: Option<&[Value]>,
         after: Option<&[Value]>,
     ) -> Result<()> {
-        before.map_or(Ok(()), |row| binlog::check_cascade(self, table, row))?;
+        before.map_or(Ok(()), |row| binlog::cascades::check(&self.catalog, table, row))?;
         binlog::for_changefeeds(self, transaction, table, (before, after))
     }
 }

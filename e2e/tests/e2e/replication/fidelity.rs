@@ -1017,8 +1017,24 @@ fn a_copy_tells_an_empty_label_from_a_wrong_value() {
     assert_eq!(replica.rows(query), source.rows(query));
     let mut verdict = || replica.rows("COMPARE WITH REPLICATION SOURCE")[0][3].clone().unwrap();
     assert_eq!(verdict(), b"same");
-    source.run("UPDATE d.t SET e = 2 WHERE id = 1");
+    source.run("ALTER TABLE d.t ADD UNIQUE (id)");
     assert_eq!(verdict(), b"different");
+    source.run("ALTER TABLE d.t DROP KEY id;\nUPDATE d.t SET e = 2 WHERE id = 1");
+    assert_eq!(verdict(), b"different");
+
+    // An import of another database keeps the first, and forgets what was to be skipped.
+    source.run("CREATE DATABASE e;\nCREATE TABLE e.t (f FLOAT DEFAULT 16777215)");
+    replica.run(
+        "SET GLOBAL sql_replica_skip_counter = 1;\nCHANGE REPLICATION FILTER REPLICATE_DO_DB = (e);
+        COPY FROM REPLICATION SOURCE;\nINSERT INTO e.t VALUES ()",
+    );
+    assert_eq!(replica.value("SELECT COUNT(*) FROM d.t"), "5");
+    assert_eq!(replica.value("SELECT f + 0e0 FROM e.t"), "16777215");
+    let status = replica.status();
+    assert_eq!([&status["Skip_Counter"], &status["Source_Server_Id"]], ["0", "1"]);
+    source.run("DROP DATABASE e");
+    let rows = replica.rows("COMPARE WITH REPLICATION SOURCE");
+    assert_eq!(rows[0][3].as_deref(), Some(&b"uncertain"[..]));
 }
 
 #[test]

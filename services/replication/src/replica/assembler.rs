@@ -84,6 +84,10 @@ impl Assembler {
         let (mut body, end) = (event.reader(), u64::from(event.end));
         match event.kind {
             event::ROTATE => (self.offset, self.file) = (body.u64()?, text(&body.rest())),
+            // This is how MySQL tells that it has skipped transactions whose GTIDs are known.
+            event::HEARTBEAT if self.open.is_none() && event.body == self.file.as_bytes() => {
+                self.offset = self.offset.max(end);
+            }
             event::HEARTBEAT | event::HEARTBEAT_V2 => {}
             event::FORMAT_DESCRIPTION
             | event::STOP

@@ -5,8 +5,8 @@ use super::copy::{Copier, RowVisitor, Target, texts};
 use super::digest::{Digest, Layout, Suspects};
 use super::filter::Filter;
 use super::hold::Hold;
-use super::inventory::{self, Object, SETTINGS, answered, path};
-use super::{columns, is_transient, snapshot};
+use super::inventory::{self, Object, SETTINGS, answered, path, quote};
+use super::{columns, coverage, definitions, is_transient, snapshot};
 use sql_query::schema::{TableName, same_name};
 use sql_types::Result;
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ pub struct Comparison {
     pub error: Option<String>,
     /// What differs, if anything does.
     pub differences: Option<String>,
-    /// Why a view in which nothing was found to differ may still be another.
+    /// Why a view or a database may be another, although nothing was found to differ.
     pub doubt: Option<String>,
 }
 
@@ -75,8 +75,38 @@ impl Copier<'_> {
             begin_snapshot(target).await?;
         }
         let databases = inventory::databases(connection, &self.source.filter).await?;
-        Sides { connection, target, other: "source" }.compare(&self.source.filter, &databases).await
+        let filter = &self.source.filter;
+        let unseen = unseen_databases(connection, target, filter, &databases).await?;
+        let found =
+            Sides { connection, target, other: "source" }.compare(filter, &databases).await?;
+        Ok(found.into_iter().chain(unseen).collect())
     }
+}
+
+/// The databases with tables here that the source does not show. The cluster may have some of its
+/// own, but the source may also hide them from the replica's user.
+async fn unseen_databases(
+    connection: &mut Connection,
+    target: &mut dyn Target,
+    filter: &Filter,
+    shown: &[String],
+) -> Result<Vec<Comparison>> {
+    let ours = inventory::read_objects(texts(target, &inventory::objects_query()).await?, filter);
+    let mut names = BTreeSet::from_iter(ours.into_iter().map(|it| it.name.database));
+    names.retain(|name| !shown.contains(name));
+    let may_hide = coverage::may_hide_tables(connection).await?;
+    let hidden = "the source may hide it; grant SELECT to the user";
+    let mut found = Vec::from_iter(names.iter().map(|name| Comparison {
+        table: format!("DATABASE {}", quote(name)),
+        error: may_hide.then(|| hidden.into()),
+        doubt: Some("it is only here".into()),
+        ..Comparison::default()
+    }));
+    if may_hide && !filter.is_selective() {
+        let doubt = Some("the source may hide some; grant SELECT on *.* to the user".into());
+        found.push(Comparison { table: "DATABASES".into(), doubt, ..Comparison::default() });
+    }
+    Ok(found)
 }
 
 pub async fn begin_snapshot(target: &mut dyn Target) -> Result<()> {
@@ -149,16 +179,21 @@ impl Sides<'_> {
             self.target.read(&query, &mut |row| suspects.add(&layout, true, row)).await?;
             found.differences = Some(suspects.describe(&layout, self.other));
         } else {
-            found.differences = self.compare_cascades(table).await?;
+            found.differences = self.compare_definitions(table, &own).await?;
         }
         Ok(())
     }
 
-    /// No binlog of MySQL has the rows that a foreign key changes, so both sides need the same ones.
-    async fn compare_cascades(&mut self, table: &TableName) -> Result<Option<String>> {
+    /// `own` is our answer to SHOW FULL COLUMNS.
+    async fn compare_definitions(
+        &mut self,
+        table: &TableName,
+        own: &[Vec<String>],
+    ) -> Result<Option<String>> {
         let query = format!("SHOW CREATE TABLE {}", path(table));
-        let theirs = cascades(&self.connection.query(&query).await?.concat());
-        let ours = cascades(&texts(self.target, &query).await?.concat());
+        let columns = self.connection.query(&columns::query(table)).await?;
+        let theirs = definitions::parts(&self.connection.query(&query).await?.concat(), &columns);
+        let ours = definitions::parts(&texts(self.target, &query).await?.concat(), own);
         let missing = theirs.difference(&ours).map(|it| format!("{it} only on the {}", self.other));
         let all = Vec::from_iter(
             missing.chain(ours.difference(&theirs).map(|it| format!("{it} only here"))),
@@ -173,20 +208,4 @@ impl Sides<'_> {
         }
         Ok(())
     }
-}
-
-/// The foreign keys that change rows, from the answer to SHOW CREATE TABLE and without their names.
-fn cascades(answer: &[String]) -> BTreeSet<String> {
-    let key = |line: &str| {
-        let (_, key) = line.strip_prefix("  CONSTRAINT ")?.rsplit_once(" FOREIGN KEY ")?;
-        let mut key =
-            format!("foreign key {}", key.trim_end_matches(',').replace('`', "").to_lowercase());
-        for event in ["delete", "update"] {
-            for refusal in ["restrict", "no action"] {
-                key = key.replace(&format!(" on {event} {refusal}"), "");
-            }
-        }
-        (key.ends_with(" cascade") || key.ends_with(" set null")).then_some(key)
-    };
-    answer.iter().flat_map(|it| it.lines()).filter_map(key).collect()
 }

@@ -137,7 +137,10 @@ impl Replica {
             }
             start.1 = offset.unwrap_or(start.1);
             let epoch = used.max(old.epoch) + 1;
-            Ok(Some(Config { source: source.clone(), epoch, start, ..Config::default() }))
+            let (source_id, source_uuid) =
+                if is_same { (old.source_id, old.source_uuid) } else { (0, None) };
+            let new = Config { source: source.clone(), epoch, start, ..Config::default() };
+            Ok(Some(Config { source_id, source_uuid, is_untried: true, ..new }))
         });
         changed.await
     }
@@ -182,6 +185,7 @@ impl Replica {
         let kept =
             Config { source, epoch: epoch + 1, start: (String::new(), 4), ..Config::default() };
         self.update(|config| stopped(config).map(|_| (!all).then(|| kept.clone()))).await?;
+        self.skip(0).await?;
         progress::forget(&self.db).await?;
         if all {
             missing::forget(&self.db).await?;
@@ -227,6 +231,13 @@ impl Replica {
     pub async fn add_gtids(&self, mut gtids: GtidSet, identity: Identity) -> Result<()> {
         gtids.remove_server(identity.uuid);
         self.change_applied(|applied| applied.coordinates.gtids.extend(&gtids)).await
+    }
+
+    /// The same for an import. It forgets the other GTIDs of these servers, since its snapshot lacks
+    /// their transactions.
+    pub(super) async fn replace_gtids(&self, mut gtids: GtidSet, identity: Identity) -> Result<()> {
+        gtids.remove_server(identity.uuid);
+        self.change_applied(|applied| applied.coordinates.gtids.replace_servers(&gtids)).await
     }
 
     /// Sets the position among MariaDB's GTIDs: `SET GLOBAL gtid_slave_pos`.

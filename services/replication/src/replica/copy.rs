@@ -114,6 +114,7 @@ impl<'a> Copier<'a> {
         }
         self.source = stopped(self.replica.config().await?)?.ok_or_else(no_source)?.source;
         let mut import = self.earlier_import().await?;
+        self.replica.skip(0).await?;
         let (mut plan, mut finished, mark) = self.begin(target, &mut import).await?;
         if finished.is_empty() {
             self.replica.forget_prepared().await?;
@@ -173,8 +174,21 @@ impl<'a> Copier<'a> {
     async fn earlier_import(&mut self) -> Result<Import> {
         let [id] = self.connection.first_row("SELECT @@server_id").await?;
         let source = (self.source.host.clone(), self.source.port, id);
+        // Resuming drops the tables that are no longer to be copied, which clients may have written.
+        let filter = &self.source.filter;
+        let is_left_out = |Entry { name, rows }: &Entry| {
+            !filter.has_database(&name.database) || rows.is_some() && !filter.has_table(name)
+        };
+        let has_other_filter = Entry::all(&self.replica.db).await?.iter().any(is_left_out);
         match Import::read(&self.replica.db).await? {
-            Some(import) if import.source == source => Ok(Import { is_complete: false, ..import }),
+            Some(import) if import.source == source && !has_other_filter => {
+                Ok(Import { is_complete: false, ..import })
+            }
+            Some(import) if import.source == source && !import.is_complete => Err(Error::new(
+                1872,
+                "An import of other tables from this server is incomplete. Resume it with its own \
+                 filter, or give it up with RESET REPLICA ALL",
+            )),
             Some(Import { source: (host, port, _), is_complete: false, .. }) => {
                 let message = format!(
                     "An import from another server, at {host}:{port}, is incomplete. Give it up \
@@ -291,12 +305,18 @@ impl<'a> Copier<'a> {
             let has_gtids = connection.first_row("SELECT @@global.gtid_mode").await? == ["ON"];
             let has_gtids = has_gtids && gtids != Default::default();
             if has_gtids {
-                self.replica.add_gtids(gtids, own).await?;
+                self.replica.replace_gtids(gtids, own).await?;
             }
             has_gtids
         };
         let (file, offset) = (!self.source.auto_position).then_some((file, offset)).unzip();
-        self.replica.change_source(self.source.clone(), file, offset).await
+        self.replica.change_source(self.source.clone(), file, offset).await?;
+        // With these, a promotion fences the source even if it has never been followed.
+        let uuid = if connection.is_mariadb() { "''" } else { "@@server_uuid" };
+        let [id, uuid] = connection.first_row(&format!("SELECT @@server_id, {uuid}")).await?;
+        let (source_id, source_uuid) = (id.parse().unwrap_or(0), crate::Uuid::parse(&uuid));
+        let note = |it: Config| Config { source_id, source_uuid, ..it };
+        self.replica.update(|config| Ok(config.map(note))).await
     }
 
     async fn create_all(

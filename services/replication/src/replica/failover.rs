@@ -43,7 +43,10 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
 
 /// A source that has never answered is more likely misspelled than dead.
 fn is_watched(config: &Config) -> bool {
-    config.source.auto_promote_seconds > 0 && config.is_running() && config.source_id != 0
+    config.source.auto_promote_seconds > 0
+        && config.is_running()
+        && config.source_id != 0
+        && !config.is_untried
 }
 
 async fn answers(replica: &Replica, config: &Config) -> bool {

@@ -13,6 +13,7 @@
 //! | `compare_programs` | compares stored programs and views |
 //! | `downstream` | brings a MySQL replica of this cluster to the position of a comparison |
 //! | `coverage` | whether the source shows all of its tables, and logs all of their changes |
+//! | `definitions` | the parts of a table's definition that are compared |
 //! | `literals` | writes copied rows as SQL |
 //! | `documents` | copies JSON documents with the types of their values |
 //! | `state` | the stored configuration and positions |
@@ -48,6 +49,7 @@ mod connection;
 mod control;
 mod copy;
 mod coverage;
+mod definitions;
 pub mod dialect;
 mod digest;
 pub mod documents;

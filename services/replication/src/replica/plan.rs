@@ -146,11 +146,57 @@ impl Item {
             }
             text = text.replacen(&shown, &format!("{quoted} {}", column.revealed_type()), 1);
         }
+        if !self.object.is_view {
+            check_literals(&text)?;
+            for column in self.columns.iter().filter(|it| it.ty.starts_with("float")) {
+                text = with_exact_default(connection, name, column, text).await?;
+            }
+        }
         self.definition =
             if self.object.is_view { text.into() } else { spell_out(connection, &text)? };
         self.parents = target.inspect(&name.database, &self.definition)?;
         Ok(())
     }
+}
+
+/// MySQL shows an emoji in an expression as four `?`, and a letter of latin1 as one.
+fn check_literals(definition: &str) -> Result<()> {
+    let is_masked = |line: &&str| {
+        let line = line.split(" COMMENT '").next().unwrap_or_default();
+        [" GENERATED ALWAYS AS (", " DEFAULT (", " CHECK ("].iter().any(|it| line.contains(it))
+            && (line.contains("????") || line.contains("_latin1'") && line.contains('?'))
+    };
+    definition.lines().find(is_masked).map_or(Ok(()), |line| {
+        let message = format!(
+            "the source may show other characters as ? in {:.200}; write them there with CHAR()",
+            line.trim()
+        );
+        Err(Error::new(1235, message))
+    })
+}
+
+/// A server shows six digits of the default of a FLOAT, which is not all that it has.
+async fn with_exact_default(
+    connection: &mut Connection,
+    table: &TableName,
+    column: &Column,
+    text: String,
+) -> Result<String> {
+    let Ok(shown) = column.default.parse::<f32>() else { return Ok(text) };
+    let name = quote(&column.name);
+    let question = format!(
+        "SELECT CAST(DEFAULT(t.{name}) AS DOUBLE) FROM (SELECT 1) d LEFT JOIN {} t ON FALSE",
+        path(table)
+    );
+    let exact = answered(connection.query(&question).await)?.unwrap_or_default().concat().concat();
+    let start = text.find(&format!("\n  {name} float"));
+    let is_other = exact.parse::<f64>().is_ok_and(|it| it as f32 != shown);
+    let Some((before, rest)) = start.filter(|_| is_other).map(|at| text.split_at(at)) else {
+        return Ok(text);
+    };
+    let quotes = if connection.is_mariadb() { "" } else { "'" };
+    let clause = format!(" DEFAULT {quotes}{}{quotes}", column.default);
+    Ok(before.to_owned() + &rest.replacen(&clause, &format!(" DEFAULT {exact}"), 1))
 }
 
 async fn definitions(

@@ -69,6 +69,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             let connected = replica.report(config.receiver.run, |config| {
                 (config.source_id, config.source_uuid) = (source_id, source_uuid);
                 (config.is_connected, config.receiver.fault) = (true, None);
+                config.is_untried = false;
                 config.facts.update(&facts);
             });
             connected.await?;

@@ -100,6 +100,9 @@ pub struct Config {
     pub is_connected: bool,
     /// As of the last connection.
     pub source_id: u32,
+    /// Whether the receiver has yet to connect with these options. Nothing is promoted by itself then.
+    #[serde(default)]
+    pub is_untried: bool,
     pub source_uuid: Option<Uuid>,
     /// Whether an automatic promotion has begun.
     #[serde(default)]

@@ -186,7 +186,9 @@ impl Words<'_> {
                 } else if kind == "TABLE" {
                     tables.has_query = self.find(end, "SELECT").is_some();
                     let is_like = self.is(end, "LIKE") || self.is(end + 1, "LIKE");
-                    tables.is_new = !is_conditional && !tables.has_query && !is_like;
+                    // In a text that the source has written itself, a `?` may stand for an emoji.
+                    let is_exact = !self.text.contains(&b'?');
+                    tables.is_new = !is_conditional && !tables.has_query && !is_like && is_exact;
                 }
             }
         }
@@ -238,6 +240,8 @@ impl Words<'_> {
 
     /// A name, and the position after it.
     fn name(&self, at: usize) -> Option<(TableName, usize)> {
+        // MariaDB takes `.name` for a table of the default database.
+        let at = at + usize::from(self.is(at, "."));
         let first = unquote(self.all.get(at)?);
         Some(match self.is(at + 1, ".") {
             true => (TableName { database: first, name: unquote(self.all.get(at + 2)?) }, at + 3),

@@ -45,6 +45,9 @@ impl Unreplicated {
             if is_missing(relayed, after, own) {
                 *count += 1;
                 relayed.advance(found);
+            } else if *count == 0 {
+                // A replica that follows GTIDs may have applied more than its file position says.
+                (after.file, after.offset) = (relayed.file.clone(), relayed.offset);
             }
         });
         read.await.map(drop)

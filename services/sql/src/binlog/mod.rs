@@ -1,5 +1,6 @@
 //! Records a session's changes for the binlog, and begins sending the binlog to a replica.
 
+pub mod cascades;
 pub mod comments;
 pub mod generated;
 pub mod known;
@@ -16,7 +17,7 @@ use replication::source::{Audience, Dump, DumpSettings, Recorder, RowSettings};
 use sql_query::schema::Table;
 use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_store::Transaction;
-use sql_types::{Collation, Context, Error, Kind, Result, SqlMode, Type, Value};
+use sql_types::{Collation, Context, Result, SqlMode, Value};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -58,41 +59,6 @@ pub fn for_changefeeds(
     let audience = Audience::Changefeeds;
     let settings = RowSettings { foreign_key_checks: true, generated_under: None, audience };
     session.replication.recorder.row_changed(txn, table, change, settings)
-}
-
-/// Checks a row that a cascade changes. InnoDB compares a CHAR with its padding, so under a NO PAD
-/// collation it does not find a short value in a column of another type or length.
-pub fn check_cascade(session: &Session, child: &Table, row: &[Value]) -> Result<()> {
-    for key in child.foreign_keys.iter().filter(|key| key.changes_rows()) {
-        for (id, name) in key.columns.iter().zip(&key.parent_columns) {
-            let at = child.position(*id);
-            let own = &child.columns[at].ty;
-            if !own.is_text() || own.collation.pads() || row[at].is_null() {
-                continue;
-            }
-            let Some(parent) = session.catalog.table(&key.parent).map(|it| &it.table) else {
-                continue;
-            };
-            let Some(other) = parent.column_named(name).map(|at| &parent.columns[at].ty) else {
-                continue;
-            };
-            let stored = |ty: &Type| {
-                row[at].string_bytes().max(if ty.kind == Kind::Char {
-                    ty.length as usize
-                } else {
-                    0
-                })
-            };
-            if stored(own) != stored(other) {
-                return Err(Error::unsupported(format!(
-                    "a cascade of {} between a padded CHAR and another type, which MySQL does not \
-                     run; give both columns the same type",
-                    key.name
-                )));
-            }
-        }
-    }
-    Ok(())
 }
 
 /// The replica's system may be in another zone than `SYSTEM` is here.

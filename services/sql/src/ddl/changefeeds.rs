@@ -89,6 +89,11 @@ fn keeps_values(from: &Type, to: &Type) -> bool {
                 && from.is_text() == to.is_text()
                 && (to.is_text() || from.length == to.length)
         }
+        // Records have another form for one bit, and another unit for more than three digits.
+        (Kind::Bit, Kind::Bit) => from.length == to.length,
+        (Kind::DateTime, Kind::DateTime) => {
+            from.scale <= to.scale && (from.scale > 3) == (to.scale > 3)
+        }
         _ if from.is_string() && to.is_string() => from.is_text() == to.is_text(),
         _ => from.is_integer() && to.is_integer() || from.kind == to.kind && from.scale <= to.scale,
     }

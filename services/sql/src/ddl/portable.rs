@@ -21,6 +21,15 @@ use std::sync::Arc;
 pub fn check(op: &Operation, old: &Table, new: &Table, changes: &[Change]) -> Result<()> {
     check_charsets(changes)?;
     changes.iter().try_for_each(|it| check_default(op, new, it))?;
+    check_parents(op, old, changes)?;
+    if !new.name.name.starts_with(STAGED)
+        && default_of_generated(old).is_none()
+        && let Some(name) = default_of_generated(new)
+    {
+        return Err(Error::unsupported(format!(
+            "a default for '{name}' that reads a generated column; repeat that column's expression"
+        )));
+    }
     if !is_logged(op, new) {
         return Ok(());
     }
@@ -89,6 +98,28 @@ fn is_logged(op: &Operation, table: &Table) -> bool {
 
 fn is_added(old: &Table, column: &Column) -> bool {
     column.id.0 >= old.next_column_id
+}
+
+/// Defaults are computed before generated columns here, and in the order of the columns in MySQL.
+fn default_of_generated(table: &Table) -> Option<&str> {
+    let is_generated = |name: &String| {
+        table.column_named(name).is_some_and(|at| table.columns[at].generated.is_some())
+    };
+    let reads = |it: &&Column| matches!(&it.default, Some(ColumnDefault::Expression(sql)) if expression::columns(sql).iter().any(is_generated));
+    table.columns.iter().find(reads).map(|it| it.name.as_str())
+}
+
+/// Other servers look for a parent in the database to which the statement moves the table.
+fn check_parents(op: &Operation, old: &Table, changes: &[Change]) -> Result<()> {
+    let is_unqualified =
+        |it: &Change| matches!(it, Change::AddForeignKey(key) if key.parent.database.is_none());
+    let moves = |it: &Change| matches!(it, Change::Rename(name) if op.session.resolve(name).is_ok_and(|it| it.database != old.name.database));
+    if changes.iter().any(is_unqualified) && changes.iter().any(moves) {
+        return Err(Error::unsupported(
+            "a parent without its database in a statement that moves the table; name the database",
+        ));
+    }
+    Ok(())
 }
 
 /// MySQL refuses two character sets. Of two collations, it converts to one and keeps the other.

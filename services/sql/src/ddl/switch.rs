@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use sql_query::schema::{ColumnDefault, Table};
 use sql_query::{layout, store_error};
 use sql_store::Mode;
-use sql_types::{Result, SqlMode};
+use sql_types::{Error, Result, SqlMode};
 use std::sync::Arc;
 
 /// What the statement has noticed in the rows.
@@ -52,6 +52,15 @@ pub async fn run(
             || (replication::row_key(old).is_some() || !new.repeats_rows)
                 && changefeeds::changes_key(op, old, table).await?;
         if is_refilled {
+            // The new records would have the default's values, and the logged updates deny that.
+            if !new.unlogged_defaults.is_empty()
+                && changefeeds::is_published(op, &table.name).await?
+            {
+                return Err(Error::unsupported(
+                    "a new column whose default varies, together with a change that a changefeed \
+                     must publish all rows for; use two statements",
+                ));
+            }
             changefeeds::emptied(op, &old.name)?;
             changefeeds::filled(op, table).await?;
         }

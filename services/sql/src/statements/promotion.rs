@@ -83,10 +83,13 @@ fn warning(status: &Status, manner: Manner, prepared: &[String], uncertain: &[St
              Make sure that nothing writes to it any more."
         }
         (_, false) => {
-            "The source was not reachable. What it committed after this position is lost, unless \
+            "The source was not reachable, or the replica was stopped. What it committed after this position is lost, unless \
              you recover it from its binlog."
         }
     })];
+    if manner == Manner::Fenced && status.source_id == 0 {
+        sentences.push("It is not fenced, because this cluster has never reached it.".into());
+    }
     let ignored = status.source.filter.ignored_tables.iter();
     let ignored = Vec::from_iter(ignored.map(|it| format!("{}.{}", it.database, it.name)));
     let programs = status.missing_programs.iter().map(|it| &it.name);
