@@ -223,8 +223,8 @@ fn a_restored_queue_skips_the_messages_that_were_deleted_during_its_backup() {
         let (memory, restored) = (Arc::new(Memory::new(clock::world())), clock::database());
         let (process, db) =
             (Process::new(clock::world()), Database::new(clock::world(), memory.clone()));
-        let client = node(&Database::new(Arc::new(process.clone()), memory), &Registry::default());
-        let client = client.await;
+        let client =
+            node(&Database::new(Arc::new(process.clone()), memory), &Registry::default()).await;
         for value in 1..=3 {
             commit(&client, &[ORDERS, COPIES], value).await;
         }
