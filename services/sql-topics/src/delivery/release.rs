@@ -20,12 +20,14 @@ use super::stored::{Cursor, decode_message};
 use super::worker::{Message, STEP_BYTES, Worker, overtaken, take_step};
 use crate::locked;
 use futures_util::future::select;
-use handle::db::Transaction;
 use handle::db::log::{LogId, Producer, Rejection};
+use handle::db::{self, Database, Transaction};
 use sql_store::Position;
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Mutex;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::Notify;
 use topics::commits::{self, Deleted, Stamp};
@@ -36,7 +38,7 @@ const LINGER: Duration = Duration::from_millis(50);
 /// Sequence numbers wrap around at twice this. Nobody appends from here on, so a new producer can
 /// take over behind the batch that crosses it.
 const SEQUENCE_MAX: u32 = 1 << 30;
-/// No batch is sent later than this after the worker has last seen that it is not overtaken. A
+/// No append begins later than this after the worker has last seen that it is not overtaken. A
 /// successor may have sent the same messages since, and the log may have forgotten that.
 const CHECK_LASTS: Duration = Duration::from_secs(3);
 /// How many messages are read at once only to count them.
@@ -139,8 +141,8 @@ impl Release<'_> {
         let next = at.after(messages);
         let stamp = Stamp { timestamp: next.last.timestamp, sequence: at.released as u32 };
         let by = Producer { id: at.producer, epoch: 0, sequence: at.sequence(), transaction: None };
-        let appended =
-            commits::append(&self.worker.delivery.topics, to, &records, stamp, by).await?;
+        let append = commits::append(&self.worker.delivery.topics, to, &records, stamp, by);
+        let appended = in_time(self.worker.delivery.db(), append).await?;
         Ok(Cursor { offset: appended.offset + records.len() as u64, ..next })
     }
 
@@ -259,6 +261,18 @@ impl Release<'_> {
     fn new_producer(&self) -> u64 {
         1 << 62 | self.worker.delivery.db().random() >> 2
     }
+}
+
+/// Gives an append up once it has taken [`CHECK_LASTS`], so that a node which was frozen does not go
+/// on sending it. Unlike a timeout, this looks at the time before each step.
+async fn in_time<T>(db: &Database, append: impl Future<Output = Result<T>>) -> Result<T> {
+    let (deadline, mut append) = (db.now() + CHECK_LASTS, pin!(append));
+    let given_up =
+        || Err(db::Error::Unknown("the partition has not answered in time".into()).into());
+    poll_fn(
+        |cx| if db.now() > deadline { Poll::Ready(given_up()) } else { append.as_mut().poll(cx) },
+    )
+    .await
 }
 
 /// An offset before which a partition does not have a message. Other producers may have written
