@@ -25,6 +25,7 @@
 //! | [`permissions`] | what users can be allowed |
 //! | `http`, `cli` | the HTTP API, and the commands that use it |
 //! | `backup` | the records in `underpin backup` and `underpin restore` |
+//! | `rounds` | restored batches that their senders must not send again |
 
 mod backup;
 mod catalog;
@@ -46,6 +47,7 @@ pub mod queue;
 mod quota;
 pub mod records;
 mod restore;
+mod rounds;
 mod sequences;
 #[cfg(test)]
 mod tests;
@@ -62,6 +64,7 @@ pub use error::{Error, Result};
 pub use groups::{Group, Groups, Offset, Offsets, Owner};
 pub use partition::{Fetched, Partition};
 pub use records::Record;
+pub use rounds::Round;
 pub use timestamps::CENTURY_MS;
 pub use topics::Topics;
 

@@ -78,7 +78,11 @@ fn choose_group(Difference { key, cluster, .. }: &Difference) -> Choice {
 /// A checkpoint says that a log has no superseded records. The cluster's log may have some, and
 /// dropping their tombstones would bring them back. Without a checkpoint, compaction starts anew.
 fn role_in_compaction(key: &[u8]) -> Role {
-    if compaction::is_segment_key(key) { Role::IfAbsent } else { Role::Local }
+    if compaction::is_segment_key(key) || crate::Round::is_key(key) {
+        Role::IfAbsent
+    } else {
+        Role::Local
+    }
 }
 
 /// The topic's id in a key of `_held`. It ends a timer's key, and follows the letter in the others.

@@ -11,14 +11,14 @@ use super::reader::{Place, Reader};
 use super::{BUCKET, Changefeed, Changefeeds, POLL, restored, topic_error};
 use crate::{Identity, database_error, is_transient};
 use futures_util::future::join_all;
-use handle::db::log::Rejection;
+use handle::db::log::{LogId, Rejection};
 use handle::db::{self, Version, Write};
 use serde::{Deserialize, Serialize};
 use sql_types::{Error, Result};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use topics::records::{Batch, Compression, Producer};
-use topics::{Record, Topic};
+use topics::{Record, Round, Topic};
 
 /// A round takes records up to this size, and at least one.
 pub const ROUND_BYTES: usize = 512 << 10;
@@ -36,6 +36,9 @@ pub struct Progress {
     topic: (String, u32),
     /// For each partition, the sequence number of the round's first record.
     sequences: BTreeMap<u32, u32>,
+    /// The partitions that have got their batch of the round from a restore.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    restored: BTreeSet<u32>,
 }
 
 struct Publisher<'a> {
@@ -61,7 +64,22 @@ impl Progress {
     /// Goes on as a producer that the topic does not know yet.
     pub fn renew_producer(&mut self, feeds: &Changefeeds, topic: &Topic) {
         self.producer = 1 << 62 | (feeds.db.random() >> 2) as i64;
-        (self.topic, self.sequences) = (describe(topic), BTreeMap::new());
+        self.sequences.clear();
+        // A round that some partitions have must keep its spread.
+        if self.restored.is_empty() || self.topic.0 != describe(topic).0 {
+            (self.topic, self.restored) = (describe(topic), BTreeSet::new());
+        }
+    }
+
+    /// Finds the partitions to which a restore has given their batch of the round.
+    async fn find_restored(&mut self, feeds: &Changefeeds, topic: &Topic) -> Result<()> {
+        for partition in 0..self.topic.1 {
+            let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
+            let round = Round { producer: self.producer.cast_unsigned(), sequence };
+            let found = round.is_restored(&feeds.db, LogId { set: topic.id, partition }).await;
+            self.restored.extend(found.map_err(topic_error)?.then_some(partition));
+        }
+        Ok(())
     }
 }
 
@@ -95,6 +113,7 @@ impl Publisher<'_> {
             restored::check(&feeds.topics, &feed.topic, identity, feed.next_transaction()).await?;
             // Restored logs know no producer. Some would accept the old one, and get the round twice.
             let mut restored = Changefeed { restores: identity.restores(), ..feed.clone() };
+            restored.progress.find_restored(feeds, &topic).await?;
             restored.progress.renew_producer(feeds, &topic);
             self.store(restored).await?;
         }
@@ -112,6 +131,7 @@ impl Publisher<'_> {
             (next.done, next.until) = (next.until, reader.place());
             // A round keeps the number of partitions that it began with.
             next.topic.1 = topic.partitions;
+            next.restored.clear();
             self.store(Changefeed { progress: next, error: None, ..self.feed.clone() }).await?;
         }
     }
@@ -161,6 +181,7 @@ pub async fn append(
         let partition = record.key.as_ref().map_or(0, |key| spread.partition_of(key));
         batches.entry(partition).or_default().push(record);
     }
+    batches.retain(|index, _| !progress.restored.contains(index));
     let appends = batches.iter().map(|(index, records)| {
         let next = sequences.entry(*index).or_default();
         let producer = Producer { id: *producer, epoch: 0, sequence: *next as i32 };

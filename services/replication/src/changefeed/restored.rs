@@ -1,6 +1,7 @@
 //! Keeps a restored topic in step with its tables.
 //!
-//! A backup leaves out the batches of the round that its snapshot has begun, and of all later ones.
+//! A backup keeps the batches of the [round](topics::Round) that its snapshot has begun, and leaves
+//! out all later ones.
 //! An earlier version did not, so its topic may have changes that the restored tables never had. No
 //! later record takes these back, and the changefeed stops.
 

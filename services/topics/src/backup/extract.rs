@@ -51,6 +51,10 @@ struct Staged {
 }
 
 fn begin(request: Request) -> Result<Method, Failed> {
+    if request.new_name.starts_with(Topic::STAGED) {
+        let what = format!("names that begin with {} are for unfinished restores", Topic::STAGED);
+        return Err(Failed::new(Exit::Usage, what).help("choose another name with --as"));
+    }
     Topic::check_name(&request.new_name)
         .map_err(|why| Failed::new(Exit::Usage, why.to_string()))?;
     if !request.overwrites && show(&request, &request.new_name)?.is_some() {
@@ -70,7 +74,7 @@ fn show(request: &Request, topic: &str) -> Result<Option<Value>, Failed> {
 
 impl Reader for Extraction {
     fn row(&mut self, key: &[u8], value: Bytes) -> Result<(), Failed> {
-        if key == UNFINISHED.as_bytes() {
+        if key == UNFINISHED.as_bytes() && !value.is_empty() {
             self.backup = value;
         } else if key.strip_prefix(b"name/") == Some(self.request.name.as_bytes()) {
             self.saved = Some(Topic::decode(value).map_err(malformed)?);

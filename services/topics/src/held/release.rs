@@ -15,7 +15,7 @@ use super::rows::{self, BUCKET, Clock, Timer};
 use super::{Decision, Held, State, Waiting};
 use crate::catalog::{decode_row, encode_row};
 use crate::records::{Batch, Compression, Producer};
-use crate::{Error, Partition, Result};
+use crate::{Error, Partition, Result, Round};
 use bytes::Bytes;
 use handle::db::Transaction;
 use handle::db::log::Rejection;
@@ -29,7 +29,7 @@ const SEQUENCE_MAX: u32 = 1 << 30;
 pub(super) struct Release {
     pub producer: u64,
     pub sequence: u32,
-    batch: Vec<Timer>,
+    pub batch: Vec<Timer>,
 }
 
 impl Held {
@@ -95,6 +95,9 @@ impl Held {
     }
 
     async fn finish(&self, to: &Partition, release: &Release) -> Result<()> {
+        if release.round().is_restored(self.db(), to.id()).await? {
+            return self.replace(to, release, &self.new_producer(Vec::new())).await;
+        }
         let Some(records) = rows::records(self.db(), &release.batch).await? else {
             // Another node has finished this release, unless the rows are damaged.
             let current = self.db().get(&BUCKET, key(to)).await?;
@@ -147,6 +150,11 @@ impl Held {
 }
 
 impl Release {
+    /// Names its batch, if it has one.
+    pub fn round(&self) -> Round {
+        Round { producer: self.producer, sequence: self.sequence }
+    }
+
     fn encode(&self) -> Bytes {
         encode_row(|row| {
             row.u64(self.producer);

@@ -1,13 +1,13 @@
 //! What the snapshot of a backup says about releases.
 //!
-//! Records are saved after the snapshot, so they may include a message that the snapshot still
-//! holds. A restored cluster would release it a second time. A backup therefore leaves out the
-//! batches whose release had not finished in the snapshot.
+//! A backup keeps the batch of a release that is under way in its snapshot, as a
+//! [round](crate::rounds). While nodes of an earlier version cannot tell the ends of the logs, it may
+//! also meet later releases. A restored cluster would repeat those, so they are left out.
 
 use super::State;
 use super::release::Release;
 use super::rows::{self, BODY, BUCKET, RELEASE};
-use crate::Topic;
+use crate::{Round, Topic};
 use bytes::Bytes;
 use handle::db::log::LogId;
 use kit::cli::report::Failed;
@@ -63,6 +63,12 @@ impl Snapshot {
     /// Whether a topic has messages that a restored cluster might never release.
     pub fn has_undecided(&self, topic: u128) -> bool {
         self.undecided.contains(&topic)
+    }
+
+    /// Whether a batch is that of the release which is under way in the snapshot.
+    pub fn is_releasing(&self, log: LogId, batch: Round) -> bool {
+        let release = self.releases.get(&log).and_then(Option::as_ref);
+        release.is_some_and(|it| !it.batch.is_empty() && it.round() == batch)
     }
 
     /// Whether a batch may have messages that the snapshot holds. `producer` must be the log's
