@@ -93,10 +93,18 @@ impl Changefeed {
 
 /// Whether a changefeed for these tables publishes the changes of one.
 pub fn includes(tables: &[(String, Option<String>)], name: &TableName) -> bool {
+    let is_own = !is_interim_name(&name.name);
     let matches = |(database, table): &(String, Option<String>)| {
-        *database == name.database && table.as_ref().is_none_or(|it| *it == name.name)
+        *database == name.database && table.as_ref().map_or(is_own, |it| *it == name.name)
     };
-    tables.is_empty() || tables.iter().any(matches)
+    tables.is_empty() && is_own || tables.iter().any(matches)
+}
+
+/// Whether `restore --only` has given a table this name, until it takes its place or is removed.
+pub fn is_interim_name(table: &str) -> bool {
+    let rest = ["_restoring_", "_replaced_"].iter().find_map(|prefix| table.strip_prefix(prefix));
+    let digest = rest.and_then(|rest| rest.split('_').next()).unwrap_or_default();
+    digest.len() == 16 && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 impl Changefeeds {

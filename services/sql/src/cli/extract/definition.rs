@@ -6,6 +6,8 @@ use crate::text::quote_name;
 use kit::cli::report::{Exit, Failed};
 use mysql::Value;
 use replication::replica::documents;
+use sql_query::syntax::{byte_range, tokens};
+use sql_types::SqlMode;
 use std::fmt::Write;
 
 /// The answer to SHOW CREATE TABLE, which has a line for each column, index and constraint.
@@ -57,7 +59,7 @@ impl Definition {
     /// Returns whether it had any.
     pub fn remove_keys_to_other_databases(&mut self) -> bool {
         let leaves = |key: &mut Constraint| {
-            key.is_foreign_key() && unquoted(&key.body).any(|it| it.1 == '.')
+            key.is_foreign_key() && unquoted(&key.body, SqlMode::default()).any(|it| it.1 == '.')
         };
         self.constraints.extract_if(.., leaves).count() > 0
     }
@@ -90,44 +92,10 @@ impl Constraint {
     }
 }
 
-/// A view's definition, which is stored as it was written, with another database in place of its
-/// own. A name is that of the database if a dot follows, and then one of its `objects` or a routine
-/// that is called, whose name may have any case. `mode` is the `sql_mode` for which it is written.
-pub fn moved(view: &str, mode: &str, (from, to): (&str, &str), objects: &[String]) -> String {
-    if from == to {
-        return view.to_owned();
-    }
-    let is_word = |it: char| !it.is_ascii() || it.is_alphanumeric() || "_$".contains(it);
-    let mut starts = Vec::from_iter(code(view, !mode.contains("NO_BACKSLASH_ESCAPES")));
-    starts.dedup_by(|next, first| is_word(next.1) && is_word(first.1));
-    let ends = starts.iter().skip(1).map(|next| next.0).chain([view.len()]);
-    let mut tokens =
-        Vec::from_iter(starts.iter().zip(ends).map(|(start, end)| &view[start.0..end]));
-    let is_space =
-        |at: usize| tokens[at].trim().is_empty() || comment_length(&view[starts[at].0..]) > 0;
-    let words = Vec::from_iter((0..tokens.len()).filter(|at| !is_space(*at)));
-    let is = |token: &str, name: &str| {
-        token == name || token == quote_name(name) || token == format!("\"{name}\"")
-    };
-    let to = quote_name(to);
-    for (first, window) in words.windows(4).enumerate() {
-        let [before, name, dot, object] = [0, 1, 2, 3].map(|at| tokens[window[at]]);
-        if before == "." || dot != "." || !is(name, from) {
-            continue;
-        }
-        let is_called = before.eq_ignore_ascii_case("CALL")
-            || words.get(first + 4).is_some_and(|at| tokens[*at] == "(");
-        if is_called || objects.iter().any(|it| is(object, it)) {
-            tokens[window[1]] = &to;
-        }
-    }
-    tokens.concat()
-}
-
 /// The definition of an event, with DISABLE in place of ENABLE.
-pub fn disabled(event: &str) -> String {
+pub fn disabled(event: &str, mode: SqlMode) -> String {
     let is_status = |at: &usize| event[*at..].starts_with("PRESERVE ");
-    match unquoted(event).map(|it| it.0).find(is_status).map(|at| event.split_at(at)) {
+    match unquoted(event, mode).map(|it| it.0).find(is_status).map(|at| event.split_at(at)) {
         Some((head, rest)) if let Some(rest) = rest.strip_prefix("PRESERVE ENABLE") => {
             format!("{head}PRESERVE DISABLE{rest}")
         }
@@ -135,54 +103,18 @@ pub fn disabled(event: &str) -> String {
     }
 }
 
-/// Whether a text has this database's name before a dot anywhere, also in a string.
-pub fn mentions(text: &str, database: &str) -> bool {
-    text.match_indices(database).any(|(at, _)| {
-        !text[..at].ends_with(|it: char| it.is_alphanumeric() || it == '_')
-            && text[at + database.len()..].trim_start_matches(['`', '"']).starts_with('.')
-    })
-}
-
-fn unquoted(text: &str) -> impl Iterator<Item = (usize, char)> {
-    code(text, true)
-}
-
-/// The length of the comment with which a text begins, or 0. Of one with code, only the start counts.
-fn comment_length(text: &str) -> usize {
-    match text.as_bytes() {
-        [b'#', ..] | [b'-', b'-', 0..=b' ', ..] => text.find('\n').unwrap_or(text.len()),
-        [b'/', b'*', b'!', rest @ ..] => {
-            let digits = rest.iter().take(6).take_while(|it| it.is_ascii_digit()).count();
-            if digits < 5 { 3 } else { 3 + digits }
-        }
-        [b'/', b'*', b'U', b'!', ..] => 4,
-        [b'/', b'*', ..] => text[2..].find("*/").map_or(text.len(), |at| at + 4),
-        _ => 0,
-    }
-}
-
-/// The characters outside of names, strings and comments, and those that open these.
-fn code(text: &str, has_escapes: bool) -> impl Iterator<Item = (usize, char)> {
-    let mut characters = text.char_indices().peekable();
-    std::iter::from_fn(move || {
-        let (at, first) = characters.next()?;
-        let end = at + comment_length(&text[at..]);
-        while characters.next_if(|it| it.0 < end).is_some() {}
-        while matches!(first, '`' | '\'' | '"')
-            && let Some((_, next)) = characters.next()
-        {
-            if next == '\\' && first != '`' && has_escapes {
-                characters.next();
-            } else if next == first && characters.next_if(|it| it.1 == first).is_none() {
-                break;
-            }
-        }
-        Some((at, first))
+/// The characters between tokens, and the first of each token.
+fn unquoted(text: &str, mode: SqlMode) -> impl Iterator<Item = (usize, char)> {
+    let mut places = tokens(text.as_bytes(), mode).flatten().map(|it| byte_range(&it)).peekable();
+    text.char_indices().filter(move |(at, _)| {
+        while places.next_if(|place| place.end <= *at).is_some() {}
+        places.peek().is_none_or(|place| *at <= place.start)
     })
 }
 
 fn split_outside_quotes(text: &str, separator: char) -> Vec<&str> {
-    let ends = unquoted(text).filter(|it| it.1 == separator).map(|it| it.0).chain([text.len()]);
+    let separators = unquoted(text, SqlMode::default()).filter(|it| it.1 == separator);
+    let ends = separators.map(|it| it.0).chain([text.len()]);
     let mut start = 0;
     ends.map(|end| &text[std::mem::replace(&mut start, end + 1)..end]).collect()
 }
@@ -262,33 +194,5 @@ mod tests {
         assert_eq!((&key.name[..], &check.body[..]), ("`f k`", "CHECK ((`a` > 0))"));
         assert!(key.refers_to("p") && !key.refers_to("a") && !check.refers_to("p"));
         assert_eq!(key.to("q"), "FOREIGN KEY (`a`) REFERENCES `q` (`id`)");
-    }
-
-    #[test]
-    fn a_view_moves_with_its_database() {
-        let view = "select shop.t.x, shop.y, 'shop.t' from `shop` . t join workshop.t shop";
-        let expected = "select `n`.t.x, shop.y, 'shop.t' from `n` . t join workshop.t shop";
-        assert_eq!(moved(view, "", ("shop", "n"), &["t".into()]), expected);
-    }
-
-    #[test]
-    fn every_spelling_of_a_name_moves() {
-        let objects = ["t", "f", "ग्राहक"].map(String::from);
-        for text in ["a {}.F()", "call {}.F", "a {}.ग्राहक", "a {}./* b */t", "a /*!50000{}.t*/"]
-        {
-            let found = moved(&text.replace("{}", "shop"), "", ("shop", "n"), &objects);
-            assert_eq!(found, text.replace("{}", "`n`"));
-        }
-    }
-
-    #[test]
-    fn quotes_in_comments_hide_no_names() {
-        let moved = |text: &str, mode: &str| moved(text, mode, ("shop", "n"), &["t".into()]);
-        for before in ["-- don't\n", "# don't\n", "/* don't */", "1--'#'"] {
-            assert_eq!(moved(&format!("a {before} shop.t"), ""), format!("a {before} `n`.t"));
-        }
-        assert_eq!(moved(r"a '\' shop.t", "NO_BACKSLASH_ESCAPES"), r"a '\' `n`.t");
-        assert_eq!(moved("a \"shop\".\"t\"", "ANSI_QUOTES"), "a `n`.\"t\"");
-        assert!(mentions("'DELETE FROM `shop`.t'", "shop") && !mentions("workshop.t", "shop"));
     }
 }

@@ -6,10 +6,13 @@
 mod definition;
 mod document;
 mod live;
+mod moved;
 mod programs;
 mod publish;
 pub mod saved_binlog;
 mod staging;
+mod swap;
+mod unfinished;
 
 use crate::text::{quote_name, quote_string};
 use kit::cli::report::{Exit, Failed, say};
@@ -17,6 +20,8 @@ use kit::extract::{Kind, Method, Request, TemporaryNode};
 use live::Live;
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
+use replication::changefeed::is_interim_name;
+use sql_types::SqlMode;
 use staging::{STAGED, Table};
 use std::time::Duration;
 
@@ -48,6 +53,13 @@ struct Extraction {
     to: Name,
     saved: Conn,
     live: Live,
+    /// The default collation of the database in the cluster, and whether a program has needed another.
+    collation: String,
+    changes_collation: bool,
+    /// The views and programs that the cluster has refused, each with the reason.
+    refused: Vec<String>,
+    /// Whether an interrupted run has restored the tables, and perhaps some of the rest.
+    is_continued: bool,
 }
 
 fn begin(request: Request) -> Result<Method, Failed> {
@@ -57,11 +69,27 @@ fn begin(request: Request) -> Result<Method, Failed> {
         return Err(Failed::new(Exit::Usage, what));
     }
     let mut live = Live::new(request.cluster.clone());
-    if !request.overwrites && live.value(&to.count())? != "0" {
+    if !request.overwrites
+        && live.value(&to.count())? != "0"
+        && !unfinished::exists(&mut live, &to)?
+    {
         return Err(request.taken(to.kind()));
     }
     Ok(Method::Copy(Box::new(move |node| {
-        Extraction { request, from, to, saved: connect(node).map_err(unreadable)?, live }.run()
+        let saved = connect(node).map_err(unreadable)?;
+        let (collation, changes_collation, refused, is_continued) = Default::default();
+        Extraction {
+            request,
+            from,
+            to,
+            saved,
+            live,
+            collation,
+            changes_collation,
+            refused,
+            is_continued,
+        }
+        .run()
     })))
 }
 
@@ -112,6 +140,19 @@ impl Name {
         format!("TABLE_SCHEMA = {}{table}", quote_string(&self.database))
     }
 
+    /// The query for the default collation of its database.
+    fn collation(&self) -> String {
+        format!(
+            "SELECT DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = {}",
+            quote_string(&self.database)
+        )
+    }
+
+    /// The statement that sets it.
+    fn set_collation(&self, collation: &str) -> String {
+        format!("ALTER DATABASE {} COLLATE {collation}", quote_name(&self.database))
+    }
+
     /// The query that counts its tables and views, except for those that a restore has left.
     fn count(&self) -> String {
         let condition = format!("{} AND LOCATE('{STAGED}', TABLE_NAME) <> 1", self.condition());
@@ -121,43 +162,99 @@ impl Name {
 
 impl Extraction {
     fn run(mut self) -> Result<String, Failed> {
-        let database = quote_string(&self.from.database);
-        let collation: Option<String> = self
-            .saved
-            .query_first(format!(
-                "SELECT DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA \
-             WHERE SCHEMA_NAME = {database}"
-            ))
-            .map_err(unreadable)?;
-        let objects: Vec<(String, String)> = self
+        let done = self.copy();
+        if self.changes_collation {
+            // A statement that has failed may have left another one.
+            self.live.run(&self.to.set_collation(&self.collation))?;
+        }
+        let add = |failed: Failed, it: &String| failed.line("lacks", it);
+        match done {
+            Ok(done) if self.refused.is_empty() => Ok(done),
+            Ok(done) => {
+                let what =
+                    format!("{done}; the cluster has refused {} objects", self.refused.len());
+                Err(self
+                    .refused
+                    .iter()
+                    .fold(Failed::new(Exit::Conflict, what), add)
+                    .help("remove the causes, and create them with these statements"))
+            }
+            Err(failed) => Err(self.refused.iter().fold(failed, add)),
+        }
+    }
+
+    /// Notes that the cluster has refused a view or a program. Other failures end the restore.
+    fn note_refusal(&mut self, what: &str, text: &str, failed: Failed) -> Result<(), Failed> {
+        if matches!(failed.exit, Exit::Unavailable | Exit::Unknown) {
+            return Err(failed.line("at", what));
+        }
+        // These say that the view, the routine or the event exists.
+        if self.is_continued
+            && ["1050 ", "1304 ", "1537 "].iter().any(|it| failed.what.starts_with(it))
+        {
+            return Ok(());
+        }
+        self.refused.push(format!("{what}: {}\n{text}", failed.what));
+        Ok(())
+    }
+
+    /// Creates the database unless it exists. A whole one gets the saved collation in either case.
+    fn open_database(&mut self, collation: &str) -> Result<(), Failed> {
+        let database = quote_name(&self.to.database);
+        self.live.run(&format!("CREATE DATABASE IF NOT EXISTS {database} COLLATE {collation}"))?;
+        self.collation = self.live.value(&self.to.collation())?;
+        if self.to.table.is_none() && self.collation != collation {
+            self.live.run(&self.to.set_collation(collation))?;
+            self.collation = collation.to_owned();
+        }
+        self.saved.select_db(&self.from.database).map_err(unreadable)
+    }
+
+    fn copy(&mut self) -> Result<String, Failed> {
+        let collation: Option<String> =
+            self.saved.query_first(self.from.collation()).map_err(unreadable)?;
+        let mut objects: Vec<(String, String)> = self
             .saved
             .query(format!(
                 "SELECT TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES WHERE {}",
                 self.from.condition()
             ))
             .map_err(unreadable)?;
+        objects.retain(|it| self.from.table.is_some() || !is_interim_name(&it.0));
         let mut names = Vec::from_iter(objects.iter().map(|object| object.0.clone()));
-        let (views, tables): (Vec<_>, Vec<_>) = objects.into_iter().partition(|it| it.1 == "VIEW");
-        let collation = collation.filter(|_| self.from.table.is_none() || !tables.is_empty());
+        let collation = collation.filter(|_| self.from.table.is_none() || !names.is_empty());
         let collation = collation.ok_or_else(|| self.request.missing(self.from.kind()))?;
-        let database = quote_name(&self.to.database);
-        self.live.run(&format!("CREATE DATABASE IF NOT EXISTS {database} COLLATE {collation}"))?;
-        self.saved.select_db(&self.from.database).map_err(unreadable)?;
+        let (views, tables): (Vec<_>, Vec<_>) = objects.into_iter().partition(|it| it.1 == "VIEW");
+        if self.is_copy() && tables.is_empty() {
+            let what = format!("{} is a view, which cannot get another name", self.request.name);
+            return Err(Failed::new(Exit::Usage, what).help("leave --as out, or name its database"));
+        }
+        self.is_continued = self.finds_tables(&tables)?;
+        self.open_database(&collation)?;
 
         let tables = tables.into_iter().map(|(table, _)| self.plan(table));
         let tables = tables.collect::<Result<Vec<_>, _>>()?;
-        let routines = programs::saved_routines(&mut self)?;
+        let routines = programs::saved_routines(self)?;
         names.extend(routines.iter().map(|(_, name)| name.clone()));
-        let rows = if tables.is_empty() { 0 } else { self.copy_tables(&tables, &names)? };
+        let is_done = tables.is_empty() || self.is_continued;
+        let rows = if is_done { 0 } else { self.copy_tables(&tables, &names)? };
+        self.mark_unfinished()?;
         // Views may need them.
         for (kind, name) in &routines {
-            programs::copy(&mut self, kind, name, &names)?;
+            programs::copy(self, kind, name, &names)?;
         }
         self.copy_views(views.into_iter().map(|view| view.0).collect(), &names)?;
-        programs::copy_events(&mut self, &names)?;
+        programs::copy_events(self, &names)?;
+        self.mark_finished()?;
         let new_name = &self.request.new_name;
         Ok(match self.from.table {
+            Some(_) if tables.is_empty() => format!("restored the view {new_name}"),
             Some(_) => format!("restored the table {new_name} with {rows} rows"),
+            None if self.is_continued => {
+                format!(
+                    "restored the rest of the database {new_name}, which had its tables already"
+                )
+            }
             None => {
                 format!("restored the database {new_name}: {} tables, {rows} rows", tables.len())
             }
@@ -216,25 +313,26 @@ impl Extraction {
         let database = quote_name(&self.to.database);
         let replace = if self.request.overwrites { "CREATE OR REPLACE" } else { "CREATE" };
         while !views.is_empty() {
-            let (before, mut failure) = (views.len(), None);
+            let (before, mut failures) = (views.len(), Vec::new());
             for view in std::mem::take(&mut views) {
                 let collation = quote_string(&self.show("VIEW", &view, 3)?);
                 let create = self.show("VIEW", &view, 1)?.replacen("CREATE", replace, 1);
-                let create = definition::moved(
+                let create = moved::moved(
                     &create,
-                    "",
+                    SqlMode::default(),
                     (&self.from.database, &self.to.database),
                     objects,
                 );
                 let all =
                     format!("USE {database}; SET collation_connection = {collation}; {create}");
                 if let Err(failed) = self.live.run(&all) {
-                    failure = Some(failed.line("view", &view));
+                    failures.push((format!("the view {view}"), create, failed));
                     views.push(view);
                 }
             }
-            if let Some(failed) = failure.filter(|_| views.len() == before) {
-                return Err(failed.line("note", "all tables were restored"));
+            if views.len() == before {
+                let mut all = failures.into_iter();
+                return all.try_for_each(|(what, text, why)| self.note_refusal(&what, &text, why));
             }
         }
         Ok(())

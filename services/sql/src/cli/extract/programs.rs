@@ -1,23 +1,42 @@
 //! Restores the procedures, functions, triggers and events of a database, or a table's triggers.
 
+use super::moved::{mentions, moved};
+use super::publish::interim_name;
 use super::{Extraction, definition, unreadable};
 use crate::cli::{cell, items};
 use crate::text::{quote_name, quote_string};
 use kit::cli::report::{Exit, Failed, say};
 use mysql::prelude::Queryable;
+use sql_types::SqlMode;
 
 /// The statements that create a saved trigger, without its name and that of its table.
 pub(super) struct Trigger {
     pub name: String,
     /// What stands before, between and after these two.
     parts: [String; 3],
+    /// What follows the body.
+    reset: String,
+}
+
+/// The statements that create a program as its own session did.
+struct Program {
+    /// Those before the CREATE statement, each with its delimiter.
+    settings: String,
+    text: String,
+    /// Those that take back what has changed outside the session, each with its delimiter.
+    reset: String,
 }
 
 impl Trigger {
     /// Creates it on a table under a quoted name. The last statement has its delimiter.
     pub fn statements(&self, name: &str, table: &str) -> String {
         let ([head, event, body], table) = (&self.parts, quote_name(table));
-        format!("{head} TRIGGER {name} {event} ON {table} FOR EACH ROW {body}\n; ")
+        format!("{head} TRIGGER {name} {event} ON {table} FOR EACH ROW {body}\n; {}", self.reset)
+    }
+
+    /// The statements that must follow a failure of those.
+    pub fn cleanup(&self) -> String {
+        format!("{}DO 0", self.reset)
     }
 }
 
@@ -60,16 +79,16 @@ pub(super) fn saved_triggers(
         say("warning: a table under a new name is restored without its triggers");
         return Ok(Vec::new());
     }
-    let read = |name: String| {
-        let text = statements(it, "TRIGGER", &name, objects)?;
+    let trigger = |name: String| {
+        let Program { settings, text, reset } = read(it, "TRIGGER", &name, objects)?;
         let parts = split_at_name(&text, " TRIGGER ", &name, " ").and_then(|(head, rest)| {
             let (event, body) = split_at_name(rest, " ON ", table, " FOR EACH ROW ")?;
-            Some([head, event, body].map(str::to_owned))
+            Some([format!("{settings}{head}"), event.to_owned(), body.to_owned()])
         });
         let what = format!("the definition of the trigger {name} cannot be understood");
-        Ok(Trigger { name, parts: parts.ok_or_else(|| Failed::new(Exit::No, what))? })
+        Ok(Trigger { name, parts: parts.ok_or_else(|| Failed::new(Exit::No, what))?, reset })
     };
-    names.into_iter().map(read).collect()
+    names.into_iter().map(trigger).collect()
 }
 
 /// What precedes and follows the first clause with this name, however it is quoted.
@@ -99,33 +118,40 @@ pub(super) fn copy_events(it: &mut Extraction, objects: &[String]) -> Result<(),
     events.iter().try_for_each(|name| copy(it, "EVENT", name, objects))
 }
 
-/// The statements that create a program as its own session did.
-fn statements(
+/// Reads a saved program.
+fn read(
     it: &mut Extraction,
     kind: &str,
     name: &str,
     objects: &[String],
-) -> Result<String, Failed> {
+) -> Result<Program, Failed> {
     let query = format!("SHOW CREATE {kind} {}", quote_name(name));
     let row: Option<mysql::Row> = it.saved.query_first(query).map_err(unreadable)?;
     let cell = |at: usize| row.as_ref().and_then(|row| row.get_opt::<String, _>(at)?.ok());
     let (zone, place) = if kind == "EVENT" { (cell(2), 3) } else { (None, 2) };
     let text = cell(place).unwrap_or_default();
     let (from, to) = (it.from.database.as_str(), it.to.database.as_str());
-    let mut text = definition::moved(&text, &cell(1).unwrap_or_default(), (from, to), objects);
-    if from != to && definition::mentions(&text, from) {
+    let mode = SqlMode::parse(&cell(1).unwrap_or_default()).unwrap_or_default();
+    let mut text = moved(&text, mode, (from, to), objects);
+    if from != to && mentions(&text, from) {
         say(&format!("warning: {name} still names the database {from}, and may change its tables"));
     }
     if kind == "EVENT" && it.to != it.from {
-        text = definition::disabled(&text);
+        text = definition::disabled(&text, mode);
     }
     let [mode, collation, zone] = [cell(1), cell(place + 2), zone.or(Some("+00:00".into()))]
         .map(|value| quote_string(&value.unwrap_or_default()));
-    Ok(format!(
-        "USE {}; SET sql_mode = {mode}, collation_connection = {collation}, \
-         time_zone = {zone}; {text}",
+    let mut settings = format!(
+        "USE {}; SET sql_mode = {mode}, collation_connection = {collation}, time_zone = {zone}; ",
         quote_name(&it.to.database)
-    ))
+    );
+    // Its variables have the collation that its database had when it was created.
+    let mut reset = String::new();
+    if let Some(own) = cell(place + 3).filter(|own| *own != it.collation) {
+        settings += &format!("{}; ", it.to.set_collation(&own));
+        (reset, it.changes_collation) = (format!("{}; ", it.to.set_collation(&it.collation)), true);
+    }
+    Ok(Program { settings, text, reset })
 }
 
 /// Copies one program. `objects` are the database's tables, views and routines.
@@ -135,10 +161,19 @@ pub(super) fn copy(
     name: &str,
     objects: &[String],
 ) -> Result<(), Failed> {
-    let mut text = statements(it, kind, name, objects)?;
+    let Program { mut settings, text, reset } = read(it, kind, name, objects)?;
     if it.request.overwrites {
-        text = format!("DROP {kind} IF EXISTS {}; {text}", it.to.quote(name));
+        // A routine is tried under another name first, so that a refusal leaves the old one.
+        let parts = split_at_name(&text, &format!(" {kind} "), name, "(");
+        if let Some((head, rest)) = parts.filter(|_| kind != "EVENT") {
+            let interim = interim_name(name);
+            settings += &format!("{head} {kind} {interim}({rest}\n; DROP {kind} {interim}; ");
+        }
+        settings += &format!("DROP {kind} IF EXISTS {}; ", it.to.quote(name));
     }
-    let created = it.live.run(&text).map(drop);
-    created.map_err(|failed| failed.line("program", name).line("note", "all tables were restored"))
+    let Err(failed) = it.live.run(&format!("{settings}{text}\n; {reset}DO 0")) else {
+        return Ok(());
+    };
+    it.live.run(&format!("{reset}DO 0"))?;
+    it.note_refusal(&format!("the {} {name}", kind.to_lowercase()), &text, failed)
 }

@@ -7,7 +7,8 @@
 //! - A constraint gets an interim name, which one ALTER TABLE exchanges afterwards.
 //! - A trigger cannot be renamed. It is only tried under an interim name, and *guards* that refuse
 //!   every write take its place. Clients wait for LOCK TABLES until the guards are gone, so they meet
-//!   them only after a failure.
+//!   them only after a failure. A table to which others refer has guards too, until the
+//!   [swap](super::swap) has brought it their foreign keys.
 
 use super::Extraction;
 use super::definition::{Constraint, Definition};
@@ -16,10 +17,8 @@ use super::staging::{STAGED, Table, digest};
 use crate::cli::{cell, items};
 use crate::text::{quote_name, quote_string};
 use kit::cli::report::{Exit, Failed, say};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// How a table's name begins between its replacement and its removal.
-const REPLACED: &str = "_replaced_";
 const REFUSAL: &str = "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = \
     'The restore of this table was interrupted; repeat it with --overwrite'";
 
@@ -33,7 +32,7 @@ struct Deferred<'a> {
 }
 
 /// A quoted name that no other restore has used.
-fn interim_name(purpose: &str) -> String {
+pub(super) fn interim_name(purpose: &str) -> String {
     quote_name(&format!("{STAGED}{}", digest(&format!("{purpose} {}", crate::util::now_micros()))))
 }
 
@@ -61,24 +60,34 @@ impl Extraction {
             return Err(self.request.taken(self.to.kind()));
         }
         let (mut deferred, owners) = (Deferred::default(), self.trigger_owners()?);
+        let mut children = BTreeSet::new();
         for table in tables {
             let triggers = programs::saved_triggers(self, &table.saved, objects)?;
-            deferred.triggers += &self.add_triggers(table, &triggers, &owners, &old)?;
+            let (later, own) = (
+                self.add_triggers(table, &triggers, &owners, &old)?,
+                self.check_children(table, &old)?,
+            );
+            if !later.is_empty() || !own.is_empty() {
+                deferred.triggers += &(later + &self.add_guards(table)?);
+            }
+            children.extend(own);
         }
         for table in tables {
             let interim = self.add_constraints(table, tables, !old.is_empty())?;
             deferred.constraints.extend(interim.into_iter().map(|(it, name)| (table, it, name)));
         }
-        self.swap(tables, &old, &deferred.triggers).map(|()| deferred)
+        self.swap(tables, (&old, &children), &deferred.triggers).map(|()| deferred)
     }
 
     /// Says what a failure has left. The copies must not hold back the deletions of their parents.
     fn give_up(&mut self, failed: Failed, tables: &[Table]) -> Failed {
         // A statement that has failed may have left the session's locks.
         let existing = self.live.run("UNLOCK TABLES").and_then(|_| self.live_tables());
-        if existing.is_ok_and(|all| tables.iter().all(|it| !all.contains(&it.staged))) {
+        if failed.what.starts_with("1146 ") && failed.what.contains(STAGED) {
+            return failed.line("note", "another restore may have taken the copies over");
+        } else if existing.is_ok_and(|all| tables.iter().all(|it| !all.contains(&it.staged))) {
             return failed
-                .line("note", "a table that lacks its triggers refuses writes")
+                .line("note", "the tables have the restored rows, and those that are unfinished refuse writes")
                 .help("repeat the restore with --overwrite");
         }
         // A repeated restore does this too.
@@ -139,7 +148,7 @@ impl Extraction {
         }
     }
 
-    fn alter(&mut self, table: &str, changes: &str) -> Result<(), Failed> {
+    pub(super) fn alter(&mut self, table: &str, changes: &str) -> Result<(), Failed> {
         let (database, table) = (quote_name(&self.to.database), quote_name(table));
         self.live.run(&format!("USE {database}; ALTER TABLE {table} {changes}")).map(drop)
     }
@@ -155,7 +164,7 @@ impl Extraction {
         Ok(rows.map(|row| (cell(&row[0]).to_lowercase(), cell(&row[1]))).collect())
     }
 
-    /// Gives a staged table its triggers or guards. Returns the statements that replace the guards.
+    /// Gives a staged table its triggers, or else returns the statements that create them later.
     fn add_triggers(
         &mut self,
         table: &Table,
@@ -177,14 +186,29 @@ impl Extraction {
         for trigger in triggers {
             let (own, interim) = (quote_name(&trigger.name), interim_name(&trigger.name));
             let text = if is_deferred {
-                later += &trigger.statements(&own, &table.name);
                 format!("{}DROP TRIGGER {interim}", trigger.statements(&interim, &table.staged))
             } else {
                 trigger.statements(&own, &table.staged) + "DO 0"
             };
-            self.live.run(&text).map_err(|it| it.line("trigger", &trigger.name))?;
+            let created = trigger.statements(&own, &table.name);
+            match self.live.run(&text) {
+                // It names a column that was dropped, so it could only fail.
+                Err(failed) if failed.what.starts_with("1054 ") => {
+                    self.live.run(&trigger.cleanup())?;
+                    self.note_refusal(&format!("the trigger {}", trigger.name), &created, failed)?;
+                }
+                Err(failed) => return Err(failed.line("trigger", &trigger.name)),
+                Ok(_) if is_deferred => later += &created,
+                Ok(_) => {}
+            }
         }
-        for event in ["INSERT", "UPDATE", "DELETE"].into_iter().filter(|_| is_deferred) {
+        Ok(later)
+    }
+
+    /// Returns the statements that remove them.
+    fn add_guards(&mut self, table: &Table) -> Result<String, Failed> {
+        let mut later = String::new();
+        for event in ["INSERT", "UPDATE", "DELETE"] {
             let guard = format!("{}.{}", quote_name(&self.to.database), interim_name(event));
             let on = self.to.quote(&table.staged);
             self.live.run(&format!(
@@ -193,55 +217,5 @@ impl Extraction {
             later += &format!("DROP TRIGGER {guard}; ");
         }
         Ok(later)
-    }
-
-    /// Gives all staged tables their names at once, in place of the `old` ones. Clients wait until
-    /// the statements in `triggers` have run too.
-    fn swap(&mut self, tables: &[Table], old: &[&str], triggers: &str) -> Result<(), Failed> {
-        let is_referenced = !old.is_empty() && self.is_referenced(old)?;
-        let Extraction { to, live, .. } = self;
-        let drop = |names: &[String]| format!("DROP TABLE IF EXISTS {}", names.join(", "));
-        let renames = tables.iter().map(|it| [&it.staged, &it.name].map(|name| to.quote(name)));
-        let mut renames = Vec::from_iter(renames.map(|names| names.join(" TO ")));
-        let aside = old.iter().map(|name| to.quote(&format!("{REPLACED}{}", digest(name))));
-        let (aside, old) =
-            (Vec::from_iter(aside), Vec::from_iter(old.iter().map(|name| to.quote(name))));
-        let is_swap = !old.is_empty() && !is_referenced;
-        let mut first = String::new();
-        if is_swap {
-            renames.splice(..0, old.iter().zip(&aside).map(|(old, new)| format!("{old} TO {new}")));
-            first = drop(&aside) + "; ";
-        } else if is_referenced {
-            // The foreign keys of other tables would follow a table that is renamed.
-            first = drop(&old) + "; ";
-        }
-        let rename = format!("{first}RENAME TABLE {}", renames.join(", "));
-        if !triggers.is_empty() {
-            let (locked, removal) = (old.join(" WRITE, "), drop(&aside));
-            let all =
-                format!("LOCK TABLES {locked} WRITE; {rename}; {removal}; {triggers}UNLOCK TABLES");
-            return live.run(&all).map(|_| ());
-        }
-        live.run(&rename)?;
-        if is_swap && let Err(failed) = live.run(&drop(&aside)) {
-            say(&format!(
-                "warning: the old rows are still in {}: {}",
-                aside.join(", "),
-                failed.what
-            ));
-        }
-        Ok(())
-    }
-
-    /// Whether any other table has a foreign key to one of these.
-    fn is_referenced(&mut self, tables: &[&str]) -> Result<bool, Failed> {
-        let names = Vec::from_iter(tables.iter().map(|name| quote_string(name))).join(", ");
-        let database = quote_string(&self.to.database);
-        let count = self.live.value(&format!(
-            "SELECT COUNT(*) FROM information_schema.KEY_COLUMN_USAGE \
-             WHERE REFERENCED_TABLE_SCHEMA = {database} AND REFERENCED_TABLE_NAME IN ({names}) \
-             AND NOT (TABLE_SCHEMA = {database} AND TABLE_NAME IN ({names}))"
-        ))?;
-        Ok(count != "0")
     }
 }

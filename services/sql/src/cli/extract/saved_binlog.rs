@@ -1,6 +1,7 @@
 //! The binlog in a point of an archive, for `archive list --transactions` and `restore --before`.
 
 use super::{connect, unreadable};
+use crate::ddl::repeat::ROWS_FOLLOW;
 use crate::redaction::without_passwords;
 use crate::text::hex;
 use bytes::Bytes;
@@ -66,6 +67,7 @@ pub fn is_continued_by(rows: Scan<'_>, later: Scan<'_>) -> Result<bool, Failed> 
 
 /// Passes on the rows that make a node apply these transactions.
 pub fn replay(rows: Scan<'_>, numbers: Range<u64>, take: TakeRow<'_>) -> Done {
+    check_outside_alter(rows, numbers.clone())?;
     let (mut replay, mut next) = (Replay::default(), numbers.start);
     FeedEntry::each_saved(rows, numbers.clone(), &mut |entry| {
         if entry.sequence != next {
@@ -79,6 +81,32 @@ pub fn replay(rows: Scan<'_>, numbers: Range<u64>, take: TakeRow<'_>) -> Done {
         return Err(expired(next));
     }
     replay.finish().into_iter().try_for_each(|(key, value)| take(key, value))
+}
+
+/// A new column with a default such as `(UUID())` is logged as an ALTER TABLE, updates of the rows,
+/// and another ALTER TABLE that sets the default. No client has seen the table in between.
+fn check_outside_alter(rows: Scan<'_>, numbers: Range<u64>) -> Done {
+    // For each of those statements: its number, and whether it is the first.
+    let bounds = |numbers: Range<u64>| {
+        let mut found = Vec::new();
+        FeedEntry::each_saved(rows, numbers, &mut |entry| {
+            let text = summarize(&entry).map_err(damaged)?.0.unwrap_or_default();
+            let is_first = text.as_bytes().ends_with(ROWS_FOLLOW);
+            let is_last = text.contains("`.`") && text.contains("` SET DEFAULT (");
+            found.extend((is_first || is_last).then_some((entry.sequence, is_first)));
+            Ok(())
+        })?;
+        Ok::<_, Failed>(found)
+    };
+    if let Some((first, true)) = bounds(numbers.clone())?.pop()
+        && let Some((last, false)) = bounds(numbers.end..u64::MAX)?.first()
+    {
+        let what =
+            format!("the transactions {first} to {last} include the parts of one ALTER TABLE");
+        return Err(Failed::new(Exit::Usage, what)
+            .help(format!("use --before {first} or --before {}", last + 1)));
+    }
+    Ok(())
 }
 
 /// Waits until a node has applied all transactions up to the one with this number.

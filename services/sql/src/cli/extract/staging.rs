@@ -2,6 +2,9 @@
 //!
 //! The staged table stays after any failure. A repeated restore adds the rows that it lacks, and
 //! then compares it with the saved one, because it may be from another point.
+//!
+//! Each run has its own names, and renames the tables that it takes over. If the earlier run still
+//! goes on, its next statement thus fails, and it cannot publish what another has changed.
 
 use super::definition::{Column, Definition};
 use super::{Extraction, Name, REPORT_AFTER, unreadable};
@@ -21,14 +24,18 @@ pub struct Table {
     pub saved: String,
     pub name: String,
     pub staged: String,
+    /// How that name begins in every run that restores this definition.
+    stem: String,
     pub definition: Definition,
 }
 
 impl Table {
     /// `text` is the answer to SHOW CREATE TABLE.
     pub fn new(saved: String, name: String, text: &str) -> Table {
-        let staged = format!("{STAGED}{}_{}", digest(&name), digest(text));
-        Table { saved, name, staged, definition: Definition::parse(text) }
+        let stem = format!("{STAGED}{}_{}", digest(&name), digest(text));
+        let run = digest(&format!("{} {}", std::process::id(), crate::util::now_micros()));
+        let staged = format!("{stem}_{}", &run[..8]);
+        Table { saved, name, staged, stem, definition: Definition::parse(text) }
     }
 }
 
@@ -85,7 +92,8 @@ impl Extraction {
         existing: &[String],
     ) -> Result<u64, Failed> {
         let staged = self.to.quote(&table.staged);
-        if existing.contains(&table.staged) {
+        if let Some(left) = existing.iter().find(|name| name.starts_with(&table.stem)) {
+            self.live.run(&format!("RENAME TABLE {} TO {staged}", self.to.quote(left)))?;
             match self.resume(table, columns) {
                 Ok(Some(rows)) => return Ok(rows),
                 Err(failed) if failed.exit != Exit::No => return Err(failed),
@@ -97,7 +105,8 @@ impl Extraction {
             }
         }
         let prefix = format!("{STAGED}{}", digest(&table.name));
-        for left in existing.iter().filter(|name| name.starts_with(&prefix)) {
+        for left in existing.iter().filter(|name| name.starts_with(&prefix)).chain([&table.staged])
+        {
             self.live.run(&format!("DROP TABLE IF EXISTS {}", self.to.quote(left)))?;
         }
         self.live.run(&table.definition.create(&staged))?;
