@@ -45,6 +45,9 @@ pub fn routes(front: Front) -> Router {
         .with_state(front)
 }
 
+/// Begins the names under which [`s3`] shows the headers of an object that it replaces.
+pub const STORED_PREFIX: &str = "x-underpin-stored-";
+
 /// The S3 API for clients that have the cluster's login, and no access key.
 async fn s3(State(front): State<Front>, request: Request) -> Result<Response, Denied> {
     let (mut head, body) = request.into_parts();
@@ -64,11 +67,16 @@ async fn s3(State(front): State<Front>, request: Request) -> Result<Response, De
         (header::CONTENT_DISPOSITION, "attachment"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::CACHE_CONTROL, "no-store"),
+        (header::CONTENT_TYPE, "application/octet-stream"),
     ] {
-        response.headers_mut().insert(name, HeaderValue::from_static(value));
+        let headers = response.headers_mut();
+        let stored = headers.insert(&name, HeaderValue::from_static(value));
+        if let Some(stored) = stored
+            && let Ok(name) = header::HeaderName::try_from(format!("{STORED_PREFIX}{name}"))
+        {
+            headers.insert(name, stored);
+        }
     }
-    let kind = HeaderValue::from_static("application/octet-stream");
-    response.headers_mut().insert(header::CONTENT_TYPE, kind);
     Ok(response)
 }
 

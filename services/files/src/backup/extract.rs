@@ -1,15 +1,18 @@
 //! `underpin restore --only files:BUCKET[/PREFIX]`.
 //!
 //! The current version of each saved object is uploaded through S3. Blobs do not come in the order
-//! of their objects, so they wait in a temporary file. An object whose bytes the cluster has is not
-//! uploaded again, so a repeated restore continues an interrupted one.
+//! of their objects, so they wait in a temporary file. An object that the cluster has is left alone,
+//! so a repeated restore continues an interrupted one.
 
 use super::{BACKUP, Piece, RETRY_MAX};
 use crate::checksum::hex;
+use crate::namespace::acl::Acl;
 use crate::namespace::rows::Row;
 use crate::namespace::{Bucket, Content, FILES, Head, Object, head_key};
+use crate::routes::STORED_PREFIX;
+use crate::s3::headers::STORED;
 use axum::http::{self, HeaderMap, Method as Verb, StatusCode, header};
-use base::Bytes;
+use base::{Bytes, base64};
 use chunks::BlobId;
 use kit::cli::escape;
 use kit::cli::report::{Exit, Failed, say};
@@ -114,6 +117,13 @@ impl Reader for Extraction {
             return Err(malformed(format!("got {} of {} bytes", self.received, self.expected)));
         }
         let (bucket, prefix) = split(&self.request.new_name);
+        // The prefix may be a whole key, or the marker of a folder.
+        let last = self.request.name.rsplit('/').next().unwrap_or_default();
+        let has = |rest: &str| self.objects.iter().any(|it| it.0 == rest);
+        if prefix.is_empty() && !last.is_empty() && has("") && has(last) {
+            return Err(Failed::new(Exit::Usage, format!("two objects would get the key {last}"))
+                .help("add a prefix to --as"));
+        }
         let bucket = format!("/{}", escape(bucket));
         if self.send(Verb::HEAD, &bucket, &[], Bytes::new())?.status() == StatusCode::NOT_FOUND {
             succeed(self.send(Verb::PUT, &bucket, &[], Bytes::new())?)?;
@@ -122,8 +132,7 @@ impl Reader for Extraction {
         for (count, (rest, object)) in self.objects.iter().enumerate() {
             let mut key = format!("{prefix}{rest}");
             if key.is_empty() {
-                // The prefix is a whole key, or the marker of a folder.
-                key = self.request.name.rsplit('/').next().unwrap_or_default().to_owned();
+                key = last.to_owned();
             }
             if key.is_empty() {
                 continue;
@@ -151,18 +160,50 @@ impl Reader for Extraction {
 impl Extraction {
     /// Returns `false` if the cluster keeps an object of its own.
     fn upload(&self, path: &str, object: &Object) -> Result<bool, Failed> {
-        let (size, mut condition) = (object.size(), Headers::new());
         let found = self.send(Verb::HEAD, path, &[], Bytes::new())?;
-        if found.status().is_success() && self.is_there(path, found.headers(), object)? {
+        if !found.status().is_success() {
+            return self.put(path, object);
+        } else if self.is_there(path, found.headers(), object)? {
             return Ok(true);
         } else if !self.request.overwrites {
-            if found.status().is_success() {
-                return Ok(false);
+            return Ok(false);
+        }
+        let acl = self.shared_acl(path, object)?;
+        self.put(path, object)?;
+        if let Some(acl) = acl {
+            let header = [("x-amz-acl".to_owned(), acl.to_owned())];
+            let set = self.send(Verb::PUT, &format!("{path}?acl"), &header, Bytes::new())?;
+            if let Err(failed) = succeed(set) {
+                say(&format!("warning: {path} is no longer {acl}: {}", failed.what));
             }
+        }
+        Ok(true)
+    }
+
+    /// The name of the saved object's ACL, if that is public and the cluster's object has it too.
+    fn shared_acl(&self, path: &str, object: &Object) -> Result<Option<&'static str>, Failed> {
+        let (name, grants): (_, &[&str]) = match object.attributes.acl {
+            Acl::Private => return Ok(None),
+            Acl::PublicRead => ("public-read", &["/AllUsers<"]),
+            Acl::PublicReadWrite => ("public-read-write", &["/AllUsers<", ">WRITE<"]),
+            Acl::AuthenticatedRead => ("authenticated-read", &["/AuthenticatedUsers<"]),
+        };
+        let own = self.send(Verb::GET, &format!("{path}?acl"), &[], Bytes::new())?;
+        let own = String::from_utf8_lossy(own.body());
+        Ok(grants.iter().all(|it| own.contains(it)).then_some(name))
+    }
+
+    /// Returns `false` if a client has been first.
+    fn put(&self, path: &str, object: &Object) -> Result<bool, Failed> {
+        let (size, mut condition) = (object.size(), Headers::new());
+        if !self.request.overwrites {
             condition.push((header::IF_NONE_MATCH.to_string(), "*".into()));
         }
         let answer = if size <= PART_BYTES {
-            let headers = [headers_of(object), condition].concat();
+            // That of an upload in parts may only fit those parts.
+            let checksum = object.checksum.iter().filter(|it| !it.value.contains('-'));
+            let checksum = checksum.map(|it| (it.algorithm.header(), it.value.clone())).collect();
+            let headers = [headers_of(object), condition, checksum].concat();
             self.send(Verb::PUT, path, &headers, self.read(object, 0..size)?)?
         } else {
             let target = format!("{path}?uploads");
@@ -182,33 +223,46 @@ impl Extraction {
         succeed(answer).map(|_| true)
     }
 
-    /// Whether the object that has answered a HEAD with these headers is the saved one. If only its
-    /// bytes are, `--overwrite` gives it the rest by copying it onto itself.
+    /// Whether the object that has answered a HEAD with these headers is the saved one.
     fn is_there(&self, path: &str, found: &HeaderMap, object: &Object) -> Result<bool, Failed> {
         let value = |name: &str| found.get(name).map_or(&[][..], |value| value.as_bytes());
-        let etag = String::from_utf8_lossy(value("etag")).into_owned();
-        let has_bytes = value("content-length") == object.size().to_string().as_bytes()
+        let (saved, etag) = (&object.attributes, String::from_utf8_lossy(value("etag")));
+        // The route replaces three headers, and that of an earlier version does not show them.
+        let shows_all = found.contains_key(format!("{STORED_PREFIX}content-type"));
+        let has_header = |name: &&str| {
+            let default = if *name == "content-type" { "binary/octet-stream" } else { "" };
+            let saved = saved.headers.iter().find(|it| it.0 == *name).map_or(default, |it| &it.1);
+            match *name {
+                "cache-control" | "content-disposition" | "content-type" if shows_all => {
+                    value(&format!("{STORED_PREFIX}{name}")) == saved.as_bytes()
+                }
+                "cache-control" | "content-disposition" | "content-type" => {
+                    !self.request.overwrites
+                }
+                _ => value(name) == saved.as_bytes(),
+            }
+        };
+        let has_metadata = |(key, saved): &(String, String)| {
+            let own = value(&format!("x-amz-meta-{key}"));
+            own == saved.as_bytes() || decoded(own) == saved.as_bytes()
+        };
+        let count = found.keys().filter(|name| name.as_str().starts_with("x-amz-meta-")).count();
+        Ok(value("content-length") == object.size().to_string().as_bytes()
+            && STORED.iter().all(has_header)
+            && count == saved.metadata.len()
+            && saved.metadata.iter().all(has_metadata)
             && (etag.trim_matches('"') == object.etag
-                || etag.trim_matches('"') == self.etag(object)?);
-        if !has_bytes || !self.request.overwrites {
-            let saved = &object.attributes.metadata;
-            let count =
-                found.keys().filter(|name| name.as_str().starts_with("x-amz-meta-")).count();
-            return Ok(has_bytes
-                && count == saved.len()
-                && saved
-                    .iter()
-                    .all(|(key, it)| value(&format!("x-amz-meta-{key}")) == it.as_bytes()));
-        }
-        let copy = [
-            ("x-amz-copy-source", path),
-            ("x-amz-copy-source-if-match", &etag),
-            ("x-amz-metadata-directive", "REPLACE"),
-            ("x-amz-tagging-directive", "REPLACE"),
-        ];
-        let mut headers = headers_of(object);
-        headers.extend(copy.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        Ok(succeed(self.send(Verb::PUT, path, &headers, Bytes::new())?).is_ok())
+                || etag.trim_matches('"') == self.etag(object)?)
+            && (saved.tags.is_empty() && value("x-amz-tagging-count").is_empty()
+                || self.has_tags(path, object)?))
+    }
+
+    fn has_tags(&self, path: &str, object: &Object) -> Result<bool, Failed> {
+        let answer = self.send(Verb::GET, &format!("{path}?tagging"), &[], Bytes::new())?;
+        let xml = String::from_utf8_lossy(answer.body());
+        let tag = |xml: &str| (element(xml.as_bytes(), "Key"), element(xml.as_bytes(), "Value"));
+        let own = BTreeMap::from_iter(xml.split("<Tag>").skip(1).map(tag));
+        Ok(answer.status().is_success() && own == object.attributes.tags.iter().cloned().collect())
     }
 
     /// The ETag that an upload gives an object.
@@ -299,5 +353,16 @@ fn succeed(answer: http::Response<Bytes>) -> Result<http::Response<Bytes>, Faile
 fn element(xml: &[u8], name: &str) -> String {
     let xml = String::from_utf8_lossy(xml);
     let rest = xml.split_once(&format!("<{name}>")).map_or("", |(_, rest)| rest);
-    rest.split('<').next().unwrap_or_default().to_owned()
+    unescape(rest.split('<').next().unwrap_or_default())
+}
+
+fn unescape(xml: &str) -> String {
+    quick_xml::escape::unescape(xml).map_or(xml.to_owned(), |text| text.into_owned())
+}
+
+/// The bytes of a header's value. S3 sends metadata that is not ASCII as the words of RFC 2047.
+fn decoded(value: &[u8]) -> Vec<u8> {
+    let word = |it: &str| base64::decode(it.strip_prefix("=?UTF-8?B?")?.strip_suffix("?=")?);
+    let words: Option<Vec<_>> = String::from_utf8_lossy(value).split(' ').map(word).collect();
+    words.map_or(value.to_vec(), |words| words.concat())
 }

@@ -24,7 +24,7 @@ mod buckets;
 pub mod connection;
 mod forms;
 mod front;
-mod headers;
+pub mod headers;
 mod links;
 mod lists;
 mod locks;

@@ -3,12 +3,14 @@
 //! The saved versions are registered in their order. A schema that the registry has ever had keeps
 //! its id, so the records that name it stay readable. Meanwhile the subject has the level `NONE`. So
 //! one with that level and the first of the saved versions is what an interrupted restore has left.
+//! A subject that is replaced keeps such first versions too, since others may refer to them.
 
 use super::rows::{BUCKET, Reference, SUBJECTS, Stored, Subject, decode, schema_key};
 use base::Bytes;
 use kit::cli::report::{Exit, Failed, say};
 use kit::cli::{Response, escape};
 use kit::extract::{Kind, Method, Reader, Request};
+use kit::restore::UNFINISHED;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,10 +23,12 @@ struct Extraction {
     request: Request,
     /// Those of all schemas, and those of the subject.
     rows: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Whether the same command was interrupted before.
+    is_continued: bool,
 }
 
 fn begin(request: Request) -> Result<Method, Failed> {
-    let extraction = Extraction { request, rows: BTreeMap::new() };
+    let extraction = Extraction { request, rows: BTreeMap::new(), is_continued: false };
     if !extraction.request.overwrites && extraction.exists()? && !extraction.is_unchecked()? {
         return Err(extraction.request.taken("subject"));
     }
@@ -33,6 +37,7 @@ fn begin(request: Request) -> Result<Method, Failed> {
 
 impl Reader for Extraction {
     fn row(&mut self, key: &[u8], value: Bytes) -> Result<(), Failed> {
+        self.is_continued |= key == UNFINISHED.as_bytes() && value.is_empty();
         if key.starts_with(b"i/") || key.get(2..) == Some(self.request.name.as_bytes()) {
             self.rows.insert(key.to_vec(), value.to_vec());
         }
@@ -53,11 +58,13 @@ impl Reader for Extraction {
                 }
             }
         }
-        if self.exists()? && !self.is_begun(&subject)? {
-            if !self.request.overwrites {
+        if self.exists()? {
+            let others = self.other_versions(&subject)?;
+            let is_begun = self.is_continued && others.is_empty() && self.is_unchecked()?;
+            if !is_begun && !self.request.overwrites {
                 return Err(self.request.taken("subject"));
             }
-            self.send("DELETE", "subjects", "", None)?.json()?;
+            self.delete(&others)?;
         }
         // The versions may have been registered under other levels than today's.
         self.send("PUT", "config", "", Some(json!({"compatibility": "NONE"})))?.json()?;
@@ -157,20 +164,43 @@ impl Extraction {
         Ok(level.is_ok_and(|level| level["compatibilityLevel"] == "NONE"))
     }
 
-    /// Whether it is unchecked, and has nothing but the first versions of a saved subject.
-    fn is_begun(&self, subject: &Subject) -> Result<bool, Failed> {
+    /// The numbers of the cluster's versions, from the first one on that is not the saved one.
+    fn other_versions(&self, subject: &Subject) -> Result<Vec<Value>, Failed> {
         let own = self.send("GET", "subjects", "/versions", None)?.json()?;
-        let (own, mut saved) =
-            (own.as_array().cloned().unwrap_or_default(), subject.visible(false));
-        for number in own {
-            let Some(version) = saved.next() else { return Ok(false) };
-            let body = self.schema(schema_key(version.id))?;
-            let found = self.send("POST", "subjects", "", Some(body))?.json();
-            if !found.is_ok_and(|found| found["version"] == number) {
-                return Ok(false);
+        let (mut own, mut same) = (own.as_array().cloned().unwrap_or_default(), 0);
+        for (number, version) in own.iter().zip(subject.visible(false)) {
+            let body = match self.schema(schema_key(version.id)) {
+                Err(failed) if failed.exit == Exit::Conflict => break,
+                body => body?,
+            };
+            let found = self.send("POST", "subjects", "", Some(body))?;
+            if (400..500).contains(&found.status) || found.json()?["version"] != *number {
+                break;
+            }
+            same += 1;
+        }
+        Ok(own.split_off(same))
+    }
+
+    /// Deletes these versions, or none if another subject refers to one.
+    fn delete(&self, numbers: &[Value]) -> Result<(), Failed> {
+        for number in numbers {
+            let name = &self.request.new_name;
+            let users = self.versions(name, &format!("/{number}/referencedby"))?;
+            for id in users.as_array().into_iter().flatten() {
+                let target = format!("/schemas/ids/{id}/subjects");
+                let subjects = self.request.cluster.json("GET", &target, None, Duration::ZERO)?;
+                if subjects.json()? != json!([name]) {
+                    let what = format!("the schema {id} refers to version {number} of {name}");
+                    return Err(Failed::new(Exit::Conflict, what)
+                        .help("delete it first, or choose another name with --as"));
+                }
             }
         }
-        self.is_unchecked()
+        for number in numbers.iter().rev() {
+            self.send("DELETE", "subjects", &format!("/versions/{number}"), None)?.json()?;
+        }
+        Ok(())
     }
 
     fn saved<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, Failed> {
