@@ -15,8 +15,8 @@ use super::store::{Archive, State};
 use super::tracker::{ALL_SHARDS, Changes, Tracker};
 use crate::backup::cut::Cut;
 use crate::backup::file::{Bucket, Key, Part, TOMBSTONE};
+use crate::backup::mirror::Mirror;
 use crate::backup::snapshot_read::Shard;
-use crate::backup::tree::Mirror;
 use crate::backup::{Hooks, buckets, hooks, keys, now_ms};
 use base::Bytes;
 use base::checksum::hash64;
@@ -127,8 +127,9 @@ impl<'a> Archiver<'a> {
         let (earlier, cursors) = locked(&self.tracker).take()?;
         self.note(earlier);
         let mut cut = Cut::open(options, hooks, self.tree.as_mut())?;
+        cut.complete((options, hooks), self.tree.as_mut(), *with_users)?;
         cut.began_ms = began_ms;
-        cut.complete(hooks, self.tree.as_mut(), *with_users)?;
+        self.tree.iter_mut().for_each(Mirror::rest);
         let mut shards = BTreeMap::<u32, Vec<Shard>>::new();
         for (shard, database) in keys::shards(&cut.snapshot, &cut.buckets) {
             shards.entry(database.into()).or_default().push(shard);
@@ -151,7 +152,7 @@ impl<'a> Archiver<'a> {
         progress.clear();
         copied?;
         let (older, pause_ms, bases) = (self.older(&cut), cut.pause_ms, self.based.len());
-        let oldest_ms = older.iter().map(|(_, time_ms)| *time_ms).min().unwrap_or(began_ms);
+        let oldest_ms = older.iter().map(|(_, time_ms)| *time_ms).fold(began_ms, u64::min);
         let point = if self.is_unchanged(&cut) {
             self.draft = self.head.catalog.clone();
             self.packs.restart(self.head.point.number + 1);
@@ -168,14 +169,14 @@ impl<'a> Archiver<'a> {
         self.settings.archive.find_missing(&self.head.point, &self.draft, is_thorough)
     }
 
-    /// What was last read before a cut began, and when.
+    /// What may lack changes that belong to a cut, and since when.
     fn older(&self, cut: &Cut) -> Vec<(String, u64)> {
         let resting = |Bucket { number, name, .. }: &Bucket| {
             Some((format!("the leaderless bucket {name}"), self.resting.get(number)?.0))
         };
-        let acls = self.tree.iter().map(|tree| ("the znodes' ACLs".to_owned(), tree.acls_ms));
-        let all = cut.buckets.iter().filter_map(resting).chain(acls);
-        all.filter(|(_, time_ms)| *time_ms < cut.began_ms).collect()
+        let buckets = cut.buckets.iter().filter_map(resting).filter(|it| it.1 < cut.began_ms);
+        let acls_ms = self.tree.as_ref().and_then(Mirror::acls_lacking_since);
+        buckets.chain(acls_ms.map(|time_ms| ("the znodes' ACLs".to_owned(), time_ms))).collect()
     }
 
     /// Returns the size of the point's file, or `None` if another archiver was first.
@@ -397,9 +398,19 @@ impl<'a> Archiver<'a> {
             && self.based.is_empty()
             && cut.began_ms < last.ended_ms + IDLE_MS
             && cut.buckets == last.buckets
+            && self.flags() == last.flags
+            && last.newer.iter().all(|what| cut.newer.contains(what))
             && catalog::difference(&self.head.catalog, &self.draft)
                 .iter()
                 .all(|it| is_of_noise(&it.0))
+    }
+
+    /// The flags that leave something out.
+    fn flags(&self) -> Vec<String> {
+        let tree = self.tree.is_none().then_some("without-tree");
+        let users = (!self.settings.with_users).then_some("without-users");
+        let all = self.settings.hooks.set_flags().into_iter().chain(tree).chain(users);
+        all.map(str::to_owned).collect()
     }
 
     fn point(&self, cut: &Cut, cursors: Cursors, older: Vec<(String, u64)>) -> Point {
@@ -429,6 +440,8 @@ impl<'a> Archiver<'a> {
             buckets: cut.buckets.clone(),
             cursors,
             older,
+            newer: cut.newer.clone(),
+            flags: self.flags(),
             changes: catalog::difference(if is_checkpoint { &none } else { catalog }, &self.draft),
         }
     }

@@ -44,6 +44,11 @@ impl Secret {
         }
         Ok(Secret(bytes.trim_ascii_end().to_vec()))
     }
+
+    /// Whether its file was mostly white space, which is no part of the key.
+    pub fn is_weak(&self) -> bool {
+        self.0.len() < SECRET_BYTES_MIN / 2
+    }
 }
 
 impl Framer {

@@ -49,7 +49,8 @@ pub fn list(args: &List, hooks: &Hooks, log: &TransactionLog) -> Done {
             let line = json!({
                 "point": number, "began": show_time(point.began_ms), "time": time,
                 "written_bytes": written, "bytes": point.stored_bytes,
-                "older": serde_json::Map::from_iter(older),
+                "older": serde_json::Map::from_iter(older), "newer": point.newer,
+                "flags": point.flags,
             });
             put_line(&line.to_string())?;
         }
@@ -70,7 +71,7 @@ fn show(State { point, catalog, .. }: &State, hooks: &Hooks) -> Done {
         "point {number} of {}, cluster {cluster}, version {version}",
         show_time(point.ended_ms)
     ))?;
-    point.warn_of_older();
+    point.warn();
     let mut sizes = BTreeMap::<String, u64>::new();
     for (name, stream) in catalog.iter().filter(|(_, stream)| stream.stored_bytes() > 0) {
         let label = match name {
@@ -129,7 +130,13 @@ pub fn verify(args: &Verify, hooks: &Hooks) -> Done {
     let archive = &Archive::new(&args.location)?;
     let numbers = archive.some_numbers()?;
     let last = numbers[numbers.len() - 1];
-    let first = numbers[0].max(archive.first_kept()).min(last);
+    let expected = archive.first_kept().max(1);
+    let first = numbers[0].max(expected).min(last);
+    // An earlier version, or one whose location was full, has pruned without a record.
+    if expected < first {
+        let gone = first - 1;
+        say(&format!("warning: points {expected} to {gone} are gone, and no pruning is recorded"));
+    }
     let ((checked, flawed, damages), progress) =
         (Default::default(), Progress::new("checked", None).of("point"));
     let mut verifier = Verifier { archive, hooks, checked, flawed, damages, progress };

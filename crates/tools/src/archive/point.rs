@@ -48,6 +48,10 @@ pub struct Point {
     pub changes: Vec<(Name, Change)>,
     /// What was not read again for this point, each with the time that stands in for `began_ms`.
     pub older: Vec<(String, u64)>,
+    /// What was read after the snapshot, and may have a write without those before it.
+    pub newer: Vec<String>,
+    /// The archiver's flags that have left something out, such as `without-files`.
+    pub flags: Vec<String>,
 }
 
 pub fn file_name(number: u64) -> String {
@@ -65,8 +69,14 @@ impl Point {
         self.checkpoint == self.number
     }
 
-    /// Names what it has only as of an earlier time.
-    pub fn warn_of_older(&self) {
+    /// Names what it lacks, or has as of another time than its snapshot.
+    pub fn warn(&self) {
+        for flag in &self.flags {
+            say(&format!("warning: the point was made with --{flag}"));
+        }
+        for what in &self.newer {
+            say(&format!("warning: the point may have changes of {what} that came after the rest"));
+        }
         for (what, time_ms) in &self.older {
             let time = show_time(*time_ms);
             say(&format!("warning: the point may lack the changes of {what} since {time}"));
@@ -123,6 +133,10 @@ impl Point {
             text(&mut out, what);
             out.varint(*time_ms);
         }
+        for texts in [&self.newer, &self.flags] {
+            out.varint(texts.len() as u64);
+            texts.iter().for_each(|it| text(&mut out, it));
+        }
         out.finish()
     }
 
@@ -151,6 +165,8 @@ impl Point {
                 0 => Vec::new(),
                 _ => many(from, |from| Ok((read_text(from)?, from.varint()?)))?,
             },
+            newer: if from.left() == 0 { Vec::new() } else { many(from, read_text)? },
+            flags: if from.left() == 0 { Vec::new() } else { many(from, read_text)? },
             ..Point::default()
         })
     }

@@ -80,7 +80,7 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode, log: &Trans
     let has_users = state.catalog.keys().any(|name| matches!(name, Name::Part { kind: USERS, .. }));
     let mut source = PointSource::new(&archive, &state, hooks);
     (source.stopped_at, source.journal) = (stopped_at.unwrap_or_default(), Some(journal));
-    let contents = Contents { buckets, has_users, size: size(&state) };
+    let contents = Contents { buckets, has_users, size: size(&state), is_temporary: false };
     target.load(&mut source, &contents, comparison.finish())?;
     Saved::except(source.left_out).whole()
 }
@@ -118,7 +118,7 @@ fn restore_one(
 
 fn announce(verb: &str, State { point, .. }: &State) -> Done {
     put(&format!("{verb} point {} of {}", point.number, show_time(point.ended_ms)))?;
-    point.warn_of_older();
+    point.warn();
     Ok(())
 }
 

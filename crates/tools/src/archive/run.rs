@@ -4,14 +4,15 @@
 //! The cluster keeps nothing for it meanwhile.
 
 use super::archiver::{Archiver, Prepared, Settings};
-use super::frames::is_damage;
+use super::frames::{Secret, is_damage};
 use super::lease::{self, Lease};
 use super::locked;
 use super::metrics::{self, Metrics};
 use super::point::Point;
 use super::store::{Archive, State};
 use super::{Run, show_time};
-use crate::backup::tree::{Access, Mirror, upgrade};
+use crate::backup::mirror::Mirror;
+use crate::backup::tree::{Access, upgrade};
 use crate::backup::{Hooks, buckets, cluster_id, now_ms, transact};
 use client::{Client, Command};
 use cmdline::Done;
@@ -53,6 +54,10 @@ struct Runner<'a> {
 /// Runs until it is told to stop.
 pub fn run(args: &Run, hooks: &Hooks) -> Done {
     let (archive, options) = (Archive::new(&args.location)?, args.connect.options()?);
+    if archive.secret.as_ref().is_some_and(Secret::is_weak) {
+        return Err(Failed::new(Exit::Usage, "the key file has little else than white space")
+            .help("make one: openssl rand -hex 32 > FILE"));
+    }
     let mut client = Client::new(options.clone());
     let cluster = cluster_id(&mut client)?;
     if buckets::system(&mut client)?.is_none() {

@@ -185,7 +185,13 @@ impl Archive {
     pub fn prune(&self, time_ms: u64) -> Result<usize, Failed> {
         let numbers = self.numbers()?;
         let Some(oldest) = self.search(numbers.clone(), time_ms)? else { return Ok(0) };
-        let State { point, catalog, .. } = self.state(oldest.checkpoint)?;
+        let State { point, catalog, .. } = match self.state(oldest.checkpoint) {
+            Err(failed) if is_damage(&failed) => {
+                say(&format!("warning: {}; pruning waits for a later checkpoint", failed.what));
+                return Ok(0);
+            }
+            state => state?,
+        };
         // Newest first, so that those which an interruption leaves can still be restored.
         let points = numbers.into_iter().rev().filter(|number| *number < point.number);
         let mut names = Vec::from_iter(points.map(point::file_name));

@@ -91,8 +91,9 @@ fn a_directory_never_replaces_a_file_with_or_without_hard_links() {
 }
 
 #[test]
-fn a_point_says_what_it_has_only_as_of_an_earlier_time() {
+fn a_point_says_what_it_has_as_of_another_time() {
     let older = vec![("the leaderless bucket carts".to_owned(), 5)];
-    let point = Point { number: 1, id: 7, began_ms: 9, older, ..Point::default() };
+    let newer = vec!["the tree".to_owned()];
+    let point = Point { number: 1, id: 7, began_ms: 9, older, newer, ..Point::default() };
     assert_eq!(Point::of_file(1, &point.to_file(None).into(), None).unwrap(), point);
 }

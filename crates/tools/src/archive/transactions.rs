@@ -72,7 +72,7 @@ pub fn list(
     let first = archive.try_find(since_ms)?.as_ref().map(last).transpose()?.unwrap_or(0) + 1;
     let (numbers, text, mut count) = (first..last(state)? + 1, plain(text), 0);
     let mut show = |number: u64, time_ms: u64, summary: String| {
-        if time_ms < since_ms || !plain(&summary).contains(&text) {
+        if time_ms < since_ms || !mentions(&plain(&summary), &text) {
             return Ok(());
         }
         count += 1;
@@ -82,6 +82,17 @@ pub fn list(
     let [since, until] = [since_ms, state.point.ended_ms].map(show_time);
     say(&format!("{count} transactions from {since} to {until}; --since and --time choose others"));
     Ok(())
+}
+
+/// A statement may name the table `shop.orders` without its database, or drop all of that.
+fn mentions(summary: &str, text: &str) -> bool {
+    let words = Vec::from_iter(summary.split([' ', ';', ',', '(']).filter(|it| !it.is_empty()));
+    summary.contains(text)
+        || text.split_once('.').is_some_and(|(database, table)| {
+            let drops = |kind| words.windows(2).any(|pair| pair == ["drop", kind]);
+            words.starts_with(&["use", database]) && words[2..].contains(&table)
+                || (drops("database") || drops("schema")) && words.last() == Some(&database)
+        })
 }
 
 /// A text as it is searched. Statements have their names in backticks or without.
@@ -209,5 +220,17 @@ fn scan(
             return Ok(());
         };
         open.extend(merge.next()?.map(|key| (key, merge)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_is_found_in_statements_that_do_not_name_it_in_full() {
+        let found = ["use shop; drop table orders", "drop database if exists shop"];
+        assert!(found.iter().all(|summary| mentions(summary, "shop.orders")));
+        assert!(!mentions("use other; drop table orders", "shop.orders"));
     }
 }

@@ -2,12 +2,12 @@
 //!
 //! The cluster was empty when the restore began, so a key that exists is a client's. Each write is
 //! conditional, and travels in the same pipeline as an unconditional one would. A write whose answer
-//! was lost is sent again and then finds its own key, so a refused write is followed by a comparison.
+//! was lost may be sent again and find its own key, so a refused write is followed by a comparison.
 
 use super::file::{DUMP, Key, STRING};
 use super::keys::{self, RESTARTS_MAX, client_of};
 use super::remainder::Remainder;
-use super::{Writing, leaderless};
+use super::{Writing, leaderless, once};
 use crate::redis::ordered::{Complaints, Ordered};
 use crate::redis::pieces::{Words, of_whole};
 use axum::http::{HeaderValue, Request, Response, header};
@@ -56,15 +56,17 @@ pub fn load(writing: &mut Writing, database: u32, rows: Vec<Key>) -> Result<Vec<
         for (row, answer) in rows.into_iter().zip(found) {
             match answer.map_err(Failed::call)?.integer() {
                 Some(0) => absent.push(row),
+                _ if leaderless::has_value(client, &row)? => {}
                 _ => taken.push(row.key),
             }
         }
         taken.extend(leaderless::load(client, absent)?);
         return Ok(taken);
     }
-    let commands: Vec<Command> = rows.iter().map(create).collect::<Result<_, _>>()?;
-    let mut refused = Vec::new();
-    for (row, answer) in rows.into_iter().zip(client.pipeline(&commands)) {
+    let writes = rows.chunks(1).map(|one| Ok((create(&one[0])?, one)));
+    let answers = once::send(writing, database, writes.collect::<Result<_, Failed>>()?)?;
+    let (client, mut refused) = (client_of(writing, database)?, Vec::new());
+    for (row, answer) in rows.into_iter().zip(answers) {
         match answer {
             Ok(Value::Null) => refused.push(row),
             Err(Error::Refused { code, .. }) if code == "BUSYKEY" => refused.push(row),
@@ -100,7 +102,7 @@ fn create(row: &Key) -> Result<Command, Failed> {
 
 /// Whether an answer to `DUMP` is what is left of the row's value after expiry. The cluster refuses
 /// to dump a huge value.
-fn has_value(row: &Key, dump: Result<Value, Error>) -> Result<bool, Failed> {
+pub fn has_value(row: &Key, dump: Result<Value, Error>) -> Result<bool, Failed> {
     let own = match dump {
         Err(Error::Refused { .. }) => return Ok(false),
         dump => dump.map_err(Failed::call)?.bytes().map(Bytes::copy_from_slice),

@@ -2,8 +2,7 @@
 //! command for each.
 
 use super::file::{Key, STRING};
-use super::keys::client_of;
-use super::{Writing, buckets};
+use super::{Writing, buckets, once};
 use client::{Command, Error, Value};
 use kit::cli::report::Failed;
 
@@ -32,8 +31,8 @@ pub fn load(
         let verb = Command::repeatable([if replaces { "MSET" } else { "MSETNX" }]);
         batch.iter().fold(verb, |command, row| command.word(&row.key).word(&row.value))
     };
-    let commands = Vec::from_iter(plain.chunks(KEYS_MAX).map(command));
-    let answers = client_of(writing, database)?.pipeline(&commands);
+    let writes = plain.chunks(KEYS_MAX).map(|batch| (command(batch), batch));
+    let answers = once::send(writing, database, writes.collect())?;
     for (batch, answer) in plain.chunks(KEYS_MAX).zip(answers) {
         match answer {
             Ok(Value::Integer(0)) | Err(Error::Refused { .. } | Error::Denied { .. }) => {

@@ -184,6 +184,10 @@ fn check_kind(known: &Bucket, Bucket { name, kind, .. }: &Bucket) -> Result<(), 
 pub fn make(client: &mut Client, bucket: &Bucket) -> Result<(), Failed> {
     let Bucket { number, name, kind, settings } = bucket;
     if let Some(known) = existing(client, bucket)? {
+        if known.number != *number && *number != 0 && !bucket.is_system() {
+            let own = known.number;
+            say(&format!("warning: bucket {name} had the number {number}, and has {own} here"));
+        }
         return check_kind(&known, bucket);
     }
     let wanted: &[&str] = match &kind[..] {

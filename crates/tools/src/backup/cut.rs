@@ -7,19 +7,22 @@
 
 use super::file::{Bucket, Part};
 use super::hooks::Hooks;
+use super::mirror::Mirror;
 use super::snapshot_read::SnapshotRead;
-use super::tree::Mirror;
 use super::{buckets, functions, ids, now_ms, users};
 use client::{Client, Options};
 use cmdline::remote::Remote;
 use kit::backup::{Backup, Producer, Row, Saver, Snapshot};
 use kit::cli::report::{Failed, say};
 use kit::handle::db::log::LogId;
+use std::cell::Cell;
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
 /// How long the tree may stay paused, in each attempt.
 const TREE_PAUSES_MS: [u64; 3] = [500, 1_000, 2_000];
+/// How many snapshots are taken while an access list or the end of a log is in doubt.
+const DOUBTS_MAX: usize = 4;
 
 /// A cut whose keys and blocks are still to be copied.
 pub struct Cut {
@@ -41,6 +44,8 @@ pub struct Cut {
     pub ended_ms: u64,
     /// How long the snapshot and the tree's last changes took. Writes have paused for no longer.
     pub pause_ms: u64,
+    /// What may have changes that came after the snapshot.
+    pub newer: Vec<String>,
 }
 
 impl Cut {
@@ -65,22 +70,48 @@ impl Cut {
             let warning = "warning: until all nodes are upgraded, topics may be ahead of the rest";
             WARNED.call_once(|| say(warning));
         }
-        let ((buckets, parts), ended_ms) = (Default::default(), now_ms());
+        let ((buckets, parts, newer), ended_ms) = (Default::default(), now_ms());
         let pause_ms = pause.as_millis() as u64;
-        Ok(Cut { snapshot, client, cluster, buckets, savers, parts, began_ms, ended_ms, pause_ms })
+        Ok(Cut {
+            snapshot,
+            client,
+            cluster,
+            buckets,
+            savers,
+            parts,
+            began_ms,
+            ended_ms,
+            pause_ms,
+            newer,
+        })
     }
 
-    /// Notes where all the rest stands.
+    /// Notes where all the rest stands. It takes another snapshot if that may resolve a doubt.
     pub fn complete(
         &mut self,
-        hooks: &Hooks,
-        tree: Option<&mut Mirror>,
+        (options, hooks): (&Options, &Hooks),
+        mut tree: Option<&mut Mirror>,
         with_users: bool,
     ) -> Result<(), Failed> {
-        let Cut { snapshot, client, cluster, savers, .. } = self;
-        let mut rows = SystemRows { snapshot, client, hooks, buckets: None };
-        savers.iter_mut().try_for_each(|(_, saver)| saver.cut(cluster, &mut rows))?;
-        self.buckets = rows.buckets()?.clone();
+        for attempt in 1.. {
+            let has_ends = self.cut_services(hooks)?;
+            let confirmed = tree.as_deref_mut().map(Mirror::confirm).transpose()?;
+            let is_late = tree.as_ref().is_some_and(|tree| tree.is_ahead());
+            // A node that has not yet heard of a new log opens a snapshot without it.
+            let lacks_new_log = !has_ends && self.snapshot.log_ends.is_some();
+            if attempt == DOUBTS_MAX || !lacks_new_log && (is_late || confirmed != Some(false)) {
+                self.newer.extend(is_late.then(|| "the tree".to_owned()));
+                self.newer.extend((!has_ends).then(|| "topics".to_owned()));
+                if lacks_new_log {
+                    say("warning: a topic that has just been created may be ahead of the rest");
+                }
+                break;
+            }
+            self.release();
+            let pause_ms = self.pause_ms;
+            *self = Cut::open(options, hooks, tree.as_deref_mut())?;
+            self.pause_ms = self.pause_ms.max(pause_ms);
+        }
         self.parts = functions::save(&mut self.client)?;
         // Later than the snapshot, so that no key has an id that would be given out again.
         self.parts.extend(ids::save(&mut self.client)?);
@@ -88,6 +119,16 @@ impl Cut {
         self.parts.extend(if with_users { users::save(&mut self.client)? } else { None });
         self.ended_ms = now_ms();
         Ok(())
+    }
+
+    /// Returns whether the snapshot has the ends of all logs that the services need.
+    fn cut_services(&mut self, hooks: &Hooks) -> Result<bool, Failed> {
+        let Cut { snapshot, client, cluster, savers, .. } = self;
+        let (buckets, lacks_log) = Default::default();
+        let mut rows = SystemRows { snapshot, client, hooks, buckets, lacks_log };
+        savers.iter_mut().try_for_each(|(_, saver)| saver.cut(cluster, &mut rows))?;
+        self.buckets = rows.buckets()?.clone();
+        Ok(!rows.lacks_log.get())
     }
 
     /// Lets the nodes forget the snapshot.
@@ -116,7 +157,7 @@ fn snapshot_with_tree(
         let pause = pauses.next().filter(|_| tree.is_worth_a_pause());
         let (snapshot, opening) = timed(|| SnapshotRead::open_with(client, logs, pause))?;
         let pause = pause.filter(|_| snapshot.log_ends.is_some());
-        let (began, followed) = (Instant::now(), tree.follow());
+        let (began, followed) = (Instant::now(), tree.follow_snapshot());
         tree.is_late = pause.is_none() || !snapshot.resume_tree(client);
         let reading = pause.map_or(Duration::ZERO, |_| began.elapsed());
         paused += opening + reading;
@@ -143,6 +184,8 @@ struct SystemRows<'a> {
     hooks: &'a Hooks,
     /// They are listed late, so that the services can read their ends first.
     buckets: Option<Vec<Bucket>>,
+    /// Whether a service has asked for the end of a log that the snapshot lacks.
+    lacks_log: Cell<bool>,
 }
 
 impl SystemRows<'_> {
@@ -191,7 +234,9 @@ impl Snapshot for SystemRows<'_> {
     }
 
     fn log_end(&self, log: LogId) -> Option<u64> {
-        self.snapshot.log_ends.as_ref()?.get(&log).copied()
+        let end = self.snapshot.log_ends.as_ref().and_then(|ends| ends.get(&log)).copied();
+        self.lacks_log.set(self.lacks_log.get() || end.is_none());
+        end
     }
 
     fn producers(&mut self) -> Result<Vec<Producer>, Failed> {

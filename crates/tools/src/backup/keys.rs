@@ -3,7 +3,7 @@
 use super::buckets::selected;
 use super::file::{Bucket, DUMP, Key, STRING, UNREADABLE, VERSIONS, count_keys};
 use super::snapshot_read::{Shard, SnapshotRead};
-use super::{Writing, written};
+use super::{Writing, once, written};
 use crate::redis::ordered::{Complaints, Ordered};
 use crate::redis::pieces::of_whole;
 use base::Bytes;
@@ -218,8 +218,8 @@ pub(crate) fn load(writing: &mut Writing, database: u32, keys: Vec<Key>) -> Resu
             Err(_) => load_pieces(client_of(writing, database)?, key)?,
         }
     }
-    let commands: Vec<Command> = keys.into_iter().map(store).collect::<Result<_, _>>()?;
-    for result in client_of(writing, database)?.pipeline(&commands) {
+    let writes = keys.chunks(1).map(|one| Ok((store(one[0].clone())?, one)));
+    for result in once::send(writing, database, writes.collect::<Result<_, Failed>>()?)? {
         result.map_err(Failed::call)?;
     }
     Ok(())

@@ -12,25 +12,15 @@ use client::{Client, Command, Error, Value};
 use kit::cli::report::Failed;
 use protocols::versions::Versions;
 use state::leaderless::Holds;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Stores keys that did not exist a moment ago. Returns those to which clients have written.
 pub fn load(client: &mut Client, rows: Vec<Key>) -> Result<Vec<Bytes>, Failed> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let (mut saved, mut commands) = (Vec::new(), Vec::new());
     for row in rows {
-        let holds = match (row.kind, Versions::decode(row.value.clone())) {
-            (STRING, _) => Holds::Texts(vec![(row.value.clone(), row.ends_at_ms)]),
-            (VERSIONS, Ok(versions)) => Holds::of(&versions, now.as_millis() as u64),
+        let Some(holds) = holds(&row) else {
             // The cluster or `store` says what is wrong with it.
-            _ => {
-                client.call(&keys::store(row)?).map_err(Failed::call)?;
-                continue;
-            }
-        };
-        let holds = match holds {
-            Holds::Number(sum, end) => Holds::Texts(vec![(sum.to_string().into(), end)]),
-            other => other,
+            client.call(&keys::store(row)?).map_err(Failed::call)?;
+            continue;
         };
         if let Some(command) = first_write(&row.key, &holds) {
             commands.push(command);
@@ -46,6 +36,39 @@ pub fn load(client: &mut Client, rows: Vec<Key>) -> Result<Vec<Bytes>, Failed> {
         taken.extend((!is_alone).then_some(row.key));
     }
     Ok(taken)
+}
+
+/// Whether an existing key has the saved value. Of siblings, only the newest is compared.
+pub fn has_value(client: &mut Client, row: &Key) -> Result<bool, Failed> {
+    let (verb, mut saved) = match holds(row) {
+        Some(Holds::Texts(all)) => ("GET", Vec::from_iter(all.last().map(|it| vec![it.0.clone()]))),
+        Some(Holds::Set(all)) => ("SMEMBERS", all.into_iter().map(|it| vec![it]).collect()),
+        Some(Holds::Hash(all)) => ("HGETALL", all.into_iter().map(|it| vec![it.0, it.1]).collect()),
+        _ => return Ok(false),
+    };
+    let own = match client.call(&Command::read([verb]).word(&row.key)) {
+        Err(Error::Refused { .. }) => return Ok(false),
+        own => own.map_err(Failed::call)?,
+    };
+    let own =
+        Vec::from_iter(own.items().unwrap_or(std::slice::from_ref(&own)).iter().filter_map(text));
+    let mut own = Vec::from_iter(own.chunks(saved.first().map_or(1, Vec::len)));
+    own.sort();
+    saved.sort();
+    Ok(own == saved)
+}
+
+/// What a saved key holds now, with a number as its text.
+fn holds(row: &Key) -> Option<Holds> {
+    let holds = match row.kind {
+        STRING => Holds::Texts(vec![(row.value.clone(), row.ends_at_ms)]),
+        VERSIONS => Holds::of(&Versions::decode(row.value.clone()).ok()?, super::now_ms()),
+        _ => return None,
+    };
+    Some(match holds {
+        Holds::Number(sum, end) => Holds::Texts(vec![(sum.to_string().into(), end)]),
+        other => other,
+    })
 }
 
 /// All of a set or a hash, or the oldest of a string's siblings.

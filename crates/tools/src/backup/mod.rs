@@ -20,6 +20,8 @@ pub(crate) mod journal;
 pub(crate) mod keys;
 mod leaderless;
 mod merge;
+pub(crate) mod mirror;
+mod once;
 mod only;
 mod only_keys;
 mod remainder;
@@ -31,6 +33,7 @@ pub(crate) mod snapshot_read;
 pub(crate) mod target;
 pub(crate) mod tree;
 mod tree_restore;
+mod tree_stats;
 mod users;
 
 pub(crate) use claim::transact;
@@ -209,7 +212,10 @@ pub fn run(args: &Args, hooks: &Hooks) -> Done {
         .map_err(|error| Failed::file("write", &partial.0, &error))?;
     let output = Output::begin(file, true, &head).map_err(written)?;
     let (totals, bytes, saved) = save(args, hooks, &options, output)?;
+    let folder = args.file.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
     std::fs::rename(&partial.0, &args.file)
+        // Its owner may be unable to read the folder.
+        .and_then(|()| File::open(folder).map_or(Ok(()), |folder| folder.sync_all()))
         .map_err(|error| Failed::file("write", &args.file, &error))?;
     put(&format!("{}: {}, {} bytes", args.file.display(), told(totals), bytes))?;
     saved.whole()
@@ -265,7 +271,7 @@ fn save(
     options: &Options,
     mut output: Output,
 ) -> Result<(Totals, u64, keys::Saved), Failed> {
-    let tree = args.connect.tree(options)?.map(tree::Mirror::new);
+    let tree = args.connect.tree(options)?.map(mirror::Mirror::new);
     let saved = snapshot::save(options, hooks, (tree, !args.connect.without_users), &mut output)?;
     let bytes = output.bytes();
     Ok((output.finish().map_err(written)?, bytes, saved))
@@ -305,10 +311,13 @@ pub(crate) struct Writing {
     sliced: Option<sliced::Sliced>,
     /// The large collections that an interrupted restore has begun, and this one has not reached.
     begun: std::collections::BTreeSet<base::Bytes>,
+    /// Set if clients may be using the keys, so that no write may be carried out twice.
+    in_use: Option<once::InUse>,
 }
 
 impl Writing {
     pub fn new(options: Options) -> Writing {
-        Writing { options, buckets: BTreeMap::new(), client: None, sliced: None, begun: [].into() }
+        let (buckets, client, sliced, begun, in_use) = Default::default();
+        Writing { options, buckets, client, sliced, begun, in_use }
     }
 }

@@ -5,7 +5,8 @@
 //!
 //! A journal in the cluster names the backup or point, so that a repeated command uses the same. A
 //! service finds by itself what an interrupted restore has left. For that, the first row that its
-//! [`Reader`] gets has the key [`UNFINISHED`], and the name of the backup as its value.
+//! [`Reader`] gets has the key [`UNFINISHED`], and the name of the backup as its value. If the journal
+//! has an interrupted run, the second row has the same key and no value.
 
 use super::file::{Node, Part, count_keys};
 use super::journal::{DAY, Journal};
@@ -51,6 +52,7 @@ pub struct Only {
 pub(crate) struct Attempt {
     journal: Journal,
     entry: Value,
+    is_continued: bool,
 }
 
 impl Attempt {
@@ -65,6 +67,7 @@ impl Attempt {
         let version = env!("CARGO_PKG_VERSION");
         if self.interrupted() == Some((cluster, time_ms)) && self.entry["version"] == version {
             say("continuing an interrupted restore");
+            self.is_continued = true;
             return Ok(());
         }
         self.entry = json!({"cluster": cluster, "time_ms": time_ms, "version": version});
@@ -114,7 +117,7 @@ impl Only {
     pub(crate) fn attempt(&self, options: &Options) -> Result<Attempt, Failed> {
         let key = format!("only/{}", json!([self.only, self.new_name, self.overwrite]));
         let (journal, entry) = Journal::open(options, &key, Some(DAY))?;
-        Ok(Attempt { journal, entry: entry.unwrap_or_default() })
+        Ok(Attempt { journal, entry: entry.unwrap_or_default(), is_continued: false })
     }
 
     /// Restores it from a source of this size.
@@ -151,7 +154,7 @@ impl Only {
             ("keys", _) => only_keys::restore(source, options, &request, attempt)?,
             ("tree", _) => restore_subtree(source, connect.tree(&options)?, &request)?,
             (_, Some(kind)) => match (kind.begin)(request)? {
-                Method::Read(reader) => read(&mut OfKind::new(source, kind), reader)?,
+                Method::Read(reader) => read(&mut OfKind::new(source, kind), reader, attempt)?,
                 Method::Copy(copy) => {
                     let (mut copy, mut done) = (Some(copy), String::new());
                     start_node(&mut |node| {
@@ -240,13 +243,20 @@ impl Source for OfKind<'_> {
     }
 }
 
-fn read(source: &mut dyn Source, mut reader: Box<dyn Reader>) -> Result<String, Failed> {
+fn read(
+    source: &mut dyn Source,
+    mut reader: Box<dyn Reader>,
+    attempt: &Attempt,
+) -> Result<String, Failed> {
     while let Some(part) =
         source.next(&|item| matches!(item, Item::Series(_, name) if reader.wants(name)))?
     {
         match part {
             Part::Head { cluster, unix_ms, .. } => {
                 reader.row(UNFINISHED.as_bytes(), backup_name(&cluster, unix_ms))?;
+                if attempt.is_continued {
+                    reader.row(UNFINISHED.as_bytes(), Default::default())?;
+                }
             }
             Part::Keys { keys, .. } => {
                 keys.into_iter().try_for_each(|key| reader.row(&key.key, key.value))?;
@@ -267,7 +277,8 @@ fn fill(node: &TemporaryNode, source: &mut dyn Source, hooks: &Hooks) -> Result<
     };
     let (target, comparison) =
         Target::open(options.clone(), hooks, (None, false), (Mode::Merge, Origin::File))?;
-    target.load(source, &Contents::default(), comparison.finish()).map(|()| options)
+    let contents = Contents { is_temporary: true, ..Contents::default() };
+    target.load(source, &contents, comparison.finish()).map(|()| options)
 }
 
 fn restore_subtree(

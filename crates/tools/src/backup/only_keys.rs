@@ -4,8 +4,9 @@
 //! the journal also names those that were begun since, and a continued restore
 //! [completes](super::remainder) them.
 
-use super::file::{Bucket, Key, Part, SLICE, count_keys};
-use super::keys::{DATABASES, client_of, is_large};
+use super::file::{Bucket, DUMP, Key, Part, SLICE, count_keys};
+use super::keys::{DATABASES, client_of, is_large, value_of};
+use super::once::InUse;
 use super::only::{Attempt, Staying};
 use super::target::{Item, Source};
 use super::{Writing, buckets, sliced};
@@ -15,6 +16,7 @@ use cmdline::Done;
 use kit::cli::report::{Exit, Failed, say};
 use kit::extract::Request;
 use serde_json::{Value, json};
+use state::redis::rdb;
 
 /// What has been stored.
 #[derive(Clone, Default)]
@@ -51,7 +53,8 @@ pub fn restore(
         return Err(Failed::new(Exit::Usage, what));
     }
     let (mut number, mut saved, mut target) = (database(from), None, None);
-    let (writing, overwrites) = (Writing::new(options), request.overwrites);
+    let writing = Writing { in_use: Some(InUse::default()), ..Writing::new(options) };
+    let overwrites = request.overwrites;
     let (stored, resumable, begun) = Default::default();
     let mut loader = Loader { writing, attempt, overwrites, blocks: 0, stored, resumable, begun };
     let (mut expired, now) = (0, super::now_ms());
@@ -61,12 +64,14 @@ pub fn restore(
         let next = next.inspect_err(|_| drop(target.map(|bucket| loader.save(bucket))));
         let Some(part) = next? else { break };
         match part {
-            Part::Bucket(it) if it.name == from => (number, saved) = (Some(it.number), Some(it)),
+            Part::Bucket(it) if is_named(&it, from) => {
+                (number, saved) = (Some(it.number), Some(it))
+            }
             Part::Keys { database, mut keys } if number == Some(database) => {
                 keys.retain(|key| key.key.starts_with(prefix.as_bytes()));
                 loader.blocks += u64::from(!keys.is_empty());
                 // Restoring one would only delete the key that has its name by now.
-                let ended = keys.extract_if(.., |key| key.ends_at_ms.is_some_and(|it| it <= now));
+                let ended = keys.extract_if(.., |key| has_expired(key, now));
                 expired += count_keys(&Vec::from_iter(ended));
                 for key in &mut keys {
                     key.key = [new_prefix.as_bytes(), &key.key[prefix.len()..]].concat().into();
@@ -78,7 +83,7 @@ pub fn restore(
                     Some(to) => to,
                     None => *target.insert(loader.open(saved.as_ref(), to, &keys[0].key)?),
                 };
-                loader.load(to, keys)?;
+                loader.load(to, keys).inspect_err(|_| drop(loader.save(to)))?;
             }
             _ => {}
         }
@@ -169,6 +174,22 @@ impl Loader<'_> {
     }
 }
 
+/// Whether a key has expired, or all fields of a hash have.
+fn has_expired(key: &Key, now_ms: u64) -> bool {
+    // In RDB, the types of hashes with expiring fields begin here.
+    const EXPIRING_HASH: u8 = 22;
+    let has_ended = |end_ms: Option<u64>| end_ms.is_some_and(|it| it <= now_ms);
+    has_ended(key.ends_at_ms)
+        || key.kind == DUMP
+            && key.value.first() >= Some(&EXPIRING_HASH)
+            && matches!(value_of(key), Ok(rdb::Value::ExpiringHash(all)) if all.iter().all(|it| has_ended(it.2)))
+}
+
+/// A user's bucket is also known by its number.
+fn is_named(bucket: &Bucket, name: &str) -> bool {
+    bucket.name == name || !bucket.is_system() && name.parse() == Ok(bucket.number)
+}
+
 fn database(name: &str) -> Option<u32> {
     name.parse().ok().filter(|number| *number < u32::from(DATABASES))
 }
@@ -177,7 +198,7 @@ fn database(name: &str) -> Option<u32> {
 fn open_bucket(writing: &mut Writing, saved: Option<&Bucket>, name: &str) -> Result<u32, Failed> {
     let mut client = Client::new(writing.options.clone());
     let find = |client: &mut Client| {
-        buckets::all(client).map(|all| all.into_iter().find(|bucket| bucket.name == name))
+        buckets::all(client).map(|all| all.into_iter().find(|bucket| is_named(bucket, name)))
     };
     if let (None, Some(saved)) = (database(name), saved)
         && find(&mut client)?.is_none()

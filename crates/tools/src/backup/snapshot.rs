@@ -4,7 +4,7 @@ use super::cut::Cut;
 use super::file::{Key, Output, Part, Place};
 use super::hooks::{Hooks, rows};
 use super::keys::{self, Saved, Sink};
-use super::tree::Mirror;
+use super::mirror::Mirror;
 use super::{buckets, written};
 use base::Bytes;
 use client::Options;
@@ -25,7 +25,7 @@ pub fn save(
     let mut progress = Progress::new("saved", None);
     let mut cut = loop {
         let mut cut = Cut::open(options, hooks, tree.as_mut())?;
-        let copied = cut.complete(hooks, tree.as_mut(), with_users);
+        let copied = cut.complete((options, hooks), tree.as_mut(), with_users);
         let copied = copied.and_then(|()| copy_keys(&mut cut, output, &mut progress));
         if !cut.snapshot.is_lost || !keys::restart(output, place, &mut restarts)? {
             break copied.map(|()| cut)?;

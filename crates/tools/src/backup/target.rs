@@ -57,7 +57,7 @@ pub enum Stage {
     Stored,
     /// It has stored everything, and has yet to hand the buckets back to their services.
     Finishing,
-    /// Only the users are left.
+    /// Nothing is left.
     Finished,
 }
 
@@ -101,6 +101,8 @@ pub struct Contents {
     pub has_users: bool,
     /// How many bytes its source has.
     pub size: Option<u64>,
+    /// Whether it only fills a temporary node, which is not worth a line.
+    pub is_temporary: bool,
 }
 
 /// Shows the rows of the system buckets to the comparison. They are all in the snapshot, with
@@ -251,7 +253,11 @@ impl<'a> Target<'a> {
         }
         refused.0.extend(self.begun.failures());
         self.finish(source, &users)?;
-        progress.finish();
+        if contents.is_temporary {
+            progress.clear()
+        } else {
+            progress.finish()
+        }
         refused.report()
     }
 
@@ -382,16 +388,18 @@ impl<'a> Target<'a> {
     }
 
     fn finish(mut self, source: &mut dyn Source, users: &[Bytes]) -> Done {
-        // Until here, an interrupted restore can be repeated. Users come last all the same, because
-        // they may take this user's rights away.
         source.reach(Stage::Finishing)?;
         self.claims.into_values().try_for_each(Claim::finish)?;
-        source.reach(Stage::Finished)?;
         if users.is_empty() || !self.with_users {
-            return Ok(());
+            return source.reach(Stage::Finished);
         }
         let own = self.writing.options.user.as_deref();
-        users::load(&mut self.client, users, own, self.mode == Mode::Merge)
+        users::load(&mut self.client, users, own, self.mode == Mode::Merge)?;
+        // The restored users may have taken this one's rights away.
+        if let Err(failed) = source.reach(Stage::Finished) {
+            say(&format!("warning: all is restored, but the journal stays: {}", failed.what));
+        }
+        Ok(())
     }
 }
 

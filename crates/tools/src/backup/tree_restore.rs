@@ -16,6 +16,10 @@ use std::time::{Duration, Instant};
 const ALWAYS: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"];
 /// How often the expired nodes above a node are created again.
 const RECREATIONS_MAX: usize = 10;
+/// ZooKeeper's codes for the other refusals that concern only one node.
+pub(super) const BELOW_EPHEMERAL: i32 = -108;
+const INVALID_ACL: i32 = -114;
+pub(super) const OVER_QUOTA: i32 = -125;
 const USER: &str = "underpin-restore";
 
 /// What a restore has left out.
@@ -23,7 +27,7 @@ const USER: &str = "underpin-restore";
 pub struct Omitted {
     /// The nodes that keep what clients have written.
     pub taken: Vec<String>,
-    /// About the first node that the cluster's access lists have protected from it.
+    /// About the first node that the cluster has refused, for example by an access list.
     pub denied: Option<Failed>,
 }
 
@@ -104,7 +108,7 @@ impl<'a> Restore<'a> {
         self.tolerate(node, result)
     }
 
-    /// Returns `false` if a client's node stays.
+    /// Returns `false` if a client's node stays, and is yet to be compared.
     fn write(&mut self, node: &'a Node) -> Result<bool, TreeError> {
         // An empty tree may have quotas.
         let replaces = self.replaces || is_internal(node);
@@ -113,7 +117,11 @@ impl<'a> Restore<'a> {
             if self.create_with_parents(node)? {
                 return Ok(true);
             }
-            self.compare_lifetime(node)?;
+            if self.compare_lifetime(node)? == Some(Lifetime::Ephemeral) {
+                // What is written there would go with a client's session.
+                self.omitted.taken.push(node.path.clone());
+                return Ok(true);
+            }
             // Only an interrupted restore of the same nodes has given it this list.
             if !replaces
                 && is_protected(node)
@@ -172,8 +180,14 @@ impl<'a> Restore<'a> {
         node: &'a Node,
         set: impl FnOnce(&mut TreeClient) -> Result<(), TreeError>,
     ) -> Result<(), TreeError> {
-        let is_right = |acls: Vec<Acl>| acls == node.acls;
-        if !is_protected(node) || self.client.acls(&node.path).is_ok_and(is_right) {
+        let is_right = self.client.acls(&node.path).is_ok_and(|acls| acls == node.acls);
+        if !is_right && !is_protected(node) && !is_internal(node) {
+            say(&format!(
+                "warning: {} keeps its ACL, although it is open in the backup",
+                node.path
+            ));
+        }
+        if is_right || !is_protected(node) {
             return set(&mut self.client);
         }
         self.client.set_acls(&node.path, std::slice::from_ref(&self.own))?;
@@ -187,17 +201,18 @@ impl<'a> Restore<'a> {
         node.acls.iter().chain(is_protected(node).then_some(&self.own)).cloned().collect()
     }
 
-    fn compare_lifetime(&mut self, Node { path, lifetime, .. }: &Node) -> Result<(), TreeError> {
-        match self.sees_lifetimes.then(|| self.client.lifetime(path)) {
-            Some(Ok(own)) if own != *lifetime => say(&format!(
-                "warning: {path} stays {}, although it is {} in the backup",
-                describe(own),
-                describe(*lifetime)
-            )),
-            None | Some(Ok(_) | Err(TreeError::Refused(_))) => {}
-            Some(Err(error)) => return Err(error),
+    /// Returns what ends the cluster's node, if that is known.
+    fn compare_lifetime(&mut self, node: &Node) -> Result<Option<Lifetime>, TreeError> {
+        let Node { path, lifetime, .. } = node;
+        let own = match self.sees_lifetimes.then(|| self.client.lifetime(path)) {
+            None | Some(Err(TreeError::Refused(_))) => return Ok(None),
+            Some(own) => own?,
+        };
+        if own != *lifetime {
+            let (own, saved) = (describe(own), describe(*lifetime));
+            say(&format!("warning: {path} stays {own}, although it is {saved} in the backup"));
         }
-        Ok(())
+        Ok(Some(own))
     }
 
     /// It is no failure that a container or TTL node is gone. After a denial the restore goes on,
@@ -206,7 +221,11 @@ impl<'a> Restore<'a> {
         let may_be_missing = self.omitted.denied.is_some() || node.lifetime != Lifetime::Persistent;
         match result {
             Err(TreeError::Refused(code::NO_NODE)) if may_be_missing => Ok(()),
-            Err(error @ TreeError::Refused(code::NO_AUTH)) => {
+            Err(
+                error @ TreeError::Refused(
+                    code::NO_AUTH | BELOW_EPHEMERAL | INVALID_ACL | OVER_QUOTA,
+                ),
+            ) => {
                 self.omitted.denied.get_or_insert_with(|| failed(&node.path, error));
                 Ok(())
             }

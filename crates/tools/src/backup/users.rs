@@ -49,9 +49,12 @@ pub fn load(
     users.sort_by_key(|words| words[1] == own.map_or(DEFAULT, str::as_bytes));
     for words in users {
         let (name, rules) = (words[1], &words[2..]);
-        if existing.contains_key(name) && !replaces {
-            let name = name.escape_ascii();
-            say(&format!("user {name} exists and is not changed; --merge would replace it"));
+        if let Some(own) = existing.get(name).filter(|_| !replaces) {
+            // An interrupted restore may have created it.
+            if state::users::words(&Bytes::from(own.line())) != words {
+                let name = name.escape_ascii();
+                say(&format!("user {name} exists and is not changed; --merge would replace it"));
+            }
             continue;
         }
         let head = [&b"ACL"[..], b"SETUSER", name, b"reset"];

@@ -11,7 +11,7 @@ use base::{ClusterId, NodeId};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use storage::disk::make_dir;
 
@@ -46,6 +46,12 @@ impl Place {
         if kept && shared.exists() {
             let place = Place::read(path, &shared)?;
             return place.checked(nodes);
+        }
+        if !kept {
+            make_dir(&std::env::temp_dir()).map_err(|error| Failed::file("make", &path, &error))?;
+            // A restore puts all saved tables there, so it must not be a folder of somebody else.
+            let made = std::fs::DirBuilder::new().mode(0o700).create(&path);
+            made.map_err(|error| Failed::file("make", &path, &error))?;
         }
         let nodes = nodes.unwrap_or(NODES);
         let place = Place { path, kept, nodes, secret: draw_secret()? };
