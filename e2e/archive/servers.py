@@ -1,5 +1,6 @@
 """Clusters, archivers and clients for the tests of archives."""
 
+import contextlib
 import itertools
 import json
 import os
@@ -187,31 +188,42 @@ class Cluster:
 
 class Proxy(socketserver.ThreadingTCPServer):
     """Leads to a cluster's Redis port within a `with` block. It calls `hold` before it passes on
-    bytes that contain `word`."""
+    bytes that contain `word`, or with `after` before it passes on their answer. An OSError there
+    ends the connection. `change` may replace any bytes on their way."""
 
     daemon_threads = True
 
-    def __init__(self, cluster, word, hold):
+    def __init__(self, cluster, word, hold, after=False, change=bytes):
         super().__init__(("127.0.0.1", 0), None)
         self.node, self.word, self.hold = ("127.0.0.1", cluster.port("resp")), word, hold
+        self.after, self.change = after, change
         self.flags = [f"--endpoint=127.0.0.1:{self.server_address[1]}", f"--timeout={DEADLINE}s"]
-        threading.Thread(target=self.serve_forever, daemon=True).start()
+        threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
 
     def __exit__(self, *_):
         self.shutdown()
         self.server_close()
 
     def finish_request(self, client, _):
-        with socket.create_connection(self.node) as node:
-            threading.Thread(target=self.relay, args=[node, client], daemon=True).start()
-            self.relay(client, node)
+        is_asked = threading.Event()
 
-    def relay(self, source, target):
-        try:
+        def request(data):
+            if self.word in data:
+                (is_asked.set if self.after else self.hold)()
+
+        def answer(_):
+            if is_asked.is_set():
+                is_asked.clear()
+                self.hold()
+
+        with socket.create_connection(self.node) as node:
+            threading.Thread(target=self.relay, args=[node, client, answer], daemon=True).start()
+            self.relay(client, node, request)
+
+    def relay(self, source, target, look):
+        with contextlib.suppress(OSError):
             while data := source.recv(1 << 16):
-                if self.word in data:
-                    self.hold()
-                target.sendall(data)
+                look(data)
+                target.sendall(self.change(data))
+        with contextlib.suppress(OSError):
             target.shutdown(socket.SHUT_WR)
-        except OSError:
-            pass

@@ -2,11 +2,12 @@
 
 import shutil
 import tarfile
+import threading
 import urllib.request
 from pathlib import Path
 
 import sample
-from servers import FREE_BLOCKS, Background, Cluster, points, underpin, until
+from servers import DEADLINE, FREE_BLOCKS, Background, Cluster, Proxy, points, underpin, until
 
 
 def test_each_point_is_restored_and_costs_what_has_changed(tmp_path):
@@ -59,6 +60,20 @@ def test_an_archive_of_the_first_format_is_restored_and_its_damage_is_named(tmp_
         file.write_bytes(whole)
     for lost in ['the topic "events"', "of a file", "bucket", "everything"]:
         assert lost in reports
+
+
+def test_a_stored_mark_of_pruning_tells_its_gaps_from_lost_files(tmp_path):
+    # Pruning has deleted the packs of point 1, and the point's own file is back.
+    with tarfile.open(Path(__file__).with_name("pruned-1.tar.gz")) as stored:
+        stored.extractall(tmp_path, filter="data")
+    verify = ["archive", "verify", tmp_path / "archive"]
+    said = underpin(*verify)
+    assert "is whole: 1 points" in said and "warning" not in said
+    [mark] = tmp_path.glob("archive/data/pruned-000000000002-*")
+    mark.unlink()
+    assert "is missing" in underpin(*verify, code=1)
+    (tmp_path / "archive/points/000000000001").unlink()
+    assert "points 1 to 1 are gone" in underpin(*verify)
 
 
 def test_a_standby_takes_over_and_pruning_keeps_what_points_need(tmp_path):
@@ -149,6 +164,18 @@ def test_an_interrupted_restore_continues(tmp_path):
             shutil.move(tmp_path / pack.name, pack)
         sample.change(cluster)
         cluster.run("archive", "run", archive, "--once")
+        is_held = threading.Event()
+
+        def hold():
+            is_held.set()
+            raise OSError
+
+        # The second time, only the users are left.
+        with (
+            Proxy(restored, b"SETUSER", hold) as proxy,
+            Background(tmp_path / "log", *restore, *proxy.flags),
+        ):
+            assert is_held.wait(DEADLINE)
         assert "continuing with point 1 " in restored.run(*restore)
         sample.check(restored, is_changed=False)
         restored.run(*restore, code=5)

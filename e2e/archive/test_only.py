@@ -1,14 +1,15 @@
 """One thing at a time comes back into a cluster that is in use, from an archive and a file."""
 
+import hashlib
 import json
 import re
 import threading
-import time
 
 import confluent_kafka as ck
+import pymysql
 import pytest
 import sample
-from servers import Cluster, Proxy, points, underpin
+from servers import DEADLINE, Background, Cluster, Proxy, points, underpin, until
 from workload import kafka
 
 KINDS = """CREATE TABLE shop.kinds (
@@ -27,6 +28,7 @@ DOCUMENTS = r"""INSERT INTO wide.documents VALUES (1, CAST(12345678901234567890.
 TYPES = ", ".join(
     f"JSON_TYPE(JSON_EXTRACT(JSON_EXTRACT(j, '$.*'), '$[0][{n}]'))" for n in range(10)
 )
+UNKNOWN = 6
 MEMBERS = ",".join(f"'m{n}'" for n in range(64))
 
 
@@ -110,6 +112,10 @@ def test_a_copy_that_cannot_get_its_name_stays_and_is_continued(saved, change):
     restore = [*commands["file"], "--only=sql:shop.orders", "--as=late.orders", "--overwrite"]
     [copy] = re.findall("of orders in (.*)", cluster.run(*restore, code=1))
     rows = [(1, "tea"), (2, "jam")]
+    if change.startswith("DELETE"):
+        # Another run takes the copy over, so the first one could no longer publish it.
+        earlier, [copy] = copy, re.findall("of orders in (.*)", cluster.run(*restore, code=1))
+        assert earlier != copy and len(cluster.sql("SHOW TABLES FROM late")) == 2
     assert cluster.sql(f"SELECT * FROM {copy}") == rows
     cluster.sql(
         change.format(copy),
@@ -180,28 +186,26 @@ def test_a_topic_is_replaced_beside_its_producer(saved):
     assert cluster.http("POST", "/v1/topics/busy/name", {"name": "other"})[0] == 400
 
 
-def test_a_topic_that_is_being_created_is_not_ahead_of_the_snapshot(saved, tmp_path):
-    cluster, backup, calls = saved[0], tmp_path / "backup", []
-    request = ["POST", "/v1/topics", {"name": "anew", "partitions": 1}]
-    cluster.http(*request)
-    cluster.http("DELETE", "/v1/topics/anew")
-    # Under a former name, the logs follow the topic's row only after a pause.
-    creation = threading.Thread(target=cluster.http, args=request)
+def test_a_snapshot_that_lacks_a_log_is_taken_again(saved, tmp_path):
+    cluster, backup, opened = saved[0], tmp_path / "backup", []
+    cluster.run("topic", "create", "unheard", "--partitions", "1")
+    log = bytes.fromhex(json.loads(cluster.http("GET", "/v1/topics/unheard")[2])["id"])
 
     def hold():
-        calls.append(None)
-        if len(calls) == 1:
-            creation.start()
-            time.sleep(0.04)
-        elif len(calls) == 2:
-            creation.join()
+        opened.append(None)
+        if len(opened) == 1:
             cluster.redis(9).set("cause", "the cause")
-            cluster.http("POST", "/v1/topics/anew/records", {"records": [{"value": "the effect"}]})
+            records = {"records": [{"value": "the effect"}]}
+            cluster.http("POST", "/v1/topics/unheard/records", records)
 
-    with Proxy(cluster, b"UNDERPIN.MOMENT", hold) as proxy:
-        underpin("backup", backup, *proxy.flags)
-    assert cluster.values("anew") == ["the effect"]
-    assert (b"the effect" in backup.read_bytes()) == (b"the cause" in backup.read_bytes())
+    def change(data):
+        """The first answer is that of a node which has not heard of the log."""
+        return data.replace(log, bytes(16)) if len(opened) == 1 and b"name/" not in data else data
+
+    with Proxy(cluster, b"OPEN", hold, after=True, change=change) as proxy:
+        underpin("backup", backup, "--without-tree", *proxy.flags)
+    assert b"the effect" in backup.read_bytes() and b"the cause" in backup.read_bytes()
+    assert len(opened) == 2
 
 
 def test_a_record_that_follows_the_snapshot_is_not_saved_without_its_cause(saved, tmp_path):
@@ -216,7 +220,7 @@ def test_a_record_that_follows_the_snapshot_is_not_saved_without_its_cause(saved
             cluster.http("POST", "/v1/topics/later/records", records)
 
     # The tree is resumed after the snapshot, and before the topics are looked at.
-    with Proxy(cluster, b"RESUME", hold) as proxy:
+    with Proxy(cluster, b"RESUME", hold, after=True) as proxy:
         underpin("backup", backup, *proxy.flags)
     assert cluster.values("later") == ["the later record"]
     content = backup.read_bytes()
@@ -224,15 +228,154 @@ def test_a_record_that_follows_the_snapshot_is_not_saved_without_its_cause(saved
 
 
 def test_the_tree_takes_no_write_while_it_is_paused(saved):
-    keys, tree = saved[0].redis(), saved[0].tree()
-    view = keys.execute_command("UNDERPIN.MOMENT", "OPEN", "TREE", 2000)[0]
-    creation = tree.create_async("/paused")
-    time.sleep(0.2)
-    was_done = creation.ready()
-    has_paused = keys.execute_command("UNDERPIN.MOMENT", "RESUME", view)
-    assert not (was_done and has_paused)
-    assert creation.get(60) == "/paused"
-    assert keys.execute_command("UNDERPIN.MOMENT", "RESUME", view) == 0
+    keys, writer, reader = saved[0].redis(), saved[0].tree(), saved[0].tree()
+
+    def attempt():
+        """Returns false if the pause has ended too early to prove anything."""
+        view = keys.execute_command("UNDERPIN.MOMENT", "OPEN", "TREE", 2000)[0]
+        creation = writer.create_async("/paused/", sequence=True)
+        has_arrived = lambda: creation.ready() or "Outstanding: 0" not in reader.command(b"srvr")  # noqa: E731
+        until("the request", has_arrived, pause=0)
+        # These go through the same write-ahead log as the creation would.
+        for _ in range(3):
+            keys.set("barrier", 1)
+        reader.sync("/")
+        names = reader.get_children("/paused")
+        has_paused = keys.execute_command("UNDERPIN.MOMENT", "RESUME", view)
+        name = creation.get(DEADLINE).removeprefix("/paused/")
+        assert not (has_paused and name in names)
+        assert keys.execute_command("UNDERPIN.MOMENT", "RESUME", view) == 0
+        return has_paused
+
+    writer.create("/paused")
+    until("a whole pause", attempt)
+    writer.stop()
+    reader.stop()
+
+
+def test_a_referenced_table_is_replaced_without_ever_being_missing(saved):
+    cluster, commands = saved
+    restore = [*commands["file"], "--only=sql:shop.orders", "--as=kin.orders", "--overwrite"]
+    cluster.sql(
+        "CREATE DATABASE kin",
+        "USE kin",
+        "CREATE TABLE orders (id INT PRIMARY KEY, code INT UNIQUE)",
+        "CREATE TABLE parts (o INT, FOREIGN KEY (o) REFERENCES orders (id) ON DELETE CASCADE)",
+        "CREATE TABLE codes (c INT, FOREIGN KEY (c) REFERENCES orders (code))",
+        "INSERT INTO orders VALUES (1, 7)",
+        "INSERT INTO parts VALUES (1)",
+    )
+    child = cluster.sql("SHOW CREATE TABLE kin.parts")
+    # The saved table lacks a column to which another one refers.
+    assert "codes" in cluster.run(*restore, code=1)
+    assert cluster.sql("TABLE kin.orders") == [(1, 7)]
+    cluster.sql("DROP TABLE kin.codes")
+    errors, is_over = [], threading.Event()
+
+    def application():
+        with cluster.mysql() as connection:
+            while not is_over.wait(0.002):
+                for statement in ["SELECT id FROM kin.orders", "INSERT INTO kin.parts VALUES (1)"]:
+                    try:
+                        connection.query(statement)
+                    except pymysql.Error as error:
+                        errors.append(error)
+
+    (thread := threading.Thread(target=application)).start()
+    try:
+        cluster.run(*restore)
+    finally:
+        is_over.set()
+        thread.join()
+    assert not [error for error in errors if error.args[0] not in (1213, 1412)]
+    assert cluster.sql("SHOW CREATE TABLE kin.parts") == child
+    # This is what a node leaves that fails after the first RENAME.
+    aside = "_replaced_" + hashlib.sha256(b"orders").hexdigest()[:16].upper()
+    cluster.sql(f"RENAME TABLE kin.orders TO kin.{aside}")
+    cluster.sql(f"CREATE TABLE kin.orders LIKE kin.{aside}")
+    cluster.run(*restore)
+    assert cluster.sql("SHOW TABLES FROM kin") == [("orders",), ("parts",)]
+    assert cluster.sql("DELETE FROM kin.orders WHERE id = 1", "TABLE kin.parts") == []
+
+
+def test_a_database_with_stale_objects_and_other_collations(saved, tmp_path):
+    cluster, backup = saved[0], tmp_path / "backup"
+    cluster.sql(
+        "CREATE DATABASE odd COLLATE utf8mb4_bin",
+        "USE odd",
+        "CREATE FUNCTION same (x CHAR(1), y CHAR(1)) RETURNS INT DETERMINISTIC RETURN x = y",
+        "ALTER DATABASE odd COLLATE utf8mb4_general_ci",
+        "CREATE TABLE odd (t INT, gone INT)",
+        "CREATE TABLE t (id INT)",
+        "INSERT INTO odd (t) VALUES (5)",
+        "CREATE VIEW named AS SELECT odd.t FROM odd.odd",
+        "CREATE VIEW stale AS SELECT gone FROM odd",
+        "CREATE TRIGGER unused BEFORE UPDATE ON odd FOR EACH ROW SET NEW.gone = 1",
+        "ALTER TABLE odd DROP gone",
+        "CREATE EVENT daily ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1",
+        "CREATE TABLE _restoring_0123456789ABCDEF_0123456789ABCDEF (id INT)",
+    )
+    cluster.run("backup", backup)
+    cluster.sql("DROP DATABASE odd", "CREATE DATABASE even")
+    for more in [[], ["--overwrite"]]:
+        said = cluster.run("restore", backup, "--only=sql:odd", "--as=even", *more, code=5)
+        assert "the view stale" in said and "the trigger unused" in said
+        assert cluster.sql("SELECT t, even.same('a', 'A') FROM even.named") == [(5, 0)]
+    assert cluster.sql("SHOW TABLES FROM even") == [("named",), ("odd",), ("t",)]
+    assert len(cluster.sql("SHOW EVENTS FROM even")) == 1
+    assert "utf8mb4_general_ci" in cluster.sql("SHOW CREATE DATABASE even")[0][1]
+
+
+def test_an_object_that_is_equal_is_left_alone(saved, tmp_path):
+    cluster, restore = saved[0], ["restore", tmp_path / "backup", "--only"]
+    headers = {"x-amz-acl": "public-read", "x-amz-meta-n": "=?UTF-8?B?w6k=?="}
+    headers |= {"x-amz-tagging": "a=b%2Bc"}
+    cluster.s3("PUT", "site")
+    for key in ["d/x", "d/xx"]:
+        assert cluster.s3("PUT", f"site/{key}", b"saved", headers)[0] == 200
+    cluster.run("backup", restore[1])
+    cluster.run(*restore, "files:site")
+    cluster.s3("PUT", "site/d/x", b"other", headers)
+    listed = lambda: cluster.s3("GET", "site?prefix=d/xx")[2]  # noqa: E731
+    unchanged = listed()
+    cluster.run(*restore, "files:site", "--overwrite")
+    assert (cluster.s3("GET", "site/d/x")[2], listed()) == (b"saved", unchanged)
+    assert all(b"AllUsers" in cluster.s3("GET", f"site/{key}?acl")[2] for key in ["d/x", "d/xx"])
+    assert "two objects" in cluster.run(*restore, "files:site/d/x", "--as=other", code=2)
+
+
+@pytest.mark.parametrize(("bucket", "code"), [(10, 0), ("lossy", UNKNOWN)])
+def test_a_write_whose_answer_is_lost_does_not_take_back_a_clients_write(saved, bucket, code):
+    cluster, commands = saved
+    keys, calls = cluster.redis(bucket), []
+
+    def hold():
+        calls.append(None)
+        if len(calls) == 1:
+            assert keys.incr("k:3") == 4
+            raise OSError
+
+    only = ["--only=keys:spread/k:", f"--as={bucket}/k:", "--overwrite"]
+    if bucket == "lossy":
+        cluster.run("bucket", "create", bucket, "--ordered")
+    with Proxy(cluster, b"k:3\r\n", hold, after=True) as proxy:
+        said = underpin(*commands["file"], *only, *proxy.flags, code=code)
+    assert keys.get("k:3") == b"4"
+    assert ("`k:3` does not have" if code else "restored 30 keys") in said
+
+
+def test_equal_keys_of_a_leaderless_bucket_count_as_restored(saved):
+    assert "restored 1 keys" in saved[0].run(*saved[1]["file"], "--only=keys:carts", "--as=baskets")
+    assert "restored 1 keys" in saved[0].run(*saved[1]["file"], "--only=keys:carts", "--as=baskets")
+    saved[0].run(*saved[1]["file"], "--only=keys:carts", code=5)
+
+
+def test_an_ephemeral_znode_is_not_overwritten(saved):
+    cluster, commands = saved
+    tree = cluster.tree()
+    tree.create("/fleeting", b"mine", ephemeral=True)
+    said = cluster.run(*commands["file"], "--only=tree:/app", "--as=/fleeting", "--overwrite", code=5)
+    assert "below an ephemeral" in said and tree.get("/fleeting")[0] == b"mine"
     tree.stop()
 
 
@@ -291,15 +434,34 @@ def test_a_subtree_and_a_subject(restoring):
     assert tree.get(f"/old/{name}/config")[0] == b"first"
     tree.stop()
     restore("schema:a", code=5)
-    # This is what an interrupted restore leaves.
-    cluster.http("PUT", f"/config/{name}", {"compatibility": "NONE"})
-    if name == "file":
-        cluster.http("POST", "/subjects/file/versions", {"schema": sample.SCHEMA % ""})
     restore("schema:a", "--as", name)
     assert json.loads(cluster.http("GET", f"/subjects/{name}/versions")[2]) == [1]
     restore("schema:a", "--as", name, code=5)
     assert b'"id":1' in cluster.http("GET", f"/subjects/{name}/versions/latest")[2]
     assert "expected" in restore("nothing:a", code=2)
+
+
+def test_only_an_interrupted_restore_continues_with_an_unchecked_subject(saved, tmp_path):
+    cluster, commands = saved
+    restore, is_held = [*commands["file"], "--only=schema:a", "--as=begun"], threading.Event()
+
+    def hold():
+        is_held.set()
+        raise OSError
+
+    # It is killed before it has removed its journal, and the level is that of a moment earlier.
+    with Proxy(cluster, b"DEL", hold) as proxy, Background(tmp_path / "log", *restore, *proxy.flags):
+        assert is_held.wait(DEADLINE)
+    for code in [0, 5]:
+        cluster.http("PUT", "/config/begun", {"compatibility": "NONE"})
+        cluster.run(*restore, code=code)
+    # A version that is equal to the saved one stays, since others may refer to it.
+    cluster.http("POST", "/subjects/begun/versions", {"schema": '"int"'})
+    reference = {"name": "A", "subject": "begun", "version": 1}
+    body = {"schema": '{"type":"array","items":"A"}', "references": [reference]}
+    assert cluster.http("POST", "/subjects/fan/versions", body)[0] == 200
+    cluster.run(*restore, "--overwrite")
+    assert cluster.http("GET", "/subjects/begun/versions")[2] == b"[1]"
 
 
 def test_a_reference_keeps_its_meaning_when_versions_get_other_numbers(saved, tmp_path):

@@ -6,7 +6,7 @@ import struct
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from kazoo.security import make_digest_acl
+from kazoo.security import ACL, Id, make_digest_acl
 from servers import Background, Cluster, Proxy, points, underpin, until
 from workload import seconds
 
@@ -175,3 +175,58 @@ def test_a_point_says_that_a_slow_leaderless_bucket_is_older(tmp_path):
     assert not first["older"] and first["began"] <= read < first["time"]
     said = underpin("archive", "list", archive, "--time", second["time"])
     assert f"may lack the changes of the leaderless bucket carts since {read}" in said
+
+
+def test_an_acl_that_changes_just_before_the_snapshot_is_saved(tmp_path):
+    archive, backup, changes = tmp_path / "archive", tmp_path / "backup", []
+    with Cluster(tmp_path) as cluster:
+        tree = cluster.tree()
+        tree.create("/early")
+
+        def acls(perms):
+            return [ACL(perms, Id("world", "anyone"))]
+
+        def hold():
+            while changes:
+                tree.set_acls("/early", acls(changes.pop()))
+
+        def check(source, perms):
+            cluster.run(*source, "--only=tree:/early", f"--as=/copy{perms}")
+            assert tree.get_acls(f"/copy{perms}")[0] == acls(perms)
+
+        with Proxy(cluster, b"OPEN", hold) as proxy:
+            changes.append(17)
+            underpin("archive", "run", archive, "--once", *proxy.flags)
+            check(["archive", "restore", archive, "--time=latest"], 17)
+            # A running archiver finds an ACL that is the only change.
+            run = ["archive", "run", tmp_path / "second", "--every=100ms", *cluster.flags]
+            with Background(tmp_path / "log", *run) as archiver:
+                archiver.wait_for("point 1 ")
+                tree.set_acls("/early", acls(21))
+                restore = ["archive", "restore", run[2], "--time=latest", "--only=tree:/early"]
+                until("a point", lambda: "restored 1" in cluster.run(*restore, code=None))
+            # So many other znodes are read later that this one is not compared during the pause.
+            many = tree.transaction()
+            for n in range(1_010):
+                many.create(f"/later{n}")
+            many.commit()
+            changes.append(19)
+            assert "ACL" not in underpin("backup", backup, *proxy.flags)
+            check(["restore", backup], 19)
+        tree.stop()
+
+
+def test_a_point_says_that_it_is_not_one_cut_or_lacks_something(tmp_path):
+    archive = tmp_path / "archive"
+
+    def change(data):
+        """A node of an earlier version does not know this word."""
+        return data.replace(b"$4\r\nLOGS", b"$4\r\nWHAT")
+
+    with Cluster(tmp_path) as cluster, Proxy(cluster, b"OPEN", bool, change=change) as proxy:
+        cluster.run("topic", "create", "events", "--partitions", "1")
+        cluster.run("topic", "produce", "events", "first")
+        underpin("archive", "run", archive, "--once", "--without-users", *proxy.flags)
+    assert points(archive)[0]["newer"] == ["the tree", "topics"]
+    said = underpin("archive", "list", archive, "--time=latest")
+    assert "changes of the tree that came after" in said and "--without-users" in said

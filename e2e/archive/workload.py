@@ -138,8 +138,7 @@ class Workload:
             except Exception as error:  # Every client has errors of its own.
                 print(f"{name}: {error!r:.150}")
                 time.sleep(0.3)
-            # The chain must be busy when a cut is taken.
-            time.sleep(0 if name == "chain" else self.pause)
+            time.sleep(self.pause)
         times.append((began or time.time(), float("inf")))
 
     def write(self, name, number, node):
@@ -210,7 +209,9 @@ class Workload:
         tree.stop()
         chain = [restored.redis(1).zscore("chain", "number")]
         chain += [max(map(int, values)) for values in read_topic(restored, "chain")]
-        chain += [found["chain"], chain[0] - 1]
+        # A busy machine may miss the tree's pause, and the cut then says so.
+        chain += [] if "the tree" in (point or {}).get("newer", []) else [found["chain"]]
+        chain += [chain[0] - 1]
         assert chain == sorted(chain, reverse=True)
         for name, times in self.times.items():
             # Times in an archive are rounded down to milliseconds.

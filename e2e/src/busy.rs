@@ -123,8 +123,6 @@ pub struct Writer {
 
 /// Sessions that end 700 ms after their last use, and are always used before that.
 const SESSIONS: u64 = 50;
-/// After this many rounds the writer slows down, so that a follower on a busy machine catches up.
-const QUICK_ROUNDS: u64 = 3_000;
 
 impl Writer {
     /// Begins to write to some of the `keys`.
@@ -133,7 +131,7 @@ impl Writer {
         let told = stop.clone();
         let thread = thread::spawn(move || {
             let mut conn = Conn::open(redis, Duration::from_secs(60)).expect("a connection");
-            let (mut commands, mut rounds, mut random) = (0, 0, 7_u64);
+            let (mut commands, mut random) = (0, 7_u64);
             while !told.load(Ordering::Relaxed) {
                 let mut next = |most: u64| {
                     random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -156,8 +154,7 @@ impl Writer {
                 commands += lines.len() as u64;
                 conn.send_raw((lines.join("\r\n") + "\r\n").as_bytes()).expect("it takes them");
                 lines.iter().for_each(|_| drop(conn.receive().expect("an answer to each")));
-                rounds += 1;
-                thread::sleep(Duration::from_millis(if rounds < QUICK_ROUNDS { 20 } else { 250 }));
+                thread::sleep(Duration::from_millis(20));
             }
             // The sessions stay, so that each can be compared.
             for session in 0..SESSIONS {

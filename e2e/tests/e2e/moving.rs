@@ -47,14 +47,24 @@ fn a_redis_moves_while_it_is_written_to() {
     let begun = Instant::now();
     let mut import = underpin(ours, &["import", &from, "--follow"]);
     let mut import = Process::start(&mut import, &folder.join("log"));
+    // It need not outrun the writer: it only has to reach a fixed place among the changes.
+    let mut reach = |what: &str, words: &[&str]| {
+        wait::until(what, PATIENCE, || {
+            assert!(import.ended().is_none(), "{}", import.log());
+            resp::ask(ours, words).ok()?.number().filter(|count| *count > 0)
+        })
+    };
+    reach("the first keys", &["DBSIZE"]);
+    resp::ask(redis.address, &["SET", "followed", "1"]).expect("it takes it");
+    reach("a change", &["EXISTS", "followed"]);
+    // Longer than the sessions live.
+    std::thread::sleep(Duration::from_secs(1));
+    let written = writer.stop();
     wait::until("the copy to catch up", PATIENCE, || {
         assert!(import.ended().is_none(), "{}", import.log());
         import.log().contains("caught up").then_some(())
     });
     println!("caught up after {:?}", begun.elapsed());
-    // Longer than the sessions live.
-    std::thread::sleep(Duration::from_secs(1));
-    let written = writer.stop();
     // Pending entries whose messages were trimmed or deleted.
     let mut source = resp::Conn::open(redis.address, PATIENCE).unwrap();
     (1..=4).for_each(|id| drop(source.accepted(&["XADD", "gaps", &id.to_string(), "f", "v"])));
