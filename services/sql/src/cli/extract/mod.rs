@@ -238,7 +238,6 @@ impl Extraction {
         names.extend(routines.iter().map(|(_, name)| name.clone()));
         let is_done = tables.is_empty() || self.is_continued;
         let rows = if is_done { 0 } else { self.copy_tables(&tables, &names)? };
-        self.mark_unfinished()?;
         // Views may need them.
         for (kind, name) in &routines {
             programs::copy(self, kind, name, &names)?;
@@ -296,6 +295,7 @@ impl Extraction {
         for (at, table) in tables.iter().enumerate() {
             rows += self.stage(table, &existing).map_err(|it| self.staying(it, &tables[..=at]))?;
         }
+        self.mark_unfinished()?;
         self.publish(tables, objects).map(|()| rows)
     }
 

@@ -1,7 +1,8 @@
 //! Marks a database that has its restored tables, but not yet all of its programs and views.
 //!
-//! The mark is an empty table, whose name tells the saved database and its point. Clients may write
-//! to the tables by then, so a repeated restore leaves these alone.
+//! The mark is an empty table, whose name tells the saved database and its point. It is created just
+//! before the copies get their names, and counts once no copy is left. Clients may write to the tables
+//! by then, so a repeated restore leaves these alone.
 
 use super::live::Live;
 use super::staging::{STAGED, digest};
@@ -30,7 +31,9 @@ impl Extraction {
         }
         let (mark, existing) = (self.mark()?, self.live_tables()?);
         let mut needed = tables.iter().map(|table| &table.0).chain([&mark]);
-        match self.to.table.is_none() && needed.all(|name| existing.contains(name)) {
+        let has_copies =
+            existing.iter().any(|it| it.starts_with(STAGED) && !it.starts_with(&prefix()));
+        match self.to.table.is_none() && !has_copies && needed.all(|it| existing.contains(it)) {
             true => Ok(true),
             false => Err(self.request.taken(self.to.kind())),
         }
