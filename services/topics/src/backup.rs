@@ -21,7 +21,7 @@ mod tests;
 pub use extract::EXTRACT;
 
 use crate::commits::Deleted;
-use crate::{groups, held, queue};
+use crate::{Round, groups, held, queue};
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, base64};
 use kit::backup::{Backup, Restorer, Rows};
@@ -39,6 +39,8 @@ const READ_RETRIES: usize = 100;
 /// In a block, this stands in place of an offset before the deleted messages. No batch can have it,
 /// so the restore of an earlier version fails and does not ignore them.
 const DELETED_TAG: u64 = u64::MAX;
+/// The same before a round.
+const ROUND_TAG: u64 = u64::MAX - 1;
 
 pub const BACKUP: Backup = Backup {
     flag: "without-records",
@@ -76,6 +78,8 @@ struct Page {
     batches: Vec<(u64, Bytes)>,
     /// A page that has these follows all others of its partition, and has no batches.
     deleted: Option<Deleted>,
+    /// So does a page that names a round among the earlier batches.
+    round: Option<Round>,
 }
 
 #[derive(Default)]
@@ -89,7 +93,10 @@ impl Restorer for Import {
     /// skipped.
     fn store(&mut self, session: &dyn Session, block: Bytes) -> Result<(), Failed> {
         let page = Page::decode(block).map_err(malformed)?;
-        let Page { topic, id, partition, start, next, batches, deleted } = &page;
+        let Page { topic, id, partition, start, next, batches, deleted, round } = &page;
+        if let Some(round) = round {
+            return restore_round(session, &page, round);
+        }
         if let Some(deleted) = deleted {
             return deleted_messages::restore(session, &page, deleted);
         }
@@ -110,6 +117,19 @@ impl Restorer for Import {
         let partitions = self.stale.iter();
         partitions.filter_map(|((topic, index), stale)| stale.failure(topic, *index)).collect()
     }
+}
+
+/// Passes it to the cluster, unless the page's topic is not there.
+fn restore_round(session: &dyn Session, page: &Page, round: &Round) -> Result<(), Failed> {
+    let target = format!("/v1/topics/{}/partitions/{}/rounds", escape(&page.topic), page.partition);
+    let is_restored = |it: &Value| it["id"] == page.id && it["name"] == page.topic;
+    if send(session, "POST", &target, Some(&json!({"id": page.id, "round": round})))?.is_none()
+        && list(session)?.iter().any(is_restored)
+    {
+        let what = "the node is too old for this backup, and would publish some records again";
+        return Err(Failed::new(Exit::No, what).help("upgrade the cluster"));
+    }
+    Ok(())
 }
 
 fn malformed(why: impl std::fmt::Display) -> Failed {
@@ -167,6 +187,10 @@ impl Page {
             out.u64(DELETED_TAG);
             out.blob(&deleted.encode());
         }
+        if let Some(round) = self.round {
+            out.u64(ROUND_TAG);
+            out.blob(&round.encode());
+        }
         out.finish()
     }
 
@@ -179,10 +203,12 @@ impl Page {
         while from.left() > 0 {
             batches.push((from.u64()?, from.blob()?));
         }
+        let round = batches.pop_if(|(offset, _)| *offset == ROUND_TAG);
+        let round = round.map(|(_, bytes)| Round::decode(&bytes)).transpose()?;
         let deleted = batches.pop_if(|(offset, _)| *offset == DELETED_TAG);
         let deleted = deleted.map(|(_, row)| Deleted::decode(row)).transpose();
         let deleted = deleted.map_err(|_| DecodeError::Invalid("count of deleted messages"))?;
-        Ok(Page { topic, id, partition, start, next, batches, deleted })
+        Ok(Page { topic, id, partition, start, next, batches, deleted, round })
     }
 
     /// The cluster's page at an offset with the whole answer, unless the partition does not exist.
@@ -214,6 +240,7 @@ impl Page {
             next: answer["next"].as_u64()?,
             batches: answer["batches"].as_array()?.iter().map(batch).collect::<Option<_>>()?,
             deleted: None,
+            round: None,
         })
     }
 }

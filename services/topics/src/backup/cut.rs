@@ -10,14 +10,15 @@
 //! ```
 //!
 //! Nothing behind the end is saved, and no offset in the snapshot lies there. A transaction in the
-//! tail is saved if the snapshot has committed it, which its marker's number tells. The batches that
-//! a service would append again after a restore are left out wherever they lie. So are those of the
-//! tail with a message of a SQL transaction that the snapshot lacks.
+//! tail is saved if the snapshot has committed it, which its marker's number tells. A batch that a
+//! service would append again after a restore is saved as a [round](crate::rounds) if it is known to
+//! lie before the snapshot's end, and is otherwise left out. So are those of the tail with a message
+//! of a SQL transaction that the snapshot lacks.
 
 use super::{Page, deleted, list, path, send};
 use crate::catalog::TOPICS;
 use crate::commits::{self, Cursor, STAMPS};
-use crate::{Topic, held};
+use crate::{Round, Topic, held};
 use handle::db::log::{Bounds, LogId};
 use kit::backup::{Producer, Snapshot};
 use kit::cli::Session;
@@ -57,6 +58,8 @@ pub struct Cut {
 pub struct PartitionCut {
     /// As they were right after the snapshot, but with the snapshot's end.
     pub bounds: Bounds,
+    /// Whether the snapshot has told that end.
+    is_exact: bool,
     /// Where the tail begins.
     pub tail: u64,
     /// The offsets of the tail's transactional batches that are committed in the snapshot.
@@ -69,6 +72,8 @@ pub struct LeftOut {
     pub offsets: BTreeSet<u64>,
     /// The first one that a restored cluster may never append.
     pub first_undecided: Option<u64>,
+    /// The batches that are saved although their senders may send them again.
+    pub rounds: BTreeMap<u64, Round>,
 }
 
 /// Who has appended a batch.
@@ -133,17 +138,21 @@ impl Cut {
         for topic in &topics {
             for log in (0..topic.partitions).map(|partition| LogId { set: topic.id, partition }) {
                 // A topic's row is written before its logs, which may be newer than the snapshot.
-                let is_new = !before.by_log.contains_key(&log) && snapshot.log_end(log).is_none();
-                let bounds = match after.by_log.get(&log) {
-                    Some(_) if topic.pending && is_new => continue,
-                    Some(bounds) => up_to(*bounds, snapshot.log_end(log).unwrap_or(bounds.end)),
+                let is_new = topic.pending && !before.by_log.contains_key(&log);
+                // Asking for an end that the snapshot lacks costs another snapshot.
+                let end = |it: &Bounds| if it.end == 0 { Some(0) } else { snapshot.log_end(log) };
+                let found = after.by_log.get(&log).map(|bounds| (bounds, end(bounds)));
+                let is_exact = matches!(found, Some((_, Some(_))));
+                let bounds = match found {
+                    Some((_, None | Some(0))) if is_new => continue,
+                    Some((bounds, end)) => up_to(*bounds, end.unwrap_or(bounds.end)),
                     None if topic.pending => continue,
                     None => return Err(deleted(&topic.name)),
                 };
                 let stable = before.by_log.get(&log).map_or(0, |bounds| bounds.stable);
                 let tail = if cut.is_outdated { bounds.end } else { stable.min(bounds.end) };
                 let committed = cut.find_committed(session, topic, log, tail..bounds.end)?;
-                cut.partitions.insert(log, PartitionCut { bounds, tail, committed });
+                cut.partitions.insert(log, PartitionCut { bounds, is_exact, tail, committed });
             }
         }
         Ok(Cut { topics, ..cut })
@@ -214,7 +223,11 @@ impl Cut {
         let (partition, mut left_out) = (&self.partitions[&log], LeftOut::default());
         let mut undecided = BTreeSet::new();
         for Origin { offset, producer, sequence, is_transactional, .. } in self.origins(answer)? {
-            if is_tail && is_transactional && !partition.committed.contains(&offset) {
+            let round = Round { producer, sequence };
+            if partition.is_exact && offset < partition.bounds.end && self.is_under_way(log, round)
+            {
+                left_out.rounds.insert(offset, round);
+            } else if is_tail && is_transactional && !partition.committed.contains(&offset) {
                 undecided.insert(offset);
             } else if STAMPS.contains(&producer) {
                 let resumes_at = self.producers.range(STAMPS).next().map_or(0, |(id, _)| *id);
@@ -230,7 +243,9 @@ impl Cut {
         }
         for batch in items(&answer["released"]) {
             let [offset, producer, sequence] = [0, 1, 2].map(|at| batch[at].as_u64().unwrap_or(0));
-            if self.held.may_hold(log, producer, sequence as u32) {
+            if !left_out.rounds.contains_key(&offset)
+                && self.held.may_hold(log, producer, sequence as u32)
+            {
                 left_out.offsets.insert(offset);
                 undecided.extend(self.held.has_undecided(log.set).then_some(offset));
             }
@@ -238,6 +253,16 @@ impl Cut {
         left_out.first_undecided = undecided.first().copied();
         left_out.offsets.extend(undecided);
         Ok(left_out)
+    }
+
+    /// Whether the snapshot has a sender that would resume with this batch.
+    fn is_under_way(&self, log: LogId, batch: Round) -> bool {
+        match self.producers.get(&batch.producer) {
+            Some(Producer::Resuming { sequences, .. }) if !STAMPS.contains(&batch.producer) => {
+                batch.sequence == *sequences.get(&log.partition).unwrap_or(&0)
+            }
+            _ => self.held.is_releasing(log, batch),
+        }
     }
 
     fn origins(&self, answer: &Value) -> Result<Vec<Origin>, Failed> {

@@ -161,7 +161,7 @@ impl Export {
             Note { topic: topic.name.clone(), start, ..known.clone().unwrap_or_default() };
         let (mut offset, mut compacted) =
             (note.settled, Compacted::new(&topic.name, log.partition));
-        let (mut is_straddled, mut stamped_until) = (false, 0);
+        let (mut is_straddled, mut stamped_until, mut rounds) = (false, 0, Vec::new());
         while offset < end {
             let is_tail = offset >= tail;
             let (mut page, answer) = read(session, topic, log, offset, is_tail)?;
@@ -182,6 +182,8 @@ impl Export {
             page.split_off(if is_tail { partition.bounds.end } else { tail });
             let mut left_out = self.cut.left_out(log, &answer, is_tail)?;
             left_out.offsets.split_off(&page.next);
+            left_out.rounds.split_off(&page.next);
+            rounds.extend(left_out.rounds.values().copied());
             compacted.check(&answer, left_out.first_undecided.filter(|at| *at < page.next))?;
             page.batches.retain(|(offset, _)| !left_out.offsets.contains(offset));
             if self.cut.queued.contains_key(&log) {
@@ -200,8 +202,9 @@ impl Export {
             if std::mem::replace(&mut offset, page.next) >= page.next {
                 continue;
             }
-            let rest =
-                left_out.offsets.first().filter(|_| is_settled).map(|at| page.split_off(*at));
+            // The next point must see a round again, since it may still be under way.
+            let unsettled = left_out.offsets.iter().chain(left_out.rounds.keys()).min();
+            let rest = unsettled.filter(|_| is_settled).map(|at| page.split_off(*at));
             blocks.put(page.encode())?;
             if is_settled {
                 note.settled = page.next;
@@ -210,6 +213,14 @@ impl Export {
             }
             rest.map_or(Ok(()), |rest| blocks.put(rest.encode()))?;
         }
+        for round in rounds {
+            let (topic, id) = (topic.name.clone(), format!("{:032x}", topic.id));
+            let (partition, batches, round) = (log.partition, Vec::new(), Some(round));
+            let (start, next, deleted) = (end, end, None);
+            blocks.put(
+                Page { topic, id, partition, start, next, batches, deleted, round }.encode(),
+            )?;
+        }
         let mut lacks_stamp = self.needs_stamp(log, note.start) && stamped_until <= note.start;
         if lacks_stamp
             && let Some(found) =
@@ -217,7 +228,8 @@ impl Export {
         {
             let (topic, id) = (topic.name.clone(), format!("{:032x}", topic.id));
             let (partition, batches, deleted) = (log.partition, Vec::new(), Some(found));
-            let page = Page { topic, id, partition, start: end, next: end, batches, deleted };
+            let page =
+                Page { topic, id, partition, start: end, next: end, batches, deleted, round: None };
             blocks.put(page.encode())?;
             lacks_stamp = false;
         }

@@ -88,7 +88,10 @@ impl Reader for Extraction {
 
     fn block(&mut self, block: Bytes) -> Result<(), Failed> {
         let page = Page::decode(block).map_err(malformed)?;
-        if self.saved.as_ref().is_none_or(|topic| page.id != format!("{:032x}", topic.id)) {
+        // No sender resumes in a topic that is restored alone.
+        if page.round.is_some()
+            || self.saved.as_ref().is_none_or(|topic| page.id != format!("{:032x}", topic.id))
+        {
             return Ok(());
         }
         self.bytes += page.batches.iter().map(|(_, batch)| batch.len() as u64).sum::<u64>();

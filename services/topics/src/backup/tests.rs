@@ -172,6 +172,22 @@ impl Checker for NoProducers {
 }
 
 #[test]
+fn a_topic_that_is_being_created_is_not_ahead_of_the_snapshot() {
+    let node = Node::new(&[]);
+    node.produce(&[("k", "the effect")]);
+    for pending in [false, true] {
+        let topic = Topic { pending, ..Topic::clone(node.partition.topic()) };
+        let row = (format!("name/{}", topic.name).into(), topic.encode());
+        let rows = [(TOPICS, vec![row]), (held::BUCKET, Vec::new()), (QUEUES, Vec::new())];
+        let rows = rows.map(|(bucket, rows)| (bucket.name().to_owned(), rows));
+        // Before the snapshot, there was no log.
+        let mut export = Export::default();
+        export.cut_with(&node, &mut Rows(rows.into(), Vec::new())).unwrap();
+        assert_eq!(node.save(&export, || ()).is_empty(), pending);
+    }
+}
+
+#[test]
 fn a_key_that_is_overwritten_and_compacted_during_a_backup_is_saved() {
     // Each of these values fills a page.
     let (node, large) = (Node::new(COMPACTED), &"x".repeat(1_200_000)[..]);

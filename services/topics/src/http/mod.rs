@@ -7,6 +7,7 @@
 //! | `outbox` | the messages of the outbox relay |
 //! | `batches` | a partition's batches with their offsets, for backups |
 //! | `sql_messages` | how far the messages of SQL have got in a partition, for backups |
+//! | `rounds` | restored batches that their senders must not send again |
 //! | `imported` | `…/imported-batches`: another cluster's records, for `underpin import` |
 //! | `groups` | `/v1/consumer-groups`: lag, resetting and importing offsets, deleting |
 
@@ -16,6 +17,7 @@ mod groups;
 mod imported;
 mod outbox;
 mod records;
+mod rounds;
 mod sql_messages;
 #[cfg(test)]
 mod tests;
@@ -75,6 +77,7 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
             "/v1/topics/{topic}/partitions/{partition}/sql-messages",
             get(sql_messages::have_arrived).post(sql_messages::skip_deleted),
         )
+        .route("/v1/topics/{topic}/partitions/{partition}/rounds", post(rounds::note))
         .route("/v1/topics/{topic}/outbox", post(outbox::deliver))
         .route("/v1/partition-bounds", get(batches::bounds))
         .route("/v1/consumer-groups", get(groups::list))
