@@ -374,7 +374,8 @@ def test_an_ephemeral_znode_is_not_overwritten(saved):
     cluster, commands = saved
     tree = cluster.tree()
     tree.create("/fleeting", b"mine", ephemeral=True)
-    said = cluster.run(*commands["file"], "--only=tree:/app", "--as=/fleeting", "--overwrite", code=5)
+    only = ["--only=tree:/app", "--as=/fleeting", "--overwrite"]
+    said = cluster.run(*commands["file"], *only, code=5)
     assert "below an ephemeral" in said and tree.get("/fleeting")[0] == b"mine"
     tree.stop()
 
@@ -450,7 +451,10 @@ def test_only_an_interrupted_restore_continues_with_an_unchecked_subject(saved, 
         raise OSError
 
     # It is killed before it has removed its journal, and the level is that of a moment earlier.
-    with Proxy(cluster, b"DEL", hold) as proxy, Background(tmp_path / "log", *restore, *proxy.flags):
+    with (
+        Proxy(cluster, b"DEL", hold) as proxy,
+        Background(tmp_path / "log", *restore, *proxy.flags),
+    ):
         assert is_held.wait(DEADLINE)
     for code in [0, 5]:
         cluster.http("PUT", "/config/begun", {"compatibility": "NONE"})

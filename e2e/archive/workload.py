@@ -242,3 +242,6 @@ class Workload:
             return ids if 0 in ids else None
 
         assert until("the changefeed", published, pause=0.2) == [0, *ledger]
+        # No record has moved to a later offset, where its consumers would get it again.
+        logs = json.loads(restored.http("GET", "/v1/topics/ledger")[2])["logs"]
+        assert sum(log["end"] for log in logs) == len(ledger) + 1

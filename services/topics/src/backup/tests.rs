@@ -171,6 +171,59 @@ impl Checker for NoProducers {
     fn parked(&self, _: &Topic, _: &Waiting) {}
 }
 
+/// A snapshot that knows where the log ends.
+struct Exact(Rows, u64);
+
+impl Snapshot for Exact {
+    fn scan(&mut self, bucket: &Bucket, prefix: &[u8], limit: usize) -> Result<Vec<Row>, Failed> {
+        self.0.scan(bucket, prefix, limit)
+    }
+
+    fn log_end(&self, _: handle::db::log::LogId) -> Option<u64> {
+        Some(self.1)
+    }
+
+    fn producers(&mut self) -> Result<Vec<Producer>, Failed> {
+        self.0.producers()
+    }
+}
+
+#[test]
+fn a_release_that_is_under_way_keeps_its_offset_and_is_not_repeated() {
+    let node = Node::new(&[]);
+    let (db, held) = (node.topics.database(), node.release_held_messages());
+    let rows = |bucket: Bucket| {
+        let found = node.runtime.block_on(db.range(&bucket, &Range::prefix("")));
+        (bucket.name().to_owned(), found.unwrap())
+    };
+    let due_ms = node.runtime.block_on(node.topics.now_ms()).unwrap() + 60_000;
+    node.runtime.block_on(held.delay(&node.partition, 1, &record("m", "v", 0), due_ms)).unwrap();
+    let mut snapshot = Exact(Rows([TOPICS, held::BUCKET, QUEUES].map(rows).into(), Vec::new()), 1);
+    let mut export = Export::begin(&node).unwrap();
+    node.wait(90);
+    assert_eq!(node.keys(), "m");
+    // The release row as it was between the append and the last step: its producer, the sequence
+    // number 0, and the message's timer.
+    let find = |rows: &[Row], tag| rows.iter().find(|row| row.0[0] == tag).unwrap().clone();
+    let saved = snapshot.0.0.get_mut(held::BUCKET.name()).unwrap();
+    let ((key, done), (_, timer)) = (find(&rows(held::BUCKET).1, b'r'), find(saved, b't'));
+    saved.insert(0, (key, [&done[..9], &[0; 4], &timer[1..]].concat().into()));
+    let saved = saved.clone();
+    export.cut_with(&node, &mut snapshot).unwrap();
+    let blocks = node.save(&export, || ());
+
+    node.empty();
+    node.runtime.block_on(db.delete_range(&held::BUCKET, &Range::prefix(""))).unwrap();
+    node.restore(&blocks);
+    node.produce(&[("p", "plain")]);
+    for (key, value) in saved {
+        node.runtime.block_on(db.set(&held::BUCKET, key, value)).unwrap();
+    }
+    node.wait(60);
+    assert_eq!(node.keys(), "mp");
+    assert!(rows(held::BUCKET).1.iter().all(|row| row.0[0] != b't'), "the release has ended");
+}
+
 #[test]
 fn a_topic_that_is_being_created_is_not_ahead_of_the_snapshot() {
     let node = Node::new(&[]);
