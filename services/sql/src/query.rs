@@ -101,7 +101,6 @@ pub async fn run(
                             cx,
                             &scope.txn,
                             (plan, privileges),
-                            &done,
                         )
                         .map(|()| done)
                     })

@@ -315,13 +315,9 @@ impl Facts {
     }
 
     /// A source marks all statements of a procedure once it has used a temporary table. If it logs
-    /// none about such tables, a marked definition is about a stored one. But MariaDB logs the whole of
-    /// a RENAME TABLE of both kinds.
+    /// none about such tables, a marked definition is about a stored one.
     pub fn resolve_temporary(&self, definition: &mut Query) {
-        let may_be_mixed = definition.is_mariadb
-            && definition.settings.contains(&Setting::ThreadSpecific)
-            && matches!(Subject::of(definition), Subject::Tables(it) if it.names.len() > 2);
-        if !self.logs_temporary_tables && !may_be_mixed {
+        if !self.logs_temporary_tables {
             definition.settings.retain(|setting| *setting != Setting::ThreadSpecific);
         }
     }

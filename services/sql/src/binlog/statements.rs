@@ -8,7 +8,7 @@ use crate::session::Session;
 use replication::source::Recorder;
 use sql_query::narrow::{Inputs, Shape, Verdict};
 use sql_query::schema::TableName;
-use sql_query::{Outcome, Plan, Privilege, Statement};
+use sql_query::{Plan, Privilege, Statement};
 use sql_store::{Isolation, Transaction};
 use sql_types::{Context, Error, Level, Result};
 
@@ -49,7 +49,6 @@ pub fn record(
     cx: &Context,
     txn: &Transaction,
     (plan, used): (&Plan, &[Used]),
-    _outcome: &Outcome,
 ) -> Result<()> {
     let writes_stored = plan.tables().iter().any(|(table, written)| *written && !table.temporary);
     if !session.variables.logs_statements || !super::records_rows(session) || !writes_stored {

@@ -178,7 +178,9 @@ fn check_settings(query: &Query, definition: &Definition, tokens: &[TokenWithSpa
             Some("definitions that depend on EMPTY_STRING_IS_NULL")
         }
         Setting::PaddedChars
-            if changes(definition).iter().any(|it| matches!(it, Change::ReplaceColumn(..))) =>
+            if changes(definition)
+                .iter()
+                .any(|it| matches!(it, Change::ReplaceColumn(..) | Change::Convert(_))) =>
         {
             Some("changing a column under PAD_CHAR_TO_FULL_LENGTH")
         }
