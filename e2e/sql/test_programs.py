@@ -156,6 +156,44 @@ def test_an_event_runs_once_and_ends_as_it_was_told(db, database):
     assert rows(db, "SELECT who FROM t ORDER BY who") == [("kept",), (database,)]
 
 
+def test_an_overdue_event_survives_its_change(db):
+    run(db, "CREATE TABLE t (a INT)", "SET GLOBAL event_scheduler = OFF")
+    run(db, "CREATE EVENT late ON SCHEDULE AT NOW() DO INSERT INTO t VALUES (1)")
+    run(db, "SET timestamp = UNIX_TIMESTAMP() + 5", "ALTER EVENT late COMMENT 'changed'")
+    run(db, "SET timestamp = DEFAULT", "SET GLOBAL event_scheduler = ON")
+    until(lambda: rows(db, "TABLE t"))
+
+
+def test_a_changed_account_holds_on_all_nodes_when_its_statement_returns(db, database):
+    def log_in(node, password):
+        connect(node, user="changed", password=password).close()
+
+    account(db, database, "changed", f"SELECT ON {database}.*").close()
+    for node in (1, 2):
+        log_in(node, "secret")
+        run(db, "ALTER USER changed ACCOUNT LOCK")
+        assert error_of(log_in, node, "secret") == 3118
+        run(db, "ALTER USER changed ACCOUNT UNLOCK")
+    run(db, "ALTER USER changed IDENTIFIED BY 'new'")
+    log_in(1, "new")
+
+
+def test_a_definer_lends_a_program_no_more_than_in_mysql(db, database):
+    run(db, "CREATE TABLE t (a INT)", "CREATE PROCEDURE sets(OUT v INT) SET v = 9")
+    run(db, "CREATE FUNCTION f() RETURNS INT NO SQL BEGIN INSERT INTO t VALUES (1); RETURN 1; END")
+    with account(db, database, "lent", f"SELECT, TRIGGER, EXECUTE ON {database}.*") as lent:
+        run(db, "SET GLOBAL read_only = ON")
+        try:
+            assert error_of(rows, lent, "SELECT f()") == 1290
+        finally:
+            run(db, "SET GLOBAL read_only = OFF")
+        run(lent, "CREATE TRIGGER r BEFORE INSERT ON t FOR EACH ROW CALL sets(NEW.a)")
+    assert error_of(rows, db, "INSERT INTO t VALUES (1)") in (1142, 1143)
+    run(db, "GRANT ALL ON PROCEDURE sets TO lent", "REVOKE EXECUTE ON PROCEDURE sets FROM lent")
+    grants = [grant for (grant,) in rows(db, "SHOW GRANTS FOR lent") if "PROCEDURE" in grant]
+    assert [grant.split(" ON ")[0] for grant in grants] == ["GRANT ALTER ROUTINE"]
+
+
 def test_the_shell_defines_and_calls_a_procedure(db, database):
     script = "DELIMITER //\nCREATE PROCEDURE p() BEGIN SELECT 1 a; SELECT 2 b; END//\nCALL p()//\n"
     command = [os.environ["UNDERPIN_BIN"], "sql", "-D", database]

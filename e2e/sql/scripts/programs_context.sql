@@ -19,6 +19,10 @@ EXECUTE s;
 PREPARE s FROM 'SET @y = ? * 3';
 EXECUTE s USING @third;
 SELECT @x, @y = 1;
+PREPARE s FROM 'SET @x = (SELECT a FROM (SELECT 2 a UNION ALL SELECT 1) d ORDER BY ?, a DESC LIMIT ?)';
+SET @one = 1;
+EXECUTE s USING @one, @one;
+SELECT @x;
 # ON UPDATE applies before the triggers, but after them in a join.
 CREATE TRIGGER bu BEFORE UPDATE ON t FOR EACH ROW IF @undo THEN SET NEW.a = OLD.a; ELSE SET NEW.b = NEW.b + 1; END IF;
 UPDATE t SET a = a;
@@ -40,6 +44,13 @@ CREATE FUNCTION same(x VARCHAR(9)) RETURNS VARCHAR(9) DETERMINISTIC RETURN x;
 CREATE PROCEDURE nothing(x INT) DO x;
 SELECT same(1 / 0);
 CALL nothing(1 / 0);
+CREATE PROCEDURE lax(v VARCHAR(9)) CASE v + 0 WHEN 0 THEN SELECT 'zero' c; END CASE;
+CALL lax('x');
+CREATE TABLE orders (a INT);
+CREATE TRIGGER counts AFTER INSERT ON orders FOR EACH ROW UPDATE s SET v = 'counted';
+LOCK TABLES orders WRITE, s READ;
+INSERT INTO orders (a) VALUES (3);
+UNLOCK TABLES;
 # No collation wins.
 SET NAMES utf8mb4 COLLATE utf8mb4_general_ci;
 SELECT same('a') LIKE 'A';

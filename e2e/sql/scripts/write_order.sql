@@ -26,6 +26,12 @@ CALL try('UPDATE tree LEFT JOIN n USING (id) SET n.p = 1, n.v = IFNULL(n.p, 0)')
 CALL try('UPDATE n LEFT JOIN kid ON kid.n = n.id SET n.v = 9, kid.v = n.v');
 CALL try('UPDATE n STRAIGHT_JOIN kid ON kid.n = n.id SET n.v = total(), kid.v = total()');
 CALL try('UPDATE n STRAIGHT_JOIN kid ON kid.n = n.id SET n.v = total(), kid.n = 1');
+CALL try('UPDATE n STRAIGHT_JOIN kid ON kid.id = n.v SET n.v = total(), kid.v = 1');
+CALL try('UPDATE n STRAIGHT_JOIN kid ON kid.id >= n.v SET n.v = total(), kid.v = 1');
+CALL try('DELETE n, kid FROM kid LEFT JOIN n ON n.id = kid.n');
+CREATE TABLE held (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES tree (id));
+INSERT INTO held VALUES (3);
+CALL try('DELETE tree, held FROM held STRAIGHT_JOIN tree USING (id)');
 CREATE TRIGGER n_updated AFTER UPDATE ON n FOR EACH ROW SET @fired = CONCAT(@fired, ' n', OLD.id);
 CREATE TRIGGER kid_updated AFTER UPDATE ON kid FOR EACH ROW SET @fired = CONCAT(@fired, ' k', total());
 CREATE TRIGGER kid_deleted AFTER DELETE ON kid FOR EACH ROW SET @fired = CONCAT(@fired, ' k', OLD.id);

@@ -191,7 +191,10 @@ pub async fn open_tables(
             return Err(read_only_error());
         }
         session.check_writable()?;
-        session.locks.check_write(&table.name)?;
+        // MySQL turns a READ lock into WRITE if a trigger changes the table.
+        if !session.programs.is_in_trigger() {
+            session.locks.check_write(&table.name)?;
+        }
         if lacks_defaults(&session.catalog, table) {
             return Box::pin(await_defaults(session, table)).await.map(|()| false);
         }

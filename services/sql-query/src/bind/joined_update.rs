@@ -28,20 +28,26 @@ pub(super) fn hazards<'a>(from: &Joined, updated: impl Iterator<Item = Updated<'
                 found.push(Call::AssignedValue);
             }
         }
-        if !others.is_empty() && assigns_condition(from, (table, first, assignments)) {
+        if !others.is_empty() && assigns_condition(from, (table, first, assignments), &|_| false) {
             found.push(Call::AssignedCondition);
         }
     }
     found
 }
 
-/// Whether the assignments to a table change a column that selects the rows of another.
-pub(super) fn assigns_condition(from: &Joined, updated: Updated<'_>) -> bool {
+/// Whether the assignments to a table change a column that selects the rows of another, in a
+/// condition that is not exempt.
+pub(super) fn assigns_condition(
+    from: &Joined,
+    updated: Updated<'_>,
+    is_exempt: &dyn Fn(&Expr) -> bool,
+) -> bool {
     let (table, first, _) = updated;
     let slots = first..=first + table.columns.len();
     has_condition(from, false, &|condition, is_outer| {
         condition.reads(|slot| changes(updated, slot))
             && (is_outer || condition.reads(|slot| !slots.contains(&slot)))
+            && !is_exempt(condition)
     })
 }
 

@@ -48,32 +48,41 @@ impl Facts<'_> {
             let is_late = waits || is_repeated(target) || !may_lead(from, target.first);
             let must_wait = match self.deletes {
                 true => is_protected,
-                false => has_several && assigns_condition(from, updated(target)),
+                false => {
+                    let is_exempt = |it: &Expr| is_lookup(from, target.first, it);
+                    has_several && assigns_condition(from, updated(target), &is_exempt)
+                }
             };
             let is_needed = is_observed || self.meets_own_cascades(target, from);
             target.may_interleave = is_needed && !is_late && !must_wait;
             target.is_buffered = from.sources().len() > 1
                 && (is_late
                     || is_observed && (self.deletes || has_several || self.calls_functions));
-            target.cascades_to_join = target.writer.cascades_back()
-                || (target.writer.tables().skip(1))
-                    .any(|(table, written)| written && self.joined.contains(&table.id));
+            target.cascades_to_join = self.cascades_to_join(target);
         }
     }
 
-    /// Whether a program or an assignment can tell when the rows are written.
+    /// Whether a program, an assignment or a cascade can tell when the rows are written.
     fn is_observed(&self, targets: &[ChangeTarget], from: &Joined) -> bool {
         let event = if self.deletes { TriggerEvent::Delete } else { TriggerEvent::Update };
         let fires = targets.iter().any(|it| it.writer.fires(event));
         let sources = from.sources();
         let leaders = sources.iter().filter(|it| may_lead(from, it.slots.start));
-        // Where the order is open, the values do not depend on the estimates of the planner.
-        let reads_assigned = targets.len() > 1
-            && leaders.count() == 1
-            && hazards(from, targets.iter().map(updated)).contains(&Call::AssignedValue);
+        // Where the order is open, the result does not depend on the estimates of the planner.
+        let is_fixed = targets.len() > 1 && leaders.count() == 1;
+        let affect_each_other = || match self.deletes {
+            true => targets.iter().any(|it| self.cascades_to_join(it) || restricts(it, targets)),
+            false => hazards(from, targets.iter().map(updated)).contains(&Call::AssignedValue),
+        };
         self.calls_functions
             || fires && (self.reads_variables || sources.len() > 1)
-            || reads_assigned
+            || is_fixed && affect_each_other()
+    }
+
+    fn cascades_to_join(&self, ChangeTarget { writer, .. }: &ChangeTarget) -> bool {
+        let mut others = writer.tables().skip(1);
+        writer.cascades_back()
+            || others.any(|(it, written)| written && self.joined.contains(&it.id))
     }
 
     /// Whether the cascades of a DELETE decide which further rows of their own table it deletes.
@@ -105,6 +114,19 @@ fn may_lead(from: &Joined, slot: Slot) -> bool {
         Member::Outer { .. } => {
             member.owns(slot) && from.conditions.iter().any(|it| member.is_required_by(it))
         }
+    })
+}
+
+/// Whether a condition equates a column with the start of an index of a table other than that at
+/// `first`. MySQL reads such a column once for its lookup, so it may be assigned at once.
+fn is_lookup(from: &Joined, first: Slot, condition: &Expr) -> bool {
+    let Some(("=", [a, b])) = condition.as_call() else { return false };
+    let (Some(a), Some(b)) = (a.as_slot(), b.as_slot()) else { return false };
+    from.sources().into_iter().filter(|it| it.slots.start != first).any(|source| {
+        let SourceKind::Stored(table) = &source.kind else { return false };
+        let usable = table.layout.indexes.iter().zip(&table.usable).filter(|(_, it)| **it);
+        let mut leading = usable.filter_map(|(index, _)| index.parts.first());
+        leading.any(|part| [a, b].contains(&(source.slots.start + part.column)))
     })
 }
 

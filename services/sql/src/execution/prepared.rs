@@ -7,6 +7,7 @@ use crate::forward;
 use crate::query;
 use crate::results::{Done, ResultSink};
 use crate::session::{Prepared, Session};
+use crate::syntax::cursor::Cursor;
 use crate::syntax::definition::Definition;
 use crate::syntax::{self, Statement};
 use kit::resources::memory;
@@ -88,8 +89,15 @@ pub(super) fn substitute(
 ) -> Vec<u8> {
     let (mut result, mut copied) = (Vec::new(), 0);
     let is_recoded = cx.collation.charset().is_recoded();
-    for (place, value) in places.iter().zip(values) {
+    let keys = if places.is_empty() { Vec::new() } else { sort_keys(text, cx.mode) };
+    for (at, (place, value)) in places.iter().zip(values).enumerate() {
         let literal = match value.as_str() {
+            // A bare integer would name a column of the result.
+            None if matches!(value, Value::Int(_) | Value::UInt(_))
+                && keys.get(at) == Some(&true) =>
+            {
+                format!("({} + 0)", value.to_sql(cx))
+            }
             // As text, these bytes would be converted to the connection's character set.
             Some(string)
                 if matches!(value, Value::Binary(_)) && is_recoded && !string.is_ascii() =>
@@ -113,6 +121,19 @@ pub(super) fn substitute(
     }
     result.extend(&text[copied..]);
     result
+}
+
+/// For each placeholder, whether it follows an ORDER BY or a GROUP BY and may be one of its keys.
+fn sort_keys(text: &[u8], mode: SqlMode) -> Vec<bool> {
+    let tokens = tokenize(text, mode).unwrap_or_default();
+    let (mut cursor, mut keys, mut is_in_list) = (Cursor::new(text, &tokens), Vec::new(), false);
+    while cursor.peek() != &Token::EOF {
+        is_in_list |= cursor.sees("ORDER BY") || cursor.sees("GROUP BY");
+        is_in_list &= !["LIMIT", "ROWS", "RANGE"].iter().any(|word| cursor.sees(word));
+        keys.extend(matches!(cursor.peek(), Token::Placeholder(_)).then_some(is_in_list));
+        cursor.advance();
+    }
+    keys
 }
 
 fn not_preparable() -> Error {

@@ -215,10 +215,25 @@ fn partition(
         _ => texts.iter().map(bound).collect(),
     };
     let mut values = spec.values.iter().map(tuple).collect::<Result<Vec<Vec<Bound>>>>()?;
-    if matches!(of.source, Source::Expression(_)) {
+    if let Source::Columns(names) = &of.source {
+        let mut bounds = values.iter().flat_map(|tuple| names.iter().zip(tuple));
+        bounds.try_for_each(|(column, bound)| check_offset(table, column, bound))?;
+    } else if matches!(of.source, Source::Expression(_)) {
         values.sort_by_key(|tuple| tuple[0] != Bound::Value(Value::Null));
     }
     Ok(Partition { name: spec.name.clone(), values, comment: spec.comment.clone() })
+}
+
+/// MySQL moves a time with an offset into the zone of the session, and a bound here has no zone.
+fn check_offset(table: &Table, column: &str, bound: &Bound) -> Result<()> {
+    let is_date = table.column_named(column).is_some_and(|at| table.columns[at].ty.has_date());
+    let Bound::Value(value) = bound else { return Ok(()) };
+    match value.as_bytes().map(|text| text.trim_ascii_end()) {
+        Some([time @ .., b'+' | b'-', _, _, b':', _, _]) if is_date && time.contains(&b':') => {
+            Err(Error::unsupported("a partition's bound with a time zone offset; leave that out"))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn reorganize(

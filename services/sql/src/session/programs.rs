@@ -123,6 +123,10 @@ impl Running {
         !self.stack.is_empty()
     }
 
+    pub fn is_in_trigger(&self) -> bool {
+        self.stack.iter().any(|it| it.kind() == Kind::Trigger)
+    }
+
     pub fn is_in_procedure(&self) -> bool {
         self.stack.iter().any(|it| it.kind() == Kind::Procedure)
     }

@@ -8,6 +8,7 @@ use super::packet::Packets;
 use super::reply;
 use crate::engine::Engine;
 use crate::session::Session;
+use crate::users::Account;
 use kit::quota::{Exceeded, Limit};
 use kit::{Caller, Connection, Credentials, Denied};
 use ring::rand::{SecureRandom, SystemRandom};
@@ -129,7 +130,9 @@ async fn authenticate(
     };
     // A client from the wrong place does not learn whether its password is right.
     let account = directory.get(&String::from_utf8_lossy(user));
-    let is_in_place = account.is_none_or(|account| account.objection(peer).is_none());
+    // The user `NAME@HOST` behind an account is no way around the choice among its name's accounts.
+    let is_named = |it: &Account| it.name == name || user != &login.user[..];
+    let is_in_place = account.is_none_or(|it| is_named(it) && it.objection(peer).is_none());
     let result = context.finish_login(LOGIN, peer, user, valid && is_in_place).await;
     let denial = |denied| if verifiers.incomplete { Denied::NoVerifier } else { denied };
     result.map_err(denial)?.of_incarnation(verifiers.incarnation)

@@ -80,7 +80,9 @@ impl<'a> Machine<'a> {
             Op::Assign(variable, None) => frame(session).put(*variable, Value::Null)?,
             Op::Assign(variable, Some(expression)) => {
                 session.transactions.begin_parts();
-                let value = self.stored_value(session, cx, at, expression).await;
+                let is_operand = matches!(self.code.variables[*variable].source, Source::Case);
+                let is_strict = self.outer.strict || !is_operand;
+                let value = self.evaluate(session, cx, (at, expression), is_strict).await;
                 let assigned = value.and_then(|it| self.assign(session, cx, *variable, it));
                 let assigned = session.transactions.end_parts(assigned).await;
                 // As in MySQL, a handler finds the variable NULL.
@@ -90,16 +92,14 @@ impl<'a> Machine<'a> {
             Op::JumpUnless(condition, to) => {
                 // As in MySQL, a condition is as strict as the statement that runs the program.
                 let is_strict = self.outer.strict && !instruction.compares_operand;
-                let plan = self.plans.cached.entry(at).or_default();
-                let evaluated = super::evaluate(session, cx, (condition, plan), &[], is_strict);
-                let (value, _) = evaluated.await?;
+                let (value, _) = self.evaluate(session, cx, (at, condition), is_strict).await?;
                 if value.truth(cx)? != Some(true) {
                     return Ok(Flow::Jump(*to));
                 }
             }
             Op::CaseNotFound => return Err(Error::new(1339, "Case not found for CASE statement")),
             Op::Return(expression) => {
-                let value = self.stored_value(session, cx, at, expression).await?;
+                let value = self.evaluate(session, cx, (at, expression), true).await?;
                 return result(session, cx, value).map(Flow::Return);
             }
             Op::DeclareCursor(cursor) => drop(self.cursors.remove(cursor)),
@@ -111,16 +111,16 @@ impl<'a> Machine<'a> {
         Ok(Flow::Next)
     }
 
-    /// Evaluates an expression under strict mode, as for a column.
-    async fn stored_value(
+    /// Evaluates the expression of an instruction. With `is_strict`, strict mode applies to it.
+    async fn evaluate(
         &mut self,
         session: &mut Session,
         cx: &mut Context,
-        at: usize,
-        expression: &sql_query::Statement,
+        (at, expression): (usize, &sql_query::Statement),
+        is_strict: bool,
     ) -> Result<(Value, Type)> {
         let plan = self.plans.cached.entry(at).or_default();
-        super::evaluate(session, cx, (expression, plan), &[], true).await
+        super::evaluate(session, cx, (expression, plan), &[], is_strict).await
     }
 
     fn assign(
