@@ -3,6 +3,7 @@
 
 use super::repeatable;
 use sql_query::BoundCall;
+use sql_types::Kind;
 
 /// By the names of their bound calls. Logarithms, powers and trigonometric functions are missing,
 /// because their last digit depends on the server's C library.
@@ -29,8 +30,23 @@ const FUNCTIONS: &str = "+,-,*,/,div,%,mod,&,|,^,~,<<,>>,bit_count,\
     json_set,json_insert,json_replace,json_remove,json_array_append,json_array_insert,\
     json_merge_preserve,json_merge,json_merge_patch,point";
 
-/// The first call that is not known to give the same result on another server.
-pub fn other_call(calls: &[BoundCall]) -> Option<String> {
+/// What may give the calls of a column's expression another result on a MySQL server.
+pub fn dependency(calls: &[BoundCall]) -> Option<String> {
+    let setting = |call: &BoundCall| match (&*call.name, &call.arguments[..]) {
+        ("/", _) => Some("div_precision_increment"),
+        ("week", [_]) => Some("default_week_format"),
+        ("extract", [unit, _]) if unit.constant.as_ref()?.as_str() == Some("WEEK") => {
+            Some("default_week_format")
+        }
+        // The expression has not kept the settings that these had when it was defined.
+        ("cast", [_, to]) if to.ty.is_text() => Some("character_set_connection"),
+        ("cast", [_, to]) if to.ty.kind == Kind::Double => Some("REAL_AS_FLOAT"),
+        _ => None,
+    };
+    calls.iter().find_map(setting).map(String::from).or_else(|| other_call(calls))
+}
+
+fn other_call(calls: &[BoundCall]) -> Option<String> {
     let other = calls.iter().find(|call| !FUNCTIONS.split(',').any(|it| it == call.name));
     let other = other.map(|call| format!("the server's own {}()", call.name.to_uppercase()));
     other.or_else(|| calls.iter().find_map(repeatable::dependency))

@@ -46,7 +46,7 @@ pub fn result_type(name: &str, arguments: usize) -> Option<Result<Type>> {
 }
 
 pub async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Result<Value> {
-    crate::forward::check_local_lock(session, name).await?;
+    crate::session::source_link::check_local_lock(session, name).await?;
     let (cx, diagnostics) = (&Context::default(), &mut session.diagnostics);
     Ok(match (name, arguments) {
         ("database" | "schema", _) => session.database.clone().into(),

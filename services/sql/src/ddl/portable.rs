@@ -6,7 +6,7 @@
 use super::alter::has_rows;
 use super::operation::Operation;
 use super::{numbering, switch};
-use crate::replication::column_dependency;
+use crate::binlog::known;
 use crate::restore::STAGED;
 use crate::schema::expression;
 use crate::syntax::change::Change;
@@ -81,9 +81,10 @@ pub fn check_filled(op: &Operation, table: &Table) -> Result<()> {
 
 /// Whether a replica may give the existing rows other values for a new column's default.
 pub fn has_uncertain_default(op: &Operation, old: &Table, new: &Table) -> Result<bool> {
-    let is_computed = |it: &&Column| matches!(it.default, Some(ColumnDefault::Expression(_)));
-    for column in new.columns.iter().filter(|it| is_added(old, it)).filter(is_computed) {
-        if column_dependency(false, &Arc::new(new.clone()), column, op.cx)?.is_some() {
+    for column in new.columns.iter().filter(|it| is_added(old, it)) {
+        if let Some(ColumnDefault::Expression(sql)) = &column.default
+            && known::dependency(&expression_calls(sql, &Arc::new(new.clone()), op.cx)?).is_some()
+        {
             return Ok(true);
         }
     }

@@ -10,15 +10,13 @@ mod reach;
 mod text;
 
 use crate::results::{Done, ResultSink};
-use crate::session::source_link::Link;
+use crate::session::source_link::{Link, SWITCH};
 use crate::session::{Session, source_link};
 use crate::syntax::{Control, Statement};
 use replication::replica::{Answer, Upstream};
 use sql_query::Plan;
 use sql_types::{Context, Error, Level, Result, Value};
 use std::sync::Arc;
-
-const SWITCH: &str = "replica_forward_writes";
 
 /// Whether [`run`] must see the session's statements.
 pub fn is_active(session: &Session) -> bool {
@@ -95,22 +93,6 @@ pub async fn run(
         session.process.set_state("executing");
     }
     Ok(None)
-}
-
-/// Fails for a call about named locks that would run here while others are forwarded, and so would
-/// exclude nobody on the source.
-pub async fn check_local_lock(session: &mut Session, function: &str) -> Result<()> {
-    if text::LOCK_FUNCTIONS.contains(&function)
-        && session.catalog.globals.contains_key(SWITCH)
-        && session.check_writable().is_err_and(|error| error.code == 1290)
-        && session.engine.replication.replica.source().await?.is_some()
-    {
-        return Err(Error::unsupported(
-            "named locks in a stored program, under LOCK TABLES or in an XA transaction while \
-             writes are forwarded",
-        ));
-    }
-    Ok(())
 }
 
 /// A session that has locked tables would block the applier, and then wait for it. An XA

@@ -7,6 +7,7 @@
 
 use crate::catalog::Object;
 use crate::session::Session;
+use crate::session::source_link::LOCK_FUNCTIONS;
 use crate::syntax::program::Kind;
 use crate::syntax::varying::{is_call, is_user_variable, is_word};
 use sql_query::schema::TableName;
@@ -70,7 +71,7 @@ fn check_text(owner: &TableName, tokens: &[TokenWithSpan]) -> Result<()> {
             return Err(refusal(owner, "uses a user variable"));
         } else if is_bare && CLIENT_FUNCTIONS.iter().any(|it| calls(it, at)) {
             return Err(refusal(owner, "asks for the client's name or connection"));
-        } else if super::text::LOCK_FUNCTIONS.iter().any(|it| calls(it, at)) {
+        } else if LOCK_FUNCTIONS.iter().any(|it| calls(it, at)) {
             return Err(refusal(owner, "uses named locks"));
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::builtins::functions;
 use crate::session::Session;
-use crate::session::source_link::{Prelude, RUNNING_CLOCK};
+use crate::session::source_link::{LOCK_FUNCTIONS, Prelude, RUNNING_CLOCK};
 use crate::syntax::cursor::bare_word;
 use crate::syntax::varying::is_word;
 use crate::text::{quote_name, quote_string};
@@ -34,9 +34,6 @@ const LOCAL_FUNCTIONS: [&str; 7] = [
     "system_user",
     "user",
 ];
-/// The functions about named locks, which must exclude the source's other clients.
-pub const LOCK_FUNCTIONS: [&str; 5] =
-    ["get_lock", "is_free_lock", "is_used_lock", "release_all_locks", "release_lock"];
 
 /// A statement as it is sent.
 pub struct Forwarded {

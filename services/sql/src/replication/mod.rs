@@ -33,8 +33,6 @@ mod partitions;
 mod programs;
 mod settings;
 
-pub use settings::column_dependency;
-
 use crate::engine::Engine;
 use std::sync::Arc;
 

@@ -89,20 +89,7 @@ pub fn column_dependency(
     cx: &Context,
 ) -> Result<Option<String>> {
     let calls = column_calls(table, column, cx)?;
-    let setting = |call: &BoundCall| match (&*call.name, &call.arguments[..]) {
-        ("/", _) => Some("div_precision_increment"),
-        ("week", [_]) => Some("default_week_format"),
-        ("extract", [unit, _]) if unit.constant.as_ref()?.as_str() == Some("WEEK") => {
-            Some("default_week_format")
-        }
-        // The expression has not kept the settings that these had when it was defined.
-        ("cast", [_, to]) if to.ty.is_text() => Some("character_set_connection"),
-        ("cast", [_, to]) if to.ty.kind == Kind::Double => Some("REAL_AS_FLOAT"),
-        _ => None,
-    };
-    let reason = calls.iter().find_map(setting).map(String::from);
-    let reason = reason.or_else(|| known::other_call(&calls));
-    let reason = reason.or_else(|| {
+    let reason = known::dependency(&calls).or_else(|| {
         let differing = mariadb::differing_call(&calls);
         differing.or_else(|| collations::default_comparison(&calls)).filter(|_| is_mariadb)
     });

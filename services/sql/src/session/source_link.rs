@@ -1,12 +1,18 @@
 //! A session's connection to the replica's source, over which `forward` sends its writes. It tracks
 //! the transaction there, and which writes the replica may not have applied yet.
 
+use super::Session;
 use replication::replica::{Mark, Replica, Source, Upstream};
 use sql_query::store_error;
 use sql_types::{Error, Result};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The global variable that turns forwarding on.
+pub const SWITCH: &str = "replica_forward_writes";
+/// The functions about named locks, which must exclude the source's other clients.
+pub const LOCK_FUNCTIONS: [&str; 5] =
+    ["get_lock", "is_free_lock", "is_used_lock", "release_all_locks", "release_lock"];
 /// What a new session has.
 pub const RUNNING_CLOCK: &str = "SET timestamp = DEFAULT";
 
@@ -184,6 +190,22 @@ impl Link {
         self.written = Written::Nothing;
         Ok(())
     }
+}
+
+/// Fails for a call about named locks that would run here while others are forwarded, and so would
+/// exclude nobody on the source.
+pub async fn check_local_lock(session: &mut Session, function: &str) -> Result<()> {
+    if LOCK_FUNCTIONS.contains(&function)
+        && session.catalog.globals.contains_key(SWITCH)
+        && session.check_writable().is_err_and(|error| error.code == 1290)
+        && session.engine.replication.replica.source().await?.is_some()
+    {
+        return Err(Error::unsupported(
+            "named locks in a stored program, under LOCK TABLES or in an XA transaction while \
+             writes are forwarded",
+        ));
+    }
+    Ok(())
 }
 
 /// The numbers of a client's own errors, and those with which a server closes a connection.
