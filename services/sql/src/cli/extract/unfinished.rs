@@ -9,6 +9,7 @@ use super::staging::{STAGED, digest};
 use super::{Extraction, Name, unreadable};
 use kit::cli::report::Failed;
 use mysql::prelude::Queryable;
+use std::collections::BTreeSet;
 
 /// How the names of all marks begin. No table has the empty name.
 fn prefix() -> String {
@@ -56,8 +57,12 @@ impl Extraction {
     }
 
     fn mark(&mut self) -> Result<String, Failed> {
-        let point: Option<String> =
-            self.saved.query_first("SELECT @@GLOBAL.gtid_executed").map_err(unreadable)?;
-        Ok(prefix() + &digest(&format!("{} {}", point.unwrap_or_default(), self.from.database)))
+        let query = "SELECT @@GLOBAL.gtid_executed, @@GLOBAL.server_uuid";
+        let found: Option<(String, String)> = self.saved.query_first(query).map_err(unreadable)?;
+        let (gtids, own) = found.unwrap_or_default();
+        // Each temporary node has another UUID, by which the set is also ordered.
+        let point = BTreeSet::from_iter(gtids.split(',').map(|it| it.trim().replace(&own, "")));
+        let point = Vec::from_iter(point).join(",");
+        Ok(prefix() + &digest(&format!("{point} {}", self.from.database)))
     }
 }
