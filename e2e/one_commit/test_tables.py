@@ -446,9 +446,9 @@ def test_a_value_that_consumers_would_read_as_another_is_refused(cluster, sql):
     register(cluster, "logical", schema)
     insert = "INSERT INTO logical (at, price, f) "
     times = ["NOW()", "CURDATE()", "CAST(CURDATE() AS JSON)", "1 << 60"]
-    prices = ["12.34", "'12'", "CAST(1 AS JSON)", "x'0f4240'"]
+    prices = ["12.34", "'12'", "'1 '", "CAST(1 AS JSON)", "x'0f4240'"]
     rows = [f"{it}, x'01', 0" for it in times] + [f"0, {it}, 0" for it in prices]
-    for row in [*rows, "0, x'01', 1e300"]:
+    for row in [*rows, "0, x'01', 1e300", "0, x'01', NOW()"]:
         for source in [f"VALUES ({row})", f"SELECT {row}"]:
             assert sql.error(insert + source) == 3819, source
     assert sql.error("INSERT IGNORE INTO logical (at, price, f) VALUES ('2024-01-02', x'01', 0)")
@@ -457,6 +457,42 @@ def test_a_value_that_consumers_would_read_as_another_is_refused(cluster, sql):
     [value] = sql.column("SELECT _value FROM logical")
     read = fastavro.schemaless_reader(io.BytesIO(value[5:]), schema)
     assert (str(read["at"]), str(read["price"])) == ("2024-01-02 03:04:05.678000+00:00", "12.34")
+
+
+def test_a_nested_decimal_is_not_taken_from_its_digits(cluster, sql):
+    create_topic(cluster, "amounts")
+    wide = {"type": "bytes", "logicalType": "decimal", "precision": 30, "scale": 2}
+    short = wide | {"type": "fixed", "name": "Short", "size": 2, "precision": 4}
+    items = ["null", wide, short]
+    schema = avro_record(("l", {"type": "array", "items": items}))
+    register(cluster, "amounts", schema)
+    for digits in ['"12.34"', '{"bytes": "1,234.5"}', '{"Short": "12"}']:
+        assert sql.error(f"INSERT INTO amounts (l) VALUES ('[{digits}]')") == 3819, digits
+    given = ["\x04\xd2", "\x001", {"Short": "\x001"}, {"Short": "\x00 1"}, None]
+    sql.cursor.execute("INSERT INTO amounts (l) VALUES (%s)", [json.dumps(given)])
+    sql("INSERT INTO amounts (l) SELECT l FROM amounts")
+    first, copy = sql.column("SELECT _value FROM amounts")
+    read = fastavro.schemaless_reader(io.BytesIO(first[5:]), schema)
+    assert (list(map(str, read["l"])), copy) == (["12.34", "0.49", "0.49", "82.41", "None"], first)
+
+
+def test_a_default_has_its_first_branch_and_does_not_replace_a_valid_null(cluster, sql):
+    create_topic(cluster, "first")
+    schema = avro_record(("k", "int"), ("u", ["bytes", "string"]))
+    schema["fields"][1]["default"] = "a"
+    register(cluster, "first", schema)
+    assert sql("INSERT INTO first (k) VALUES (1)", "SELECT u FROM first") == [('{"bytes": "a"}',)]
+    create_topic(cluster, "nulls")
+    properties = {
+        "any": {"default": 5},
+        "choice": {"anyOf": [{"type": "string"}, {"type": "null"}], "default": "a"},
+        "listed": {"enum": ["a", None], "default": "a"},
+        "plain": {"type": "string", "default": "a"},
+    }
+    register(cluster, "nulls", {"properties": properties}, "JSON")
+    sql("INSERT INTO nulls (`any`, choice, listed, plain) VALUES ('null', NULL, NULL, NULL)")
+    [value] = sql.column("SELECT _value FROM nulls")
+    assert json.loads(value[5:]) == dict.fromkeys(properties) | {"plain": "a"}
 
 
 def test_values_within_json_reach_consumers_as_they_are(cluster, sql):
@@ -578,6 +614,8 @@ def test_the_permissions_of_topics_and_groups_apply(cluster, sql):
     rules = ["%S~topics:read:mine", "%S~topics:write:mine", "%S~topics:group:own*"]
     for user, given in [("app", rules), ("dba", ["%S~sql:*"])]:
         cluster.redis().execute_command("ACL", "SETUSER", user, "on", "nopass", *given)
+    for target in ["underpin_topics.theirs", "underpin_groups.*"]:
+        assert [it[1] for it in sql(f"GRANT SELECT ON {target} TO app", "SHOW WARNINGS")] == [1235]
     app, dba = Client(cluster, "app"), Client(cluster, "dba")
     app(
         send("mine", "a"), "USE underpin_groups", "INSERT INTO offsets VALUES ('own', 'mine', 0, 1)"

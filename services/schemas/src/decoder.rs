@@ -88,11 +88,10 @@ impl Decoder {
         Ok(self.0.schema(id).await?.fields())
     }
 
-    /// The inverse of [`Decoder::decode`]. A top-level field that is absent gets its default.
+    /// The inverse of [`Decoder::decode_as`]. A top-level field that is absent gets its default.
     pub async fn encode(&self, id: u32, record: &Value) -> Result<Vec<u8>, DecodeError> {
         let schema = self.0.schema(id).await?;
-        let encoded =
-            schema.encode(schema.with_defaults(record).as_ref().unwrap_or(record), None, Some(id));
+        let encoded = schema.encode_row(record, id);
         compute::spend(0).map_err(Error::from)?;
         encoded.map_err(|why| misfit(id, &why))
     }

@@ -105,10 +105,17 @@ impl Schema {
         }
     }
 
-    /// A record of JSON Schema with the defaults that it lacks. The other formats have rules for that.
-    pub fn with_defaults(&self, record: &Value) -> Option<Value> {
-        let Schema::Json(schema) = self else { return None };
-        schema.with_defaults(record)
+    /// Encodes the fields of a table's row after Confluent's header. Absent ones get their defaults.
+    pub fn encode_row(&self, record: &Value, id: u32) -> Result<Vec<u8>, String> {
+        let filled = match self {
+            Schema::Avro(schema) => {
+                let mut out = frame(id);
+                return avro::encode_row(schema, record, &mut out).map(|()| out);
+            }
+            Schema::Protobuf(_) => None,
+            Schema::Json(schema) => schema.with_defaults(record),
+        };
+        self.encode(filled.as_ref().unwrap_or(record), None, Some(id))
     }
 
     /// The text that clients get.
@@ -168,7 +175,7 @@ impl Schema {
         message: Option<&str>,
         id: Option<u32>,
     ) -> Result<Vec<u8>, String> {
-        let mut out = id.map(|id| [&[0], &id.to_be_bytes()[..]].concat()).unwrap_or_default();
+        let mut out = id.map(frame).unwrap_or_default();
         match self {
             Schema::Avro(schema) => avro::encode(schema, record, &mut out)?,
             Schema::Protobuf(schema) => schema.encode(record, message, id.is_some(), &mut out)?,
@@ -214,8 +221,13 @@ impl Schema {
     /// The same as the readers of another schema see it, unless that has another format.
     pub fn decode_framed_as(&self, reader: &Schema, bytes: &[u8]) -> Option<Result<Value, String>> {
         Some(match (self, reader) {
-            (Schema::Avro(own), Schema::Avro(reader)) if !std::ptr::eq(own, reader) => {
-                avro::decode_as(reader, own, bytes)
+            (Schema::Avro(own), Schema::Avro(reader)) => {
+                let mut record = match std::ptr::eq(own, reader) {
+                    true => avro::decode(own, bytes),
+                    false => avro::decode_as(reader, own, bytes),
+                };
+                record.iter_mut().for_each(|record| reader.mark_decimals(record));
+                record
             }
             (Schema::Protobuf(own), Schema::Protobuf(reader)) => own.decode_as(reader, bytes),
             // Consumers need not validate, and validators differ in patterns and between drafts.
@@ -223,10 +235,13 @@ impl Schema {
                 let why = format!("got {}, expected an object", excerpt(&record));
                 if record.is_object() { Ok(record) } else { Err(why) }
             }),
-            _ if self.format() == reader.format() => self.decode_framed(bytes),
             _ => return None,
         })
     }
+}
+
+fn frame(id: u32) -> Vec<u8> {
+    [&[0], &id.to_be_bytes()[..]].concat()
 }
 
 /// Splits a record in Confluent's framing into its schema's id and the rest.

@@ -81,9 +81,9 @@ pub(super) fn check_field(table: &Table, at: usize, value: &Value) -> Result<()>
     let scalar = if let Value::Json(json) = value { json.to_scalar() } else { None };
     let why = match (value, scalar.as_ref().unwrap_or(value)) {
         (_, Value::Date(_) | Value::DateTime(_) | Value::Timestamp(_) | Value::Time(_))
-            if ty.kind == Kind::BigInt =>
+            if matches!(ty.kind, Kind::BigInt | Kind::Double) =>
         {
-            "an integer, not a date or a time; give it in the schema's unit, such as \
+            "a number, not a date or a time; give it in the schema's unit, such as \
              UNIX_TIMESTAMP(NOW(3)) * 1000 for timestamp-millis"
         }
         (
@@ -94,14 +94,18 @@ pub(super) fn check_field(table: &Table, at: usize, value: &Value) -> Result<()>
         {
             NOT_A_NUMBER
         }
-        (Value::Json(_), _) if ty.kind == DECIMAL_FIELD => NOT_A_NUMBER,
-        (Value::Text(text), _) if ty.kind == DECIMAL_FIELD && is_number(text) => NOT_A_NUMBER,
+        _ if ty.kind == DECIMAL_FIELD && !may_be_bytes(value) => NOT_A_NUMBER,
         _ => return Ok(()),
     };
     Err(Error::new(3819, format!("The row is refused: the field {name} takes {why}")))
 }
 
-/// Many drivers send a decimal as such a text.
-fn is_number(text: &[u8]) -> bool {
-    str::from_utf8(text).is_ok_and(|text| text.parse::<f64>().is_ok())
+/// Some drivers send bytes as a text, and many send the digits of a decimal in the same way.
+fn may_be_bytes(value: &Value) -> bool {
+    let Value::Text(text) = value else {
+        return matches!(value, Value::Null | Value::Binary(_) | Value::Bits(_));
+    };
+    let is_numeral = text.iter().any(u8::is_ascii_digit)
+        && text.iter().all(|it| it.is_ascii_digit() || b" +-.,:eE$".contains(it));
+    !is_numeral && !str::from_utf8(text).is_ok_and(|text| text.parse::<f64>().is_ok())
 }

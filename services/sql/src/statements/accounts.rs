@@ -6,6 +6,7 @@ use crate::catalog::programs::Detail;
 use crate::engine::Engine;
 use crate::information_schema::privileges::{self, LISTED, is_global};
 use crate::process::{NARROW_PRIVILEGES_RELEASE, PROGRAMS_RELEASE};
+use crate::schema::system_tables::has_topic_tables;
 use crate::session::Session;
 use crate::syntax::account::{Account as Statement, Grant, Target, Tolerance, User};
 use crate::text::quote_name;
@@ -215,6 +216,20 @@ impl<'a> Accounts<'a> {
         for account in found.ok_or_else(missing)? {
             let grant = rules.iter().cloned().chain(strictness(account)).collect();
             self.change(&account.user.name, UserChange { grant, ..UserChange::default() }).await?;
+        }
+        self.warn_of_topic_tables(session, &grant.target)
+    }
+
+    /// The privileges of SQL do not apply to the tables of topics and offsets.
+    fn warn_of_topic_tables(&self, session: &Session, target: &Target) -> Result<()> {
+        let (Target::Database(name) | Target::Table(name, _)) = target else { return Ok(()) };
+        let database = session.database_or_current(name.as_deref())?.replace("\\_", "_");
+        if has_topic_tables(&session.catalog, &database) {
+            let message = format!(
+                "A GRANT on {database} has no effect; give the user rules such as \
+                 %S~topics:read:TOPIC, %S~topics:write:TOPIC and %S~topics:group:GROUP"
+            );
+            self.cx.record(Level::Warning, Error::new(1235, message));
         }
         Ok(())
     }

@@ -5,6 +5,7 @@
 //! read.
 
 use super::{Field, Logical, Schema, Shape, Type};
+use crate::FieldKind;
 use crate::formats::position::Fault;
 use crate::formats::{DEPTH_MAX, excerpt, float, number, put_zigzag, short_number, take_zigzag};
 use serde_json::{Map, Value};
@@ -16,6 +17,15 @@ const VALUE_COST: usize = 32;
 
 pub fn encode(schema: &Schema, record: &Value, out: &mut Vec<u8>) -> Result<(), String> {
     let mut codec = Codec { checks_logical: true, ..Codec::new(schema, BUDGET, false) };
+    codec
+        .write((&schema.root, &schema.root_logical), record, out, 0)
+        .map_err(|fault| fault.pointed())
+}
+
+/// The same for the fields of a table's row, whose nested [decimals](super::decimals) are marked.
+pub fn encode_row(schema: &Schema, record: &Value, out: &mut Vec<u8>) -> Result<(), String> {
+    let mut codec =
+        Codec { checks_logical: true, is_row: true, ..Codec::new(schema, BUDGET, false) };
     codec
         .write((&schema.root, &schema.root_logical), record, out, 0)
         .map_err(|fault| fault.pointed())
@@ -61,14 +71,25 @@ struct Codec<'a> {
     schema: &'a Schema,
     budget: usize,
     /// A default may have keys that its record lacks, or be of a record that is not complete yet.
+    /// It takes the first branch of a union that it fits.
     checks_default: bool,
     /// A default need not fit its logical type.
     checks_logical: bool,
+    is_row: bool,
+    /// Whether the row's current field is a JSON column.
+    has_marks: bool,
 }
 
 impl<'a> Codec<'a> {
     fn new(schema: &'a Schema, budget: usize, checks_default: bool) -> Codec<'a> {
-        Codec { schema, budget, checks_default, checks_logical: false }
+        Codec {
+            schema,
+            budget,
+            checks_default,
+            checks_logical: false,
+            is_row: false,
+            has_marks: false,
+        }
     }
 
     fn spend(&mut self, cost: usize, depth: usize) -> Result<(), Fault> {
@@ -89,6 +110,9 @@ impl<'a> Codec<'a> {
     ) -> Result<(), Fault> {
         self.spend(VALUE_COST + value.as_str().map_or(0, str::len), depth)?;
         let schema = self.schema;
+        let has_marks = self.has_marks && self.checks_logical;
+        let unmarked = if has_marks { schema.unmark((kind, logical), value)? } else { None };
+        let value = unmarked.as_ref().unwrap_or(value);
         let wrong = || format!("got {}, expected {}", excerpt(value), schema.name_of(kind));
         match (kind, value) {
             (Type::Null, Value::Null) => {}
@@ -154,14 +178,19 @@ impl<'a> Codec<'a> {
     ) -> Result<(), Fault> {
         let mut given = 0;
         for field in fields {
-            let (is_given, checks_logical) =
-                (object.contains_key(&field.name), self.checks_logical);
+            let is_given = object.contains_key(&field.name);
+            let checks = (self.checks_logical, self.checks_default);
+            if self.is_row && depth == 0 {
+                self.has_marks =
+                    self.schema.kind_of(&field.kind, &field.logical) == FieldKind::Other;
+            }
             given += usize::from(is_given);
             let value = object.get(&field.name).or(field.default.as_ref());
             let value = value.ok_or_else(|| format!("the field {} is missing", field.name))?;
             self.checks_logical &= is_given;
+            self.checks_default |= !is_given;
             let written = self.write((&field.kind, &field.logical), value, out, depth + 1);
-            self.checks_logical = checks_logical;
+            (self.checks_logical, self.checks_default) = checks;
             written.map_err(|fault| fault.inside(&field.name))?;
         }
         if given < object.len() && !self.checks_default {
@@ -187,7 +216,8 @@ impl<'a> Codec<'a> {
         if let Some((name, inner)) = value.as_object().filter(|it| it.len() == 1).and_then(first)
             && let Some(index) = branches.iter().position(|it| self.schema.name_of(it) == name)
         {
-            attempts.insert(if is_optional(branches) { branches.len() } else { 0 }, (index, inner));
+            let is_last = is_optional(branches) || self.checks_default;
+            attempts.insert(if is_last { branches.len() } else { 0 }, (index, inner));
         }
         let start = out.len();
         let mut failure = Fault::from(format!("{} fits no type of the union", excerpt(value)));

@@ -22,7 +22,7 @@ impl Schema {
         fields.iter().map(describe).collect()
     }
 
-    fn kind_of(&self, kind: &Type, logical: &Logical) -> FieldKind {
+    pub(super) fn kind_of(&self, kind: &Type, logical: &Logical) -> FieldKind {
         let bytes = |logical: &Logical| match logical {
             Logical::Decimal(_) => FieldKind::Decimal,
             _ => FieldKind::Latin1Bytes,

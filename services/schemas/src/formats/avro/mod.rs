@@ -4,13 +4,14 @@
 //! to named types nor their aliases, and its errors have no position.
 
 mod codec;
+mod decimals;
 mod evolution;
 mod fields;
 mod logical;
 mod parser;
 mod resolution;
 
-pub use codec::{decode, encode};
+pub use codec::{decode, encode, encode_row};
 pub use evolution::decode_as;
 pub use resolution::problems;
 

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How many parts of one schema are looked at.
 const PARTS_MAX: usize = 32;
+/// How deeply `oneOf` and `anyOf` are followed to see whether a property takes null.
+const CHOICES_DEPTH_MAX: usize = 1;
 /// How many parts of all properties together.
 const NODES_MAX: usize = 100_000;
 
@@ -62,7 +64,7 @@ fn describe(name: &str, property: &[Node], is_required: bool) -> Field {
         types =
             choices.take(PARTS_MAX).flat_map(|it| of_choice(it).unwrap_or(vec!["any"])).collect();
     }
-    let is_nullable = types.contains(&"null");
+    let is_nullable = property.iter().all(|it| takes_null(*it, CHOICES_DEPTH_MAX));
     types.retain(|it| *it != "null");
     let kind = match types[..] {
         ["boolean"] => FieldKind::Boolean,
@@ -73,6 +75,23 @@ fn describe(name: &str, property: &[Node], is_required: bool) -> Field {
     };
     let default = property.iter().find_map(|it| it.json.get("default")).cloned();
     Field { name: name.to_owned(), kind, is_nullable, is_required, default }
+}
+
+/// Whether a schema allows null by its own keywords. A `not` without a type counts as no.
+fn takes_null(node: Node<'_>, depth: usize) -> bool {
+    let (json, types) = (node.json, own_types(node));
+    let has_choice = |keyword: &'static str| {
+        let allows = |choice| parts(choice).into_iter().all(|it| takes_null(it, depth - 1));
+        json.get(keyword).is_none()
+            || depth > 0 && node.children(keyword).take(PARTS_MAX).any(allows)
+    };
+    *json != Value::Bool(false)
+        && (types.is_empty() || types.contains(&"null"))
+        && json.get("enum").is_none_or(|symbols| items(symbols).contains(&Value::Null))
+        && json.get("const").is_none_or(Value::is_null)
+        && (json.get("not").is_none() || !types.is_empty())
+        && has_choice("oneOf")
+        && has_choice("anyOf")
 }
 
 fn first_types<'a>(parts: &[Node<'a>]) -> Vec<&'a str> {
