@@ -16,6 +16,7 @@ use axum::body::Body;
 use axum::extract::{Path, Query};
 use base::base64;
 use bytes::Bytes;
+use futures_util::stream::FuturesOrdered;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use handle::db::log::{Append, Bounds, Content, LogError, Read, Records, Rejection};
 use serde::Deserialize;
@@ -27,6 +28,7 @@ const NOBODY: Producer = Producer { id: -1, epoch: -1, sequence: -1 };
 /// How long an export waits for an open transaction that is in its way.
 const WAIT_MS: u32 = 2_000;
 const BOUNDS_AT_ONCE: usize = 256;
+const APPENDS_AT_ONCE: usize = 256;
 
 #[derive(Deserialize)]
 pub(super) struct From {
@@ -48,6 +50,25 @@ struct Page {
     start: u64,
     /// The offset behind this page.
     next: u64,
+}
+
+/// A checked batch of a page.
+struct Incoming {
+    offset: u64,
+    batch: Batch,
+    /// The number of offsets that it takes.
+    count: u32,
+}
+
+impl Incoming {
+    fn end(&self) -> u64 {
+        self.offset.saturating_add(self.count.into())
+    }
+
+    fn to_append(&self) -> Append {
+        let (body, time) = (self.batch.bytes().clone(), Some(self.batch.max_timestamp_ms()));
+        Append { body, count: self.count, time, producer: None }
+    }
 }
 
 /// The first offset, the last stable offset and the end of every partition that the caller may see.
@@ -180,6 +201,10 @@ pub(super) async fn import(
         // The batches belong to another topic of the same name.
         return Err(Error::NoSuchTopic(name).into());
     }
+    let check = |(offset, text): &(u64, String)| {
+        exported(text).map(|(batch, count)| Incoming { offset: *offset, batch, count })
+    };
+    let batches = page.batches.iter().map(check).collect::<Result<Vec<_>, _>>()?;
     let mut own = OwnRecords::open(&session.topics, &partition).await?;
     let Bounds { start, mut end, bytes, .. } = own.bounds;
     // The partition may have older records than the backup, and keeps them. One that stores
@@ -203,37 +228,25 @@ pub(super) async fn import(
         own = OwnRecords::open(&session.topics, &partition).await?;
         end = own.bounds.end;
     }
-    let (topics, now_ms) = (&session.topics, session.topics.now_ms().await? as i64);
-    for (offset, text) in &page.batches {
-        let (batch, count) = exported(text)?;
-        if *offset >= end {
-            if *offset > end {
-                log.skip_to(*offset).await?;
+    let mut rest = &batches[..];
+    while let Some(first) = rest.first() {
+        if first.offset >= end {
+            if first.offset > end {
+                log.skip_to(first.offset).await?;
             }
-            timestamps::retain(topics, partition.topic(), batch.max_timestamp_ms(), now_ms).await?;
-            let (body, time) = (batch.bytes().clone(), Some(batch.max_timestamp_ms()));
-            match log.append_at(*offset, Append { body, count, time, producer: None }).await {
-                Ok(placed) if placed.offset == *offset => {
-                    (end, appended) = (offset + u64::from(count), appended + 1);
-                    continue;
-                }
-                // Only a cluster with nodes of an earlier version appends it elsewhere.
-                Ok(_) => {
-                    return Err(invalid(format!(
-                        "a producer writes to {name:?}; stop it and restore into a new cluster"
-                    )));
-                }
-                // A producer has taken the offset, or an earlier request with this page.
-                Err(LogError::Rejected(Rejection::OutOfRange(_))) => {
-                    own = OwnRecords::open(&session.topics, &partition).await?;
-                    end = own.bounds.end;
-                }
-                Err(error) => return Err(error.into()),
+            let placed = append_consecutive(&session.topics, &partition, rest).await?;
+            if let Some(last) = rest[..placed].last() {
+                (end, appended, rest) = (last.end(), appended + placed, &rest[placed..]);
+                continue;
             }
+            // A producer has taken the offset, or an earlier request with this page.
+            own = OwnRecords::open(&session.topics, &partition).await?;
+            end = own.bounds.end;
         }
         if conflict.is_none() {
-            conflict = own.first_difference(&batch, *offset).await?;
+            conflict = own.first_difference(&first.batch, first.offset).await?;
         }
+        rest = &rest[1..];
     }
     if page.next > end {
         log.skip_to(page.next).await?;
@@ -247,6 +260,38 @@ pub(super) async fn import(
         (_, Some(own_end)) => json!({"appended": appended, "own_end": own_end}),
         _ => json!({"appended": appended}),
     }))
+}
+
+/// Sends the first batches that follow each other without a gap, all at once, so that they share
+/// their syncs. The log refuses each that arrives out of turn. Returns how many of them it has taken
+/// before the first refusal.
+async fn append_consecutive(
+    topics: &Topics,
+    to: &Partition,
+    batches: &[Incoming],
+) -> Result<usize, Failure> {
+    let batches = &batches[..batches.len().min(APPENDS_AT_ONCE)];
+    let run = batches.chunk_by(|one, next| one.end() == next.offset).next().unwrap_or_default();
+    let latest_ms = run.iter().map(|it| it.batch.max_timestamp_ms()).max().unwrap_or(0);
+    timestamps::retain(topics, to.topic(), latest_ms, topics.now_ms().await? as i64).await?;
+    let appends: FuturesOrdered<_> =
+        run.iter().map(|it| to.log().append_at(it.offset, it.to_append())).collect();
+    let mut placed = 0;
+    for (at, answer) in appends.collect::<Vec<_>>().await.into_iter().enumerate() {
+        match answer {
+            Ok(it) if it.offset == run[at].offset => placed += usize::from(placed == at),
+            // Only a cluster with nodes of an earlier version appends it elsewhere.
+            Ok(_) => {
+                let name = &to.topic().name;
+                return Err(invalid(format!(
+                    "a producer writes to {name:?}; stop it and restore into a new cluster"
+                )));
+            }
+            Err(LogError::Rejected(Rejection::OutOfRange(_))) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(placed)
 }
 
 /// Whether an import leaves a gap between a partition's `end` and `first`, or an earlier one has.
