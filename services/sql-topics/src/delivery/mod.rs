@@ -16,6 +16,7 @@ mod stored;
 mod transfer;
 mod worker;
 
+use crate::locked;
 use bytes::Bytes;
 use futures_util::future::{Either, join, join_all, select};
 use futures_util::stream::FuturesUnordered;
@@ -31,11 +32,11 @@ use sql_store::{Queue, QueueWatch, Store, Transaction};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use stored::{Cursor, Destination, OffsetChange};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use topics::commits::{self, Admitted};
 use topics::{Partition, Topics};
 use worker::Worker;
@@ -53,6 +54,8 @@ pub struct Delivery {
     is_enabled: AtomicBool,
     /// Asks this node to make sure that committed messages have a manager.
     alerted: Notify,
+    /// The queues whose cursor waits to be stored, by name. Removing one ends its wait.
+    lingering: Mutex<BTreeMap<Bytes, oneshot::Sender<()>>>,
     released: Counter,
     dropped: Counter,
     stuck: Gauge,
@@ -69,6 +72,7 @@ impl Delivery {
             peers: peers.named("sql-messages"),
             is_enabled: AtomicBool::new(false),
             alerted: Notify::new(),
+            lingering: Mutex::default(),
             released: counter(
                 "underpin_sql_messages_released_total",
                 "Messages of SQL transactions that this node has passed to their topics",
@@ -84,9 +88,9 @@ impl Delivery {
             ),
             stuck_count: AtomicU64::new(0),
         });
-        let alerted = Arc::downgrade(&delivery);
-        delivery.peers.serve(move |_, _| {
-            alerted.upgrade().iter().for_each(|it| it.alerted.notify_one());
+        let called = Arc::downgrade(&delivery);
+        delivery.peers.serve(move |_, request| {
+            called.upgrade().iter().for_each(|it| it.answer(&request));
             async { Bytes::new() }
         });
         let this = Arc::clone(&delivery);
@@ -140,14 +144,15 @@ impl Delivery {
     /// for delayed ones.
     pub async fn await_arrival(&self, log: LogId, timestamp: u64) -> topics::Result<()> {
         let (db, mut pause) = (self.db(), Duration::from_millis(2));
-        let queue = Queue::new(db, Destination::Partition(log).name());
+        let name = Destination::Partition(log).name();
+        let queue = Queue::new(db, name.clone());
         let deadline = db.now() + ARRIVAL_TIMEOUT;
         while db.now() < deadline {
             let cursor = queue.cursor().await?.map(Cursor::decode).transpose()?;
             if queue.read(cursor.unwrap_or_default().last, timestamp, 1).await?.is_empty() {
                 return Ok(());
             }
-            db.sleep(pause).await;
+            join(self.call_all(name.clone(), pause), db.sleep(pause)).await;
             pause = (pause * 3 / 2).min(TICK / 4);
         }
         let why = format!("partition {} has not got its committed messages yet", log.partition);
@@ -257,11 +262,31 @@ impl Delivery {
 
     /// A node that misses this is down, and looks for messages when it starts.
     async fn alert_all(&self) {
-        self.alerted.notify_one();
+        self.call_all(Bytes::new(), TICK).await;
+    }
+
+    async fn call_all(&self, request: Bytes, timeout: Duration) {
+        self.answer(&request);
         let nodes = self.peers.nodes().await;
         let others = nodes.iter().filter(|node| node.alive && node.id != self.peers.node());
-        let calls = others.map(|node| self.peers.call(node.id, Bytes::new(), TICK));
+        let calls = others.map(|node| self.peers.call(node.id, request.clone(), timeout));
         join_all(Vec::from_iter(calls)).await;
+    }
+
+    /// An empty request is an alert. Any other names a queue whose cursor a reader waits for.
+    fn answer(&self, request: &Bytes) {
+        match request.is_empty() {
+            true => self.alerted.notify_one(),
+            false => drop(locked(&self.lingering).remove(request)),
+        }
+    }
+
+    /// Waits for a time, or until a reader needs the cursor of a partition's queue.
+    async fn linger(&self, log: LogId, time: Duration) {
+        let (name, (sender, needed)) = (Destination::Partition(log).name(), oneshot::channel());
+        locked(&self.lingering).insert(name.clone(), sender);
+        self.db().within(time, needed).await;
+        locked(&self.lingering).remove(&name);
     }
 
     /// Messages are dropped on this answer, so it uses no cache.

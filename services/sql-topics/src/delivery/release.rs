@@ -33,8 +33,8 @@ use tokio::sync::Notify;
 use topics::commits::{self, Deleted, Stamp};
 use topics::{Error, Partition, Result};
 
-/// How long the cursor waits for further messages before it is stored.
-const LINGER: Duration = Duration::from_millis(50);
+/// How long the cursor waits for further messages before it is stored, unless a reader needs it.
+const LINGER: Duration = Duration::from_millis(250);
 /// Sequence numbers wrap around at twice this. Nobody appends from here on, so a new producer can
 /// take over behind the batch that crosses it.
 const SEQUENCE_MAX: u32 = 1 << 30;
@@ -225,7 +225,7 @@ impl Release<'_> {
         let mut removed = Position::default();
         loop {
             self.moved.notified().await;
-            self.worker.delivery.db().sleep(LINGER).await;
+            self.worker.delivery.linger(self.log, LINGER).await;
             let reached = *locked(&self.reached);
             self.store(reached, None).await?;
             self.worker.queue.remove(removed, reached.last).await?;

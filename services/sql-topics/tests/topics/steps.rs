@@ -133,6 +133,22 @@ fn metric(metrics: &Registry, name: &str) -> u64 {
 }
 
 #[test]
+fn a_reader_does_not_wait_for_further_messages() {
+    clock::run(async {
+        let db = clock::database();
+        let client = node(&db, &Registry::default()).await;
+        let topic = client.topics().catalog().get(ORDERS).await.unwrap();
+        let log = topic.log(topic.partition_of(&[0])).unwrap();
+        commit(&client, &[ORDERS], 1).await;
+        let (began, timestamp) = (db.now(), client.store.newest().await.unwrap().timestamp);
+        client.delivery.await_arrival(log, timestamp).await.unwrap();
+        let waited = db.now() - began;
+        assert!(waited < SECOND / 20, "{waited:?} of simulated time");
+        assert_eq!(client.values(ORDERS).await.unwrap()[&0], [1]);
+    });
+}
+
+#[test]
 fn a_log_that_has_forgotten_the_producer_gets_no_message_twice() {
     assert_eq!(values_after_forgetting(0), [1, 2, 3]);
 }
