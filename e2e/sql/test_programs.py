@@ -269,3 +269,20 @@ def test_the_binlog_has_a_schedule_without_its_variables(db):
         "ON SCHEDULE EVERY 3 DAY STARTS '2037-01-01 00:00:00' DISABLE DO DO @days",
         "ON SCHEDULE AT '2037-01-04 00:00:00'",
     ]
+
+
+def test_a_delete_whose_result_depends_on_when_a_parent_goes_is_refused(db):
+    run(db, "CREATE TABLE p (id INT PRIMARY KEY)", "INSERT INTO p VALUES (1)")
+    run(db, "CREATE TABLE c (p INT, FOREIGN KEY (p) REFERENCES p (id))", "INSERT INTO c VALUES (1)")
+    run(db, "CREATE FUNCTION f() RETURNS INT READS SQL DATA RETURN (SELECT COUNT(*) FROM p)")
+    assert error_of(rows, db, "DELETE c, p FROM p JOIN c ON p = id WHERE f()") == 1235
+    assert error_of(rows, db, "DELETE IGNORE c, p FROM p JOIN c ON p = id") == 1235
+    run(db, "DELETE c, p FROM c STRAIGHT_JOIN p ON p = id WHERE f()")
+    assert rows(db, "TABLE p") == []
+
+
+def test_a_program_that_mysql_refuses_can_be_created_outside_of_the_binlog(db):
+    create = "CREATE PROCEDURE p(x CHAR(1) COLLATE utf8mb4_bin) SELECT x = 'A'"
+    assert error_of(rows, db, create) == 1235
+    run(db, "SET sql_log_bin = 0", create, "SET sql_log_bin = 1")
+    assert rows(db, "CALL p('a')") == [(0,)]

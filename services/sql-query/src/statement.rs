@@ -10,10 +10,11 @@ use resources::memory::charge;
 use sql_types::work::spend;
 use sql_types::{Context, Error, Kind, Level, Result, SqlMode, Type, Value};
 
-use crate::bind::{Binder, Bindings, BoundCall, parameter_type, with_stack};
+use crate::bind::{Binder, Bindings, BoundCall, parameter_type, returned_form, with_stack};
 use crate::exec::{Cursor, Run};
 use crate::expr::Expr;
 use crate::narrow::{self, Inputs, Verdict};
+use crate::plan::logical::Block;
 use crate::plan::{Limit, Lock, Rows, plan_block};
 use crate::programs::Enclosing;
 use crate::schema::{Table, TableId};
@@ -29,7 +30,7 @@ const LARGE_ROW_BYTES: usize = 64 << 10;
 
 /// Parses a query, INSERT, REPLACE, UPDATE, DELETE or DO, or the EXPLAIN of one.
 pub fn parse(sql: &[u8], mode: SqlMode) -> Result<Statement> {
-    parse_statement(sql, mode).map(|syntax| Statement(syntax, None))
+    parse_statement(sql, mode).map(|syntax| Statement(syntax, None, Role::Whole))
 }
 
 /// Evaluates one expression, which may contain subqueries.
@@ -49,7 +50,17 @@ pub async fn evaluate(
 }
 
 /// A parsed statement, with the lock that a query takes on tables without a locking clause.
-pub struct Statement(Syntax, Option<Lock>);
+pub struct Statement(Syntax, Option<Lock>, Role);
+
+/// What a statement stands for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Whole,
+    /// The query only wraps an expression whose value is assigned.
+    Value,
+    /// The query only wraps an expression whose truth is tested.
+    Condition,
+}
 
 /// A statement that is ready to run.
 pub struct Plan {
@@ -117,13 +128,19 @@ impl Statement {
     /// READ COMMITTED.
     #[must_use]
     pub fn for_copy(self) -> Statement {
-        Statement(self.0, Some(Lock::SOURCE))
+        Statement(self.0, Some(Lock::SOURCE), Role::Whole)
     }
 
-    /// Makes a query read as a subquery of SET does: under shared locks.
+    /// Marks a query that wraps the value of an assignment. Its subqueries read under shared locks.
     #[must_use]
     pub fn for_assignment(self) -> Statement {
-        Statement(self.0, Some(Lock::SHARED))
+        Statement(self.0, Some(Lock::SHARED), Role::Value)
+    }
+
+    /// The same for the condition of a branch or a loop.
+    #[must_use]
+    pub fn for_condition(self) -> Statement {
+        Statement(self.0, Some(Lock::SHARED), Role::Condition)
     }
 
     /// Returns the number of `?` in the statement.
@@ -248,6 +265,7 @@ impl Statement {
                 });
                 let into = into.collect::<Result<Vec<Variable>>>()?;
                 let mut block = binder.query(query)?;
+                self.2.apply(&mut block)?;
                 let limited = block.limit.is_some();
                 if !into.is_empty() && into.len() != block.items.len() {
                     let message = "The used SELECT statements have a different number of columns";
@@ -259,6 +277,23 @@ impl Statement {
                 Action::Query(Query { rows, limited, counted, into })
             }
         })
+    }
+}
+
+impl Role {
+    /// Keeps the query around an expression from giving it a meaning that it lacks by itself.
+    fn apply(self, block: &mut Block) -> Result<()> {
+        if self == Role::Whole {
+            return Ok(());
+        } else if block.grouping.is_some() {
+            return Err(Error::new(1111, "Invalid use of group function"));
+        } else if !block.windows.is_empty() {
+            return Err(Error::new(3593, "You cannot use a window function in this context."));
+        }
+        for item in block.items.iter_mut().filter(|_| self == Role::Value) {
+            item.expr = returned_form(item.expr.clone());
+        }
+        Ok(())
     }
 }
 

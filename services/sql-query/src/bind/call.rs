@@ -200,7 +200,10 @@ impl<'a> Binder<'a> {
             "YEAR" => Cast::Year,
             other => return Err(Error::unsupported(format_args!("CAST AS {other}"))),
         };
-        let value = self.expression(value)?;
+        let mut value = self.expression(value)?;
+        if matches!(name, "SIGNED" | "UNSIGNED") {
+            value = super::returned_form(value);
+        }
         let mut function = Function::cast(&value.ty, cast, self.cx)?;
         if let Some((ast::RETURNING_JSON | ast::RETURNING_TEXT, _)) = value.as_call() {
             function = function.returning();

@@ -54,6 +54,7 @@ pub use calls_seen::BoundCall;
 pub(crate) use convertible::check_charset;
 pub(crate) use literal::parameter_type;
 pub use programs::native_name;
+pub(crate) use programs::returned_form;
 pub(crate) use scope::Clause;
 pub use variables::variable_content;
 pub(crate) use variables::without_padding;

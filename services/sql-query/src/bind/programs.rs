@@ -3,7 +3,7 @@
 use super::select::undeclared;
 use std::sync::Arc;
 
-use sql_types::{Coercibility, Error, Function, Level, Result, Type};
+use sql_types::{Coercibility, Error, Function, Kind, Level, Result, Type};
 
 use super::Binder;
 use super::write::stored_form;
@@ -77,6 +77,16 @@ impl Binder<'_> {
         let call = StoredCall { program: function.program, invoker: self.definer.clone() };
         Ok(Expr::with_volatility(Op::Stored(Arc::new(call)), args.collect(), ty, volatile))
     }
+}
+
+/// An ENUM or a SET that a stored function returns is assigned as its text, even to a number.
+pub(crate) fn returned_form(value: Expr) -> Expr {
+    if !matches!((&value.op, value.ty.kind), (Op::Stored(_), Kind::Enum | Kind::Set)) {
+        return value;
+    }
+    let text = Type::varchar(value.ty.characters() as u32, value.ty.collation);
+    let text = Type { coercibility: value.ty.coercibility, ..text.with_nullable(true) };
+    value.converted(&text)
 }
 
 /// The note about a stored function that a built-in one hides.

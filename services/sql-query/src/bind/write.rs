@@ -9,7 +9,7 @@ use sql_types::{Context, Error, Kind, Result, SqlMode, Type};
 use super::scope::{Clause, Field, Scope, names};
 use super::select::Tail;
 use super::write_order::{Facts, updated};
-use super::{Binder, Bindings};
+use super::{Binder, Bindings, returned_form};
 use crate::expr::{Expr, Slot, slots_of};
 use crate::plan::logical::{Block, Item, Joined, SourceKind};
 use crate::plan::{Lock, OnConflict, Strength, plan_block};
@@ -178,6 +178,9 @@ impl<'a> Binder<'a> {
         for (item, &at) in block.items.iter_mut().zip(columns).filter(|it| it.0.origin.is_some()) {
             item.expr = copied_form(item.expr.clone(), &target.table.columns[at].ty);
         }
+        for item in &mut block.items {
+            item.expr = returned_form(item.expr.clone());
+        }
         let mut rows = plan_block(block, false, &mut self.bindings.slots);
         for (output, &at) in rows.outputs.iter_mut().zip(columns) {
             self.record_conversion("store", output, &target.table.columns[at].ty);
@@ -317,11 +320,13 @@ impl<'a> Binder<'a> {
         let facts = Facts {
             deletes,
             has_limit,
+            ignores: change.ignore,
             calls_functions: self.bindings.calls_functions,
             reads_variables: self.bindings.reads_variables,
             joined: &joined_tables,
             slots: &self.bindings.slots,
         };
+        facts.check(&targets, &from)?;
         facts.arrange(&mut targets, &mut from);
 
         let assignments = targets.iter().flat_map(|target| &target.assignments);
@@ -483,6 +488,7 @@ pub(crate) fn copied_form(value: Expr, column: &Type) -> Expr {
 
 /// Unlike a bit literal, a BIT value is stored as a number, except into TEXT and BLOB.
 pub(super) fn stored_form(value: Expr, column: &Type) -> Expr {
+    let value = returned_form(value);
     let number = Type::unsigned_bigint().with_nullable(value.ty.nullable);
     if value.ty.kind == Kind::Bit && !column.is_blob() { value.converted(&number) } else { value }
 }

@@ -4,6 +4,8 @@
 //! other tables at its end, in the order of the FROM clause. Here that is done only where it can
 //! change the result, because finding all rows first lets many of them share one request.
 
+use sql_types::{Error, Result};
+
 use super::joined_update::{Updated, assigns_condition, hazards};
 use crate::expr::{Expr, Slot};
 use crate::plan::Slots;
@@ -17,6 +19,7 @@ use crate::write::ChangeTarget;
 pub(super) struct Facts<'a> {
     pub deletes: bool,
     pub has_limit: bool,
+    pub ignores: bool,
     pub calls_functions: bool,
     pub reads_variables: bool,
     /// Each use of a stored table in its FROM clause.
@@ -26,6 +29,19 @@ pub(super) struct Facts<'a> {
 }
 
 impl Facts<'_> {
+    /// A parent that another target restricts is deleted after all rows have been found, but MySQL
+    /// may try it at once. This refuses the statements whose result could show the difference.
+    pub fn check(&self, targets: &[ChangeTarget], from: &Joined) -> Result<()> {
+        let is_early = |it: &ChangeTarget| restricts(it, targets) && may_lead(from, it.first);
+        if self.deletes && (self.calls_functions || self.ignores) && targets.iter().any(is_early) {
+            return Err(Error::unsupported(
+                "IGNORE or a stored function in a DELETE from a parent and a child that restricts \
+                 it; use two statements",
+            ));
+        }
+        Ok(())
+    }
+
     /// Puts the targets in the order of their writes, and says how each is written.
     pub fn arrange(&self, targets: &mut [ChangeTarget], from: &mut Joined) {
         let stored = from.sources().into_iter().filter_map(|source| match &source.kind {

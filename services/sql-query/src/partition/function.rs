@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use sql_types::{Context, Error, Kind, Result, Value, convert};
+use sql_types::{Context, Error, Kind, Result, SqlMode, Value, convert};
 
 use crate::bind::row::row_expression;
 use crate::expr::{Expr, Op, Slot};
 use crate::schema::Table;
+use crate::syntax::statement::parse_expression;
+use crate::syntax::tree::{self as ast, Literal};
 
 const ARITHMETIC: &[&str] =
     &["+", "-", "*", "div", "%", "mod", "neg", "abs", "ceil", "ceiling", "floor"];
@@ -37,6 +39,45 @@ pub fn constant(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Value> {
         value if expr.ty.is_temporal() && !value.is_null() => value.to_text(cx).into(),
         value => value,
     })
+}
+
+/// Fails if MySQL does not allow a function in a constant that defines a partition.
+pub fn check_bound(sql: &[u8], mode: SqlMode) -> Result<()> {
+    let is_allowed = |name: &str| {
+        let lists = [ARITHMETIC, OF_DATES, OF_TIMES, &["extract", "unix_timestamp"]];
+        lists.iter().any(|names| names.contains(&name))
+    };
+    let has_other = has_part(&parse_expression(sql, mode)?, |part| match part {
+        ast::Expr::Call(call) => !is_allowed(&call.name),
+        ast::Expr::Literal(Literal::Boolean(_)) | ast::Expr::Cast(_) => true,
+        _ => false,
+    });
+    if has_other { Err(not_allowed()) } else { Ok(()) }
+}
+
+/// Fails if a new partition function has a DATEDIFF of a constant, which MySQL does not allow.
+pub fn check_function(sql: &[u8], mode: SqlMode) -> Result<()> {
+    let is_constant = |it: &ast::Expr| {
+        matches!(it, ast::Expr::Literal(_) | ast::Expr::Introduced(_) | ast::Expr::Temporal(_))
+    };
+    let has_constant = has_part(&parse_expression(sql, mode)?, |part| match part {
+        ast::Expr::Call(call) => call.name == "datediff" && call.args.iter().any(is_constant),
+        _ => false,
+    });
+    if has_constant { Err(not_of_columns()) } else { Ok(()) }
+}
+
+/// Searches an expression and the arguments of its calls.
+fn has_part(expr: &ast::Expr, is_it: impl Fn(&ast::Expr) -> bool) -> bool {
+    let mut pending = vec![expr];
+    while let Some(part) = pending.pop() {
+        if is_it(part) {
+            return true;
+        } else if let ast::Expr::Call(call) = part {
+            pending.extend(&call.args);
+        }
+    }
+    false
 }
 
 pub(super) fn bind(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> {

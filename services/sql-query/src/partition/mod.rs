@@ -23,7 +23,7 @@ use crate::expr::{Expr, slots_of};
 use crate::indexed::differing_columns;
 use crate::schema::{Column, Table, same_name};
 
-pub use function::constant;
+pub use function::{check_bound, check_function, constant};
 
 /// Sorts after the key of every value.
 const MAXVALUE_KEY: u8 = 0xFF;

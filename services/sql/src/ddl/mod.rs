@@ -23,6 +23,7 @@
 //! | `defaults` | logs a new column whose default has another value each time |
 //! | `clauses` | refuses combinations of clauses that a MySQL replica would refuse |
 //! | `portable` | refuses definitions that a MySQL replica would refuse or read otherwise |
+//! | `replayable` | refuses programs and partitions that a MySQL replica would refuse |
 //! | `changefeeds` | tells changefeeds what a statement does to rows |
 //! | `conversion` | the values that are in doubt in changed and added columns |
 
@@ -45,6 +46,7 @@ mod rebuild;
 pub mod references;
 mod repair;
 pub mod repeat;
+mod replayable;
 mod retry;
 mod switch;
 mod view;
@@ -111,6 +113,7 @@ pub async fn execute(
 }
 
 async fn run(op: &mut Operation<'_>, definition: &Definition) -> Result<Outcome> {
+    replayable::check(op, definition)?;
     let affected_rows = match definition {
         Definition::CreateDatabase { name, if_not_exists, collation } => {
             create::database(op, name, *if_not_exists, *collation).await?

@@ -1,5 +1,6 @@
 //! LOCK TABLES: finds the stored tables behind its names, and has the session lock them.
 
+use super::trigger_tables;
 use crate::access;
 use crate::catalog::Object;
 use crate::session::{Session, locks};
@@ -23,7 +24,30 @@ pub async fn run(session: &mut Session, wanted: &[(Name, bool)]) -> Result<()> {
             }
         }
     }
+    add_tables_of_triggers(session, &mut tables).await?;
     locks::lock_tables(session, tables).await
+}
+
+/// Adds what the triggers of the written tables use, and what the triggers of those use.
+async fn add_tables_of_triggers(
+    session: &mut Session,
+    tables: &mut BTreeMap<TableName, bool>,
+) -> Result<()> {
+    let mut pending = Vec::from_iter(tables.iter().filter(|it| *it.1).map(|it| it.0.clone()));
+    while let Some(table) = pending.pop() {
+        for (used, writes) in trigger_tables::find(&session.catalog, &table)? {
+            if session.temporary.contains_key(&used) {
+                continue;
+            }
+            for name in with_base_tables(session, used).await? {
+                let is_written = tables.entry(name.clone()).or_default();
+                if writes && !std::mem::replace(is_written, true) {
+                    pending.push(name);
+                }
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns a name and, if it is that of a view, the names of the tables that the view reads.

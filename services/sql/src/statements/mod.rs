@@ -8,6 +8,7 @@
 //! | `users`, `roles` | CREATE USER, SET ROLE and their relatives |
 //! | `show_accounts` | SHOW GRANTS and SHOW CREATE USER |
 //! | `lock_tables` | LOCK TABLES |
+//! | `trigger_tables` | nothing; it finds the tables that LOCK TABLES locks for triggers |
 //! | `xa` | XA START, XA COMMIT and the others |
 //! | `replication`, `replica_status` | START REPLICA, SHOW REPLICA STATUS and their relatives |
 //! | `promotion` | PROMOTE REPLICA and SHOW FORMER SOURCE |
@@ -24,5 +25,6 @@ pub mod set;
 pub mod show;
 mod show_accounts;
 mod show_programs;
+mod trigger_tables;
 mod users;
 pub mod xa;

@@ -92,7 +92,8 @@ impl<'a> Machine<'a> {
             Op::JumpUnless(condition, to) => {
                 // As in MySQL, a condition is as strict as the statement that runs the program.
                 let is_strict = self.outer.strict && !instruction.compares_operand;
-                let (value, _) = self.evaluate(session, cx, (at, condition), is_strict).await?;
+                let (value, ty) = self.evaluate(session, cx, (at, condition), is_strict).await?;
+                cx.strict = is_strict && cx.mode.is_strict() && !ty.is_blob();
                 if value.truth(cx)? != Some(true) {
                     return Ok(Flow::Jump(*to));
                 }

@@ -7,6 +7,7 @@ use super::conditions::Condition;
 use crate::syntax::Statement;
 use crate::syntax::column::TypeSpec;
 use sql_query::schema::same_name;
+use sql_types::Error;
 
 /// A compiled body.
 #[derive(Default)]
@@ -21,6 +22,8 @@ pub struct Code {
     /// Whether a trigger reads a column of its row, and whether it assigns one.
     pub reads_row: bool,
     pub writes_row: bool,
+    /// The error that MySQL's parser has for an assignment that is understood here.
+    pub refused_by_mysql: Option<Error>,
 }
 
 pub struct Instruction {

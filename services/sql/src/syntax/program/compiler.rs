@@ -114,8 +114,12 @@ impl Compiler<'_, '_> {
     }
 
     /// The text of such an expression.
-    fn operand(&mut self, ends: &[&str]) -> Result<Vec<u8>> {
+    pub fn operand(&mut self, ends: &[&str]) -> Result<Vec<u8>> {
         let start = self.cursor.clone();
+        let is_default = start.sees("DEFAULT") && start.peek_at(1) != &Token::LParen;
+        if is_default || start.sees("SELECT") || start.sees("WITH") {
+            self.code.refused_by_mysql.get_or_insert_with(|| start.error());
+        }
         let text = expression_before(self.cursor, ends)?;
         self.note_names(start).map(|()| text)
     }
@@ -206,7 +210,7 @@ impl Compiler<'_, '_> {
             if let Some(operand) = operand {
                 text = [b"`", operand.as_bytes(), b"` = (", &text, b")"].concat();
             }
-            let test = self.emit(Op::JumpUnless(value_query(&text, self.mode)?, 0));
+            let test = self.emit(jump_unless(value_query(&text, self.mode)?, 0));
             self.code.instructions[test].compares_operand = operand.is_some();
             tests.push(test);
             self.cursor.expect("THEN")?;
@@ -229,14 +233,14 @@ impl Compiler<'_, '_> {
         let (start, mut test) = (self.here(), None);
         if kind == "WHILE" {
             let condition = self.expression(&["DO"])?;
-            test = Some(self.emit(Op::JumpUnless(condition, 0)));
+            test = Some(self.emit(jump_unless(condition, 0)));
             self.cursor.expect("DO")?;
         }
         self.statements(&["END", "UNTIL"])?;
         if kind == "REPEAT" {
             self.cursor.expect("UNTIL")?;
             let condition = self.expression(&["END REPEAT"])?;
-            self.emit(Op::JumpUnless(condition, start));
+            self.emit(jump_unless(condition, start));
         } else {
             self.emit(Op::Jump(start));
         }
@@ -265,4 +269,8 @@ impl Compiler<'_, '_> {
 
 fn too_complex(limit: usize, what: &str) -> Error {
     Error::new(1436, format!("The stored program has more than {limit} {what}; split it"))
+}
+
+fn jump_unless(condition: Expression, to: usize) -> Op {
+    Op::JumpUnless(Box::new(condition.for_condition()), to)
 }

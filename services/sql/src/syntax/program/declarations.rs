@@ -3,7 +3,7 @@
 use super::code::{CursorQuery, Handler, Op, Source};
 use super::compiler::Compiler;
 use super::conditions::{self, Condition};
-use super::{expression_before, value_query, variable_type};
+use super::{value_query, variable_type};
 use crate::syntax::Statement;
 use crate::syntax::cursor::Cursor;
 use sql_query::schema::same_name;
@@ -82,9 +82,7 @@ impl Compiler<'_, '_> {
         let names = self.cursor.list(Cursor::identifier)?;
         let (ty, mut default) = (variable_type(self.cursor, self.mode)?, None);
         if self.cursor.take("DEFAULT") {
-            let start = self.cursor.clone();
-            default = Some(expression_before(self.cursor, &[])?);
-            self.note_names(start)?;
+            default = Some(self.operand(&[])?);
         }
         // The default does not see the new variables.
         let outside = self.scope.visible;

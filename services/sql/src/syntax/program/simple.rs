@@ -131,6 +131,10 @@ impl Compiler<'_, '_> {
     /// Each assignment of SET becomes an instruction, so it sees those before it.
     fn assignments(&mut self) -> Result<()> {
         self.cursor.expect("SET")?;
+        if self.cursor.sees("PASSWORD") {
+            let error = self.cursor.error();
+            self.code.refused_by_mysql.get_or_insert(error);
+        }
         let mut scope = "";
         loop {
             match self.assigned_variable()? {

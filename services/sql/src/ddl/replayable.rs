@@ -1,0 +1,187 @@
+//! Refuses programs and partitions that work here, but that would stop a MySQL replica.
+//!
+//! With `sql_log_bin = 0` they are accepted, so that what an earlier version stored can be loaded.
+
+use super::operation::Operation;
+use crate::catalog::Catalog;
+use crate::schema::partitions::clause;
+use crate::syntax::Statement;
+use crate::syntax::change::Change;
+use crate::syntax::column::{DefaultSpec, TypeSpec};
+use crate::syntax::cursor::Cursor;
+use crate::syntax::definition::Definition;
+use crate::syntax::program::code::{Code, Op, Source};
+use crate::syntax::program::{self, Action, ProgramChange, Purpose};
+use crate::syntax::table::partition::{NewPartitions, PartitionChange, SourceSpec};
+use crate::syntax::varying::{is_user_variable, is_word};
+use sql_query::partition::{check_bound, check_function};
+use sql_query::schema::{TableName, same_name};
+use sql_query::syntax::{Token, TokenWithSpan, tokenize};
+use sql_types::{Collation, Error, Result, SqlMode};
+
+/// The words that an operand follows.
+const BEFORE_OPERAND: &str =
+    "SELECT DISTINCT WHERE HAVING ON BY AND OR NOT LIKE BETWEEN CASE WHEN THEN ELSE INTERVAL";
+
+pub fn check(op: &Operation, definition: &Definition) -> Result<()> {
+    let mode = op.cx.mode;
+    match definition {
+        _ if !applies(op) => Ok(()),
+        Definition::Program(change) => check_program(&change.action, mode),
+        _ => clause(changes(definition)).map_or(Ok(()), |it| check_partitions(it, mode)),
+    }
+}
+
+/// Fails if another program has a name that differs only in accents.
+pub fn check_name(
+    op: &Operation,
+    catalog: &Catalog,
+    change: &ProgramChange,
+    name: &TableName,
+) -> Result<()> {
+    let (kind, new) = (change.header.kind, &name.name);
+    let is_alike = |old: &str| {
+        Collation::Utf8mb3GeneralCi.compare(old.as_bytes(), new.as_bytes()).is_eq()
+            && !same_name(old, new)
+            && !same_name(old, &change.name.name)
+    };
+    let mut all = catalog.programs.in_database(&name.database).filter(|it| it.kind() == kind);
+    let is_new = catalog.programs.get(kind, name).is_none();
+    match all.find(|it| is_new && applies(op) && is_alike(&it.name.name)) {
+        Some(old) => {
+            Err(Error::new(1304, format!("{} {} already exists", kind.name(), old.name.name)))
+        }
+        None => Ok(()),
+    }
+}
+
+fn applies(op: &Operation) -> bool {
+    op.session.variables.logs_changes && op.session.replication.origin.is_none()
+}
+
+fn changes(definition: &Definition) -> &[Change] {
+    match definition {
+        Definition::CreateTable(table) => &table.changes,
+        Definition::AlterTable(_, changes) => changes,
+        _ => &[],
+    }
+}
+
+fn check_partitions(change: &PartitionChange, mode: SqlMode) -> Result<()> {
+    let specs = match change {
+        PartitionChange::By(spec) => {
+            if let SourceSpec::Expression(text) = &spec.source {
+                check_function(text, mode)?;
+            }
+            let Some(NewPartitions::Named(specs)) = &spec.partitions else { return Ok(()) };
+            specs
+        }
+        PartitionChange::Add(NewPartitions::Named(specs))
+        | PartitionChange::Reorganize(_, specs) => specs,
+        _ => return Ok(()),
+    };
+    let mut bounds = specs.iter().flat_map(|it| &it.values).flatten().flatten();
+    bounds.try_for_each(|text| check_bound(text, mode))
+}
+
+fn check_program(action: &Action, mode: SqlMode) -> Result<()> {
+    match action {
+        Action::CreateRoutine(spec) => {
+            spec.returns.iter().try_for_each(check_type)?;
+            if spec.returns.as_ref().is_some_and(|ty| ty.binary && ty.text.charset.is_none()) {
+                return Err(Error::unsupported("BINARY with no CHARACTER SET in RETURNS"));
+            }
+            check_code(&spec.code, mode)
+        }
+        Action::CreateTrigger(spec) => check_code(&spec.code, mode),
+        Action::CreateEvent(clauses) | Action::AlterEvent(clauses) => match &clauses.body {
+            Some(body) => check_code(&program::compile(Purpose::Procedure, "", body, mode)?, mode),
+            None => Ok(()),
+        },
+        Action::AlterRoutine(_) | Action::Drop => Ok(()),
+    }
+}
+
+fn check_type(ty: &TypeSpec) -> Result<()> {
+    if ty.text.collation.is_some() && ty.text.charset.is_none() {
+        let what = "COLLATE with no CHARACTER SET in SP parameters, RETURNS, DECLARE";
+        return Err(Error::unsupported(what));
+    }
+    Ok(())
+}
+
+fn check_code(code: &Code, mode: SqlMode) -> Result<()> {
+    code.refused_by_mysql.clone().map_or(Ok(()), Err)?;
+    for variable in &code.variables {
+        if let Source::Declared(ty) = &variable.source {
+            check_type(ty)?;
+        }
+    }
+    for instruction in &code.instructions {
+        if let Op::Run(statement, text) = &instruction.op {
+            let is_local = |name: &str| code.find(instruction.visible, &[name]).is_some();
+            check_statement((statement, text), &is_local, mode)?;
+        }
+    }
+    Ok(())
+}
+
+fn check_statement(
+    (statement, text): (&Statement, &[u8]),
+    is_local: &dyn Fn(&str) -> bool,
+    mode: SqlMode,
+) -> Result<()> {
+    let tokens = tokenize(text, mode)?;
+    let mut cursor = Cursor::new(text, &tokens);
+    if cursor.sees("CHECK") {
+        return Err(Error::new(1314, "CHECK is not allowed in stored procedures"));
+    }
+    while matches!(statement, Statement::Query(_)) && cursor.peek() != &Token::EOF {
+        if let (Token::LParen, Token::Word(name), Token::RParen) =
+            (cursor.peek_at(1), cursor.peek_at(2), cursor.peek_at(3))
+            && cursor.sees("DEFAULT")
+            && is_local(&name.value)
+        {
+            return Err(Error::new(1166, format!("Incorrect column name '{}'", name.value)));
+        }
+        cursor.advance();
+    }
+    let Statement::Definition(definition) = statement else { return Ok(()) };
+    let reads = |text: &[u8]| tokenize(text, mode).map(|it| reads_variable(&it, is_local));
+    if let Definition::CreateView(view) = definition
+        && reads(&view.query)?
+    {
+        return Err(Error::new(1351, "View's SELECT contains a variable or parameter"));
+    }
+    for change in changes(definition) {
+        let (Change::AddColumn(column, _) | Change::ReplaceColumn(_, column, _)) = change else {
+            continue;
+        };
+        let (text, code, what) = match (&column.generated, &column.default) {
+            (Some(text), _) => (text, 3102, "Expression of generated"),
+            (_, Some(DefaultSpec::Expression(text))) => (text, 3769, "Default value expression of"),
+            _ => continue,
+        };
+        if reads(text)? {
+            let message = format!("{what} column '{}' names a variable.", column.name);
+            return Err(Error::new(code, message));
+        }
+    }
+    Ok(())
+}
+
+/// Whether a variable stands where an operand does.
+fn reads_variable(tokens: &[TokenWithSpan], is_local: &dyn Fn(&str) -> bool) -> bool {
+    let starts_operand = |before: &TokenWithSpan| match before.token {
+        Token::Word(_) => BEFORE_OPERAND.split(' ').any(|word| is_word(before, word)),
+        Token::Period | Token::RParen | Token::Number(_) | Token::SingleQuotedString(_) => false,
+        _ => true,
+    };
+    tokens.iter().enumerate().any(|(at, token)| {
+        let next = tokens.get(at + 1).map(|it| &it.token);
+        is_user_variable(token)
+            || matches!(&token.token, Token::Word(word) if is_local(&word.value))
+                && !matches!(next, Some(Token::Period | Token::LParen))
+                && tokens[..at].last().is_none_or(starts_operand)
+    })
+}
