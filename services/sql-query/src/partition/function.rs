@@ -49,7 +49,8 @@ pub fn check_bound(sql: &[u8], mode: SqlMode) -> Result<()> {
     };
     let has_other = has_part(&parse_expression(sql, mode)?, |part| match part {
         ast::Expr::Call(call) => !is_allowed(&call.name),
-        ast::Expr::Literal(Literal::Boolean(_)) | ast::Expr::Cast(_) => true,
+        ast::Expr::Literal(Literal::Boolean(_)) => true,
+        ast::Expr::Cast(_) | ast::Expr::Interval(..) => true,
         _ => false,
     });
     if has_other { Err(not_allowed()) } else { Ok(()) }
