@@ -49,6 +49,25 @@ def test_a_whole_restore(saved, tmp_path):
         assert "with keys" in restored.run("restore", backup, code=5)
 
 
+def test_a_second_whole_restore_is_refused(saved, tmp_path):
+    backup, is_held, may_go_on = saved[1], threading.Event(), threading.Event()
+
+    def hold():
+        is_held.set()
+        may_go_on.wait(DEADLINE)
+
+    with (
+        Cluster(tmp_path) as restored,
+        Proxy(restored, b"sorted", hold) as proxy,
+        Background(tmp_path / "log", "restore", backup, "--without-records", *proxy.flags) as first,
+    ):
+        assert is_held.wait(DEADLINE)
+        assert "another restore" in restored.run("restore", backup, "--without-records", code=5)
+        may_go_on.set()
+        assert first.process.wait() == 0
+        assert restored.redis("sorted").dbsize() == COUNT
+
+
 def test_keys(saved):
     cluster, backup, until = saved
     only = ["--only=keys:sorted", "--as=copy"]

@@ -14,7 +14,7 @@
 //! | `layers`, `series` | a shard's keys, and a service's blocks, from one point to the next |
 //! | `tracker`, `shards` | which keys have changed, and copying those |
 //! | `archiver` | making one point |
-//! | `lease`, `metrics`, `run` | `archive run` |
+//! | `metrics`, `run` | `archive run` |
 //! | `restore`, `inspect` | `archive restore`; `list` and `verify` |
 //! | `transactions` | listing transactions, and restoring to just before one |
 
@@ -23,7 +23,6 @@ mod catalog;
 mod frames;
 mod inspect;
 mod layers;
-mod lease;
 mod location;
 mod metrics;
 mod packs;

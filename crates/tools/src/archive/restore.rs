@@ -62,7 +62,7 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode, log: &Trans
     if args.only.is_given() {
         return restore_one(args, (&archive, &options), hooks, start_node, log);
     }
-    let (journal, entry) = Journal::open(&options, JOURNAL, None)?;
+    let (journal, entry) = Journal::open_whole(&options, JOURNAL, None)?;
     let (state, stopped_at) = choose(&archive, args.time.unwrap_or(LATEST), hooks, entry)?;
     announce(if stopped_at.is_some() { "continuing with" } else { "using" }, &state)?;
     let mode = match stopped_at {

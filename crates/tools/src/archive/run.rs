@@ -5,12 +5,12 @@
 
 use super::archiver::{Archiver, Prepared, Settings};
 use super::frames::{Secret, is_damage};
-use super::lease::{self, Lease};
 use super::locked;
 use super::metrics::{self, Metrics};
 use super::point::Point;
 use super::store::{Archive, State};
 use super::{Run, show_time};
+use crate::backup::lease::Lease;
 use crate::backup::mirror::Mirror;
 use crate::backup::tree::{Access, upgrade};
 use crate::backup::{Hooks, buckets, cluster_id, now_ms, transact};
@@ -24,6 +24,9 @@ use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+/// A standby takes over this long after the last renewal. Two archivers that overlap do no harm: only
+/// one can create a point's file, and the other starts over.
+const LEASE: Duration = Duration::from_secs(8);
 /// The longest pause after a failure, and between two looks at the lease or the tree.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 const TICK: Duration = Duration::from_secs(1);
@@ -77,7 +80,7 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
     let (is_stopped, (sender, signals)) = (Arc::<AtomicBool>::default(), mpsc::channel());
     let flag = Arc::clone(&is_stopped);
     signals::watch(sender, Hangups::AsInherited, move || flag.store(true, Ordering::Relaxed))?;
-    let lease = Lease::start(buckets::open_own(&options)?, &id)?;
+    let lease = Lease::start(buckets::open_own(&options)?, &id, LEASE)?;
     let (client, last_key) = (buckets::open_own(&options)?, format!("last/{id}"));
     let (with_users, keep) = (!args.connect.without_users, args.keep);
     let (archive, is_stopped) = (&archive, &*is_stopped);
@@ -134,7 +137,7 @@ fn prepare(archiver: &mut Archiver) -> Result<Prepared, Failed> {
 
 impl Runner<'_> {
     fn run_once(&mut self) -> Done {
-        let until = Instant::now() + 2 * lease::TTL;
+        let until = Instant::now() + 2 * LEASE;
         while Instant::now() < until && !self.is_stopped() {
             if let Some(term) = self.lease.term() {
                 return self.step(term);

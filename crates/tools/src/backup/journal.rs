@@ -1,14 +1,17 @@
 //! A key in the cluster that says how far a restore has come, so that any machine can continue it.
 
 use super::buckets;
+use super::lease::{Lease, RENEW_AFTER};
 use client::{Client, Command, Options};
 use cmdline::Done;
-use kit::cli::report::Failed;
+use kit::cli::report::{Exit, Failed, say};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
 /// How often a position is saved.
 const SAVE_AFTER: Duration = Duration::from_secs(1);
+/// A restore that was killed keeps others out for this long.
+const LEASE: Duration = Duration::from_secs(4);
 /// A restore into a cluster that may be in use is not continued after so long a break.
 pub const DAY: Duration = Duration::from_secs(24 * 3_600);
 
@@ -21,6 +24,7 @@ pub struct Journal {
     /// It has the commands' own bucket selected, once that exists.
     client: Option<Client>,
     saved_at: Option<Instant>,
+    lease: Option<Lease>,
 }
 
 impl Journal {
@@ -37,7 +41,34 @@ impl Journal {
         let found = client.as_mut().map(get).transpose().map_err(Failed::call)?;
         let entry = found.and_then(|found| serde_json::from_slice(found.bytes()?).ok());
         let (options, key, is_allowed) = (options.clone(), key.to_owned(), system.is_some());
-        Ok((Journal { options, key, lifetime, is_allowed, client, saved_at: None }, entry))
+        Ok((
+            Journal { options, key, lifetime, is_allowed, client, saved_at: None, lease: None },
+            entry,
+        ))
+    }
+
+    /// The same for a whole restore, of which a cluster takes one at a time.
+    pub fn open_whole(
+        options: &Options,
+        key: &str,
+        lifetime: Option<Duration>,
+    ) -> Result<(Journal, Option<Value>), Failed> {
+        if buckets::system(&mut Client::new(options.clone()))?.is_none() {
+            return Journal::open(options, key, lifetime);
+        }
+        let lease = Lease::start(buckets::open_own(options)?, "restore", LEASE)?;
+        let until = Instant::now() + LEASE + 2 * RENEW_AFTER;
+        if lease.is_taken() {
+            say("waiting to see whether another restore still runs");
+        }
+        while lease.is_taken() {
+            if Instant::now() > until {
+                return Err(rival());
+            }
+            std::thread::sleep(RENEW_AFTER / 10);
+        }
+        let (journal, entry) = Journal::open(options, key, lifetime)?;
+        Ok((Journal { lease: Some(lease), ..journal }, entry))
     }
 
     /// Whether it is time to save a position.
@@ -63,7 +94,15 @@ impl Journal {
     }
 
     fn send(&mut self, command: &Command) -> Done {
+        if self.lease.as_ref().is_some_and(Lease::is_taken) {
+            return Err(rival());
+        }
         let Some(client) = &mut self.client else { return Ok(()) };
         client.call(command).map(drop).map_err(Failed::call)
     }
+}
+
+fn rival() -> Failed {
+    Failed::new(Exit::Conflict, "another restore into this cluster is running")
+        .help("let it finish, or stop it and repeat its command")
 }

@@ -19,6 +19,7 @@ mod ids;
 pub(crate) mod journal;
 pub(crate) mod keys;
 mod leaderless;
+pub(crate) mod lease;
 mod merge;
 pub(crate) mod mirror;
 mod once;

@@ -71,7 +71,7 @@ fn open_target<'a>(
 ) -> Result<(Target<'a>, Comparison, Position), Failed> {
     let options = args.connect.options()?;
     let rest = (args.connect.tree(&options)?, !args.connect.without_users);
-    let (journal, entry) = Journal::open(&options, JOURNAL, Some(DAY))?;
+    let (journal, entry) = Journal::open_whole(&options, JOURNAL, Some(DAY))?;
     let command = json!({"backup": head, "merge": args.merge, "flags": hooks.set_flags()});
     let stopped_at =
         entry.filter(|it| it["command"] == command).and_then(|it| it["parts"].as_u64());

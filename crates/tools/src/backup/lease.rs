@@ -1,19 +1,15 @@
-//! Chooses one of the archivers of an archive, by a key with a TTL in the cluster.
-//!
-//! Two that overlap do no harm: only one can create a point's file, and the other starts over.
+//! Chooses one of the archivers of an archive, or one restore, by a key with a TTL in the cluster.
 
-use super::locked;
-use crate::backup::transact;
+use super::transact;
 use client::{Client, Command};
 use kit::cli::report::Failed;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// A standby takes over this long after the last renewal.
-pub const TTL: Duration = Duration::from_secs(8);
-const RENEW_AFTER: Duration = Duration::from_secs(1);
+/// How often it is renewed or asked for.
+pub const RENEW_AFTER: Duration = Duration::from_secs(1);
 
 /// It asks for the lease and renews it until it is dropped.
 pub struct Lease {
@@ -26,21 +22,24 @@ struct Held {
     /// Counts how often it was acquired.
     term: u64,
     until: Option<Instant>,
+    /// Whether another had it at the last answer.
+    is_taken: bool,
 }
 
 struct Renewer {
     client: Client,
     key: String,
     owner: String,
+    ttl: Duration,
     held: Arc<Mutex<Held>>,
 }
 
 impl Lease {
-    /// The client has the commands' own bucket selected.
-    pub fn start(client: Client, archive: &str) -> Result<Lease, Failed> {
-        let (key, owner) = (format!("lease/{archive}"), uuid::Uuid::new_v4().to_string());
+    /// The client has the commands' own bucket selected. The lease ends `ttl` after a renewal.
+    pub fn start(client: Client, name: &str, ttl: Duration) -> Result<Lease, Failed> {
+        let (key, owner) = (format!("lease/{name}"), uuid::Uuid::new_v4().to_string());
         let held = Arc::<Mutex<Held>>::default();
-        let mut renewer = Renewer { client, key, owner, held: Arc::clone(&held) };
+        let mut renewer = Renewer { client, key, owner, ttl, held: Arc::clone(&held) };
         renewer.renew()?;
         let (stop, stopped) = mpsc::channel();
         // A lease that cannot be renewed or released expires.
@@ -53,10 +52,15 @@ impl Lease {
         Ok(Lease { held, renewer: Some((stop, thread)) })
     }
 
-    /// While it is held, a number that changes if another archiver may have held it in between.
+    /// While it is held, a number that changes if another may have held it in between.
     pub fn term(&self) -> Option<u64> {
         let held = locked(&self.held);
         held.until.filter(|until| Instant::now() < *until).map(|_| held.term)
+    }
+
+    /// Whether another is known to hold it.
+    pub fn is_taken(&self) -> bool {
+        locked(&self.held).is_taken
     }
 }
 
@@ -71,20 +75,21 @@ impl Drop for Lease {
 
 impl Renewer {
     fn renew(&mut self) -> Result<(), Failed> {
-        let (Renewer { client, key, owner, held }, asked_at) = (self, Instant::now());
+        let (Renewer { client, key, owner, ttl, held }, asked_at) = (self, Instant::now());
         let mut was_free = false;
         let is_ours = transact(client, |txn| {
             let holder = txn.get(&**key)?;
             was_free |= holder.is_none();
             let is_ours = holder.is_none_or(|holder| holder == *owner);
             if is_ours {
-                txn.write(Command::write(["SET", key, owner, "PX", &TTL.as_millis().to_string()]));
+                txn.write(Command::write(["SET", key, owner, "PX", &ttl.as_millis().to_string()]));
             }
             Ok(is_ours)
         });
         let mut held = locked(held);
         held.term += u64::from(was_free);
-        held.until = is_ours?.then_some(asked_at + TTL);
+        held.is_taken = !is_ours?;
+        held.until = (!held.is_taken).then_some(asked_at + *ttl);
         Ok(())
     }
 
@@ -96,4 +101,8 @@ impl Renewer {
             Ok(())
         })
     }
+}
+
+fn locked(held: &Mutex<Held>) -> MutexGuard<'_, Held> {
+    held.lock().unwrap_or_else(PoisonError::into_inner)
 }
