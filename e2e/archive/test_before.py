@@ -3,7 +3,7 @@
 import threading
 
 import pymysql
-from servers import Cluster, underpin
+from servers import Cluster, underpin, until
 
 
 def test_a_table_is_restored_to_just_before_a_transaction(tmp_path):
@@ -135,3 +135,54 @@ def test_no_write_finds_a_restored_table_without_its_trigger_or_its_constraints(
             thread.join()
         assert errors <= {1146, 1452, 3819}
         assert cluster.sql("SHOW TABLES FROM shop") == [("p",), ("t",)]
+
+
+def test_before_passes_an_index_build_and_alters_at_which_a_replica_would_stop(tmp_path):
+    archive = tmp_path / "archive"
+    with Cluster(tmp_path) as cluster, cluster.mysql() as holder:
+        cluster.sql(
+            "CREATE DATABASE a",
+            "CREATE TABLE a.t (id INT PRIMARY KEY, n INT, ts TIMESTAMP, d DATETIME AS (ts) STORED)",
+            "SET time_zone = '+05:00'",
+            "INSERT INTO a.t (id, n, ts) VALUES (1, 7, '2020-01-01')",
+            "CREATE TABLE a.big (id INT PRIMARY KEY, n INT)",
+            "INSERT INTO a.big WITH RECURSIVE r AS (SELECT 1 i UNION ALL SELECT i + 1 FROM r "
+            "WHERE i < 999) SELECT i, i FROM r",
+        )
+        cluster.run("archive", "run", archive, "--once")
+        build = threading.Thread(target=cluster.sql, args=["ALTER TABLE a.big ADD INDEX (n)"])
+
+        def is_waiting():
+            return "metadata lock" in str(cluster.sql("SHOW PROCESSLIST"))
+
+        # The second lock is granted between the first step of the build and its last.
+        holder.query("LOCK TABLES a.big WRITE")
+        build.start()
+        until("the build", is_waiting)
+        with cluster.mysql() as writer:
+            writer.begin()
+            write = threading.Thread(target=writer.query, args=["DELETE FROM a.big WHERE id = 999"])
+            write.start()
+            until("the writer", lambda: str(cluster.sql("SHOW PROCESSLIST")).count("metadata") == 2)
+            holder.query("UNLOCK TABLES")
+            write.join()
+            cluster.run("archive", "run", archive, "--once")
+            writer.commit()
+        build.join()
+        cluster.sql(
+            "SET time_zone = '+01:00'",
+            "ALTER TABLE a.t ADD third DECIMAL(9,4) AS (n / 3) STORED",
+            "ALTER TABLE a.t ADD f TIMESTAMP DEFAULT '2020-06-01'",
+        )
+        shown = ["SHOW CREATE TABLE a.big", "SELECT * FROM a.t"]
+        expected = [cluster.sql(query) for query in shown]
+        cluster.sql("DROP TABLE a.t, a.big", "CREATE VIEW a.t AS SELECT 1")
+        cluster.run("archive", "run", archive, "--once")
+        number = underpin("archive", "list", archive, "--transactions", "drop table").split()[0]
+        restore = ["archive", "restore", archive, "--before", number, "--only=sql:a"]
+        assert "using point 1 " in cluster.run(*restore, "--overwrite")
+        assert [cluster.sql(query) for query in shown] == expected
+        # A view does not take the place of a table.
+        restore = ["archive", "restore", archive, "--time=latest", "--only=sql:a.t", "--overwrite"]
+        assert "a table has its name" in cluster.run(*restore, code=5)
+        assert [cluster.sql(query) for query in shown] == expected

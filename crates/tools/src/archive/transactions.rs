@@ -119,7 +119,8 @@ impl<'a> Replay<'a> {
             }
             candidate = archive.try_find(base.point.ended_ms.saturating_sub(1))?;
         }
-        Err(Failed::new(Exit::No, format!("the archive has no point before transaction {number}")))
+        Err(Failed::new(Exit::No, format!("the archive has no point before transaction {number}"))
+            .line("note", "a point within an index build or a large transaction does not count"))
     }
 
     /// Makes a node that has the first point apply the transactions. The options lead to it.

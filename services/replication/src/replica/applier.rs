@@ -122,6 +122,11 @@ impl Claim {
         self.after.write(txn)
     }
 
+    /// Whether the statement is from a [saved binlog](super::replay), which Underpin has written.
+    pub fn is_saved(&self) -> bool {
+        self.after.epoch == super::replay::EPOCH
+    }
+
     /// Where the statement came from, for [`Recorder::origin`](crate::source::Recorder::origin).
     pub fn origin(&self) -> Vec<u8> {
         self.origin.to_event().encode().into()

@@ -18,7 +18,7 @@ use sql_types::Result;
 use std::collections::BTreeMap;
 
 /// No replica has come this far, so the saved position of an applier does not count.
-const EPOCH: u64 = 1 << 62;
+pub(super) const EPOCH: u64 = 1 << 62;
 /// A segment takes further transactions until they have this size.
 const SEGMENT_BYTES: usize = 256 << 10;
 const FILE: &str = "saved";

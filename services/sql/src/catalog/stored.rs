@@ -306,6 +306,13 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     }
 }
 
+/// Whether bytes contain the entry of a table whose indexes are being built, or whose rows are being
+/// repeated. No text of a user can look like these fields, because JSON escapes its quotes.
+pub fn is_unfinished(bytes: &[u8]) -> bool {
+    let has = |field: &str| bytes.windows(field.len()).any(|it| it == field.as_bytes());
+    has(r#","build":{"#) || has(r#","repeats_rows":true"#)
+}
+
 /// The generation that a value of [`GENERATION`] holds.
 pub fn generation(value: Option<Bytes>) -> Result<u64> {
     value.map_or(Ok(0), |bytes| decode(&bytes))

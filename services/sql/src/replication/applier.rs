@@ -11,6 +11,7 @@ use crate::session::Session;
 use crate::session::replication::check_local_times;
 use crate::statements::replication::set_read_only;
 use crate::syntax::change::{Change, Requirement};
+use crate::syntax::column::DefaultSpec;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::definition::Definition;
 use crate::syntax::{self, Statement};
@@ -417,7 +418,10 @@ impl Applier {
         engines::ignore_keys(query, &mut definition);
         engines::add_default(query, &mut definition);
         labels::adopt(&mut self.session, query, &mut definition).await?;
-        definitions::check(&mut self.session, query, &definition, &tokens).await?;
+        let is_saved = self.session.replication.claim.as_ref().is_some_and(|it| it.0.is_saved());
+        if !is_saved || may_invent_values(&definition) {
+            definitions::check(&mut self.session, query, &definition, &tokens).await?;
+        }
         check_local_times(&self.session, &cx)?;
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }
@@ -438,6 +442,14 @@ impl Applier {
         }
         Ok(())
     }
+}
+
+/// Whether Underpin itself may give the rows other values when it runs a definition again.
+fn may_invent_values(definition: &Definition) -> bool {
+    definitions::columns(definition).any(|column| {
+        column.auto_increment.is_some()
+            || matches!(column.default, Some(DefaultSpec::Expression(_)))
+    })
 }
 
 /// Whether a statement is an ALTER TABLE that changes neither rows nor definitions.

@@ -325,7 +325,10 @@ impl Extraction {
                 );
                 let all =
                     format!("USE {database}; SET collation_connection = {collation}; {create}");
-                if let Err(failed) = self.live.run(&all) {
+                if let Err(mut failed) = self.live.run(&all) {
+                    if self.request.overwrites && self.live_tables()?.contains(&view) {
+                        failed.what = "a table has its name; rename or drop that table".into();
+                    }
                     failures.push((format!("the view {view}"), create, failed));
                     views.push(view);
                 }

@@ -76,7 +76,17 @@ impl Extraction {
             let interim = self.add_constraints(table, tables, !old.is_empty())?;
             deferred.constraints.extend(interim.into_iter().map(|(it, name)| (table, it, name)));
         }
+        self.drop_views(tables)?;
         self.swap(tables, (&old, &children), &deferred.triggers).map(|()| deferred)
+    }
+
+    /// Drops the views that have the tables' names, if they are to be overwritten.
+    fn drop_views(&mut self, tables: &[Table]) -> Result<(), Failed> {
+        let views = if self.request.overwrites { self.live_names("= 'VIEW'")? } else { Vec::new() };
+        for table in tables.iter().filter(|table| views.contains(&table.name)) {
+            self.live.run(&format!("DROP VIEW IF EXISTS {}", self.to.quote(&table.name)))?;
+        }
+        Ok(())
     }
 
     /// Says what a failure has left. The copies must not hold back the deletions of their parents.

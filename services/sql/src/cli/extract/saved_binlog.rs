@@ -1,6 +1,7 @@
 //! The binlog in a point of an archive, for `archive list --transactions` and `restore --before`.
 
 use super::{connect, unreadable};
+use crate::catalog::stored;
 use crate::ddl::repeat::ROWS_FOLLOW;
 use crate::redaction::without_passwords;
 use crate::text::hex;
@@ -23,6 +24,8 @@ pub const REPLAY_BUCKET: &Bucket = &replication::replica::BUCKET;
 
 /// How much of a definition a summary shows.
 const STATEMENT_CHARACTERS: usize = 300;
+/// What the store puts before a key to name the row with its newest value.
+const ROW_PREFIX: &[u8] = b"d";
 const POLL: Duration = Duration::from_millis(100);
 
 type Done = Result<(), Failed>;
@@ -62,7 +65,19 @@ pub fn is_continued_by(rows: Scan<'_>, later: Scan<'_>) -> Result<bool, Failed> 
         offset = Some(entry.offset);
         Ok(())
     })?;
-    Ok(offset.ok_or_else(|| expired(next))? == state.feed_bytes && is_exact)
+    Ok(offset.ok_or_else(|| expired(next))? == state.feed_bytes && is_exact && !is_altering(rows)?)
+}
+
+/// Whether a point has a part of a statement that a restored node would finish by itself, although
+/// the later binlog has it too.
+fn is_altering(rows: Scan<'_>) -> Result<bool, Failed> {
+    let bound = |end: &[u8]| [ROW_PREFIX, stored::ENTRIES, end].concat();
+    let mut found = false;
+    rows(&bound(b""), &bound(b"\xff"), &mut |_, row| {
+        found |= stored::is_unfinished(&row);
+        Ok(())
+    })?;
+    Ok(found)
 }
 
 /// Passes on the rows that make a node apply these transactions.

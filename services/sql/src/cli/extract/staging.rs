@@ -46,9 +46,14 @@ pub fn digest(text: &str) -> String {
 impl Extraction {
     /// The names of the cluster's tables in the database, without its views.
     pub(super) fn live_tables(&mut self) -> Result<Vec<String>, Failed> {
+        self.live_names("<> 'VIEW'")
+    }
+
+    /// The names of the cluster's tables and views in the database whose type passes a comparison.
+    pub(super) fn live_names(&mut self, comparison: &str) -> Result<Vec<String>, Failed> {
         let found = self.live.run(&format!(
             "SELECT TABLE_NAME FROM information_schema.TABLES \
-             WHERE TABLE_SCHEMA = {} AND TABLE_TYPE <> 'VIEW'",
+             WHERE TABLE_SCHEMA = {} AND TABLE_TYPE {comparison}",
             quote_string(&self.to.database)
         ))?;
         Ok(items(&found["rows"]).iter().map(|row| cell(&row[0])).collect())
