@@ -191,6 +191,7 @@ pub async fn open_tables(
             return Err(read_only_error());
         }
         session.check_writable()?;
+        crate::session::importing::check(session, &table.name)?;
         // MySQL turns a READ lock into WRITE if a trigger changes the table.
         if !session.programs.is_in_trigger() {
             session.locks.check_write(&table.name)?;

@@ -401,6 +401,23 @@ const ANY_SOURCE: &[Case] = &[
 
 const MARIADB: &[Case] = &[
     (
+        "CREATE TABLE wrapped (k INT PRIMARY KEY);\nINSERT INTO wrapped VALUES (1), (2), (3);
+        SET sql_mode = '';
+        ALTER TABLE wrapped ADD id TINYINT AUTO_INCREMENT UNIQUE, AUTO_INCREMENT = 126",
+        Stop("may overflow their type"),
+    ),
+    (
+        "SET binlog_format = ROW;\nCREATE TABLE shadowed (k INT);\nCREATE TABLE beside (k INT);
+        CREATE TEMPORARY TABLE shadowed (z INT);
+        RENAME TABLE shadowed TO shadowed_2, beside TO beside_2",
+        Stop("may have renamed a temporary table"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;\nCREATE TABLE largest (u BIGINT UNSIGNED);
+        DELETE FROM largest WHERE u IN (-1, 3.0)",
+        Stop("how the source compares"),
+    ),
+    (
         "CREATE TABLE everyday (id BIGINT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(20) UNIQUE,
             n INT NOT NULL DEFAULT 0, price DECIMAL(18, 2), f FLOAT, state ENUM('new', 'paid'),
             day DATE, at DATETIME, seen TIMESTAMP NULL, b BIT(1), twice INT AS (n * 2) STORED);

@@ -210,6 +210,9 @@ fn an_import_keeps_missing_labels_compares_cascades_and_minds_the_case_of_names(
     assert_eq!(replica.rows(labels), source.rows(labels));
     let compare = "COMPARE WITH REPLICATION SOURCE";
     assert_eq!(differences(&mut replica, compare), [""; 0]);
+    replica.run("ALTER TABLE d.c ALTER a SET DEFAULT 7, ADD CHECK (a < 9)");
+    let expected = "`d`.`c`: check a < 9 only here; default 7 of a only here";
+    assert_eq!(differences(&mut replica, compare), [expected]);
     replica.run("ALTER TABLE d.c DROP FOREIGN KEY c_ibfk_1");
     let found = differences(&mut replica, compare).concat();
     assert!(found.contains("on delete cascade only on the source"), "{found}");
@@ -364,9 +367,16 @@ fn copy_during_swap(maria: &MySql, replica: &mut Client, privileges: &str) -> my
 fn names_that_are_swapped_during_an_import_are_not_swapped_twice() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run("CREATE DATABASE gone;\nCREATE FUNCTION gone.f() RETURNS INT NO SQL RETURN 1");
     let copied = copy_during_swap(&maria, &mut replica, "ALL");
     assert!(matches!(&copied, Err(mysql::Error::MySqlError(it)) if it.code == 1412), "{copied:?}");
-    replica.run("COPY FROM REPLICATION SOURCE;\nSTART REPLICA");
+    // Clients cannot change an unfinished import, and it follows what the source drops meanwhile.
+    for change in ["INSERT INTO shop.a VALUES (1)", "TRUNCATE shop.a"] {
+        assert_eq!(replica.error(change), 1290);
+    }
+    source.run("DROP DATABASE gone");
+    replica.run("COPY FROM REPLICATION SOURCE;\nDELETE FROM shop.a;\nSTART REPLICA");
+    assert!(replica.rows("SHOW DATABASES LIKE 'gone'").is_empty());
     replica.catch_up(&mut source);
     assert_eq!(replica.value("SELECT n FROM shop.y"), "2");
 }

@@ -6,7 +6,7 @@ use super::digest::{Digest, Layout, Suspects};
 use super::filter::Filter;
 use super::hold::Hold;
 use super::inventory::{self, Object, SETTINGS, answered, path, quote};
-use super::{columns, coverage, definitions, is_transient, snapshot};
+use super::{columns, coverage, definitions, is_transient, plan, snapshot};
 use sql_query::schema::{TableName, same_name};
 use sql_types::Result;
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ pub struct Comparison {
     pub error: Option<String>,
     /// What differs, if anything does.
     pub differences: Option<String>,
-    /// Why a view or a database may be another, although nothing was found to differ.
+    /// Why a table, a view or a database may be another, although nothing was found to differ.
     pub doubt: Option<String>,
 }
 
@@ -179,7 +179,7 @@ impl Sides<'_> {
             self.target.read(&query, &mut |row| suspects.add(&layout, true, row)).await?;
             found.differences = Some(suspects.describe(&layout, self.other));
         } else {
-            found.differences = self.compare_definitions(table, &own).await?;
+            self.compare_definitions(table, &own, found).await?;
         }
         Ok(())
     }
@@ -189,16 +189,35 @@ impl Sides<'_> {
         &mut self,
         table: &TableName,
         own: &[Vec<String>],
-    ) -> Result<Option<String>> {
+        found: &mut Comparison,
+    ) -> Result<()> {
         let query = format!("SHOW CREATE TABLE {}", path(table));
         let columns = self.connection.query(&columns::query(table)).await?;
-        let theirs = definitions::parts(&self.connection.query(&query).await?.concat(), &columns);
-        let ours = definitions::parts(&texts(self.target, &query).await?.concat(), own);
-        let missing = theirs.difference(&ours).map(|it| format!("{it} only on the {}", self.other));
+        let theirs = self.connection.query(&query).await?.concat();
+        let ours = texts(self.target, &query).await?.concat();
+        found.differences =
+            self.describe(&definitions::parts(&theirs, &columns), &definitions::parts(&ours, own));
+        if let ([_, theirs, ..], [_, ours, ..]) = (&theirs[..], &ours[..]) {
+            found.doubt = self.compare_rules(theirs, ours).unwrap_or_else(|error| {
+                Some(format!("its defaults and checks could not be compared: {}", error.message))
+            });
+        }
+        Ok(())
+    }
+
+    /// Equal defaults and checks may be printed in different ways, so a difference is only a doubt.
+    fn compare_rules(&mut self, theirs: &str, ours: &str) -> Result<Option<String>> {
+        let theirs = self.target.inspect_rules(&plan::spell_out(self.connection, theirs)?)?;
+        let ours = self.target.inspect_rules(ours.as_bytes())?;
+        Ok(self.describe(&theirs, &ours))
+    }
+
+    fn describe(&self, theirs: &BTreeSet<String>, ours: &BTreeSet<String>) -> Option<String> {
+        let missing = theirs.difference(ours).map(|it| format!("{it} only on the {}", self.other));
         let all = Vec::from_iter(
-            missing.chain(ours.difference(&theirs).map(|it| format!("{it} only here"))),
+            missing.chain(ours.difference(theirs).map(|it| format!("{it} only here"))),
         );
-        Ok((!all.is_empty()).then(|| all.join("; ")))
+        (!all.is_empty()).then(|| all.join("; "))
     }
 
     async fn read_theirs(&mut self, query: &str, visit: RowVisitor<'_>) -> Result<()> {

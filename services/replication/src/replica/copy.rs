@@ -11,7 +11,7 @@ use super::hold::{Hold, REPLICA_BROKEN};
 use super::inventory::{self, literal, path, quote};
 use super::literals::{Form, missing_labels, write_row};
 use super::plan::{Item, Plan};
-use super::programs::Aspects;
+use super::programs::{self, Aspects, Server};
 use super::progress::{Entry, Import};
 use super::renames::{self, Renames};
 use super::state::Config;
@@ -59,6 +59,10 @@ pub trait Target: Send {
     fn read<'a>(&'a mut self, query: &'a str, visit: RowVisitor<'a>) -> BoxFuture<'a, Result<()>>;
     /// Checks a definition without running it. Returns the parents of its foreign keys.
     fn inspect(&mut self, database: &str, definition: &[u8]) -> Result<Vec<TableName>>;
+    /// The defaults and the checks in a table's definition, in a form that all servers share.
+    fn inspect_rules(&mut self, definition: &[u8]) -> Result<BTreeSet<String>>;
+    /// Keeps clients from changing the tables of these databases, and releases all others.
+    fn reserve<'a>(&'a mut self, databases: &'a BTreeSet<String>) -> BoxFuture<'a, Result<()>>;
     /// Checks the definition of a stored program without running it, and returns its parts.
     fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<Aspects>;
     /// Creates a program as if its database had this collation.
@@ -122,6 +126,7 @@ impl<'a> Copier<'a> {
         }
         let mut renames = Renames::since(mark.clone());
         self.continue_from(mark, own).await?;
+        drop_leftovers(target, &plan, &import, &self.source.filter).await?;
         create_databases(target, &plan).await?;
         missing::forget(db).await?;
         let unreadable =
@@ -155,6 +160,7 @@ impl<'a> Copier<'a> {
         let failed = create_programs(db, target, &plan, |kind| kind != "FUNCTION").await?;
         let mut copied = self.finish(plan, &finished).await?;
         copied.extend(failed_functions.into_iter().chain(failed));
+        target.reserve(&BTreeSet::new()).await?;
         Import { is_complete: true, ..import }.write(db).await.map(|()| copied)
     }
 
@@ -218,7 +224,11 @@ impl<'a> Copier<'a> {
                 return Err(within(name, Error::new(1007, "the database exists here already")));
             }
             import.databases.extend(plan.databases.iter().map(|it| it.0.clone()));
+            import
+                .programs
+                .extend(plan.copied_programs().map(|it| (it.kind.clone(), it.name.clone())));
             import.write(db).await?;
+            target.reserve(&plan.databases.iter().map(|it| it.0.clone()).collect()).await?;
             let finished = self.keep_finished(target, &plan, may_resume).await?;
             let must_lock = plan
                 .tables()
@@ -422,6 +432,41 @@ impl<'a> Copier<'a> {
         copied.sort_by(|a, b| a.table.cmp(&b.table));
         self.replica.change_source(source, None, None).await.map(|()| copied)
     }
+}
+
+/// Drops the programs and the empty databases that an earlier run has created, and that the source
+/// no longer has.
+async fn drop_leftovers(
+    target: &mut dyn Target,
+    plan: &Plan,
+    import: &Import,
+    filter: &Filter,
+) -> Result<()> {
+    let mut used = BTreeSet::from_iter(plan.databases.iter().map(|it| it.0.clone()));
+    let mut gone = import.programs.clone();
+    for (program, _) in &plan.programs {
+        gone.remove(&(program.kind.clone(), program.name.clone()));
+    }
+    if gone.is_empty() && import.databases.is_subset(&used) {
+        return Ok(());
+    }
+    let programs = programs::list_on(&mut Server::Own(&mut *target), filter).await?;
+    for program in programs {
+        let key = (program.kind, program.name);
+        if gone.contains(&key) {
+            target.execute(format!("DROP {} {}", key.0, path(&key.1)).as_bytes()).await?;
+        } else {
+            used.insert(key.1.database);
+        }
+    }
+    let objects = texts(target, &inventory::objects_query()).await?;
+    used.extend(objects.into_iter().filter_map(|row| row.into_iter().next()));
+    for name in import.databases.difference(&used) {
+        if filter.has_database(name) {
+            target.execute(format!("DROP DATABASE IF EXISTS {}", quote(name)).as_bytes()).await?;
+        }
+    }
+    Ok(())
 }
 
 async fn create_databases(target: &mut dyn Target, plan: &Plan) -> Result<()> {

@@ -1,7 +1,7 @@
 //! The parts of a table's definition that a comparison covers, in a form that all servers share.
 //!
-//! They are those that decide which rows a table takes after a switchover. Defaults, checks and
-//! expressions are missing, because servers print them in many ways.
+//! They are those that decide which rows a table takes after a switchover. Defaults and checks are
+//! compared apart from these, because servers print them in many ways.
 
 use std::collections::BTreeSet;
 

@@ -213,7 +213,7 @@ async fn definitions(
 }
 
 /// A server that shows utf8mb4 without a collation means the default before MySQL 8.
-fn spell_out(connection: &Connection, definition: &str) -> Result<Vec<u8>> {
+pub fn spell_out(connection: &Connection, definition: &str) -> Result<Vec<u8>> {
     let is_old = matches!(connection.flavor, Flavor::MariaDb | Flavor::MySql5);
     let default = if is_old { Collation::Utf8mb4GeneralCi } else { Collation::DEFAULT };
     dialect::with_collations(definition.as_bytes(), SqlMode::default(), default.id())

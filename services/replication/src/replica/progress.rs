@@ -20,6 +20,9 @@ pub struct Import {
     /// Those that it has created.
     pub databases: BTreeSet<String>,
     pub is_complete: bool,
+    /// The kinds and the names of the stored programs that it may have created.
+    #[serde(default)]
+    pub programs: BTreeSet<(String, TableName)>,
 }
 
 /// A table or a view that the import may have created.

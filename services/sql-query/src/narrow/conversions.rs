@@ -84,6 +84,13 @@ pub(super) fn compare(name: &str, terms: &[Term], cx: &Context) -> Judged<()> {
     let (ty, is_order) = (&subject.ty, matches!(name, "<" | "<=" | ">" | ">=" | "between"));
     let is_certain = match ty.kind {
         _ if others.is_empty() || subject.is_null() && others.len() == 1 => true,
+        // In a list that has a decimal too, MySQL takes -1 for the largest unsigned number.
+        _ if others.len() > 1
+            && terms.iter().any(may_exceed_bigint)
+            && terms.iter().any(|it| it.ty.kind == Kind::Decimal) =>
+        {
+            false
+        }
         _ if is_exact(ty) => {
             let converts = subject.is_column() && ty.is_integer() && name != "case";
             all(&|it| is_exact(&it.ty))
@@ -162,6 +169,10 @@ fn check_instant(local: DateTime, is_compared: bool, cx: &Context) -> Judged<()>
     let back = cx.zone.to_local(cx.zone.to_utc(local));
     let is_skipped = is_compared && back.unix_micros() != local.unix_micros();
     require(!cx.zone.take_ambiguity() && !is_skipped, "a local time that occurs twice or never")
+}
+
+fn may_exceed_bigint(term: &Term) -> bool {
+    term.ty.is_integer() && term.integer().unwrap_or(term.ty.range().1) > i128::from(i64::MAX)
 }
 
 /// Every server converts such a literal to the type of an integer column.

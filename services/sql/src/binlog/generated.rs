@@ -4,13 +4,14 @@
 //! dates depend on `time_zone` and `sql_mode`, and a row does not remember which it was written
 //! with. So settings are tried until some give its values, and the binlog carries these.
 
+use super::doubts::{self, Zones};
 use crate::schema::expression;
 use crate::session::Session;
 use crate::session::replication::Generator;
 use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Result, SqlMode, TimeZone, Value};
+use sql_types::{Context, Kind, Result, SqlMode, TimeZone, Value};
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
@@ -39,13 +40,26 @@ pub fn settings_to_log(
     let defined = is_given.then(|| session.catalog.table(&table.name)).flatten();
     let table = defined.map(|it| &it.table).filter(|it| it.id == table.id).unwrap_or(table);
     let (columns, has_dates) = (stored_columns(table), stores_dates(table));
-    if columns.is_empty() || !has_dates && !session.replication.copies_rows && !is_given {
+    if columns.is_empty() {
         return Ok(None);
     }
     let (table, row) = (Arc::clone(table), after.or(before).unwrap_or_default());
+    let (zones, stop) = (doubts::zones(&table)?, after.map(|_| (NO_ZONE.into(), SqlMode(0))));
+    if after.is_some() && (zones == Zones::System || doubts::prints_extreme(&table, row)?) {
+        return Ok(stop);
+    }
+    let may_differ = session.replication.copies_rows
+        || doubts::matches_patterns(&table)
+            && session.variables.context(0).mode.has(SqlMode::NO_BACKSLASH_ESCAPES);
+    if !has_dates && !is_given && !may_differ && zones == Zones::Offsets {
+        return Ok(None);
+    }
     Ok(match find_settings(session, txn, &table, row, &columns)? {
+        Some((zone, mode)) if zones == Zones::Names => {
+            doubts::zone_name(&zone).map(|name| (name, mode)).or(stop)
+        }
         Some(settings) => has_dates.then_some(settings),
-        None => after.map(|_| (NO_ZONE.into(), SqlMode(0))),
+        None => stop,
     })
 }
 
@@ -94,7 +108,16 @@ pub async fn stale_column<'a>(
     old: &'a Table,
     new: &Table,
 ) -> Result<Option<&'a Column>> {
-    let columns = may_be_stale(old, new);
+    stale_among(session, cx, old, may_be_stale(old, new)).await
+}
+
+/// The same for the columns at some positions.
+pub async fn stale_among<'a>(
+    session: &mut Session,
+    cx: &mut Context,
+    old: &'a Table,
+    columns: Vec<usize>,
+) -> Result<Option<&'a Column>> {
     if columns.is_empty() {
         return Ok(None);
     }
@@ -120,6 +143,18 @@ pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
     let mut columns =
         if involves_dates(old) || divides(old) { stored_columns(old) } else { Vec::new() };
     columns.retain(|at| new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
+    columns
+}
+
+/// The positions in `old` of the stored columns that another server may have computed under
+/// `PAD_CHAR_TO_FULL_LENGTH`, and that `new` has too.
+pub fn may_be_padded(old: &Table, new: &Table) -> Vec<usize> {
+    let expressions =
+        || old.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
+    let mut chars = old.columns.iter().filter(|it| it.ty.kind == Kind::Char && it.ty.is_text());
+    let reads = chars.any(|input| expressions().any(|it| expression::mentions(it, &input.name)));
+    let mut columns = stored_columns(old);
+    columns.retain(|at| reads && new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
     columns
 }
 

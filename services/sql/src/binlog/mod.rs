@@ -2,6 +2,7 @@
 
 pub mod cascades;
 pub mod comments;
+pub mod doubts;
 pub mod generated;
 pub mod known;
 pub mod repeatable;

@@ -32,7 +32,9 @@ impl Operation<'_> {
     /// Locks the tables that `wanted` names, and brings the session's catalog up to date. It waits
     /// for index builds, rebuilds and repetitions of rows on them to end.
     pub async fn lock(&mut self, wanted: impl Fn(&Catalog) -> BTreeSet<TableName>) -> Result<()> {
-        self.lock_during(None, wanted).await
+        self.lock_during(None, &wanted).await?;
+        let names = wanted(&self.session.catalog);
+        names.iter().try_for_each(|name| crate::session::importing::check(self.session, name))
     }
 
     /// The same for a statement that does not wait for its own rebuild.

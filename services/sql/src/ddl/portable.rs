@@ -6,7 +6,7 @@
 use super::alter::has_rows;
 use super::operation::Operation;
 use super::{numbering, switch};
-use crate::binlog::known;
+use crate::binlog::{doubts, known};
 use crate::restore::STAGED;
 use crate::schema::expression;
 use crate::syntax::change::Change;
@@ -79,10 +79,12 @@ pub fn check_filled(op: &Operation, table: &Table) -> Result<()> {
     Err(Error::new(3978, message))
 }
 
-/// Whether a replica may give the existing rows other values for a new column's default.
+/// Whether a replica may give the existing rows other values for a new column.
 pub fn has_uncertain_default(op: &Operation, old: &Table, new: &Table) -> Result<bool> {
     for column in new.columns.iter().filter(|it| is_added(old, it)) {
-        if let Some(ColumnDefault::Expression(sql)) = &column.default
+        if doubts::concern(new, column) {
+            return Ok(true);
+        } else if let Some(ColumnDefault::Expression(sql)) = &column.default
             && known::dependency(&expression_calls(sql, &Arc::new(new.clone()), op.cx)?).is_some()
         {
             return Ok(true);
@@ -143,8 +145,8 @@ fn check_charsets(changes: &[Change]) -> Result<()> {
     Ok(())
 }
 
-/// Other servers convert a default to the connection's character set, and MySQL takes no number for
-/// a label.
+/// Other servers convert a default to the connection's character set, and MySQL takes a number for
+/// an ENUM only if a label has its digits.
 fn check_default(op: &Operation, table: &Table, change: &Change) -> Result<()> {
     let (name, default) = match change {
         Change::AddColumn(spec, _) | Change::ReplaceColumn(_, spec, _) => {
@@ -158,16 +160,18 @@ fn check_default(op: &Operation, table: &Table, change: &Change) -> Result<()> {
     let is_lost = matches!(value, Value::Text(_))
         && charset != Charset::Binary
         && value.as_str().is_some_and(|text| !text.chars().all(|it| charset.contains(it)));
-    let is_enum =
-        table.column_named(name).is_some_and(|at| table.columns[at].ty.kind == Kind::Enum);
-    let is_number = matches!(value, Value::Int(_) | Value::UInt(_));
+    let is_no_label = matches!(value, Value::Int(_) | Value::UInt(_))
+        && table
+            .column_named(name)
+            .map(|at| &table.columns[at].ty)
+            .is_some_and(|ty| ty.kind == Kind::Enum && !ty.labels().contains(&value.to_sql(op.cx)));
     if is_lost {
         let charset = charset.name();
         return Err(Error::unsupported(format!(
             "a default for '{name}' that the connection's character set {charset} cannot hold; \
              run SET NAMES utf8mb4"
         )));
-    } else if is_enum && is_number && is_logged(op, table) {
+    } else if is_no_label && is_logged(op, table) {
         return Err(Error::new(1067, format!("Invalid default value for '{name}'")));
     }
     Ok(())

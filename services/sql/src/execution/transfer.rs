@@ -9,7 +9,7 @@ use super::Request;
 use crate::listing::{Listing, row};
 use crate::process::Process;
 use crate::results::{Collected, Done, Presentation, ResultSink};
-use crate::session::Session;
+use crate::session::{Session, importing};
 use crate::statements::promotion::{self, Manner};
 use crate::statements::replication::set_options;
 use crate::syntax::definition::Definition;
@@ -25,6 +25,7 @@ use sql_query::schema::{Table, TableName};
 use sql_query::{ResultColumn, RowSink};
 use sql_types::SqlMode;
 use sql_types::{Collation, Context, Error, Level, Result, Value};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 struct Worker {
@@ -162,6 +163,14 @@ impl Target for Worker {
         let empty = schema::draft::empty(name, Collation::DEFAULT, false, &cx);
         let stored = schema::apply(&empty, &cx, &table.changes)?;
         Ok(stored.table.foreign_keys.iter().map(|key| key.parent.clone()).collect())
+    }
+
+    fn inspect_rules(&mut self, definition: &[u8]) -> Result<BTreeSet<String>> {
+        aspects::of_table(definition, &self.session.new_context())
+    }
+
+    fn reserve<'a>(&'a mut self, databases: &'a BTreeSet<String>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(importing::mark(&mut self.session, databases))
     }
 
     fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<Aspects> {

@@ -1,6 +1,6 @@
 //! Makes a replicated definition give the source's table and rows, or refuses it.
 
-use super::{cascades, computed, determinism, engines, partitions, settings};
+use super::{cascades, computed, determinism, engines, partitions, renames, settings};
 use crate::binlog::generated;
 use crate::catalog::StoredTable;
 use crate::ddl::{alter, conversion, numbering, repeat};
@@ -108,8 +108,13 @@ pub async fn check(
             {
                 check_generated(session, &old.table, &new.table).await?;
             }
+            check_padded(session, &old.table, &new.table, changes).await?;
+            check_overflow(session, query, &old.table, &new.table, changes).await?;
             check_conversions(session, query, &old.table, &new.table).await?;
             check_numbering(session, query, &old, &new.table).await
+        }
+        Definition::RenameTables(pairs) if query.is_mariadb && pairs.len() > 1 => {
+            Box::pin(renames::check(session, pairs)).await
         }
         _ => Ok(()),
     }
@@ -258,7 +263,8 @@ async fn check_computed(
     changes: &[Change],
 ) -> Result<()> {
     let (cx, copies) = (session.new_context(), alter::copies(old, new, changes));
-    let has_locale = query.settings.contains(&Setting::Locale);
+    let has_setting =
+        [Setting::Locale, Setting::PaddedChars].iter().any(|it| query.settings.contains(it));
     let renamed = changes.iter().rev().find_map(|change| match change {
         Change::Rename(name) => Some(session.resolve(name)),
         _ => None,
@@ -267,7 +273,7 @@ async fn check_computed(
     for (at, column) in new.columns.iter().enumerate() {
         let is_computed = match &column.generated {
             Some(generated) if generated.stored => {
-                copies || has_locale && alter::mysql_may_copy(old, new, changes)
+                copies || has_setting && alter::mysql_may_copy(old, new, changes)
             }
             Some(generated) => {
                 let before = old.columns.iter().find(|it| it.id == column.id);
@@ -336,11 +342,59 @@ async fn check_conversions(
 pub async fn check_generated(session: &mut Session, old: &Table, new: &Table) -> Result<()> {
     let cx = &mut session.new_context();
     let Some(column) = generated::stale_column(session, cx, old, new).await? else { return Ok(()) };
-    Err(Error::unsupported(format!(
+    Err(stale(column))
+}
+
+/// The same for columns that the source has computed from padded CHAR values.
+async fn check_padded(
+    session: &mut Session,
+    old: &Table,
+    new: &Table,
+    changes: &[Change],
+) -> Result<()> {
+    if !alter::copies(old, new, changes) && !alter::mysql_may_copy(old, new, changes) {
+        return Ok(());
+    }
+    let (cx, columns) = (&mut session.new_context(), generated::may_be_padded(old, new));
+    let found = Box::pin(generated::stale_among(session, cx, old, columns)).await?;
+    found.map_or(Ok(()), |column| Err(stale(column)))
+}
+
+fn stale(column: &Column) -> Error {
+    Error::unsupported(format!(
         "altering a table whose column {} was computed in another time zone or mode; run the \
          statement here with those, skip it and COMPARE WITH REPLICATION SOURCE",
         column.name
-    )))
+    ))
+}
+
+/// Outside of strict mode, MariaDB lets new ids wrap around at the end of their type.
+async fn check_overflow(
+    session: &mut Session,
+    query: &Query,
+    old: &Table,
+    new: &Table,
+    changes: &[Change],
+) -> Result<()> {
+    let column = numbering::column(old, new).filter(|it| it.ty.is_integer());
+    let Some(column) = column.filter(|_| query.is_mariadb && !query.mode.is_strict()) else {
+        return Ok(());
+    };
+    let id = match is_added(old, column) {
+        true => "0".into(),
+        false => format!("IFNULL({}, 0)", quote_name(&old.columns[old.position(column.id)].name)),
+    };
+    let (table, before) = (
+        quote_names([&*old.name.database, &*old.name.name], "."),
+        numbering::first_id(changes) - 1,
+    );
+    let last = format!("SELECT SUM({id} = 0) + GREATEST(MAX({id}), {before}) FROM {table}");
+    if count_to_two(session, old, &format!("({last}) > {}", column.ty.range().1)).await? == 0 {
+        return Ok(());
+    }
+    Err(Error::unsupported(
+        "numbering existing rows with ids that may overflow their type; copy the table again",
+    ))
 }
 
 async fn check_numbering(

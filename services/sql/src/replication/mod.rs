@@ -15,6 +15,7 @@
 //! | `collations` | finds comparisons under another default collation than the source's |
 //! | `labels` | garbles labels as the source's conversion to latin1 does |
 //! | `partitions` | refuses changes of partitions that leave other rows on the source |
+//! | `renames` | refuses MariaDB's renames of temporary tables |
 //! | `programs` | applies the definitions of stored programs |
 //! | `definitions` | gives a schema change the meaning that it had on the source, or refuses it |
 
@@ -31,6 +32,7 @@ mod local_times;
 mod mariadb;
 mod partitions;
 mod programs;
+mod renames;
 mod settings;
 
 use crate::engine::Engine;

@@ -10,8 +10,10 @@
 //! | `prepared` | prepared statements and their plans |
 //! | `programs` | the stored programs that run, with their variables |
 //! | `replication` | what the session records for the binlog |
+//! | `importing` | the marks that keep clients from changing an unfinished import |
 //! | `source_link` | the connection over which a replica forwards writes |
 
+pub mod importing;
 pub mod locks;
 pub mod memory;
 mod prepared;

@@ -5,7 +5,7 @@ use super::{changefeeds, replica_status};
 use crate::access;
 use crate::listing::{Listing, row};
 use crate::results::{Done, ResultSink};
-use crate::session::Session;
+use crate::session::{Session, importing};
 use crate::statements::set;
 use crate::syntax::replication::{Command, Rule};
 use replication::replica::{Replica, Source};
@@ -72,6 +72,7 @@ async fn execute(
             // An import from another server ends with this statement too.
             let had_source = replica.source().await?.is_some();
             replica.reset(*all).await?;
+            importing::mark(session, &Default::default()).await?;
             if *all && !had_source {
                 replica.forget_former_source().await?;
             }

@@ -1,14 +1,16 @@
-//! The parts of a stored program's definition, in a form that is the same whichever server has
-//! printed it.
+//! The parts of a stored program's or a table's definition, in a form that is the same whichever
+//! server has printed it.
 
-use crate::schema::programs::declared_type;
+use crate::schema::{self, programs::declared_type};
 use crate::syntax::definition::Definition;
 use crate::syntax::program::event::{EventClauses, ScheduleSpec};
 use crate::syntax::program::{Action, RoutineSpec, event_name, timing_name};
 use crate::syntax::{self, Statement};
 use replication::replica::Aspects;
-use sql_query::syntax::{Token, tokenize};
-use sql_types::{Collation, Error, Result, SqlMode};
+use sql_query::schema::{ColumnDefault, TableName};
+use sql_query::syntax::{Token, byte_range, tokenize};
+use sql_types::{Collation, Context, Error, Result, SqlMode};
+use std::collections::BTreeSet;
 
 /// Reads what SHOW CREATE has printed.
 pub fn of_program(text: &[u8], mode: SqlMode) -> Result<Aspects> {
@@ -25,6 +27,47 @@ pub fn of_program(text: &[u8], mode: SqlMode) -> Result<Aspects> {
         ])),
         _ => Err(wrong()),
     }
+}
+
+/// The defaults and the checks in what SHOW CREATE TABLE has printed.
+pub fn of_table(text: &[u8], cx: &Context) -> Result<BTreeSet<String>> {
+    let Statement::Definition(Definition::CreateTable(spec)) = syntax::parse(text, cx.mode)? else {
+        return Err(Error::syntax("the server has shown no definition of a table"));
+    };
+    let name = TableName { database: String::new(), name: spec.name.name };
+    let empty = schema::draft::empty(name, Collation::DEFAULT, false, cx);
+    let (table, mut rules) = (schema::apply(&empty, cx, &spec.changes)?.table, BTreeSet::new());
+    for column in &table.columns {
+        let name = column.name.to_lowercase();
+        let default = match &column.default {
+            Some(ColumnDefault::Value(value)) if !value.is_null() => Some(value.to_sql(cx)),
+            Some(ColumnDefault::Now) => Some("now".into()),
+            Some(ColumnDefault::Expression(sql)) => Some(essence(sql)?),
+            _ => None,
+        };
+        rules.extend(default.map(|it| format!("default {it} of {name}")));
+        rules.extend(column.on_update_now.then(|| format!("ON UPDATE of {name}")));
+    }
+    for check in table.checks.iter().filter(|it| it.enforced) {
+        let condition = essence(&check.expression)?;
+        // This is a part of MariaDB's type JSON.
+        if !(condition.starts_with("json_valid ") && condition.split(' ').count() == 2) {
+            rules.insert(format!("check {condition}"));
+        }
+    }
+    Ok(rules)
+}
+
+/// An expression without the parentheses and the character sets that servers add.
+fn essence(sql: &str) -> Result<String> {
+    let tokens = tokenize(sql.as_bytes(), SqlMode::default())?;
+    let words = tokens.iter().filter_map(|it| match &it.token {
+        Token::LParen | Token::RParen => None,
+        Token::Word(word) if word.quote_style.is_none() && word.value.starts_with('_') => None,
+        Token::Word(word) => Some(word.value.to_lowercase()),
+        _ => Some(String::from_utf8_lossy(&sql.as_bytes()[byte_range(it)]).into_owned()),
+    });
+    Ok(Vec::from_iter(words).join(" "))
 }
 
 fn of_routine(spec: &RoutineSpec, mode: SqlMode) -> Result<Aspects> {
