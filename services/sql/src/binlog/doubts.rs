@@ -2,8 +2,8 @@
 //! although it has the right time zone and mode.
 
 use crate::schema::expression;
-use sql_query::expression_calls;
 use sql_query::schema::{Column, Table};
+use sql_query::{describe_expression, expression_calls};
 use sql_types::{Context, Kind, Result, Value};
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ const NUMBER_CHARS_MAX: usize = 22;
 /// The calls that make no text of a number.
 const NUMERIC: &str = "+,-,*,/,div,%,mod,=,<>,<,<=,>,>=,<=>,between,in,isnull,case,store,cast,\
     as operand,abs,sign,floor,ceil,ceiling,round,truncate,sqrt,greatest,least,pow,power,exp,ln,log,\
-    sin,cos,radians,degrees,point";
+    sin,cos,radians,degrees,point,if,ifnull,coalesce,nullif,from_unixtime,sec_to_time";
 
 /// What the generated columns of a table need to know about time zones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,7 +81,8 @@ pub fn prints_extreme(table: &Arc<Table>, row: &[Value]) -> Result<bool> {
                 && (!NUMERIC.split(',').any(|it| it == call.name)
                     || call.arguments.iter().any(|it| it.ty.is_string()))
         });
-        if prints || concern(table, column) {
+        let result = describe_expression(sql, table, &Context::default())?.ty.kind;
+        if prints || column.ty.is_string() && matches!(result, Kind::Float | Kind::Double) {
             return Ok(true);
         }
     }
