@@ -495,6 +495,56 @@ def test_a_default_has_its_first_branch_and_does_not_replace_a_valid_null(cluste
     assert json.loads(value[5:]) == dict.fromkeys(properties) | {"plain": "a"}
 
 
+def test_a_value_in_another_scale_or_unit_is_not_shown(cluster, sql):
+    def version(precision, scale, unit):
+        price = {"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale}
+        at = {"type": "long", "logicalType": f"timestamp-{unit}"}
+        inner = avro_record(("l", {"type": "array", "items": at})) | {"name": "Inner"}
+        fixed = price | {"type": "fixed", "name": "Fixed", "size": 4}
+        fields = [("m", price), ("f", fixed), ("t", ["null", at]), ("o", inner), ("k", "int")]
+        return avro_record(*fields)
+
+    create_topic(cluster, "units")
+    register(cluster, "units", version(6, 2, "millis"))
+    rows = (
+        """(x'01', x'00000001', 5, '{"l": [5]}', 1), (x'01', x'00000001', NULL, '{"l": []}', 2)"""
+    )
+    sql(f"INSERT INTO units (m, f, t, o, k) VALUES {rows}")
+    register(cluster, "units", version(8, 2, "millis"))
+    query = "SELECT m, f, t, o, k FROM units"
+    assert sql(query)[0] == (b"\1", b"\0\0\0\1", 5, '{"l": [5]}', 1)
+    register(cluster, "units", version(8, 4, "nanos"))
+    assert sql(query) == [(None, None, None, None, 1), (None, None, None, '{"l": []}', 2)]
+    assert [warning[1] for warning in sql("SHOW WARNINGS")] == [1366] * 6
+    assert sql.error(f"INSERT INTO units (m, f, t, o, k) {query}") == 1366
+
+
+def test_no_digit_and_no_valid_default_is_dropped_in_silence(cluster, sql):
+    create_topic(cluster, "digits")
+    properties = {"o": {}, "n": {"type": "number"}, "valid": {"default": 1}}
+    register(
+        cluster, "digits", {"properties": properties | {"z": {"minimum": 1, "default": 0}}}, "JSON"
+    )
+    for number in ["12345678901234567.89", "123456789012345678901234567891"]:
+        assert sql.error(f"INSERT INTO digits (o) VALUES (JSON_ARRAY({number}))") == 3819, number
+    sql("INSERT INTO digits (o) VALUES (JSON_ARRAY(0.10, -19.99, 1 / 4))")
+    [value] = sql.column("SELECT _value FROM digits")
+    assert json.loads(value[5:]) == {"o": [0.1, -19.99, 0.25], "valid": 1}
+    for number in [2**53 + 1, 2**60, 12345678901234567000]:
+        record = value[:5] + json.dumps({"n": number}).encode()
+        sql(f"INSERT INTO digits (_value) VALUES (x'{record.hex()}')")
+    assert sql.column("SELECT n FROM digits") == [None, None, 2.0**60, 12345678901234567000.0]
+    assert [warning[1] for warning in sql("SHOW WARNINGS")] == [1366]
+
+    create_topic(cluster, "wide")
+    file = 'syntax = "proto3"; message M { repeated int64 r = 1; M m = 2; int32 a_b = 3; }'
+    register(cluster, "wide", file, "PROTOBUF")
+    for inner in ['"r": [-9223372036854775809]', '"r": [9007199254740993.0]', '"a_b": 1, "aB": 2']:
+        assert sql.error(f"INSERT INTO wide (m) VALUES ('{{{inner}}}')") == 3819, inner
+    sql("INSERT INTO wide (r) VALUES ('[9007199254740993, 2.0]')")
+    assert sql.column("SELECT r FROM wide") == ["[9007199254740993, 2]"]
+
+
 def test_values_within_json_reach_consumers_as_they_are(cluster, sql):
     create_topic(cluster, "within")
     key = {"type": "string", "logicalType": "uuid"}
@@ -597,12 +647,19 @@ def test_the_group_follows_the_rows_of_its_offsets(cluster, sql):
     for statement in [
         "UPDATE offsets SET next_offset = 8 WHERE group_id = 'g'",
         f"UPDATE offsets SET next_offset = 1 WHERE {row} AND next_offset <= 0",
+        "UPDATE offsets SET next_offset = 1 WHERE partition_id = 1 AND next_offset <= 0",
+        f"UPDATE offsets SET next_offset = GREATEST(next_offset, 1) WHERE {row}",
+        f"SELECT next_offset FROM offsets WHERE {row} FOR UPDATE",
+        "SELECT next_offset FROM offsets WHERE topic = 'read' FOR SHARE",
         f"UPDATE offsets SET partition_id = 0 WHERE {row}",
         "INSERT IGNORE INTO offsets VALUES ('g', 'read', 1, 0)",
         "INSERT INTO offsets VALUES ('g', 'read', 1, 0) ON DUPLICATE KEY UPDATE topic = topic",
     ]:
         assert sql.error(statement) == 3819, statement
-    sql("BEGIN", f"DELETE FROM offsets WHERE {row}", "ROLLBACK")
+    assert sql("SELECT 1 FROM offsets WHERE topic = 'another' FOR UPDATE") == []
+    assert sql(f"SELECT next_offset FROM offsets WHERE {row}") == [(7,)]
+    assert [warning[1] for warning in sql("SHOW WARNINGS")] == [3819]
+    sql("BEGIN", f"DELETE FROM offsets WHERE {row} AND next_offset = 7", "ROLLBACK")
     sql("REPLACE INTO offsets VALUES ('g', 'read', 1, 1)")
     until("the new topic's copy", lambda: committed(cluster, "g", "read", 2) == [-1001, 1])
 

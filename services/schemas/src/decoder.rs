@@ -21,6 +21,9 @@ pub struct Decoded {
     pub id: u32,
     /// Its content.
     pub json: Value,
+    /// The top-level fields with a decimal or a time that was written in another scale or unit than
+    /// that schema has. Their values are not converted.
+    pub other_units: Vec<String>,
 }
 
 /// Why a record was not decoded.
@@ -43,7 +46,7 @@ impl Decoder {
         let (id, rest) = split_frame(record).map_err(DecodeError::Invalid)?;
         let json = self.0.schema(id).await?.decode_framed(rest);
         compute::spend(0).map_err(Error::from)?;
-        Ok(Decoded { id, json: json.map_err(|why| misfit(id, &why))? })
+        Ok(Decoded { id, json: json.map_err(|why| misfit(id, &why))?, other_units: Vec::new() })
     }
 
     /// Decodes such a record as a consumer with the schema `reader` does, and returns that id. A
@@ -51,12 +54,13 @@ impl Decoder {
     pub async fn decode_as(&self, reader: u32, record: &[u8]) -> Result<Decoded, DecodeError> {
         let (id, rest) = split_frame(record).map_err(DecodeError::Invalid)?;
         let (written, read) = (self.0.schema(id).await?, self.0.schema(reader).await?);
-        let (json, shown_as) = match written.decode_framed_as(&read, rest) {
+        let mut other_units = Vec::new();
+        let (json, shown_as) = match written.decode_framed_as(&read, rest, &mut other_units) {
             Some(json) => (json, reader),
             None => (written.decode_framed(rest), id),
         };
         compute::spend(0).map_err(Error::from)?;
-        Ok(Decoded { id: shown_as, json: json.map_err(|why| misfit(id, &why))? })
+        Ok(Decoded { id: shown_as, json: json.map_err(|why| misfit(id, &why))?, other_units })
     }
 
     /// Checks that such a record certainly fits its schema, and returns the schema's id.

@@ -218,13 +218,19 @@ impl Schema {
         }
     }
 
-    /// The same as the readers of another schema see it, unless that has another format.
-    pub fn decode_framed_as(&self, reader: &Schema, bytes: &[u8]) -> Option<Result<Value, String>> {
+    /// The same as the readers of another schema see it, unless that has another format. It adds
+    /// to `other_units` as [`Decoded`](crate::Decoded) describes.
+    pub fn decode_framed_as(
+        &self,
+        reader: &Schema,
+        bytes: &[u8],
+        other_units: &mut Vec<String>,
+    ) -> Option<Result<Value, String>> {
         Some(match (self, reader) {
             (Schema::Avro(own), Schema::Avro(reader)) => {
                 let mut record = match std::ptr::eq(own, reader) {
                     true => avro::decode(own, bytes),
-                    false => avro::decode_as(reader, own, bytes),
+                    false => avro::decode_as((reader, own), bytes, other_units),
                 };
                 record.iter_mut().for_each(|record| reader.mark_decimals(record));
                 record

@@ -10,6 +10,7 @@ mod join;
 mod json_table;
 mod lookup;
 pub(crate) mod memory;
+mod outdated_offsets;
 mod pages;
 mod ranges;
 mod read_committed;
@@ -59,6 +60,8 @@ pub(crate) struct Run<'a> {
     /// While assignments change a row: its first slot, and its values before them.
     pub old_row: Option<(usize, Vec<Value>)>,
     pub interleaved: Option<Interleaved>,
+    /// The first slots of the tables from which the statement deletes.
+    pub deletes_from: Vec<Slot>,
     /// Whether a stored program has changed `time_zone`.
     pub has_changed_zone: bool,
     /// For EXPLAIN ANALYZE: what each operator did, by its address.
@@ -119,6 +122,7 @@ impl<'a> Run<'a> {
             searches: Searches::default(),
             old_row: None,
             interleaved: None,
+            deletes_from: Vec::new(),
             has_changed_zone: false,
             profile: None,
             parameters,

@@ -9,13 +9,14 @@ use sql_types::work::{self, spend};
 use sql_types::{Kind, Result, Type, Value, key};
 
 use super::Run;
+use super::outdated_offsets::refuse_outdated;
 use super::scan::{Found, Locking};
 use crate::errors::store_error;
 use crate::expr::Expr;
 use crate::layout::{Layout, PRIMARY, Part};
 use crate::plan::{Bound, Choice, Lock, Probe, Scan};
 use crate::schema::TableKind;
-use crate::topics::{MAY_USE_GROUP, NEXT_OFFSET};
+use crate::topics::MAY_USE_GROUP;
 
 /// Lists for several parts of an index are not combined into more keys than this.
 const COMBINATIONS_MAX: usize = 10_000;
@@ -69,35 +70,10 @@ pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
     });
     let locks = scan.lock.is_some() || run.transaction.isolation() == Isolation::Serializable;
     if locks && scan.layout.table.kind == TableKind::Offsets {
-        Box::pin(check_compared_offsets(scan, &spans, run)).await?;
+        Box::pin(refuse_outdated(scan, &spans, run)).await?;
         return Box::pin(within_own_groups(scan, spans, run)).await;
     }
     Ok(spans)
-}
-
-/// A consumer takes an UPDATE that matches no row as a sign that its record has been handled. So a
-/// condition on the offsets of a named group and topic fails if those are of an earlier topic.
-async fn check_compared_offsets(scan: &Scan, spans: &[Span], run: &mut Run<'_>) -> Result<()> {
-    let compares = |filter: &Expr| filter.reads(|slot| slot == scan.first + NEXT_OFFSET);
-    if !scan.filter.as_ref().is_some_and(compares)
-        || scan.probes.iter().any(|it| it.equal.len() < 2)
-    {
-        return Ok(());
-    }
-    for span in spans {
-        let mut rows = run.transaction.scan(span.range.clone(), Direction::Forward, View::Newest);
-        while let page = rows.next_page().await.map_err(store_error)?
-            && !page.is_empty()
-        {
-            for (key, data) in page {
-                run.pause().await?;
-                Found::new(scan, PRIMARY, key, data)?.load(scan, run)?;
-                let row = run.slots[scan.first..=scan.first + NEXT_OFFSET].to_vec();
-                run.session.topics()?.check_offset(run.transaction, &row).await?;
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Cuts the spans of the offsets down to the groups that the user may use, so that it locks neither

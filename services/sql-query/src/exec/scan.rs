@@ -17,6 +17,7 @@ use futures_util::future::try_join_all;
 use sql_store::{Direction, Isolation, KeyRange, Locked, Mode, Transaction, View, Wait};
 use sql_types::{Result, Value};
 
+use super::outdated_offsets::warn_of_outdated;
 use super::ranges::{Span, spans};
 use super::read_committed::RangeWalk;
 use super::{Advance, Next, Run};
@@ -25,6 +26,7 @@ use crate::expr::Op;
 use crate::fulltext::Search;
 use crate::layout::PRIMARY;
 use crate::plan::{Lock, OnConflict, Scan, Strength};
+use crate::schema::TableKind;
 
 /// How many keys one request reads or locks, and how many ranges are read at once.
 pub(super) const KEYS_PER_REQUEST: usize = 512;
@@ -301,6 +303,9 @@ impl<'p> ScanCursor<'p> {
             && !run.holds(filter).await?
         {
             return Ok(false);
+        }
+        if self.scan.lock.is_none() && self.scan.layout.table.kind == TableKind::Offsets {
+            Box::pin(warn_of_outdated(self.scan, run)).await?;
         }
         if let Some(seen) = &mut self.seen {
             seen.insert(Bytes::copy_from_slice(&row.key));

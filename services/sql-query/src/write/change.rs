@@ -88,6 +88,9 @@ impl ChangePlan {
         if run.settings.safe_updates {
             safe_updates::check(self)?;
         }
+        if self.deletes {
+            run.deletes_from = self.targets.iter().map(|it| it.first).collect();
+        }
         let (matched, changed) = self.find_and_write(run).await?;
         if self.deletes {
             return Ok(Outcome { affected_rows: changed, ..Outcome::default() });

@@ -5,7 +5,7 @@ use base::base64;
 use schemas::{Field, FieldKind};
 use serde_json::Value as Document;
 use sql_query::topics::DECIMAL_FIELD;
-use sql_types::{Collation, Context, Json, Kind, Result, Type, Value};
+use sql_types::{Collation, Context, Decimal, Json, Kind, Result, Type, Value};
 use std::sync::Arc;
 
 /// Below this, a floating-point number holds every integer.
@@ -56,7 +56,12 @@ pub fn read(field: &Field, written: &Field, record: &Document) -> Option<Value> 
             Value::Int(number.or_else(|| whole().map(|it| it as i64))?)
         }
         FieldKind::Unsigned => Value::UInt(found.as_u64().or_else(|| text?.parse().ok())?),
-        FieldKind::Float => Value::Double(found.as_f64()?),
+        FieldKind::Float => {
+            let (double, exact) = (found.as_f64()?, found.as_number()?.as_i128());
+            exact
+                .is_none_or(|it| stands_for(double, &it.into()))
+                .then_some(Value::Double(double))?
+        }
         FieldKind::Text => Value::Text(match text {
             Some(text) => String::from_utf8(bytes(kind, text)?).ok()?.into(),
             // Protobuf has the number of a symbol that its schema lacks.
@@ -67,6 +72,12 @@ pub fn read(field: &Field, written: &Field, record: &Document) -> Option<Value> 
         }
         FieldKind::Other => json(found).ok()?,
     })
+}
+
+/// Whether a number is a double's exact value or its shortest text, so that no digit is lost.
+fn stands_for(double: f64, number: &Decimal) -> bool {
+    let is_number = |text: String| text.parse::<Decimal>().is_ok_and(|it| it == *number);
+    is_number(double.to_string()) || double.fract() == 0.0 && is_number(format!("{double:.0}"))
 }
 
 /// The encoded bytes of a string or of bytes. A new version may read the one as the other.
@@ -144,7 +155,18 @@ fn nested_scalar(field: &Field, json: &Json) -> Result<Document> {
         Json::Decimal(decimal) => {
             let is_whole = decimal.plus(&decimal.truncate(0).negated()).is_zero();
             let whole = is_whole.then(|| serde_json::Number::from_i128(decimal.to_i128()));
-            whole.flatten().map_or_else(|| decimal.to_f64().into(), Document::Number)
+            match (whole.flatten(), decimal.to_f64()) {
+                (Some(whole), _) => Document::Number(whole),
+                (None, double) if stands_for(double, decimal) => double.into(),
+                (None, _) => {
+                    return Err(refused(format!(
+                        "the field {} has the number {decimal} within its JSON, which has more \
+                         digits than a double; round it, or give it as CAST(x AS DOUBLE) or as a \
+                         string",
+                        field.name
+                    )));
+                }
+            }
         }
         _ => {
             return Err(refused(format!(

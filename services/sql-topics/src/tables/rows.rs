@@ -102,12 +102,16 @@ impl Shape {
                 Error::new(1366, format!("{place}: {why}"))
             };
             match decoded {
-                Ok(Decoded { id, json }) => {
+                Ok(Decoded { id, json, other_units }) => {
                     for (at, field) in self.fields.iter().enumerate().filter(|it| wanted[it.0]) {
                         let (name, written) = (&field.name, &self.written[&id][at]);
                         match fields::read(field, written, &json) {
                             _ if fields::is_missing(written, &json) => {
                                 cx.record(Level::Warning, incorrect(format!("it lacks {name}")));
+                            }
+                            _ if other_units.contains(name) => {
+                                let why = "has another scale or unit than in the newest schema";
+                                cx.warn(incorrect(format!("its field {name} {why}")))?
                             }
                             Some(value) => row[own + at] = value,
                             None => {

@@ -24,7 +24,7 @@ impl Schema {
 
     pub(super) fn kind_of(&self, kind: &Type, logical: &Logical) -> FieldKind {
         let bytes = |logical: &Logical| match logical {
-            Logical::Decimal(_) => FieldKind::Decimal,
+            Logical::Decimal(..) => FieldKind::Decimal,
             _ => FieldKind::Latin1Bytes,
         };
         match kind {

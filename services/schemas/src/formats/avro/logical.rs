@@ -22,8 +22,8 @@ pub(super) enum Logical {
     /// A time of day, likewise.
     Time(i128),
     Uuid,
-    /// A decimal with this precision.
-    Decimal(u64),
+    /// A decimal with this precision and scale.
+    Decimal(u64, u64),
     /// Those of a union's branches, or the one of an array's items or a map's values.
     Parts(Vec<Logical>),
 }
@@ -48,12 +48,16 @@ impl Logical {
             ("long", "timestamp-micros" | "local-timestamp-micros") => {
                 Logical::Instant(DAY_MS * 1_000)
             }
+            ("long", "timestamp-nanos" | "local-timestamp-nanos") => {
+                Logical::Instant(DAY_MS * 1_000_000)
+            }
             ("int", "time-millis") => Logical::Time(DAY_MS),
             ("long", "time-micros") => Logical::Time(DAY_MS * 1_000),
             ("string", "uuid") => Logical::Uuid,
             ("bytes" | "fixed", "decimal") => {
                 let precision = json["precision"].as_u64().filter(|it| *it > 0);
-                precision.map_or(Logical::None, Logical::Decimal)
+                let scale = json["scale"].as_u64().unwrap_or(0);
+                precision.map_or(Logical::None, |precision| Logical::Decimal(precision, scale))
             }
             _ => Logical::None,
         }
@@ -64,6 +68,21 @@ impl Logical {
         match self {
             Logical::Parts(parts) => &parts[index],
             _ => &Logical::None,
+        }
+    }
+
+    /// Whether its values are numbers in some unit.
+    pub fn has_unit(&self) -> bool {
+        matches!(self, Logical::Instant(_) | Logical::Time(_) | Logical::Decimal(..))
+    }
+
+    /// Whether the same bytes stand for another number or time in the other type.
+    pub fn differs_in_unit(&self, other: &Logical) -> bool {
+        match (self, other) {
+            (Logical::Instant(own), Logical::Instant(other))
+            | (Logical::Time(own), Logical::Time(other)) => own != other,
+            (Logical::Decimal(_, own), Logical::Decimal(_, other)) => own != other,
+            _ => self.has_unit() && other.has_unit(),
         }
     }
 
@@ -79,7 +98,7 @@ impl Logical {
                 format!("a time of day from 0 to {}", day - 1)
             }
             Logical::Uuid if !is_uuid(value.as_str().unwrap_or_default()) => "a UUID".to_owned(),
-            Logical::Decimal(digits) if !fits(&latin1(value).unwrap_or_default(), digits) => {
+            Logical::Decimal(digits, _) if !fits(&latin1(value).unwrap_or_default(), digits) => {
                 format!("a decimal of {digits} digits, as its unscaled value in two's complement")
             }
             _ => return Ok(()),

@@ -12,6 +12,8 @@ const PARTS_MAX: usize = 32;
 const CHOICES_DEPTH_MAX: usize = 1;
 /// How many parts of all properties together.
 const NODES_MAX: usize = 100_000;
+/// How many defaults are tried one by one. No table has more columns.
+const DEFAULTS_MAX: usize = 1_017;
 
 impl Schema {
     pub fn fields(&self) -> &[Field] {
@@ -38,19 +40,34 @@ impl Schema {
             .collect()
     }
 
-    /// A record with the defaults of the properties that it lacks, which consumers do not add. It is
-    /// `None` if it lacks none, or if the schema refuses its own defaults.
+    /// A record with the defaults of the properties that it lacks, which consumers do not add. Those
+    /// that the schema refuses are left out. It is `None` if it lacks none, or is not valid with them.
     pub fn with_defaults(&self, record: &Value) -> Option<Value> {
         let given = record.as_object()?;
         let lacking = self.fields().iter().filter(|field| !given.contains_key(&field.name));
         let default = |field: &Field| {
             let usable = field.default.clone().filter(|it| field.is_nullable || !it.is_null());
-            Some((field.name.clone(), usable?))
+            Some((field.name.clone(), usable?, field.is_required))
         };
-        let mut defaults = lacking.filter_map(default).peekable();
-        defaults.peek()?;
-        let filled = given.clone().into_iter().chain(defaults).collect();
-        Some(Value::Object(filled)).filter(|it| validate(self, it, Unchecked::Refuse).is_ok())
+        let mut defaults: Vec<_> = lacking.filter_map(default).collect();
+        let is_valid = |record: &Value| validate(self, record, Unchecked::Refuse).is_ok();
+        let filled = |defaults: &[(String, Value, bool)]| {
+            let added = defaults.iter().map(|(name, value, _)| (name.clone(), value.clone()));
+            Some(Value::Object(given.clone().into_iter().chain(added).collect())).filter(is_valid)
+        };
+        defaults.first()?;
+        filled(&defaults).or_else(|| {
+            let optional: Vec<_> =
+                defaults.extract_if(.., |(_, _, is_required)| !*is_required).collect();
+            let mut record = filled(&defaults)?;
+            for (name, value, _) in optional.into_iter().take(DEFAULTS_MAX) {
+                record[&name] = value;
+                if !is_valid(&record) {
+                    record.as_object_mut()?.remove(&name);
+                }
+            }
+            Some(record)
+        })
     }
 }
 

@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const ANY: &str = "google.protobuf.Any";
 /// The work of looking at a field, in the units of [`compute::spend`].
 const FIELD_WORK: usize = 100;
+/// Below this, a floating-point number holds every integer.
+const EXACT_END: f64 = (1_u64 << 53) as f64;
 
 /// How many `required` fields the messages have that a record has used so far, by their names.
 type RequiredCounts = BTreeMap<String, usize>;
@@ -94,7 +96,8 @@ impl Schema {
 }
 
 /// Refuses what the JSON mapping lets pass: a missing `required` field, without which consumers
-/// cannot parse the record, and a key that names two fields.
+/// cannot parse the record, a key that names two fields, two keys for one field, and an integer
+/// that may have been rounded.
 fn check_fields(
     message: &MessageDescriptor,
     record: &Value,
@@ -107,7 +110,7 @@ fn check_fields(
     if depth > DEPTH_MAX {
         return Err(format!("the record is nested more than {DEPTH_MAX} levels deep"));
     }
-    let mut required = BTreeSet::new();
+    let (mut required, mut given) = (BTreeSet::new(), BTreeSet::new());
     for (key, value) in object.iter().filter(|(_, value)| !value.is_null()) {
         spend(key.len())?;
         let field = match (message.get_field_by_json_name(key), message.get_field_by_name(key)) {
@@ -121,19 +124,40 @@ fn check_fields(
             (None, None) => continue,
         };
         required.extend(field.is_required().then(|| field.number()));
-        let Kind::Message(inner) = field.kind() else { continue };
-        let (kind, items): (Kind, Vec<&Value>) = match value {
-            Value::Object(entries) if field.is_map() => {
-                (inner.map_entry_value_field().kind(), entries.values().collect())
+        if !given.insert(field.number()) {
+            return Err(format!("the field {} is given under both of its names", field.name()));
+        }
+        let (kind, items): (Kind, Vec<&Value>) = match (field.kind(), value) {
+            (Kind::Message(entry), Value::Object(entries)) if field.is_map() => {
+                (entry.map_entry_value_field().kind(), entries.values().collect())
             }
-            Value::Array(items) => (Kind::Message(inner), items.iter().collect()),
-            single => (Kind::Message(inner), vec![single]),
+            (kind, Value::Array(items)) => (kind, items.iter().collect()),
+            (kind, single) => (kind, vec![single]),
         };
+        items.iter().try_for_each(|item| check_integer(&kind, item))?;
         if let Kind::Message(inner) = kind {
             items.into_iter().try_for_each(|item| check_fields(&inner, item, depth + 1, counts))?;
         }
     }
     check_required(message, &required, counts)
+}
+
+/// JSON has made a double of an integer that has a fraction or an exponent, or is out of range.
+fn check_integer(kind: &Kind, value: &Value) -> Result<(), String> {
+    let is_integer = match kind {
+        Kind::Message(wrapper) => ["google.protobuf.Int64Value", "google.protobuf.UInt64Value"]
+            .contains(&wrapper.full_name()),
+        _ => matches!(
+            kind,
+            Kind::Int64 | Kind::Uint64 | Kind::Sint64 | Kind::Fixed64 | Kind::Sfixed64
+        ),
+    };
+    if is_integer && value.is_f64() && value.as_f64().is_some_and(|it| it.abs() >= EXACT_END) {
+        return Err(format!(
+            "got {value}, expected an integer of 64 bits without a fraction or an exponent"
+        ));
+    }
+    Ok(())
 }
 
 /// Walks all fields of a message only when a record first uses it, or lacks one.
