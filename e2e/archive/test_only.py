@@ -326,6 +326,29 @@ def test_a_database_with_stale_objects_and_other_collations(saved, tmp_path):
     assert "utf8mb4_general_ci" in cluster.sql("SHOW CREATE DATABASE even")[0][1]
 
 
+def test_definitions_that_would_stop_a_mysql_replica_are_restored(saved, tmp_path):
+    cluster, backup = saved[0], tmp_path / "backup"
+    cluster.sql(
+        "CREATE DATABASE lax",
+        "USE lax",
+        "SET sql_log_bin = 0",
+        "CREATE TABLE t (d DATE) PARTITION BY HASH (DATEDIFF(d, '2020-01-01')) PARTITIONS 2",
+        "INSERT INTO t VALUES ('2020-01-02')",
+        "CREATE TRIGGER b BEFORE INSERT ON t FOR EACH ROW"
+        " BEGIN DECLARE x CHAR(1) COLLATE utf8mb4_bin; END",
+        "CREATE PROCEDURE p(x CHAR(1) COLLATE utf8mb4_bin) SELECT x = 'A'",
+        "CREATE PROCEDURE q() CREATE TABLE u (a INT, g INT NOT NULL AS (a))",
+        "CREATE EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO CHECK TABLE t",
+    )
+    cluster.run("backup", backup)
+    for more in [[], ["--overwrite"]]:
+        cluster.run("restore", backup, "--only=sql:lax", "--as=loose", *more)
+        assert cluster.sql("SELECT COUNT(*) FROM loose.t PARTITION (p1)") == [(1,)]
+        assert cluster.sql("CALL loose.p('a')") == [(0,)]
+        assert len(cluster.sql("SHOW TRIGGERS FROM loose")) == 1
+        assert len(cluster.sql("SHOW EVENTS FROM loose")) == 1
+
+
 def test_an_object_that_is_equal_is_left_alone(saved, tmp_path):
     cluster, restore = saved[0], ["restore", tmp_path / "backup", "--only"]
     headers = {"x-amz-acl": "public-read", "x-amz-meta-n": "=?UTF-8?B?w6k=?="}

@@ -6,7 +6,7 @@ use sql_types::{
 
 use super::Binder;
 use super::branches::{as_key, branches_for_call, deliver, for_condition};
-use super::charsets::{require_text, unmix};
+use super::charsets::{prefer_first, require_text, unmix};
 use super::expression::{column_path, without_json};
 use super::operands::{known_value, lenient_dates};
 use super::readings::cast_reading;
@@ -100,6 +100,9 @@ impl<'a> Binder<'a> {
     pub(super) fn function(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
         sql_types::work::spend(100 * args.len())?;
         self.record(name, &args);
+        // The expressions of a table keep the rule by which their stored values were computed.
+        let is_field = name == "field" && self.session.is_some();
+        let args = if is_field { prefer_first(args)? } else { args };
         let args = lenient_dates(name, self.convertible(name, unmix(name, args)?)?);
         let arguments = args
             .iter()

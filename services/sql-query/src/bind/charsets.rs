@@ -3,7 +3,7 @@
 //! All text is held in UTF-8. So before text in latin1, gbk or gb18030 meets a binary string,
 //! one of them must be converted, or the operation would see other bytes than the client sent.
 
-use sql_types::{Charset, Result, Type, recode};
+use sql_types::{Charset, Coercibility, Kind, Result, Type, recode};
 
 use crate::expr::{Expr, Op};
 
@@ -37,6 +37,30 @@ pub(super) fn unmix(operation: &str, operands: Vec<Expr>) -> Result<Vec<Expr>> {
         }
     };
     Ok(operands.into_iter().map(convert).collect())
+}
+
+/// Lets the collation of the first string win over those of the others, as it does in FIELD.
+pub(super) fn prefer_first(operands: Vec<Expr>) -> Result<Vec<Expr>> {
+    let Some(first) = operands.first().map(|it| it.ty.clone()) else { return Ok(operands) };
+    let is_rival = |it: &Expr| {
+        it.ty.is_string()
+            && it.ty.collation != first.collation
+            && it.ty.coercibility <= first.coercibility
+    };
+    let are_strings = operands.iter().all(|it| it.ty.is_string() || it.ty.kind == Kind::Null);
+    if !first.is_string() || !are_strings || !operands.iter().any(is_rival) {
+        return Ok(operands);
+    }
+    let rank = |(at, operand): (usize, Expr)| -> Result<Expr> {
+        let coercibility = match (at, operand.ty.coercibility) {
+            (0, _) => Coercibility::Explicit,
+            (_, Coercibility::Explicit) => Coercibility::Implicit,
+            _ => return Ok(operand),
+        };
+        let ty = Type { coercibility, ..operand.ty.collate(operand.ty.collation)? };
+        Ok(Expr::new(Op::Retype, vec![operand], ty))
+    };
+    operands.into_iter().enumerate().map(rank).collect()
 }
 
 /// Makes a call fail if it would copy bytes that are not UTF-8 into its `result` of text.

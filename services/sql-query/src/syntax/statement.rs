@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use resources::memory::Charge;
-use sql_types::{Error, Result, SqlMode};
+use sql_types::{Aggregate, Error, Result, SqlMode};
 
 use super::bulk::BulkRows;
 use super::expression::expression;
@@ -12,7 +12,9 @@ use super::query::{order_by, query, query_after, rows, starts_query, with};
 use super::syntax_error;
 use super::tables::{joins, named_table, partitions, skip_star};
 use super::token::Token;
-use super::tree::{Expr, Factor, Joins, OrderKey, Path, Query, With};
+use super::tree::{
+    Expr, Factor, ItemName, Joins, OrderKey, Path, Query, QueryBody, Select, SelectItem, With,
+};
 
 /// A parsed statement.
 pub(crate) struct Syntax {
@@ -159,11 +161,45 @@ fn body(parser: &mut Parser) -> Result<Body> {
 }
 
 fn value_without_alias(parser: &mut Parser) -> Result<Expr> {
-    let value = expression(parser)?;
+    let start = parser.start();
+    let (value, span) = (expression(parser)?, parser.span_from(start));
     if parser.take("AS") || parser.sees_name() {
         parser.word()?;
     }
-    Ok(value)
+    if !needs_rows(&value) {
+        return Ok(value);
+    }
+    // As in MySQL, it sees the one row of a SELECT without tables.
+    let items = vec![SelectItem::Value(value, ItemName::Alias("value".into()), span)];
+    let body = QueryBody::Select(Box::new(Select { items, ..Select::default() }));
+    let query = Query { with: None, body, order: Vec::new(), limit: None, locks: Vec::new() };
+    Ok(Expr::Subquery(Box::new(query)))
+}
+
+/// Whether an expression has an aggregate or a window function outside of its subqueries.
+fn needs_rows(value: &Expr) -> bool {
+    let mut pending = vec![value];
+    while let Some(part) = pending.pop() {
+        match part {
+            Expr::Call(call) if call.over.is_some() || Aggregate::exists(&call.name) => {
+                return true;
+            }
+            Expr::Call(call) => pending.extend(&call.args),
+            Expr::StoredCall(call) => pending.extend(&call.args),
+            Expr::Row(parts) => pending.extend(parts),
+            Expr::Assign(assign) => pending.push(&assign.1),
+            Expr::Cast(cast) => pending.push(&cast.0),
+            Expr::Collate(collate) => pending.push(&collate.0),
+            Expr::Interval(amount, _) => pending.push(amount),
+            Expr::Quantified(test) => pending.push(&test.left),
+            Expr::Case(case) => {
+                pending.extend(case.operand.iter().chain(&case.otherwise));
+                pending.extend(case.branches.iter().flat_map(|it| [&it.0, &it.1]));
+            }
+            _ => {}
+        }
+    }
+    false
 }
 
 fn insert(parser: &mut Parser, replace: bool) -> Result<Insert> {

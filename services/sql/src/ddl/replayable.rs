@@ -1,6 +1,7 @@
 //! Refuses programs and partitions that work here, but that would stop a MySQL replica.
 //!
-//! With `sql_log_bin = 0` they are accepted, so that what an earlier version stored can be loaded.
+//! With `sql_log_bin = 0` and from a restore they are accepted, so that what an earlier version
+//! stored can be loaded.
 
 use super::operation::Operation;
 use crate::catalog::Catalog;
@@ -22,13 +23,18 @@ use sql_types::{Collation, Error, Result, SqlMode};
 /// The words that an operand follows.
 const BEFORE_OPERAND: &str =
     "SELECT DISTINCT WHERE HAVING ON BY AND OR NOT LIKE BETWEEN CASE WHEN THEN ELSE INTERVAL";
+/// The functions whose first argument is a keyword, such as `DAY`.
+const OF_KEYWORD: [&str; 4] = ["EXTRACT", "TIMESTAMPADD", "TIMESTAMPDIFF", "GET_FORMAT"];
 
 pub fn check(op: &Operation, definition: &Definition) -> Result<()> {
     let mode = op.cx.mode;
     match definition {
         _ if !applies(op) => Ok(()),
         Definition::Program(change) => check_program(&change.action, mode),
-        _ => clause(changes(definition)).map_or(Ok(()), |it| check_partitions(it, mode)),
+        _ => {
+            check_attributes(definition)?;
+            clause(changes(definition)).map_or(Ok(()), |it| check_partitions(it, mode))
+        }
     }
 }
 
@@ -56,7 +62,8 @@ pub fn check_name(
 }
 
 fn applies(op: &Operation) -> bool {
-    op.session.variables.logs_changes && op.session.replication.origin.is_none()
+    let variables = &op.session.variables;
+    variables.logs_changes && !variables.is_restoring && op.session.replication.origin.is_none()
 }
 
 fn changes(definition: &Definition) -> &[Change] {
@@ -65,6 +72,17 @@ fn changes(definition: &Definition) -> &[Change] {
         Definition::AlterTable(_, changes) => changes,
         _ => &[],
     }
+}
+
+fn check_attributes(definition: &Definition) -> Result<()> {
+    for change in changes(definition) {
+        if let Change::AddColumn(column, _) | Change::ReplaceColumn(_, column, _) = change
+            && column.is_generated_late
+        {
+            return Err(Error::syntax("AS must come before a generated column's other attributes"));
+        }
+    }
+    Ok(())
 }
 
 fn check_partitions(change: &PartitionChange, mode: SqlMode) -> Result<()> {
@@ -147,6 +165,7 @@ fn check_statement(
         cursor.advance();
     }
     let Statement::Definition(definition) = statement else { return Ok(()) };
+    check_attributes(definition)?;
     let reads = |text: &[u8]| tokenize(text, mode).map(|it| reads_variable(&it, is_local));
     if let Definition::CreateView(view) = definition
         && reads(&view.query)?
@@ -179,8 +198,12 @@ fn reads_variable(tokens: &[TokenWithSpan], is_local: &dyn Fn(&str) -> bool) -> 
     };
     tokens.iter().enumerate().any(|(at, token)| {
         let next = tokens.get(at + 1).map(|it| &it.token);
+        let is_keyword = matches!(next, Some(Token::SingleQuotedString(_)))
+            && ["DATE", "TIME", "TIMESTAMP"].iter().any(|word| is_word(token, word))
+            || at >= 2 && OF_KEYWORD.iter().any(|name| is_word(&tokens[at - 2], name));
         is_user_variable(token)
             || matches!(&token.token, Token::Word(word) if is_local(&word.value))
+                && !is_keyword
                 && !matches!(next, Some(Token::Period | Token::LParen))
                 && tokens[..at].last().is_none_or(starts_operand)
     })

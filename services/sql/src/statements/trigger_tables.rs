@@ -1,18 +1,18 @@
-//! Finds the tables that the triggers of a table use, also through routines.
+//! Finds the tables that the triggers of a table use, also through routines and views.
 //!
 //! A body cannot be planned outside of a call, so its names are found by their place in its text.
 //! All tables that an UPDATE or a DELETE joins count as written.
 
-use crate::catalog::Catalog;
 use crate::catalog::programs::StoredProgram;
+use crate::catalog::{Catalog, Object};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::program::Kind;
 use sql_query::schema::TableName;
 use sql_query::syntax::{Token, tokenize};
-use sql_types::Result;
+use sql_types::{Result, SqlMode};
 use std::collections::{BTreeMap, BTreeSet};
 
-const MODIFIERS: &[&str] = &["IGNORE", "LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "QUICK", "INTO"];
+const MODIFIERS: &[&str] = &["IGNORE", "LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "INTO"];
 /// The words after which a comma no longer separates tables.
 const CLAUSES: &[&str] = &[
     "SELECT",
@@ -35,28 +35,37 @@ enum Use {
 
 /// Returns the existing tables and views, and whether each is written.
 pub fn find(catalog: &Catalog, table: &TableName) -> Result<BTreeMap<TableName, bool>> {
-    let mut pending = Vec::from_iter(catalog.programs.triggers_of(table));
-    let (mut tables, mut seen) = (BTreeMap::new(), BTreeSet::new());
-    while let Some(program) = pending.pop() {
-        if !seen.insert(program.key()) {
-            continue;
-        }
-        for (name, used) in names(program)? {
-            match used {
-                Use::Routine(kind) => pending.extend(catalog.programs.get(kind, &name)),
-                Use::Table(writes) if catalog.objects.contains_key(&name) => {
-                    *tables.entry(name).or_default() |= writes;
+    let of_program = |it: &StoredProgram| names(&it.body, it.sql_mode(), &it.name.database);
+    let (mut pending, mut tables, mut seen) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
+    for trigger in catalog.programs.triggers_of(table) {
+        pending.extend(of_program(trigger)?);
+    }
+    while let Some((name, used)) = pending.pop() {
+        match used {
+            Use::Routine(kind) => {
+                if let Some(routine) = catalog.programs.get(kind, &name)
+                    && seen.insert(routine.key())
+                {
+                    pending.extend(of_program(routine)?);
                 }
-                Use::Table(_) => {}
+            }
+            Use::Table(writes) => {
+                let Some(object) = catalog.objects.get(&name) else { continue };
+                if let (Object::View(stored), false) = (object, tables.contains_key(&name)) {
+                    let database = stored.view.default_database.as_ref().unwrap_or(&name.database);
+                    let found = names(&stored.view.query, SqlMode::default(), database);
+                    pending.extend(found.unwrap_or_default());
+                }
+                *tables.entry(name).or_default() |= writes;
             }
         }
     }
     Ok(tables)
 }
 
-fn names(program: &StoredProgram) -> Result<Vec<(TableName, Use)>> {
-    let text = program.body.as_bytes();
-    let tokens = tokenize(text, program.sql_mode())?;
+fn names(text: &str, mode: SqlMode, database: &str) -> Result<Vec<(TableName, Use)>> {
+    let text = text.as_bytes();
+    let tokens = tokenize(text, mode)?;
     let (mut cursor, mut found) = (Cursor::new(text, &tokens), Vec::new());
     // Within a list of tables, `list` says whether they are written.
     let (mut list, mut outer_lists, mut expected) = (None, Vec::new(), None);
@@ -67,7 +76,10 @@ fn names(program: &StoredProgram) -> Result<Vec<(TableName, Use)>> {
         } else if cursor.take_any(MODIFIERS).is_some() {
         } else if !is_call && cursor.take_any(&["INSERT", "REPLACE"]).is_some() {
             expected = Some(Use::Table(true));
-        } else if cursor.take_any(&["UPDATE", "DELETE"]).is_some() {
+        } else if cursor
+            .take_any(&["UPDATE", "DELETE LOW_PRIORITY QUICK", "DELETE QUICK", "DELETE"])
+            .is_some()
+        {
             (list, expected) = (Some(true), Some(Use::Table(true)));
         } else if cursor.take_any(&["FROM", "JOIN", "STRAIGHT_JOIN", "TABLE"]).is_some() {
             expected = Some(Use::Table(*list.get_or_insert(false)));
@@ -81,7 +93,7 @@ fn names(program: &StoredProgram) -> Result<Vec<(TableName, Use)>> {
         } else if cursor.take_token(&Token::RParen) {
             (list, expected) = (outer_lists.pop().flatten(), None);
         } else {
-            let name = take_name(&mut cursor, &program.name.database);
+            let name = take_name(&mut cursor, database);
             let call = (cursor.peek() == &Token::LParen).then_some(Use::Routine(Kind::Function));
             found.extend(name.zip(expected.take().or(call)));
         }

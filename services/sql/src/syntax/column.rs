@@ -18,6 +18,8 @@ pub struct ColumnSpec {
     pub auto_increment: Option<AutoIncrement>,
     /// The expression of a generated column.
     pub generated: Option<Vec<u8>>,
+    /// Whether it follows an attribute, which MySQL does not allow.
+    pub is_generated_late: bool,
     pub stored: bool,
     pub invisible: bool,
     pub comment: String,

@@ -5,7 +5,7 @@ use super::column::{ColumnSpec, DefaultSpec, TypeSpec, data_type};
 use super::cursor::Cursor;
 use sql_query::schema::AutoIncrement;
 use sql_query::syntax::Token;
-use sql_types::{Error, Kind, Result, SqlMode};
+use sql_types::{Kind, Result, SqlMode};
 
 /// Reads a column. The keys and checks that are written with it go to `constraints`.
 pub fn parse(
@@ -69,9 +69,8 @@ fn attribute(
     } else if cursor.take("COMMENT") {
         column.comment = cursor.string()?;
     } else if cursor.take_any(&["GENERATED ALWAYS AS", "AS"]).is_some() {
-        if column.srid.is_some() || !column.comment.is_empty() || column.nullable.is_some() {
-            return Err(Error::syntax("AS must come before a generated column's other attributes"));
-        }
+        column.is_generated_late =
+            column.srid.is_some() || !column.comment.is_empty() || column.nullable.is_some();
         column.generated = Some(cursor.parenthesized()?);
         column.stored = cursor.take_any(&["STORED", "VIRTUAL"]) == Some("STORED");
     } else if let Some(word) = cursor.take_any(&["VISIBLE", "INVISIBLE"]) {

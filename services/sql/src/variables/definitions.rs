@@ -236,6 +236,7 @@ pub const ALL: &[Definition] = &[
     both("transaction_read_only", Kind::Switch, "OFF"),
     session("underpin_keep_generated", Kind::Switch, "OFF"),
     both("underpin_max_staleness", Kind::Number(0, 4_000), "0"),
+    session("underpin_restoring", Kind::Switch, "OFF"),
     both("unique_checks", Kind::Switch, "ON"),
     constant("version", Kind::Text, VERSION),
     constant("version_comment", Kind::Text, "Underpin"),

@@ -29,6 +29,8 @@ pub struct Variables {
     pub logs_changes: bool,
     /// `underpin_keep_generated`, with which a restore gives stored generated columns their values.
     pub keeps_generated: bool,
+    /// `underpin_restoring`, with which a restore logs definitions that MySQL would refuse.
+    pub is_restoring: bool,
     /// Whether `binlog_format` is `STATEMENT`.
     pub logs_statements: bool,
     pub mode: SqlMode,
@@ -229,6 +231,7 @@ impl Variables {
         self.read_only = self.number("transaction_read_only") == 1;
         self.logs_changes = self.number("sql_log_bin") == 1;
         self.keeps_generated = self.number("underpin_keep_generated") == 1;
+        self.is_restoring = self.number("underpin_restoring") == 1;
         self.logs_statements = self.text("binlog_format") == "STATEMENT";
         self.mode = SqlMode::parse(&self.text("sql_mode"))?;
         self.zone = TimeZone::parse(&self.text("time_zone"))?;

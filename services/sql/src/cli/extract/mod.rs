@@ -162,7 +162,7 @@ impl Name {
 
 impl Extraction {
     fn run(mut self) -> Result<String, Failed> {
-        let done = self.copy();
+        let done = self.announce().and_then(|()| self.copy());
         if self.changes_collation {
             // A statement that has failed may have left another one.
             self.live.run(&self.to.set_collation(&self.collation))?;
@@ -208,6 +208,15 @@ impl Extraction {
             self.collation = collation.to_owned();
         }
         self.saved.select_db(&self.from.database).map_err(unreadable)
+    }
+
+    /// Has the cluster accept the saved definitions that would stop a MySQL replica.
+    fn announce(&mut self) -> Result<(), Failed> {
+        match self.live.run("SET underpin_restoring = ON") {
+            // An earlier version lacks the variable, and accepts them anyway.
+            Err(failed) if !failed.what.starts_with("1193 ") => Err(failed),
+            _ => Ok(()),
+        }
     }
 
     fn copy(&mut self) -> Result<String, Failed> {

@@ -1,9 +1,9 @@
 //! Compiles the statements of a body that contain no others, and says where each is allowed.
 
-use super::code::{Op, Row, Source, Variable};
+use super::code::{Expression, Op, Row, Source, Variable};
 use super::compiler::Compiler;
 use super::conditions::{Condition, Raised, Target};
-use super::{Kind, Purpose, header};
+use super::{Kind, Purpose, header, value_query};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::definition::Definition;
 use crate::syntax::set::Assignment;
@@ -15,6 +15,8 @@ use sql_types::{Error, Result};
 const SCOPES: &[&str] = &["GLOBAL", "PERSIST", "SESSION", "LOCAL"];
 /// The forms of SET that are not a list of assignments.
 const WHOLE: &[&str] = &["TRANSACTION", "PASSWORD", "ROLE", "DEFAULT ROLE", "RESOURCE GROUP"];
+/// The reserved words that SET takes for these texts.
+const TEXTS: &[&str] = &["ON", "ALL", "binary", "ROW", "SYSTEM"];
 
 impl Compiler<'_, '_> {
     pub fn simple(&mut self) -> Result<()> {
@@ -142,7 +144,7 @@ impl Compiler<'_, '_> {
                     if !self.cursor.take_token(&Token::Assignment) {
                         self.cursor.expect_token(&Token::Eq)?;
                     }
-                    let value = self.expression(&[])?;
+                    let value = self.assigned_value()?;
                     self.emit(Op::Assign(variable, Some(value)));
                 }
                 None => self.other_assignment(&mut scope)?,
@@ -151,6 +153,15 @@ impl Compiler<'_, '_> {
                 return Ok(());
             }
         }
+    }
+
+    fn assigned_value(&mut self) -> Result<Expression> {
+        let is_alone =
+            matches!(self.cursor.peek_at(1), Token::Comma | Token::SemiColon | Token::EOF);
+        if is_alone && let Some(text) = self.cursor.take_any(TEXTS) {
+            return value_query(format!("'{text}'").as_bytes(), self.mode);
+        }
+        self.expression(&[])
     }
 
     fn assigned_variable(&mut self) -> Result<Option<usize>> {
