@@ -1,6 +1,15 @@
 //! Base64 (RFC 4648 section 4), for bytes that are not text.
 
 const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+/// The value of each byte that is a letter.
+const VALUES: [Option<u8>; 256] = {
+    let (mut values, mut value) = ([None; 256], 0);
+    while value < LETTERS.len() {
+        values[LETTERS[value] as usize] = Some(value as u8);
+        value += 1;
+    }
+    values
+};
 
 /// Encodes with padding.
 pub fn encode(bytes: &[u8]) -> String {
@@ -28,10 +37,10 @@ pub fn decode(text: &str) -> Option<Vec<u8>> {
         let mut bits = 0u32;
         for n in 0..4 {
             let value = match chunk.get(n) {
-                Some(letter) => LETTERS.iter().position(|known| known == letter)?,
+                Some(letter) => VALUES[usize::from(*letter)]?,
                 None => 0,
             };
-            bits = bits << 6 | value as u32;
+            bits = bits << 6 | u32::from(value);
         }
         let bytes = bits.to_be_bytes();
         let (whole, rest) = bytes[1..].split_at(chunk.len() - 1);
