@@ -78,10 +78,6 @@ impl Buffer {
         self.destroys.truncate(savepoint.destroys);
     }
 
-    pub fn events_since(&self, savepoint: Savepoint) -> &[Bytes] {
-        self.events.get(savepoint.events..).unwrap_or_default()
-    }
-
     /// The last write of a key, if there is one.
     pub fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
         Some(self.log[*self.index.get(key)?].0.1.clone())

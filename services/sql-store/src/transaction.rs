@@ -117,11 +117,6 @@ impl Transaction {
         self.state().buffer.savepoint()
     }
 
-    /// The events that were appended since a savepoint.
-    pub fn events_since(&self, savepoint: Savepoint) -> Vec<Bytes> {
-        self.state().buffer.events_since(savepoint).to_vec()
-    }
-
     /// Undoes the writes and events since a savepoint. Locks stay, as in InnoDB.
     pub fn rollback_to(&self, savepoint: Savepoint) {
         self.state().buffer.rollback_to(savepoint);

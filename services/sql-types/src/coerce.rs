@@ -64,9 +64,6 @@ impl Value {
             Value::Text(text) | Value::Binary(text) => {
                 let scanned = number::scan(text);
                 let double = scanned.to_f64();
-                if scanned.whole.len() + scanned.fraction.len() > f64::DIGITS as usize {
-                    cx.note_rounded_text();
-                }
                 if scanned.has_garbage || double.is_infinite() {
                     cx.warn(Error::truncated("DOUBLE", text))?;
                 }

@@ -39,7 +39,6 @@ pub struct Context {
 struct State {
     warnings: Vec<Warning>,
     warning_count: usize,
-    has_rounded_text: bool,
     seed: u64,
     /// Made on first use, since most statements need none.
     random: Option<Random>,
@@ -64,7 +63,6 @@ impl Context {
             state: Mutex::new(State {
                 warnings: Vec::new(),
                 warning_count: 0,
-                has_rounded_text: false,
                 seed,
                 random: None,
                 documents: Vec::new(),
@@ -100,15 +98,6 @@ impl Context {
         let mut state = self.state();
         state.warning_count = 0;
         std::mem::take(&mut state.warnings)
-    }
-
-    /// Whether a text with more digits than a double has was read as one.
-    pub fn has_rounded_text(&self) -> bool {
-        self.state().has_rounded_text
-    }
-
-    pub(crate) fn note_rounded_text(&self) {
-        self.state().has_rounded_text = true;
     }
 
     /// `CURRENT_TIMESTAMP(digits)`.
