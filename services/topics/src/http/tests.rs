@@ -173,6 +173,7 @@ async fn a_gap_that_may_have_held_tombstones_is_reported_and_no_record_is_delete
 async fn race(interfere: impl AsyncFn(&mut Router, &Value), check: impl Fn(Value, Vec<String>)) {
     let target = "/v1/topics/orders/partitions/0/batches";
     for steps in 0.. {
+        assert!(steps < 1_000, "the import does not end");
         let (topics, partition) = partition(&[]).await;
         for value in ["deleted", "a", "b"] {
             partition.produce(&[record("k", value, 0)]).await.unwrap();
@@ -183,8 +184,12 @@ async fn race(interfere: impl AsyncFn(&mut Router, &Value), check: impl Fn(Value
         topics.database().delete_logs(partition.topic().id).await.unwrap();
         partition.bounds().await.unwrap();
         let mut import = std::pin::pin!(call(router, "POST", target, page.clone()));
-        if (0..steps).any(|_| import.as_mut().now_or_never().is_some()) {
-            return assert!(steps > 5, "an import takes only {steps} steps");
+        for _ in 0..steps {
+            if import.as_mut().now_or_never().is_some() {
+                return assert!(steps > 5, "an import takes only {steps} steps");
+            }
+            // Appends that run side by side are polled again only after the runtime has woken them.
+            tokio::task::yield_now().await;
         }
         interfere(other, &page).await;
         let (status, answer) = import.await;
