@@ -108,18 +108,22 @@ def test_all_rows_all_members_of_a_set_and_the_types_in_a_document_come_back(sav
 def test_a_copy_that_cannot_get_its_name_stays_and_is_continued(saved, change):
     cluster, commands = saved
     cluster.sql("DROP DATABASE IF EXISTS late", "CREATE DATABASE late")
-    cluster.sql("CREATE VIEW late.orders AS SELECT 1")
+    # The saved table lacks the column that this key refers to.
+    cluster.sql(
+        "CREATE TABLE late.orders (other INT PRIMARY KEY)",
+        "CREATE TABLE late.lines (o INT, FOREIGN KEY (o) REFERENCES late.orders (other))",
+    )
     restore = [*commands["file"], "--only=sql:shop.orders", "--as=late.orders", "--overwrite"]
     [copy] = re.findall("of orders in (.*)", cluster.run(*restore, code=1))
     rows = [(1, "tea"), (2, "jam")]
     if change.startswith("DELETE"):
         # Another run takes the copy over, so the first one could no longer publish it.
         earlier, [copy] = copy, re.findall("of orders in (.*)", cluster.run(*restore, code=1))
-        assert earlier != copy and len(cluster.sql("SHOW TABLES FROM late")) == 2
+        assert earlier != copy and len(cluster.sql("SHOW TABLES FROM late")) == 3
     assert cluster.sql(f"SELECT * FROM {copy}") == rows
     cluster.sql(
         change.format(copy),
-        "DROP VIEW late.orders",
+        "DROP TABLE late.lines, late.orders",
         "CREATE TABLE late.orders (id INT PRIMARY KEY)",
         "CREATE TABLE late.lines (o INT, FOREIGN KEY (o) REFERENCES late.orders (id))",
     )
