@@ -10,6 +10,10 @@ use sql_query::schema::TableName;
 use sql_types::Result;
 use std::collections::BTreeMap;
 
+/// How often the locks are asked for if that loses a deadlock. A writer locks a child before its
+/// parent, whatever their names.
+const ATTEMPTS: u32 = 5;
+
 pub async fn run(session: &mut Session, wanted: &[(Name, bool)]) -> Result<()> {
     session.transactions.commit().await?;
     session.locks.unlock_named_tables().await;
@@ -25,6 +29,12 @@ pub async fn run(session: &mut Session, wanted: &[(Name, bool)]) -> Result<()> {
         }
     }
     add_tables_of_triggers(session, &mut tables).await?;
+    for _ in 1..ATTEMPTS {
+        match locks::lock_tables(session, tables.clone()).await {
+            Err(error) if error.is_deadlock() => {}
+            done => return done,
+        }
+    }
     locks::lock_tables(session, tables).await
 }
 
