@@ -271,6 +271,7 @@ fn too_complex(limit: usize, what: &str) -> Error {
     Error::new(1436, format!("The stored program has more than {limit} {what}; split it"))
 }
 
-fn jump_unless(condition: Expression, to: usize) -> Op {
-    Op::JumpUnless(Box::new(condition.for_condition()), to)
+fn jump_unless(mut condition: Expression, to: usize) -> Op {
+    *condition = condition.for_condition();
+    Op::JumpUnless(condition, to)
 }
