@@ -186,3 +186,35 @@ def test_before_passes_an_index_build_and_alters_at_which_a_replica_would_stop(t
         restore = ["archive", "restore", archive, "--time=latest", "--only=sql:a.t", "--overwrite"]
         assert "a table has its name" in cluster.run(*restore, code=5)
         assert [cluster.sql(query) for query in shown] == expected
+
+
+def test_the_statements_of_a_swap_win_against_steady_writers_of_a_child(tmp_path):
+    is_over, errors = threading.Event(), []
+    with Cluster(tmp_path) as cluster:
+        cluster.sql(
+            "CREATE DATABASE s",
+            "CREATE TABLE s.p (id INT PRIMARY KEY)",
+            "CREATE TABLE s.t (p INT, FOREIGN KEY (p) REFERENCES s.p (id))",
+            "INSERT INTO s.p VALUES (1)",
+        )
+
+        def application():
+            with cluster.mysql() as connection:
+                while not is_over.is_set():
+                    try:
+                        connection.query("INSERT INTO s.t VALUES (1)")
+                    except pymysql.Error as error:
+                        errors.append(error)
+
+        threads = [threading.Thread(target=application) for _ in range(4)]
+        for thread in threads:
+            thread.start()
+        try:
+            for _ in range(10):
+                cluster.sql("LOCK TABLES s.p WRITE, s.t WRITE", "UNLOCK TABLES")
+                cluster.sql("RENAME TABLE s.p TO s.a, s.a TO s.p, s.t TO s.b, s.b TO s.t")
+        finally:
+            is_over.set()
+            for thread in threads:
+                thread.join()
+        assert not errors

@@ -63,8 +63,6 @@ use sql_store::Isolation;
 use sql_types::{Context, Result};
 use std::sync::Arc;
 
-/// How often a statement is run when it loses a deadlock or its locks.
-const ATTEMPTS: u32 = 5;
 /// Runs a statement.
 pub async fn execute(
     session: &mut Session,
@@ -101,7 +99,7 @@ pub async fn execute(
         session.plan_epoch += 1;
         txn.rollback().await;
         match result {
-            Err(error) if error.is_deadlock() && attempt < ATTEMPTS && !is_temporary => {
+            Err(error) if session.locks.order.retries(&error, attempt) && !is_temporary => {
                 attempt += 1
             }
             result => return result,

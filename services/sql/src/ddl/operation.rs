@@ -73,7 +73,7 @@ impl Operation<'_> {
             } else if names.is_subset(&held) {
                 return Ok(());
             } else {
-                for name in names.difference(&held) {
+                for name in self.session.locks.order.sort(names.difference(&held)) {
                     self.lock_table(name).await?;
                 }
                 held.extend(names);
@@ -88,7 +88,7 @@ impl Operation<'_> {
         process.set_state("Waiting for table metadata lock");
         let locked = process.interruptible(self.txn.lock_name(&lock, Mode::Exclusive, wait)).await;
         process.set_state("executing");
-        locked?.map_err(store_error)
+        locked?.map_err(|error| self.session.locks.order.note(name, error))
     }
 
     /// Releases the locks, and goes on in a new transaction.

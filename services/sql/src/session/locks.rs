@@ -10,6 +10,7 @@
 //! writes commit only while it has them, and a session that has lost them is closed.
 
 use super::Session;
+use super::lock_order::LockOrder;
 use crate::access;
 use crate::catalog::{Object, metadata_lock};
 use crate::syntax::{Control, Statement};
@@ -40,6 +41,7 @@ pub struct Locks {
     sentinel: Option<NamedLock>,
     /// The locks of GET_LOCK, each with the number of times that it was taken.
     pub named: BTreeMap<String, (NamedLock, u64)>,
+    pub order: LockOrder,
 }
 
 impl Locks {
@@ -136,18 +138,17 @@ pub async fn lock_tables(session: &mut Session, tables: BTreeMap<TableName, bool
     let txn = begin_locking(session).await?;
     let wait = Wait::For(session.variables.metadata_lock_wait());
     session.process.set_state("Waiting for table metadata lock");
-    for (name, writes) in &tables {
+    for name in session.locks.order.sort(tables.keys()) {
+        let writes = &tables[name];
         let (lock, mode) =
             (metadata_lock(name), if *writes { Mode::Exclusive } else { Mode::Shared });
-        session
-            .process
-            .interruptible(txn.lock_name(&lock, mode, wait))
-            .await?
-            .map_err(store_error)?;
+        let locked = session.process.interruptible(txn.lock_name(&lock, mode, wait)).await?;
+        locked.map_err(|error| session.locks.order.note(name, error))?;
         session.catch_up(txn.catalog_version()).await?;
         if let (Object::Table(stored), false) = (session.catalog.object(name)?, writes) {
             let locked = txn.lock_range(layout::table_range(stored.table.id), mode, wait);
-            session.process.interruptible(locked).await?.map_err(store_error)?;
+            let locked = session.process.interruptible(locked).await?;
+            locked.map_err(|error| session.locks.order.note(name, error))?;
         }
     }
     let written = tables.iter().filter(|(_, writes)| **writes).map(|(name, _)| mark_key(name));

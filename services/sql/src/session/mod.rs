@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `transactions`, `xa` | the open transaction with its savepoints, and its XA branch |
 //! | `locks` | the locks of LOCK TABLES and GET_LOCK |
+//! | `lock_order` | the order in which a statement locks several tables |
 //! | `prepared` | prepared statements and their plans |
 //! | `programs` | the stored programs that run, with their variables |
 //! | `replication` | what the session records for the binlog |
@@ -14,6 +15,7 @@
 //! | `source_link` | the connection over which a replica forwards writes |
 
 pub mod importing;
+mod lock_order;
 pub mod locks;
 pub mod memory;
 mod prepared;

@@ -10,10 +10,6 @@ use sql_query::schema::TableName;
 use sql_types::Result;
 use std::collections::BTreeMap;
 
-/// How often the locks are asked for if that loses a deadlock. A writer locks a child before its
-/// parent, whatever their names.
-const ATTEMPTS: u32 = 5;
-
 pub async fn run(session: &mut Session, wanted: &[(Name, bool)]) -> Result<()> {
     session.transactions.commit().await?;
     session.locks.unlock_named_tables().await;
@@ -29,13 +25,13 @@ pub async fn run(session: &mut Session, wanted: &[(Name, bool)]) -> Result<()> {
         }
     }
     add_tables_of_triggers(session, &mut tables).await?;
-    for _ in 1..ATTEMPTS {
+    let mut attempt = 1;
+    loop {
         match locks::lock_tables(session, tables.clone()).await {
-            Err(error) if error.is_deadlock() => {}
+            Err(error) if session.locks.order.retries(&error, attempt) => attempt += 1,
             done => return done,
         }
     }
-    locks::lock_tables(session, tables).await
 }
 
 /// Adds what the triggers of the written tables use, and what the triggers of those use.
