@@ -27,7 +27,7 @@ fn assert_foreign_keys_hold(nodes: &SqlServers) {
     query(
         nodes,
         "CREATE TABLE positions (n INT PRIMARY KEY); INSERT INTO positions VALUES (0), (4), (5);
-         SET foreign_key_checks = 0;
+         SET foreign_key_checks = 0, sql_log_bin = 0;
          ALTER TABLE words ADD FOREIGN KEY (ss) REFERENCES positions (n);
          CREATE TABLE uses (code INT, FOREIGN KEY (code) REFERENCES codes (code))",
     );
