@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use sql_store::Transaction;
 use sql_types::{Context, Error, Type, Value};
 
+use crate::plan::switches::Switches;
 use crate::programs::{Enclosing, Programs, StoredFunction};
 use crate::schema::{Statistics, Table, TableId, TableName, View};
 
@@ -219,6 +220,8 @@ pub struct Settings {
     pub recursion_depth_max: u64,
     /// `innodb_lock_wait_timeout`. Default: 50 seconds, as in MySQL.
     pub lock_wait: Duration,
+    /// `optimizer_switch`. Default: all kinds of plans are allowed.
+    pub optimizer: Switches,
     /// Whether `Session::row_changed` is called. Default: false.
     pub report_changes: bool,
     /// The memory that one statement may use for sorting, joining and grouping. Default: 256 MiB.
@@ -243,6 +246,7 @@ impl Default for Settings {
             enclosing: None,
             recursion_depth_max: 1000,
             lock_wait: Duration::from_secs(50),
+            optimizer: Switches::default(),
             report_changes: false,
             memory_bytes_max: 256 << 20,
             spill_directory: None,

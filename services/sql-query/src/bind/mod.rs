@@ -192,6 +192,9 @@ impl<'a> Binder<'a> {
         bindings: &'a mut Bindings,
     ) -> Binder<'a> {
         let database = session.as_ref().and_then(|session| session.database().map(String::from));
+        if let Some(session) = &session {
+            bindings.slots.switches = session.settings().optimizer;
+        }
         Binder {
             session,
             cx,

@@ -13,6 +13,7 @@ mod block;
 mod derived;
 mod join;
 pub(crate) mod logical;
+pub(crate) mod switches;
 mod topic;
 
 use std::ops::Range;
@@ -32,6 +33,8 @@ pub(crate) use topic::TopicScan;
 #[derive(Default)]
 pub(crate) struct Slots {
     used: Vec<bool>,
+    /// The kinds of plans that the session allows.
+    pub switches: switches::Switches,
 }
 
 impl Slots {

@@ -70,7 +70,13 @@ async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) ->
                     Source::Constant(value) => value.clone(),
                     Source::Expression(text) => query::evaluate(session, cx, text).await?.0,
                 };
-                let value = definition.check(&value, cx)?;
+                let mut value = definition.check(&value, cx)?;
+                if matches!(definition.kind, definitions::Kind::Optimizer) {
+                    let is_same =
+                        |it: &&(Scope, &str, Value)| it.0 == *scope && it.1 == definition.name;
+                    let earlier = system.iter().rfind(is_same).map(|it| &it.2);
+                    value = merged_switches(session, (*scope, definition), earlier, &value)?;
+                }
                 if definition.name == "binlog_format" && value != definition.default_value() {
                     session.access.require_on_server(&access::VARIABLES)?;
                     if *scope == Scope::Global {
@@ -96,6 +102,24 @@ async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) ->
         }
     }
     Ok(Values { users, system, is_restored })
+}
+
+/// `optimizer_switch` keeps the flags that an assignment does not name. `earlier` is the value that
+/// the same SET has already given it.
+fn merged_switches(
+    session: &Session,
+    (scope, definition): (Scope, &Definition),
+    earlier: Option<&Value>,
+    change: &Value,
+) -> Result<Value> {
+    let read = |value: &Value| sql_query::Switches::stored(value.as_str().unwrap_or_default());
+    let global = read(&global_value(session, definition));
+    let (old, defaults) = match scope {
+        Scope::Global => (global, sql_query::Switches::default()),
+        _ => (session.variables.settings.optimizer, global),
+    };
+    let new = earlier.map_or(old, read).changed(change.as_str().unwrap_or_default(), defaults)?;
+    Ok(new.to_string().into())
 }
 
 async fn apply(session: &mut Session, values: Vec<(Scope, &'static str, Value)>) -> Result<()> {

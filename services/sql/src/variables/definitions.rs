@@ -4,6 +4,7 @@
 //! that are not implemented, such as the sizes of buffers, accept any value and have no effect.
 
 use crate::settings::VERSION;
+use sql_query::Switches;
 use sql_types::{Charset, Collation, Context, Error, Level, Result, SqlMode, TimeZone, Value};
 
 pub struct Definition {
@@ -34,6 +35,8 @@ pub enum Kind {
     Text,
     Choice(&'static [&'static str]),
     Mode,
+    /// A list of flags. SET merges it with the old value before it is checked.
+    Optimizer,
     Zone,
     Charset,
     Collation,
@@ -178,7 +181,7 @@ pub const ALL: &[Definition] = &[
     constant("ngram_token_size", ANY, "2"),
     both("optimizer_prune_level", ANY, "1"),
     both("optimizer_search_depth", ANY, "62"),
-    both("optimizer_switch", Kind::Text, ""),
+    both("optimizer_switch", Kind::Optimizer, ""),
     constant("partial_revokes", Kind::Switch, "OFF"),
     constant("performance_schema", Kind::Switch, "OFF"),
     constant("port", ANY, "0"),
@@ -258,6 +261,7 @@ impl Definition {
             Kind::Switch | Kind::Fixed => (self.default == "ON").into(),
             Kind::Number(..) => Value::UInt(self.default.parse().unwrap_or_default()),
             Kind::Seconds => Value::Double(self.default.parse().unwrap_or_default()),
+            Kind::Optimizer => Switches::default().to_string().into(),
             _ => self.default.into(),
         }
     }
@@ -307,7 +311,7 @@ impl Definition {
             }
             Kind::Seconds if value.as_str().is_some() => return Err(wrong_type()),
             Kind::Seconds => Value::Double(value.to_f64(cx)?.clamp(0.0, u32::MAX.into())),
-            Kind::Text => text.into(),
+            Kind::Text | Kind::Optimizer => text.into(),
             Kind::Choice(words) => {
                 let named = words.iter().find(|word| word.eq_ignore_ascii_case(&text));
                 if name == "binlog_format" && named.is_none() {

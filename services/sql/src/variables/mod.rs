@@ -9,7 +9,7 @@ use crate::catalog::Catalog;
 use crate::results::Presentation;
 use crate::util::now_micros;
 use definitions::{Definition, VarScope};
-use sql_query::Settings;
+use sql_query::{Settings, Switches};
 use sql_store::Isolation;
 use sql_types::{Charset, Collation, Context, Result, SqlMode, TimeZone, Value};
 use std::borrow::Cow;
@@ -256,6 +256,7 @@ impl Variables {
         self.division_digits = self.number("div_precision_increment") as u8;
         self.idle_timeout = Duration::from_secs(self.number("wait_timeout"));
         self.write_timeout = Duration::from_secs(self.number("net_write_timeout"));
+        let optimizer = self.values.get("optimizer_switch").and_then(Value::as_str);
         self.settings = Settings {
             foreign_key_checks: self.number("foreign_key_checks") == 1,
             auto_increment_increment: self.number("auto_increment_increment"),
@@ -264,6 +265,7 @@ impl Variables {
             select_limit: self.number("sql_select_limit"),
             recursion_depth_max: self.number("cte_max_recursion_depth"),
             lock_wait: Duration::from_secs(self.number("innodb_lock_wait_timeout")),
+            optimizer: Switches::stored(optimizer.unwrap_or_default()),
             ..self.settings.clone()
         };
         Ok(())

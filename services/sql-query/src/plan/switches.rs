@@ -1,0 +1,151 @@
+//! The flags of `optimizer_switch`. No flag changes a result; each only forbids one kind of plan.
+
+use std::fmt;
+
+use sql_types::{Error, Result};
+
+/// Declares each flag once, with its default, in the order in which MySQL shows them.
+macro_rules! switches {
+    ($($(#[doc = $doc:literal])+ $name:ident: $default:literal,)+) => {
+        /// The kinds of plans that a session allows.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub struct Switches {
+            $($(#[doc = $doc])+ pub $name: bool,)+
+        }
+
+        impl Default for Switches {
+            fn default() -> Switches {
+                Switches { $($name: $default,)+ }
+            }
+        }
+
+        impl Switches {
+            fn flags(&mut self) -> Vec<(&'static str, &mut bool)> {
+                vec![$((stringify!($name), &mut self.$name),)+]
+            }
+        }
+    };
+}
+
+switches! {
+    /// Whether one table may be read through several indexes.
+    index_merge: true,
+    /// It has no effect.
+    index_merge_union: true,
+    /// It has no effect.
+    index_merge_sort_union: true,
+    /// It has no effect.
+    index_merge_intersection: true,
+    /// Whether parts of a query may run on the nodes that hold the rows.
+    engine_condition_pushdown: true,
+    /// It has no effect.
+    index_condition_pushdown: true,
+    /// It has no effect.
+    mrr: true,
+    /// It has no effect.
+    mrr_cost_based: true,
+    /// It has no effect.
+    block_nested_loop: true,
+    /// It has no effect.
+    batched_key_access: false,
+    /// It has no effect.
+    materialization: true,
+    /// Whether IN and EXISTS may become semi-joins and anti-joins.
+    semijoin: true,
+    /// It has no effect.
+    loosescan: true,
+    /// It has no effect.
+    firstmatch: true,
+    /// It has no effect.
+    duplicateweedout: true,
+    /// It has no effect.
+    subquery_materialization_cost_based: true,
+    /// Whether the primary key at the end of an index's entries may be searched and give order.
+    use_index_extensions: true,
+    /// It has no effect.
+    condition_fanout_filter: true,
+    /// It has no effect.
+    derived_merge: true,
+    /// It has no effect.
+    use_invisible_indexes: false,
+    /// Whether an index may be searched without a condition on its first column.
+    skip_scan: true,
+    /// Whether a join may use a hash table.
+    hash_join: true,
+    /// Whether a correlated subquery may be computed once for all outer rows.
+    subquery_to_derived: true,
+    /// Whether an index may be chosen for its order, so that LIMIT ends the scan early.
+    prefer_ordering_index: true,
+    /// It has no effect.
+    hypergraph_optimizer: false,
+    /// Whether conditions and limits are copied into derived tables, views and unions.
+    derived_condition_pushdown: true,
+    /// It has no effect.
+    hash_set_operations: true,
+    /// Whether further conditions are derived from those that a query has.
+    simplify_conditions: true,
+    /// Whether GROUP BY and DISTINCT may jump from one group of an index to the next.
+    loose_index_scan: true,
+    /// Whether MIN and MAX may read only the ends of an index.
+    min_max_seek: true,
+    /// Whether tables may be joined in another order than they are written.
+    join_reordering: true,
+    /// Whether estimates use histograms and frequent values.
+    histograms: true,
+}
+
+impl Switches {
+    /// Applies a list such as `default,semijoin=off`. Other flags keep their values. `default`
+    /// stands for `defaults`, as a whole or as the value of one flag.
+    pub fn changed(mut self, text: &str, mut defaults: Switches) -> Result<Switches> {
+        let items: Vec<&str> = text.split(',').filter(|_| !text.is_empty()).collect();
+        let is_default = |word: &str| word.eq_ignore_ascii_case("default");
+        if items.iter().any(|item| is_default(item)) {
+            self = defaults;
+        }
+        let (mut flags, defaults, mut seen) = (self.flags(), defaults.flags(), Vec::new());
+        for item in items {
+            let wrong = || {
+                let message =
+                    format!("Variable 'optimizer_switch' can't be set to the value of '{item}'");
+                Error::new(1231, message)
+            };
+            let (name, value) = item.split_once('=').unwrap_or((item, ""));
+            let at = flags.iter().position(|(known, _)| known.eq_ignore_ascii_case(name));
+            if seen.contains(&at) {
+                return Err(wrong());
+            }
+            seen.push(at);
+            match (at, &*value.to_ascii_lowercase()) {
+                (Some(at), "on") => *flags[at].1 = true,
+                (Some(at), "off") => *flags[at].1 = false,
+                (Some(at), "default") => *flags[at].1 = *defaults[at].1,
+                _ if is_default(item) => {}
+                _ => return Err(wrong()),
+            }
+        }
+        Ok(self)
+    }
+
+    /// Reads a stored value. Earlier versions stored any text, so what is unknown is skipped.
+    pub fn stored(text: &str) -> Switches {
+        let defaults = Switches::default();
+        let items = text.split(',').filter(|item| !item.is_empty());
+        items.fold(defaults, |so_far, item| so_far.changed(item, defaults).unwrap_or(so_far))
+    }
+}
+
+impl fmt::Display for Switches {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut copy = *self;
+        for (at, (name, on)) in copy.flags().into_iter().enumerate() {
+            write!(
+                f,
+                "{}{name}={}",
+                if at == 0 { "" } else { "," },
+                if *on { "on" } else { "off" }
+            )?;
+        }
+        Ok(())
+    }
+}
