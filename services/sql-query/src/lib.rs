@@ -32,6 +32,7 @@ pub mod revision;
 pub mod schema;
 mod session;
 mod statement;
+pub mod statistics;
 pub mod syntax;
 pub mod topics;
 mod write;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use sql_types::{Error, Type, Value};
 
 use crate::partition::Partitioning;
+pub use crate::statistics::Statistics;
 
 /// Identifies the stored data of a table. TRUNCATE and a rebuild give the table a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -273,18 +274,6 @@ pub struct View {
     /// Whether the query names each column that it means. Earlier releases stored it as written.
     #[serde(default)]
     pub expanded: bool,
-}
-
-/// What the planner knows about the contents of a table.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Statistics {
-    /// The number of rows.
-    pub rows: u64,
-    /// For each index, the number of distinct values of its first part, its first two, and so on.
-    pub distinct: Vec<(IndexId, Vec<u64>)>,
-    /// The number of rows of each partition, by name.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub partitions: Vec<(String, u64)>,
 }
 
 impl Table {

@@ -121,6 +121,16 @@ pub trait Session: Send {
     /// Is called before each change of a row, to count them.
     fn count_change(&self, _transaction: &Transaction) {}
 
+    /// Is called after each change of a stored row. `growth` is 1 for an insert, 0 for an update and
+    /// -1 for a delete.
+    fn count_row(&mut self, _table: &Arc<Table>, _growth: i64) {}
+
+    /// Receives the number of rows that a statement had read when it failed.
+    fn count_examined(&mut self, _rows: u64) {}
+
+    /// Is called when a statement begins to read a table that no index narrows or orders.
+    fn count_table_scan(&mut self) {}
+
     /// Receives each change of a row in statement order, if `Settings::report_changes` is set.
     /// The effects of cascading foreign keys are left out, as in MySQL's binlog. A failure or
     /// IGNORE undoes changes by rolling back to a savepoint, so the session keeps them in the

@@ -181,8 +181,8 @@ impl Statement {
         self.0.assigns || !self.0.into.is_empty()
     }
 
-    /// Resolves names, checks privileges and chooses indexes. Only the types of `parameters`
-    /// matter; to learn the columns before they are known, pass NULL for each.
+    /// Resolves names, checks privileges and chooses indexes. The values of `parameters` serve
+    /// only for estimates; to learn the columns before they are known, pass NULL for each.
     pub fn plan(
         &self,
         session: &mut dyn Session,
@@ -190,6 +190,7 @@ impl Statement {
         parameters: &[Value],
     ) -> Result<Plan> {
         let mut bindings = Bindings::new(parameter_types(parameters, cx), self.0.assigns);
+        bindings.slots.known = crate::plan::selectivity::Known::new(parameters, cx);
         let action =
             bindings.checking_collation(cx, |it| with_stack(|| self.bind(session, cx, it)))?;
         // An interrupted planner has cut its search short, and that plan must not be kept.
@@ -417,6 +418,9 @@ impl Plan {
             (None, Action::Do(exprs)) => run.evaluate_all(exprs).await.map(|_| Outcome::default()),
         };
         run.cx.strict = false;
+        if outcome.is_err() {
+            run.session.count_examined(run.rows_examined);
+        }
         Ok(Outcome { rows_examined: run.rows_examined, ..outcome? })
     }
 

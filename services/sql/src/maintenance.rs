@@ -95,7 +95,8 @@ async fn examine(
     if !analyzes {
         return process.interruptible(writer.verify(environment)).await?;
     }
-    let statistics = process.interruptible(writer.analyze(environment)).await??;
+    let analysis = writer.analyze(environment, sql_query::statistics::Effort::Requested, &[]);
+    let statistics = process.interruptible(analysis).await??.statistics;
     let known = session.catalog.table(name).and_then(|stored| stored.statistics.as_ref());
     let is_automatic = session.access.caller().is_none();
     if is_automatic && known.is_some_and(|known| !differ(known, &statistics)) {

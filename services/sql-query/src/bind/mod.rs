@@ -128,7 +128,9 @@ impl Bindings {
         if restarts {
             let (seen, default_lock) = (self.seen.take().map(|_| Vec::new()), self.default_lock);
             let fresh = Bindings::new(std::mem::take(&mut self.parameters), self.assigns);
+            let known = std::mem::take(&mut self.slots.known);
             *self = Bindings { seen, default_lock, copies_targets: true, ..fresh };
+            self.slots.known = known;
         }
         restarts
     }

@@ -55,6 +55,10 @@ impl SpanBytes {
 pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
     let (mut spans, mut bytes) = (Vec::new(), SpanBytes::default());
     for probe in &scan.probes {
+        if probe.index == PRIMARY && probe.equal.len() + probe.bounds.len() == 0 && !scan.saves_sort
+        {
+            run.session.count_table_scan();
+        }
         add_spans(&scan.layout, probe, &mut spans, &mut bytes, run).await?;
     }
     spans.retain(|span| !span.range.is_empty());

@@ -13,6 +13,8 @@ mod block;
 mod derived;
 mod join;
 pub(crate) mod logical;
+#[allow(dead_code)]
+pub(crate) mod selectivity;
 pub(crate) mod switches;
 mod topic;
 
@@ -35,6 +37,8 @@ pub(crate) struct Slots {
     used: Vec<bool>,
     /// The kinds of plans that the session allows.
     pub switches: switches::Switches,
+    /// The values for which the plan is estimated.
+    pub known: selectivity::Known,
 }
 
 impl Slots {

@@ -477,6 +477,10 @@ impl<'w> Editor<'w> {
 /// Tells the session of a change. `depth` counts the cascades before it.
 fn report(target: &Target, change: Change<'_>, depth: usize, run: &mut Run<'_>) -> Result<()> {
     let is_logged = !target.table().temporary && target.table().kind == TableKind::Stored;
+    if is_logged {
+        let growth = i64::from(change.new.is_some()) - i64::from(change.old.is_some());
+        run.session.count_row(target.table(), growth);
+    }
     if run.settings.report_changes && is_logged {
         let [old, new] = [change.old, change.new].map(|it| Some(&it?.row.values[..]));
         match depth {

@@ -13,7 +13,7 @@ use super::{BATCH_ROWS, OWN, OnDuplicate, RowFinder, StoredRow, TableWriter, for
 use crate::errors::store_error;
 use crate::exec::Run;
 use crate::layout::{PRIMARY, index_range, row_id_counter, spanning};
-use crate::schema::{IndexId, IndexState, Statistics};
+use crate::schema::{IndexId, IndexState};
 use crate::session::{Environment, Outcome};
 
 /// `verify` stops after this many faults.
@@ -318,7 +318,7 @@ impl TableWriter {
         }
         for index in public.into_iter().filter(|_| faults.is_empty()).collect::<Vec<_>>() {
             let (count, name) =
-                (self.count_distinct(index, run).await?.0, &layout.indexes[index].name);
+                (self.count_entries(index, run).await?, &layout.indexes[index].name);
             if count != row_count as u64 {
                 faults.push(format!("Index '{name}' has {count} entries for {row_count} rows"));
             }
@@ -338,63 +338,20 @@ impl TableWriter {
         Ok(faults)
     }
 
-    /// Reads the table and its indexes, and returns statistics for the planner.
-    pub async fn analyze(&self, environment: Environment<'_>) -> Result<Statistics> {
-        let (run, mut statistics) = (&mut Run::new(environment, &[], 0), Statistics::default());
-        for (at, index) in self.own().layout.indexes.iter().enumerate() {
-            if index.state == IndexState::Public {
-                let (rows, distinct) = self.count_distinct(at, run).await?;
-                statistics.rows = rows;
-                statistics.distinct.push((index.id, distinct));
-            }
-        }
-        statistics.partitions = self.count_partitions(run).await?;
-        Ok(statistics)
-    }
-
-    async fn count_partitions(&self, run: &mut Run<'_>) -> Result<Vec<(String, u64)>> {
-        let target = self.own();
-        let (Some(all), Some(partitions)) = (&target.table().partitioning, &target.partitions)
-        else {
-            return Ok(Vec::new());
-        };
-        let mut counts = Vec::from_iter(all.partitions.iter().map(|it| (it.name.clone(), 0)));
-        let mut scan = self.scan_index(PRIMARY, run);
-        while let Some((key, data)) = scan.next().await.map_err(store_error)? {
-            if let Some(at) = partitions.locate(&target.decode(key, &data, run)?.values)? {
-                counts[at].1 += 1;
-            }
-            run.pause().await?;
-        }
-        Ok(counts)
-    }
-
     fn scan_index(&self, index: usize, run: &Run<'_>) -> sql_store::Scan {
         let layout = &self.own().layout;
         let range = index_range(layout.table.id, layout.indexes[index].id);
         run.transaction.scan(range, Direction::Forward, View::Snapshot).expecting(BATCH_ROWS)
     }
 
-    /// Counts the entries of an index, and the distinct values of each of its beginnings.
-    async fn count_distinct(&self, index: usize, run: &mut Run<'_>) -> Result<(u64, Vec<u64>)> {
-        let (target, layout) = (self.own(), &self.own().layout);
-        let parts = &layout.indexes[index].parts;
-        let (mut count, mut distinct, mut last) = (0, vec![0; parts.len()], Bytes::new());
-        let mut row = vec![Value::Null; layout.table.columns.len()];
-        let mut scan = self.scan_index(index, run);
-        while let Some((key, data)) = scan.next().await.map_err(store_error)? {
-            let data = if index == PRIMARY { data } else { layout.decode_entry(&data)?.1 };
-            target.decoder.decode(&data, &mut row)?;
-            // An entry does not hold the value of a prefix, which therefore counts as distinct.
-            let mut prefix = layout.indexes[index].prefix.to_vec();
-            for (&part, distinct) in parts.iter().zip(&mut distinct) {
-                layout.encode_part(part, &row[part.column], &mut prefix);
-                *distinct += u64::from(!last.starts_with(&prefix));
-            }
-            (count, last) = (count + 1, key);
+    async fn count_entries(&self, index: usize, run: &mut Run<'_>) -> Result<u64> {
+        let (mut scan, mut count) = (self.scan_index(index, run), 0);
+        while let Some((_, entry)) = scan.next().await.map_err(store_error)? {
+            self.own().layout.decode_entry(&entry)?;
+            count += 1;
             run.pause().await?;
         }
-        Ok((count, distinct))
+        Ok(count)
     }
 }
 

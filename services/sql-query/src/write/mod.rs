@@ -6,6 +6,7 @@
 //! locks and checks of many rows share one request, but rows still take effect one by one and in
 //! order, as in MySQL.
 
+mod analysis;
 mod change;
 mod editor;
 mod finder;
