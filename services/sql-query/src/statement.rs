@@ -243,6 +243,7 @@ impl Statement {
         let is_do = matches!(self.0.body, Body::Do(_));
         bindings.default_lock = if is_do { Some(Lock::SHARED) } else { self.1 };
         bindings.default_lock.take_if(|_| session.settings().enclosing == Some(Enclosing::Query));
+        bindings.writes = self.changes_rows();
         let mut binder = Binder::new(Some(&mut *session), cx, bindings);
         Ok(match &self.0.body {
             Body::Insert(insert) => Action::Insert(binder.insert(insert)?),

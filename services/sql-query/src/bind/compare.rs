@@ -11,8 +11,8 @@ use super::expression::wrong_width;
 use super::operands::{adapts, lenient_dates};
 use super::readings::Reading;
 use crate::expr::{CacheId, Comparison, Expr, InList, Op};
-use crate::plan::Limit;
 use crate::plan::logical::{Block, Item, SourceKind};
+use crate::plan::{Joinable, Limit};
 use crate::syntax::too_deep;
 use crate::syntax::tree as ast;
 
@@ -110,8 +110,13 @@ impl<'a> Binder<'a> {
         if let Some(edits) = &mut self.edits {
             super::view::keep_stars(edits, query);
         }
-        let subquery = self.plan_subquery(first_row_of(block), dependencies);
-        Ok(Expr::new(Op::Exists(subquery), Vec::new(), Type::boolean().not_null()))
+        Ok(self.has_row(block, dependencies))
+    }
+
+    fn has_row(&mut self, block: Block, dependencies: super::Dependencies) -> Expr {
+        let joinable = Joinable::of(&block, true);
+        let subquery = self.plan_joinable(first_row_of(block), joinable, dependencies);
+        Expr::new(Op::Exists(subquery), Vec::new(), Type::boolean().not_null())
     }
 
     /// Binds `left operator ANY (query)`, which includes IN, or the same with ALL.
@@ -152,7 +157,8 @@ impl<'a> Binder<'a> {
         let any = if comparison == Comparison::Equal && !nullable && is_lookup(&block, &left) {
             self.lookup(left, block, dependencies)?
         } else {
-            let subquery = self.plan_subquery(block, dependencies);
+            let joinable = Joinable::of(&block, false);
+            let subquery = self.plan_joinable(block, joinable, dependencies);
             let ty = Type::boolean().with_nullable(nullable);
             Expr::new(Op::Any(subquery, comparison, comparators), left, ty)
         };
@@ -170,8 +176,7 @@ impl<'a> Binder<'a> {
         for (value, item) in left.into_iter().zip(&block.items) {
             block.from.conditions.push(self.function("=", vec![item.expr.clone(), value])?);
         }
-        let subquery = self.plan_subquery(first_row_of(block), dependencies);
-        Ok(Expr::new(Op::Exists(subquery), Vec::new(), Type::boolean().not_null()))
+        Ok(self.has_row(block, dependencies))
     }
 }
 
@@ -192,7 +197,7 @@ fn is_lookup(block: &Block, left: &[Expr]) -> bool {
 /// Drops what does not matter for whether a query has a row.
 fn first_row_of(mut block: Block) -> Block {
     if block.limit.is_none() {
-        block.limit = Some(Limit { count: Expr::integer(1), offset: None });
+        block.limit = Some(Limit::one());
         block.order.clear();
         block.distinct = false;
         block.items = vec![Item::computed(Expr::integer(1), "1".into())];

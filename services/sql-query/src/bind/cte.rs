@@ -1,20 +1,21 @@
 //! Binds common table expressions (WITH).
 //!
-//! A definition is bound where it is used. A simple one is merged like a derived table. Any other
-//! is computed once, and all references read that result.
+//! A definition is bound where it is used. One that is simple or has only one reference is treated
+//! like a derived table. Any other is computed once, and all references read that result.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use sql_types::{Error, Result};
 
 use super::Binder;
-use super::query::{Filled, append, common_types, different_widths, tail_of};
+use super::query::{Filled, common_types, different_widths, tail_of};
 use super::scope::{Clause, Scope};
 use super::select::Tail;
 use super::table::rename;
 use crate::expr::{CacheId, Expr, Op, Subquery};
 use crate::plan::logical::{Block, Item, Joined};
-use crate::plan::{Node, Operator, Recursive, Rows};
+use crate::plan::{Node, Operator, Recursive, Rows, append};
 use crate::session::ResultColumn;
 use crate::syntax::tree::{self as ast, SetOperator};
 
@@ -73,7 +74,9 @@ impl<'a> Binder<'a> {
         let Some(at) = self.ctes.iter().rposition(named) else { return Ok(None) };
         if let State::Unbound = self.ctes[at].state {
             let (block, dependencies) = self.tracked(|binder| binder.definition(at))?;
-            if super::table::is_mergeable(&block, &dependencies) {
+            let is_private =
+                self.is_read_once(at) && !dependencies.volatile && block.limit.is_none();
+            if is_private || super::table::is_mergeable(&block, &dependencies) {
                 return self.derived(block, dependencies, alias, "").map(Some);
             }
             self.ctes[at].state = State::Shared(self.plan_subquery(block, dependencies));
@@ -120,6 +123,15 @@ impl<'a> Binder<'a> {
         let (source, fields) = filled.into_source(alias, outer, stable);
         self.add_fields(fields)?;
         Ok(Some(Joined::of(source)))
+    }
+
+    /// Returns whether conditions may be copied into a definition, because no other reference needs
+    /// its other rows. A write reads a copy, and a recursive query would compute it in each round.
+    fn is_read_once(&self, at: usize) -> bool {
+        self.ctes[at].definition.references.load(Ordering::Relaxed) == 1
+            && self.bindings.slots.switches.derived_condition_pushdown
+            && !self.bindings.writes
+            && !self.ctes.iter().any(|cte| matches!(cte.state, State::Recursing { .. }))
     }
 
     /// Binds a definition with only the names that are visible where it stands.

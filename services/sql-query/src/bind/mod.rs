@@ -13,6 +13,7 @@ mod compare;
 mod convertible;
 mod cte;
 mod expression;
+mod folding;
 mod from;
 mod grouping;
 mod joined_update;
@@ -42,7 +43,7 @@ use sql_types::{Collation, Context, Error, Result, Type};
 
 use crate::expr::{CacheId, Expr, Slot, Subquery};
 use crate::plan::logical::Block;
-use crate::plan::{Lock, Slots, plan_block};
+use crate::plan::{Joinable, Lock, Slots, plan_block};
 use crate::schema::{Table, TableId, TableName};
 use crate::session::Session;
 use crate::statement::Call;
@@ -76,6 +77,8 @@ pub(crate) struct Bindings {
     pub tables: Vec<(Arc<Table>, bool)>,
     /// Those of them that the statement or one of its views names, unlike those of foreign keys.
     pub named: BTreeMap<TableId, bool>,
+    /// Whether the statement is an INSERT, a REPLACE, an UPDATE or a DELETE.
+    pub writes: bool,
     pub calls_functions: bool,
     pub has_triggers: bool,
     /// Whether the plan depends on the values or types of variables.
@@ -129,7 +132,7 @@ impl Bindings {
             let (seen, default_lock) = (self.seen.take().map(|_| Vec::new()), self.default_lock);
             let fresh = Bindings::new(std::mem::take(&mut self.parameters), self.assigns);
             let known = std::mem::take(&mut self.slots.known);
-            *self = Bindings { seen, default_lock, copies_targets: true, ..fresh };
+            *self = Bindings { seen, default_lock, copies_targets: true, writes: true, ..fresh };
             self.slots.known = known;
         }
         restarts
@@ -289,9 +292,26 @@ impl<'a> Binder<'a> {
     }
 
     fn plan_subquery(&mut self, block: Block, dependencies: Dependencies) -> Arc<Subquery> {
+        self.plan_joinable(block, None, dependencies)
+    }
+
+    fn plan_joinable(
+        &mut self,
+        block: Block,
+        joinable: Option<Joinable>,
+        dependencies: Dependencies,
+    ) -> Arc<Subquery> {
         let Dependencies { outer, volatile, .. } = dependencies;
+        let is_pure = !volatile && !self.bindings.calls_functions;
+        // A write or a trigger may change what the subquery reads.
+        let is_remembered = is_pure
+            && !outer.is_empty()
+            && self.bindings.slots.switches.subquery_to_derived
+            && !self.bindings.reads_variables
+            && !self.bindings.writes;
+        let joinable = joinable.filter(|_| is_pure && !self.bindings.writes);
         let rows = plan_block(block, !outer.is_empty(), &mut self.bindings.slots);
-        Arc::new(Subquery { id: CacheId::new(), rows, outer, volatile })
+        Arc::new(Subquery { id: CacheId::new(), rows, outer, volatile, joinable, is_remembered })
     }
 }
 

@@ -1,13 +1,13 @@
 //! Binds whole queries: WITH, set operations, VALUES and TABLE.
 
-use sql_types::{Error, Kind, Result, Type};
+use sql_types::{Coercibility, Error, Kind, Result, Type};
 
 use super::Binder;
 use super::scope::{Clause, Field, Scope, names};
 use super::select::Tail;
 use crate::expr::{Expr, Slot};
-use crate::plan::logical::{Block, Item, Joined, Source, SourceKind};
-use crate::plan::{Difference, Node, Operator, Rows, plan_block};
+use crate::plan::logical::{Block, Branch, Item, Joined, SetOperation, Source, SourceKind};
+use crate::plan::{Node, Operator, Rows, plan_block};
 use crate::syntax::rewrite::Edit;
 use crate::syntax::too_deep;
 use crate::syntax::tree::{self as ast, Operand, QueryBody, SetOperator};
@@ -70,11 +70,22 @@ impl<'a> Binder<'a> {
                 Ok(binder.fill(rows))
             })?,
             QueryBody::Set(operands) => {
-                self.tracked(|binder| binder.set_operation(operands, locks))?
+                let ((set, first, items), dependencies) =
+                    self.tracked(|binder| binder.set_operation(operands, locks))?;
+                let kind = SourceKind::Set(Box::new(set));
+                let table = source_of(kind, (first, items), String::new(), dependencies.outer);
+                return self.all_columns_of(table, tail);
             }
             QueryBody::Values(values) => self.tracked(|binder| binder.values(values))?,
         };
-        let (source, fields) = filled.into_source(String::new(), dependencies.outer, false);
+        self.all_columns_of(filled.into_source(String::new(), dependencies.outer, false), tail)
+    }
+
+    fn all_columns_of(
+        &mut self,
+        (source, fields): (Source, Vec<Field>),
+        tail: Tail<'a>,
+    ) -> Result<(Block, Vec<Field>)> {
         self.scopes.push(Scope { fields, ..Scope::new(Clause::Items) });
         self.wildcard(&[])?;
         let block = Block { from: Joined::of(source), ..Block::default() };
@@ -110,37 +121,60 @@ impl<'a> Binder<'a> {
         }
     }
 
-    fn set_operation(&mut self, operands: &'a [Operand], locks: Tail<'a>) -> Result<Filled> {
-        let parts =
-            operands.iter().map(|operand| self.planned(|binder| binder.body(&operand.body, locks)));
-        let parts = parts.collect::<Result<Vec<Rows>>>()?;
-        let types = common_types(parts.iter().map(|part| &part.outputs[..]), "UNION")?;
-        let (first, items) =
-            self.new_columns(parts[0].columns.iter().map(|c| c.name.clone()), types);
+    /// Also returns the first slot of the result, and its columns.
+    fn set_operation(
+        &mut self,
+        operands: &'a [Operand],
+        locks: Tail<'a>,
+    ) -> Result<(SetOperation, Slot, Vec<Item>)> {
+        let branches = operands.iter().map(|operand| self.branch(operand, locks));
+        let mut branches = branches.collect::<Result<Vec<Branch>>>()?;
+        let exprs = |it: &Branch| Vec::from_iter(it.block.items.iter().map(|it| it.expr.clone()));
+        let outputs = Vec::from_iter(branches.iter().map(exprs));
+        let outputs = Vec::from_iter(outputs.iter().map(Vec::as_slice));
+        let mut types = common_types(outputs.iter().copied(), "UNION")?;
+        // As with a table's column, a quoted number is compared with these exactly.
+        let exact = types.iter_mut().filter(|ty| ty.is_integer() || ty.kind == Kind::Decimal);
+        exact.for_each(|ty| ty.coercibility = Coercibility::Implicit);
+        let names = branches[0].block.items.iter().map(|item| item.name.clone());
+        let (first, items) = self.new_columns(names, types);
         let keys: Vec<Expr> = items.iter().map(|item| item.expr.clone()).collect();
         if operands[1..].iter().any(|it| !it.all || it.operator != SetOperator::Union) {
             self.record_keys("distinct", &keys);
-            self.check_comparable(&keys, &Vec::from_iter(parts.iter().map(|it| &it.outputs[..])))?;
+            self.check_comparable(&keys, &outputs)?;
         }
+        for (item, key) in branches.iter_mut().flat_map(|it| it.block.items.iter_mut().zip(&keys)) {
+            // Among strings, a BIT value becomes its digits, except in TEXT and BLOB.
+            let output = item.expr.clone();
+            let number = Type::unsigned_bigint().with_nullable(output.ty.nullable);
+            let has_digits = output.ty.kind == Kind::Bit && key.ty.is_string() && !key.ty.is_blob();
+            let output = if has_digits { output.converted(&number) } else { output };
+            item.expr = self.alternative(output, &key.ty, 2)?.converted(&key.ty);
+        }
+        if levels(operands) > SET_LEVELS_MAX {
+            return Err(too_deep("changes between set operators", SET_LEVELS_MAX));
+        }
+        Ok((SetOperation { branches, keys }, first, items))
+    }
 
-        let mut chain = Chain { inputs: Vec::new(), distinct: false, levels: 0, keys };
-        for (operand, part) in operands.iter().zip(parts) {
-            let convert = |(output, key): (Expr, &Expr)| {
-                // Among strings, a BIT value becomes its digits, except in TEXT and BLOB.
-                let number = Type::unsigned_bigint().with_nullable(output.ty.nullable);
-                let has_digits =
-                    output.ty.kind == Kind::Bit && key.ty.is_string() && !key.ty.is_blob();
-                let output = if has_digits { output.converted(&number) } else { output };
-                Ok(self.alternative(output, &key.ty, 2)?.converted(&key.ty))
-            };
-            let outputs = part.outputs.into_iter().zip(&chain.keys).map(convert);
-            let outputs = outputs.collect::<Result<Vec<Expr>>>()?;
-            chain.add(operand, part.node.project((first..).zip(outputs).collect()));
-            if chain.levels > SET_LEVELS_MAX {
-                return Err(too_deep("changes between set operators", SET_LEVELS_MAX));
-            }
+    fn branch(&mut self, operand: &'a Operand, locks: Tail<'a>) -> Result<Branch> {
+        let ((mut block, _), dependencies) = self.tracked(|it| it.body(&operand.body, locks))?;
+        let is_correlated = !dependencies.outer.is_empty();
+        if block.limit.is_none() {
+            block.order.clear();
         }
-        Ok(Filled { node: chain.take(), first, items })
+        if block.distinct {
+            // Its duplicates are removed before its columns are converted, so it becomes a table.
+            let names = block.items.iter().map(|item| item.name.clone());
+            let types = block.items.iter().map(|item| item.expr.ty.clone()).collect();
+            let (first, items) = self.new_columns(names, types);
+            (first..first + items.len()).for_each(|slot| self.bindings.slots.mark_used(slot));
+            let kind = SourceKind::Derived(Box::new(block));
+            let (source, _) =
+                source_of(kind, (first, items.clone()), String::new(), dependencies.outer);
+            block = Block { from: Joined::of(source), items, ..Block::default() };
+        }
+        Ok(Branch { block, is_correlated, operator: operand.operator, all: operand.all })
     }
 
     pub(super) fn new_columns(
@@ -200,58 +234,31 @@ impl Filled {
         outer: Vec<Slot>,
         stable: bool,
     ) -> (Source, Vec<Field>) {
-        let slots = self.first..self.first + self.items.len();
-        let fields = self.items.into_iter().enumerate().map(|(ordinal, item)| {
-            Field::new(Item { table_alias: alias.clone(), ..item }, "", ordinal)
-        });
-        let fields = fields.collect();
         let kind = SourceKind::Planned { node: self.node, stable };
-        (Source { alias, slots, outer, keys: Vec::new(), kind }, fields)
+        source_of(kind, (self.first, self.items), alias, outer)
     }
 }
 
-/// A chain of set operations, built from left to right.
-struct Chain {
-    inputs: Vec<Node>,
-    /// Whether duplicates among `inputs` must still be removed.
-    distinct: bool,
-    levels: usize,
-    keys: Vec<Expr>,
+/// Makes a table whose columns are `items`, in the slots from `first` on.
+fn source_of(
+    kind: SourceKind,
+    (first, items): (Slot, Vec<Item>),
+    alias: String,
+    outer: Vec<Slot>,
+) -> (Source, Vec<Field>) {
+    let slots = first..first + items.len();
+    let fields = items.into_iter().enumerate().map(|(ordinal, item)| {
+        Field::new(Item { table_alias: alias.clone(), ..item }, "", ordinal)
+    });
+    let fields = fields.collect();
+    (Source { alias, slots, outer, keys: Vec::new(), kind }, fields)
 }
 
-impl Chain {
-    fn add(&mut self, operand: &Operand, right: Node) {
-        if operand.operator == SetOperator::Union {
-            if self.distinct && operand.all {
-                self.inputs = vec![self.take()];
-            }
-            self.distinct = !operand.all;
-            return self.inputs.push(right);
-        }
-        let (left, intersect) = (self.take(), operand.operator == SetOperator::Intersect);
-        let (rows, keys) = (left.rows, self.keys.clone());
-        let difference = Difference { left, right, keys, intersect, all: operand.all };
-        self.inputs.push(Node::new(Operator::Difference(Box::new(difference)), rows));
-        self.distinct = !operand.all;
-    }
-
-    fn take(&mut self) -> Node {
-        self.levels += 1;
-        let node = append(std::mem::take(&mut self.inputs));
-        if !std::mem::take(&mut self.distinct) {
-            return node;
-        }
-        let (keys, saved) = (self.keys.clone(), crate::expr::slots_of(&self.keys));
-        node.wrap(|input| Operator::Distinct { input, keys, saved })
-    }
-}
-
-pub(super) fn append(mut inputs: Vec<Node>) -> Node {
-    if inputs.len() == 1 {
-        return inputs.remove(0);
-    }
-    let rows = inputs.iter().map(|input| input.rows).sum();
-    Node::new(Operator::Append(inputs), rows)
+/// Returns how deeply the operators of a chain of set operations nest.
+fn levels(operands: &[Operand]) -> usize {
+    let nests =
+        |pair: &&[Operand]| pair[1].operator != SetOperator::Union || (pair[1].all && !pair[0].all);
+    operands.windows(2).filter(nests).count()
 }
 
 pub(super) fn tail_of(query: &ast::Query) -> Tail<'_> {

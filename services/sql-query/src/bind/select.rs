@@ -85,7 +85,11 @@ impl<'a> Binder<'a> {
         if let Some(condition) = condition {
             let mut conditions = Vec::new();
             for_condition(self.expression(condition)?).split_into(&mut conditions);
-            for condition in conditions {
+            let folds = self.bindings.slots.switches.simplify_conditions && !self.bindings.writes;
+            for mut condition in conditions {
+                if folds {
+                    condition = super::folding::fold_operands(condition, self.cx);
+                }
                 from.conditions.push(self.find_zero_dates(condition)?);
             }
         }

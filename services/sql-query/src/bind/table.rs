@@ -199,6 +199,7 @@ pub(super) fn is_mergeable(block: &Block, dependencies: &Dependencies) -> bool {
     let is_planned_once = |source: &&Source| match source.kind {
         // The result of a set operation must be kept if it is read many times.
         SourceKind::Planned { stable, .. } => stable,
+        SourceKind::Set(_) => false,
         _ => true,
     };
     let sources = block.from.sources();

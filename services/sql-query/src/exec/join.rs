@@ -9,9 +9,10 @@ use futures_util::future::try_join_all;
 use sql_types::{Result, Value};
 
 use super::scan::ScanCursor;
+use super::simple::{Filter, Limited};
 use super::{Advance, Cursor, Next, Run};
 use crate::expr::Slot;
-use crate::plan::{Node, Operator};
+use crate::plan::{Node, Operator, Scan};
 
 const BATCH_ROWS_FIRST: usize = 8;
 const BATCH_ROWS_MAX: usize = 128;
@@ -34,11 +35,7 @@ impl<'p> Join<'p> {
     }
 
     async fn read_ahead(&mut self, saved: &[Slot], run: &mut Run<'_>) -> Result<()> {
-        let inner = match &self.right.operator {
-            Operator::Outer { input, .. } => input,
-            _ => self.right,
-        };
-        let Operator::Scan(scan) = &inner.operator else { unreachable!("only scans are batched") };
+        let scan = leading_scan(self.right);
         let (mut rows, mut scans) = (Vec::new(), Vec::new());
         while rows.len() < self.batch_rows && self.left.next(run).await? {
             let mut cursor = ScanCursor::new(scan);
@@ -50,13 +47,43 @@ impl<'p> Join<'p> {
         let transaction = run.transaction;
         try_join_all(scans.iter_mut().map(|scan| scan.prefetch(transaction))).await?;
         for (row, scan) in rows.into_iter().zip(scans) {
-            let mut cursor = Cursor::with_state(inner, scan);
-            if let Operator::Outer { slots, matched, .. } = &self.right.operator {
-                cursor = Cursor::with_state(self.right, Outer::new(cursor, slots, *matched));
-            }
-            self.ahead.push_back((row, cursor));
+            self.ahead.push_back((row, open_around(self.right, scan)));
         }
         Ok(())
+    }
+}
+
+/// Returns the scan with which the inner side of a batched join begins.
+fn leading_scan(mut node: &Node) -> &Scan {
+    loop {
+        node = match &node.operator {
+            Operator::Scan(scan) => return scan,
+            Operator::Outer { input, .. }
+            | Operator::Limit { input, .. }
+            | Operator::Filter { input, .. }
+            | Operator::Join { left: input, .. } => input,
+            _ => unreachable!("the planner batches no other operator"),
+        };
+    }
+}
+
+/// Opens `node`, whose leading scan has been started already.
+fn open_around<'p>(node: &'p Node, scan: ScanCursor<'p>) -> Cursor<'p> {
+    match &node.operator {
+        Operator::Outer { input, slots, matched } => {
+            Cursor::with_state(node, Outer::new(open_around(input, scan), slots, *matched))
+        }
+        Operator::Limit { input, limit } => {
+            Cursor::with_state(node, Limited { input: open_around(input, scan), limit, left: None })
+        }
+        Operator::Filter { input, condition } => {
+            Cursor::with_state(node, Filter { input: open_around(input, scan), condition })
+        }
+        Operator::Join { left, right, batch } => {
+            let join = Join::new(left, right, batch.as_deref());
+            Cursor::with_state(node, Join { left: open_around(left, scan), ..join })
+        }
+        _ => Cursor::with_state(node, scan),
     }
 }
 

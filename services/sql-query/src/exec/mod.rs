@@ -14,6 +14,7 @@ mod outdated_offsets;
 mod pages;
 mod ranges;
 mod read_committed;
+mod remembered;
 mod scan;
 mod sets;
 mod simple;
@@ -70,6 +71,7 @@ pub(crate) struct Run<'a> {
     rows_since_pause: u32,
     kept: HashMap<CacheId, Value>,
     results: Cache<Option<Vec<Value>>>,
+    remembered: remembered::Remembered,
     sets: Cache<Arc<subquery::RowSet>>,
     tables: Cache<Arc<lookup::RowTable>>,
     /// The rows that the last round of each recursive query added.
@@ -129,6 +131,7 @@ impl<'a> Run<'a> {
             rows_since_pause: 0,
             kept: HashMap::new(),
             results: Cache(HashMap::new()),
+            remembered: remembered::Remembered::default(),
             sets: Cache(HashMap::new()),
             tables: Cache(HashMap::new()),
             working: HashMap::new(),

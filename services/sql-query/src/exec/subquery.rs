@@ -151,6 +151,10 @@ impl Run<'_> {
         if let Some(row) = known.filter(|_| !subquery.volatile) {
             return Ok(row.clone());
         }
+        let key = self.remembered_key(subquery);
+        if let Some(row) = key.as_ref().and_then(|key| self.remembered.rows.get(key)) {
+            return Ok(row.clone());
+        }
         let mut cursor = Cursor::new(&subquery.rows.node);
         let mut row = cursor.next(self).await?.then(Vec::new);
         if scalar && row.is_some() {
@@ -158,6 +162,9 @@ impl Run<'_> {
             if cursor.next(self).await? {
                 return Err(Error::new(1242, "Subquery returns more than 1 row"));
             }
+        }
+        if let Some(key) = key {
+            self.remember(key, &row)?;
         }
         self.results.0.insert(subquery.id, (self.save(&subquery.outer), row.clone()));
         Ok(row)

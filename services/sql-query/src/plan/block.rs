@@ -11,7 +11,7 @@ use crate::expr::{Expr, Op, Slot, slots_of};
 /// Plans a query. `repeated` says that it will run once for each row of another.
 pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) -> Rows {
     block.order.retain(|key| !key.expr.is_fixed());
-    plan_derived(&mut block.from, slots);
+    plan_derived(&mut block, slots);
     let later = later_slots(&block);
     let from_slots: Vec<Slot> =
         later.iter().copied().filter(|&slot| block.from.owns(slot)).collect();
@@ -71,7 +71,8 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
         node = sort(node, order, slots_of(&outputs), limit.clone());
     }
     if let Some(limit) = limit {
-        node = node.wrap(|input| Operator::Limit { input, limit });
+        let rows = node.rows.min(limit.estimate());
+        node = Node::new(Operator::Limit { input: Box::new(node), limit }, rows);
     }
     Rows { node, outputs, columns: items.into_iter().map(Item::into_column).collect() }
 }

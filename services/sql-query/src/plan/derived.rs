@@ -1,61 +1,157 @@
-//! Plans the derived tables and views that could not be merged.
+//! Plans the derived tables, views and set operations that could not be merged.
 //!
 //! Conditions on their columns are copied into them first, so that `SELECT … FROM totals WHERE
-//! customer = 7` groups the rows of one customer, and can find them through an index.
+//! customer = 7` groups the rows of one customer, and can find them through an index. ORDER BY with
+//! LIMIT is copied into the branches of UNION ALL in the same way.
+
+use std::ops::Range;
+
+use sql_types::Value;
 
 use super::logical::{Block, Joined, Member, Source, SourceKind};
-use super::{Slots, plan_block};
+use super::plain::{only_tests, restated, tested, unwidened};
+use super::sets::plan_set;
+use super::simplify::{filter_before_grouping, simplify};
+use super::{Limit, Node, Slots, SortKey, plan_block};
 use crate::bind::with_stack;
-use crate::expr::Expr;
+use crate::expr::{Expr, Slot};
 use crate::syntax::DEPTH_MAX;
 
 /// A copied condition may not grow beyond this many terms.
 const SIZE_MAX: usize = 1000;
 
-pub(super) fn plan_derived(joined: &mut Joined, slots: &mut Slots) {
+/// The order and the limit of a query that returns some of the rows of its only table.
+type Top<'a> = (&'a [SortKey], &'a Limit);
+
+/// Simplifies the conditions of a query, and plans the queries in its FROM clause.
+pub(super) fn plan_derived(block: &mut Block, slots: &mut Slots) {
+    filter_before_grouping(block, slots);
+    simplify(&mut block.from, &[], slots);
+    let only_sorts = block.from.members.len() == 1
+        && !block.order.is_empty()
+        && block.grouping.is_none()
+        && block.having.is_none()
+        && block.windows.is_empty()
+        && block.early.is_empty()
+        && !block.distinct;
+    let top = block.limit.as_ref().filter(|_| only_sorts).map(|limit| (&block.order[..], limit));
+    plan_members(&mut block.from, top, slots);
+}
+
+fn plan_members(joined: &mut Joined, top: Option<Top>, slots: &mut Slots) {
+    let pushes = slots.switches.derived_condition_pushdown;
+    let conditions = if pushes { &joined.conditions[..] } else { &[] };
     for member in &mut joined.members {
         match member {
-            Member::Outer { inner, .. } => plan_derived(inner, slots),
-            Member::Source(source) => plan_source(source, &joined.conditions, slots),
+            Member::Outer { inner, .. } => plan_members(inner, None, slots),
+            Member::Source(source) => {
+                plan_source(source, conditions, top.filter(|_| pushes), slots)
+            }
         }
     }
 }
 
-fn plan_source(source: &mut Source, conditions: &[Expr], slots: &mut Slots) {
-    let SourceKind::Derived(block) = &mut source.kind else { return };
-    let mut block = std::mem::take(&mut **block);
-    for condition in conditions {
-        let pushed = inner_condition(condition, source, &block);
-        block.from.conditions.extend(pushed);
+fn plan_source(source: &mut Source, conditions: &[Expr], top: Option<Top>, slots: &mut Slots) {
+    if !matches!(source.kind, SourceKind::Derived(_) | SourceKind::Set(_)) {
+        return;
     }
-    let rows = with_stack(|| plan_block(block, !source.outer.is_empty(), slots));
-    let node = rows.node.project(source.slots.clone().zip(rows.outputs).collect());
-    source.kind = SourceKind::Planned { node, stable: true };
+    let own = source.slots.clone();
+    let planned = SourceKind::Planned { node: Node::single(), stable: true };
+    source.kind = match std::mem::replace(&mut source.kind, planned) {
+        SourceKind::Derived(mut block) => {
+            let is_set = |it: &&Source| matches!(it.kind, SourceKind::Set(_));
+            let top = top.filter(|_| block.from.sources().iter().any(is_set));
+            push(conditions.iter().map(Some), top, &own, &mut block);
+            let rows = with_stack(|| plan_block(*block, !source.outer.is_empty(), slots));
+            let node = rows.node.project(own.zip(rows.outputs).collect());
+            SourceKind::Planned { node, stable: true }
+        }
+        SourceKind::Set(mut set) => {
+            // Where equal rows are merged or cancel out, a condition must not tell them apart.
+            let appends = set.only_appends();
+            let safe = conditions.iter().map(|it| (appends || only_tests(it)).then_some(it));
+            for branch in &mut set.branches {
+                push(safe.clone(), top.filter(|_| appends), &own, &mut branch.block);
+            }
+            SourceKind::Planned { node: plan_set(*set, own.start, slots), stable: false }
+        }
+        other => other,
+    };
+}
+
+/// Copies conditions into the query that fills the slots `own`. `None` stands for one that cannot be
+/// copied. The limit follows only if all of them are.
+fn push<'e>(
+    conditions: impl Iterator<Item = Option<&'e Expr>>,
+    mut top: Option<Top>,
+    own: &Range<Slot>,
+    block: &mut Block,
+) {
+    for condition in conditions {
+        match condition.and_then(|condition| inner_condition(condition, own, block)) {
+            Some(inner) => block.from.conditions.push(inner),
+            None => top = None,
+        }
+    }
+    if let Some((order, limit)) = top.and_then(|top| inner_top(top, own, block)) {
+        (block.order, block.limit) = (order, Some(limit));
+    }
+}
+
+/// Returns whether the block may compute fewer rows without changing the others.
+fn may_skip_rows(block: &Block) -> bool {
+    block.limit.is_none()
+        && block.early.is_empty()
+        && block.late.is_empty()
+        && !block.items.iter().any(|item| item.expr.volatile)
 }
 
 /// Returns `condition` in terms of the block's tables, if it drops only whole rows of the result.
-fn inner_condition(condition: &Expr, source: &Source, block: &Block) -> Option<Expr> {
-    let own = |slot| source.slots.contains(&slot);
-    let numbers_rows = block.items.iter().any(|item| item.expr.volatile)
-        || !(block.early.is_empty() && block.late.is_empty());
+fn inner_condition(condition: &Expr, own: &Range<Slot>, block: &Block) -> Option<Expr> {
+    let is_own = |slot| own.contains(&slot);
     if condition.waits
         || condition.volatile
-        || condition.reads(|slot| !own(slot))
-        || numbers_rows
-        || block.limit.is_some()
+        || condition.reads(|slot| !is_own(slot))
+        || !may_skip_rows(block)
     {
         return None;
     }
-    let item = |slot: usize| &block.items[slot - source.slots.start].expr;
+    let item = |slot: usize| &block.items[slot - own.start].expr;
     let is_safe = |item: &Expr| {
-        let among = |keys: &[Expr]| keys.iter().any(|key| key.is_same(item));
+        let among = |keys: &[Expr]| keys.iter().any(|key| key.is_same(unwidened(item)));
         !item.waits
             && block.grouping.as_ref().is_none_or(|g| g.rollup.is_none() && among(&g.keys))
             && block.windows.iter().all(|window| among(&window.partition))
     };
-    if !condition.reads(own) || condition.reads(|slot| !is_safe(item(slot))) {
+    if !condition.reads(is_own) || condition.reads(|slot| !is_safe(item(slot))) {
         return None;
     }
-    let inner = condition.rewrite(&mut |part| part.as_slot().map(|slot| item(slot).clone()));
+    // An index serves a column, but not its conversion to the type that a union has given it.
+    let inner = condition.rewrite(&mut |part| match tested(part).and_then(Expr::as_slot) {
+        Some(slot) => restated(part, unwidened(item(slot))),
+        None => part.as_slot().map(|slot| item(slot).clone()),
+    });
     (inner.height <= DEPTH_MAX && inner.size <= SIZE_MAX).then_some(inner)
+}
+
+/// Returns the order and the limit that leave all of the block's rows which can be among the first.
+fn inner_top(top: Top, own: &Range<Slot>, block: &Block) -> Option<(Vec<SortKey>, Limit)> {
+    let (order, limit) = top;
+    let waits = block.items.iter().any(|item| item.expr.waits);
+    if waits || !block.order.is_empty() || !may_skip_rows(block) || block.from.locks() {
+        return None;
+    }
+    let key = |key: &SortKey| {
+        let slot = key.expr.as_slot().filter(|slot| own.contains(slot))?;
+        let expr = unwidened(&block.items[slot - own.start].expr).clone();
+        Some(SortKey { expr, descending: key.descending })
+    };
+    let count = match (limit.count.as_constant(), limit.offset.as_ref().map(Expr::as_constant)) {
+        (_, None) => limit.count.clone(),
+        (Some(Value::UInt(count)), Some(Some(Value::UInt(offset)))) => {
+            Expr::constant(Value::UInt(count.saturating_add(*offset)), limit.count.ty.clone())
+        }
+        _ => return None,
+    };
+    Some((order.iter().map(key).collect::<Option<_>>()?, Limit { count, offset: None }))
 }

@@ -1,21 +1,21 @@
-//! Chooses the order and the method of joins.
-//!
-//! The search is greedy: from each possible first table it keeps adding the table that is cheapest
-//! next, and takes the cheapest of those orders. The inner sides of outer joins come last, since
-//! they never remove rows.
+//! Builds the operators of a join, in the order and by the methods that `order` has chosen.
 
-use sql_types::Comparator;
+use std::ops::Range;
 
-use super::access::{Access, Request, SORT_COST};
-use super::logical::{Joined, Member, Source, SourceKind, Stored};
+use sql_types::{Comparator, Kind};
+
+use super::access::Access;
+use super::graph::{Graph, Members, Vertex};
+use super::logical::{Joined, Source, SourceKind, Stored};
+use super::order::{Step, Want};
+use super::plain::are_alike;
+use super::semi::{Driver, Semi};
+use super::steps::{Method, VIRTUAL_ROWS, choose_access, is_costly};
 use super::{JoinKey, Limit, Lookup, Node, Operator, Scan, Slots, SortKey, topic};
+use crate::bind::with_stack;
 use crate::expr::{CacheId, Expr, Slot};
 use crate::layout::{Decoder, PRIMARY};
 use crate::schema::TableKind;
-
-/// With more members than this, only one first table is tried.
-const STARTS_MAX: usize = 10;
-const VIRTUAL_ROWS: f64 = 100.0;
 
 /// What the query would like of its joins.
 #[derive(Clone, Copy, Default)]
@@ -28,295 +28,229 @@ pub(super) struct Goal<'a> {
     pub repeated: bool,
 }
 
-/// A set of members, one bit for each.
-type Members = u64;
-
 /// Plans the joins. Also returns whether the rows come in the order of the goal.
-pub(super) fn plan_joins(mut joined: Joined, goal: Goal, slots: &Slots) -> (Node, bool) {
-    simplify_outer_joins(&mut joined, slots);
-    topic::separate_topics(&mut joined.members);
-    let Joined { members, conditions, straight } = joined;
-    if members.is_empty() {
-        return (Node::single().filter(conditions), true);
-    }
-    let all = Members::MAX >> (64 - members.len());
-    let (mut guards, mut placed_conditions) = (Vec::new(), Vec::new());
-    for condition in conditions {
-        match members_read(&members, |visit| condition.visit_slots(visit)) {
-            _ if condition.volatile => placed_conditions.push((condition, all)),
-            0 => guards.push(condition),
-            needed => placed_conditions.push((condition, needed)),
-        }
-    }
-    let needs = members.iter().enumerate().map(|(at, member)| {
-        members_read(&members, |visit| member.visit_inputs(visit)) & !(1 << at)
-    });
-    let needs = needs.collect();
-    let search = Search { members, needs, conditions: placed_conditions, straight, goal, slots };
-    let order = search.best_order();
-    let (node, ordered) = search.build(&order);
-    match Expr::all(guards) {
-        Some(condition) => (node.wrap(|input| Operator::Guard { input, condition }), ordered),
-        None => (node, ordered),
-    }
+pub(super) fn plan_joins(joined: Joined, goal: Goal, slots: &mut Slots) -> (Node, bool) {
+    Graph::new(joined, 0, slots).build(Want::new(goal.order, goal.limit, goal.repeated), slots)
 }
 
-/// Turns an outer join into an inner join if the conditions drop its padded rows anyway.
-fn simplify_outer_joins(joined: &mut Joined, slots: &Slots) {
-    while let Some(at) = joined.members.iter().position(|member| {
-        matches!(member, Member::Outer { matched, .. } if !slots.is_used(*matched))
-            && joined.conditions.iter().any(|condition| member.is_required_by(condition))
-    }) {
-        if let Member::Outer { inner, .. } = joined.members.remove(at) {
-            joined.members.splice(at..at, inner.members);
-            joined.conditions.extend(inner.conditions);
-        }
-    }
+/// The operators of one member.
+struct Side {
+    node: Node,
+    /// Whether its rows come in the order that was wanted.
+    ordered: bool,
+    /// The conditions that are checked on the joined rows.
+    after: Vec<Expr>,
 }
 
-fn members_read(members: &[Member], visit: impl FnOnce(&mut dyn FnMut(Slot))) -> Members {
-    let mut read = 0;
-    visit(&mut |slot| {
-        read |= members.iter().position(|member| member.owns(slot)).map_or(0, |at| 1 << at);
-    });
-    read
-}
-
-struct Search<'a> {
-    members: Vec<Member>,
-    /// For each member, those that must come before it.
-    needs: Vec<Members>,
-    /// Each condition with the members that it reads.
-    conditions: Vec<(Expr, Members)>,
-    straight: bool,
-    goal: Goal<'a>,
+/// The place of one member in a join.
+struct Place<'a> {
+    graph: &'a Graph,
+    step: Step,
+    /// The conditions that can first be checked there.
+    conditions: Vec<&'a Expr>,
+    want: Want<'a>,
     slots: &'a Slots,
 }
 
-/// The estimate for adding one member to a join.
-struct Step {
-    cost: f64,
-    /// The rows for each row of the join so far.
-    rows: f64,
-    ordered: bool,
-}
-
-impl Search<'_> {
-    fn best_order(&self) -> Vec<usize> {
-        if self.members.len() == 1 {
-            return vec![0];
-        }
-        let mut starts = self.candidates(0);
-        if self.members.len() > STARTS_MAX {
-            starts = vec![self.cheapest(0, 1.0).0];
-        }
-        let orders = starts.into_iter().map(|first| self.order_from(first));
-        orders.min_by(|a, b| a.1.total_cmp(&b.1)).expect("some member needs no other").0
-    }
-
-    /// Returns the members that may come next.
-    fn candidates(&self, placed: Members) -> Vec<usize> {
-        let open = (0..self.members.len()).filter(|at| placed & (1 << at) == 0);
-        let ready: Vec<usize> = open.filter(|&at| self.needs[at] & !placed == 0).collect();
-        let is_inner = |at: &usize| matches!(self.members[*at], Member::Source(_));
-        if self.straight || !ready.iter().any(is_inner) {
-            return ready[..1].to_vec();
-        }
-        ready.into_iter().filter(is_inner).collect()
-    }
-
-    fn cheapest(&self, placed: Members, rows: f64) -> (usize, Step) {
-        let steps = self.candidates(placed).into_iter().map(|at| (at, self.step(at, placed, rows)));
-        let total = |step: &Step| step.cost + rows * step.rows;
-        steps.min_by(|a, b| total(&a.1).total_cmp(&total(&b.1))).expect("a member is left")
-    }
-
-    fn order_from(&self, first: usize) -> (Vec<usize>, f64) {
-        let start = self.step(first, 0, 1.0);
-        let wanted = self.goal.limit.filter(|_| start.ordered).map(estimate_limit);
-        let mut rows = start.rows.min(wanted.map_or(f64::MAX, |wanted| 4.0 * wanted));
-        let (mut order, mut placed, mut cost) = (vec![first], 1 << first, start.cost);
-        while order.len() < self.members.len() {
-            let (next, step) = self.cheapest(placed, rows);
-            order.push(next);
-            placed |= 1 << next;
-            rows *= step.rows;
-            cost += step.cost + rows;
-        }
-        (order, cost + if start.ordered { 0.0 } else { rows * SORT_COST })
-    }
-
-    /// Returns the conditions that can first be checked when member `at` is added.
-    fn ready(&self, at: usize, placed: Members) -> Vec<&Expr> {
-        let ready = self
-            .conditions
-            .iter()
-            .filter(|(_, needed)| needed & (1 << at) != 0 && needed & !(placed | 1 << at) == 0);
-        ready.map(|(condition, _)| condition).collect()
-    }
-
-    fn goal_at(&self, placed: Members) -> Goal<'_> {
-        if placed == 0 { self.goal } else { Goal { repeated: true, ..Goal::default() } }
-    }
-
-    fn step(&self, at: usize, placed: Members, outer_rows: f64) -> Step {
-        // Any plan will do for a statement that has been interrupted.
-        let goes_on = sql_types::work::spend(100 + 5 * self.conditions.len()).is_ok();
-        let (Member::Source(source), true) = (&self.members[at], goes_on) else {
-            return Step { cost: outer_rows, rows: 1.0, ordered: false };
-        };
-        let (conditions, goal) = (self.ready(at, placed), self.goal_at(placed));
-        let (cost, rows, ordered) = match &source.kind {
-            SourceKind::Stored(table) => {
-                let access = choose_access(source, table, &conditions, goal, self.slots);
-                let ordered = access.backward.is_some();
-                if access.is_correlated() {
-                    return Step { cost: outer_rows * access.cost, rows: access.rows, ordered };
-                }
-                (access.cost, access.rows, ordered)
+impl Graph {
+    /// Also returns whether the rows come in the wanted order.
+    pub fn build(mut self, want: Want, slots: &Slots) -> (Node, bool) {
+        let (steps, first) = match self.members.len() {
+            0 => return (Node::single().filter(self.guards), true),
+            1 if !want.repeated => (vec![Step { at: 0, method: Method::Direct, rows: 1.0 }], want),
+            _ => {
+                let order = self.search(want, slots);
+                let first = self.first_want((order.steps[0].at, order.share), want, slots);
+                (order.steps, first)
             }
-            SourceKind::Virtual(_) | SourceKind::Derived(_) => (VIRTUAL_ROWS, VIRTUAL_ROWS, false),
-            SourceKind::Planned { node, stable: true } => (node.rows, node.rows, false),
-            SourceKind::Planned { node, .. } => (outer_rows * node.rows, node.rows, false),
         };
-        let keyed = conditions.iter().any(|condition| join_key(source, condition).is_some());
-        // The rows of a hash table are copied and kept, so the smaller table should be the one.
-        let cost = if placed == 0 { cost } else { cost + 2.0 * rows };
-        Step { cost, rows: if keyed { rows.min(2.0) } else { rows }, ordered }
-    }
-
-    fn build(mut self, order: &[usize]) -> (Node, bool) {
-        let mut members: Vec<_> = std::mem::take(&mut self.members).into_iter().map(Some).collect();
-        let (mut placed, mut left_slots) = (0, Vec::new());
-        let mut joined: Option<(Node, bool)> = None;
-        for &at in order {
-            let member = members[at].take().expect("an order names each member once");
-            let mut own = Vec::new();
-            member.visit_slots(&mut |slot| own.extend(self.slots.is_used(slot).then_some(slot)));
-            let (conditions, goal) = (self.ready(at, placed), self.goal_at(placed));
-            let (right, ordered, after) = match member {
-                Member::Source(source) => {
-                    let (node, ordered) = plan_source(*source, &conditions, goal, self.slots);
-                    (node, ordered, Vec::new())
-                }
-                Member::Outer { inner, matched } => {
-                    let goal = Goal { repeated: goal.repeated, ..Goal::default() };
-                    let input = Box::new(plan_joins(inner, goal, self.slots).0);
-                    let rows = input.rows.max(1.0);
-                    let outer = Operator::Outer { input, slots: own.clone(), matched };
-                    (Node::new(outer, rows), false, conditions.into_iter().cloned().collect())
-                }
+        let mut members = Vec::from_iter(std::mem::take(&mut self.members).into_iter().map(Some));
+        let (mut placed, mut left_slots, mut rows): (Members, _, f64) = (0, Vec::new(), 1.0);
+        let (mut joined, mut ordered): (Option<Node>, _) = (None, want.order.is_empty());
+        for step in steps {
+            let place = Place {
+                graph: &self,
+                step,
+                conditions: self.ready(step.at, placed),
+                want: if placed == 0 {
+                    first
+                } else {
+                    Want::inner(None, want.opens * rows.max(1.0))
+                },
+                slots,
             };
+            let member = members[step.at].take().expect("an order names each member once");
+            let side = with_stack(|| place.member(member));
             joined = Some(match joined {
-                None => (right.filter(after), ordered || self.goal.order.is_empty()),
-                Some((left, ordered)) => {
-                    let rows = left.rows * right.rows;
-                    let batch = can_batch(&right).then(|| left_slots.clone());
-                    let join = Operator::Join { left: left.into(), right: right.into(), batch };
-                    (Node::new(join, rows).filter(after), ordered)
+                None => {
+                    ordered |= side.ordered && !first.order.is_empty();
+                    side.node.filter(side.after)
+                }
+                Some(left) => {
+                    let rows = (left.rows * step.rows).max(1.0);
+                    let batch = can_batch(&side.node, self.locks).then(|| left_slots.clone());
+                    let join = Operator::Join { left: left.into(), right: side.node.into(), batch };
+                    Node::new(join, rows).filter(side.after)
                 }
             });
-            left_slots.extend(own);
-            placed |= 1 << at;
+            (placed, rows) = (placed | 1 << step.at, rows * step.rows);
+            if placed != self.all() {
+                left_slots.extend(self.used_slots(step.at, slots));
+            }
         }
-        joined.expect("there is a member")
+        let node = joined.expect("there is a member");
+        match Expr::all(self.guards) {
+            Some(condition) => (node.wrap(|input| Operator::Guard { input, condition }), ordered),
+            None => (node, ordered),
+        }
     }
 }
 
-/// Locks are taken one outer row at a time, so that a limit leaves the other rows unlocked.
-fn can_batch(right: &Node) -> bool {
+impl Place<'_> {
+    fn member(&self, member: Vertex) -> Side {
+        match member {
+            Vertex::Source(source) if self.step.method == Method::Direct => {
+                let (node, ordered) = read(*source, &self.conditions, self.want, self.slots);
+                Side { node, ordered, after: Vec::new() }
+            }
+            Vertex::Source(source) => {
+                let outer = source.outer.clone();
+                self.hashed(|local| read(*source, local, Want::ALL, self.slots).0, outer)
+            }
+            Vertex::Outer { inner, matched } => self.outer(*inner, matched),
+            Vertex::Semi(semi) => match (self.step.method, *semi) {
+                (Method::Hashed, Semi { driver: Some(driver), .. }) => self.driver(driver),
+                (_, semi) => self.probe(semi),
+            },
+        }
+    }
+
+    /// Keeps the member's rows in a hash table. `input` reads those that pass some conditions.
+    fn hashed(&self, input: impl FnOnce(&[&Expr]) -> Node, outer: Vec<Slot>) -> Side {
+        let (graph, at) = (self.graph, self.step.at);
+        let (mut keys, mut rest) = (Vec::new(), Vec::new());
+        for &condition in &self.conditions {
+            let key = graph.key_sides(at, condition).and_then(|(build, probe)| {
+                let comparator = Comparator::new(&condition.args[0].ty, &condition.args[1].ty);
+                let (build, probe) = (build.clone(), probe.clone());
+                Some(JoinKey { build, probe, comparator: comparator.ok()? })
+            });
+            // Two instants can have one local time, and so one key.
+            let decides = |JoinKey { build, probe, .. }: &JoinKey| {
+                are_alike(&build.ty, &probe.ty) && build.ty.kind != Kind::Timestamp
+            };
+            rest.extend((!key.as_ref().is_some_and(decides)).then_some(condition));
+            keys.extend(key);
+        }
+        // A subquery is run only for the rows that a key has found.
+        let (local, others): (Vec<&Expr>, Vec<&Expr>) = rest.into_iter().partition(|it| {
+            !it.volatile && graph.reads_only(at, it) && (keys.is_empty() || !is_costly(it))
+        });
+        let (input, saved) = (input(&local), graph.used_slots(at, self.slots));
+        let rows = if keys.is_empty() { input.rows } else { self.step.rows };
+        let lookup = Lookup { id: CacheId::new(), input, keys, saved, outer };
+        let node = Node::new(Operator::Lookup(Box::new(lookup)), rows).filter(owned(&others));
+        Side { node, ordered: false, after: Vec::new() }
+    }
+
+    fn outer(&self, inner: Graph, matched: Slot) -> Side {
+        // `LEFT JOIN b … WHERE b.id IS NULL` drops every match, so the first one decides.
+        let is_anti = self.slots.switches.semijoin
+            && !self.graph.locks
+            && !self.conditions.iter().any(|it| it.volatile || it.calls_function())
+            && self.conditions.iter().any(|it| fails_for_any_row(it, &inner));
+        let want = Want { rows: is_anti.then_some(1.0), ..self.want.unordered() };
+        let input = inner.build(want, self.slots).0;
+        let input = Box::new(if is_anti { first_row(input) } else { input });
+        let (rows, slots) = (input.rows.max(1.0), self.graph.used_slots(self.step.at, self.slots));
+        let node = Node::new(Operator::Outer { input, slots, matched }, rows);
+        Side { node, ordered: false, after: owned(&self.conditions) }
+    }
+
+    /// The conditions of this place are the links of the driver, which the probe checks by itself.
+    fn probe(&self, semi: Semi) -> Side {
+        let node =
+            first_row(semi.probe.build(Want::inner(Some(1.0), self.want.opens), self.slots).0);
+        let Some((matched, unmatched)) = semi.unmatched else {
+            return Side { node, ordered: false, after: Vec::new() };
+        };
+        let node = node.wrap(|input| Operator::Outer { input, slots: vec![matched], matched });
+        Side { node, ordered: false, after: vec![unmatched] }
+    }
+
+    fn driver(&self, driver: Driver) -> Side {
+        let (_, rows) = driver.estimate(self.slots);
+        let Driver { tables, keys: outputs, outer, .. } = driver;
+        let repeated = !outer.is_empty();
+        let input = tables.build(Want { repeated, ..Want::ALL }, self.slots).0;
+        let keys = outputs.iter().map(|(slot, key)| Expr::slot(*slot, key.ty.clone())).collect();
+        let saved = outputs.iter().map(|(slot, _)| *slot).collect();
+        let input = Box::new(input.project(outputs));
+        let distinct = Node::new(Operator::Distinct { input, keys, saved }, rows);
+        self.hashed(|local| distinct.filter(owned(local)), outer)
+    }
+}
+
+fn owned(conditions: &[&Expr]) -> Vec<Expr> {
+    conditions.iter().copied().cloned().collect()
+}
+
+fn first_row(input: Node) -> Node {
+    let rows = input.rows.min(1.0);
+    Node::new(Operator::Limit { input: Box::new(input), limit: Limit::one() }, rows)
+}
+
+/// Returns whether `condition` is IS NULL of a column of `inner` that is declared NOT NULL.
+fn fails_for_any_row(condition: &Expr, inner: &Graph) -> bool {
+    let Some(("isnull", [column])) = condition.as_call() else { return false };
+    let Some((slot, at)) = column.as_slot().and_then(|it| Some((it, inner.owner(it)?))) else {
+        return false;
+    };
+    let Vertex::Source(source) = &inner.members[at] else { return false };
+    let SourceKind::Stored(table) = &source.kind else { return false };
+    let column = table.layout.table.columns.get(slot - source.slots.start);
+    column.is_some_and(|column| !column.ty.nullable && column.generated.is_none())
+}
+
+/// Returns whether the lookups for several outer rows can start together. Locks are taken one outer
+/// row at a time, so that a limit leaves the other rows unlocked.
+fn can_batch(right: &Node, locks: bool) -> bool {
     match &right.operator {
         Operator::Scan(scan) => scan.lock.is_none(),
-        Operator::Outer { input, .. } => {
-            matches!(input.operator, Operator::Scan(_)) && can_batch(input)
-        }
+        Operator::Outer { input, .. } => can_batch(input, locks),
+        Operator::Limit { input, .. }
+        | Operator::Filter { input, .. }
+        | Operator::Join { left: input, .. } => !locks && can_batch(input, locks),
         _ => false,
     }
 }
 
-/// A limit that is a parameter is assumed to be small.
-fn estimate_limit(limit: &Limit) -> f64 {
-    let number = |expr: &Expr| match expr.as_constant() {
-        Some(sql_types::Value::UInt(count)) => *count as f64,
-        _ => 20.0,
-    };
-    (number(&limit.count) + limit.offset.as_ref().map_or(0.0, number)).max(1.0)
-}
-
-fn choose_access(
-    source: &Source,
-    table: &Stored,
-    conditions: &[&Expr],
-    goal: Goal,
-    slots: &Slots,
-) -> Access {
-    let wanted = goal.limit.map(estimate_limit);
-    Request { table, own: source.slots.clone(), conditions, slots, order: goal.order, wanted }
-        .choose()
-}
-
-/// Returns the key of a hash join, if `condition` equates the source's values with others.
-fn join_key(source: &Source, condition: &Expr) -> Option<JoinKey> {
-    let Some(("=", [a, b])) = condition.as_call() else { return None };
-    let own = |slot| source.slots.contains(&slot);
-    let is_own = |side: &Expr| side.reads(own) && !side.reads(|slot| !own(slot));
-    let is_other = |side: &Expr| side.reads(|_| true) && !side.reads(own);
-    let (build, probe) = if is_own(a) { (a, b) } else { (b, a) };
-    if condition.volatile || !is_own(build) || !is_other(probe) {
-        return None;
-    }
-    let comparator = Comparator::new(&a.ty, &b.ty).ok()?;
-    Some(JoinKey { build: build.clone(), probe: probe.clone(), comparator })
-}
-
-fn plan_source(source: Source, conditions: &[&Expr], goal: Goal, slots: &Slots) -> (Node, bool) {
-    let owned = |conditions: &[&Expr]| conditions.iter().copied().cloned().collect::<Vec<_>>();
-    let mut keep = goal.repeated;
-    if let SourceKind::Stored(table) = &source.kind {
-        let access = choose_access(&source, table, conditions, goal, slots);
-        if !keep || access.is_correlated() {
+/// Reads the rows of a table that pass the conditions. Also returns whether they are in order.
+fn read(source: Source, conditions: &[&Expr], want: Want, slots: &Slots) -> (Node, bool) {
+    let own = source.slots.clone();
+    let node = match source.kind {
+        SourceKind::Stored(ref table) => {
+            let access = choose_access((&source, table), conditions, want, slots);
             let ordered = access.backward.is_some();
-            let limit = goal.limit.filter(|_| ordered).cloned();
+            let limit = want.limit.filter(|_| ordered).cloned();
             return (scan(&source, table, access, owned(conditions), limit, slots), ordered);
         }
-    }
-    if let SourceKind::Planned { stable: false, .. } = source.kind {
-        keep = false;
-    }
-    let own = source.slots.clone();
-    keep &= !topic::is_looked_up(&source.kind, &own, conditions);
-    let (local, others): (Vec<&Expr>, Vec<&Expr>) = conditions.iter().partition(|condition| {
-        !keep || !(condition.volatile || condition.reads(|slot| !own.contains(&slot)))
-    });
-    let keys: Vec<_> = others.iter().filter_map(|condition| join_key(&source, condition)).collect();
-    let input = match source.kind {
-        SourceKind::Stored(ref table) => {
-            let access = choose_access(&source, table, &local, Goal::default(), slots);
-            scan(&source, table, access, owned(&local), None, slots)
-        }
         SourceKind::Virtual(table) if matches!(table.kind, TableKind::Topic { .. }) => {
-            topic::scan((table, source.alias), &own, &local, slots).filter(owned(&local))
+            topic::scan((table, source.alias), &own, conditions, slots)
         }
         SourceKind::Virtual(table) => {
-            let equal =
-                local.iter().filter_map(|condition| fixed_column(&own, condition)).collect();
+            let equal = conditions.iter().filter_map(|it| fixed_column(&own, it)).collect();
             let read = Operator::Virtual { table, alias: source.alias, first: own.start, equal };
-            Node::new(read, VIRTUAL_ROWS).filter(owned(&local))
+            Node::new(read, VIRTUAL_ROWS)
         }
-        SourceKind::Planned { node, .. } => node.filter(owned(&local)),
-        SourceKind::Derived(_) => unreachable!("derived tables are planned first"),
+        SourceKind::Planned { node, .. } => node,
+        SourceKind::Derived(_) | SourceKind::Set(_) => unreachable!("queries are planned first"),
     };
-    if !keep {
-        return (input, false);
-    }
-    let rows = if keys.is_empty() { input.rows } else { input.rows.min(2.0) };
-    let saved = slots.used_in(own).collect();
-    let lookup = Lookup { id: CacheId::new(), input, keys, saved, outer: source.outer };
-    (Node::new(Operator::Lookup(Box::new(lookup)), rows).filter(owned(&others)), false)
+    (node.filter(owned(conditions)), false)
 }
 
 /// Returns the column and the value of a condition such as `column = 'text'`.
-fn fixed_column(own: &std::ops::Range<Slot>, condition: &Expr) -> Option<(usize, Expr)> {
+fn fixed_column(own: &Range<Slot>, condition: &Expr) -> Option<(usize, Expr)> {
     let Some(("=" | "in", [a, b])) = condition.as_call() else { return None };
     let (column, value) = if a.is_fixed() { (b, a) } else { (a, b) };
     let slot = column.as_slot().filter(|slot| own.contains(slot) && value.is_fixed())?;

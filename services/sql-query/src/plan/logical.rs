@@ -8,6 +8,7 @@ use crate::expr::{Expr, Op, Slot};
 use crate::layout::Layout;
 use crate::schema::{Statistics, Table};
 use crate::session::ResultColumn;
+use crate::syntax::tree::SetOperator;
 
 /// One SELECT. Its fields are in the order in which they apply.
 #[derive(Default)]
@@ -97,6 +98,8 @@ pub(crate) enum SourceKind {
     Virtual(Arc<Table>),
     /// A query whose items go to the source's slots. It becomes `Planned` before joins are ordered.
     Derived(Box<Block>),
+    /// The same for a set operation.
+    Set(Box<SetOperation>),
     /// Operators that fill the source's slots. `stable` is false if their rows must not be kept.
     Planned {
         node: Node,
@@ -104,6 +107,30 @@ pub(crate) enum SourceKind {
     },
 }
 
+/// A chain of UNION, INTERSECT and EXCEPT, which apply from left to right.
+pub(crate) struct SetOperation {
+    pub branches: Vec<Branch>,
+    /// The columns of the result.
+    pub keys: Vec<Expr>,
+}
+
+pub(crate) struct Branch {
+    /// Its items have the types of the result.
+    pub block: Block,
+    pub is_correlated: bool,
+    /// How it is combined with the branches before it.
+    pub operator: SetOperator,
+    pub all: bool,
+}
+
+impl SetOperation {
+    /// Returns whether it has nothing but UNION ALL.
+    pub fn only_appends(&self) -> bool {
+        self.branches[1..].iter().all(|it| it.all && it.operator == SetOperator::Union)
+    }
+}
+
+#[derive(Clone)]
 pub(crate) struct Stored {
     pub layout: Arc<Layout>,
     /// The expressions of its virtual columns, by position.
@@ -128,9 +155,22 @@ impl Joined {
             match &mut source.kind {
                 SourceKind::Stored(table) => table.inherits_lock = false,
                 SourceKind::Derived(block) => block.from.shield_from_locks(),
-                SourceKind::Virtual(_) | SourceKind::Planned { .. } => {}
+                SourceKind::Virtual(_) | SourceKind::Set(_) | SourceKind::Planned { .. } => {}
             }
         }
+    }
+
+    /// Returns whether a table that has not been planned yet is read under locks.
+    pub fn locks(&self) -> bool {
+        self.members.iter().any(|member| match member {
+            Member::Outer { inner, .. } => inner.locks(),
+            Member::Source(source) => match &source.kind {
+                SourceKind::Stored(table) => table.lock.is_some(),
+                SourceKind::Derived(block) => block.from.locks(),
+                SourceKind::Set(set) => set.branches.iter().any(|it| it.block.from.locks()),
+                SourceKind::Virtual(_) | SourceKind::Planned { .. } => false,
+            },
+        })
     }
 
     pub fn absorb(&mut self, other: Joined) {
@@ -165,17 +205,6 @@ impl Member {
         match self {
             Member::Source(source) => source.slots.contains(&slot),
             Member::Outer { inner, matched } => slot == *matched || inner.owns(slot),
-        }
-    }
-
-    /// Visits the slots that the member writes.
-    pub fn visit_slots(&self, visit: &mut dyn FnMut(Slot)) {
-        match self {
-            Member::Source(source) => source.slots.clone().for_each(visit),
-            Member::Outer { inner, matched } => {
-                visit(*matched);
-                inner.members.iter().for_each(|member| member.visit_slots(visit));
-            }
         }
     }
 

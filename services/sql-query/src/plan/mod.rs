@@ -2,8 +2,10 @@
 //!
 //! Every join is a nested loop whose inner side is opened again for each outer row. The inner side
 //! is either a [`Scan`] that looks the outer row up in an index, or a [`Lookup`] in a hash table
-//! that is built once. `join` orders the tables, `access` chooses an index for each, and `block`
-//! adds grouping, windows, sorting and the limit.
+//! that is built once. `simplify` derives conditions, `derived` copies them into derived tables
+//! and unions, and `semi` turns subqueries into joins. `order` searches the `graph` of a join with
+//! the estimates of `steps`, `access` chooses an index for each table, and `join` builds the
+//! operators. `block` adds grouping, windows, sorting and the limit.
 //!
 //! An index only narrows what is read. Every condition is still checked on each row, so a range
 //! that is too wide costs time but cannot change a result.
@@ -11,10 +13,17 @@
 mod access;
 mod block;
 mod derived;
+mod graph;
 mod join;
 pub(crate) mod logical;
+mod order;
+mod plain;
 #[allow(dead_code)]
 pub(crate) mod selectivity;
+mod semi;
+mod sets;
+mod simplify;
+mod steps;
 pub(crate) mod switches;
 mod topic;
 
@@ -29,6 +38,8 @@ use crate::schema::Table;
 use crate::session::ResultColumn;
 
 pub(crate) use block::plan_block;
+pub(crate) use semi::Joinable;
+pub(crate) use sets::append;
 pub(crate) use topic::TopicScan;
 
 /// The slots of a statement, and which of them an expression reads.

@@ -70,9 +70,9 @@ switches! {
     use_invisible_indexes: false,
     /// Whether an index may be searched without a condition on its first column.
     skip_scan: true,
-    /// Whether a join may use a hash table.
+    /// Whether a join may use a hash table although an index could serve it.
     hash_join: true,
-    /// Whether a correlated subquery may be computed once for all outer rows.
+    /// Whether a correlated subquery is run only once for equal outer values.
     subquery_to_derived: true,
     /// Whether an index may be chosen for its order, so that LIMIT ends the scan early.
     prefer_ordering_index: true,

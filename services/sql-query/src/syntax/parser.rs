@@ -3,8 +3,10 @@
 //! The parser takes tokens from the lexer as it needs them. It looks a few tokens ahead and never
 //! goes back, so its time is linear and it keeps nothing but the tree.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use resources::compute;
@@ -56,6 +58,8 @@ pub(super) struct Counts {
     pub outer_selects: usize,
     pub joins: usize,
     pub set_operators: usize,
+    /// The references to the common table expressions so far, by name.
+    pub references: BTreeMap<String, Arc<AtomicUsize>>,
     tokens: usize,
 }
 

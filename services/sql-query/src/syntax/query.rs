@@ -1,5 +1,7 @@
 //! Queries: WITH, set operations, SELECT, and the clauses that follow them.
 
+use std::sync::atomic::Ordering;
+
 use sql_types::{Error, Result};
 
 use super::calls::window;
@@ -9,7 +11,7 @@ use super::statement::IntoTarget;
 use super::tables::{alias_with_columns, joins};
 use super::token::{Token, USER_VARIABLE, Word, is_word};
 use super::tree::{
-    Cte, Expr, ItemName, Limit, LockClause, Operand, OrderKey, Query, QueryBody, Select,
+    Cte, Expr, Ident, ItemName, Limit, LockClause, Operand, OrderKey, Query, QueryBody, Select,
     SelectItem, SetOperator, Waiting, With,
 };
 use super::{hints, too_deep};
@@ -63,10 +65,21 @@ pub(super) fn with(parser: &mut Parser) -> Result<Option<With>> {
         let tables = parser.list(|parser| {
             let alias = alias_with_columns(parser.word()?, parser)?;
             parser.expect("AS")?;
-            Ok(Cte { alias, query: subquery(parser)? })
+            let references =
+                parser.counts.references.entry(alias.name.clone()).or_default().clone();
+            Ok(Cte { alias, query: subquery(parser)?, references })
         })?;
         Ok(With { recursive, tables })
     })
+}
+
+/// Notes the name of a table, which may be that of a common table expression.
+pub(super) fn count_reference(parser: &Parser, path: &[Ident]) {
+    if let [name] = path
+        && let Some(count) = parser.counts.references.get(&name.value)
+    {
+        count.fetch_add(1, Ordering::Relaxed);
+    }
 }
 
 /// Parses ORDER BY, if that comes next.
@@ -148,7 +161,9 @@ fn operand(parser: &mut Parser, operator: SetOperator) -> Result<Operand> {
 fn primary(parser: &mut Parser) -> Result<QueryBody> {
     match parser.take_any(&["SELECT", "TABLE", "VALUES"]) {
         Some("SELECT") => select(parser).map(QueryBody::Select),
-        Some("TABLE") => parser.words().map(QueryBody::Table),
+        Some("TABLE") => {
+            parser.words().inspect(|path| count_reference(parser, path)).map(QueryBody::Table)
+        }
         Some(_) if parser.sees("ROW") => rows(parser).map(QueryBody::Values),
         Some(_) => Err(parser.error()),
         None => {

@@ -56,6 +56,7 @@ pub(super) fn joins(parser: &mut Parser) -> Result<Joins> {
 
 /// Parses what follows the name of a table.
 pub(super) fn named_table(parser: &mut Parser, path: Path) -> Result<NamedTable> {
+    super::query::count_reference(parser, &path);
     let (partitions, alias, mut hints) = (partitions(parser)?, alias(parser)?, Vec::new());
     let kinds = [("USE", HintKind::Use), ("IGNORE", HintKind::Ignore), ("FORCE", HintKind::Force)];
     while let Some(kind) = parser.choose(&kinds) {

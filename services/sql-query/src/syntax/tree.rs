@@ -4,6 +4,8 @@
 //! knows, so `a NOT LIKE b` is `not(like(a, b))`. Parentheses around an expression leave no trace.
 
 use std::borrow::Cow;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 
 pub(crate) use super::token::Span;
 
@@ -189,6 +191,8 @@ pub(crate) struct With {
 pub(crate) struct Cte {
     pub alias: Alias,
     pub query: Box<Query>,
+    /// How many tables in the rest of the statement have its name.
+    pub references: Arc<AtomicUsize>,
 }
 
 /// The name of a derived table or a common table expression, and those of its columns if any.

@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 use futures_util::future::BoxFuture;
 use sql_store::{Isolation, Store, Transaction};
 use sql_types::{Context, Error, Result, SqlMode, Type, Value};
-use underpin_sql_query::schema::{Table, TableName};
+use underpin_sql_query::schema::{Statistics, Table, TableName};
+use underpin_sql_query::statistics::Effort;
 use underpin_sql_query::{
     Environment, Outcome, Privilege, Relation, ResultColumn, Session, Settings, VariableScope,
 };
@@ -28,6 +29,7 @@ pub struct State {
     pub denied: Vec<(Privilege, &'static str)>,
     pub cancelled: bool,
     pub changes: Vec<String>,
+    pub statistics: HashMap<String, Arc<Statistics>>,
     variables: HashMap<String, (Value, Type)>,
 }
 
@@ -130,6 +132,22 @@ impl Connection {
         Ok(Answer { columns: plan.columns().map(<[_]>::to_vec), rows, outcome })
     }
 
+    /// Collects the statistics of every table.
+    pub async fn analyze(&mut self) {
+        let relations = Vec::from_iter(self.state.catalog.lock().unwrap().values().cloned());
+        for relation in relations {
+            let Relation::Table(table) = relation else { continue };
+            let (context, transaction) =
+                (&mut Context::default(), &self.store.begin(self.isolation));
+            let name = table.name.name.clone();
+            let writer =
+                underpin_sql_query::TableWriter::new(table, &mut self.state, context).unwrap();
+            let environment = Environment { session: &mut self.state, transaction, context };
+            let analysis = writer.analyze(environment, Effort::Requested, &[]).await.unwrap();
+            self.state.statistics.insert(name, Arc::new(analysis.statistics));
+        }
+    }
+
     /// Checks that every index agrees with its table.
     pub async fn verify(&mut self) {
         let relations: Vec<Relation> =
@@ -158,6 +176,10 @@ impl Session for State {
 
     fn relation(&mut self, name: &TableName) -> Result<Option<Relation>> {
         Ok(self.catalog.lock().unwrap().get(&name.name).cloned())
+    }
+
+    fn statistics(&mut self, table: &Table) -> Option<Arc<Statistics>> {
+        self.statistics.get(&table.name.name).cloned()
     }
 
     fn children(&mut self, parent: &TableName) -> Vec<Arc<Table>> {

@@ -2,6 +2,7 @@
 
 mod connection;
 mod definition;
+mod joins;
 mod limits;
 mod plans;
 mod scripts;

@@ -3,6 +3,8 @@
 //! A line that begins with `> ` is a statement, and indented lines continue it. Its answer follows.
 //! Rows are sorted unless the statement has an ORDER BY.
 
+use underpin_sql_query::Switches;
+
 use crate::connection::Connection;
 
 async fn answer(connection: &mut Connection, sql: &str) -> Vec<String> {
@@ -25,7 +27,12 @@ async fn answer(connection: &mut Connection, sql: &str) -> Vec<String> {
     [format!("[{}]", names.join("|"))].into_iter().chain(rows).collect()
 }
 
-/// Runs a script with its secondary indexes, and again without them.
+/// The flags of `optimizer_switch` with which a script is run again.
+const REWRITES_OFF: &str = "semijoin=off,subquery_to_derived=off,derived_condition_pushdown=off,\
+    simplify_conditions=off,join_reordering=off,hash_join=off";
+
+/// Runs a script with its secondary indexes, without them, without the planner's rewrites, and with
+/// statistics.
 async fn check(script: &str) {
     let mut cases: Vec<(String, Vec<&str>)> = Vec::new();
     for line in script.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
@@ -35,16 +42,25 @@ async fn check(script: &str) {
             (None, case) => case.unwrap().1.push(line),
         }
     }
-    for hides_indexes in [false, true] {
+    let runs =
+        [(false, "", false), (true, "", false), (false, REWRITES_OFF, false), (false, "", true)];
+    for (hides_indexes, flags, analyzes) in runs {
         let (mut connection, mut differences) = (Connection::new(), String::new());
         connection.hides_indexes = hides_indexes;
+        connection.state.settings.optimizer = Switches::stored(flags);
         for (sql, expected) in &cases {
             let seen = answer(&mut connection, sql).await;
+            if analyzes && sql.starts_with("INSERT") {
+                connection.analyze().await;
+            }
             if seen != *expected {
                 differences += &format!("\n> {sql}\n  MySQL: {expected:?}\n  seen:  {seen:?}");
             }
         }
-        assert!(differences.is_empty(), "with indexes hidden: {hides_indexes}{differences}");
+        assert!(
+            differences.is_empty(),
+            "hidden: {hides_indexes}, analyzed: {analyzes}, {flags}{differences}"
+        );
         connection.verify().await;
     }
 }
@@ -77,4 +93,4 @@ macro_rules! scripts {
     )*};
 }
 
-scripts!(syntax grammar joins indexes grouping subqueries sets windows inserts changes foreign_keys);
+scripts!(syntax grammar joins indexes grouping subqueries sets windows inserts changes foreign_keys rewrites);

@@ -1,0 +1,260 @@
+//! Turns IN, EXISTS and their negations into members of the enclosing join.
+//!
+//! A semi-join keeps an outer row if the subquery's tables have a match, and an anti-join if they
+//! have none. Either can be *probed* for each outer row, which stops at the first match. If only
+//! equalities connect a semi-join with the outer tables, it can also be their *driver*: its
+//! distinct keys are computed once, and are then joined like a table, in any position.
+//!
+//! The binder has planned each subquery already, and that plan stays in use wherever nothing here
+//! applies. Statements that lock rows or have effects are left as they are.
+
+use std::sync::Arc;
+
+use sql_types::{Kind, Type, Value};
+
+use super::graph::Graph;
+use super::logical::{Block, Joined, Member, Source, SourceKind};
+use super::order::Want;
+use super::plain::{are_alike, call};
+use super::simplify::{simplify, tests_outside};
+use super::{Limit, Rows, Slots};
+use crate::expr::{CacheId, Comparison, Expr, Op, Slot, Subquery, slots_of};
+use crate::schema::TableKind;
+
+/// Each level is planned again for the levels above it, so these bound the time of planning.
+const DEPTH_MAX: usize = 2;
+const SUBQUERIES_MAX: usize = 16;
+
+/// The tables, conditions and columns of a subquery that only joins and filters.
+pub(crate) struct Joinable {
+    from: Joined,
+    items: Vec<Expr>,
+}
+
+impl Joinable {
+    /// `is_exists` says that only the existence of a row matters.
+    pub fn of(block: &Block, is_exists: bool) -> Option<Joinable> {
+        let keeps_a_row = |limit: &Limit| {
+            let count = limit.count.as_constant();
+            is_exists && limit.offset.is_none() && matches!(count, Some(Value::UInt(1..)))
+        };
+        let only_joins = block.grouping.is_none()
+            && block.having.is_none()
+            && block.windows.is_empty()
+            && block.early.is_empty()
+            && block.limit.as_ref().is_none_or(keeps_a_row)
+            && !block.from.members.is_empty();
+        let items = block.items.iter().filter(|_| !is_exists).map(|item| item.expr.clone());
+        Some(Joinable { from: only_joins.then(|| copy(&block.from))??, items: items.collect() })
+    }
+}
+
+pub(super) struct Semi {
+    /// The subquery's tables, with the conditions that connect them with the outer row.
+    pub probe: Graph,
+    /// The slots of other tables that it reads.
+    pub reads: Vec<Slot>,
+    /// For an anti-join: the slot that a match sets, and the condition that it is not set.
+    pub unmatched: Option<(Slot, Expr)>,
+    pub driver: Option<Driver>,
+}
+
+pub(super) struct Driver {
+    /// The subquery's tables, without the conditions that connect them with the outer row.
+    pub tables: Graph,
+    /// The keys get slots of their own, since a view may evaluate the same subquery elsewhere.
+    pub keys: Vec<(Slot, Expr)>,
+    /// The equalities between those slots and the outer tables.
+    pub links: Vec<Expr>,
+    /// The slots of enclosing queries that it reads.
+    pub outer: Vec<Slot>,
+}
+
+/// Takes those conditions out of `joined` that become semi-joins or anti-joins. `depth` counts the
+/// subqueries around it that have become such joins.
+pub(super) fn extract(joined: &mut Joined, depth: usize, slots: &mut Slots) -> Vec<Semi> {
+    let found = joined.conditions.iter().enumerate().filter(|(_, it)| parts(it).is_some());
+    let room = SUBQUERIES_MAX.min(64 - joined.members.len());
+    let found: Vec<usize> = found.map(|(at, _)| at).take(room).collect();
+    if found.is_empty()
+        || !slots.switches.semijoin
+        || depth >= DEPTH_MAX
+        || joined.straight
+        || joined.locks()
+        || joined.conditions.iter().any(needs_its_place)
+    {
+        return Vec::new();
+    }
+    let mut semis = Vec::new();
+    for at in found.into_iter().rev() {
+        let mut rewrite = Rewrite { outer: joined, depth: depth + 1, slots };
+        if let Some((semi, conditions)) = rewrite.condition(&joined.conditions[at]) {
+            joined.conditions.splice(at..=at, conditions);
+            semis.extend(semi);
+        }
+    }
+    semis.reverse();
+    semis
+}
+
+/// Returns whether it matters for which rows, or in which order, a condition is evaluated.
+fn needs_its_place(condition: &Expr) -> bool {
+    condition.volatile
+        || matches!(condition.op, Op::Stored(_) | Op::Match(_))
+        || (condition.waits && condition.args.iter().any(needs_its_place))
+}
+
+/// Returns the IN or EXISTS of a condition, its subquery, and whether it is negated.
+fn parts(condition: &Expr) -> Option<(&Expr, &Subquery, &Joinable, bool)> {
+    let (test, is_negated) = match condition.as_call() {
+        Some(("not", [test])) => (test, true),
+        _ => (condition, false),
+    };
+    let (Op::Exists(subquery) | Op::Any(subquery, Comparison::Equal, _)) = &test.op else {
+        return None;
+    };
+    Some((test, subquery, subquery.joinable.as_ref()?, is_negated))
+}
+
+struct Rewrite<'a> {
+    outer: &'a Joined,
+    depth: usize,
+    slots: &'a mut Slots,
+}
+
+impl Rewrite<'_> {
+    /// Returns a join and further conditions that together hold exactly when `condition` does.
+    fn condition(&mut self, condition: &Expr) -> Option<(Option<Semi>, Vec<Expr>)> {
+        let (test, subquery, joinable, is_anti) = parts(condition)?;
+        let is_connected = test.reads(|slot| self.outer.owns(slot));
+        if !is_connected && (is_anti || test.args.is_empty()) {
+            return None;
+        }
+        let mut inner = copy(&joinable.from)?;
+        for (value, item) in test.args.iter().zip(&joinable.items) {
+            // A column of an enclosing query may be NULL in a row of totals, whatever its type.
+            let is_unsure = |side: &Expr, of: &Joined| is_anti && side.reads(|it| !of.owns(it));
+            let is_unsure = is_unsure(value, self.outer) || is_unsure(item, &inner);
+            if value.waits || item.waits || is_unsure || !are_alike(&value.ty, &item.ty) {
+                return None;
+            }
+            inner.conditions.push(call("=", vec![item.clone(), value.clone()])?);
+        }
+        let reads = slots_of([test]);
+        if !is_connected {
+            return Some((None, vec![self.exists(inner, reads)]));
+        }
+        let (mut conditions, mut unmatched) = (Vec::new(), None);
+        if is_anti {
+            conditions = self.without_nulls(&test.args, joinable, &subquery.outer)?;
+            let slot = self.slots.allocate_used();
+            unmatched = Some((slot, call("isnull", vec![Expr::slot(slot, Type::bigint())])?));
+        }
+        let known = tests_outside(&inner, self.outer.conditions.iter());
+        simplify(&mut inner, &known, self.slots);
+        let driver = if is_anti { None } else { self.driver(&inner) };
+        let probe = Graph::new(inner, self.depth, self.slots);
+        Some((Some(Semi { probe, reads, unmatched, driver }), conditions))
+    }
+
+    /// Returns what NOT IN requires besides the lack of an equal row: that the subquery has no
+    /// NULL, and that it is empty if the value is NULL.
+    fn without_nulls(
+        &mut self,
+        values: &[Expr],
+        joinable: &Joinable,
+        outer: &[Slot],
+    ) -> Option<Vec<Expr>> {
+        let Joinable { from, items } = joinable;
+        if !values.iter().chain(items).any(|it| it.ty.nullable) {
+            return Some(Vec::new());
+        }
+        let ([value], [item]) = (values, &items[..]) else { return None };
+        let mut conditions = Vec::new();
+        if item.ty.nullable {
+            // Without an index, one pass that collects the values is cheaper than two.
+            let mut nulls = leads_index(from, item.as_slot()?).then(|| copy(from))??;
+            nulls.conditions.push(call("isnull", vec![item.clone()])?);
+            conditions.push(call("not", vec![self.exists(nulls, outer.to_vec())])?);
+        }
+        if value.ty.nullable {
+            let is_empty = call("not", vec![self.exists(copy(from)?, outer.to_vec())])?;
+            let is_present = Expr::logical(Op::Present, vec![value.clone()]);
+            conditions.push(Expr::logical(Op::Or, vec![is_present, is_empty]));
+        }
+        Some(conditions)
+    }
+
+    fn exists(&mut self, mut inner: Joined, outer: Vec<Slot>) -> Expr {
+        simplify(&mut inner, &[], self.slots);
+        let limit = Limit::one();
+        let want = Want::new(&[], Some(&limit), !outer.is_empty());
+        let node = Graph::new(inner, self.depth, self.slots).build(want, self.slots).0;
+        let rows = Rows { node, outputs: Vec::new(), columns: Vec::new() };
+        let (id, volatile, joinable, is_remembered) = (CacheId::new(), false, None, false);
+        let subquery = Subquery { id, rows, outer, volatile, joinable, is_remembered };
+        Expr::new(Op::Exists(Arc::new(subquery)), Vec::new(), Type::boolean().not_null())
+    }
+
+    /// The two sides of each key are alike, so an outer row equals at most one distinct row.
+    fn driver(&mut self, inner: &Joined) -> Option<Driver> {
+        let (outer, mut alone) = (self.outer, copy(inner)?);
+        let (connecting, own): (Vec<Expr>, _) = std::mem::take(&mut alone.conditions)
+            .into_iter()
+            .partition(|condition| condition.reads(|slot| outer.owns(slot)));
+        alone.conditions = own;
+        let mut inputs = slots_of(&alone.conditions);
+        alone.members.iter().for_each(|it| it.visit_inputs(&mut |slot| inputs.push(slot)));
+        inputs.retain(|&slot| !inner.owns(slot));
+        if connecting.is_empty() || inputs.iter().any(|&slot| outer.owns(slot)) {
+            return None;
+        }
+        let (mut keys, mut links) = (Vec::new(), Vec::new());
+        for condition in &connecting {
+            let Some(("=", [a, b])) = condition.as_call() else { return None };
+            let is_inner = |side: &Expr| side.reads(|slot| inner.owns(slot));
+            let (key, value) = if is_inner(a) { (a, b) } else { (b, a) };
+            let is_key = is_inner(key) && !key.reads(|slot| !inner.owns(slot)) && !is_inner(value);
+            // A computed decimal may have more digits than its type shows.
+            let is_exact = key.as_slot().is_some() || key.ty.kind != Kind::Decimal;
+            if condition.waits || !is_key || !is_exact || !are_alike(&a.ty, &b.ty) {
+                return None;
+            }
+            let slot = self.slots.allocate_used();
+            links.push(call("=", vec![Expr::slot(slot, key.ty.clone()), value.clone()])?);
+            keys.push((slot, key.clone()));
+        }
+        let tables = Graph::new(alone, self.depth, self.slots);
+        Some(Driver { tables, keys, links, outer: inputs })
+    }
+}
+
+fn leads_index(from: &Joined, slot: Slot) -> bool {
+    from.sources().into_iter().any(|source| {
+        let SourceKind::Stored(table) = &source.kind else { return false };
+        let usable = table.layout.indexes.iter().zip(&table.usable).filter(|(_, usable)| **usable);
+        let mut leading = usable.filter_map(|(index, _)| index.parts.first());
+        leading.any(|part| source.slots.start + part.column == slot)
+    })
+}
+
+/// Copies a join of ordinary tables that takes no locks.
+fn copy(joined: &Joined) -> Option<Joined> {
+    let member = |member: &Member| match member {
+        Member::Outer { inner, matched } => {
+            Some(Member::Outer { inner: copy(inner)?, matched: *matched })
+        }
+        Member::Source(source) => {
+            let Source { alias, slots, outer, keys, kind } = &**source;
+            let SourceKind::Stored(table) = kind else { return None };
+            if table.lock.is_some() || table.layout.table.kind != TableKind::Stored {
+                return None;
+            }
+            let (alias, slots, outer) = (alias.clone(), slots.clone(), outer.clone());
+            let (keys, kind) = (keys.clone(), SourceKind::Stored(table.clone()));
+            Some(Member::Source(Box::new(Source { alias, slots, outer, keys, kind })))
+        }
+    };
+    let members = joined.members.iter().map(member).collect::<Option<_>>()?;
+    Some(Joined { members, conditions: joined.conditions.clone(), straight: joined.straight })
+}
