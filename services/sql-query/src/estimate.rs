@@ -1,20 +1,28 @@
 //! Counts rows for EXPLAIN, where tools act on its estimate.
 //!
-//! The planner takes a fixed share of a table for any range. MySQL looks into the index instead, and
-//! pt-table-checksum relies on that: it skips a chunk whose estimate is twice what it expects, and a
-//! table without a key that does not seem small.
+//! For a statement on one table, EXPLAIN looks into the indexes as the scan would, and shows the one
+//! that wins with the number of its entries. pt-table-checksum relies on such numbers: it skips a
+//! chunk whose estimate is twice what it expects, and a table without a key that does not seem small.
 
 use sql_types::Result;
 
+use crate::exec::rivals::survey;
 use crate::exec::{Cursor, Run};
-use crate::plan::{Node, Operator};
+use crate::plan::{Node, Operator, Probe};
 use crate::syntax::statement::Body;
 use crate::syntax::tree::{Factor, HintKind, Joins, QueryBody};
 
 /// The most rows that are counted for an aggregate over a forced index, which is a tool's chunk.
 const CHUNK_ROWS_MAX: u64 = 2_000_000;
-/// The same for a whole table.
-const TABLE_ROWS_MAX: u64 = 2_000;
+/// The same for the entries of any other scan.
+const ENTRIES_MAX: usize = 2_000;
+
+/// How the only scan of a statement would run.
+#[derive(Clone, Copy)]
+pub(crate) struct Counted<'p> {
+    pub probes: &'p [Probe],
+    pub rows: u64,
+}
 
 pub(crate) fn forces_index(body: &Body) -> bool {
     let Body::Query(query) = body else { return false };
@@ -23,12 +31,12 @@ pub(crate) fn forces_index(body: &Body) -> bool {
         if table.hints.iter().any(|it| it.kind == HintKind::Force))
 }
 
-/// The rows that the only scan of a query finds, if it is such a query and they are few enough.
-pub(crate) async fn count(
-    mut node: &Node,
+/// Looks at the only scan of a statement, if it is such a statement.
+pub(crate) async fn count<'p>(
+    mut node: &'p Node,
     forces_index: bool,
     run: &mut Run<'_>,
-) -> Result<Option<u64>> {
+) -> Result<Option<Counted<'p>>> {
     let mut aggregates = false;
     let scan = loop {
         node = match &node.operator {
@@ -38,23 +46,26 @@ pub(crate) async fn count(
                 &plan.input
             }
             Operator::Sort(sort) => &sort.input,
-            Operator::Guard { input, .. } | Operator::Project { input, .. } => &**input,
+            Operator::Guard { input, .. }
+            | Operator::Project { input, .. }
+            | Operator::Distinct { input, .. }
+            | Operator::Limit { input, .. } => &**input,
             _ => return Ok(None),
         };
     };
     let has_effects = scan.filter.as_ref().is_some_and(|it| it.volatile || it.waits);
-    let most = match () {
-        () if scan.lock.is_some() || scan.search.is_some() || has_effects => return Ok(None),
-        () if forces_index && aggregates => CHUNK_ROWS_MAX,
-        () if scan.filter.is_none() => TABLE_ROWS_MAX,
-        () => return Ok(None),
-    };
-    let (mut cursor, mut count) = (Cursor::new(node), 0);
-    while cursor.next(run).await? {
-        count += 1;
-        if count > most {
-            return Ok(Some(count.max(node.rows as u64)));
+    let is_plain = scan.lock.is_none() && scan.search.is_none() && !has_effects;
+    if forces_index && aggregates && is_plain {
+        // The limits of a chunk may be conditions that no index serves, such as those on an ENUM.
+        let (mut cursor, mut rows) = (Cursor::new(node), 0);
+        while rows <= CHUNK_ROWS_MAX && cursor.next(run).await? {
+            rows += 1;
         }
+        let least = if rows > CHUNK_ROWS_MAX { node.rows as u64 } else { 1 };
+        return Ok(Some(Counted { probes: &scan.probes, rows: rows.max(least) }));
     }
-    Ok(Some(count.max(1)))
+    Ok(survey(scan, ENTRIES_MAX, run).await?.map(|(probes, entries)| {
+        let rows = entries.unwrap_or((node.rows.ceil() as usize).max(ENTRIES_MAX + 1));
+        Counted { probes, rows: rows.max(1) as u64 }
+    }))
 }

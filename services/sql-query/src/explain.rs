@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use sql_types::{Collation, Json, Kind, Type, Value};
 
 use crate::bind::with_stack;
+use crate::estimate::Counted;
 use crate::exec::Measured;
 use crate::expr::{Expr, Op};
 use crate::layout::{PRIMARY, Part};
-use crate::plan::{Choice, Node, Operator, Scan};
+use crate::plan::{Choice, Node, Operator, Probe, Scan, key_parts};
 use crate::session::ResultColumn;
 use crate::statement::Action;
 use crate::syntax::statement::Explain;
@@ -47,7 +48,7 @@ pub(crate) fn rows(
     action: &Action,
     format: Explain,
     profile: Option<&HashMap<usize, Measured>>,
-    counted: Option<u64>,
+    counted: Option<Counted>,
 ) -> Vec<Vec<Value>> {
     let mut walk = Walk { lines: Vec::new(), queries: 1, seen: HashSet::new() };
     walk.action(action);
@@ -207,9 +208,14 @@ fn describe(node: &Node) -> (String, Vec<&Node>, Vec<&Expr>) {
     (text.to_owned(), inputs, exprs)
 }
 
+/// Returns the probes through which the rows are expected to be found.
+fn expected_probes(scan: &Scan) -> &[Probe] {
+    scan.tactics.rivals.first().filter(|_| scan.tactics.rival_leads()).unwrap_or(&scan.probes)
+}
+
 /// Returns the value of EXPLAIN's column `type`.
-fn access_type(scan: &Scan) -> &'static str {
-    let [probe, others @ ..] = &scan.probes[..] else {
+fn access_type(scan: &Scan, probes: &[Probe]) -> &'static str {
+    let [probe, others @ ..] = probes else {
         return if scan.search.is_some() { "fulltext" } else { "ALL" };
     };
     let index = &scan.layout.indexes[probe.index];
@@ -221,6 +227,8 @@ fn access_type(scan: &Scan) -> &'static str {
     let values: Option<Vec<&Expr>> = values.collect();
     let values = match values {
         _ if others.iter().any(|other| other.index != probe.index) => return "index_merge",
+        _ if scan.tactics.intersection.is_some() => return "index_merge",
+        _ if scan.tactics.loose.is_some() => return "range",
         Some(values) if others.is_empty() && probe.bounds.is_empty() => values,
         _ => return "range",
     };
@@ -234,27 +242,27 @@ fn access_type(scan: &Scan) -> &'static str {
     }
 }
 
-fn index_names(scan: &Scan) -> String {
+fn index_names<'p>(scan: &Scan, probes: impl IntoIterator<Item = &'p Probe>) -> String {
     if let Some(Op::Match(of)) = scan.search.as_ref().map(|search| &search.op) {
         return of.index.name.clone();
     }
-    let names = scan.probes.iter().map(|probe| scan.layout.indexes[probe.index].name.as_str());
+    let names = probes.into_iter().map(|probe| scan.layout.indexes[probe.index].name.as_str());
     let names: std::collections::BTreeSet<&str> = names.collect();
     names.into_iter().collect::<Vec<_>>().join(",")
 }
 
 /// Returns EXPLAIN's `key_len`, from which tools learn how many parts of each index are used.
-fn key_lengths(scan: &Scan) -> String {
+fn key_lengths(scan: &Scan, probes: &[Probe]) -> String {
     let mut lengths = BTreeMap::new();
-    for probe in &scan.probes {
+    for probe in probes {
         let index = &scan.layout.indexes[probe.index];
         let used = match probe.equal.len() + usize::from(!probe.bounds.is_empty()) {
             0 => index.parts.len(),
             count => count,
         };
-        let bytes = |part: &Part| part_bytes(&scan.layout.table.columns[part.column].ty, part);
+        let bytes = |part: Part| part_bytes(&scan.layout.table.columns[part.column].ty, &part);
         let most = lengths.entry(&index.name).or_insert(0);
-        *most = index.parts.iter().take(used).map(bytes).sum::<u64>().max(*most);
+        *most = key_parts(&scan.layout, probe.index).take(used).map(bytes).sum::<u64>().max(*most);
     }
     let lengths = Vec::from_iter(lengths.values().map(u64::to_string));
     if lengths.is_empty() { "0".into() } else { lengths.join(",") }
@@ -274,24 +282,39 @@ fn part_bytes(ty: &Type, part: &Part) -> u64 {
 }
 
 fn describe_scan(scan: &Scan) -> String {
-    let (method, alias) = (access_type(scan), &scan.alias);
+    let (method, alias) = (access_type(scan, &scan.probes), &scan.alias);
+    let (names, tactics) = (index_names(scan, &scan.probes), &scan.tactics);
     let mut text = match method {
         "ALL" => format!("Table scan on {alias}"),
-        "fulltext" => format!("Full-text index search on {alias} using {}", index_names(scan)),
-        "index" => format!("Index scan on {alias} using {}", index_names(scan)),
+        "fulltext" => format!("Full-text index search on {alias} using {names}"),
+        "index" => format!("Index scan on {alias} using {names}"),
         "const" | "eq_ref" => {
-            format!("Single-row index lookup on {alias} using {}", index_names(scan))
+            format!("Single-row index lookup on {alias} using {names}")
         }
-        "ref" => format!("Index lookup on {alias} using {}", index_names(scan)),
-        _ => format!("Index range scan on {alias} using {}", index_names(scan)),
+        "ref" => format!("Index lookup on {alias} using {names}"),
+        _ => format!("Index range scan on {alias} using {names}"),
     };
     let notes = [
         (scan.covering, ", covering"),
         (scan.backward, ", backward"),
         (scan.lock.is_some(), ", locking"),
+        (skips(&scan.probes), ", skipping its first column"),
+        (tactics.loose.is_some(), ", jumping over groups"),
+        (tactics.entry_filter.is_some(), ", checking entries"),
     ];
     text.extend(notes.into_iter().filter(|(holds, _)| *holds).map(|(_, note)| note));
+    if let Some((probes, _)) = &tactics.intersection {
+        text += &format!(", intersected with {}", index_names(scan, probes));
+    }
+    for (at, probes) in tactics.rivals.iter().enumerate() {
+        let when = if at == 0 && tactics.rival_leads() { "first" } else { "else" };
+        text += &format!(", {when} trying {}", index_names(scan, probes));
+    }
     text
+}
+
+fn skips(probes: &[Probe]) -> bool {
+    probes.iter().any(|probe| matches!(probe.equal.first(), Some(Choice::Every)))
 }
 
 fn tree_line(line: &Line, profile: Option<&HashMap<usize, Measured>>) -> String {
@@ -327,7 +350,7 @@ fn json(lines: &mut std::iter::Peekable<std::slice::Iter<Line>>) -> Json {
     Json::Object(members)
 }
 
-fn table(lines: &[Line], counted: Option<u64>) -> Vec<Vec<Value>> {
+fn table(lines: &[Line], counted: Option<Counted>) -> Vec<Vec<Value>> {
     let (mut rows, mut extra) = (Vec::new(), Vec::new());
     for Line { node, query: (id, kind), .. } in lines {
         let Some(node) = node else { continue };
@@ -346,12 +369,33 @@ fn table(lines: &[Line], counted: Option<u64>) -> Vec<Vec<Value>> {
                 continue;
             }
         };
-        let method = scan.map_or("ALL", |scan| access_type(scan));
-        let key = Value::from(scan.filter(|_| method != "ALL").map(|scan| index_names(scan)));
+        let counted = counted.filter(|_| rows.is_empty());
+        let expected = scan.map_or(&[][..], |scan| expected_probes(scan));
+        let probes = counted.map_or(expected, |counted| counted.probes);
+        let method = scan.map_or("ALL", |scan| access_type(scan, probes));
+        let key = scan.filter(|_| method != "ALL").map(|scan| {
+            let second = scan.tactics.intersection.iter().flat_map(|(probes, _)| probes);
+            index_names(scan, probes.iter().chain(second))
+        });
+        let possible = scan.filter(|scan| method != "ALL" || !scan.tactics.rivals.is_empty());
+        let possible = possible.map(|scan| {
+            let planned = scan.probes.iter().filter(|it| method != "ALL" && it.is_restricted());
+            let rivals = scan.tactics.rivals.iter().flatten();
+            let used = probes.iter().filter(|_| method != "ALL");
+            index_names(scan, used.chain(planned).chain(rivals))
+        });
         if let Some(scan) = scan {
+            let is_planned = std::ptr::eq(probes, &scan.probes[..]);
             let notes = [
-                (scan.covering, "Using index"),
-                (scan.backward, "Backward index scan"),
+                (!is_planned && scan.saves_sort && scan.lock.is_none(), "Using filesort"),
+                (skips(probes), "Using index for skip scan"),
+                (scan.tactics.loose.is_some(), "Using index for group-by"),
+                (
+                    is_planned && scan.covering && scan.tactics.loose.is_none() && !skips(probes),
+                    "Using index",
+                ),
+                (is_planned && scan.tactics.entry_filter.is_some(), "Using index condition"),
+                (is_planned && scan.backward, "Backward index scan"),
                 (scan.filter.is_some(), "Using where"),
             ];
             extra.extend(notes.into_iter().filter(|(holds, _)| *holds).map(|(_, note)| note));
@@ -360,9 +404,11 @@ fn table(lines: &[Line], counted: Option<u64>) -> Vec<Vec<Value>> {
         let notes = Value::from((!notes.is_empty()).then(|| notes.join("; ")));
         let place =
             [Value::UInt(*id), Value::from(*kind), Value::from(alias.as_str()), Value::Null];
-        let lengths = Value::from(scan.filter(|_| method != "ALL").map(|scan| key_lengths(scan)));
-        let access = [Value::from(method), key.clone(), key, lengths, Value::Null];
-        let count = counted.filter(|_| rows.is_empty()).unwrap_or(node.rows.ceil() as u64);
+        let lengths =
+            Value::from(scan.filter(|_| method != "ALL").map(|scan| key_lengths(scan, probes)));
+        let access =
+            [Value::from(method), Value::from(possible), Value::from(key), lengths, Value::Null];
+        let count = counted.map_or(node.rows.ceil() as u64, |counted| counted.rows);
         let estimate = [Value::UInt(count), Value::Double(100.0), notes];
         rows.push(place.into_iter().chain(access).chain(estimate).collect());
     }

@@ -15,6 +15,7 @@ use crate::exec::{Cursor, Run};
 use crate::expr::Expr;
 use crate::narrow::{self, Inputs, Verdict};
 use crate::plan::logical::Block;
+use crate::plan::premises::Premises;
 use crate::plan::{Limit, Lock, Rows, plan_block};
 use crate::programs::Enclosing;
 use crate::schema::{Table, TableId};
@@ -79,6 +80,7 @@ pub struct Plan {
     parameters: Vec<Type>,
     collation: sql_types::Collation,
     reusable: bool,
+    premises: Premises,
     locks_for_update: bool,
     time_limit: Option<Duration>,
 }
@@ -202,6 +204,7 @@ impl Statement {
             bindings.tables.iter_mut().for_each(|(_, written)| *written = false);
             bindings.named.values_mut().for_each(|written| *written = false);
         }
+        let premises = Premises::of(&mut bindings.slots, !parameters.is_empty(), cx);
         Ok(Plan {
             action,
             explain: self.0.explain.map(|format| (format, explain::columns(format))),
@@ -217,6 +220,7 @@ impl Statement {
             parameters: bindings.parameters,
             collation: cx.collation,
             reusable: !bindings.reads_variables,
+            premises,
             time_limit: self.0.time_limit,
         })
     }
@@ -388,7 +392,7 @@ impl Plan {
     /// catalog, the privileges, the default database, `sql_mode` and the collation are unchanged.
     pub fn accepts(&self, parameters: &[Value]) -> bool {
         let types = parameters.iter().map(|value| parameter_type(value, self.collation));
-        self.reusable && types.eq(self.parameters.iter().cloned())
+        self.reusable && types.eq(self.parameters.iter().cloned()) && self.premises.hold(parameters)
     }
 
     /// Runs the statement. After a failure, the caller rolls back to the statement's savepoint.
@@ -441,6 +445,9 @@ impl Plan {
         let counted = match (format, &self.action) {
             (Explain::Table, Action::Query(query)) => {
                 estimate::count(&query.rows.node, self.forces_index, run).await?
+            }
+            (Explain::Table, Action::Change(change)) => {
+                estimate::count(&change.node, false, run).await?
             }
             _ => None,
         };

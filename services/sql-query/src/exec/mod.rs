@@ -8,13 +8,16 @@ mod aggregate;
 mod eval;
 mod join;
 mod json_table;
+mod key_sets;
 mod lookup;
+mod loose;
 pub(crate) mod memory;
 mod outdated_offsets;
 mod pages;
 mod ranges;
 mod read_committed;
 mod remembered;
+pub(crate) mod rivals;
 mod scan;
 mod sets;
 mod simple;
@@ -155,6 +158,17 @@ impl<'a> Run<'a> {
         if let Some(programs) = self.session.programs() {
             self.has_changed_zone |= programs.pass_variables(self.cx, &mut self.settings);
         }
+    }
+
+    /// Returns a context with the statement's settings in which every warning is an error. It is
+    /// for evaluations that the result does not need, and that are given up if they fail.
+    fn trial_context(&self) -> Context {
+        let mut trial = self.cx.quiet();
+        (trial.clock, trial.strict) = (self.cx.clock, true);
+        (trial.collation, trial.lacks_collation) = (self.cx.collation, self.cx.lacks_collation);
+        trial.max_allowed_packet = self.cx.max_allowed_packet;
+        trial.div_precision_increment = self.cx.div_precision_increment;
+        trial
     }
 
     pub fn save(&self, slots: &[Slot]) -> Vec<Value> {

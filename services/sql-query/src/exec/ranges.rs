@@ -9,12 +9,13 @@ use sql_types::work::{self, spend};
 use sql_types::{Kind, Result, Type, Value, key};
 
 use super::Run;
+use super::key_sets::{beside_limit, first_values, outside};
 use super::outdated_offsets::refuse_outdated;
 use super::scan::{Found, Locking};
 use crate::errors::store_error;
 use crate::expr::Expr;
 use crate::layout::{Layout, PRIMARY, Part};
-use crate::plan::{Bound, Choice, Lock, Probe, Scan};
+use crate::plan::{Bound, Choice, Lock, Probe, Scan, key_parts};
 use crate::schema::TableKind;
 use crate::topics::MAY_USE_GROUP;
 
@@ -22,10 +23,13 @@ use crate::topics::MAY_USE_GROUP;
 const COMBINATIONS_MAX: usize = 10_000;
 /// A longer string is not made into a key, which could take many times its memory.
 const PROBE_BYTES_MAX: usize = 64 << 10;
+/// A bound is not made into several ranges for more keys than this.
+const SPLIT_KEYS_MAX: usize = 64;
 /// What a span takes beyond its two keys.
 const SPAN_BYTES: usize = 200;
 
 /// Keys of one index.
+#[derive(Clone)]
 pub(super) struct Span {
     pub index: usize,
     pub range: KeyRange,
@@ -53,13 +57,50 @@ impl SpanBytes {
 
 /// Returns disjoint spans in the order of their keys.
 pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
+    if scan.probes.iter().any(|it| it.index == PRIMARY && !it.is_restricted() && !scan.saves_sort) {
+        run.session.count_table_scan();
+    }
+    let mut spans = spans_of(&scan.layout, &scan.probes, run).await?;
+    if !scan.tactics.narrowings.is_empty() {
+        spans = Box::pin(narrowed(scan, spans, run)).await;
+    }
+    let locks = scan.lock.is_some() || run.transaction.isolation() == Isolation::Serializable;
+    if locks && scan.layout.table.kind == TableKind::Offsets {
+        Box::pin(refuse_outdated(scan, &spans, run)).await?;
+        return Box::pin(within_own_groups(scan, spans, run)).await;
+    }
+    Ok(spans)
+}
+
+/// The same for immediate probes that the result does not depend on. They raise no warning or
+/// error, and have no spans instead.
+pub(super) async fn optional_spans(
+    layout: &Layout,
+    probes: &[Probe],
+    run: &mut Run<'_>,
+) -> Option<Vec<Span>> {
+    let trial = run.trial_context();
+    let own = std::mem::replace(run.cx, trial);
+    let spans = spans_of(layout, probes, run).await;
+    *run.cx = own;
+    spans.ok()
+}
+
+/// The spans of a scan, if they can be computed without running any of the statement.
+pub(super) async fn optional_scan_spans(scan: &Scan, run: &mut Run<'_>) -> Option<Vec<Span>> {
+    let is_known = |probe: &Probe| probe.is_immediate() && !probe.is_correlated();
+    let is_stored = scan.layout.table.kind == TableKind::Stored && scan.search.is_none();
+    if !is_stored || !scan.probes.iter().all(is_known) {
+        return None;
+    }
+    let spans = optional_spans(&scan.layout, &scan.probes, run).await?;
+    Some(narrowed(scan, spans, run).await)
+}
+
+async fn spans_of(layout: &Layout, probes: &[Probe], run: &mut Run<'_>) -> Result<Vec<Span>> {
     let (mut spans, mut bytes) = (Vec::new(), SpanBytes::default());
-    for probe in &scan.probes {
-        if probe.index == PRIMARY && probe.equal.len() + probe.bounds.len() == 0 && !scan.saves_sort
-        {
-            run.session.count_table_scan();
-        }
-        add_spans(&scan.layout, probe, &mut spans, &mut bytes, run).await?;
+    for probe in probes {
+        add_spans(layout, probe, &mut spans, &mut bytes, run).await?;
     }
     spans.retain(|span| !span.range.is_empty());
     work::sort_by(&mut spans, |a, b| a.range.start.cmp(&b.range.start))?;
@@ -72,12 +113,17 @@ pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
         }
         overlaps
     });
-    let locks = scan.lock.is_some() || run.transaction.isolation() == Isolation::Serializable;
-    if locks && scan.layout.table.kind == TableKind::Offsets {
-        Box::pin(refuse_outdated(scan, &spans, run)).await?;
-        return Box::pin(within_own_groups(scan, spans, run)).await;
-    }
     Ok(spans)
+}
+
+/// Cuts spans down to the keys that each of the scan's narrowings finds too.
+async fn narrowed(scan: &Scan, mut spans: Vec<Span>, run: &mut Run<'_>) -> Vec<Span> {
+    for probes in &scan.tactics.narrowings {
+        if let Some(allowed) = optional_spans(&scan.layout, probes, run).await {
+            spans = within(&spans, allowed.into_iter().map(|span| span.range));
+        }
+    }
+    spans
 }
 
 /// Cuts the spans of the offsets down to the groups that the user may use, so that it locks neither
@@ -160,8 +206,13 @@ impl OwnGroups {
 }
 
 fn within_prefixes(spans: &[Span], prefixes: &BTreeSet<Vec<u8>>) -> Vec<Span> {
+    within(spans, prefixes.iter().map(|prefix| KeyRange::of_prefix(prefix)))
+}
+
+/// Returns the parts of the spans that lie in some disjoint ranges, which come in order.
+fn within(spans: &[Span], ranges: impl Iterator<Item = KeyRange>) -> Vec<Span> {
     let mut own = Vec::new();
-    for group in prefixes.iter().map(|prefix| KeyRange::of_prefix(prefix)) {
+    for group in ranges {
         let ends_before = |it: &Span| it.range.end.as_ref().is_some_and(|end| *end <= group.start);
         let later = spans[spans.partition_point(ends_before)..].iter();
         let cut = later.map(|span| Span { range: span.range.and(&group), ..*span });
@@ -199,8 +250,13 @@ async fn add_spans(
     // Each prefix comes with whether it has a NULL, which a unique index allows many times.
     let mut prefixes = vec![(index.prefix.to_vec(), false)];
     let mut matched = 0;
-    for (choice, &part) in probe.equal.iter().zip(&index.parts) {
-        let Some(values) = choice_values(layout, part, choice, run).await? else { break };
+    let parts: Vec<Part> = key_parts(layout, probe.index).take(probe.equal.len() + 1).collect();
+    for (choice, &part) in probe.equal.iter().zip(&parts) {
+        let values = match choice {
+            Choice::Every => Box::pin(first_values(layout, probe.index, run)).await?,
+            _ => choice_values(layout, part, choice, run).await?,
+        };
+        let Some(values) = values else { break };
         if prefixes.len().min(values.len()) > 1 && prefixes.len() * values.len() > COMBINATIONS_MAX
         {
             break;
@@ -224,21 +280,64 @@ async fn add_spans(
                     value => value,
                 }
             }
-            Bound::NotNull => Value::Null,
+            Bound::NotNull | Bound::Except(_) => Value::Null,
         };
-        bounds.push((bound, value));
+        let excepted = match bound {
+            Bound::Except(values) => {
+                let list = Choice::List(values.clone());
+                Box::pin(choice_values(layout, parts[matched], &list, run)).await?
+            }
+            _ => None,
+        };
+        bounds.push((bound, value, excepted.unwrap_or_default()));
     }
+    let may_split = prefixes.len() <= SPLIT_KEYS_MAX;
     for (prefix, has_null) in prefixes {
+        let mut sets = Vec::new();
         let mut range = KeyRange::of_prefix(&prefix);
         spend(SPAN_BYTES)?;
-        for (bound, value) in &bounds {
+        for (bound, value, excepted) in &bounds {
             spend(SPAN_BYTES + prefix.len() + value.string_bytes())?;
-            narrow(&mut range, layout, &prefix, index.parts[matched], bound, value, run);
+            let part = parts[matched];
+            narrow(&mut range, layout, &prefix, part, bound, value, run);
+            sets.extend(match bound {
+                _ if !may_split => None,
+                Bound::Except(_) => {
+                    let equal = |value| KeyRange::of_prefix(&extend(layout, &prefix, part, value));
+                    Some(outside(excepted.iter().map(equal).collect()))
+                }
+                Bound::Lower { value: source, .. } | Bound::Upper { value: source, .. }
+                    if part.prefix.is_some() =>
+                {
+                    let ty = &layout.table.columns[part.column].ty;
+                    let is_lower = matches!(bound, Bound::Lower { .. });
+                    exact_key(value, source, ty, run).and_then(|limit| {
+                        beside_limit(layout, &prefix, part, &limit.to_bytes(run.cx), is_lower)
+                    })
+                }
+                _ => None,
+            });
         }
         let point = index.unique && matched == index.parts.len() && !has_null;
-        spans.push(Span { index: probe.index, range, point });
+        let span = Span { index: probe.index, range, point };
+        match sets.is_empty() {
+            true => spans.push(span),
+            false => spans.extend(split(span, &sets, bytes)?),
+        }
     }
     Ok(())
+}
+
+/// Returns the parts of a span that lie in each of the sets of ranges.
+fn split(span: Span, sets: &[Vec<KeyRange>], bytes: &mut SpanBytes) -> Result<Vec<Span>> {
+    let mut pieces = vec![span.range];
+    for set in sets {
+        spend(10 * set.len() * pieces.len())?;
+        let cut = pieces.iter().flat_map(|piece| set.iter().map(|range| range.and(piece)));
+        pieces = cut.filter(|piece| !piece.is_empty()).collect();
+    }
+    pieces.iter().try_for_each(|piece| bytes.add(&piece.start))?;
+    Ok(pieces.into_iter().map(|range| Span { index: span.index, range, point: false }).collect())
 }
 
 /// Returns the values to look up, or `None` if one of them has no exact key.
@@ -252,6 +351,7 @@ async fn choice_values(
         Choice::List(values) => &values[..],
         Choice::NullSafe(value) => std::slice::from_ref(value),
         Choice::Subquery(subquery, _) => &subquery.rows.outputs,
+        Choice::Every => return Ok(None),
     };
     let values = match choice {
         Choice::List(values) => run.evaluate_all(values).await?,
@@ -268,6 +368,7 @@ async fn choice_values(
             }
             set.complete.concat()
         }
+        Choice::Every => return Ok(None),
     };
     if values.iter().any(|value| value.string_bytes() > PROBE_BYTES_MAX) {
         return Ok(None);
@@ -309,7 +410,7 @@ fn exact_key(value: &Value, source: &Expr, column: &Type, run: &Run<'_>) -> Opti
     (!large || key::is_usable(column, &source.ty)).then_some(exact)
 }
 
-fn extend(layout: &Layout, prefix: &[u8], part: Part, value: &Value) -> Vec<u8> {
+pub(super) fn extend(layout: &Layout, prefix: &[u8], part: Part, value: &Value) -> Vec<u8> {
     let mut key = prefix.to_vec();
     layout.encode_part(part, value, &mut key);
     key
@@ -338,6 +439,7 @@ fn narrow(
     limit(&Value::Null, true, false);
     let exact = |source| exact_key(value, source, &layout.table.columns[part.column].ty, run);
     match bound {
+        Bound::Lower { .. } | Bound::Upper { .. } if part.prefix.is_some() => {}
         Bound::Lower { inclusive, value: source } => {
             exact(source).iter().for_each(|v| limit(v, true, *inclusive))
         }
@@ -349,13 +451,18 @@ fn narrow(
             *range =
                 range.and(&KeyRange::of_prefix(&pattern_prefix(layout, prefix, part, &pattern)));
         }
-        Bound::NotNull => {}
+        Bound::NotNull | Bound::Except(_) => {}
     }
 }
 
 /// Returns bytes with which the keys of all strings that match a LIKE pattern begin: what the keys
 /// of its literal beginning have in common when different characters follow.
-fn pattern_prefix(layout: &Layout, prefix: &[u8], part: Part, pattern: &[u8]) -> Vec<u8> {
+pub(super) fn pattern_prefix(
+    layout: &Layout,
+    prefix: &[u8],
+    part: Part,
+    pattern: &[u8],
+) -> Vec<u8> {
     let length = pattern.iter().position(|byte| b"%_\\".contains(byte)).unwrap_or(pattern.len());
     let literal = pattern[..length].trim_ascii_end();
     let key =

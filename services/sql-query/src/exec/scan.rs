@@ -14,12 +14,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use sql_store::{Direction, Isolation, KeyRange, Locked, Mode, Transaction, View, Wait};
+use sql_store::{Direction, Isolation, Locked, Mode, Transaction, View, Wait};
 use sql_types::{Result, Value};
 
+use super::loose::LooseScan;
 use super::outdated_offsets::warn_of_outdated;
 use super::ranges::{Span, spans};
 use super::read_committed::RangeWalk;
+use super::rivals::{self, Intersection, Race, Rest, row_span};
 use super::{Advance, Next, Run};
 use crate::errors::store_error;
 use crate::expr::Op;
@@ -56,6 +58,11 @@ pub(super) struct ScanCursor<'p> {
     wanted: Option<usize>,
     /// How many keys the last request with a limit took. Requests grow while rows fail to match.
     step: usize,
+    race: Option<Box<Race>>,
+    intersection: Option<Intersection>,
+    loose: Option<Box<LooseScan<'p>>>,
+    /// How many more entries lie within the offset, and so need no row.
+    unfetched: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -91,6 +98,10 @@ impl<'p> ScanCursor<'p> {
             verifies: false,
             wanted: None,
             step: 0,
+            race: None,
+            intersection: None,
+            loose: None,
+            unfetched: 0,
         }
     }
 
@@ -98,20 +109,29 @@ impl<'p> ScanCursor<'p> {
     pub async fn start(&mut self, run: &mut Run<'_>) -> Result<()> {
         let (scan, isolation) = (self.scan, run.transaction.isolation());
         self.started = true;
-        self.spans = spans(scan, run).await?.into();
-        if scan.backward {
-            self.spans.make_contiguous().reverse();
-        }
+        let mut spans = spans(scan, run).await?;
         self.wanted = run.rows_for(scan.limit.as_ref())?;
+        // What a statement that writes while it reads sees of its own changes depends on the index.
+        let has_rivals = !scan.tactics.rivals.is_empty() && run.interleaved.is_none();
+        if has_rivals && scan.lock.is_none() {
+            self.race = Some(Box::default());
+        } else if has_rivals
+            && let Some(winner) = Box::pin(rivals::settle(scan, &spans, self.wanted, run)).await?
+        {
+            spans = winner.spans;
+        }
+        let has_several = spans.first().zip(spans.last()).is_some_and(|(a, b)| a.index != b.index);
+        if scan.backward {
+            spans.reverse();
+        }
+        self.spans = spans.into();
         self.locking = scan.lock.and_then(|lock| Locking::new(lock, run));
         if let Some(condition) = &scan.search
             && let Op::Match(of) = &condition.op
         {
             let text = run.evaluate(&condition.args[0]).await?;
             let search = run.search(of, &text, Some(self.view())).await?;
-            let point =
-                |start| Span { index: PRIMARY, range: KeyRange { start, end: None }, point: true };
-            self.spans = search.candidates()?.into_iter().map(point).collect();
+            self.spans = search.candidates()?.into_iter().map(row_span).collect();
             self.search = Some(search);
         }
         self.verifies = self.locking.is_none()
@@ -123,8 +143,19 @@ impl<'p> ScanCursor<'p> {
         let rows_move = self.locking.is_some_and(|locking| !locking.gaps);
         let walks = self.locking.filter(|locking| rows_move && locking.wait != Wait::Skip);
         self.walk = walks.map(|locking| RangeWalk::new(scan, locking, self.wanted));
-        if rows_move || scan.probes.iter().any(|probe| probe.index != scan.probes[0].index) {
+        let merges = scan.probes.iter().any(|probe| probe.index != scan.probes[0].index);
+        if rows_move || merges || has_several {
             self.seen = Some(HashSet::new());
+        }
+        if scan.tactics.intersection.is_some() {
+            self.intersection = Box::pin(rivals::intersection(scan, run)).await?;
+        }
+        // These rely on the values in index entries.
+        if self.locking.is_none() && !self.verifies {
+            self.loose = scan.tactics.loose.map(|loose| Box::new(LooseScan::new(scan, loose)));
+            if let Some(limit) = scan.limit.as_ref().filter(|_| scan.tactics.skips_offset) {
+                self.unfetched = usize::try_from(run.limit(limit)?.1).unwrap_or(usize::MAX);
+            }
         }
         Ok(())
     }
@@ -132,7 +163,8 @@ impl<'p> ScanCursor<'p> {
     /// Reads the first rows of a scan without locks.
     pub async fn prefetch(&mut self, transaction: &Transaction) -> Result<()> {
         self.step = SHORT_PAGE_ROWS;
-        self.fetch(transaction).await
+        let rows = self.read(transaction).await?;
+        self.complete(rows, transaction).await
     }
 
     fn view(&self) -> View {
@@ -151,14 +183,73 @@ impl<'p> ScanCursor<'p> {
     }
 
     /// Reads some more rows into `ready` or `candidates`.
-    async fn fetch(&mut self, transaction: &Transaction) -> Result<()> {
+    async fn fetch(&mut self, run: &mut Run<'_>) -> Result<()> {
+        let scan = self.scan;
+        if let Some(race) =
+            self.race.as_mut().filter(|_| self.step == 0 && scan.tactics.rival_leads())
+            && let Some(rest) = Box::pin(race.lead(scan, run)).await?
+        {
+            self.go_on_with(rest);
+            return Ok(());
+        }
+        let (mut rows, were_points) = self.read(run.transaction).await?;
+        let is_last = self.spans.is_empty() && self.opened.is_empty();
+        if let Some(race) = self.race.as_mut().filter(|_| !is_last)
+            && let Some(rest) = Box::pin(race.follow(&rows, scan, run)).await?
+        {
+            self.go_on_with(rest);
+            return Ok(());
+        }
+        if rows.first().is_some_and(|row| !row.whole) && scan.lock.is_none() {
+            self.screen(&mut rows, run)?;
+        }
+        self.complete((rows, were_points), run.transaction).await
+    }
+
+    /// Leaves the planned index for the rows that a rival has found.
+    fn go_on_with(&mut self, rest: Rest) {
+        self.opened.clear();
+        self.spans.clear();
+        self.step = 1;
+        match rest {
+            Rest::Rows(rows) => self.ready.extend(rows),
+            Rest::Keys(keys) => self.spans.extend(keys.into_iter().map(row_span)),
+        }
+    }
+
+    /// Drops the entries whose rows cannot match, and passes on those whose rows nobody looks at.
+    fn screen(&mut self, entries: &mut Vec<Found>, run: &mut Run<'_>) -> Result<()> {
+        let (scan, count) = (self.scan, entries.len());
+        if let Some(intersection) = &self.intersection {
+            entries.retain(|entry| intersection.keys.contains(&entry.key));
+        }
+        if let Some(filter) = scan.tactics.entry_filter.as_ref().filter(|_| !self.verifies) {
+            // An entry that causes a warning is kept, so that the check of its row reports it.
+            let trial = run.trial_context();
+            let own = std::mem::replace(run.cx, trial);
+            entries.retain(|entry| {
+                let value = entry.load(scan, run).and_then(|()| run.compute(filter));
+                let truth = value.and_then(|value| value.truth(run.cx));
+                truth.is_err() || matches!(truth, Ok(Some(true)))
+            });
+            *run.cx = own;
+        }
+        run.rows_examined += (count - entries.len()) as u64;
+        let skipped = self.unfetched.min(entries.len());
+        self.unfetched -= skipped;
+        self.ready.extend(entries.drain(..skipped));
+        sql_types::work::spend(super::ROW_WORK * count)
+    }
+
+    /// Reads the next rows or entries. Also returns whether they were looked up by their keys.
+    async fn read(&mut self, transaction: &Transaction) -> Result<(Vec<Found>, bool)> {
         let points = self.opened.is_empty() && self.spans.front().is_some_and(|span| span.point);
         let read = if points {
             self.read_points(transaction).await?
         } else {
             self.read_page(transaction).await?
         };
-        let Some((index, entries)) = read else { return Ok(()) };
+        let Some((index, entries)) = read else { return Ok((Vec::new(), points)) };
         let rows = entries.into_iter().map(|(key, data)| Found::new(self.scan, index, key, data));
         let mut rows = rows.collect::<Result<Vec<Found>>>()?;
         if self.shows_replaced(index) {
@@ -171,6 +262,17 @@ impl<'p> ScanCursor<'p> {
             }
             rows.dedup_by(|one, other| (&one.entry, &one.key) == (&other.entry, &other.key));
         }
+        Ok((rows, points))
+    }
+
+    /// Fetches the rows of entries where they are needed, and queues them.
+    async fn complete(
+        &mut self,
+        (mut rows, points): (Vec<Found>, bool),
+        transaction: &Transaction,
+    ) -> Result<()> {
+        let Some(first) = rows.first() else { return Ok(()) };
+        let index = first.entry.as_ref().map_or(PRIMARY, |(index, _)| *index);
         let entries_locked = self.locking.is_some_and(|locking| points || locking.gaps);
         if index != PRIMARY && !entries_locked && (!self.scan.covering || self.verifies) {
             let keys: Vec<Bytes> = rows.iter().map(|row| row.key.clone()).collect();
@@ -386,6 +488,9 @@ impl Advance for ScanCursor<'_> {
             if !self.started {
                 Box::pin(self.start(run)).await?;
             }
+            if let Some(loose) = &mut self.loose {
+                return Box::pin(loose.next(&mut self.spans, run)).await;
+            }
             let interleaved = run.interleaved.filter(|it| it.first == self.scan.first);
             let may_be_stale =
                 self.locking.is_some() && run.interleaved.is_some_and(|it| it.cascades_to_join);
@@ -409,7 +514,8 @@ impl Advance for ScanCursor<'_> {
                     let rows = Box::pin(walk.step(&mut self.spans, wanted, run)).await?;
                     self.ready.extend(rows);
                 } else {
-                    Box::pin(self.fetch(run.transaction)).await?;
+                    Box::pin(self.fetch(run)).await?;
+                    run.pause().await?;
                 }
             }
         })

@@ -1,28 +1,35 @@
 //! Chooses the index through which a stored table is read.
+//!
+//! Each way to read the table is a [`Route`] with an estimated cost. The cheapest is planned.
+//! Estimates can be far off, so the next best go along as rivals, which the executor tries when the
+//! planned route turns out to be long. `tactics` chooses those.
 
 use std::ops::Range;
 
-use sql_types::work::{report, spend};
-use sql_types::{Context, Kind, Type, key};
+use sql_types::Context;
 
+pub(super) use super::cost::SORT_COST;
+use super::cost::{FETCH_COST, POINT_COST, RANGE_COST, REQUEST_COST};
 use super::logical::Stored;
+use super::restrictions::{FEW_BRANCHES, Matcher, Restriction, Restrictions};
+use super::selectivity::Estimator;
+use super::tactics::{self, Tactics};
 use super::{Bound, Choice, Probe, Slots, SortKey};
 use crate::expr::{Comparison, Expr, Op, Slot};
 use crate::layout::{PRIMARY, Part};
 
-/// The size that is assumed of a table without statistics.
-const ROWS_DEFAULT: f64 = 10_000.0;
-/// Costs are in rows of a sequential scan. A request to the store costs as much as this many.
-const REQUEST_COST: f64 = 2.0;
-/// The cost of finding a row by its index entry.
-const FETCH_COST: f64 = 2.0;
-/// The cost of sorting one row.
-pub(super) const SORT_COST: f64 = 1.0;
+/// A table that was smaller when it was analyzed may have grown since.
+const SCANNED_ROWS_MIN: f64 = 100.0;
+/// A smaller table is not scanned where an index could be searched.
+const TRUSTED_ROWS_MIN: f64 = 1_000.0;
 /// The number of rows that a full-text search is assumed to find.
 const SEARCHED_ROWS: f64 = 10.0;
-const CONDITION_WORK: usize = 100;
 /// The operands of an OR get probes of their own only if those have no more values than this.
 const UNION_VALUES_MAX: usize = 1 << 22;
+/// The entries of more probes than this are estimated from a sample of them.
+const ESTIMATED_PROBES_MAX: usize = 32;
+/// A skip scan is considered if the first column of the index has at most this many values.
+const SKIPPED_VALUES_MAX: f64 = 256.0;
 
 /// What is known when a table is read.
 pub(super) struct Request<'a> {
@@ -47,64 +54,379 @@ pub(super) struct Access {
     /// How many rows pass the conditions.
     pub rows: f64,
     pub cost: f64,
+    pub tactics: Tactics,
 }
 
 impl Access {
     /// Returns whether the keys depend on the row of another table.
     pub fn is_correlated(&self) -> bool {
-        self.probes.iter().any(|probe| {
-            let varies = |choice: &Choice| match choice {
-                Choice::List(values) => !values.iter().all(Expr::is_fixed),
-                Choice::NullSafe(value) => !value.is_fixed(),
-                Choice::Subquery(subquery, _) => !subquery.outer.is_empty(),
-            };
-            let limits = probe.bounds.iter().filter_map(|bound| match bound {
-                Bound::Lower { value, .. } | Bound::Upper { value, .. } => Some(value),
-                Bound::Pattern(value) => Some(value),
-                Bound::NotNull => None,
-            });
-            probe.equal.iter().any(varies) || !limits.into_iter().all(Expr::is_fixed)
-        })
+        self.probes.iter().any(Probe::is_correlated)
     }
 }
 
-/// What the conditions say about one column.
-enum Restriction {
-    Equal(Choice),
-    Bound(Bound),
+/// One way to read the table.
+pub(super) struct Route {
+    pub probes: Vec<Probe>,
+    /// The index, unless the probes have several.
+    pub index: Option<usize>,
+    /// The estimated number of entries, and of the ranges and keys that hold them.
+    pub found: f64,
+    pub spans: f64,
+    /// Whether each of those is one key.
+    pub is_unique: bool,
+    pub backward: Option<bool>,
+    pub covering: bool,
+    /// The cost of the rows that the query takes, without a sort.
+    pub cost: f64,
 }
 
-/// Restrictions, each with the position of its column.
-type Restrictions = Vec<(usize, Restriction)>;
+impl Route {
+    pub fn is_restricted(&self) -> bool {
+        self.probes.iter().all(Probe::is_restricted)
+    }
+
+    fn is_single_row(&self) -> bool {
+        self.is_unique && self.spans <= 1.0
+    }
+}
 
 impl Request<'_> {
     pub fn choose(&self) -> Access {
-        let mut restrictions = Vec::new();
-        self.conditions.iter().for_each(|condition| self.restrict(condition, &mut restrictions));
-        let mut candidates: Vec<Vec<Probe>> =
-            self.indexes().map(|index| vec![self.probe(index, &[&restrictions])]).collect();
+        let (matcher, mut restrictions) = (self.matcher(), Vec::new());
+        self.conditions.iter().for_each(|it| matcher.restrict(it, &mut restrictions));
+        let candidates = self.candidates(&restrictions).into_iter();
+        let mut routes: Vec<Route> = candidates.map(|it| self.route(it, &restrictions)).collect();
+        let rows = self.passing_rows(&routes);
+        for route in &mut routes {
+            route.cost = self.cost(route, rows);
+        }
+        self.drop_scans(&mut routes);
+        self.drop_risks(&mut routes);
+        let sort = if self.order.is_empty() { 0.0 } else { rows * SORT_COST };
+        let total = |it: &Route| it.cost + if it.backward.is_none() { sort } else { 0.0 };
+        routes.sort_by(|a, b| total(a).total_cmp(&total(b)));
+
+        // As in MySQL, only a lookup of one row is preferred to a full-text index.
+        let search = self.conditions.iter().find_map(|condition| self.required_match(condition));
+        if let Some(search) = search.filter(|_| !routes[0].is_single_row()) {
+            return self.searched(search);
+        }
+        let is_correlated = routes[0].probes.iter().any(Probe::is_correlated);
+        let (cost, sorted_cost) = (routes[0].cost, total(&routes[0]));
+        let (best, tactics) = tactics::arrange(self, routes);
+        let cost = if tactics.rival_leads() { sorted_cost } else { cost };
+        Access {
+            probes: best.probes,
+            search: None,
+            backward: best.backward,
+            saves_sort: !self.order.is_empty() && best.backward.is_some(),
+            covering: best.covering,
+            rows: rows.max(if is_correlated { 0.01 } else { 1.0 }),
+            // The lookups of a join share their requests.
+            cost: cost + if is_correlated { POINT_COST } else { REQUEST_COST },
+            tactics,
+        }
+    }
+
+    pub fn estimator(&self) -> Estimator<'_> {
+        Estimator::new(self.table, self.own.start, self.slots)
+    }
+
+    fn matcher(&self) -> Matcher<'_> {
+        let extends = self.slots.switches.use_index_extensions;
+        Matcher { table: self.table, own: self.own.clone(), extends }
+    }
+
+    pub fn indexes(&self) -> impl Iterator<Item = usize> {
+        let indexes = &self.table.layout.indexes;
+        (0..indexes.len()).filter(|&at| self.table.usable[at] && indexes[at].is_readable)
+    }
+
+    /// Returns whether the entries of a secondary index hold all columns that the statement reads.
+    pub fn is_covering(&self, index: usize) -> bool {
+        let covered = &self.table.layout.indexes[index].covered;
+        let mut read = self.slots.used_in(self.own.start..self.own.end - 1);
+        index != PRIMARY && read.all(|slot| covered.contains(&(slot - self.own.start)))
+    }
+
+    /// Returns the conditions that can be checked on the entries of a secondary index.
+    pub fn entry_conditions(&self, index: usize) -> Vec<&Expr> {
+        if self.table.lock.is_some() || !self.slots.switches.index_condition_pushdown {
+            return Vec::new();
+        }
+        let covered = &self.table.layout.indexes[index].covered;
+        let lacks = |slot| self.own.contains(&slot) && !covered.contains(&(slot - self.own.start));
+        let all = self.conditions.iter().copied();
+        all.filter(|it| !it.waits && !it.volatile && !it.reads(lacks)).collect()
+    }
+
+    /// Returns sets of probes, each of which finds all rows that pass the conditions.
+    fn candidates(&self, common: &Restrictions) -> Vec<Vec<Probe>> {
+        let matcher = self.matcher();
+        let plain: Vec<Probe> = self.indexes().map(|at| matcher.probe(at, &[common])).collect();
+        let mut others: Vec<Vec<Probe>> = Vec::new();
+        for branches in self.conditions.iter().filter_map(|it| matcher.branches(it)) {
+            others.extend(self.unions(&branches, common, &plain));
+        }
+        // A few probes that each say more replace the one that covers them all.
+        let is_replaced = |probe: &Probe| {
+            let mut few = others.iter().filter(|union| union.len() <= FEW_BRANCHES);
+            few.any(|union| union.iter().all(|it| it.index == probe.index))
+        };
+        let skips: Vec<Probe> = plain.iter().filter_map(|it| self.skip_scan(it, common)).collect();
+        let kept = plain.into_iter().filter(|probe| !is_replaced(probe));
+        let mut candidates: Vec<Vec<Probe>> = kept.chain(skips).map(|it| vec![it]).collect();
         if !self.table.usable[PRIMARY] {
             candidates.push(vec![Probe { index: PRIMARY, equal: Vec::new(), bounds: Vec::new() }]);
         }
-        for condition in self.conditions {
-            let alternatives = match &condition.op {
-                Op::Or => Some(*condition),
-                Op::InList(list) => list.spelled_out.as_ref(),
-                _ => None,
-            };
-            candidates.extend(alternatives.and_then(|any| self.union(any, &restrictions)));
+        candidates.extend(others);
+        candidates
+    }
+
+    /// Returns the ways to give each branch of an OR a probe that says more than the `plain` one
+    /// of its index: all in one index, or each in the index that suits it best.
+    fn unions(
+        &self,
+        branches: &[Restrictions],
+        common: &Restrictions,
+        plain: &[Probe],
+    ) -> Vec<Vec<Probe>> {
+        // Each probe has its own copy of the lists in the common restrictions.
+        let listed = common.iter().map(|(_, restriction)| match restriction {
+            Restriction::Equal(Choice::List(values)) => values.len(),
+            _ => 1,
+        });
+        if branches.is_empty() || listed.sum::<usize>() * branches.len() > UNION_VALUES_MAX {
+            return Vec::new();
         }
-        let found = |probes: &Vec<Probe>| probes.iter().map(|probe| self.found(probe)).sum::<f64>();
-        // Conditions that no index serves still make the result smaller.
-        let filtered = self.table_rows() * 0.3f64.powi(self.conditions.len().min(3) as i32);
-        let rows = candidates.iter().map(found).fold(filtered.max(1.0), f64::min);
-        let accesses =
-            candidates.into_iter().map(|probes| self.assess(probes, rows, &restrictions));
-        let best = accesses.min_by(|a, b| self.total(a).total_cmp(&self.total(b)));
-        let best = best.expect("the rows can always be scanned");
-        // As in MySQL, only a lookup of one row is preferred to a full-text index.
-        let search = self.conditions.iter().find_map(|condition| self.required_match(condition));
-        let Some(search) = search.filter(|_| found(&best.probes) > 1.0) else { return best };
+        let matcher = self.matcher();
+        let deeper = |own: &Restrictions, plain: &Probe| {
+            Some(matcher.probe(plain.index, &[own, common])).filter(|it| it.depth() > plain.depth())
+        };
+        let in_one = |plain: &Probe| -> Option<Vec<Probe>> {
+            branches.iter().map(|own| deeper(own, plain)).collect()
+        };
+        let mut unions: Vec<Vec<Probe>> = plain.iter().filter_map(in_one).collect();
+        let switches = &self.slots.switches;
+        if switches.index_merge
+            && switches.index_merge_union
+            && (unions.is_empty() || branches.len() <= FEW_BRANCHES)
+        {
+            let best = |own: &Restrictions| {
+                let probes = plain.iter().filter_map(|plain| deeper(own, plain));
+                probes.min_by(|a, b| self.found(a).total_cmp(&self.found(b)))
+            };
+            let merged: Option<Vec<Probe>> = branches.iter().map(best).collect();
+            unions.extend(merged.filter(|all| all.iter().any(|it| it.index != all[0].index)));
+        }
+        unions
+    }
+
+    /// Returns a probe that searches the later parts of an index for each value of its first.
+    fn skip_scan(&self, plain: &Probe, common: &Restrictions) -> Option<Probe> {
+        let [first, _, ..] = self.table.layout.indexes[plain.index].parts[..] else { return None };
+        let is_possible = self.slots.switches.skip_scan
+            && !common.is_empty()
+            && !plain.is_restricted()
+            && first.prefix.is_none()
+            && tactics::is_plain_read(self.table)
+            && self.estimator().is_analyzed();
+        if !is_possible || self.estimator().distinct_prefixes(plain.index, 1) > SKIPPED_VALUES_MAX {
+            return None;
+        }
+        let start = Probe { index: plain.index, equal: vec![Choice::Every], bounds: Vec::new() };
+        let probe = self.matcher().continued(start, &[common]);
+        (probe.depth() > 8 && !probe.is_correlated()).then_some(probe)
+    }
+
+    fn route(&self, probes: Vec<Probe>, restrictions: &Restrictions) -> Route {
+        let index = Some(probes[0].index).filter(|&at| probes.iter().all(|it| it.index == at));
+        let sample = probes.iter().step_by(probes.len().div_ceil(ESTIMATED_PROBES_MAX));
+        let scale = probes.len() as f64 / sample.len() as f64;
+        Route {
+            index,
+            found: scale * sample.clone().map(|probe| self.found(probe)).sum::<f64>(),
+            spans: scale * sample.map(|probe| self.spans(probe)).sum::<f64>(),
+            is_unique: probes.iter().all(|probe| probe.is_unique(&self.table.layout)),
+            backward: match index {
+                Some(index) => self.direction(index, restrictions),
+                None => (self.order.is_empty() && self.table.lock.is_none()).then_some(false),
+            },
+            covering: index.is_some_and(|index| self.is_covering(index)),
+            cost: 0.0,
+            probes,
+        }
+    }
+
+    /// Estimates how many entries a probe finds.
+    fn found(&self, probe: &Probe) -> f64 {
+        let estimator = self.estimator();
+        if !probe.is_restricted() {
+            return estimator.rows().max(SCANNED_ROWS_MIN);
+        }
+        let skips = matches!(probe.equal.first(), Some(Choice::Every));
+        let excepts = probe.bounds.iter().any(|bound| matches!(bound, Bound::Except(_)));
+        if !skips && !excepts {
+            return estimator.found(probe);
+        }
+        // It finds the rows that pass the conditions on its columns.
+        let parts = super::key_parts(&self.table.layout, probe.index);
+        let parts = parts.take(probe.equal.len() + usize::from(!probe.bounds.is_empty()));
+        let searched: Vec<Slot> = parts.map(|part| self.own.start + part.column).collect();
+        let is_other = |slot| self.own.contains(&slot) && !searched.contains(&slot);
+        let own = self.conditions.iter().copied().filter(|it| !it.waits && !it.reads(is_other));
+        estimator.rows() * estimator.share(&own.collect::<Vec<_>>())
+    }
+
+    /// Estimates how many ranges and keys a probe stands for.
+    fn spans(&self, probe: &Probe) -> f64 {
+        let keys = probe.equal.iter().map(|choice| match choice {
+            Choice::List(values) => values.len() as f64,
+            Choice::NullSafe(_) => 1.0,
+            Choice::Subquery(subquery, _) => subquery.rows.node.rows.clamp(2.0, 100.0),
+            // The search for each value is a request of its own.
+            Choice::Every => {
+                self.estimator().distinct_prefixes(probe.index, 1) * REQUEST_COST / RANGE_COST
+            }
+        });
+        let pieces = probe.bounds.iter().map(|bound| match bound {
+            Bound::Except(values) => values.len() as f64,
+            _ => 0.0,
+        });
+        keys.product::<f64>() * (1.0 + pieces.sum::<f64>())
+    }
+
+    /// Estimates how many rows pass the conditions.
+    fn passing_rows(&self, routes: &[Route]) -> f64 {
+        let least = routes.iter().map(|route| route.found).fold(f64::MAX, f64::min);
+        if self.conditions.len() == 1 && routes.iter().any(Route::is_single_row) {
+            return least;
+        }
+        let estimator = self.estimator();
+        let filtered = estimator.rows().max(SCANNED_ROWS_MIN) * estimator.share(self.conditions);
+        filtered.min(least)
+    }
+
+    fn cost(&self, route: &Route, rows: f64) -> f64 {
+        let reading = match route.index {
+            Some(PRIMARY) => route.found,
+            Some(index) if route.covering && self.table.lock.is_none() => {
+                route.found * (0.8 + 0.1 * self.width_share(index))
+            }
+            Some(_) if route.covering => route.found * (1.0 + 0.9 * FETCH_COST),
+            Some(index) => route.found + FETCH_COST * self.fetched(route, index),
+            None => route.found * (1.0 + FETCH_COST),
+        };
+        let opening = route.spans * if route.is_unique { POINT_COST } else { RANGE_COST };
+        // Where estimates are equal, the probe that says more wins.
+        let mut cost = (reading + opening) * (1.0 - 1e-4 * route.probes[0].depth() as f64);
+        let may_stop = self.order.is_empty() || self.slots.switches.prefer_ordering_index;
+        if let Some(wanted) = self.wanted.filter(|_| route.backward.is_some() && may_stop) {
+            // The wanted rows are rarely spread evenly, so a scan that filters is charged more.
+            let risk = if route.found > 4.0 * rows { 4.0 } else { 1.0 };
+            let first = if route.is_unique { POINT_COST } else { RANGE_COST };
+            cost = cost.min(first + cost * risk * wanted / rows.max(1.0));
+        }
+        let is_ruled_out = self.table.forced && !self.table.usable[route.probes[0].index];
+        if is_ruled_out { cost * 1e9 } else { cost }
+    }
+
+    /// Estimates for how many entries of a secondary index the row is fetched.
+    fn fetched(&self, route: &Route, index: usize) -> f64 {
+        if route.is_unique || self.conditions.is_empty() {
+            return route.found;
+        }
+        let (estimator, checked) = (self.estimator(), self.entry_conditions(index));
+        if checked.is_empty() || !estimator.is_analyzed() {
+            return route.found;
+        }
+        // The conditions may depend on each other, so they are not trusted to drop everything.
+        (estimator.rows() * estimator.share(&checked)).max(route.found / 20.0).min(route.found)
+    }
+
+    /// Returns how wide the entries of an index are, as a share of a row.
+    fn width_share(&self, index: usize) -> f64 {
+        let layout = &self.table.layout;
+        let bytes = |at: usize| layout.table.columns[at].ty.max_bytes().clamp(1, 100) as f64;
+        let entry: f64 = layout.indexes[index].parts.iter().map(|part| bytes(part.column)).sum();
+        (entry / (0..layout.table.columns.len()).map(bytes).sum::<f64>()).min(1.0)
+    }
+
+    /// Rules out reading a whole index where one can be searched, unless the estimates deserve
+    /// trust. A locking read never does that, since it would lock the whole table.
+    fn drop_scans(&self, routes: &mut Vec<Route>) {
+        let estimator = self.estimator();
+        let trusts = self.table.lock.is_none()
+            && !self.table.forced
+            && estimator.is_analyzed()
+            && estimator.rows() >= TRUSTED_ROWS_MIN;
+        if trusts || !routes.iter().any(|it| it.probes.iter().all(Probe::is_selective)) {
+            return;
+        }
+        let stops_early = !self.order.is_empty() && self.wanted.is_some();
+        routes.retain(|it| it.is_restricted() || stops_early && it.backward.is_some());
+    }
+
+    /// A route that stops early is cheap only if the matching rows are spread evenly. So it is ruled
+    /// out if another has the same order and searches its columns and more.
+    fn drop_risks(&self, routes: &mut Vec<Route>) {
+        if self.wanted.is_none() {
+            return;
+        }
+        let more = |a: &Route, b: &Route| {
+            tactics::searches_more(&self.table.layout, &a.probes[0], &b.probes[0])
+        };
+        let is_simple = |it: &Route| it.backward.is_some() && it.spans <= 1.0 && !it.is_unique;
+        let is_safer = |safe: &Route, risky: &Route| {
+            is_simple(safe)
+                && safe.probes[0].is_selective()
+                && more(safe, risky)
+                && !more(risky, safe)
+        };
+        let risks =
+            routes.iter().map(|it| is_simple(it) && routes.iter().any(|safe| is_safer(safe, it)));
+        let mut risks = risks.collect::<Vec<bool>>().into_iter();
+        routes.retain(|_| risks.next() == Some(false));
+    }
+
+    /// Returns the direction in which an index has the requested order.
+    fn direction(&self, index: usize, restrictions: &Restrictions) -> Option<bool> {
+        let indexes = &self.table.layout.indexes;
+        let is_constant = |column: usize| {
+            restrictions.iter().any(|(restricted, restriction)| {
+                *restricted == column
+                    && match restriction {
+                        Restriction::Equal(Choice::List(values)) => values.len() == 1,
+                        Restriction::Equal(Choice::NullSafe(_)) => true,
+                        _ => false,
+                    }
+            })
+        };
+        let is_extended = index != PRIMARY && self.slots.switches.use_index_extensions;
+        let suffix: &[Part] = if is_extended { &indexes[PRIMARY].parts } else { &[] };
+        let parts = indexes[index].parts.iter().chain(suffix);
+        let mut parts = parts.filter(|part| !is_constant(part.column));
+        let mut backward = None;
+        for key in self.order {
+            let column = self.matcher().column(&key.expr)?;
+            if is_constant(column) {
+                continue;
+            }
+            let Some(part) = parts.next() else {
+                // The primary key has ordered the rows completely.
+                let complete = indexes[PRIMARY].unique && (is_extended || index == PRIMARY);
+                return complete.then_some(backward.unwrap_or(false));
+            };
+            let opposite = part.descending != key.descending;
+            let whole = part.column == column && part.prefix.is_none();
+            if !whole || *backward.get_or_insert(opposite) != opposite {
+                return None;
+            }
+        }
+        Some(backward.unwrap_or(false))
+    }
+
+    fn searched(&self, search: &Expr) -> Access {
         Access {
             probes: Vec::new(),
             search: Some(search.clone()),
@@ -113,6 +435,7 @@ impl Request<'_> {
             covering: false,
             rows: SEARCHED_ROWS,
             cost: REQUEST_COST + SEARCHED_ROWS * (1.0 + FETCH_COST),
+            tactics: Tactics::default(),
         }
     }
 
@@ -133,318 +456,4 @@ impl Request<'_> {
         let is_own = of.table.id == self.table.layout.table.id;
         (is_own && condition.args[1].as_slot() == Some(first)).then_some(condition)
     }
-
-    fn indexes(&self) -> impl Iterator<Item = usize> {
-        let indexes = &self.table.layout.indexes;
-        (0..indexes.len()).filter(|&at| self.table.usable[at] && indexes[at].is_readable)
-    }
-
-    fn table_rows(&self) -> f64 {
-        // A table that was small when it was analyzed may have grown since.
-        self.table.statistics.as_ref().map_or(ROWS_DEFAULT, |known| (known.rows as f64).max(100.0))
-    }
-
-    fn total(&self, access: &Access) -> f64 {
-        let sorts = !self.order.is_empty() && access.backward.is_none();
-        access.cost + if sorts { access.rows * SORT_COST } else { 0.0 }
-    }
-
-    fn assess(&self, probes: Vec<Probe>, rows: f64, restrictions: &Restrictions) -> Access {
-        let index = probes[0].index;
-        let one_index = probes.iter().all(|probe| probe.index == index);
-        let covered = &self.table.layout.indexes[index].covered;
-        let mut read = self.slots.used_in(self.own.start..self.own.end - 1);
-        let covering = one_index
-            && index != PRIMARY
-            && read.all(|slot| covered.contains(&(slot - self.own.start)));
-        let backward = if one_index { self.direction(index, restrictions) } else { None };
-        let mut cost = 0.0;
-        for probe in &probes {
-            let per_row = match probe.index {
-                PRIMARY => 1.0,
-                _ if covering => 0.9,
-                _ => 1.0 + FETCH_COST,
-            };
-            cost += self.found(probe) * per_row;
-        }
-        if let Some(wanted) = self.wanted.filter(|_| backward.is_some()) {
-            // The wanted rows are rarely spread evenly, so a scan that filters is charged more.
-            let found: f64 = probes.iter().map(|probe| self.found(probe)).sum();
-            let risk = if found > 4.0 * rows { 4.0 } else { 1.0 };
-            cost *= (risk * wanted / rows).min(1.0);
-        }
-        if self.table.forced && !self.table.usable[index] {
-            cost *= 1000.0;
-        }
-        let saves_sort = !self.order.is_empty() && backward.is_some();
-        Access {
-            cost: cost + REQUEST_COST,
-            probes,
-            search: None,
-            backward,
-            saves_sort,
-            covering,
-            rows,
-        }
-    }
-
-    /// Estimates how many entries a probe finds.
-    fn found(&self, probe: &Probe) -> f64 {
-        let index = &self.table.layout.indexes[probe.index];
-        let (total, matched) = (self.table_rows(), probe.equal.len());
-        let keys = probe.equal.iter().map(|choice| match choice {
-            Choice::List(values) => values.len() as f64,
-            Choice::NullSafe(_) => 2.0,
-            Choice::Subquery(subquery, _) => subquery.rows.node.rows.clamp(1.0, 100.0),
-        });
-        let distinct = self.table.statistics.as_ref().and_then(|known| {
-            let (_, counts) = known.distinct.iter().find(|(id, _)| *id == index.id)?;
-            Some(known.rows as f64 / (*counts.get(matched.checked_sub(1)?)?).max(1) as f64)
-        });
-        let per_key = match distinct {
-            _ if matched == 0 => total,
-            _ if index.unique && matched == index.parts.len() => 1.0,
-            Some(per_key) => per_key.max(1.5),
-            None => 2.0 + 8.0 / matched as f64,
-        };
-        let share = probe.bounds.iter().take(2).map(|bound| match bound {
-            Bound::Lower { .. } | Bound::Upper { .. } => 0.2,
-            Bound::Pattern(_) => 0.05,
-            Bound::NotNull => 0.9,
-        });
-        let per_key = (per_key * share.product::<f64>()).max(per_key.min(1.2));
-        // A long list is not known to cover the table, whose size is a guess.
-        let most = if matched > 0 { total / 4.0 } else { total };
-        (keys.product::<f64>() * per_key).min(most)
-    }
-
-    /// Returns the direction in which an index has the requested order.
-    fn direction(&self, index: usize, restrictions: &Restrictions) -> Option<bool> {
-        let indexes = &self.table.layout.indexes;
-        let is_constant = |column: usize| {
-            restrictions.iter().any(|(restricted, restriction)| {
-                *restricted == column
-                    && match restriction {
-                        Restriction::Equal(Choice::List(values)) => values.len() == 1,
-                        Restriction::Equal(Choice::NullSafe(_)) => true,
-                        _ => false,
-                    }
-            })
-        };
-        let suffix: &[Part] = if index == PRIMARY { &[] } else { &indexes[PRIMARY].parts };
-        let parts = indexes[index].parts.iter().chain(suffix);
-        let mut parts = parts.filter(|part| !is_constant(part.column));
-        let mut backward = None;
-        for key in self.order {
-            let column = self.column(&key.expr)?;
-            if is_constant(column) {
-                continue;
-            }
-            let Some(part) = parts.next() else {
-                // The primary key has ordered the rows completely.
-                let complete = indexes[PRIMARY].unique;
-                return complete.then_some(backward.unwrap_or(false));
-            };
-            let opposite = part.descending != key.descending;
-            let whole = part.column == column && part.prefix.is_none();
-            if !whole || *backward.get_or_insert(opposite) != opposite {
-                return None;
-            }
-        }
-        Some(backward.unwrap_or(false))
-    }
-
-    /// Returns a probe for each operand of an OR, if all of them can use an index.
-    fn union(&self, condition: &Expr, common: &Restrictions) -> Option<Vec<Probe>> {
-        // Each probe has its own copy of the lists in the common restrictions.
-        let listed = common.iter().map(|(_, restriction)| match restriction {
-            Restriction::Equal(Choice::List(values)) => values.len(),
-            _ => 1,
-        });
-        if listed.sum::<usize>() * condition.args.len() > UNION_VALUES_MAX {
-            return None;
-        }
-        report(common.len());
-        let mut probes = Vec::new();
-        for operand in &condition.args {
-            spend(CONDITION_WORK).ok()?;
-            if let Op::Or = operand.op {
-                probes.extend(self.union(operand, common)?);
-                continue;
-            }
-            let mut own = Vec::new();
-            self.restrict(operand, &mut own);
-            let candidates = self.indexes().map(|index| self.probe(index, &[&own, common]));
-            let narrow = candidates.filter(|probe| probe.equal.len() + probe.bounds.len() > 0);
-            probes.push(narrow.min_by(|a, b| self.found(a).total_cmp(&self.found(b)))?);
-        }
-        Some(probes)
-    }
-
-    fn probe(&self, index: usize, restrictions: &[&Restrictions]) -> Probe {
-        let mut probe = Probe { index, equal: Vec::new(), bounds: Vec::new() };
-        for part in &self.table.layout.indexes[index].parts {
-            let all = restrictions.iter().copied().flatten();
-            report(5 * restrictions.iter().map(|some| some.len()).sum::<usize>());
-            let own = all.filter(|(column, _)| *column == part.column).map(|(_, own)| own);
-            let choices = own.clone().filter_map(|restriction| match restriction {
-                Restriction::Equal(choice) => Some(choice),
-                Restriction::Bound(_) => None,
-            });
-            let narrowest = choices.min_by_key(|choice| match choice {
-                Choice::List(values) => values.len(),
-                Choice::NullSafe(_) => 1,
-                Choice::Subquery(..) => usize::MAX,
-            });
-            if let Some(choice) = narrowest {
-                probe.equal.push(choice.clone());
-                continue;
-            }
-            // The sort key of a prefix does not order like that of the whole value.
-            for restriction in own.filter(|_| part.prefix.is_none()) {
-                if let Restriction::Bound(bound) = restriction {
-                    probe.bounds.push(bound.clone());
-                }
-            }
-            break;
-        }
-        probe
-    }
-
-    /// Returns the position of the table's column that `expr` is. An expression that is written
-    /// like a virtual column counts as that column, so that it can use the column's index.
-    fn column(&self, expr: &Expr) -> Option<usize> {
-        if let Some(slot) = expr.as_slot() {
-            return self.own.contains(&slot).then(|| slot - self.own.start);
-        }
-        let first = self.own.start;
-        let mut shift =
-            |part: &Expr| part.as_slot().map(|slot| Expr::slot(slot + first, part.ty.clone()));
-        let found = self.table.computed.iter().find(|(at, stored)| {
-            let exact = stored.args[0].ty.clone().with_nullable(true);
-            let declared = self.column_type(*at).clone().with_nullable(true);
-            (exact.kind, exact.length, exact.scale, exact.collation, exact.unsigned)
-                == (
-                    declared.kind,
-                    declared.length,
-                    declared.scale,
-                    declared.collation,
-                    declared.unsigned,
-                )
-                && stored.args[0].rewrite(&mut shift).is_same(expr)
-        });
-        found.map(|(at, _)| *at)
-    }
-
-    fn column_type(&self, column: usize) -> &Type {
-        &self.table.layout.table.columns[column].ty
-    }
-
-    /// Returns whether `value` is known before the table is read and can be looked up in `column`.
-    fn is_key(&self, column: usize, value: &Expr) -> bool {
-        !value.volatile
-            && !value.reads(|slot| self.own.contains(&slot))
-            && match self.column_type(column) {
-                _ if value.ty.kind == Kind::Null => true,
-                // The executor finds the labels that equal the text.
-                ty if ty.kind == Kind::Enum => {
-                    value.ty.is_string()
-                        && key::is_usable(&Type::varchar(1, ty.collation), &value.ty)
-                }
-                // Some drivers send every number as a double. The executor looks up those that are
-                // small enough to be exact.
-                ty if ty.kind == Kind::BigInt
-                    && (value.ty.is_numeric() || value.ty.is_string()) =>
-                {
-                    true
-                }
-                ty => key::is_usable(ty, &value.ty),
-            }
-    }
-
-    fn restrict(&self, condition: &Expr, out: &mut Restrictions) {
-        // Any plan will do for a statement that has been interrupted.
-        if spend(CONDITION_WORK).is_err() {
-            return;
-        } else if let Op::And = condition.op {
-            return condition.args.iter().for_each(|operand| self.restrict(operand, out));
-        }
-        if let Some((name, [a, b])) = condition.as_call()
-            && let Some(comparison) = Comparison::named(name)
-        {
-            self.compare(a, comparison, b, out);
-            return self.compare(b, comparison.mirrored(), a, out);
-        }
-        let equal = |column, choice| (column, Restriction::Equal(choice));
-        if let Some(("not", [test])) = condition.as_call() {
-            if let Some(("isnull", [operand])) = test.as_call() {
-                let not_null = |column| (column, Restriction::Bound(Bound::NotNull));
-                out.extend(self.column(operand).map(not_null));
-            }
-            return;
-        }
-        let Some(column) = condition.args.first().and_then(|left| self.column(left)) else {
-            return;
-        };
-        let all_keys = |values: &[Expr]| values.iter().all(|value| self.is_key(column, value));
-        match (&condition.op, condition.as_call()) {
-            (Op::InList(list), _) if condition.args.len() == 1 && all_keys(&list.items) => {
-                out.push(equal(column, Choice::List(list.items.clone())));
-            }
-            (Op::Any(subquery, Comparison::Equal, comparators), _)
-                if comparators.len() == 1
-                    && !subquery.volatile
-                    && !subquery.outer.iter().any(|slot| self.own.contains(slot))
-                    && key::is_usable(self.column_type(column), &subquery.rows.outputs[0].ty) =>
-            {
-                out.push(equal(column, Choice::Subquery(subquery.clone(), comparators[0])));
-            }
-            (_, Some(("in", [_, values @ ..]))) if all_keys(values) => {
-                out.push(equal(column, Choice::List(values.to_vec())));
-            }
-            (_, Some(("<=>", [_, value]))) if self.is_key(column, value) => {
-                out.push(equal(column, Choice::NullSafe(value.clone())));
-            }
-            (_, Some(("isnull", _))) => out.push(equal(column, Choice::NullSafe(Expr::null()))),
-            // The three operands are compared in one common type, so both must fit the index.
-            (_, Some(("between", [operand, low, high]))) if all_keys(&condition.args[1..]) => {
-                self.compare(operand, Comparison::GreaterOrEqual, low, out);
-                self.compare(operand, Comparison::LessOrEqual, high, out);
-            }
-            (_, Some(("like", [operand, pattern])))
-                if operand.ty.is_string()
-                    && operand.ty.labels.is_none()
-                    && self.is_key(column, pattern)
-                    && !starts_with_wildcard(pattern) =>
-            {
-                out.push((column, Restriction::Bound(Bound::Pattern(pattern.clone()))));
-            }
-            _ => {}
-        }
-    }
-
-    fn compare(&self, left: &Expr, comparison: Comparison, value: &Expr, out: &mut Restrictions) {
-        let Some(column) = self.column(left).filter(|&column| self.is_key(column, value)) else {
-            return;
-        };
-        let (value, inclusive) = (value.clone(), comparison.holds(std::cmp::Ordering::Equal));
-        let restriction = match comparison {
-            Comparison::Equal => Restriction::Equal(Choice::List(vec![value])),
-            Comparison::NotEqual => return,
-            // An ENUM is sorted by number but compared as text.
-            _ if left.ty.labels.is_some() => return,
-            Comparison::Less | Comparison::LessOrEqual => {
-                Restriction::Bound(Bound::Upper { value, inclusive })
-            }
-            Comparison::Greater | Comparison::GreaterOrEqual => {
-                Restriction::Bound(Bound::Lower { value, inclusive })
-            }
-        };
-        out.push((column, restriction));
-    }
-}
-
-fn starts_with_wildcard(pattern: &Expr) -> bool {
-    let text = pattern.as_constant().and_then(|value| value.as_str());
-    text.is_some_and(|text| text.starts_with(['%', '_']))
 }

@@ -1,17 +1,21 @@
 //! Plans the clauses that follow the joins of a SELECT.
 
 use super::derived::plan_derived;
-use super::join::{Goal, plan_joins};
+use super::extremes::{
+    Groups, extreme_orders, lone_scan, plan_extreme, plan_extremes, plan_groups,
+};
+use super::join::Goal;
 use super::logical::{Block, Item};
 use super::{
     Aggregation, Grouping, Limit, Node, Operator, Rows, Slots, Sort, SortKey, Window, WindowCalls,
 };
-use crate::expr::{Expr, Op, Slot, slots_of};
+use crate::expr::{Expr, Slot, slots_of};
 
 /// Plans a query. `repeated` says that it will run once for each row of another.
 pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) -> Rows {
     block.order.retain(|key| !key.expr.is_fixed());
     plan_derived(&mut block, slots);
+    slots.premises.note(&block);
     let later = later_slots(&block);
     let from_slots: Vec<Slot> =
         later.iter().copied().filter(|&slot| block.from.owns(slot)).collect();
@@ -21,28 +25,30 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
     // The order of the joins survives DISTINCT, and grouping on the same keys.
     let (mut node, mut ordered) = match grouping {
         None => {
+            let is_set = distinct && windows.is_empty() && having.is_none();
+            let values =
+                items.iter().map(|item| &item.expr).chain(order.iter().map(|key| &key.expr));
+            let groups =
+                (is_set && early.is_empty() && late.is_empty()).then(|| Groups::of_values(values));
             let order = if windows.is_empty() { &order[..] } else { &[] };
             let direct = windows.is_empty() && having.is_none() && !distinct;
             let goal = Goal { order, limit: limit.as_ref().filter(|_| direct), repeated };
-            let (node, ordered) = plan_joins(from, goal, slots);
+            let (node, ordered) = plan_groups(from, groups.flatten(), goal, slots);
             (node.project(early), ordered)
         }
         Some(grouping) => {
             let keys = group_order(&grouping, &order);
-            let extreme = extreme_order(&grouping).filter(|_| from_slots.is_empty());
-            let first = Limit { count: Expr::integer(1), offset: None };
-            let goal = match &extreme {
-                Some(key) => {
-                    Goal { order: std::slice::from_ref(key), limit: Some(&first), repeated }
+            let is_bare = from_slots.is_empty() && early.is_empty();
+            let extremes = extreme_orders(&grouping, slots).filter(|_| is_bare);
+            let groups = Groups::of_grouping(&grouping).filter(|_| early.is_empty());
+            let goal = Goal { order: &keys, limit: None, repeated };
+            let (node, sorted) = match extremes.as_deref() {
+                Some([key]) => plan_extreme(from, key, repeated, slots),
+                Some(all) if let Some(node) = plan_extremes(&from, all, repeated, slots) => {
+                    (node, true)
                 }
-                None => Goal { order: &keys, limit: None, repeated },
+                _ => plan_groups(from, groups, goal, slots),
             };
-            let (mut node, sorted) = plan_joins(from, goal, slots);
-            if let Some(key) = extreme.filter(|_| sorted) {
-                // The first value that is not NULL is the minimum or maximum.
-                node = node.filter(vec![Expr::logical(Op::Present, vec![key.expr])]);
-                node = node.wrap(|input| Operator::Limit { input, limit: first });
-            }
             let saved = from_slots.into_iter().chain(early.iter().map(|(slot, _)| *slot)).collect();
             let node = node.project(early);
             let keeps_order = keys.is_empty()
@@ -71,7 +77,10 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
         node = sort(node, order, slots_of(&outputs), limit.clone());
     }
     if let Some(limit) = limit {
-        let rows = node.rows.min(limit.estimate());
+        if let Some(scan) = lone_scan(&mut node).filter(|scan| scan.limit.is_some()) {
+            scan.tactics.skips_offset = scan.tactics.entries_decide && limit.offset.is_some();
+        }
+        let rows = node.rows.min(limit.estimate(slots));
         node = Node::new(Operator::Limit { input: Box::new(node), limit }, rows);
     }
     Rows { node, outputs, columns: items.into_iter().map(Item::into_column).collect() }
@@ -104,15 +113,6 @@ fn starts_with(keys: &[SortKey], prefix: &[SortKey]) -> bool {
             .iter()
             .zip(prefix)
             .all(|(a, b)| a.descending == b.descending && a.expr.is_same(&b.expr))
-}
-
-/// For a query whose only aggregate is MIN or MAX, returns the order that puts the answer first.
-fn extreme_order(grouping: &Grouping) -> Option<SortKey> {
-    let ([call], []) = (&grouping.calls[..], &grouping.keys[..]) else { return None };
-    let ("min" | "max", [operand]) = (call.name.as_str(), &call.args[..]) else { return None };
-    // An ENUM is sorted by number, but MIN and MAX compare its text.
-    let key = SortKey { expr: operand.clone(), descending: call.name == "max" };
-    (operand.as_slot().is_some() && operand.ty.labels.is_none()).then_some(key)
 }
 
 fn aggregate(

@@ -30,7 +30,8 @@ pub(super) struct Goal<'a> {
 
 /// Plans the joins. Also returns whether the rows come in the order of the goal.
 pub(super) fn plan_joins(joined: Joined, goal: Goal, slots: &mut Slots) -> (Node, bool) {
-    Graph::new(joined, 0, slots).build(Want::new(goal.order, goal.limit, goal.repeated), slots)
+    let want = Want::new(goal.order, goal.limit, goal.repeated, slots);
+    Graph::new(joined, 0, slots).build(want, slots)
 }
 
 /// The operators of one member.
@@ -271,7 +272,8 @@ fn scan(
     // A lock is taken on the row itself, so the row is read anyway.
     let covering = access.covering && table.lock.is_none();
     // The executor may have to check that an index entry still belongs to its row.
-    let secondary = access.probes.iter().filter(|probe| probe.index != PRIMARY);
+    let rivals = access.tactics.rivals.iter().flatten().filter(|_| table.lock.is_some());
+    let secondary = access.probes.iter().chain(rivals).filter(|probe| probe.index != PRIMARY);
     let parts = secondary.flat_map(|probe| &table.layout.indexes[probe.index].parts);
     let is_read = |at| slots.is_used(first + at) || parts.clone().any(|part| part.column == at);
     let computes = table.computed.iter().any(|(at, _)| is_read(*at));
@@ -297,6 +299,7 @@ fn scan(
         filter: topic::guarded(visible, Expr::all(conditions)),
         lock,
         limit,
+        tactics: access.tactics,
     };
     Node::new(Operator::Scan(Box::new(scan)), access.rows)
 }

@@ -12,12 +12,16 @@
 
 mod access;
 mod block;
+pub(crate) mod cost;
 mod derived;
+mod extremes;
 mod graph;
 mod join;
 pub(crate) mod logical;
 mod order;
 mod plain;
+pub(crate) mod premises;
+mod restrictions;
 #[allow(dead_code)]
 pub(crate) mod selectivity;
 mod semi;
@@ -25,6 +29,7 @@ mod sets;
 mod simplify;
 mod steps;
 pub(crate) mod switches;
+pub(crate) mod tactics;
 mod topic;
 
 use std::ops::Range;
@@ -38,6 +43,7 @@ use crate::schema::Table;
 use crate::session::ResultColumn;
 
 pub(crate) use block::plan_block;
+pub(crate) use restrictions::key_parts;
 pub(crate) use semi::Joinable;
 pub(crate) use sets::append;
 pub(crate) use topic::TopicScan;
@@ -46,6 +52,7 @@ pub(crate) use topic::TopicScan;
 #[derive(Default)]
 pub(crate) struct Slots {
     used: Vec<bool>,
+    premises: premises::Premises,
     /// The kinds of plans that the session allows.
     pub switches: switches::Switches,
     /// The values for which the plan is estimated.
@@ -225,6 +232,7 @@ pub(crate) struct Scan {
     pub lock: Option<Lock>,
     /// The query's limit, if it may end the scan early.
     pub limit: Option<Limit>,
+    pub tactics: tactics::Tactics,
 }
 
 /// A search in one index.
@@ -232,7 +240,7 @@ pub(crate) struct Scan {
 pub(crate) struct Probe {
     /// The position in `Layout::indexes`.
     pub index: usize,
-    /// The values of the leading parts.
+    /// The values of the leading parts, which may go on into the primary key ([`key_parts`]).
     pub equal: Vec<Choice>,
     /// The limits of the part after them.
     pub bounds: Vec<Bound>,
@@ -246,6 +254,8 @@ pub(crate) enum Choice {
     NullSafe(Expr),
     /// The rows of a subquery, with the comparator of its IN.
     Subquery(Arc<Subquery>, Comparator),
+    /// Each value that the first part has, for a skip scan.
+    Every,
 }
 
 #[derive(Clone)]
@@ -261,6 +271,8 @@ pub(crate) enum Bound {
     /// A pattern of LIKE.
     Pattern(Expr),
     NotNull,
+    /// Any value but these and NULL.
+    Except(Vec<Expr>),
 }
 
 #[derive(Clone, Copy, PartialEq)]

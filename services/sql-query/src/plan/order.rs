@@ -45,9 +45,14 @@ impl<'a> Want<'a> {
     pub const ALL: Want<'static> =
         Want { order: &[], limit: None, rows: None, repeated: false, opens: 1.0 };
 
-    pub fn new(order: &'a [SortKey], limit: Option<&'a Limit>, repeated: bool) -> Self {
+    pub fn new(
+        order: &'a [SortKey],
+        limit: Option<&'a Limit>,
+        repeated: bool,
+        slots: &Slots,
+    ) -> Self {
         let (rows, opens) =
-            (limit.map(Limit::estimate), if repeated { OPENS_ASSUMED } else { 1.0 });
+            (limit.map(|limit| limit.estimate(slots)), if repeated { OPENS_ASSUMED } else { 1.0 });
         Want { order, limit, rows, repeated, opens }
     }
 
@@ -67,11 +72,11 @@ impl Limit {
         Limit { count: Expr::integer(1), offset: None }
     }
 
-    /// Estimates the rows that it takes. A parameter is assumed to be small.
-    pub fn estimate(&self) -> f64 {
-        let number = |expr: &Expr| match expr.as_constant() {
-            Some(Value::UInt(count)) => *count as f64,
-            Some(Value::Int(count)) => *count as f64,
+    /// Estimates the rows that it takes. A number that is not known is assumed to be small.
+    pub fn estimate(&self, slots: &Slots) -> f64 {
+        let number = |expr: &Expr| match slots.known.value(expr) {
+            Some(Value::UInt(count)) => count as f64,
+            Some(Value::Int(count)) => count as f64,
             _ => 20.0,
         };
         (number(&self.count) + self.offset.as_ref().map_or(0.0, number)).max(1.0)

@@ -188,7 +188,7 @@ impl Rewrite<'_> {
     fn exists(&mut self, mut inner: Joined, outer: Vec<Slot>) -> Expr {
         simplify(&mut inner, &[], self.slots);
         let limit = Limit::one();
-        let want = Want::new(&[], Some(&limit), !outer.is_empty());
+        let want = Want::new(&[], Some(&limit), !outer.is_empty(), self.slots);
         let node = Graph::new(inner, self.depth, self.slots).build(want, self.slots).0;
         let rows = Rows { node, outputs: Vec::new(), columns: Vec::new() };
         let (id, volatile, joinable, is_remembered) = (CacheId::new(), false, None, false);

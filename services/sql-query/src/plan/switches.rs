@@ -30,15 +30,15 @@ macro_rules! switches {
 switches! {
     /// Whether one table may be read through several indexes.
     index_merge: true,
-    /// It has no effect.
+    /// Whether the operands of an OR may use different indexes.
     index_merge_union: true,
     /// It has no effect.
     index_merge_sort_union: true,
-    /// It has no effect.
+    /// Whether only the rows that two indexes both find may be fetched.
     index_merge_intersection: true,
     /// Whether parts of a query may run on the nodes that hold the rows.
     engine_condition_pushdown: true,
-    /// It has no effect.
+    /// Whether conditions may be checked on an index entry, before its row is fetched.
     index_condition_pushdown: true,
     /// It has no effect.
     mrr: true,

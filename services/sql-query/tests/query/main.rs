@@ -1,5 +1,6 @@
 //! Tests of whole statements, on a store in memory.
 
+mod access;
 mod connection;
 mod definition;
 mod joins;

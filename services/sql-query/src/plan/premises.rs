@@ -1,0 +1,112 @@
+//! The estimates on which a plan rests, so that it is not reused where they no longer hold.
+//!
+//! A scan corrects a bad choice of index by itself. The order of joins and the place of a sort are
+//! fixed, so a statement that has those is planned again when its parameters select far more or far
+//! fewer rows than the ones that it was planned for.
+
+use std::sync::Arc;
+
+use sql_types::{Context, Value};
+
+use super::Slots;
+use super::logical::{Block, Joined, Member, SourceKind};
+use super::selectivity::{Estimator, Known};
+use crate::expr::{Expr, Slot};
+use crate::layout::Layout;
+use crate::statistics::Statistics;
+
+/// A plan is kept while each estimate stays within this factor of the one that it was made for.
+const FACTOR_MAX: f64 = 4.0;
+/// Fewer rows than this count as this many.
+const ROWS_MIN: f64 = 10.0;
+
+#[derive(Default)]
+pub(crate) struct Premises {
+    premises: Vec<Premise>,
+    tables: usize,
+    sorts_for_limit: bool,
+    /// What `premises` gave when the plan was made.
+    planned: Vec<f64>,
+    /// The settings and the time with which it was made.
+    cx: Option<Context>,
+}
+
+enum Premise {
+    Rows {
+        layout: Arc<Layout>,
+        statistics: Arc<Statistics>,
+        first: Slot,
+        conditions: Vec<Expr>,
+    },
+    /// The count or the offset of a LIMIT.
+    Number(Expr),
+}
+
+impl Premises {
+    /// Notes what the plan of a block will depend on.
+    pub(super) fn note(&mut self, block: &Block) {
+        self.note_tables(&block.from);
+        if let Some(limit) = &block.limit {
+            self.sorts_for_limit |= !block.order.is_empty();
+            let numbers = [&limit.count].into_iter().chain(&limit.offset);
+            let varying = numbers.filter(|number| number.as_constant().is_none());
+            self.premises.extend(varying.cloned().map(Premise::Number));
+        }
+    }
+
+    fn note_tables(&mut self, joined: &Joined) {
+        for member in &joined.members {
+            if let Member::Outer { inner, .. } = member {
+                self.note_tables(inner);
+            }
+            let Member::Source(source) = member else { continue };
+            self.tables += 1;
+            let SourceKind::Stored(table) = &source.kind else { continue };
+            let Some(statistics) = table.statistics.clone() else { continue };
+            let own = |slot| source.slots.contains(&slot);
+            let local =
+                joined.conditions.iter().filter(|it| it.reads(own) && !it.reads(|it| !own(it)));
+            let conditions: Vec<Expr> = local.cloned().collect();
+            if !conditions.is_empty() {
+                let (layout, first) = (table.layout.clone(), source.slots.start);
+                self.premises.push(Premise::Rows { layout, statistics, first, conditions });
+            }
+        }
+    }
+
+    /// Takes the premises of a statement that has been planned.
+    pub fn of(slots: &mut Slots, has_parameters: bool, cx: &Context) -> Premises {
+        let mut noted = std::mem::take(&mut slots.premises);
+        if !has_parameters || noted.tables < 2 && !noted.sorts_for_limit {
+            return Premises::default();
+        }
+        noted.planned = noted.premises.iter().map(|it| it.estimate(&slots.known)).collect();
+        noted.cx = Some(cx.quiet());
+        noted
+    }
+
+    /// Returns whether the estimates for these parameters are near those of the plan.
+    pub fn hold(&self, parameters: &[Value]) -> bool {
+        let Some(cx) = self.cx.as_ref().filter(|_| !self.premises.is_empty()) else { return true };
+        let known = Known::new(parameters, cx);
+        self.premises.iter().zip(&self.planned).all(|(premise, planned)| {
+            (1.0 / FACTOR_MAX..=FACTOR_MAX).contains(&(premise.estimate(&known) / planned))
+        })
+    }
+}
+
+impl Premise {
+    fn estimate(&self, known: &Known) -> f64 {
+        let rows = match self {
+            Premise::Rows { layout, statistics, first, conditions } => {
+                let estimator = Estimator::with(layout, Some(statistics), *first, known);
+                estimator.rows() * estimator.share(&conditions.iter().collect::<Vec<_>>())
+            }
+            Premise::Number(number) => known
+                .value(number)
+                .and_then(|it| it.to_f64(&Context::default()).ok())
+                .unwrap_or(0.0),
+        };
+        rows.max(ROWS_MIN)
+    }
+}

@@ -1,0 +1,193 @@
+//! What a scan may do to read less than its probes find. None of it changes the query's result.
+
+use super::Probe;
+use super::access::{Request, Route};
+use super::cost::FETCH_COST;
+use super::key_parts;
+use super::logical::Stored;
+use super::restrictions::FEW_BRANCHES;
+use crate::expr::{Comparison, Expr, Op};
+use crate::layout::{Layout, PRIMARY};
+use crate::schema::TableKind;
+
+const RIVALS_MAX: usize = 3;
+const NARROWINGS_MAX: usize = 4;
+/// A rival has at most this many ranges and keys.
+const RIVAL_SPANS_MAX: f64 = 4_096.0;
+/// A rival may always read this many entries.
+pub(crate) const FIRST_TRY_ENTRIES: usize = 200;
+/// More rows than this are sorted by an operator, which can use temporary files.
+const LEADING_ROWS_MAX: f64 = 4_096.0;
+/// The number of keys that an intersection is planned to hold.
+const INTERSECTED_ROWS: std::ops::Range<f64> = 100.0..30_000.0;
+
+#[derive(Clone, Default)]
+pub(crate) struct Tactics {
+    /// Other sets of probes, each of which also finds all rows that match. The most promising
+    /// comes first.
+    pub rivals: Vec<Vec<Probe>>,
+    /// A rival may read one entry for so many that the scan has read.
+    pub pace: usize,
+    /// If the first rival is expected to win: how many entries it may read before the scan starts.
+    pub head_start: usize,
+    /// More sets of probes in the scan's own index. Only the keys that all of them find are read.
+    pub narrowings: Vec<Vec<Probe>>,
+    /// Probes of another index, and the most entries to read there. Only the rows that they find
+    /// too are fetched.
+    pub intersection: Option<(Vec<Probe>, usize)>,
+    /// The conditions that are checked on an index entry, before its row is fetched.
+    pub entry_filter: Option<Expr>,
+    /// Whether the entries hold all that the conditions read.
+    pub entries_decide: bool,
+    /// Whether nothing looks at the rows within the offset of the scan's limit.
+    pub skips_offset: bool,
+    pub loose: Option<Loose>,
+}
+
+/// The query needs only the ends of each group of entries that agree in their first parts.
+#[derive(Clone, Copy)]
+pub(crate) struct Loose {
+    pub parts: usize,
+    /// The column after those parts, if MIN or MAX reads it. Its NULLs do not count as an end.
+    pub operand: Option<usize>,
+    /// Whether the first and the last row of a group are needed, in the order of the index.
+    pub needs_first: bool,
+    pub needs_last: bool,
+}
+
+impl Tactics {
+    pub fn rival_leads(&self) -> bool {
+        self.head_start > 0
+    }
+}
+
+/// Returns whether an ordinary table is read without locks.
+pub(super) fn is_plain_read(table: &Stored) -> bool {
+    table.lock.is_none() && table.layout.table.kind == TableKind::Stored
+}
+
+/// Returns the route to plan, with its tactics. The routes are sorted by their cost.
+pub(super) fn arrange(request: &Request, mut routes: Vec<Route>) -> (Route, Tactics) {
+    let (mut tactics, table) = (Tactics::default(), request.table);
+    let is_short = routes[0].is_unique && routes[0].spans <= FIRST_TRY_ENTRIES as f64;
+    if is_short || table.layout.table.kind != TableKind::Stored {
+        return (routes.swap_remove(0), tactics);
+    }
+    let is_analyzed = request.estimator().is_analyzed();
+    let best = match ordered_fallback(request, &routes) {
+        Some(at) => {
+            let (ordered, leader) = (routes.remove(at), routes.remove(0));
+            let expected = if is_analyzed { 2.0 * leader.found } else { 0.0 };
+            tactics.head_start = FIRST_TRY_ENTRIES + (expected + leader.spans * 8.0) as usize;
+            tactics.rivals.push(leader.probes);
+            ordered
+        }
+        None => routes.remove(0),
+    };
+    let stops_early = request.wanted.is_some() && best.backward.is_some();
+    tactics.pace = match (stops_early, is_analyzed) {
+        (true, _) => 4,
+        (false, false) => 8,
+        (false, true) => 20,
+    };
+    routes.retain(|it| it.is_restricted() && it.probes.iter().all(Probe::is_immediate));
+    let (same, mut others): (Vec<Route>, Vec<Route>) =
+        routes.into_iter().partition(|it| it.index.is_some() && it.index == best.index);
+    let few = same.into_iter().map(|it| it.probes).filter(|it| it.len() <= FEW_BRANCHES);
+    tactics.narrowings = few.filter(|it| it.len() > 1).take(NARROWINGS_MAX).collect();
+
+    others.retain(|it| may_rival(request, &best, it));
+    others.sort_by(|a, b| a.found.total_cmp(&b.found));
+    if let Some(index) = best.index.filter(|&index| index != PRIMARY && !best.covering) {
+        let checked = request.entry_conditions(index);
+        tactics.entries_decide = checked.len() == request.conditions.len();
+        let further = checked.into_iter().filter(|it| !is_searched(request, &best, it));
+        tactics.entry_filter = Expr::all(further.cloned().collect());
+        if let Some(other) = others.first().filter(|it| pays_to_intersect(request, &best, it)) {
+            let most = FIRST_TRY_ENTRIES + 2 * other.found as usize;
+            tactics.intersection = (!stops_early).then(|| (other.probes.clone(), most));
+        }
+    }
+    let room = RIVALS_MAX - tactics.rivals.len();
+    tactics.rivals.extend(others.into_iter().take(room).map(|it| it.probes));
+    (best, tactics)
+}
+
+/// If the cheapest route needs a sort for a LIMIT, returns one that has the order. That is planned
+/// instead, with the cheapest as its leading rival, in case the latter finds far more than expected.
+fn ordered_fallback(request: &Request, routes: &[Route]) -> Option<usize> {
+    let (best, table) = (&routes[0], request.table);
+    let applies = request.wanted.is_some()
+        && request.slots.switches.prefer_ordering_index
+        && is_plain_read(table)
+        && best.backward.is_none()
+        && best.is_restricted()
+        && !best.is_unique
+        && best.found <= LEADING_ROWS_MAX
+        && best.spans <= RIVAL_SPANS_MAX
+        && best.probes.iter().all(|probe| probe.is_immediate() && !probe.is_correlated());
+    let is_fit = |route: &Route| {
+        route.backward.is_some()
+            && !route.probes.iter().any(Probe::is_correlated)
+            && route.index.is_some_and(|at| table.usable[at] && has_known_order(&table.layout, at))
+    };
+    routes.iter().position(|route| applies && is_fit(route))
+}
+
+/// Returns whether the place of a row in an index follows from its stored columns.
+fn has_known_order(layout: &Layout, index: usize) -> bool {
+    let own = &layout.indexes[index];
+    let is_virtual = |column: usize| layout.table.columns[column].is_virtual();
+    index == PRIMARY || !(own.is_outdated || own.parts.iter().any(|part| is_virtual(part.column)))
+}
+
+fn may_rival(request: &Request, best: &Route, other: &Route) -> bool {
+    let layout = &request.table.layout;
+    let keeps_order = match request.table.lock {
+        // A locking read takes the rival's place in the plan, and so its order.
+        Some(_) => best.backward.is_none() || other.backward == best.backward,
+        None => best.index.is_none_or(|index| has_known_order(layout, index)),
+    };
+    let says_more = match (&best.probes[..], &other.probes[..]) {
+        ([best], [other]) => searches_more(layout, other, best),
+        _ => true,
+    };
+    keeps_order && says_more && other.spans <= RIVAL_SPANS_MAX
+}
+
+/// Returns whether one probe restricts a column that another does not.
+pub(super) fn searches_more(layout: &Layout, one: &Probe, other: &Probe) -> bool {
+    searched(layout, one).any(|column| !searched(layout, other).any(|it| it == column))
+}
+
+/// Returns the columns that a probe restricts.
+fn searched(layout: &Layout, probe: &Probe) -> impl Iterator<Item = usize> {
+    let count = probe.equal.len() + usize::from(!probe.bounds.is_empty());
+    key_parts(layout, probe.index).take(count).map(|part| part.column)
+}
+
+/// Returns whether a condition only compares a column that the route searches anyway.
+fn is_searched(request: &Request, route: &Route, condition: &Expr) -> bool {
+    let name = condition.as_call().map_or("", |(name, _)| name);
+    let compares = Comparison::named(name).is_some()
+        || matches!(name, "in" | "between" | "isnull")
+        || matches!(condition.op, Op::InList(_) | Op::Present);
+    let is_other = |slot| {
+        let mut columns = searched(&request.table.layout, &route.probes[0]);
+        request.own.contains(&slot) && !columns.any(|column| request.own.start + column == slot)
+    };
+    compares && condition.args.iter().any(|it| it.as_slot().is_some()) && !condition.reads(is_other)
+}
+
+fn pays_to_intersect(request: &Request, best: &Route, other: &Route) -> bool {
+    let (switches, estimator) = (&request.slots.switches, request.estimator());
+    let saved = FETCH_COST * best.found * (1.0 - other.found / estimator.rows());
+    switches.index_merge
+        && switches.index_merge_intersection
+        && is_plain_read(request.table)
+        && estimator.is_analyzed()
+        && other.index.is_some_and(|index| index != PRIMARY)
+        && !best.probes.iter().chain(&other.probes).any(Probe::is_correlated)
+        && INTERSECTED_ROWS.contains(&other.found)
+        && saved > 2.0 * other.found
+}

@@ -1,0 +1,144 @@
+//! How many rows the access paths read, with good, stale and missing statistics.
+
+use sql_store::Isolation;
+use sql_types::{Context, SqlMode, Value};
+use underpin_sql_query::Switches;
+
+use crate::connection::Connection;
+
+const WIDE_AND_NARROW: &str = "SELECT * FROM e WHERE id > 5 AND at > 3918";
+
+/// Adds the events after `first`, up to `last`. Tenant 1 owns half of them, and 1 in 100 is a refund.
+async fn add_events(c: &mut Connection, first: u32, last: u32) {
+    for before in (first..last).step_by(500) {
+        c.ok(&format!(
+            "INSERT INTO e WITH RECURSIVE r (i) AS (SELECT {before} + 1 UNION ALL SELECT i + 1 \
+             FROM r LIMIT 500) SELECT i, IF(i % 2, 1, i % 50), i % 401, i, \
+             IF(i % 100, ELT(1 + i % 2, 'view', 'buy'), 'refund'), i % 1000, MD5(i), i FROM r"
+        ))
+        .await;
+    }
+}
+
+async fn events(count: u32) -> Connection {
+    let mut c = Connection::new();
+    c.ok("CREATE TABLE e (id INT PRIMARY KEY, tenant INT, usr INT, at INT, kind VARCHAR(9), n INT, \
+          path VARCHAR(32), x INT, KEY (tenant), KEY (usr), KEY (at), KEY (kind, n), KEY (path(5)))")
+        .await;
+    add_events(&mut c, 0, count).await;
+    c
+}
+
+/// Checks the rows that each statement reads, and returns the answers.
+async fn check(c: &mut Connection, cases: &[(&str, u64)], state: &str) -> Vec<Vec<String>> {
+    let (mut answers, mut faults) = (Vec::new(), String::new());
+    for (sql, most) in cases {
+        let mut answer = c.run(sql, &[]).await.unwrap();
+        if answer.outcome.rows_examined > *most {
+            let plan = c.ok(&format!("EXPLAIN FORMAT=TREE {sql}")).await;
+            faults += &format!("\n{sql} read {} rows\n{plan}", answer.outcome.rows_examined);
+        }
+        if !sql.contains("ORDER BY") {
+            answer.rows.sort();
+        }
+        answers.push(answer.rows);
+    }
+    assert!(faults.is_empty(), "with {state} statistics{faults}");
+    answers
+}
+
+#[tokio::test]
+async fn few_rows_are_read_whatever_the_statistics_say() {
+    let cases = [
+        ("SELECT MIN(id), MAX(id) FROM e", 2),
+        ("SELECT MIN(at), MAX(usr) FROM e", 2),
+        (WIDE_AND_NARROW, 82),
+        ("SELECT * FROM e WHERE tenant = 1 AND at > 3918", 170),
+        ("SELECT * FROM e WHERE tenant = 1 AND kind = 'refund'", 80),
+        ("SELECT * FROM e WHERE tenant = 1 ORDER BY id DESC LIMIT 20", 20),
+        ("SELECT * FROM e WHERE tenant = 1 ORDER BY at DESC LIMIT 20", 41),
+        ("SELECT * FROM e WHERE usr = 7 ORDER BY at DESC LIMIT 20", 20),
+        ("SELECT * FROM e WHERE tenant = 1 AND id > 3000 ORDER BY id LIMIT 5", 5),
+        ("SELECT * FROM e WHERE (at, id) > (3000, 1) ORDER BY at, id LIMIT 5", 5),
+        ("SELECT * FROM e WHERE path LIKE 'ab%'", 30),
+        ("SELECT * FROM e WHERE path BETWEEN 'ab1' AND 'ab9'", 30),
+        ("SELECT * FROM e WHERE kind NOT IN ('view', 'buy')", 40),
+        ("SELECT * FROM e WHERE usr = 7 OR usr IS NULL OR at < 5", 14),
+        ("SELECT * FROM e WHERE at NOT BETWEEN 3 AND 3998", 4),
+        ("SELECT DISTINCT kind FROM e", 3),
+        ("SELECT kind, MIN(n), MAX(n) FROM e GROUP BY kind", 6),
+        ("SELECT COUNT(DISTINCT tenant) FROM e", 26),
+        (&format!("{WIDE_AND_NARROW} FOR UPDATE"), 82),
+        ("UPDATE e SET x = x WHERE tenant = 1 AND at > 3918", 82),
+        ("DELETE FROM e WHERE id > 5 AND at > 3918 AND x = 0", 82),
+    ];
+    let mut c = events(1000).await;
+    c.analyze().await;
+    add_events(&mut c, 1000, 4000).await;
+    let answers = check(&mut c, &cases, "stale").await;
+    c.state.statistics.clear();
+    assert_eq!(check(&mut c, &cases, "no").await, answers);
+    let plan = c.ok(&format!("EXPLAIN {WIDE_AND_NARROW}")).await;
+    assert!(plan.contains("|range|") && plan.contains("|at|5|NULL|82|"), "{plan}");
+    c.analyze().await;
+    assert_eq!(check(&mut c, &cases, "good").await, answers);
+
+    for (sql, method) in [
+        ("SELECT kind, n FROM e WHERE n = 500", "skipping its first column"),
+        ("SELECT x FROM e WHERE kind = 'refund' AND n % 200 = 0", "checking entries"),
+        ("SELECT x FROM e WHERE usr < 40 AND at > 3600", "intersected with"),
+        ("SELECT x FROM e WHERE tenant = 1", "Table scan"),
+        ("SELECT x FROM e ORDER BY at LIMIT 2 OFFSET 500", "using at"),
+        ("SELECT COUNT(*) FROM e", "using tenant, covering"),
+    ] {
+        let plan = c.ok(&format!("EXPLAIN FORMAT=TREE {sql}")).await;
+        assert!(plan.contains(method), "{sql}: {plan}");
+        let scanned = sql.replace("FROM e", "FROM e USE INDEX ()");
+        let answers = check(&mut c, &[(sql, 4000), (&scanned, 4000)], "good").await;
+        assert_eq!(answers[0], answers[1], "{sql}");
+    }
+    c.state.settings.optimizer = Switches::stored("min_max_seek=off,loose_index_scan=off");
+    for sql in ["SELECT MIN(id), MAX(id) FROM e", "SELECT DISTINCT kind FROM e"] {
+        assert_eq!(c.run(sql, &[]).await.unwrap().outcome.rows_examined, 4000, "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn a_change_of_index_keeps_the_snapshot_and_the_own_writes() {
+    let mut c = events(1000).await;
+    let mut other = c.another();
+    for isolation in [Isolation::RepeatableRead, Isolation::ReadCommitted] {
+        c.isolation = isolation;
+        c.ok("BEGIN; SELECT * FROM e WHERE id = 1").await;
+        other.ok("UPDATE e SET usr = usr + 1, at = at + 400 WHERE id % 50 = 7").await;
+        c.ok("UPDATE e SET at = 1500 - at, kind = 'own' WHERE id % 100 IN (7, 8)").await;
+        c.ok("DELETE FROM e WHERE usr = 9 LIMIT 1").await;
+        for sql in [
+            "SELECT id FROM e WHERE id > 5 AND at > 950 ORDER BY id",
+            "SELECT id, x FROM e WHERE usr < 20 ORDER BY at DESC, id DESC LIMIT 30",
+            "SELECT id, x FROM e WHERE usr < 100 AND x % 50 = 7 ORDER BY at, id LIMIT 30",
+            "SELECT kind, MIN(n), MAX(n) FROM e GROUP BY kind ORDER BY kind",
+            "SELECT id, x FROM e WHERE at % 2 ORDER BY at, id LIMIT 5 OFFSET 300",
+        ] {
+            let scanned = c.ok(&sql.replace("FROM e", "FROM e USE INDEX ()")).await;
+            assert_eq!(c.ok(sql).await, scanned, "{sql}");
+        }
+        c.ok("COMMIT").await;
+    }
+}
+
+#[tokio::test]
+async fn a_join_is_planned_again_for_parameters_that_select_other_numbers_of_rows() {
+    let mut c = events(1000).await;
+    c.analyze().await;
+    let mut accepts = |sql: &str, first: i64, second: i64| {
+        let statement = underpin_sql_query::parse(sql.as_bytes(), SqlMode::default()).unwrap();
+        let plan = statement.plan(&mut c.state, &Context::default(), &[Value::Int(first)]);
+        plan.unwrap().accepts(&[Value::Int(second)])
+    };
+    let join = "SELECT 1 FROM e a JOIN e b ON b.id = a.x WHERE a.tenant = ?";
+    assert!(accepts(join, 2, 4) && !accepts(join, 2, 1) && !accepts(join, 1, 2));
+    let page = "SELECT x FROM e ORDER BY at LIMIT ?";
+    assert!(accepts(page, 10, 20) && !accepts(page, 10, 900));
+    assert!(accepts("SELECT x FROM e WHERE tenant = ?", 2, 1));
+}
