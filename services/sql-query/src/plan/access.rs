@@ -402,7 +402,9 @@ impl Request<'_> {
                     }
             })
         };
-        let is_extended = index != PRIMARY && self.slots.switches.use_index_extensions;
+        let is_extended = index != PRIMARY
+            && indexes[PRIMARY].is_readable
+            && self.slots.switches.use_index_extensions;
         let suffix: &[Part] = if is_extended { &indexes[PRIMARY].parts } else { &[] };
         let parts = indexes[index].parts.iter().chain(suffix);
         let mut parts = parts.filter(|part| !is_constant(part.column));

@@ -27,10 +27,11 @@ pub(super) enum Restriction {
 pub(super) type Restrictions = Vec<(usize, Restriction)>;
 
 /// Returns the parts by which the entries of an index can be searched. Those of an index that is
-/// not unique go on with the primary key.
+/// not unique go on with the primary key, unless its keys have an outdated form.
 pub(crate) fn key_parts(layout: &Layout, index: usize) -> impl Iterator<Item = Part> + Clone {
     let (own, primary) = (&layout.indexes[index], &layout.indexes[PRIMARY]);
-    let suffix: &[Part] = if own.unique || index == PRIMARY { &[] } else { &primary.parts };
+    let goes_on = !own.unique && index != PRIMARY && primary.is_readable;
+    let suffix: &[Part] = if goes_on { &primary.parts } else { &[] };
     own.parts.iter().chain(suffix).copied()
 }
 
