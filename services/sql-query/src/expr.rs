@@ -11,7 +11,7 @@ use sql_types::{Charset, Comparator, Function, Type, Value};
 use crate::bind::with_stack;
 use crate::fulltext::Match;
 use crate::partition::Partitioner;
-use crate::plan::{Joinable, Node, Rows};
+use crate::plan::{Alternatives, Node, Rows};
 use crate::programs::StoredCall;
 
 const VISIT_WORK: usize = 5;
@@ -125,10 +125,7 @@ pub(crate) struct Subquery {
     /// The slots of enclosing queries that it reads. Its result is reused while they are unchanged.
     pub outer: Vec<Slot>,
     pub volatile: bool,
-    /// What it reads, if it is that of an IN or EXISTS which can become a join.
-    pub joinable: Option<Joinable>,
-    /// Whether its results are kept for other outer values than the last.
-    pub is_remembered: bool,
+    pub alternatives: Alternatives,
 }
 
 impl Drop for Subquery {
@@ -136,7 +133,7 @@ impl Drop for Subquery {
     fn drop(&mut self) {
         let node = std::mem::replace(&mut self.rows.node, Node::single());
         let outputs = std::mem::take(&mut self.rows.outputs);
-        with_stack(|| drop((node, outputs, self.joinable.take())));
+        with_stack(|| drop((node, outputs, std::mem::take(&mut self.alternatives))));
     }
 }
 

@@ -12,7 +12,7 @@ use super::operands::{adapts, lenient_dates};
 use super::readings::Reading;
 use crate::expr::{CacheId, Comparison, Expr, InList, Op};
 use crate::plan::logical::{Block, Item, SourceKind};
-use crate::plan::{Joinable, Limit};
+use crate::plan::{Alternatives, Joinable, Limit, Membership};
 use crate::syntax::too_deep;
 use crate::syntax::tree as ast;
 
@@ -114,8 +114,9 @@ impl<'a> Binder<'a> {
     }
 
     fn has_row(&mut self, block: Block, dependencies: super::Dependencies) -> Expr {
-        let joinable = Joinable::of(&block, true);
-        let subquery = self.plan_joinable(first_row_of(block), joinable, dependencies);
+        let joinable = Joinable::of(&block, true).filter(|_| self.may_rewrite(&dependencies));
+        let alternatives = Alternatives { joinable, ..Alternatives::default() };
+        let subquery = self.plan_with(first_row_of(block), alternatives, dependencies);
         Expr::new(Op::Exists(subquery), Vec::new(), Type::boolean().not_null())
     }
 
@@ -157,8 +158,13 @@ impl<'a> Binder<'a> {
         let any = if comparison == Comparison::Equal && !nullable && is_lookup(&block, &left) {
             self.lookup(left, block, dependencies)?
         } else {
-            let joinable = Joinable::of(&block, false);
-            let subquery = self.plan_joinable(block, joinable, dependencies);
+            let mut alternatives = Alternatives::default();
+            if comparison == Comparison::Equal && self.may_rewrite(&dependencies) {
+                let (outer, slots) = (&dependencies.outer, &mut self.bindings.slots);
+                alternatives.joinable = Joinable::of(&block, false);
+                alternatives.membership = Membership::of(&block, &left[0].ty, outer, slots);
+            }
+            let subquery = self.plan_with(block, alternatives, dependencies);
             let ty = Type::boolean().with_nullable(nullable);
             Expr::new(Op::Any(subquery, comparison, comparators), left, ty)
         };

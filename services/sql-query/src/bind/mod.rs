@@ -43,7 +43,7 @@ use sql_types::{Collation, Context, Error, Result, Type};
 
 use crate::expr::{CacheId, Expr, Slot, Subquery};
 use crate::plan::logical::Block;
-use crate::plan::{Joinable, Lock, Slots, plan_block};
+use crate::plan::{Alternatives, Lock, Slots, plan_block};
 use crate::schema::{Table, TableId, TableName};
 use crate::session::Session;
 use crate::statement::Call;
@@ -292,26 +292,28 @@ impl<'a> Binder<'a> {
     }
 
     fn plan_subquery(&mut self, block: Block, dependencies: Dependencies) -> Arc<Subquery> {
-        self.plan_joinable(block, None, dependencies)
+        self.plan_with(block, Alternatives::default(), dependencies)
     }
 
-    fn plan_joinable(
+    fn plan_with(
         &mut self,
         block: Block,
-        joinable: Option<Joinable>,
+        mut alternatives: Alternatives,
         dependencies: Dependencies,
     ) -> Arc<Subquery> {
-        let Dependencies { outer, volatile, .. } = dependencies;
-        let is_pure = !volatile && !self.bindings.calls_functions;
-        // A write or a trigger may change what the subquery reads.
-        let is_remembered = is_pure
-            && !outer.is_empty()
+        alternatives.is_remembered = self.may_rewrite(&dependencies)
+            && !dependencies.outer.is_empty()
             && self.bindings.slots.switches.subquery_to_derived
-            && !self.bindings.reads_variables
-            && !self.bindings.writes;
-        let joinable = joinable.filter(|_| is_pure && !self.bindings.writes);
+            && !self.bindings.reads_variables;
+        let Dependencies { outer, volatile, .. } = dependencies;
         let rows = plan_block(block, !outer.is_empty(), &mut self.bindings.slots);
-        Arc::new(Subquery { id: CacheId::new(), rows, outer, volatile, joinable, is_remembered })
+        Arc::new(Subquery { id: CacheId::new(), rows, outer, volatile, alternatives })
+    }
+
+    /// Returns whether it cannot matter when, or how often, a subquery reads its tables. A write or
+    /// its triggers may change them.
+    fn may_rewrite(&self, subquery: &Dependencies) -> bool {
+        !subquery.volatile && !self.bindings.calls_functions && !self.bindings.writes
     }
 }
 

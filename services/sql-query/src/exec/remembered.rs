@@ -21,6 +21,8 @@ pub(super) type Key = (CacheId, Vec<u8>);
 #[derive(Default)]
 pub(super) struct Remembered {
     pub rows: HashMap<Key, Option<Vec<Value>>>,
+    /// How many values have been looked up one by one in the subquery of each IN.
+    pub lookups: HashMap<CacheId, u64>,
     bytes: usize,
     reservation: Option<Reservation>,
 }
@@ -29,7 +31,7 @@ impl Run<'_> {
     /// Returns the key of the subquery's result for the current outer row, if it may be kept.
     pub(super) fn remembered_key(&self, subquery: &Subquery) -> Option<Key> {
         let bytes = || subquery.outer.iter().map(|&slot| self.slots[slot].size()).sum::<usize>();
-        (subquery.is_remembered && bytes() <= KEY_BYTES_MAX).then(|| {
+        (subquery.alternatives.is_remembered && bytes() <= KEY_BYTES_MAX).then(|| {
             let mut key = Vec::new();
             row::encode_values(&self.save(&subquery.outer), &mut key);
             (subquery.id, key)
@@ -38,7 +40,7 @@ impl Run<'_> {
 
     /// Keeps a result while there is room.
     pub(super) fn remember(&mut self, key: Key, row: &Option<Vec<Value>>) -> Result<()> {
-        let Remembered { rows, bytes, reservation } = &mut self.remembered;
+        let Remembered { rows, bytes, reservation, .. } = &mut self.remembered;
         let added = row_bytes(&key.1, row.as_deref().unwrap_or_default());
         if *bytes + added > self.settings.memory_bytes_max / MEMORY_DIVISOR {
             return Ok(());

@@ -131,6 +131,15 @@ impl Run<'_> {
                 Ok(row.map_or(Value::Null, |mut row| row.swap_remove(*column)))
             }
             Op::Any(subquery, comparison, comparators) => {
+                if let Some(membership) = &subquery.alternatives.membership
+                    && self.sets.get(subquery.id, &subquery.outer, &self.slots).is_none()
+                    && let lookups = self.remembered.lookups.entry(subquery.id).or_default()
+                    && *lookups < membership.uses_max
+                {
+                    *lookups += 1;
+                    self.slots[membership.slot] = left[0].clone();
+                    return self.evaluate(&membership.result).await;
+                }
                 // If any row compares as asked, the least or the greatest does.
                 let extremes = *comparison != Comparison::Equal
                     && key::is_usable(&subquery.rows.outputs[0].ty, &expr.args[0].ty);

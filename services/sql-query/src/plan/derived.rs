@@ -14,11 +14,14 @@ use super::sets::plan_set;
 use super::simplify::{filter_before_grouping, simplify};
 use super::{Limit, Node, Slots, SortKey, plan_block};
 use crate::bind::with_stack;
-use crate::expr::{Expr, Slot};
+use crate::expr::{Expr, Op, Slot};
 use crate::syntax::DEPTH_MAX;
 
 /// A copied condition may not grow beyond this many terms.
 const SIZE_MAX: usize = 1000;
+
+/// The copies of all conditions in all branches of one table may have this many terms.
+const COPIED_SIZE_MAX: usize = 200_000;
 
 /// The order and the limit of a query that returns some of the rows of its only table.
 type Top<'a> = (&'a [SortKey], &'a Limit);
@@ -55,13 +58,21 @@ fn plan_source(source: &mut Source, conditions: &[Expr], top: Option<Top>, slots
     if !matches!(source.kind, SourceKind::Derived(_) | SourceKind::Set(_)) {
         return;
     }
-    let own = source.slots.clone();
+    let (own, breadth) = (source.slots.clone(), breadth(source));
+    let mut room = COPIED_SIZE_MAX / breadth;
+    let fits = |condition| {
+        let is_own = !Expr::reads(condition, |slot| !own.contains(&slot));
+        let left = is_own.then(|| room.checked_sub(weight(condition)))??;
+        room = left;
+        Some(condition)
+    };
+    let conditions: Vec<Option<&Expr>> = conditions.iter().map(fits).collect();
     let planned = SourceKind::Planned { node: Node::single(), stable: true };
     source.kind = match std::mem::replace(&mut source.kind, planned) {
         SourceKind::Derived(mut block) => {
             let is_set = |it: &&Source| matches!(it.kind, SourceKind::Set(_));
             let top = top.filter(|_| block.from.sources().iter().any(is_set));
-            push(conditions.iter().map(Some), top, &own, &mut block);
+            push(conditions.into_iter(), top, &own, &mut block);
             let rows = with_stack(|| plan_block(*block, !source.outer.is_empty(), slots));
             let node = rows.node.project(own.zip(rows.outputs).collect());
             SourceKind::Planned { node, stable: true }
@@ -69,14 +80,33 @@ fn plan_source(source: &mut Source, conditions: &[Expr], top: Option<Top>, slots
         SourceKind::Set(mut set) => {
             // Where equal rows are merged or cancel out, a condition must not tell them apart.
             let appends = set.only_appends();
-            let safe = conditions.iter().map(|it| (appends || only_tests(it)).then_some(it));
+            let safe = conditions.into_iter().map(|it| it.filter(|it| appends || only_tests(it)));
+            let safe: Vec<Option<&Expr>> = safe.collect();
+            let top = top.filter(|_| appends && safe.iter().all(Option::is_some));
+            let safe = Vec::from_iter(safe.into_iter().filter(Option::is_some));
             for branch in &mut set.branches {
-                push(safe.clone(), top.filter(|_| appends), &own, &mut branch.block);
+                push(safe.iter().copied(), top, &own, &mut branch.block);
             }
             SourceKind::Planned { node: plan_set(*set, own.start, slots), stable: false }
         }
         other => other,
     };
+}
+
+/// Returns how many queries a condition on this table may be copied into.
+fn breadth(source: &Source) -> usize {
+    let of_block = |block: &Block| block.from.sources().into_iter().map(breadth).max().unwrap_or(1);
+    with_stack(|| match &source.kind {
+        SourceKind::Derived(block) => of_block(block),
+        SourceKind::Set(set) => set.branches.iter().map(|branch| of_block(&branch.block)).sum(),
+        _ => 1,
+    })
+}
+
+/// Counts the terms of a condition. Copies share a long list, but each plan has its own keys.
+fn weight(condition: &Expr) -> usize {
+    let listed = if let Op::InList(list) = &condition.op { list.items.len() / 8 } else { 0 };
+    1 + listed + condition.args.iter().map(weight).sum::<usize>()
 }
 
 /// Copies conditions into the query that fills the slots `own`. `None` stands for one that cannot be

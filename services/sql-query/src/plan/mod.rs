@@ -18,6 +18,7 @@ mod extremes;
 mod graph;
 mod join;
 pub(crate) mod logical;
+mod membership;
 mod order;
 mod plain;
 pub(crate) mod premises;
@@ -43,8 +44,9 @@ use crate::schema::Table;
 use crate::session::ResultColumn;
 
 pub(crate) use block::plan_block;
+pub(crate) use membership::Membership;
 pub(crate) use restrictions::key_parts;
-pub(crate) use semi::Joinable;
+pub(crate) use semi::{Alternatives, Joinable};
 pub(crate) use sets::append;
 pub(crate) use topic::TopicScan;
 

@@ -13,22 +13,32 @@ use std::sync::Arc;
 use sql_types::{Kind, Type, Value};
 
 use super::graph::Graph;
-use super::logical::{Block, Joined, Member, Source, SourceKind};
+use super::logical::{Block, Item, Joined, Member, Source, SourceKind};
+use super::membership::Membership;
 use super::order::Want;
 use super::plain::{are_alike, call};
 use super::simplify::{simplify, tests_outside};
-use super::{Limit, Rows, Slots};
+use super::{Grouping, Limit, Rows, Slots};
 use crate::expr::{CacheId, Comparison, Expr, Op, Slot, Subquery, slots_of};
 use crate::schema::TableKind;
 
 /// Each level is planned again for the levels above it, so these bound the time of planning.
-const DEPTH_MAX: usize = 2;
+pub(super) const DEPTH_MAX: usize = 2;
 const SUBQUERIES_MAX: usize = 16;
+
+/// What may take the place of a subquery's own plan.
+#[derive(Default)]
+pub(crate) struct Alternatives {
+    pub joinable: Option<Joinable>,
+    pub membership: Option<Membership>,
+    /// Whether its results are kept for other outer values than the last.
+    pub is_remembered: bool,
+}
 
 /// The tables, conditions and columns of a subquery that only joins and filters.
 pub(crate) struct Joinable {
-    from: Joined,
-    items: Vec<Expr>,
+    pub(super) from: Joined,
+    pub(super) items: Vec<Expr>,
 }
 
 impl Joinable {
@@ -38,7 +48,15 @@ impl Joinable {
             let count = limit.count.as_constant();
             is_exists && limit.offset.is_none() && matches!(count, Some(Value::UInt(1..)))
         };
-        let only_joins = block.grouping.is_none()
+        // Grouping only removes duplicates if nothing but the keys is selected.
+        let is_redundant = |grouping: &Grouping| {
+            let is_key = |item: &Item| grouping.keys.iter().any(|key| key.is_same(&item.expr));
+            grouping.rollup.is_none()
+                && !grouping.keys.is_empty()
+                && (is_exists || block.items.iter().all(is_key))
+        };
+        let only_joins = block.grouping.as_ref().is_none_or(is_redundant)
+            && block.late.is_empty()
             && block.having.is_none()
             && block.windows.is_empty()
             && block.early.is_empty()
@@ -113,7 +131,7 @@ fn parts(condition: &Expr) -> Option<(&Expr, &Subquery, &Joinable, bool)> {
     let (Op::Exists(subquery) | Op::Any(subquery, Comparison::Equal, _)) = &test.op else {
         return None;
     };
-    Some((test, subquery, subquery.joinable.as_ref()?, is_negated))
+    Some((test, subquery, subquery.alternatives.joinable.as_ref()?, is_negated))
 }
 
 struct Rewrite<'a> {
@@ -185,15 +203,8 @@ impl Rewrite<'_> {
         Some(conditions)
     }
 
-    fn exists(&mut self, mut inner: Joined, outer: Vec<Slot>) -> Expr {
-        simplify(&mut inner, &[], self.slots);
-        let limit = Limit::one();
-        let want = Want::new(&[], Some(&limit), !outer.is_empty(), self.slots);
-        let node = Graph::new(inner, self.depth, self.slots).build(want, self.slots).0;
-        let rows = Rows { node, outputs: Vec::new(), columns: Vec::new() };
-        let (id, volatile, joinable, is_remembered) = (CacheId::new(), false, None, false);
-        let subquery = Subquery { id, rows, outer, volatile, joinable, is_remembered };
-        Expr::new(Op::Exists(Arc::new(subquery)), Vec::new(), Type::boolean().not_null())
+    fn exists(&mut self, inner: Joined, outer: Vec<Slot>) -> Expr {
+        exists(inner, outer, self.depth, self.slots)
     }
 
     /// The two sides of each key are alike, so an outer row equals at most one distinct row.
@@ -229,7 +240,23 @@ impl Rewrite<'_> {
     }
 }
 
-fn leads_index(from: &Joined, slot: Slot) -> bool {
+/// Plans EXISTS of a join that reads the slots `outer` of enclosing queries.
+pub(super) fn exists(mut inner: Joined, outer: Vec<Slot>, depth: usize, slots: &mut Slots) -> Expr {
+    simplify(&mut inner, &[], slots);
+    let limit = Limit::one();
+    let want = Want::new(&[], Some(&limit), !outer.is_empty(), slots);
+    let node = Graph::new(inner, depth, slots).build(want, slots).0;
+    let subquery = Subquery {
+        id: CacheId::new(),
+        rows: Rows { node, outputs: Vec::new(), columns: Vec::new() },
+        outer,
+        volatile: false,
+        alternatives: Alternatives::default(),
+    };
+    Expr::new(Op::Exists(Arc::new(subquery)), Vec::new(), Type::boolean().not_null())
+}
+
+pub(super) fn leads_index(from: &Joined, slot: Slot) -> bool {
     from.sources().into_iter().any(|source| {
         let SourceKind::Stored(table) = &source.kind else { return false };
         let usable = table.layout.indexes.iter().zip(&table.usable).filter(|(_, usable)| **usable);
@@ -239,7 +266,7 @@ fn leads_index(from: &Joined, slot: Slot) -> bool {
 }
 
 /// Copies a join of ordinary tables that takes no locks.
-fn copy(joined: &Joined) -> Option<Joined> {
+pub(super) fn copy(joined: &Joined) -> Option<Joined> {
     let member = |member: &Member| match member {
         Member::Outer { inner, matched } => {
             Some(Member::Outer { inner: copy(inner)?, matched: *matched })

@@ -43,6 +43,10 @@ async fn the_selective_side_drives_the_other() {
         ),
         ("SELECT * FROM c WHERE n > (SELECT AVG(id) FROM o WHERE o.c = c.region)", 140),
         ("SELECT * FROM c WHERE 7 IN (SELECT c FROM o WHERE n > 0) AND id = 1", 2),
+        ("SELECT * FROM c WHERE id = 5 AND id IN (SELECT c FROM o GROUP BY c)", 2),
+        ("SELECT id IN (SELECT c FROM o WHERE n > 0) FROM c WHERE id = 5", 2),
+        ("SELECT * FROM c WHERE id = 5 AND n IN (SELECT c FROM old UNION SELECT c FROM o)", 2),
+        ("SELECT COUNT(*) FROM o WHERE n = 1 OR n IN (SELECT c FROM o WHERE n > 0)", 2050),
         ("SELECT COUNT(*) FROM o JOIN c ON c.id = o.c", 1100),
         (
             "SELECT * FROM c, o, old WHERE o.c = c.n AND old.c = c.n AND c.n = 5 AND old.id = 1004",
