@@ -58,6 +58,11 @@ INSERT INTO zoned (at) VALUES ('2024-01-01 01:00:00');
 SET time_zone = '+00:00';
 INSERT INTO zoned (at) VALUES ('2024-01-01 23:00:00');
 COMMIT;
+CREATE PROCEDURE widen() BEGIN SET sql_mode = 'NO_BACKSLASH_ESCAPES'; ALTER TABLE clustered ADD path CHAR(9) DEFAULT 'a\\b'; END;
+CALL widen();
+DROP VIEW IF EXISTS clustered;
+CREATE VIEW passing AS SELECT 1;
+DROP VIEW IF EXISTS passing, clustered;
 CREATE TABLE keyless (a INT)";
 
 fn run_all(underpin: &Underpin) -> Client {
@@ -73,8 +78,8 @@ fn run_all(underpin: &Underpin) -> Client {
     source
 }
 
-/// The statements of the first binlog file, without `BEGIN`.
-fn logged_statements(server: SocketAddr) -> Vec<String> {
+/// The packets with the query events of the first binlog file.
+fn query_events(server: SocketAddr) -> Vec<Vec<u8>> {
     let stream = TcpStream::connect(server).unwrap();
     let read = || {
         let mut header = [0; 4];
@@ -104,12 +109,17 @@ fn logged_statements(server: SocketAddr) -> Vec<String> {
     // COM_BINLOG_DUMP from position 4, which ends at the end of the binlog.
     send(0, b"\x12\x04\0\0\0\x01\0\0\0\0\0binlog.000001");
     let events = std::iter::repeat_with(read).take_while(|packet| packet[0] == 0);
+    events.filter(|packet| packet[5] == 2).collect()
+}
+
+/// The statements of that file, without `BEGIN`.
+fn logged_statements(server: SocketAddr) -> Vec<String> {
     let statement = |packet: Vec<u8>| {
         let body = &packet[20..packet.len() - 4];
         let status = usize::from(u16::from_le_bytes([body[11], body[12]]));
         String::from_utf8_lossy(&body[14 + status + usize::from(body[8])..]).into_owned()
     };
-    events.filter(|packet| packet[5] == 2).map(statement).filter(|it| it != "BEGIN").collect()
+    query_events(server).into_iter().map(statement).filter(|it| it != "BEGIN").collect()
 }
 
 fn logs_no_temporary_table(server: SocketAddr) {
@@ -158,6 +168,17 @@ fn the_binlog_has_full_definitions_innodb_and_time_zones() {
     assert_eq!(logged[4], "ALTER TABLE parent CHANGE engine memory INT");
     assert_eq!(logged.iter().filter(|it| *it == "SAVEPOINT `time_zone`").count(), 2);
     assert_eq!(source.value("SELECT GROUP_CONCAT(id ORDER BY a) FROM clustered"), "12,10,11");
+    let views = Vec::from_iter(logged.iter().filter(|it| it.starts_with("DROP VIEW")));
+    assert_eq!(views, ["DROP VIEW IF EXISTS `shop`.`passing`"]);
+    for (script, zone) in DOUBTS {
+        let before = query_events(underpin.addresses[0]).len();
+        underpin.client(0).run(&format!("USE shop;\n{script}"));
+        let events = query_events(underpin.addresses[0]).split_off(before).concat();
+        let has = |text: &str| events.windows(text.len()).any(|it| it == text.as_bytes());
+        let found =
+            [NO_ZONE, "UTC"].into_iter().find(|it| has(&format!("{}{it}", it.len() as u8 as char)));
+        assert_eq!(found, *zone, "{script}");
+    }
 }
 
 #[test]
@@ -169,6 +190,7 @@ fn a_cluster_keeps_the_hidden_table_and_stops_at_rows_that_it_has_numbered_other
     let error = &replica.status()["Last_SQL_Error"];
     assert!(error.contains("column 'a' is 2 here, and was 1 on the source"), "{error}");
     assert_eq!(replica.value("SELECT COUNT(*) FROM shop.t"), "2");
+    assert_eq!(replica.value("SELECT path FROM shop.clustered"), r"a\b");
     assert_eq!(replica.value("SELECT DEFAULT(path) FROM shop.selected"), r"a\b");
 }
 
@@ -180,6 +202,75 @@ fn deep_mysql_keeps_the_hidden_table_and_gets_the_same_rows() {
     replica.follow(underpin.addresses[0], BY_GTID);
     replica.catch_up(&mut source);
     assert_eq!(replica.value("SELECT DEFAULT(path) FROM shop.selected"), r"a\b");
+}
+
+const NO_ZONE: &str = "generated columns would differ";
+
+/// Rows whose generated columns MySQL may compute otherwise, each with the time zone at which a
+/// replica without time zone tables then stops.
+const DOUBTS: &[(&str, Option<&str>)] = &[
+    (
+        "CREATE TABLE sure (f DOUBLE, s CHAR(3), d DATETIME, a TEXT AS (CONCAT(f, ',')) STORED,
+            b INT AS (s LIKE 'a%') STORED, c DATETIME AS (CONVERT_TZ(d, '+00:00', '+02:00')) STORED);
+        INSERT INTO sure (f, s, d) VALUES (52.5, 'ab', '2024-01-01');
+        CREATE TABLE tiny (f DOUBLE, g DOUBLE AS (f * 2) STORED);
+        INSERT INTO tiny (f) VALUES (1e-9)",
+        None,
+    ),
+    (
+        "CREATE TABLE printed (f FLOAT, g VARCHAR(99) AS (CONCAT(f * 3)) STORED);
+        INSERT INTO printed (f) VALUES (1e-7)",
+        Some(NO_ZONE),
+    ),
+    ("ALTER TABLE tiny ADD h VARCHAR(99) AS (CONCAT(f * 3)) STORED", Some(NO_ZONE)),
+    (
+        r"CREATE TABLE matched (s CHAR(3), g INT AS (s LIKE 'a\\_') STORED);
+        SET sql_mode = 'NO_BACKSLASH_ESCAPES';
+        INSERT INTO matched (s) VALUES ('a_')",
+        Some(NO_ZONE),
+    ),
+    (
+        "CREATE TABLE named (d DATETIME, g DATETIME AS (CONVERT_TZ(d, '+00:00', 'Asia/Tokyo')) STORED);
+        INSERT INTO named (d) VALUES ('2024-01-01')",
+        Some("UTC"),
+    ),
+    (
+        "CREATE TABLE own (d DATETIME, g DATETIME AS (CONVERT_TZ(d, '+00:00', 'SYSTEM')) STORED);
+        INSERT INTO own (d) VALUES ('2024-01-01')",
+        Some(NO_ZONE),
+    ),
+];
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_mysql_stops_at_rows_that_it_may_compute_otherwise() {
+    let (underpin, mysql) = (Underpin::start(1), MySql::start(1));
+    let (mut source, mut replica) = (underpin.client(0), Client::connect(mysql.address));
+    source.run(LEDGER);
+    replica.run("SET GLOBAL replica_parallel_workers = 0");
+    replica.follow(underpin.addresses[0], "SOURCE_LOG_FILE = 'binlog.000001', SOURCE_LOG_POS = 4");
+    for (script, zone) in DOUBTS {
+        underpin.client(0).run(&format!("USE shop;\n{script}"));
+        let Some(zone) = zone else {
+            source.book(1);
+            replica.catch_up(&mut source);
+            continue;
+        };
+        super::wait_for(&mut replica, "Replica_SQL_Running", "No");
+        let status = replica.status();
+        assert!(
+            status["Last_SQL_Errno"] == "1298" && status["Last_SQL_Error"].contains(zone),
+            "{status:#?}"
+        );
+        let end = super::servers::text(&source.rows("SHOW BINARY LOG STATUS")[0][1]);
+        replica.run("STOP REPLICA");
+        replica.follow(
+            underpin.addresses[0],
+            &format!("SOURCE_LOG_FILE = 'binlog.000001', SOURCE_LOG_POS = {end}"),
+        );
+        source.book(1);
+        replica.await_total(&mut source);
+    }
 }
 
 /// Rows that a MySQL replica computes itself, and events that it must skip.
@@ -204,6 +295,9 @@ ALTER TABLE cut MODIFY f FLOAT(6, 2);
 ALTER TABLE cut MODIFY t TINYTEXT;
 ALTER TABLE cut MODIFY at TIMESTAMP(3) NOT NULL;
 ALTER TABLE cut ADD a INT /*!80499 DEFAULT 5 */, ADD b INT /*U! DEFAULT 5 */;
+CREATE TABLE spelled (id INT PRIMARY KEY, e ENUM('a'), s CHAR(1) AS (CONCAT(e)) STORED);
+INSERT INTO spelled (id, e) VALUES (1, 'a');
+ALTER TABLE spelled MODIFY e ENUM('A');
 RENAME TABLE years TO renamed;
 CREATE TABLE heir (id INT, FOREIGN KEY (id) REFERENCES renamed (id) ON UPDATE CASCADE);
 INSERT INTO heir VALUES (1);

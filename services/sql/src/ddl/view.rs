@@ -6,6 +6,7 @@ use crate::catalog::{Object, StoredView, wrong_kind};
 use crate::schema::draft::check_name;
 use crate::syntax::cursor::{NAME_MAX, Name};
 use crate::syntax::definition::{CreateView, ExistingView};
+use crate::text::quote_names;
 use crate::views::expanded_view;
 use crate::{access, binlog};
 use sql_query::schema::{View, same_name};
@@ -75,17 +76,28 @@ pub async fn drop(op: &mut Operation<'_>, names: &[Name], if_exists: bool) -> Re
         names.iter().map(|name| op.session.resolve(name)).collect::<Result<BTreeSet<_>>>()?;
     names.iter().try_for_each(|name| op.session.access.require(&access::DROP, name))?;
     let (mut edit, mut missing) = (op.edit().await?, BTreeSet::new());
+    let mut logged = Vec::new();
     for name in &names {
         match edit.catalog().objects.get(name) {
             Some(Object::View(_)) => edit.remove(Key::Object(name.clone()))?,
-            Some(Object::Table(_)) => op.tolerate(if_exists, wrong_kind(name, "VIEW"))?,
+            Some(Object::Table(_)) => {
+                op.tolerate(if_exists, wrong_kind(name, "VIEW"))?;
+                continue;
+            }
             None => _ = missing.insert(name.clone()),
         }
+        logged.push(quote_names([&*name.database, &*name.name], "."));
     }
     if !missing.is_empty() {
         op.tolerate(if_exists, super::drop::unknown_tables(&missing))?;
     }
-    op.publish(edit).await
+    // A MySQL replica would stop at the name of a table, in spite of IF EXISTS.
+    if logged.len() == names.len() {
+        return op.publish(edit).await;
+    } else if logged.is_empty() {
+        return Ok(());
+    }
+    op.publish_text(edit, format!("DROP VIEW IF EXISTS {}", logged.join(", ")).as_bytes()).await
 }
 
 fn column_names(op: &mut Operation, statement: &CreateView) -> Result<Vec<String>> {

@@ -48,7 +48,12 @@ impl Prepared {
 
     /// The mode in which it runs while the session has `current`.
     pub fn mode_under(&self, current: SqlMode) -> SqlMode {
-        SqlMode(current.0 & !SYNTAX_MODES | self.mode.0 & SYNTAX_MODES)
+        Prepared::with_syntax_of(self.mode, current)
+    }
+
+    /// The same for any text that was read under `parsed`, such as a statement of a program.
+    pub fn with_syntax_of(parsed: SqlMode, current: SqlMode) -> SqlMode {
+        SqlMode(current.0 & !SYNTAX_MODES | parsed.0 & SYNTAX_MODES)
     }
 
     pub fn unknown(name: &str, command: &str) -> Error {

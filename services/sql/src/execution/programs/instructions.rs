@@ -5,9 +5,9 @@ use crate::builtins::gtids;
 use crate::execution::dispatch;
 use crate::query;
 use crate::results::{Done, Presentation, ResultSink};
-use crate::session::Session;
 use crate::session::memory::COPIES_OF_WRITES;
 use crate::session::programs::{Frame, Plans};
+use crate::session::{Prepared, Session};
 use crate::syntax::Statement;
 use crate::syntax::definition::Definition;
 use crate::syntax::program::code::{Code, Op, Source};
@@ -177,6 +177,12 @@ impl<'a> Machine<'a> {
         };
         if matches!(statement, Statement::Execute { .. }) {
             cx.collation = session.new_context().collation;
+        }
+        // A replica must read the text as it was read here, also after SET sql_mode in the body.
+        if let (Statement::Definition(_), Some(program)) =
+            (statement, session.programs.stack.last())
+        {
+            cx.mode = Prepared::with_syntax_of(program.sql_mode(), cx.mode);
         }
         cx.strict = self.outer.strict && matches!(statement, Statement::Call(_));
         let result = match statement {
