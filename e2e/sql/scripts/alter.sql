@@ -77,3 +77,16 @@ b> select * from c;
 drop temporary table c;
 drop temporary table c;
 select * from c;
+# Several options for a collation.
+create table opts (a char(1) default 'a', b char(1) binary collate utf8mb4_unicode_ci, c char(1) charset utf8mb4 binary collate utf8mb4_unicode_ci) collate latin1_bin, engine InnoDB, charset latin1;
+insert into opts values ();
+select collation(a), collation(b), collation(c) from opts;
+alter table opts default charset utf8mb4, convert to character set utf8mb4 collate utf8mb4_bin, add d char(1);
+select collation(a), collation(d) from opts;
+alter table opts convert to character set utf8mb4 collate utf8mb4_unicode_ci, default charset utf8mb4;
+alter table opts add e char(1);
+select collation(a), collation(e) from opts;
+alter table opts collate utf8mb4_bin, convert to character set utf8mb4;
+alter table opts add f char(1);
+select collation(a), collation(f) from opts;
+alter table opts default charset latin1, convert to character set utf8mb4;

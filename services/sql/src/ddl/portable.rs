@@ -125,22 +125,24 @@ fn check_parents(op: &Operation, old: &Table, changes: &[Change]) -> Result<()> 
     Ok(())
 }
 
-/// MySQL refuses two character sets. Of two collations, it converts to one and keeps the other.
+/// MySQL refuses two character sets. With a COLLATE after CONVERT TO, it converts the columns to one
+/// collation and gives the table the other.
 fn check_charsets(changes: &[Change]) -> Result<()> {
-    let (mut named, mut converts) = (Vec::new(), false);
+    let (mut first, mut converted) = (None, None);
     for change in changes {
-        if let Change::Collation(text) | Change::Convert(text) = change {
-            named.extend(text.resolve()?);
-            converts |= matches!(change, Change::Convert(_));
-        }
-    }
-    for (first, second) in named.iter().zip(named.iter().skip(1)) {
-        if first.charset() != second.charset() {
-            return Err(conflicting_charsets(first.charset().name(), second.charset().name()));
-        } else if converts && first != second {
+        let (Change::Collation(text) | Change::Convert(text)) = change else { continue };
+        let Some(collation) = text.resolve()? else { continue };
+        let (charset, converts) = (collation.charset(), matches!(change, Change::Convert(_)));
+        let earlier = *first.get_or_insert(charset);
+        if earlier != charset {
+            return Err(conflicting_charsets(earlier.name(), charset.name()));
+        } else if (converts || text.collation.is_some())
+            && converted.is_some_and(|it| it != collation)
+        {
             let what = "CONVERT TO together with another collation; use two statements";
             return Err(Error::unsupported(what));
         }
+        converted = converted.or(converts.then_some(collation));
     }
     Ok(())
 }

@@ -72,10 +72,13 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn apply_options(&mut self, changes: &[Change]) -> Result<Vec<(String, String)>> {
-        let mut options = self.old.options.clone();
+        let (mut options, mut has_collation) = (self.old.options.clone(), false);
         for change in changes {
             match change {
+                // CHARACTER SET alone does not undo an earlier COLLATE or CONVERT TO.
+                Change::Collation(text) if has_collation && text.collation.is_none() => {}
                 Change::Collation(text) | Change::Convert(text) => {
+                    has_collation = true;
                     self.table.collation = text.resolve()?.unwrap_or_default().name().to_owned();
                 }
                 Change::Comment(comment) => self.table.comment.clone_from(comment),

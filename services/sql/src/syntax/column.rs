@@ -98,7 +98,8 @@ impl TypeSpec {
     /// The declaration of this type in a table whose default collation is `inherited`.
     pub fn declaration(&self, inherited: Collation) -> Result<Declaration> {
         let mut collation = self.text.resolve()?.unwrap_or(inherited);
-        if self.binary && self.text.collation.is_none() {
+        // In MySQL, BINARY yields to COLLATE only if the character set is named too.
+        if self.binary && (self.text.collation.is_none() || self.text.charset.is_none()) {
             collation = collation.charset().binary_collation();
         }
         let TypeSpec { kind, length, scale, unsigned, zerofill, .. } = *self;
