@@ -23,6 +23,22 @@ const WIDE: Expected = Stop("more than a search of one table");
 
 const ANY_SOURCE: &[Case] = &[
     (
+        "CREATE TABLE spelled (e ENUM('a'), v CHAR(1) AS (CONCAT(e)), s CHAR(1) AS (v) STORED);
+        INSERT INTO spelled (e) VALUES ('a');\nALTER TABLE spelled MODIFY e ENUM('A')",
+        Stop("the new definition of the column e"),
+    ),
+    (
+        "CREATE TABLE options (a CHAR(1), b CHAR(1)) COLLATE latin1_bin, CHARSET latin1;
+        ALTER TABLE options MODIFY b CHAR(1) CHARSET utf8mb4, COLLATE utf8mb4_bin;
+        INSERT INTO options VALUES ('a', 'ß')",
+        Same("SELECT a = 'A', COLLATION(b) FROM options"),
+    ),
+    (
+        "CREATE TABLE numerals (a INT);\nINSERT INTO numerals VALUES (1);
+        ALTER TABLE numerals ADD e ENUM('2', '1') DEFAULT 1",
+        Same("SELECT e, e + 0 FROM numerals"),
+    ),
+    (
         "CREATE TABLE tended (id INT PRIMARY KEY) PARTITION BY HASH (id) PARTITIONS 2;
         ALTER TABLE tended ANALYZE PARTITION p0;\nALTER TABLE tended OPTIMIZE PARTITION p0, p1;
         ALTER TABLE tended CHECK PARTITION ALL;\nALTER TABLE tended REPAIR PARTITION p1;
@@ -401,6 +417,25 @@ const ANY_SOURCE: &[Case] = &[
 
 const MARIADB: &[Case] = &[
     (
+        "CREATE TABLE unset (a INT DEFAULT 0, b INT, c INT DEFAULT 5);
+        INSERT INTO unset VALUES (NULL, NULL, NULL);\nSET sql_mode = '';
+        ALTER TABLE unset MODIFY a INT NOT NULL, MODIFY b INT NOT NULL DEFAULT 7",
+        Same("SELECT * FROM unset"),
+    ),
+    ("SET sql_mode = '';\nALTER TABLE unset ADD PRIMARY KEY (c)", Stop("former default for NULL")),
+    ("ALTER TABLE unset ADD z DOUBLE DEFAULT -0e0", Stop("0 for -0")),
+    ("SET sql_mode = 'MAXDB';\nALTER TABLE unset ADD t TIMESTAMP NULL", Stop("MAXDB")),
+    (
+        "CREATE TABLE chained (a INT, v INT AS (a + 1), s INT AS (v * 2) STORED);
+        INSERT INTO chained (a) VALUES (1);\nALTER TABLE chained MODIFY v INT AS (a + 2)",
+        Stop("the new definition of the column v"),
+    ),
+    ("CREATE TABLE overruled (a TEXT) COLLATE utf8mb4_bin, CHARSET utf8mb4", Stop("several options")),
+    (
+        "ALTER TABLE options CHARSET latin1, CONVERT TO CHARACTER SET latin1 COLLATE latin1_bin",
+        Stop("several options"),
+    ),
+    (
         "CREATE TABLE wrapped (k INT PRIMARY KEY);\nINSERT INTO wrapped VALUES (1), (2), (3);
         SET sql_mode = '';
         ALTER TABLE wrapped ADD id TINYINT AUTO_INCREMENT UNIQUE, AUTO_INCREMENT = 126",
@@ -731,7 +766,7 @@ const MARIADB: &[Case] = &[
         "CREATE TABLE sorted (c VARCHAR(5), e INT AS (c = 'E') STORED) CHARSET latin1;
         INSERT INTO sorted (c) VALUES ('e');
         ALTER TABLE sorted CONVERT TO CHARACTER SET latin1 COLLATE latin1_bin",
-        Stop("the new type of the column c"),
+        Stop("the new definition of the column c"),
     ),
     (
         "SET binlog_format = MIXED, sql_mode = 'SIMULTANEOUS_ASSIGNMENT';
@@ -750,6 +785,17 @@ const MARIADB: &[Case] = &[
 ];
 
 const MYSQL: &[Case] = &[
+    (
+        "CREATE TABLE padded (c CHAR(5), n INT AS (LENGTH(c)) STORED);
+        SET sql_mode = 'PAD_CHAR_TO_FULL_LENGTH';\nINSERT INTO padded (c) VALUES ('a');
+        SET sql_mode = DEFAULT;\nALTER TABLE padded ADD KEY (c), ALGORITHM = COPY",
+        Stop("column n was computed in another time zone or mode"),
+    ),
+    (
+        "ALTER TABLE options CHARSET utf8mb4, CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
+        ALTER TABLE options ADD c CHAR(1)",
+        Same("SELECT COLLATION(a), COLLATION(c) FROM options"),
+    ),
     (
         "CREATE TABLE ranges (id INT PRIMARY KEY) PARTITION BY RANGE (id) (
             PARTITION a VALUES LESS THAN (2), PARTITION b VALUES LESS THAN (3),

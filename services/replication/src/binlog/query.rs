@@ -13,8 +13,9 @@ const MARIADB_NO_CHECKS: u32 = 1 << 15;
 const MARIADB_EXPLICIT_TIMESTAMPS: u32 = 1 << 24;
 const NO_FOREIGN_KEY_CHECKS: u32 = 1 << 26;
 /// MariaDB's own bits of `sql_mode`.
-const MARIADB_MODES: [(u64, Setting); 3] = [
+const MARIADB_MODES: [(u64, Setting); 4] = [
     (1 << 9, Setting::Oracle),
+    (1 << 12, Setting::MaxDb),
     (1 << 32, Setting::EmptyStringIsNull),
     (1 << 33, Setting::SimultaneousAssignment),
 ];
@@ -68,6 +69,8 @@ pub enum Setting {
     PaddedChars,
     /// MariaDB's mode `ORACLE`.
     Oracle,
+    /// MariaDB's mode `MAXDB`, in which `TIMESTAMP` means `DATETIME`.
+    MaxDb,
     /// MariaDB's mode `EMPTY_STRING_IS_NULL`.
     EmptyStringIsNull,
     /// MariaDB's mode `SIMULTANEOUS_ASSIGNMENT`.

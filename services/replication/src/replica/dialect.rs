@@ -27,7 +27,10 @@ pub fn with_collations(text: &[u8], mode: SqlMode, default: u16) -> Result<Vec<u
         let clause = words.clause(at);
         // A comma may separate the options of a table.
         let next = clause.end + 1 + usize::from(words.is(clause.end + 1, "DEFAULT"));
-        let is_named = words.is(next, "COLLATE") && words.is(clause.end, ",")
+        let is_option = !["ADD", "MODIFY", "CHANGE", "CONVERT"]
+            .iter()
+            .any(|it| words.has(clause.start..at, at, it));
+        let is_named = is_option && words.is(next, "COLLATE") && words.is(clause.end, ",")
             || ["COLLATE", "BINARY"].iter().any(|it| words.has(clause.clone(), at, it));
         let is_cast = words.has(clause.start..at, at, "AS");
         if !is_named && !is_cast {

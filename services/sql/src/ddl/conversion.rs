@@ -8,6 +8,7 @@ use crate::schema::expression;
 use crate::text::quote_name;
 use sql_query::schema::{Column, Table};
 use sql_types::{Charset, Error, FLOATING, Kind, Result, SqlMode, Type};
+use std::collections::BTreeSet;
 
 /// The columns of `old` that the other server may convert to other values than this one does, each
 /// with a condition that holds for the rows in question.
@@ -95,12 +96,26 @@ pub fn retyped_input<'a>(old: &Table, new: &'a Table, column: &Column) -> Option
             |Column { ty: from, .. }| {
                 let (to, is_real) = (&input.ty, matches!(from.kind, Kind::Float | Kind::Double));
                 from.kind == to.kind
-                    && (from.collation != to.collation || is_real && from.scale != to.scale)
+                    && (from.collation != to.collation
+                        || is_real && from.scale != to.scale
+                        || !to.labels().starts_with(from.labels()))
             },
         )
     };
-    let names = expression::columns(&generated.expression);
-    names.iter().filter_map(|name| Some(&new.columns[new.column_named(name)?])).find(is_retyped)
+    inputs(new, &generated.expression).find(is_retyped)
+}
+
+/// The columns that an expression reads, directly or through generated columns.
+pub fn inputs<'a>(table: &'a Table, sql: &str) -> impl Iterator<Item = &'a Column> + use<'a> {
+    let (mut pending, mut found) = (vec![sql], BTreeSet::new());
+    while let Some(sql) = pending.pop() {
+        for at in expression::columns(sql).iter().filter_map(|name| table.column_named(name)) {
+            if found.insert(at) {
+                pending.extend(table.columns[at].generated.as_ref().map(|it| &*it.expression));
+            }
+        }
+    }
+    found.into_iter().map(move |at| &table.columns[at])
 }
 
 /// Refuses to fill a new column with empty geometries, or with zero dates if the mode forbids them.

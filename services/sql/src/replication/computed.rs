@@ -6,6 +6,7 @@
 
 use super::settings;
 use crate::binlog::generated;
+use crate::ddl::conversion;
 use crate::schema::expression;
 use crate::session::Session;
 use bytes::Bytes;
@@ -48,6 +49,17 @@ pub fn check_fractions(table: &Table, cx: &Context) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// A virtual column with a new type or expression that a stored column reads. MariaDB does not
+/// compute the stored column again.
+pub fn redefined_input<'a>(old: &Table, new: &'a Table, column: &Column) -> Option<&'a Column> {
+    let generated = column.generated.as_ref().filter(|it| it.stored)?;
+    let sql = |it: &Column| it.generated.as_ref().map(|it| it.expression.clone());
+    conversion::inputs(new, &generated.expression).filter(|it| it.is_virtual()).find(|now| {
+        let before = old.columns.iter().find(|it| it.id == now.id);
+        before.is_some_and(|it| it.ty != now.ty || sql(it) != sql(now))
+    })
 }
 
 /// Checks these columns in the new row of an event.

@@ -1,6 +1,8 @@
 //! Makes a replicated definition give the source's table and rows, or refuses it.
 
-use super::{cascades, computed, determinism, engines, partitions, renames, settings};
+use super::{
+    cascades, collations, computed, determinism, engines, filled, partitions, renames, settings,
+};
 use crate::binlog::generated;
 use crate::catalog::StoredTable;
 use crate::ddl::{alter, conversion, numbering, repeat};
@@ -51,6 +53,7 @@ pub async fn check(
     tokens: &[TokenWithSpan],
 ) -> Result<()> {
     check_settings(query, definition, tokens)?;
+    collations::check_options(query, changes(definition))?;
     let is_fractional =
         |it: &ColumnSpec| Type::new(it.ty.kind).is_temporal() && it.ty.length > Some(0);
     check_default_times(query, tokens, columns(definition).any(is_fractional))?;
@@ -89,6 +92,7 @@ pub async fn check(
             engines::check_conversion(session, query, &old, changes).await?;
             if query.is_mariadb {
                 check_on_update(&old.table, changes)?;
+                Box::pin(filled::check(session, &old.table, &new.table)).await?;
                 let is_fractional = |it: &Column| it.ty.is_temporal() && it.ty.scale > 0;
                 check_default_times(query, tokens, new.table.columns.iter().any(is_fractional))?;
                 computed::check_fractions(&new.table, &session.new_context())?;
@@ -179,6 +183,9 @@ fn check_settings(query: &Query, definition: &Definition, tokens: &[TokenWithSpa
             "a TIMESTAMP column that gets implicit attributes; set \
              explicit_defaults_for_timestamp=ON on the source",
         ),
+        Setting::MaxDb if columns(definition).any(|it| it.ty.kind == Kind::Timestamp) => {
+            Some("a TIMESTAMP column under sql_mode=MAXDB, which makes it a DATETIME")
+        }
         Setting::EmptyStringIsNull if settings::has_empty_string(tokens) => {
             Some("definitions that depend on EMPTY_STRING_IS_NULL")
         }
@@ -286,9 +293,10 @@ async fn check_computed(
         if !is_computed {
             continue;
         }
-        let retyped = conversion::retyped_input(old, new, column);
+        let retyped = conversion::retyped_input(old, new, column)
+            .or_else(|| computed::redefined_input(old, new, column).filter(|_| query.is_mariadb));
         let reason = settings::statement_dependency(query, new, column, &cx)?
-            .or_else(|| retyped.map(|it| format!("the new type of the column {}", it.name)));
+            .or_else(|| retyped.map(|it| format!("the new definition of the column {}", it.name)));
         if let Some(reason) = reason
             && count_to_two(session, old, "TRUE").await? > 0
             && let Err(error) = computed::confirm(session, &name, new, at).await

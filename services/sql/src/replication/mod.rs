@@ -12,7 +12,8 @@
 //! | `computed` | checks computed columns against the source's values |
 //! | `engines` | refuses foreign keys and rollbacks that the source's engine ignores |
 //! | `cascades` | refuses what makes foreign keys change other rows than on the source |
-//! | `collations` | finds comparisons under another default collation than the source's |
+//! | `collations` | finds where the source would choose another collation |
+//! | `filled` | refuses the values that MariaDB may give existing rows otherwise |
 //! | `labels` | garbles labels as the source's conversion to latin1 does |
 //! | `partitions` | refuses changes of partitions that leave other rows on the source |
 //! | `renames` | refuses MariaDB's renames of temporary tables |
@@ -26,6 +27,7 @@ mod computed;
 mod definitions;
 mod determinism;
 mod engines;
+mod filled;
 mod gaps;
 mod labels;
 mod local_times;
