@@ -139,6 +139,8 @@ def main() -> None:
     seeds = range(options.seed, options.seed + options.scripts)
     reasons: Counter[str] = Counter()
     silent = statements = 0
+    # For each script that has only row events, whether it has stopped the replica.
+    with_rows: list[bool] = []
     for first in range(0, len(seeds), BATCH):
         scripts, ends = [], []
         for seed in seeds[first : first + BATCH]:
@@ -149,6 +151,8 @@ def main() -> None:
         stops = catch_up(source, replica, ends)
         for number, script in enumerate(scripts):
             statements += len(script.statements)
+            if "SET binlog_format = MIXED" not in script.statements:
+                with_rows.append(number in stops)
             if number in stops:
                 reasons[reason(stops[number])] += 1
                 if options.verbose:
@@ -164,6 +168,8 @@ def main() -> None:
         f"{source.flavor} to {replica.flavor}: {len(seeds)} scripts with {statements} statements, "
         f"{silent} differ silently, {reasons.total()} stop ({percent:.1f} %)"
     )
+    if len(with_rows) < len(seeds):
+        print(f"{sum(with_rows)} of the {len(with_rows)} scripts with binlog_format=ROW stop")
     for text, count in reasons.most_common():
         print(f"{count:5} {text}")
     sys.exit(silent > 0 or percent > options.stops_percent_max)

@@ -28,7 +28,7 @@ fn many() -> u64 {
 #[test]
 fn a_few_generated_scripts_from_mariadb() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
-    run(&underpin, [maria.address, underpin.addresses[0]], 12, 75);
+    run(&underpin, [maria.address, underpin.addresses[0]], 12, 50);
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn deep_generated_scripts_from_mysql() {
 fn deep_generated_scripts_from_mariadb() {
     let compressed = ["--log-bin-compress", "--log-bin-compress-min-len=200"];
     let (maria, underpin) = (MySql::start_mariadb_with(1, &compressed), Underpin::start(1));
-    run(&underpin, [maria.address, underpin.addresses[0]], many(), 60);
+    run(&underpin, [maria.address, underpin.addresses[0]], many(), 52);
 }
 
 #[test]

@@ -189,6 +189,9 @@ fn deep_the_report_names_the_privileges_that_a_switchover_from_mysql_needs() {
     assert_eq!(named(), ["REPLICATION SLAVE", "PROCESS", "XA_RECOVER_ADMIN"]);
     source.run("GRANT REPLICATION SLAVE, PROCESS, XA_RECOVER_ADMIN ON *.* TO mover");
     assert!(named().is_empty());
+    source.run("SET GLOBAL gtid_mode = ON_PERMISSIVE;\nSET GLOBAL gtid_mode = OFF_PERMISSIVE");
+    source.run("SET GLOBAL gtid_mode = OFF");
+    assert_eq!(named(), ["gtid_mode"]);
 }
 
 #[test]
@@ -379,6 +382,54 @@ fn names_that_are_swapped_during_an_import_are_not_swapped_twice() {
     assert!(replica.rows("SHOW DATABASES LIKE 'gone'").is_empty());
     replica.catch_up(&mut source);
     assert_eq!(replica.value("SELECT n FROM shop.y"), "2");
+}
+
+/// What a client may not do while the import of `shop` is unfinished.
+fn refuses_changes(client: &mut Client) {
+    client.run("CREATE DATABASE IF NOT EXISTS own;\nCREATE TABLE IF NOT EXISTS own.t (n INT)");
+    for change in [
+        "INSERT INTO shop.a VALUES (1)",
+        "UPDATE own.t, shop.a SET a.n = 1",
+        "ALTER TABLE shop.a ADD b INT",
+        "RENAME TABLE shop.a TO own.a",
+        "RENAME TABLE own.t TO shop.t",
+        "DROP DATABASE shop",
+    ] {
+        assert_eq!(client.error(change), 1290, "{change}");
+    }
+    for step in ["START REPLICA", "PROMOTE REPLICA"] {
+        assert_eq!(client.error(step), 1872, "{step}");
+    }
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_unfinished_import_is_protected_and_resumes_on_every_node_and_from_a_backup() {
+    let (maria, mut first) = (MySql::start_mariadb(1), Underpin::start(3));
+    let mut clients = [0, 1, 2].map(|node| first.client(node));
+    copy_during_swap(&maria, &mut clients[0], "ALL").unwrap_err();
+    clients.iter_mut().for_each(refuses_changes);
+    let backup = first.nodes.servers.home(1).join("import.backup");
+    let words = |verb| [verb, backup.to_str().unwrap(), "--without-tree"];
+    first.nodes.servers.tell(1, &words("backup"));
+    let restored = SqlServers::start_unused(1);
+    restored.servers.tell(0, &words("restore"));
+    let restored = Underpin::of(restored);
+    refuses_changes(&mut restored.client(0));
+
+    first.nodes.servers.kill(0);
+    let mut source = Client::connect(maria.address);
+    source.book(3);
+    wait::until("the other nodes", PATIENCE, || first.nodes.try_query(1, "DELETE FROM own.t").ok());
+    for (mut resuming, mut other) in
+        [(first.client(1), first.client(2)), (restored.client(0), restored.client(0))]
+    {
+        resuming.run("COPY FROM REPLICATION SOURCE");
+        other.run("DELETE FROM shop.a;\nSTART REPLICA");
+        source.book(1);
+        other.catch_up(&mut source);
+        other.run("STOP REPLICA");
+    }
 }
 
 #[test]
