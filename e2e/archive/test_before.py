@@ -1,6 +1,7 @@
 """Tables come back as they were just before a transaction, while their application goes on."""
 
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pymysql
 from servers import Cluster, underpin, until
@@ -188,33 +189,38 @@ def test_before_passes_an_index_build_and_alters_at_which_a_replica_would_stop(t
         assert [cluster.sql(query) for query in shown] == expected
 
 
-def test_the_statements_of_a_swap_win_against_steady_writers_of_a_child(tmp_path):
-    is_over, errors = threading.Event(), []
+def test_the_statements_of_a_swap_go_on_after_a_lost_deadlock(tmp_path):
+    waits = (
+        "SELECT object_name, lock_status FROM performance_schema.metadata_locks "
+        "WHERE object_name IN ('p', 't') AND lock_type = 'EXCLUSIVE' ORDER BY 1"
+    )
+    pending = "SELECT 1 FROM performance_schema.metadata_locks WHERE lock_status = 'PENDING'"
     with Cluster(tmp_path) as cluster:
-        cluster.sql(
-            "CREATE DATABASE s",
-            "CREATE TABLE s.p (id INT PRIMARY KEY)",
-            "CREATE TABLE s.t (p INT, FOREIGN KEY (p) REFERENCES s.p (id))",
-            "INSERT INTO s.p VALUES (1)",
-        )
+        cluster.sql("CREATE DATABASE s", "CREATE TABLE s.p (a INT)", "CREATE TABLE s.t (a INT)")
 
-        def application():
-            with cluster.mysql() as connection:
-                while not is_over.is_set():
-                    try:
-                        connection.query("INSERT INTO s.t VALUES (1)")
-                    except pymysql.Error as error:
-                        errors.append(error)
+        def await_locks(*expected):
+            until(f"the locks {expected}", lambda: cluster.sql(waits) == list(expected))
 
-        threads = [threading.Thread(target=application) for _ in range(4)]
-        for thread in threads:
-            thread.start()
-        try:
-            for _ in range(10):
-                cluster.sql("LOCK TABLES s.p WRITE, s.t WRITE", "UNLOCK TABLES")
-                cluster.sql("RENAME TABLE s.p TO s.a, s.a TO s.p, s.t TO s.b, s.b TO s.t")
-        finally:
-            is_over.set()
-            for thread in threads:
-                thread.join()
-        assert not errors
+        for statement in [
+            "LOCK TABLES s.p WRITE, s.t WRITE",
+            "RENAME TABLE s.p TO s.x, s.x TO s.p, s.t TO s.y, s.y TO s.t",
+        ]:
+            with (
+                ThreadPoolExecutor() as threads,
+                cluster.mysql() as writer,
+                cluster.mysql() as third,
+            ):
+                for connection, table in [(writer, "t"), (third, "p")]:
+                    connection.begin()
+                    connection.query(f"INSERT INTO s.{table} VALUES (1)")
+                swap = threads.submit(cluster.sql, statement)
+                await_locks(("p", "PENDING"))
+                write = threads.submit(writer.query, "INSERT INTO s.p VALUES (2)")
+                until("the writer to queue", lambda: len(cluster.sql(pending)) == 2)
+                # The swap gets p and asks for t, which closes the cycle. It then begins with t.
+                third.commit()
+                write.result()
+                await_locks(("t", "PENDING"))
+                writer.commit()
+                swap.result()
+        assert cluster.sql("SELECT COUNT(*) FROM s.p") == [(4,)]

@@ -31,3 +31,16 @@ LOCK TABLES t WRITE;
 b> INSERT INTO counted VALUES (1);
 b> INSERT INTO quick VALUES (1);
 UNLOCK TABLES;
+# FIELD compares numbers if any argument is one, and otherwise texts.
+CREATE TABLE mixed (g VARCHAR(9) COLLATE utf8mb4_general_ci, u VARCHAR(10) COLLATE utf8mb4_unicode_ci, d DATE, j JSON);
+INSERT INTO mixed VALUES ('1', '01', '2020-01-01', '1'), ('2020-1-1', '2020-01-01', '2020-01-01', '"x"'), ('20200101', 'x', '2020-01-01', '2');
+SELECT FIELD(g, u, 1) a, FIELD(g, d) b, FIELD(d, g, u) c, FIELD(g, u, d) d, FIELD(g, d, 0) e, FIELD(d, 5, 20200101) f, FIELD(g, j) h, FIELD(j, 2, 1) i FROM mixed ORDER BY g;
+# Variables and the results of functions are neither columns nor constants in a comparison.
+CREATE TABLE times (t TIME, d DATE, y YEAR);
+CREATE FUNCTION ten() RETURNS TIME DETERMINISTIC RETURN '10:00';
+CREATE TRIGGER compares BEFORE INSERT ON times FOR EACH ROW
+  SET @compared = CONCAT(NEW.t > '9:00', NEW.t > '09:00', NEW.t = '10:00', NEW.d = 200101, NEW.d = 20200101, NEW.d = '2020-1-1');
+INSERT INTO times VALUES ('10:00', '2020-01-01', 2020);
+CREATE PROCEDURE compares(x TIME, short_year INT, short_date INT)
+  SELECT @compared a, x > '9:00' b, x IN ('10:00', 'x') c, x = t e, ten() = '10:00' f, y = short_year g, y = short_year + 2000 h, d = short_date i, d = short_date + 20000000 j FROM times;
+CALL compares('10:00', 20, 200101);

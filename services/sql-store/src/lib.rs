@@ -33,6 +33,7 @@
 //! | `snapshots`, `cache` | getting snapshots, and keeping what they have read |
 //! | `versions` | reading a key as of a snapshot |
 //! | `holder`, `holding`, `held`, `range_set` | a transaction's or a session's requests for locks, and those granted |
+//! | `timeouts` | a second timeout for locks, while certain names are held |
 //! | `listing` | the lock table, as operators see it |
 //! | `nodes` | the calls that every node answers |
 //! | `writers` | finding and awaiting the uncommitted writes of others |
@@ -69,6 +70,7 @@ mod session;
 mod signal;
 mod snapshots;
 mod store;
+mod timeouts;
 mod transaction;
 mod types;
 mod versions;

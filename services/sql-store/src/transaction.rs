@@ -5,6 +5,7 @@ use crate::client::Pin;
 use crate::holder::Holder;
 use crate::layout::{self, Field, HolderId};
 use crate::message::{Body, BranchStep, CommitRequest, CounterChange, Reply, Request, Target};
+use crate::timeouts::{self, WhileHeld};
 use crate::{
     Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, NamedLock, Result,
     Savepoint, Scan, Session, Snapshot, View, Wait, commit, locked, versions,
@@ -40,6 +41,7 @@ struct State {
     /// What calls answer once it has ended.
     ended: Option<Error>,
     lock_timeout: Option<Duration>,
+    while_held: Option<Arc<WhileHeld>>,
     pin: Option<Arc<Pin>>,
     catalog_version: u64,
     /// The greatest timestamp of a version that a read of the newest state has returned.
@@ -84,6 +86,19 @@ impl Transaction {
     /// Sets how long serializable reads and the commit wait for a lock. The default is 50 s.
     pub fn set_lock_timeout(&self, timeout: Duration) {
         self.state().lock_timeout = Some(timeout);
+    }
+
+    /// Makes its requests for keys and ranges wait for `timeout`, in place of their own, while a
+    /// session holds one of these names, or one that an earlier call has given.
+    pub fn set_timeout_while_held(
+        &self,
+        names: impl IntoIterator<Item = Bytes>,
+        timeout: Duration,
+    ) {
+        let mut state = self.state();
+        let while_held = Arc::make_mut(state.while_held.get_or_insert_default());
+        while_held.names.extend(names);
+        while_held.timeout = timeout;
     }
 
     /// Begins a statement, and returns the savepoint that undoes it. Under READ COMMITTED the next
@@ -470,7 +485,9 @@ impl Transaction {
             targets.retain(|it| state.branch.is_none() && !held.covers(it, Mode::Exclusive));
         });
         if !targets.is_empty() || holder.claim().ticket.is_none() {
-            holder.lock(&targets, Mode::Exclusive, wait).await?;
+            let (request, other) =
+                ((&targets[..], Mode::Exclusive, false), state.while_held.clone());
+            timeouts::lock((&self.0.session, holder), request, wait, other.as_deref()).await?;
         }
         if let Some(encode) = state.encoder {
             state.buffer.events = encode(&state.buffer.events);
@@ -537,7 +554,9 @@ impl Transaction {
                 fits("key", point.len() - 1, KEY_BYTES_MAX)?;
             }
         }
-        let reply = self.note(Box::pin(holder.lock_and_read(&targets, mode, wait, reads)).await)?;
+        let (request, other) = ((&targets[..], mode, reads), self.state().while_held.clone());
+        let locking = timeouts::lock((&self.0.session, &holder), request, wait, other.as_deref());
+        let reply = self.note(Box::pin(locking).await)?;
         self.0.session.seen.fetch_max(reply.applied.timestamp, Relaxed);
         reply.skipped.iter().for_each(|index| grants[places[*index]] = Grant::Skipped);
         let mut state = self.open()?;

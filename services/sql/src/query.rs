@@ -191,6 +191,7 @@ pub async fn open_tables(
             return Err(read_only_error());
         }
         session.check_writable()?;
+        locks::expect_readers(session, &scope.txn, &table.name);
         crate::session::importing::check(session, &table.name)?;
         // MySQL turns a READ lock into WRITE if a trigger changes the table.
         if !session.programs.is_in_trigger() {
@@ -306,6 +307,8 @@ async fn lock_definitions(
     if names.is_empty() && !writes {
         return Ok(());
     }
+    // DDL takes them in this order too.
+    names.sort_unstable();
     let wait = Wait::For(session.variables.metadata_lock_wait());
     let locks: Vec<_> = names.iter().map(|name| metadata_lock(name)).collect();
     let locks: Vec<_> =
@@ -357,6 +360,9 @@ async fn execute(
         if let Some(limit) = limit.filter(|_| !is_in_program) {
             process.limit(limit);
         }
+    }
+    if plan.locks_for_update() {
+        plan.tables().iter().for_each(|it| locks::expect_readers(session, &scope.txn, &it.0.name));
     }
     if plan.may_run_programs() {
         session.programs.tables_in_use.extend(plan.named_tables().map(|(table, _)| table.id));

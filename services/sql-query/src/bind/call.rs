@@ -6,9 +6,9 @@ use sql_types::{
 
 use super::Binder;
 use super::branches::{as_key, branches_for_call, deliver, for_condition};
-use super::charsets::{prefer_first, require_text, unmix};
+use super::charsets::{require_text, unmix};
 use super::expression::{column_path, without_json};
-use super::operands::{known_value, lenient_dates};
+use super::operands::{field_operands, known_value, lenient_dates};
 use super::readings::cast_reading;
 use super::variables::read_for_call;
 use crate::expr::{Expr, Op};
@@ -102,7 +102,7 @@ impl<'a> Binder<'a> {
         self.record(name, &args);
         // The expressions of a table keep the rule by which their stored values were computed.
         let is_field = name == "field" && self.session.is_some();
-        let args = if is_field { prefer_first(args)? } else { args };
+        let args = if is_field { field_operands(args, self.cx)? } else { args };
         let args = lenient_dates(name, self.convertible(name, unmix(name, args)?)?);
         let arguments = args
             .iter()

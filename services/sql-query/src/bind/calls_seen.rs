@@ -1,8 +1,10 @@
 //! Lists the calls that are bound, for a caller that must judge what a statement computes.
 
-use sql_types::{Argument, Context, Type, Value};
+use sql_types::{Argument, Context, Kind, Type, Value};
 
 use super::Binder;
+use super::charsets::is_rival;
+use super::operands::is_number;
 use crate::expr::{Expr, Op};
 
 /// One use of a function, an operator or an aggregate, by its name in lower case.
@@ -31,6 +33,14 @@ impl BoundCall {
         let texts = || arguments.iter().map(|it| &it.ty).filter(|ty| compares && ty.is_string());
         let deciding = texts().map(|ty| ty.coercibility).min();
         texts().filter(|ty| Some(ty.coercibility) == deciding).collect()
+    }
+
+    /// Whether it is a FIELD whose result in a table's definition may differ from that in a query.
+    pub fn is_uncertain_field(&self) -> bool {
+        let types = || self.arguments.iter().map(|it| &it.ty);
+        self.name == "field"
+            && (types().any(|ty| ty.is_temporal() || ty.kind == Kind::Json)
+                || !types().any(is_number) && types().any(|ty| is_rival(ty, &self.arguments[0].ty)))
     }
 }
 

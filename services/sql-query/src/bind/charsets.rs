@@ -3,7 +3,7 @@
 //! All text is held in UTF-8. So before text in latin1, gbk or gb18030 meets a binary string,
 //! one of them must be converted, or the operation would see other bytes than the client sent.
 
-use sql_types::{Charset, Coercibility, Kind, Result, Type, recode};
+use sql_types::{Charset, Coercibility, Result, Type, recode};
 
 use crate::expr::{Expr, Op};
 
@@ -42,13 +42,7 @@ pub(super) fn unmix(operation: &str, operands: Vec<Expr>) -> Result<Vec<Expr>> {
 /// Lets the collation of the first string win over those of the others, as it does in FIELD.
 pub(super) fn prefer_first(operands: Vec<Expr>) -> Result<Vec<Expr>> {
     let Some(first) = operands.first().map(|it| it.ty.clone()) else { return Ok(operands) };
-    let is_rival = |it: &Expr| {
-        it.ty.is_string()
-            && it.ty.collation != first.collation
-            && it.ty.coercibility <= first.coercibility
-    };
-    let are_strings = operands.iter().all(|it| it.ty.is_string() || it.ty.kind == Kind::Null);
-    if !first.is_string() || !are_strings || !operands.iter().any(is_rival) {
+    if !operands.iter().any(|it| is_rival(&it.ty, &first)) {
         return Ok(operands);
     }
     let rank = |(at, operand): (usize, Expr)| -> Result<Expr> {
@@ -61,6 +55,14 @@ pub(super) fn prefer_first(operands: Vec<Expr>) -> Result<Vec<Expr>> {
         Ok(Expr::new(Op::Retype, vec![operand], ty))
     };
     operands.into_iter().enumerate().map(rank).collect()
+}
+
+/// Returns whether a string's collation could win over that of `first` in a comparison.
+pub(super) fn is_rival(other: &Type, first: &Type) -> bool {
+    first.is_string()
+        && other.is_string()
+        && other.collation != first.collation
+        && other.coercibility <= first.coercibility
 }
 
 /// Makes a call fail if it would copy bytes that are not UTF-8 into its `result` of text.

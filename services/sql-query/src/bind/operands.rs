@@ -3,6 +3,8 @@
 use sql_types::{Coercibility, Context, Kind, Result, Type, Value};
 
 use super::Binder;
+use super::charsets::prefer_first;
+use super::expression::without_json;
 use crate::expr::{Expr, Op};
 
 impl Binder<'_> {
@@ -57,7 +59,8 @@ impl Binder<'_> {
 /// YEAR 2020, 1.1 as what a FLOAT(5,2) holds for it, a parameter as a TIME with all its digits, and
 /// a number as a date if it is one.
 pub(super) fn adapts(value: &Expr, column: &Expr, cx: &Context) -> bool {
-    let is_constant = || value.is_fixed() && !value.waits;
+    let is_fixed = || value.is_fixed() && !value.waits;
+    let is_constant = || is_fixed() && !reads_local(value);
     (value.ty.is_numeric() || value.ty.is_text())
         && match &column.ty {
             Type { kind: Kind::Time, .. } => matches!(value.op, Op::Parameter(_)),
@@ -65,8 +68,32 @@ pub(super) fn adapts(value: &Expr, column: &Expr, cx: &Context) -> bool {
             ty if ty.is_temporal() => {
                 value.ty.is_numeric() && is_constant() && !is_date_literal(value, cx)
             }
-            ty => (ty.kind == Kind::Year || ty.is_fixed_float()) && is_constant(),
+            ty => ty.kind == Kind::Year && is_constant() || ty.is_fixed_float() && is_fixed(),
         }
+}
+
+fn reads_local(operand: &Expr) -> bool {
+    matches!(operand.op, Op::Local(_)) || operand.args.iter().any(reads_local)
+}
+
+/// FIELD compares numbers if any operand is one, and otherwise texts, even of dates and JSON.
+pub(super) fn field_operands(operands: Vec<Expr>, cx: &Context) -> Result<Vec<Expr>> {
+    let has_number = operands.iter().any(|it| is_number(&it.ty));
+    let convert = |(at, operand): (usize, Expr)| {
+        let to = match &operand.ty {
+            ty if has_number && (ty.is_temporal() || at == 0 && ty.is_string()) => Type::double(),
+            ty if ty.is_temporal() => Type::varchar(ty.characters() as u32, cx.collation),
+            _ => return operand,
+        };
+        let nullable = operand.ty.nullable;
+        operand.converted(&Type { nullable, coercibility: Coercibility::Numeric, ..to })
+    };
+    prefer_first(without_json(operands.into_iter().enumerate().map(convert).collect()))
+}
+
+/// YEAR and BIT count as numbers too.
+pub(super) fn is_number(ty: &Type) -> bool {
+    ty.is_numeric() || matches!(ty.kind, Kind::Year | Kind::Bit)
 }
 
 /// A constant string that is compared with a date must be one. A computed string, such as

@@ -15,7 +15,9 @@ use crate::session::Privilege;
 impl Binder<'_> {
     /// Returns the variable that a name means. It hides any column, but a view sees none.
     pub(super) fn local(&mut self, path: &[&str]) -> Result<Option<Expr>> {
-        Ok(self.find_local(path)?.map(|(at, ty)| Expr::new(Op::Local(at), Vec::new(), ty)))
+        Ok(self
+            .find_local(path)?
+            .map(|(at, ty)| Expr::new(Op::Local(at), Vec::new(), computed(ty))))
     }
 
     /// Returns the number and the type of the variable that INTO or LIMIT names.
@@ -66,7 +68,7 @@ impl Binder<'_> {
         let args = args.into_iter().zip(function.parameters).map(|(arg, (parameter, ty))| {
             Expr::new(Op::Fit(parameter), vec![stored_form(arg, &ty)], ty)
         });
-        let mut ty = function.result;
+        let mut ty = computed(function.result);
         if ty.is_string() {
             ty.coercibility = Coercibility::Literal;
         }
@@ -77,6 +79,11 @@ impl Binder<'_> {
         let call = StoredCall { program: function.program, invoker: self.definer.clone() };
         Ok(Expr::with_volatility(Op::Stored(Arc::new(call)), args.collect(), ty, volatile))
     }
+}
+
+/// Only a column lends its date or time type to a constant that it is compared with.
+fn computed(ty: Type) -> Type {
+    if ty.is_temporal() { Type { coercibility: Coercibility::Numeric, ..ty } } else { ty }
 }
 
 /// An ENUM or a SET that a stored function returns is assigned as its text, even to a number.

@@ -14,8 +14,8 @@
 use super::operation::Operation;
 use super::switch::{self, Findings};
 use super::{
-    build, changefeeds, conversion, copy, create, defaults, numbering, operation, partitions,
-    portable, rebuild, references,
+    build, changefeeds, conversion, copy, create, defaults, field, numbering, operation,
+    partitions, portable, rebuild, references,
 };
 use crate::binlog::generated;
 use crate::catalog::stored::{Alteration, Key, Record, RowWork};
@@ -200,6 +200,7 @@ async fn define(
         (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
     references::check(&op.session.catalog, &old.table, table, strict)?;
     conversion::check_added_zeros(op, &old.table, table).await?;
+    field::check(op, &old.table, table)?;
     portable::check(op, &old.table, table, changes)?;
     portable::check_rows(op, &old.table, table).await?;
     if switch::may_repeat(op, table) {

@@ -114,9 +114,7 @@ async fn take_over(engine: &Arc<Engine>, stored: &StoredTable) -> Result<()> {
     let (text, mut cx) = (build.statement.as_bytes(), session.new_context());
     cx.mode = build.mode.map_or(cx.mode, SqlMode);
     session.process.begin(Some(text), session.database.as_deref());
-    let txn = session.store.begin(Isolation::ReadCommitted);
-    let result =
-        run(&mut Operation { session: &mut session, cx: &mut cx, txn, text }, stored).await;
+    let result = run(&mut Operation::new(&mut session, &mut cx, text), stored).await;
     result.inspect_err(|error| tracing::info!(%error, "a resumed index build has failed"))
 }
 

@@ -1,7 +1,7 @@
 //! CREATE DATABASE and CREATE TABLE.
 
 use super::operation::Operation;
-use super::{operation, portable, references};
+use super::{field, operation, portable, references};
 use crate::catalog::StoredTable;
 use crate::catalog::stored::Record;
 use crate::results::Collected;
@@ -175,6 +175,7 @@ fn define(
     }
     let strict = op.session.variables.settings.foreign_key_checks;
     references::check(catalog, &empty.table, table, strict)?;
+    field::check(op, &empty.table, table)?;
     portable::check(op, &empty.table, table, &statement.changes)?;
     if statement.query.is_some() {
         portable::check_filled(op, table)?;

@@ -23,6 +23,7 @@
 //! | `defaults` | logs a new column whose default has another value each time |
 //! | `clauses` | refuses combinations of clauses that a MySQL replica would refuse |
 //! | `portable` | refuses definitions that a MySQL replica would refuse or read otherwise |
+//! | `field` | refuses calls of FIELD that a table would compute otherwise than MySQL |
 //! | `replayable` | refuses programs and partitions that a MySQL replica would refuse |
 //! | `changefeeds` | tells changefeeds what a statement does to rows |
 //! | `conversion` | the values that are in doubt in changed and added columns |
@@ -37,6 +38,7 @@ mod copy;
 mod create;
 mod defaults;
 mod drop;
+mod field;
 pub mod numbering;
 mod operation;
 mod partitions;
@@ -55,11 +57,11 @@ use crate::catalog::Catalog;
 use crate::catalog::programs::StoredProgram;
 use crate::engine::Engine;
 use crate::session::Session;
+use crate::session::lock_order::LockOrder;
 use crate::syntax::definition::Definition;
 use operation::Operation;
 pub use operation::amend;
 use sql_query::Outcome;
-use sql_store::Isolation;
 use sql_types::{Context, Result};
 use std::sync::Arc;
 
@@ -83,15 +85,18 @@ pub async fn execute(
         session.check_writable()?;
     }
     let (mut attempt, user_variables) = (1, session.user_variables.clone());
+    let mut order = LockOrder::default();
     loop {
-        let txn = session.store.begin(Isolation::ReadCommitted);
-        let (mode, mut operation) = (cx.mode, Operation { session, cx, txn: txn.clone(), text });
+        let (mode, mut operation) = (cx.mode, Operation::new(session, cx, text));
+        let txn = operation.txn.clone();
+        operation.order = order;
         let created = match definition {
             Definition::CreateTable(table) if !table.temporary => Some(table.name.name.clone()),
             _ => operation.session.programs.table_in_creation.clone(),
         };
         let outer = std::mem::replace(&mut operation.session.programs.table_in_creation, created);
         let result = Box::pin(run(&mut operation, definition)).await;
+        order = operation.order;
         cx.mode = mode;
         session.programs.table_in_creation = outer;
         session.overlay = None;
@@ -99,9 +104,7 @@ pub async fn execute(
         session.plan_epoch += 1;
         txn.rollback().await;
         match result {
-            Err(error) if session.locks.order.retries(&error, attempt) && !is_temporary => {
-                attempt += 1
-            }
+            Err(error) if order.retries(&error, attempt) && !is_temporary => attempt += 1,
             result => return result,
         }
         // The query of CREATE TABLE … SELECT may have assigned some.
@@ -143,8 +146,8 @@ async fn run(op: &mut Operation<'_>, definition: &Definition) -> Result<Outcome>
 
 /// Drops or disables an event whose schedule has ended.
 pub async fn complete_event(session: &mut Session, event: &StoredProgram) -> Result<()> {
-    let (cx, txn) = (&mut session.new_context(), session.store.begin(Isolation::ReadCommitted));
-    programs::events::complete(&mut Operation { session, cx, txn, text: b"" }, event).await
+    let cx = &mut session.new_context();
+    programs::events::complete(&mut Operation::new(session, cx, b""), event).await
 }
 
 /// Starts the work that a catalog asks for and that nobody may be doing: index builds, rebuilds

@@ -6,6 +6,7 @@ use crate::binlog;
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::process::{PROGRAMS_RELEASE, SPATIAL_RELEASE};
 use crate::session::Session;
+use crate::session::lock_order::LockOrder;
 use crate::syntax::change::Change;
 use crate::views;
 use sql_query::schema::{Table, TableId, TableName};
@@ -26,9 +27,15 @@ pub struct Operation<'a> {
     pub txn: Transaction,
     /// The statement as the client sent it.
     pub text: &'a [u8],
+    pub order: LockOrder,
 }
 
-impl Operation<'_> {
+impl<'a> Operation<'a> {
+    pub fn new(session: &'a mut Session, cx: &'a mut Context, text: &'a [u8]) -> Operation<'a> {
+        let txn = session.store.begin(Isolation::ReadCommitted);
+        Operation { session, cx, txn, text, order: LockOrder::default() }
+    }
+
     /// Locks the tables that `wanted` names, and brings the session's catalog up to date. It waits
     /// for index builds, rebuilds and repetitions of rows on them to end.
     pub async fn lock(&mut self, wanted: impl Fn(&Catalog) -> BTreeSet<TableName>) -> Result<()> {
@@ -73,7 +80,7 @@ impl Operation<'_> {
             } else if names.is_subset(&held) {
                 return Ok(());
             } else {
-                for name in self.session.locks.order.sort(names.difference(&held)) {
+                for name in self.order.sort(names.difference(&held)) {
                     self.lock_table(name).await?;
                 }
                 held.extend(names);
@@ -88,7 +95,7 @@ impl Operation<'_> {
         process.set_state("Waiting for table metadata lock");
         let locked = process.interruptible(self.txn.lock_name(&lock, Mode::Exclusive, wait)).await;
         process.set_state("executing");
-        locked?.map_err(|error| self.session.locks.order.note(name, error))
+        locked?.map_err(|error| self.order.note(name, error))
     }
 
     /// Releases the locks, and goes on in a new transaction.

@@ -1,8 +1,8 @@
 //! The order in which a statement takes the metadata locks of several tables.
 //!
-//! A writer locks its table before that table's parents and the tables of its triggers. Under steady
-//! writes, a statement that takes them in another order would lose a deadlock at every attempt. So a
-//! table at which the session has lost one goes first.
+//! All statements take them in the order of the names. But a trigger, or the next statement of a
+//! transaction, may go on to any table. Under a steady stream of those, DDL and LOCK TABLES would
+//! lose a deadlock at every attempt. So their next attempt begins with the table of the last loss.
 
 use sql_query::schema::TableName;
 use sql_query::store_error;
@@ -14,6 +14,7 @@ use std::cmp::Reverse;
 const ATTEMPTS: usize = 5;
 const MOVED_MAX: usize = 64;
 
+/// It lasts for the attempts at one statement.
 #[derive(Default)]
 pub struct LockOrder {
     /// The tables that go first, from the last to the first of them.

@@ -24,6 +24,8 @@ use std::time::Duration;
 
 /// Writers hold this lock shared, and `SET GLOBAL read_only` waits for them.
 pub const WRITERS_LOCK: &[u8] = b"writers";
+/// Sessions hold this name shared under FLUSH TABLES WITH READ LOCK.
+const ALL_READ_LOCK: &[u8] = b"read";
 /// Begins the names of the locks of GET_LOCK.
 pub const USER_LOCK_PREFIX: &str = "user\0";
 /// Begins the keys that transactions lock in place of their messages. None is ever written.
@@ -41,7 +43,6 @@ pub struct Locks {
     sentinel: Option<NamedLock>,
     /// The locks of GET_LOCK, each with the number of times that it was taken.
     pub named: BTreeMap<String, (NamedLock, u64)>,
-    pub order: LockOrder,
 }
 
 impl Locks {
@@ -134,21 +135,26 @@ impl Locks {
 }
 
 /// Takes the locks of LOCK TABLES. The map says whether each table is locked for writing.
-pub async fn lock_tables(session: &mut Session, tables: BTreeMap<TableName, bool>) -> Result<()> {
+pub async fn lock_tables(
+    session: &mut Session,
+    tables: BTreeMap<TableName, bool>,
+    order: &mut LockOrder,
+) -> Result<()> {
     let txn = begin_locking(session).await?;
     let wait = Wait::For(session.variables.metadata_lock_wait());
     session.process.set_state("Waiting for table metadata lock");
-    for name in session.locks.order.sort(tables.keys()) {
+    for name in order.sort(tables.keys()) {
         let writes = &tables[name];
         let (lock, mode) =
             (metadata_lock(name), if *writes { Mode::Exclusive } else { Mode::Shared });
         let locked = session.process.interruptible(txn.lock_name(&lock, mode, wait)).await?;
-        locked.map_err(|error| session.locks.order.note(name, error))?;
+        locked.map_err(|error| order.note(name, error))?;
         session.catch_up(txn.catalog_version()).await?;
         if let (Object::Table(stored), false) = (session.catalog.object(name)?, writes) {
             let locked = txn.lock_range(layout::table_range(stored.table.id), mode, wait);
             let locked = session.process.interruptible(locked).await?;
-            locked.map_err(|error| session.locks.order.note(name, error))?;
+            locked.map_err(|error| order.note(name, error))?;
+            txn.lock_name(&reader_lock(name), mode, wait).await.map_err(store_error)?;
         }
     }
     let written = tables.iter().filter(|(_, writes)| **writes).map(|(name, _)| mark_key(name));
@@ -177,8 +183,20 @@ pub async fn lock_all(session: &mut Session) -> Result<()> {
     let wait = Wait::For(session.variables.metadata_lock_wait());
     let locked = txn.lock_range(KeyRange::of_prefix(b""), Mode::Shared, wait);
     session.process.interruptible(locked).await?.map_err(store_error)?;
+    txn.lock_name(ALL_READ_LOCK, Mode::Shared, wait).await.map_err(store_error)?;
     session.locks.everything = Some(txn);
     Ok(())
+}
+
+/// Lets a writer of a table wait for a READ lock on it as long as for a metadata lock.
+pub fn expect_readers(session: &Session, txn: &Transaction, table: &TableName) {
+    let names = [reader_lock(table), Bytes::from_static(ALL_READ_LOCK)];
+    txn.set_timeout_while_held(names, session.variables.metadata_lock_wait());
+}
+
+/// Sessions hold this name shared while they have locked the table for reading.
+fn reader_lock(table: &TableName) -> Bytes {
+    [b"read\0", table.database.as_bytes(), b"\0", table.name.as_bytes()].concat().into()
 }
 
 /// Call this before a transaction sends a message. FLUSH TABLES WITH READ LOCK stops writers through

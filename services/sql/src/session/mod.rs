@@ -15,7 +15,7 @@
 //! | `source_link` | the connection over which a replica forwards writes |
 
 pub mod importing;
-mod lock_order;
+pub mod lock_order;
 pub mod locks;
 pub mod memory;
 mod prepared;

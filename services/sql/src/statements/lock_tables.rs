@@ -3,6 +3,7 @@
 use super::trigger_tables;
 use crate::access;
 use crate::catalog::Object;
+use crate::session::lock_order::LockOrder;
 use crate::session::{Session, locks};
 use crate::syntax::cursor::Name;
 use crate::text::quote_name;
@@ -25,10 +26,10 @@ pub async fn run(session: &mut Session, wanted: &[(Name, bool)]) -> Result<()> {
         }
     }
     add_tables_of_triggers(session, &mut tables).await?;
-    let mut attempt = 1;
+    let (mut attempt, mut order) = (1, LockOrder::default());
     loop {
-        match locks::lock_tables(session, tables.clone()).await {
-            Err(error) if session.locks.order.retries(&error, attempt) => attempt += 1,
+        match locks::lock_tables(session, tables.clone(), &mut order).await {
+            Err(error) if order.retries(&error, attempt) => attempt += 1,
             done => return done,
         }
     }

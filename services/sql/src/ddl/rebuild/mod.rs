@@ -34,7 +34,7 @@ use kit::resources::tasks::supervise;
 use kit::role::BUCKET as MARKS;
 use sql_query::schema::{Table, TableId};
 use sql_query::{layout, store_error};
-use sql_store::{Isolation, Mode, NamedLock, Wait};
+use sql_store::{Mode, NamedLock, Wait};
 use sql_types::{Error, Result, SqlMode, TimeZone};
 use std::sync::Arc;
 use std::time::Duration;
@@ -137,8 +137,7 @@ async fn take_over(
     (cx.mode, cx.zone) = (SqlMode(statement.mode), TimeZone::parse(&statement.time_zone)?);
     (cx.collation, cx.now_micros) = (statement.collation, statement.now_micros);
     session.process.begin(Some(text), session.database.as_deref());
-    let txn = session.store.begin(Isolation::ReadCommitted);
-    let op = &mut Operation { session: &mut session, cx: &mut cx, txn, text };
+    let op = &mut Operation::new(&mut session, &mut cx, text);
     let table = format!("{}.{}", old.name.database, old.name.name);
     let marked = engine.store.database().get(&MARKS, mark(id)).await;
     let is_restored = marked.map_err(|error| store_error(error.into()))?.is_none();
