@@ -286,3 +286,61 @@ def test_a_program_that_mysql_refuses_can_be_created_outside_of_the_binlog(db):
     assert error_of(rows, db, create) == 1235
     run(db, "SET sql_log_bin = 0", create, "SET sql_log_bin = 1")
     assert rows(db, "CALL p('a')") == [(0,)]
+
+
+def test_a_definer_needs_grants_on_a_routine_that_another_user_has_created(db, database):
+    with account(db, database, "named", f"SELECT ON {database}.*") as named:
+        run(db, "CREATE DEFINER = named PROCEDURE p() SELECT 1")
+        run(db, "CREATE DEFINER = named PROCEDURE i() SQL SECURITY INVOKER SELECT 1")
+        run(db, "CREATE DEFINER = named FUNCTION f() RETURNS INT NO SQL RETURN 1", "CALL i()")
+        for statement in ["CALL p()", "SELECT f()"]:
+            assert error_of(rows, db, statement) == 1370, statement
+        for statement in ["CALL p()", "SELECT f()", "CALL i()", "DROP PROCEDURE p"]:
+            assert error_of(rows, named, statement) == 1370, statement
+        run(db, "GRANT EXECUTE ON PROCEDURE p TO named")
+        assert rows(db, "CALL p()") == [(1,)]
+
+
+def test_a_table_refuses_a_field_that_it_would_compute_otherwise_than_mysql(db):
+    columns = "g CHAR(9) COLLATE utf8mb4_general_ci, b CHAR(9) COLLATE utf8mb4_bin, d DATE"
+    for part in [
+        "f INT AS (FIELD(g, b))",
+        "f INT DEFAULT (FIELD(g, d))",
+        "KEY ((FIELD(g, b)))",
+        "CHECK (FIELD(g, b))",
+    ]:
+        assert error_of(rows, db, f"CREATE TABLE t ({columns}, {part})") == 1235, part
+    run(db, f"CREATE TABLE t ({columns}, f INT AS (FIELD(g COLLATE utf8mb4_general_ci, b)))")
+    run(db, "INSERT INTO t (g, b) VALUES ('a', 'A')")
+    assert rows(db, "SELECT f FROM t") == [(1,)]
+    run(db, "CREATE TABLE u (a CHAR(9), b CHAR(9), f INT AS (FIELD(a, 'x', b)))")
+    assert error_of(rows, db, "ALTER TABLE u MODIFY b CHAR(9) COLLATE utf8mb4_bin") == 1235
+
+
+def test_the_last_run_of_an_event_that_is_dropped_commits(db):
+    run(db, "CREATE TABLE t (a INT)")
+    body = "BEGIN START TRANSACTION; INSERT INTO t VALUES (1); END"
+    run(db, f"CREATE EVENT e ON SCHEDULE AT NOW() DO {body}")
+    assert until(lambda: rows(db, "SELECT a FROM t")) == [(1,)]
+
+
+def test_a_writer_outwaits_a_read_lock_beyond_the_timeout_of_rows(db, database):
+    run(db, "CREATE TABLE t (a INT PRIMARY KEY)", "CREATE TABLE u (a INT PRIMARY KEY)")
+    with (
+        ThreadPoolExecutor() as threads,
+        connect(-1, database=database) as writer,
+        connect(database=database) as reader,
+        connect(database=database) as other,
+    ):
+        run(reader, "LOCK TABLES t READ")
+        run(writer, "SET innodb_lock_wait_timeout = 1")
+        write = threads.submit(rows, writer, "INSERT INTO t VALUES (1)")
+        until(lambda: rows(db, "SELECT 1 FROM performance_schema.data_lock_waits"))
+        # A wait for a row of another table still ends, and has then lasted longer.
+        run(db, "BEGIN", "INSERT INTO u VALUES (1)")
+        run(other, "SET innodb_lock_wait_timeout = 2")
+        assert error_of(rows, other, "INSERT INTO u VALUES (1)") == 1205
+        run(db, "ROLLBACK")
+        run(reader, "UNLOCK TABLES")
+        write.result()
+    assert rows(db, "TABLE t") == [(1,)]

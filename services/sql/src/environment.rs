@@ -226,7 +226,8 @@ pub fn check_privilege(
         Privilege::Update => &access::UPDATE,
         Privilege::Delete => &access::DELETE,
         Privilege::Execute => {
-            let owner = session.catalog.programs.get(Kind::Function, table).map(|it| &it.definer);
+            let owner =
+                session.catalog.programs.get(Kind::Function, table).and_then(|it| it.owner());
             return user.require_routine(&access::EXECUTE, (Kind::Function.name(), table), owner);
         }
         _ if is_system => return Ok(()),

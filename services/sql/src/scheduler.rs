@@ -16,7 +16,7 @@ use crate::util::{locked, now_micros};
 use crate::{ddl, execution};
 use sql_query::store_error;
 use sql_store::{Isolation, Locked, Mode, Wait};
-use sql_types::{Result, Value};
+use sql_types::{Error, Result, Value};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -159,7 +159,7 @@ async fn claim(session: &mut Session, program: &StoredProgram, id: u64, time: i6
     let version = |it: &StoredProgram| (it.altered_micros, it.event().map(|it| (it.id, it.status)));
     if current.is_none_or(|it| version(it) != version(program)) || !is_switched_on(&session.catalog)
     {
-        return Err(sql_types::Error::internal("the event has changed"));
+        return Err(Error::internal("the event has changed"));
     }
     let last = LastRun { due: time, started: now_micros() / 1_000_000 };
     txn.put(key, stored::encode(&last)).map_err(store_error)?;
@@ -171,11 +171,16 @@ async fn execute(mut session: Session, program: &Arc<StoredProgram>) {
     session.variables.set("time_zone", zone.into());
     session.variables.set("autocommit", true.into());
     session.engine.statistics.program_runs[Kind::Event as usize].add(1);
-    let result = match session.variables.parse() {
-        Ok(()) => execution::run_event(&mut session, program).await,
-        Err(error) => Err(error),
+    let run = async {
+        session.variables.parse()?;
+        execution::run_event(&mut session, program).await?;
+        // MySQL drops such an event in its own session, which commits what the body has left open.
+        if program.event().is_some_and(|it| it.schedule.interval.is_none() && !it.is_preserved) {
+            session.transactions.commit().await?;
+        }
+        Ok::<_, Error>(())
     };
-    if let Err(error) = result {
+    if let Err(error) = run.await {
         let event = format!("{}.{}", program.name.database, program.name.name);
         session.engine.statistics.failed_events.add(1);
         tracing::warn!(event, %error, "a SQL event has failed");

@@ -63,6 +63,9 @@ pub struct Routine {
     /// Such as `READS SQL DATA`.
     pub data_access: String,
     pub runs_as_invoker: bool,
+    /// Whether another user has created it, so that its definer has only what is granted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_grants: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -203,6 +206,11 @@ impl StoredProgram {
 
     pub fn event(&self) -> Option<&Event> {
         if let Detail::Event(event) = &self.detail { Some(event) } else { None }
+    }
+
+    /// The account that may call, change and drop a routine without a grant.
+    pub fn owner(&self) -> Option<&Definer> {
+        self.routine().filter(|it| !it.needs_grants).map(|_| &self.definer)
     }
 
     /// The table of a trigger.

@@ -22,7 +22,7 @@ use sql_types::{Collation, Error, Result, SqlMode};
 
 /// The words that an operand follows.
 const BEFORE_OPERAND: &str =
-    "SELECT DISTINCT WHERE HAVING ON BY AND OR NOT LIKE BETWEEN CASE WHEN THEN ELSE INTERVAL";
+    "SELECT DISTINCT FROM WHERE HAVING ON BY AND OR NOT LIKE BETWEEN CASE WHEN THEN ELSE INTERVAL";
 /// The functions whose first argument is a keyword, such as `DAY`.
 const OF_KEYWORD: [&str; 4] = ["EXTRACT", "TIMESTAMPADD", "TIMESTAMPDIFF", "GET_FORMAT"];
 
@@ -150,19 +150,8 @@ fn check_statement(
     mode: SqlMode,
 ) -> Result<()> {
     let tokens = tokenize(text, mode)?;
-    let mut cursor = Cursor::new(text, &tokens);
-    if cursor.sees("CHECK") {
+    if Cursor::new(text, &tokens).sees("CHECK") {
         return Err(Error::new(1314, "CHECK is not allowed in stored procedures"));
-    }
-    while matches!(statement, Statement::Query(_)) && cursor.peek() != &Token::EOF {
-        if let (Token::LParen, Token::Word(name), Token::RParen) =
-            (cursor.peek_at(1), cursor.peek_at(2), cursor.peek_at(3))
-            && cursor.sees("DEFAULT")
-            && is_local(&name.value)
-        {
-            return Err(Error::new(1166, format!("Incorrect column name '{}'", name.value)));
-        }
-        cursor.advance();
     }
     let Statement::Definition(definition) = statement else { return Ok(()) };
     check_attributes(definition)?;
@@ -196,7 +185,7 @@ fn reads_variable(tokens: &[TokenWithSpan], is_local: &dyn Fn(&str) -> bool) -> 
         Token::Period | Token::RParen | Token::Number(_) | Token::SingleQuotedString(_) => false,
         _ => true,
     };
-    tokens.iter().enumerate().any(|(at, token)| {
+    tokens.iter().zip(listed_names(tokens)).enumerate().any(|(at, (token, is_listed))| {
         let next = tokens.get(at + 1).map(|it| &it.token);
         let is_keyword = matches!(next, Some(Token::SingleQuotedString(_)))
             && ["DATE", "TIME", "TIMESTAMP"].iter().any(|word| is_word(token, word))
@@ -204,7 +193,32 @@ fn reads_variable(tokens: &[TokenWithSpan], is_local: &dyn Fn(&str) -> bool) -> 
         is_user_variable(token)
             || matches!(&token.token, Token::Word(word) if is_local(&word.value))
                 && !is_keyword
+                && !is_listed
                 && !matches!(next, Some(Token::Period | Token::LParen))
                 && tokens[..at].last().is_none_or(starts_operand)
+    })
+}
+
+/// For each token, whether it begins an item in a list of tables, or in a list that belongs to one.
+fn listed_names(tokens: &[TokenWithSpan]) -> impl Iterator<Item = bool> {
+    let (mut outer, mut is_query, mut in_list, mut is_next) = (Vec::new(), false, false, false);
+    tokens.iter().map(move |token| {
+        let is_listed = std::mem::take(&mut is_next);
+        let is_any = |words: &str| words.split(' ').any(|word| is_word(token, word));
+        match token.token {
+            Token::LParen => {
+                outer.push((is_query, in_list));
+                (is_query, in_list, is_next) = (false, is_listed, is_listed);
+            }
+            Token::RParen => (is_query, in_list) = outer.pop().unwrap_or_default(),
+            Token::Comma => is_next = in_list,
+            _ if is_any("SELECT") => (is_query, in_list) = (true, false),
+            _ if is_any("WHERE GROUP HAVING ORDER LIMIT") => in_list = false,
+            _ if is_query && is_any("FROM") || is_any("JOIN WITH") => {
+                (in_list, is_next) = (true, true)
+            }
+            _ => is_next = in_list && is_any("USING INDEX KEY PARTITION"),
+        }
+        is_listed
     })
 }

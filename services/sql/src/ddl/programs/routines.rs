@@ -1,11 +1,12 @@
 //! CREATE, ALTER and DROP of procedures and functions.
 
-use crate::access;
+use crate::access::{self, Definer};
 use crate::catalog::Edit;
 use crate::catalog::programs::{self, Detail, Routine, StoredProgram};
 use crate::catalog::stored::Record;
 use crate::ddl::operation::Operation;
 use crate::schema::programs::declared_type;
+use crate::session::Session;
 use crate::syntax::program::code::Op;
 use crate::syntax::program::{Characteristics, Kind, ProgramChange, RoutineSpec};
 use sql_query::schema::TableName;
@@ -38,9 +39,13 @@ pub async fn create(
         is_deterministic: false,
         data_access: "CONTAINS SQL".into(),
         runs_as_invoker: false,
+        needs_grants: false,
     };
     let mut program =
         super::define(op, &edit, (change, name), (&spec.body, Detail::Routine(routine)))?;
+    if let Detail::Routine(routine) = &mut program.detail {
+        routine.needs_grants = is_for_another(op.session, &program.definer);
+    }
     super::check_code(&spec.code, &program)?;
     characterize(op, &mut program, &spec.characteristics)?;
     let name = &program.name.name;
@@ -53,6 +58,13 @@ pub async fn create(
     let definer = program.definer.clone();
     edit.put(Record::Program(program))?;
     super::publish(op, edit, &definer).await
+}
+
+/// MySQL gives a routine's creator its privileges. A restore and a replica do not know who that
+/// was, so they take the definer for it.
+fn is_for_another(session: &Session, definer: &Definer) -> bool {
+    let is_copy = session.variables.is_restoring || session.replication.origin.is_some();
+    !is_copy && session.access.caller().is_some() && !session.access.is_definer(definer)
 }
 
 pub async fn alter(
@@ -98,7 +110,7 @@ fn find(
     name: &TableName,
 ) -> Result<Option<Arc<StoredProgram>>> {
     let found = edit.catalog().programs.get(kind, name);
-    let (access, definer) = (&op.session.access, found.map(|it| &it.definer));
+    let (access, definer) = (&op.session.access, found.and_then(|it| it.owner()));
     // A script drops what it is about to create, which its author may then drop anyway.
     if found.is_some()
         || !access.allows(&access::CREATE_ROUTINE, &access::database_resource(&name.database))

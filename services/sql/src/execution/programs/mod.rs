@@ -118,7 +118,12 @@ fn definer(session: &Session, program: &StoredProgram) -> Result<Access> {
 /// The user that a routine runs as, unless it is its invoker.
 fn routine_user(session: &Session, program: &StoredProgram) -> Result<Option<Access>> {
     let runs_as_definer = program.routine().is_some_and(|it| !it.runs_as_invoker);
-    runs_as_definer.then(|| definer(session, program)).transpose()
+    let user = runs_as_definer.then(|| definer(session, program)).transpose()?;
+    if let (Some(user), None) = (&user, program.owner()) {
+        let routine = (program.kind().name(), &program.name);
+        user.require_routine(&crate::access::EXECUTE, routine, None)?;
+    }
+    Ok(user)
 }
 
 /// The value and the type of an expression. It leaves FOUND_ROWS() as it is. With `is_stored`,

@@ -55,7 +55,12 @@ impl Compiler<'_, '_> {
 
     /// Checks the names from `from` up to the cursor, and notes the columns of `NEW` and `OLD`.
     pub fn note_names(&mut self, mut from: Cursor) -> Result<()> {
+        let mut defines_columns = from.sees("CREATE") || from.sees("ALTER");
         while from.position() < self.cursor.position() {
+            defines_columns &= !from.sees("SELECT");
+            if !defines_columns {
+                self.check_default(&from);
+            }
             if matches!(from.peek(), Token::Placeholder(_)) {
                 return Err(from.error());
             } else if from.take("LIMIT") {
@@ -69,6 +74,18 @@ impl Compiler<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    /// MySQL takes the name in `DEFAULT(name)` for the variable, and refuses that.
+    fn check_default(&mut self, at: &Cursor) {
+        if let (Token::LParen, Token::Word(name), Token::RParen) =
+            (at.peek_at(1), at.peek_at(2), at.peek_at(3))
+            && at.sees("DEFAULT")
+            && self.code.find(self.scope.visible, &[&name.value]).is_some()
+        {
+            let error = Error::new(1166, format!("Incorrect column name '{}'", name.value));
+            self.code.refused_by_mysql.get_or_insert(error);
+        }
     }
 
     fn check_limit(&self, cursor: &mut Cursor) -> Result<()> {
