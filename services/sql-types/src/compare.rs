@@ -1,19 +1,24 @@
 //! Comparing values of any two types, with MySQL's coercions.
 
+use crate::decimal::Small;
 use crate::error::excerpt;
 use crate::types::common_collation;
 use crate::work::{Meter, spend};
 use crate::{Coercibility, Collation, Context, Decimal, Error, Json, Kind, Result, Type, Value};
 use crate::{FLOATING, key, number};
+use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
+/// Strings up to this length are compared without reporting the work.
+const SHORT_BYTES: usize = 64;
+
 /// How the values of two expressions are compared.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Comparator(pub(crate) Domain);
 
 /// What both sides are converted to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Domain {
     Exact,
     Double,
@@ -99,16 +104,62 @@ impl Comparator {
         }))
     }
 
+    /// The order of two short values that need no conversion, or `None` for all others.
+    #[inline]
+    pub(crate) fn compare_plain(&self, a: &Value, b: &Value) -> Option<Ordering> {
+        match (self.0, a, b) {
+            (Domain::Exact, Value::Int(a), Value::Int(b)) => Some(a.cmp(b)),
+            (Domain::Exact, ..) => Small::of(a)?.compare(Small::of(b)?),
+            (Domain::Double, Value::Double(a), Value::Double(b)) => {
+                Some((a + 0.0).total_cmp(&(b + 0.0)))
+            }
+            (
+                Domain::DateTime { .. },
+                Value::Date(a) | Value::DateTime(a),
+                Value::Date(b) | Value::DateTime(b),
+            )
+            | (Domain::DateTime { .. }, Value::Timestamp(a), Value::Timestamp(b)) => {
+                Some(a.packed().cmp(&b.packed()))
+            }
+            (Domain::String(collation), ..) => {
+                let (a, b) = (a.as_bytes()?, b.as_bytes()?);
+                (a.len().max(b.len()) <= SHORT_BYTES).then(|| collation.compare(a, b))
+            }
+            _ => None,
+        }
+    }
+
+    /// What a comparison converts a string or a number to, if that is worth keeping.
+    pub(crate) fn plain_value(&self, value: &Value, cx: &Context) -> Option<Value> {
+        match (self.0, value) {
+            (Domain::Exact, Value::Text(_)) => exact(value, cx).ok().map(Value::Decimal),
+            (Domain::Double, Value::Text(_) | Value::Int(_) | Value::Decimal(_)) => {
+                value.to_f64(cx).ok().map(Value::Double)
+            }
+            (Domain::DateTime { .. }, Value::Text(_) | Value::Int(_)) => {
+                value.to_datetime(cx).ok()?.map(Value::DateTime)
+            }
+            _ => None,
+        }
+    }
+
     /// Appends bytes that are equal exactly when the values compare as equal.
     pub fn hash_key(&self, value: &Value, cx: &Context, out: &mut Vec<u8>) -> Result<()> {
         out.push((!value.is_null()).into());
         match self.0 {
             _ if value.is_null() => {}
-            Domain::Exact => key::put_decimal(&exact(value, cx)?, out),
+            Domain::Exact => match Small::of(value) {
+                Some(small) => key::put_small(small, out),
+                None => key::put_decimal(&exact(value, cx)?, out),
+            },
             Domain::Double => key::put_double(value.to_f64(cx)?, out),
             Domain::Rounded { scale } => key::put_double(rounded(value, scale, cx)?, out),
             Domain::String(collation) => {
-                collation.put_key(&value.to_bytes(cx), out, &Meter::holding(out.len())?)?
+                let meter = &Meter::holding(out.len())?;
+                match value.as_bytes() {
+                    Some(bytes) => collation.put_key(bytes, out, meter)?,
+                    None => collation.put_key(&value.to_bytes(cx), out, meter)?,
+                }
             }
             Domain::DateTime { literal } => out.extend(date(value, literal, cx)?.to_be_bytes()),
             Domain::Time { digits } => out.extend(time(value, digits, cx)?.to_be_bytes()),

@@ -4,6 +4,7 @@ use crate::work::{self, LARGE_BYTES};
 use crate::{Collation, DateTime, Error, Json, Level, Result, SqlMode, TimeZone, Value, Warning};
 use base::random::Random;
 use resources::memory::{self, Charge};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// The default of MySQL's `max_error_count`.
@@ -119,6 +120,17 @@ impl Context {
         Context { mode: self.mode, zone: self.zone.clone(), ..Context::new(self.now_micros, 0) }
     }
 
+    /// A context with all of the same settings, and warnings of its own.
+    pub fn fork(&self) -> Context {
+        Context { zone: self.zone.clone(), state: Context::default().state, ..*self }
+    }
+
+    /// Records the conditions of a fork, which has counted `count` of them and kept the first.
+    pub fn record_all(&self, kept: Vec<Warning>, count: usize) {
+        self.state().warning_count += count.saturating_sub(kept.len());
+        kept.into_iter().for_each(|Warning { level, error }| self.record(level, error));
+    }
+
     /// Charges a computed value to the node's budget for as long as it lives, if it is large.
     pub(crate) fn charged(&self, value: Value) -> Result<Value> {
         Ok(match value {
@@ -158,6 +170,47 @@ impl Context {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Only the settings are serialized. The clock and the random numbers stay on their node.
+impl Serialize for Context {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Context {
+            mode,
+            zone,
+            now_micros,
+            clock: _,
+            collation,
+            lacks_collation,
+            strict,
+            max_allowed_packet,
+            group_concat_max_len,
+            div_precision_increment,
+            state: _,
+        } = self;
+        let limits = (max_allowed_packet, group_concat_max_len, div_precision_increment);
+        (mode.0, zone.to_string(), now_micros, collation, lacks_collation, strict, limits)
+            .serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Context {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Context, D::Error> {
+        let (mode, zone, now_micros, collation, lacks_collation, strict, limits) =
+            <(u64, String, _, _, _, _, _)>::deserialize(deserializer)?;
+        let (max_allowed_packet, group_concat_max_len, div_precision_increment) = limits;
+        Ok(Context {
+            mode: SqlMode(mode),
+            zone: TimeZone::parse(&zone).map_err(serde::de::Error::custom)?,
+            collation,
+            lacks_collation,
+            strict,
+            max_allowed_packet,
+            group_concat_max_len,
+            div_precision_increment,
+            ..Context::new(now_micros, 0)
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Exact decimal numbers.
 
-use crate::{Error, number};
+use crate::{Error, Value, number};
 use num_bigint::{BigInt, Sign};
 use std::cmp::Ordering;
 use std::fmt;
@@ -32,6 +32,76 @@ enum Mantissa {
     Small(i64),
     /// Never a number that would fit `Small`.
     Big(Arc<BigInt>),
+}
+
+/// A number whose mantissa fits 64 bits. An operation whose result does not fit gives `None`.
+#[derive(Clone, Copy)]
+pub(crate) struct Small {
+    pub mantissa: i64,
+    pub places: u8,
+}
+
+/// The powers of ten that fit 64 bits. Doubles hold all of them exactly.
+const POWERS: [i64; 19] = {
+    let (mut powers, mut at) = ([1; 19], 1);
+    while at < powers.len() {
+        powers[at] = 10 * powers[at - 1];
+        at += 1;
+    }
+    powers
+};
+
+impl Small {
+    #[inline]
+    pub fn of(value: &Value) -> Option<Small> {
+        match value {
+            Value::Decimal(decimal) => decimal.small(),
+            Value::Int(integer) => Some(Small { mantissa: *integer, places: 0 }),
+            Value::UInt(integer) => {
+                Some(Small { mantissa: (*integer).try_into().ok()?, places: 0 })
+            }
+            _ => None,
+        }
+    }
+
+    #[inline]
+    pub fn plus(self, other: Small) -> Option<Small> {
+        let (a, b, places) = self.aligned(other)?;
+        Some(Small { mantissa: a.checked_add(b)?, places })
+    }
+
+    #[inline]
+    pub fn minus(self, other: Small) -> Option<Small> {
+        let (a, b, places) = self.aligned(other)?;
+        Some(Small { mantissa: a.checked_sub(b)?, places })
+    }
+
+    #[inline]
+    pub fn times(self, other: Small) -> Option<Small> {
+        let places = self.places.checked_add(other.places).filter(|it| *it <= SCALE_MAX)?;
+        Some(Small { mantissa: self.mantissa.checked_mul(other.mantissa)?, places })
+    }
+
+    #[inline]
+    pub fn compare(self, other: Small) -> Option<Ordering> {
+        self.aligned(other).map(|(a, b, _)| a.cmp(&b))
+    }
+
+    #[inline]
+    pub fn showing(self, shown: u8) -> Decimal {
+        Decimal { mantissa: Mantissa::Small(self.mantissa), places: self.places, shown }
+    }
+
+    /// Both mantissas at the larger scale, and that scale.
+    #[inline]
+    fn aligned(self, other: Small) -> Option<(i64, i64, u8)> {
+        if self.places == other.places {
+            return Some((self.mantissa, other.mantissa, self.places));
+        }
+        let places = self.places.max(other.places);
+        let at = |it: Small| it.mantissa.checked_mul(*POWERS.get(usize::from(places - it.places))?);
+        Some((at(self)?, at(other)?, places))
+    }
 }
 
 impl Decimal {
@@ -93,6 +163,13 @@ impl Decimal {
 
     /// The nearest double.
     pub fn to_f64(&self) -> f64 {
+        // The quotient of two exact doubles is correctly rounded.
+        if let Some(Small { mantissa, places }) = self.small()
+            && mantissa.unsigned_abs() <= 1 << f64::MANTISSA_DIGITS
+            && let Some(unit) = POWERS.get(usize::from(places))
+        {
+            return mantissa as f64 / *unit as f64;
+        }
         format!("{}e-{}", self.big_at(self.places), self.places).parse().unwrap_or_default()
     }
 
@@ -103,6 +180,20 @@ impl Decimal {
             Mantissa::Small(small) => small.into(),
             Mantissa::Big(big) => i128::try_from(&*big).unwrap_or(limit),
         }
+    }
+
+    #[inline]
+    pub(crate) fn small(&self) -> Option<Small> {
+        let Mantissa::Small(mantissa) = self.mantissa else { return None };
+        Some(Small { mantissa, places: self.places })
+    }
+
+    /// Adds a number as `plus` does, if both and their sum are small.
+    #[inline]
+    pub(crate) fn add_small(&mut self, value: &Value) -> Option<()> {
+        let shown = if let Value::Decimal(other) = value { other.shown } else { 0 };
+        *self = self.small()?.plus(Small::of(value)?)?.showing(self.shown.max(shown));
+        Some(())
     }
 
     /// The shortest decimal that reads back as `double`, limited to the range of DECIMAL.
@@ -162,8 +253,15 @@ impl Decimal {
         let groups =
             (a.div_ceil(9) + b.div_ceil(9)).max((a + b + u32::from(increment)).div_ceil(9));
         let scale = (groups * 9).min(DIGITS_MAX);
-        let dividend = self.big_at(self.places) * power(scale + b - a);
-        let quotient = Decimal::from_big(dividend / other.big_at(other.places), scale as u8);
+        let in_128_bits = || {
+            let factor = 10_i128.checked_pow(scale + b - a)?;
+            let dividend = i128::from(self.small()?.mantissa).checked_mul(factor)?;
+            Some(Decimal::new(dividend.checked_div(other.small()?.mantissa.into())?, scale as u8))
+        };
+        let quotient = in_128_bits().unwrap_or_else(|| {
+            let dividend = self.big_at(self.places) * power(scale + b - a);
+            Decimal::from_big(dividend / other.big_at(other.places), scale as u8)
+        });
         Some(quotient.limited().showing(self.shown.saturating_add(increment).min(SCALE_MAX)))
     }
 
@@ -238,7 +336,7 @@ impl Decimal {
     fn small_at(&self, scale: u8) -> Option<i128> {
         match (&self.mantissa, scale - self.places) {
             (Mantissa::Small(small), shift @ ..=18) => {
-                Some(i128::from(*small) * 10_i128.pow(shift.into()))
+                Some(i128::from(*small) * i128::from(POWERS[usize::from(shift)]))
             }
             _ => None,
         }

@@ -8,6 +8,7 @@
 //! depend on the width of an integer or the scale of a DECIMAL, so widening a column keeps them.
 
 use crate::compare::{Domain, exact};
+use crate::decimal::Small;
 use crate::work::Meter;
 use crate::{
     Collation, Comparator, Context, DateTime, Decimal, Kind, Result, Type, Value, convert,
@@ -37,6 +38,11 @@ fn put(
     match value {
         Value::Null => out.push(0),
         Value::Int(integer) if ty.is_integer() => put_integer((*integer).into(), out),
+        Value::UInt(integer) if ty.is_integer() => put_integer((*integer).into(), out),
+        Value::Decimal(decimal) if ty.kind == Kind::Decimal => {
+            out.push(1);
+            put_decimal(&decimal.visible(), out);
+        }
         Value::Date(date) | Value::DateTime(date) | Value::Timestamp(date) if ty.has_date() => {
             put_integer(date.packed().into(), out);
         }
@@ -188,13 +194,33 @@ pub(crate) fn put_double(double: f64, out: &mut Vec<u8>) {
 }
 
 pub(crate) fn put_decimal(decimal: &Decimal, out: &mut Vec<u8>) {
+    if let Some(small) = decimal.small() {
+        return put_small(small, out);
+    }
     let (digits, scale) = decimal.digits();
     put_digits(decimal.is_negative(), &digits, digits.len() as i32 - i32::from(scale), out);
 }
 
+/// The same key, without an allocation.
+pub(crate) fn put_small(Small { mantissa, places }: Small, out: &mut Vec<u8>) {
+    let (mut buffer, mut start, mut rest) = ([0; 20], 20, mantissa.unsigned_abs());
+    while rest > 0 {
+        start -= 1;
+        (buffer[start], rest) = (b'0' + (rest % 10) as u8, rest / 10);
+    }
+    let digits = &buffer[start..];
+    put_ascii_digits(mantissa < 0, digits, digits.len() as i32 - i32::from(places), out);
+}
+
 /// The number `0.digits * 10^exponent`: its sign, its exponent, and its digits in pairs.
 pub(crate) fn put_digits(negative: bool, digits: &str, exponent: i32, out: &mut Vec<u8>) {
-    let digits = digits.trim_end_matches('0').as_bytes();
+    put_ascii_digits(negative, digits.as_bytes(), exponent, out);
+}
+
+fn put_ascii_digits(negative: bool, mut digits: &[u8], exponent: i32, out: &mut Vec<u8>) {
+    while let [before @ .., b'0'] = digits {
+        digits = before;
+    }
     if digits.is_empty() {
         return out.push(2);
     }

@@ -38,6 +38,7 @@ mod json;
 pub mod key;
 mod mode;
 mod number;
+pub mod portable;
 pub mod row;
 mod store;
 mod time;
@@ -45,7 +46,7 @@ mod types;
 mod value;
 pub mod work;
 
-pub use aggregate::{Accumulator, Aggregate};
+pub use aggregate::{Accumulator, Aggregate, Merging, Partial};
 pub use alter::alter;
 pub use collation::{Charset, Collation, recode, recode_literal};
 pub use compare::Comparator;

@@ -4,6 +4,7 @@
 //! ids that it does not know and keeps its defaults for those that are absent, so adding or
 //! dropping a column rewrites nothing.
 
+use crate::decimal::Small;
 use crate::json::DEPTH_MAX;
 use crate::value::{from_digits, hex};
 use crate::{DateTime, Decimal, Error, Json, Result, Time, Value};
@@ -55,7 +56,7 @@ pub fn decode(
     wanted: impl Fn(u32) -> Option<usize>,
     out: &mut [Value],
 ) -> Result<()> {
-    let mut reader = Reader { bytes, at: 0 };
+    let mut reader = Reader::new(bytes);
     if reader.byte() != Some(FORMAT) {
         return Err(reader.damaged());
     }
@@ -69,6 +70,13 @@ pub fn decode(
     Ok(())
 }
 
+/// The same for a list of column ids with their slots, which is sorted by id. It stops when it has
+/// found all of them, and returns whether it has.
+pub fn decode_listed(bytes: &Bytes, wanted: &[(u32, usize)], out: &mut [Value]) -> Result<bool> {
+    let mut reader = Reader::new(bytes);
+    reader.listed(wanted, out).ok_or_else(|| reader.damaged())
+}
+
 /// Appends values without ids or a format byte, for temporary files.
 pub fn encode_values(values: &[Value], out: &mut Vec<u8>) {
     values.iter().for_each(|value| put_value(value, out));
@@ -76,7 +84,7 @@ pub fn encode_values(values: &[Value], out: &mut Vec<u8>) {
 
 /// The inverse of [`encode_values`].
 pub fn decode_values(bytes: &Bytes) -> Result<Vec<Value>> {
-    let mut reader = Reader { bytes, at: 0 };
+    let mut reader = Reader::new(bytes);
     let mut values = Vec::new();
     while reader.at < bytes.len() {
         values.push(reader.value().ok_or_else(|| reader.damaged())?);
@@ -165,11 +173,54 @@ fn zigzag(integer: i64) -> u64 {
 }
 
 struct Reader<'a> {
-    bytes: &'a Bytes,
+    owner: &'a Bytes,
+    bytes: &'a [u8],
     at: usize,
 }
 
 impl Reader<'_> {
+    fn new(owner: &Bytes) -> Reader<'_> {
+        Reader { owner, bytes: owner, at: 0 }
+    }
+
+    fn listed(&mut self, wanted: &[(u32, usize)], out: &mut [Value]) -> Option<bool> {
+        self.byte().filter(|format| *format == FORMAT)?;
+        let mut found = 0;
+        while let Some(&(next, slot)) = wanted.get(found).filter(|_| self.at < self.bytes.len()) {
+            // The ids rise, unless a column has been moved.
+            let slot = match self.number()? as u32 {
+                id if id == next => Some(slot),
+                id if id < next && (found == 0 || id > wanted[found - 1].0) => None,
+                id => wanted.binary_search_by_key(&id, |it| it.0).ok().map(|at| wanted[at].1),
+            };
+            match slot {
+                Some(slot) => self.read_into(out.get_mut(slot)?)?,
+                None => self.skip()?,
+            }
+            found += usize::from(slot.is_some());
+        }
+        Some(found == wanted.len())
+    }
+
+    /// Reads the most common values without a call.
+    #[inline]
+    fn read_into(&mut self, slot: &mut Value) -> Option<()> {
+        match self.byte()? {
+            tag::INT => *slot = Value::Int(self.signed()?),
+            tag::DECIMAL => {
+                let (places, shown) = (self.byte()?, self.byte()?);
+                *slot = Value::Decimal(Small { mantissa: self.signed()?, places }.showing(shown));
+            }
+            tag::TEXT => *slot = Value::Text(self.string()?),
+            tag::DATE => *slot = Value::Date(DateTime::unpack_days(self.number()?)),
+            _ => {
+                self.at -= 1;
+                *slot = self.value()?;
+            }
+        }
+        Some(())
+    }
+
     fn value(&mut self) -> Option<Value> {
         Some(match self.byte()? {
             tag::NULL => Value::Null,
@@ -193,17 +244,26 @@ impl Reader<'_> {
             tag::DATETIME => Value::DateTime(self.datetime()?),
             tag::TIMESTAMP => Value::Timestamp(self.datetime()?),
             tag::TIME => Value::Time(Time { digits: self.byte()?, micros: self.signed()? }),
-            tag::JSON => Reader { bytes: &self.string()?, at: 0 }.json(0)?.into(),
+            tag::JSON => Reader::new(&self.string()?).json(0)?.into(),
             _ => return None,
         })
     }
 
+    #[inline]
     fn skip(&mut self) -> Option<()> {
-        if let tag::TEXT | tag::BINARY | tag::JSON = *self.bytes.get(self.at)? {
-            self.at += 1;
-            return self.span().map(drop);
-        }
-        self.value().map(drop)
+        let (head_bytes, has_number, has_string) = match self.byte()? {
+            tag::NULL => (0, false, false),
+            tag::INT | tag::UINT | tag::FLOAT | tag::DOUBLE | tag::DATE => (0, true, false),
+            tag::DATETIME | tag::TIMESTAMP | tag::TIME => (1, true, false),
+            tag::DECIMAL => (2, true, false),
+            tag::BIG_DECIMAL => (2, false, true),
+            tag::TEXT | tag::BINARY | tag::BITS | tag::JSON => (0, false, true),
+            tag::ENUM => (0, true, true),
+            _ => return None,
+        };
+        self.at += head_bytes;
+        while has_number && self.byte()? >= 0x80 {}
+        if has_string { self.span().map(drop) } else { Some(()) }
     }
 
     fn json(&mut self, depth: usize) -> Option<Json> {
@@ -238,19 +298,22 @@ impl Reader<'_> {
     }
 
     fn string(&mut self) -> Option<Bytes> {
-        Some(self.bytes.slice(self.span()?))
+        Some(self.owner.slice(self.span()?))
     }
 
+    #[inline]
     fn span(&mut self) -> Option<std::ops::Range<usize>> {
         let length = usize::try_from(self.number()?).ok()?;
         let end = self.at.checked_add(length).filter(|&end| end <= self.bytes.len())?;
         Some(std::mem::replace(&mut self.at, end)..end)
     }
 
+    #[inline]
     fn signed(&mut self) -> Option<i64> {
         self.number().map(|number| (number >> 1) as i64 ^ -((number & 1) as i64))
     }
 
+    #[inline]
     fn number(&mut self) -> Option<u64> {
         let (mut number, mut shift) = (0, 0);
         loop {
@@ -263,6 +326,7 @@ impl Reader<'_> {
         }
     }
 
+    #[inline]
     fn byte(&mut self) -> Option<u8> {
         let byte = *self.bytes.get(self.at)?;
         self.at += 1;

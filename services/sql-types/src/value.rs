@@ -43,6 +43,7 @@ pub enum Value {
 
 impl Value {
     /// Whether it is SQL's NULL.
+    #[inline]
     pub fn is_null(&self) -> bool {
         matches!(self, Value::Null)
     }
@@ -94,6 +95,7 @@ impl Value {
     }
 
     /// The bytes of a string.
+    #[inline]
     pub fn as_bytes(&self) -> Option<&Bytes> {
         match self {
             Value::Text(bytes) | Value::Binary(bytes) | Value::Bits(bytes) => Some(bytes),
@@ -103,11 +105,13 @@ impl Value {
     }
 
     /// The length of a string, and 0 for other values.
+    #[inline]
     pub fn string_bytes(&self) -> usize {
         self.as_bytes().map_or(0, Bytes::len)
     }
 
     /// Roughly how many bytes of memory it takes.
+    #[inline]
     pub fn size(&self) -> usize {
         size_of::<Value>()
             + match self {

@@ -11,6 +11,9 @@ use crate::work::{Meter, spend};
 /// A segment of up to so many characters is simply tried at each place.
 const SHORT_SEGMENT: usize = 16;
 const CHARACTER_WORK: usize = 5;
+/// The longest pattern and the longest text that are matched by plain backtracking.
+const SHORT_PATTERN: usize = 32;
+const SHORT_TEXT: usize = 256;
 
 enum Token<'a> {
     Many,
@@ -53,6 +56,34 @@ impl Collation {
             let Some(after) = segment.find(rest)? else { return Ok(false) };
             rest = after;
         }
+    }
+
+    /// The same for a short text and a short pattern without the escape character, if each of their
+    /// bytes has one weight.
+    pub(crate) fn like_ascii(self, text: &[u8], pattern: &[u8], escape: &[u8]) -> Option<bool> {
+        let scheme = Some(self.scheme()).filter(|it| it.levels() == 1)?;
+        let (mut found, mut wanted) = ([0; SHORT_TEXT], [0; SHORT_PATTERN]);
+        let wanted = scheme.weigh_ascii(pattern, 0, &mut wanted)?;
+        let found = scheme.weigh_ascii(text, 0, &mut found)?;
+        if pattern.iter().any(|byte| escape.contains(byte)) {
+            return None;
+        }
+        // `retry` is what follows the last `%`, and where in the text that was last tried.
+        let (mut at, mut next, mut retry) = (0, 0, None);
+        while at < text.len() {
+            match pattern.get(next) {
+                Some(b'%') if next + 1 == pattern.len() => return Some(true),
+                Some(b'%') => (next, retry) = (next + 1, Some((next + 1, at))),
+                Some(byte) if *byte == b'_' || wanted[next] == found[at] => {
+                    (at, next) = (at + 1, next + 1);
+                }
+                _ => {
+                    let Some((first, tried)) = retry else { return Some(false) };
+                    (at, next, retry) = (tried + 1, first, Some((first, tried + 1)));
+                }
+            }
+        }
+        Some(pattern[next..].iter().all(|byte| *byte == b'%'))
     }
 
     /// Removes the first character of a text.
@@ -207,6 +238,9 @@ mod tests {
             let (text, pattern) = (String::from_iter(text), String::from_iter(pattern));
             let result = Collation::DEFAULT.like(text.as_bytes(), pattern.as_bytes(), None);
             assert_eq!(result, Ok(expected), "{text} LIKE {pattern}");
+            let (text, pattern) = (text.replace('á', "a"), pattern.replace('á', "a"));
+            let quick = Collation::DEFAULT.like_ascii(text.as_bytes(), pattern.as_bytes(), b"\\");
+            assert_eq!(quick, Some(expected), "{text} LIKE {pattern}");
             found += usize::from(expected);
         }
         assert!((500..1500).contains(&found));

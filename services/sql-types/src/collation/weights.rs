@@ -4,6 +4,7 @@ use super::charset::latin1_byte;
 use super::{Charset, Collation};
 use crate::Result;
 use crate::work::{Meter, pieces, pieces_of, spend};
+use std::cell::OnceCell;
 use std::cmp::Ordering;
 use std::sync::LazyLock;
 
@@ -55,9 +56,8 @@ impl Scheme {
         let common = a.iter().zip(b).take_while(|(a, b)| a == b && a.is_ascii()).count();
         let (a, b) = (&a[common..], &b[common..]);
         meter.spend(common + 10)?;
-        match (a.first().and_then(|&it| self.ascii(it)), b.first().and_then(|&it| self.ascii(it))) {
-            (Some(x), Some(y)) if x != y => return Ok(x.cmp(&y)),
-            _ => {}
+        if let Some(order) = self.compare_ascii(a, b) {
+            return Ok(order);
         }
         for level in 0..self.levels() {
             let weigh = |piece| self.weights(piece, level, charset);
@@ -74,6 +74,22 @@ impl Scheme {
             }
         }
         Ok(Ordering::Equal)
+    }
+
+    /// The order of two strings, if a short beginning of plain ASCII decides it.
+    fn compare_ascii(self, a: &[u8], b: &[u8]) -> Option<Ordering> {
+        let (weights, length) = (self.ascii_weights(0)?, a.len().max(b.len()));
+        let weigh = |byte: Option<&u8>| match byte {
+            Some(byte) => weights.get(usize::from(*byte))?.map(Some),
+            None => Some(self.space()),
+        };
+        for at in 0..length.min(COMPARED_BYTES) {
+            let order = weigh(a.get(at))?.cmp(&weigh(b.get(at))?);
+            if order.is_ne() {
+                return Some(order);
+            }
+        }
+        (length <= COMPARED_BYTES && self.levels() == 1).then_some(Ordering::Equal)
     }
 
     /// Without padding, a key ends with zeros. With padding, its end must sort like endless spaces:
@@ -103,11 +119,14 @@ impl Scheme {
         let (padding, mut spaces) = (self.space(), 0);
         for level in 0..self.levels() {
             for piece in pieces(text) {
-                let weights = self.weights(piece, level, charset);
+                let (mut buffer, long) = ([0; COMPARED_BYTES], OnceCell::new());
+                let weights = self.weigh_ascii(piece, level, &mut buffer).unwrap_or_else(|| {
+                    long.get_or_init(|| self.weights(piece, level, charset)).as_slice()
+                });
                 meter.spend(WEIGHING_WORK * piece.len())?;
                 meter.add(if padding.is_some() { 3 } else { 2 } * weights.len())?;
                 out.reserve(2 * weights.len() + 3);
-                for weight in weights {
+                for &weight in weights {
                     match padding {
                         Some(space) if weight == space => spaces += 1,
                         Some(space) => {
@@ -142,6 +161,30 @@ impl Scheme {
             None => Some(byte.into()),
             Some(table) => table.ascii[usize::from(byte)],
         }
+    }
+
+    /// The weight of each ASCII character that has exactly one at a level.
+    pub fn ascii_weights(self, level: usize) -> Option<&'static [Option<u16>; 128]> {
+        static CODES: LazyLock<[Option<u16>; 128]> =
+            LazyLock::new(|| std::array::from_fn(|code| Some(code as u16)));
+        match self {
+            Scheme::Bytes | Scheme::PaddedBytes | Scheme::Latin1Bytes => Some(&CODES),
+            _ => Some(&self.table(level)?.ascii),
+        }
+    }
+
+    /// The weights of a text of such characters, if they fit into `buffer`.
+    pub fn weigh_ascii<'b>(
+        self,
+        text: &[u8],
+        level: usize,
+        buffer: &'b mut [u16],
+    ) -> Option<&'b [u16]> {
+        let (weights, buffer) = (self.ascii_weights(level)?, buffer.get_mut(..text.len())?);
+        for (weight, byte) in buffer.iter_mut().zip(text) {
+            *weight = (*weights.get(usize::from(*byte))?)?;
+        }
+        Some(buffer)
     }
 
     fn table(self, level: usize) -> Option<&'static Table> {

@@ -1,6 +1,7 @@
 //! CAST and CONVERT.
 
 use super::call::Call;
+use super::portable::Origin;
 use super::{Body, Function, define};
 use crate::convert::FLOAT_MAX;
 use crate::time::parse::full_year;
@@ -9,9 +10,10 @@ use crate::value::hex;
 use crate::work::each_piece;
 use crate::{Charset, Coercibility, Collation, Context, Decimal, Declaration, Error, Kind, Result};
 use crate::{Type, Value};
+use serde::{Deserialize, Serialize};
 
 /// The target of a CAST.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cast {
     /// SIGNED.
     Signed,
@@ -88,7 +90,8 @@ impl Function {
         };
         let name = if to == Cast::Json { "cast_as_json" } else { "cast" };
         let definition = define("", (1, 1), super::call::integer, body);
-        let function = Function::bind(name, &definition, &[from.clone().into()], cx)?;
+        let function =
+            Function::bind(name, &definition, Origin::Cast(to), &[from.clone().into()], cx)?;
         ty.nullable |= from.nullable;
         if !ty.is_string() {
             ty.coercibility = Coercibility::Numeric;

@@ -18,12 +18,14 @@ mod math;
 mod network;
 mod operand;
 mod output;
+mod portable;
 mod regexp;
 mod regexp_backtrack;
 mod regexp_folding;
 mod regexp_pattern;
 mod regexp_stepwise;
 mod regexp_syntax;
+mod shortcut;
 mod spatial;
 mod strings;
 #[cfg(test)]
@@ -36,7 +38,9 @@ pub use cast::Cast;
 use crate::work::{LARGE_BYTES, Meter, report, spend};
 use crate::{Coercibility, Collation, Comparator, Context, Error, Result, Type, Value};
 use call::{Binding, Call};
+use portable::Origin;
 use resources::compute;
+use shortcut::Shortcut;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex};
 
@@ -83,7 +87,7 @@ impl Function {
             return Err(wrong_count(name));
         }
         spatial::check_arguments(name, arguments)?;
-        Function::bind(name, definition, arguments, cx)
+        Function::bind(name, definition, Origin::Definition, arguments, cx)
     }
 
     /// Whether there is a function or an operator of this name.
@@ -162,8 +166,9 @@ impl Function {
             Ok(at @ 1..) if at < c.count() => Ok(c[at].clone()),
             _ => Ok(Value::Null),
         };
+        let (origin, memory) = (Origin::UnconvertedElt, Mutex::default());
         let (types, comparators) = (self.site.types.clone(), Vec::new());
-        let site = Site { body, types, comparators, memory: Mutex::default(), ..*self.site };
+        let site = Site { origin, body, types, comparators, memory, ..*self.site };
         Function { site: Arc::new(site), ..self.clone() }
     }
 
@@ -181,12 +186,15 @@ impl Function {
     fn bind(
         name: &'static str,
         definition: &Definition,
+        origin: Origin,
         arguments: &[Argument],
         cx: &Context,
     ) -> Result<Function> {
         let site = Site {
             name,
+            origin,
             body: definition.body,
+            shortcut: Shortcut::of(name),
             takes_null: definition.takes_null,
             joins_from: definition.joins_from,
             types: arguments.iter().map(|argument| argument.ty.clone()).collect(),
@@ -210,7 +218,9 @@ impl Function {
 #[derive(Debug)]
 struct Site {
     name: &'static str,
+    origin: Origin,
     body: Body,
+    shortcut: Option<Shortcut>,
     takes_null: bool,
     joins_from: Option<usize>,
     types: Vec<Type>,

@@ -97,6 +97,7 @@ impl DateTime {
         DateTime::date(self.year, self.month, self.day)
     }
 
+    #[inline]
     pub(crate) fn time(&self) -> Time {
         let seconds = i64::from(self.hour) * 3600 + i64::from(self.minute) * 60;
         let micros = (seconds + i64::from(self.second)) * SECOND + i64::from(self.micros);
@@ -121,15 +122,19 @@ impl DateTime {
     }
 
     /// A number that sorts as the dates do, zero dates included. Rows and keys store it.
+    #[inline]
     pub(crate) fn packed(&self) -> u64 {
         let days = (i64::from(self.year) * 13 + i64::from(self.month)) * 32 + i64::from(self.day);
         (days * DAY + self.time().micros) as u64
     }
 
     pub(crate) fn unpack(packed: u64, digits: u8) -> DateTime {
-        let days = packed / DAY as u64;
-        let date = DateTime::date((days / 32 / 13) as u16, (days / 32 % 13) as u8, days as u8 % 32);
-        date.at((packed % DAY as u64) as i64, digits.min(6))
+        DateTime::unpack_days(packed / DAY as u64).at((packed % DAY as u64) as i64, digits.min(6))
+    }
+
+    #[inline]
+    pub(crate) fn unpack_days(days: u64) -> DateTime {
+        DateTime::date((days / 32 / 13) as u16, (days / 32 % 13) as u8, days as u8 % 32)
     }
 
     /// Whether it has a month and a day, so that calendar arithmetic is possible.

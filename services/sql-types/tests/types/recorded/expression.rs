@@ -142,6 +142,7 @@ impl<'a> Parser<'a> {
 
     fn apply(&self, function: &Function, arguments: Vec<Argument>) -> Result<Argument> {
         let values: Vec<Value> = arguments.into_iter().flat_map(|a| a.constant).collect();
+        check_other_ways(function, &values, self.cx);
         Ok(Argument { ty: function.ty.clone(), constant: Some(function.call(&values, self.cx)?) })
     }
 
@@ -167,4 +168,30 @@ impl<'a> Parser<'a> {
     fn eat(&mut self, token: &str) -> bool {
         self.rest.trim_start().strip_prefix(token).map(|rest| self.rest = rest).is_some()
     }
+}
+
+/// A shortcut, a plain operand and a copy on another node give what the ordinary call gives.
+fn check_other_ways(function: &Function, values: &[Value], cx: &Context) {
+    if !function.deterministic {
+        return;
+    }
+    // The debug form shows a decimal's hidden digits.
+    let outcome = |function: &Function, values: &[Value], cx: Context| {
+        format!("{:?} {:?}", function.call(values, &cx), cx.take_warnings())
+    };
+    let expected = outcome(function, values, cx.fork());
+    if let Some(result) = function.shortcut(&Vec::from_iter(values)) {
+        assert_eq!(format!("Ok({result:?}) []"), expected, "{function:?} of {values:?}");
+    }
+    for (at, value) in values.iter().enumerate() {
+        let (fork, mut plain) = (cx.fork(), values.to_vec());
+        let operand = function.plain_operand(at, value, &fork);
+        if let Some(operand) = operand.filter(|_| fork.warning_count() == 0) {
+            plain[at] = operand;
+            assert_eq!(outcome(function, &plain, fork), expected, "{function:?} of {values:?}");
+        }
+    }
+    let sent = underpin_sql_types::portable::encode(&(function, cx)).unwrap();
+    let (copy, cx): (Function, Context) = underpin_sql_types::portable::decode(&sent).unwrap();
+    assert_eq!(outcome(&copy, values, cx), expected, "{function:?} of {values:?}");
 }

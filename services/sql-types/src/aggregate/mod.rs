@@ -1,5 +1,9 @@
 //! Aggregate functions.
 
+mod partial;
+
+pub use partial::{Merging, Partial};
+
 use crate::decimal::SCALE_MAX;
 use crate::functions::{bit_pattern, combine_bytes, json_name, json_value};
 use crate::geometry::no_geojson;
@@ -178,6 +182,30 @@ fn bits(argument: &Type, bits: u64, combine: fn(u64, u64) -> u64) -> Result<(Typ
 impl Accumulator {
     /// Takes in the arguments of one row.
     pub fn add(&mut self, arguments: &[Value], cx: &Context) -> Result<()> {
+        if self.add_plain(arguments) { Ok(()) } else { self.add_any(arguments, cx) }
+    }
+
+    /// Does the same for the common cases of COUNT, SUM and AVG, in which it takes no more memory.
+    /// Returns false, and changes nothing, in the others.
+    #[inline]
+    pub fn add_plain(&mut self, arguments: &[Value]) -> bool {
+        let is_added = match (&mut self.state, arguments) {
+            (State::Count | State::ExactSum { .. } | State::DoubleSum { .. }, [Value::Null]) => {
+                return true;
+            }
+            (State::Count, [] | [_]) => true,
+            (State::ExactSum { sum, .. }, [value]) => sum.add_small(value).is_some(),
+            (State::DoubleSum { sum, .. }, [Value::Double(value)]) => {
+                *sum += value;
+                true
+            }
+            _ => false,
+        };
+        self.count += u64::from(is_added);
+        is_added
+    }
+
+    fn add_any(&mut self, arguments: &[Value], cx: &Context) -> Result<()> {
         let keeps_nulls = matches!(self.state, State::Array { .. } | State::Object { .. });
         if !keeps_nulls && arguments.iter().any(Value::is_null) {
             return Ok(());
