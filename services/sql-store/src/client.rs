@@ -4,6 +4,7 @@
 //! ends whatever is no longer listed. So dropping a value needs no call of its own, and no lost or
 //! late message can leak a lock.
 
+use crate::fragments::Fragments;
 use crate::holding::{Holding, Phase};
 use crate::layout::{self, HolderId, TENURE, Tenure};
 use crate::message::{Claim, Heartbeat, Reply, Request};
@@ -14,6 +15,7 @@ use crate::{Error, Options, Result, Snapshot, locked};
 use bytes::Bytes;
 use handle::db::Database;
 use handle::peers::Peers;
+use kit::metrics::Registry;
 use kit::resources::tasks::supervise;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -34,6 +36,7 @@ pub struct Client {
     pub peers: Option<Peers>,
     pub route: Arc<Route>,
     pub snapshots: Snapshots,
+    pub fragments: Fragments,
     state: Mutex<State>,
     /// The newest epoch that it has reported to. Earlier managers' grants are not in that report.
     epoch: AtomicU64,
@@ -69,11 +72,18 @@ pub struct Pin {
 }
 
 impl Client {
-    pub fn new(db: Database, peers: Option<Peers>, options: Options, route: Arc<Route>) -> Client {
+    pub fn new(
+        db: Database,
+        peers: Option<Peers>,
+        options: Options,
+        route: Arc<Route>,
+        metrics: &Registry,
+    ) -> Client {
         Client {
             // Client 0 stands for the prepared branches.
             id: db.random().max(1),
             snapshots: Snapshots::new(db.clone(), Arc::clone(&route), options.cache_bytes),
+            fragments: Fragments::new(metrics),
             db,
             options,
             peers,
@@ -125,6 +135,11 @@ impl Client {
     pub fn pin_outcomes(self: &Arc<Self>) -> Pin {
         let timestamp = self.state().newest_timestamp;
         self.pin(Snapshot { timestamp, ..Snapshot::default() }, Duration::ZERO)
+    }
+
+    /// For a snapshot that another node keeps. That node must check its own pin after each read.
+    pub fn pin_foreign(self: &Arc<Self>, snapshot: Snapshot) -> Pin {
+        self.pin(snapshot, Duration::MAX)
     }
 
     pub fn new_session(&self) -> u64 {

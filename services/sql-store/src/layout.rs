@@ -63,6 +63,36 @@ pub struct Version {
     pub value: Option<Bytes>,
 }
 
+impl Version {
+    /// The timestamp of an encoded version, and where its value begins unless it is a tombstone.
+    /// Unlike `decode`, this touches no reference count.
+    pub fn peek(encoded: &[u8]) -> Option<(u64, Option<usize>)> {
+        let mut rest = encoded.strip_prefix(&[FORMAT])?;
+        let timestamp = peek_varint(&mut rest)?;
+        match rest {
+            [0 | 1, 0] => Some((timestamp, None)),
+            [0 | 1, 1, value @ ..] => {
+                let mut value = value;
+                let is_whole = peek_varint(&mut value)? == value.len() as u64;
+                is_whole.then(|| (timestamp, Some(encoded.len() - value.len())))
+            }
+            _ => None,
+        }
+    }
+}
+
+fn peek_varint(input: &mut &[u8]) -> Option<u64> {
+    let mut number = 0;
+    for shift in (0..63).step_by(7) {
+        let byte = *input.split_off_first()?;
+        number |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+    None
+}
+
 /// How far commits are applied. Every write of the manager replaces it, which fences that write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Head {
@@ -337,6 +367,8 @@ mod tests {
     fn stored_records_keep_their_bytes() {
         let version = Version { timestamp: 300, has_previous: true, value: Some("v".into()) };
         assert_eq!(version.encode(), b"\x01\xac\x02\x01\x01\x01v"[..]);
+        assert_eq!(Version::peek(&version.encode()), Some((300, Some(6))));
+        assert_eq!(Version::peek(&Version { value: None, ..version }.encode()), Some((300, None)));
         let applied =
             Snapshot { timestamp: 3, catalog_version: 4, feed_sequence: 5, feed_bytes: 6 };
         let head = Head { epoch: 1, serial: 2, applied, pending: None, reserved: Vec::new() };

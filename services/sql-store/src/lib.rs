@@ -28,6 +28,7 @@
 //! | module | what it is about |
 //! | --- | --- |
 //! | `store`, `session`, `transaction`, `scan` | the interface |
+//! | `fragments` | running a part of a query on the leaders of its shards |
 //! | `branch` | prepared transactions, for XA |
 //! | `buffer` | a transaction's own writes, with savepoints |
 //! | `snapshots`, `cache` | getting snapshots, and keeping what they have read |
@@ -52,6 +53,7 @@ mod cache;
 mod client;
 mod commit;
 mod feed;
+mod fragments;
 mod held;
 mod holder;
 mod holding;
@@ -79,6 +81,7 @@ mod writers;
 pub use base::KeyRange;
 pub use branch::Branch;
 pub use buffer::Savepoint;
+pub use fragments::{Part, Pieces, STEP_TIME_MAX, Shard, Step};
 pub use listing::{Lock, LockHolder, LockList, LockObject, LockWait};
 pub use options::Options;
 pub use queue::{Position, Queue, QueueWatch};

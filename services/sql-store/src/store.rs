@@ -6,7 +6,8 @@ use crate::manager::Metrics;
 use crate::message::{Reply, Request};
 use crate::route::Route;
 use crate::{FeedEntry, Isolation, Options, Result, Session, Snapshot, Transaction, feed};
-use crate::{LockList, QueueWatch, listing, nodes};
+use crate::{LockList, QueueWatch, Scan, Shard, Step, fragments, listing, nodes};
+use base::KeyRange;
 use bytes::Bytes;
 use handle::db::Database;
 use handle::peers::Peers;
@@ -62,7 +63,7 @@ impl Store {
                 async move { route.answer(request).await }
             });
         }
-        let client = Arc::new(Client::new(db, peers, options, route));
+        let client = Arc::new(Client::new(db, peers, options, route, metrics));
         nodes::serve(&client);
         Store { client, is_used: Arc::default() }
     }
@@ -86,6 +87,27 @@ impl Store {
     /// Waits until the manager runs on this node, and watches its commits. It starts no manager.
     pub async fn watch_queues(&self) -> QueueWatch {
         QueueWatch::new(self.client.route.next_manager().await)
+    }
+
+    /// Lets other nodes send fragments of queries. `run` gets a transaction at the sender's snapshot,
+    /// a scan of the keys, and the fragment. If it gives no step, the sender reads the keys itself.
+    pub fn serve_fragments<F>(
+        &self,
+        run: impl Fn(Transaction, Scan, Bytes) -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = Option<Step>> + Send + 'static,
+    {
+        fragments::serve(&self.client, run);
+    }
+
+    /// The shards of a range in the order of their keys, as far as this node knows them.
+    pub async fn shards(&self, range: &KeyRange) -> Result<Vec<Shard>> {
+        fragments::shards(&self.client, range).await
+    }
+
+    /// Makes [`shards`](Store::shards) answer from this list, for tests.
+    pub fn place(&self, shards: Vec<Shard>) {
+        self.client.fragments.place(shards);
     }
 
     /// The database that it lies in.

@@ -1,7 +1,7 @@
 //! A transaction: its snapshot, its locks and its buffered writes.
 
 use crate::buffer::{Buffer, fits, size};
-use crate::client::Pin;
+use crate::client::{Client, Pin};
 use crate::holder::Holder;
 use crate::layout::{self, Field, HolderId};
 use crate::message::{Body, BranchStep, CommitRequest, CounterChange, Reply, Request, Target};
@@ -76,6 +76,14 @@ enum Grant {
 impl Transaction {
     pub(crate) fn new(session: Session, isolation: Isolation) -> Transaction {
         Transaction(Arc::new(Shared { session, isolation, state: Mutex::default() }))
+    }
+
+    /// A transaction that reads a snapshot which another node has pinned.
+    pub(crate) fn at_foreign_snapshot(client: Arc<Client>, snapshot: Snapshot) -> Transaction {
+        let pin = Arc::new(client.pin_foreign(snapshot));
+        let txn = Session::new(client).begin(Isolation::RepeatableRead);
+        txn.state().pin = Some(pin);
+        txn
     }
 
     /// Its isolation level.
