@@ -324,15 +324,33 @@ fn tree_line(line: &Line, profile: Option<&HashMap<usize, Measured>>) -> String 
         match profile.map(|profile| profile.get(&node.address())) {
             None => {}
             Some(None) => text += " (never executed)",
-            Some(Some(Measured { rows, loops, first_rows, time })) => {
+            Some(Some(Measured { rows, loops, first_rows, time, .. })) => {
+                let (unsent_rows, elsewhere) = work_elsewhere(node, profile);
+                let rows = rows + unsent_rows;
                 let count = (*loops).max(1) as f64;
                 let [first, all] = [first_rows, time].map(|time| time.as_secs_f64() * 1e3 / count);
-                let rows = (*rows as f64 * 100.0 / count).round() / 100.0;
+                let rows = (rows as f64 * 100.0 / count).round() / 100.0;
                 text += &format!(" (actual time={first:.3}..{all:.3} rows={rows} loops={loops})");
+                text += &elsewhere;
             }
         }
     }
     text + "\n"
+}
+
+/// Returns how many rows of a scan other nodes have kept to themselves, and what each node did.
+fn work_elsewhere(node: &Node, profile: Option<&HashMap<usize, Measured>>) -> (u64, String) {
+    let Operator::Scan(scan) = &node.operator else { return (0, String::new()) };
+    let measured = profile.and_then(|it| it.get(&std::ptr::from_ref::<Scan>(scan).addr()));
+    let (mut unsent_rows, mut text) = (0, String::new());
+    for (node, it) in measured.iter().flat_map(|measured| &measured.nodes) {
+        unsent_rows += it.rows_matched - it.rows_sent;
+        text += &format!(
+            " (on node {node}: read={} matched={} sent={} {}, steps={} bytes={})",
+            it.rows_read, it.rows_matched, it.rows_sent, it.work, it.steps, it.bytes
+        );
+    }
+    (unsent_rows, text)
 }
 
 /// Takes one line and those below it.

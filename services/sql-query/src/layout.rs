@@ -18,7 +18,8 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
+use serde::{Deserialize, Serialize};
 use sql_store::KeyRange;
 use sql_types::{Error, Result, Value, key, row};
 
@@ -266,30 +267,64 @@ impl IndexLayout {
     }
 }
 
+/// Cuts an index entry down to the columns that it holds.
+pub(crate) fn entry_columns(entry: &mut Bytes) -> Result<()> {
+    match entry[..] {
+        [ENTRY_FORMAT, a, b, c, d, ref rest @ ..]
+            if let length = u32::from_be_bytes([a, b, c, d]) as usize
+                && length <= rest.len() =>
+        {
+            entry.advance(5 + length);
+            Ok(())
+        }
+        _ => Err(Error::new(
+            1712,
+            "An index is corrupted: an entry cannot be decoded; run CHECK TABLE",
+        )),
+    }
+}
+
 /// Decodes some columns of a table's rows.
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Decoder {
-    table: Arc<Table>,
     /// Column ids with their positions, sorted by id.
     wanted: Vec<(u32, usize)>,
+    /// For each of them, its value in a row that lacks it.
+    absent: Vec<Value>,
 }
 
 impl Decoder {
-    pub fn new(table: &Arc<Table>, wanted: impl Fn(usize) -> bool) -> Decoder {
+    pub fn new(table: &Table, wanted: impl Fn(usize) -> bool) -> Decoder {
         let positions = (0..table.columns.len()).filter(|&at| wanted(at));
         let mut wanted: Vec<_> = positions.map(|at| (table.columns[at].id.0, at)).collect();
         wanted.sort_unstable();
-        Decoder { table: table.clone(), wanted }
+        let absent = wanted.iter().map(|&(_, at)| table.columns[at].absent_value.clone()).collect();
+        Decoder { wanted, absent }
+    }
+
+    /// Returns the positions of its columns.
+    pub fn positions(&self) -> impl Iterator<Item = usize> {
+        self.wanted.iter().map(|&(_, at)| at)
+    }
+
+    /// Returns a decoder of the columns whose positions pass a test, and one of the others.
+    pub fn split(&self, test: impl Fn(usize) -> bool) -> (Decoder, Decoder) {
+        let (mut passed, mut others) = (Decoder::default(), Decoder::default());
+        for (&(id, at), absent) in self.wanted.iter().zip(&self.absent) {
+            let decoder = if test(at) { &mut passed } else { &mut others };
+            decoder.wanted.push((id, at));
+            decoder.absent.push(absent.clone());
+        }
+        (passed, others)
     }
 
     /// Writes the wanted columns to their positions in `row`.
+    #[inline]
     pub fn decode(&self, bytes: &Bytes, row: &mut [Value]) -> Result<()> {
-        if self.wanted.is_empty() {
+        if self.wanted.is_empty() || row::decode_listed(bytes, &self.wanted, row)? {
             return Ok(());
         }
-        for &(_, at) in &self.wanted {
-            row[at] = self.table.columns[at].absent_value.clone();
-        }
-        let find = |id| self.wanted.binary_search_by_key(&id, |wanted| wanted.0).ok();
-        row::decode(bytes, |id| find(id).map(|found| self.wanted[found].1), row)
+        self.positions().zip(&self.absent).for_each(|(at, absent)| row[at] = absent.clone());
+        row::decode_listed(bytes, &self.wanted, row).map(drop)
     }
 }

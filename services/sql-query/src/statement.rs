@@ -406,6 +406,7 @@ impl Plan {
             return Err(Error::wrong_arguments("EXECUTE"));
         }
         let run = &mut Run::new(environment, parameters, self.slot_count);
+        run.has_fixed_settings = !self.may_run_programs();
         let strict = run.cx.mode.is_strict();
         run.cx.strict = strict && run.settings.stores_result;
         let outcome = match (&self.explain, &self.action) {

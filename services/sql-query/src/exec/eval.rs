@@ -2,20 +2,31 @@
 //!
 //! Most expressions need no waiting and are computed by plain recursion. Those with a subquery or a
 //! function of the session take an asynchronous path. Both share the rules for which arguments are
-//! evaluated (`Lazy`) and what is done with them (`apply`).
+//! evaluated (`Lazy`) and what is done with them (`apply`). A call borrows the arguments that are
+//! columns or constants, and tries the function's shortcut first.
 
 use futures_util::future::BoxFuture;
 use sql_types::work::spend;
-use sql_types::{Context, Error, Result, Type, Value, convert, recode, store};
+use sql_types::{Context, Error, Function, Result, Type, Value, convert, recode, store};
 
 use super::{Run, VALUE_WORK};
 use crate::bind::{check_charset, variable_content, without_padding};
 use crate::expr::{Expr, Op};
 use crate::session::VariableScope;
 
+const SHORTCUT_WORK: usize = 20;
+/// Enough for the longest IN list that has no hash table.
+const BORROWED_ARGUMENTS_MAX: usize = 9;
+
 impl Run<'_> {
     pub async fn evaluate(&mut self, expr: &Expr) -> Result<Value> {
-        if expr.waits { self.evaluate_waiting(expr).await } else { self.compute(expr) }
+        if expr.waits { self.evaluate_waiting(expr).await } else { self.evaluate_now(expr) }
+    }
+
+    /// The same for an expression that does not wait.
+    pub fn evaluate_now(&mut self, expr: &Expr) -> Result<Value> {
+        let folded = self.folded(expr);
+        self.compute(folded.as_ref().unwrap_or(expr))
     }
 
     pub async fn evaluate_all(&mut self, exprs: &[Expr]) -> Result<Vec<Value>> {
@@ -62,9 +73,51 @@ impl Run<'_> {
 
     /// Returns whether a condition is true, rather than false or NULL.
     pub async fn holds(&mut self, condition: &Expr) -> Result<bool> {
-        let value = self.evaluate(condition).await?;
-        spend(value.string_bytes())?;
-        Ok(value.truth(self.cx)? == Some(true))
+        if !condition.waits {
+            return self.holds_now(condition);
+        }
+        let is_list = matches!(condition.op, Op::And);
+        for part in if is_list { &condition.args[..] } else { std::slice::from_ref(condition) } {
+            let holds = if part.waits {
+                let value = self.evaluate_waiting(part).await?;
+                is_true(&value, self.cx)?
+            } else {
+                let folded = self.folded(part);
+                self.is_operand_true(folded.as_ref().unwrap_or(part))?
+            };
+            if !holds {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The same for a condition that does not wait.
+    pub fn holds_now(&mut self, condition: &Expr) -> Result<bool> {
+        let folded = self.folded(condition);
+        self.is_true(folded.as_ref().unwrap_or(condition))
+    }
+
+    /// The same without folding. As in MySQL, an AND stops at NULL where only truth matters.
+    pub(super) fn is_true(&mut self, condition: &Expr) -> Result<bool> {
+        let decisive = match condition.op {
+            Op::And => false,
+            Op::Or => true,
+            _ => return is_true(&self.compute(condition)?, self.cx),
+        };
+        for operand in &condition.args {
+            if self.is_operand_true(operand)? == decisive {
+                return Ok(decisive);
+            }
+        }
+        Ok(!decisive)
+    }
+
+    fn is_operand_true(&mut self, operand: &Expr) -> Result<bool> {
+        match is_blob_field(operand) {
+            true => is_true(&self.compute(operand)?, &self.cx.quiet()),
+            false => self.is_true(operand),
+        }
     }
 
     /// Evaluates an expression of a table's definition on one of its rows.
@@ -126,6 +179,12 @@ impl Run<'_> {
                     }
                 }
             }
+            (Op::Call(_, function), [a, b]) => self.call_with_two(expr, function, [a, b]),
+            (Op::Call(_, function), [_, _, _, ..])
+                if let Some(it) = self.shortcut(expr, function) =>
+            {
+                spend(SHORTCUT_WORK * expr.args.len()).map(|()| it)
+            }
             (_, [a]) => {
                 let values = [self.compute(a)?];
                 self.apply(expr, &values)
@@ -144,6 +203,42 @@ impl Run<'_> {
                 }
                 self.apply(expr, &arguments.values)
             }
+        }
+    }
+
+    fn call_with_two(
+        &mut self,
+        call: &Expr,
+        function: &Function,
+        [a, b]: [&Expr; 2],
+    ) -> Result<Value> {
+        let first = if is_leaf(a) { Value::Null } else { self.compute(a)? };
+        let second = if is_leaf(b) { Value::Null } else { self.compute(b)? };
+        let values = [self.leaf(a).unwrap_or(&first), self.leaf(b).unwrap_or(&second)];
+        if let Some(result) = function.shortcut(&values) {
+            return spend(SHORTCUT_WORK).map(|()| result);
+        }
+        let values = values.map(Value::clone);
+        self.apply(call, &values)
+    }
+
+    /// Tries the shortcut of a call whose arguments are all columns and constants.
+    fn shortcut(&self, call: &Expr, function: &Function) -> Option<Value> {
+        let null = Value::Null;
+        let mut values = [&null; BORROWED_ARGUMENTS_MAX];
+        let values = values.get_mut(..call.args.len())?;
+        for (value, arg) in values.iter_mut().zip(&call.args) {
+            *value = self.leaf(arg)?;
+        }
+        function.shortcut(values)
+    }
+
+    #[inline]
+    fn leaf<'v>(&'v self, expr: &'v Expr) -> Option<&'v Value> {
+        match &expr.op {
+            Op::Slot(slot) => Some(&self.slots[*slot]),
+            Op::Constant(value) => Some(value),
+            _ => None,
         }
     }
 
@@ -290,6 +385,19 @@ impl Run<'_> {
         self.session.set_user_variable(name, value, ty);
         Ok(())
     }
+}
+
+fn is_leaf(expr: &Expr) -> bool {
+    matches!(expr.op, Op::Slot(_) | Op::Constant(_))
+}
+
+#[inline]
+fn is_true(value: &Value, cx: &Context) -> Result<bool> {
+    if let Value::Int(integer) = value {
+        return spend(VALUE_WORK).map(|()| *integer != 0);
+    }
+    spend(VALUE_WORK + value.string_bytes())?;
+    Ok(value.truth(cx)? == Some(true))
 }
 
 /// MySQL reads a column or a variable of a TEXT or BLOB type as a number even in strict mode.

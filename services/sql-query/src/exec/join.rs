@@ -88,6 +88,25 @@ fn open_around<'p>(node: &'p Node, scan: ScanCursor<'p>) -> Cursor<'p> {
 }
 
 impl Advance for Join<'_> {
+    fn advance_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        loop {
+            match self.current.as_mut().map_or(Ok(Some(false)), |right| right.next_now(run))? {
+                Some(false) => {}
+                found => return Ok(found),
+            }
+            if let Some(saved) = self.saved {
+                let Some((row, right)) = self.ahead.pop_front() else { return Ok(None) };
+                run.restore(saved, row);
+                self.current = Some(right);
+                continue;
+            }
+            match self.left.next_now(run)? {
+                Some(true) => self.current = Some(Cursor::new(self.right)),
+                found => return Ok(found),
+            }
+        }
+    }
+
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         Box::pin(async move {
             loop {
@@ -125,19 +144,28 @@ impl<'p> Outer<'p> {
     pub fn new(input: Cursor<'p>, slots: &'p [Slot], matched: Slot) -> Outer<'p> {
         Outer { input, slots, matched, returned: false }
     }
+
+    /// Passes on a row that the input has `found`, or makes the row of NULLs.
+    fn take(&mut self, found: bool, run: &mut Run<'_>) -> bool {
+        let returned = std::mem::replace(&mut self.returned, true);
+        if found {
+            run.slots[self.matched] = Value::Int(1);
+        } else if !returned {
+            run.restore(self.slots, std::iter::repeat(Value::Null));
+        }
+        found || !returned
+    }
 }
 
 impl Advance for Outer<'_> {
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         Box::pin(async move {
             let found = self.input.next(run).await?;
-            let returned = std::mem::replace(&mut self.returned, true);
-            if found {
-                run.slots[self.matched] = Value::Int(1);
-            } else if !returned {
-                run.restore(self.slots, std::iter::repeat(Value::Null));
-            }
-            Ok(found || !returned)
+            Ok(self.take(found, run))
         })
+    }
+
+    fn advance_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        Ok(self.input.next_now(run)?.map(|found| self.take(found, run)))
     }
 }

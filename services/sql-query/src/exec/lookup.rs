@@ -3,6 +3,7 @@
 //! A table that outgrows its memory becomes a sorted file with a sparse index. A lookup then reads
 //! one block of that file, so the join keeps streaming and keeps the order of its outer rows.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -17,6 +18,8 @@ use crate::expr::{Expr, Slot, Subquery};
 use crate::plan::{JoinKey, Lookup};
 
 const BLOCK_BYTES: usize = 4 << 10;
+/// Most keys fit into this.
+const KEY_BYTES: usize = 32;
 const USER: &str = "a hash join";
 
 pub(super) struct RowTable {
@@ -119,18 +122,18 @@ impl Matches {
         }
     }
 
-    fn next(&mut self) -> Result<Option<Vec<Value>>> {
+    fn next(&mut self) -> Result<Option<Cow<'_, [Value]>>> {
         match self {
             Matches::None => Ok(None),
             Matches::Memory { table, bucket, position } => {
                 *position += 1;
-                Ok(table.buckets[*bucket].get(*position - 1).cloned())
+                Ok(table.buckets[*bucket].get(*position - 1).map(Cow::from))
             }
             Matches::Disk { reader, key } => loop {
                 match reader.next()? {
                     Some((found, _)) if found[..] < key[..] => {}
                     Some((found, row)) if found[..] == key[..] => {
-                        return spill::decode(&row).map(Some);
+                        return spill::decode(&row).map(|row| Some(row.into()));
                     }
                     _ => return Ok(None),
                 }
@@ -170,13 +173,33 @@ impl<'p> LookupCursor<'p> {
 }
 
 impl Advance for LookupCursor<'_> {
+    fn advance_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        let Lookup { id, keys, saved, outer, .. } = self.lookup;
+        let matches = match &mut self.matches {
+            Some(matches) => matches,
+            none => {
+                let is_plain = !keys.iter().any(|key| key.probe.waits);
+                let table = run.tables.get(*id, outer, &run.slots).filter(|_| is_plain);
+                let Some(table) = table.cloned() else { return Ok(None) };
+                let mut bytes = Vec::with_capacity(KEY_BYTES);
+                for key in keys {
+                    match run.evaluate_now(&key.probe)? {
+                        Value::Null => return Ok(Some(false)),
+                        value => key.comparator.hash_key(&value, run.cx, &mut bytes)?,
+                    }
+                }
+                none.insert(Matches::new(table, bytes))
+            }
+        };
+        Ok(Some(matches.next()?.map(|row| run.restore(saved, row.iter().cloned())).is_some()))
+    }
+
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         Box::pin(async move {
-            let matches = match &mut self.matches {
-                Some(matches) => matches,
-                none => none.insert(Box::pin(Self::find(self.lookup, run)).await?),
-            };
-            Ok(matches.next()?.map(|row| run.restore(&self.lookup.saved, row)).is_some())
+            if self.matches.is_none() {
+                self.matches = Some(Box::pin(Self::find(self.lookup, run)).await?);
+            }
+            Ok(self.advance_now(run)? == Some(true))
         })
     }
 }
@@ -225,14 +248,16 @@ impl<'p> SharedCursor<'p> {
 impl Advance for SharedCursor<'_> {
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         Box::pin(async move {
-            let rows = match &mut self.rows {
-                Some(rows) => rows,
-                none => none.insert(Matches::new(
-                    Box::pin(Self::table(self.query, run)).await?,
-                    Vec::new(),
-                )),
-            };
-            Ok(rows.next()?.map(|row| run.fill(self.first, row)).is_some())
+            if self.rows.is_none() {
+                let table = Box::pin(Self::table(self.query, run)).await?;
+                self.rows = Some(Matches::new(table, Vec::new()));
+            }
+            Ok(self.advance_now(run)? == Some(true))
         })
+    }
+
+    fn advance_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        let Some(rows) = &mut self.rows else { return Ok(None) };
+        Ok(Some(rows.next()?.map(|row| run.fill(self.first, row.iter().cloned())).is_some()))
     }
 }

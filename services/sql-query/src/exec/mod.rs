@@ -3,9 +3,17 @@
 //! Each operator has a [`Cursor`] that leaves its current row in the slots of the [`Run`]. Rows
 //! stream unless an operator must keep them. Those move to temporary files at the memory limit,
 //! except for a recursive query, which fails there.
+//!
+//! Most rows are at hand when they are asked for. So a cursor first tries a plain call, and makes a
+//! future only if it has to wait. A long scan passes its pages through one loop (`bulk`), or has
+//! the leaders of its shards do that (`fragment`).
 
 mod aggregate;
+mod bulk;
 mod eval;
+mod fold;
+mod fragment;
+mod frames;
 mod join;
 mod json_table;
 mod key_sets;
@@ -27,7 +35,7 @@ mod subquery;
 mod topic;
 mod window;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,10 +51,14 @@ use crate::expr::{CacheId, Expr, Op, Slot};
 use crate::fulltext::Searches;
 use crate::plan::{Limit, Node, Operator, SortKey};
 use crate::session::{Environment, Session, Settings};
+pub use fragment::serve_fragments;
+use fragment::{Contribution, Reduction};
 use memory::Memory;
 
-/// After this many rows, a statement checks whether it was cancelled and lets other tasks run.
-const ROWS_BETWEEN_PAUSES: u32 = 512;
+/// After this many rows, a statement checks whether it was cancelled.
+const ROWS_BETWEEN_CHECKS: u32 = 512;
+/// After this many, it lets other tasks run. A long statement changes its thread for that.
+const ROWS_BETWEEN_PAUSES: u32 = 8192;
 /// The work of passing a row from one operator to the next.
 const ROW_WORK: usize = 100;
 const VALUE_WORK: usize = 10;
@@ -68,10 +80,16 @@ pub(crate) struct Run<'a> {
     pub deletes_from: Vec<Slot>,
     /// Whether a stored program has changed `time_zone`.
     pub has_changed_zone: bool,
-    /// For EXPLAIN ANALYZE: what each operator did, by its address.
+    /// Whether it is known that no stored program runs, which could change a setting.
+    pub has_fixed_settings: bool,
+    /// For EXPLAIN ANALYZE: what each operator did, by its address, and what other nodes did for a
+    /// scan, by the address of its `Scan`.
     pub profile: Option<HashMap<usize, Measured>>,
     parameters: &'a [Value],
     rows_since_pause: u32,
+    /// Set while a scan stands at a group that another node has formed: its keys and results.
+    partial: Option<Vec<Value>>,
+    folded: fold::Folded,
     kept: HashMap<CacheId, Value>,
     results: Cache<Option<Vec<Value>>>,
     remembered: remembered::Remembered,
@@ -100,12 +118,13 @@ impl<T> Cache<T> {
     }
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Measured {
     pub rows: u64,
     pub loops: u64,
     pub first_rows: Duration,
     pub time: Duration,
+    pub nodes: BTreeMap<u64, Contribution>,
 }
 
 impl<'a> Run<'a> {
@@ -129,9 +148,12 @@ impl<'a> Run<'a> {
             interleaved: None,
             deletes_from: Vec::new(),
             has_changed_zone: false,
+            has_fixed_settings: false,
             profile: None,
             parameters,
             rows_since_pause: 0,
+            partial: None,
+            folded: fold::Folded::default(),
             kept: HashMap::new(),
             results: Cache(HashMap::new()),
             remembered: remembered::Remembered::default(),
@@ -143,14 +165,27 @@ impl<'a> Run<'a> {
 
     /// Must be called for each row by any loop that does not get its rows from a cursor.
     pub async fn pause(&mut self) -> Result<()> {
-        spend(ROW_WORK)?;
-        self.rows_since_pause += 1;
-        if self.rows_since_pause >= ROWS_BETWEEN_PAUSES {
+        self.count_row()?;
+        if self.must_pause() {
             self.rows_since_pause = 0;
             tokio::task::yield_now().await;
             self.session.check_cancelled()?;
         }
         Ok(())
+    }
+
+    /// The same for a loop that cannot wait. It must end soon once `must_pause` is true.
+    #[inline]
+    fn count_row(&mut self) -> Result<()> {
+        self.rows_since_pause += 1;
+        if self.rows_since_pause.is_multiple_of(ROWS_BETWEEN_CHECKS) {
+            self.session.check_cancelled()?;
+        }
+        spend(ROW_WORK)
+    }
+
+    fn must_pause(&self) -> bool {
+        self.rows_since_pause >= ROWS_BETWEEN_PAUSES
     }
 
     /// Must be called after each stored function and trigger, which may have set variables.
@@ -219,18 +254,29 @@ impl<'a> Run<'a> {
     /// Returns bytes that are equal exactly when the values are not distinct.
     async fn group_key(&mut self, exprs: &[Expr]) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
+        self.put_group_key(exprs, &mut bytes).await.map(|()| bytes)
+    }
+
+    /// The same in a buffer, whose content is replaced.
+    async fn put_group_key(&mut self, exprs: &[Expr], bytes: &mut Vec<u8>) -> Result<()> {
+        bytes.clear();
         for expr in exprs {
-            key::try_encode(&self.evaluate(expr).await?, &expr.ty, false, &mut bytes)?;
+            key::try_encode(&self.evaluate(expr).await?, &expr.ty, false, bytes)?;
         }
-        Ok(bytes)
+        Ok(())
     }
 
     async fn sort_key(&mut self, keys: &[SortKey]) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
+        self.put_sort_key(keys, &mut bytes).await.map(|()| bytes)
+    }
+
+    async fn put_sort_key(&mut self, keys: &[SortKey], bytes: &mut Vec<u8>) -> Result<()> {
+        bytes.clear();
         for SortKey { expr, descending } in keys {
-            key::try_encode(&self.evaluate(expr).await?, &expr.ty, *descending, &mut bytes)?;
+            key::try_encode(&self.evaluate(expr).await?, &expr.ty, *descending, bytes)?;
         }
-        Ok(bytes)
+        Ok(())
     }
 }
 
@@ -240,6 +286,14 @@ type Next<'a> = BoxFuture<'a, Result<bool>>;
 trait Advance: Send {
     /// Puts the next row into the slots, or returns false. It is not called again after that.
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a>;
+
+    /// Does the same if that takes no waiting. After `None`, `advance` goes on where this stopped.
+    fn advance_now(&mut self, _: &mut Run<'_>) -> Result<Option<bool>> {
+        Ok(None)
+    }
+
+    /// Tells a scan that its groups are no longer wanted, after those of the current answer.
+    fn stop_reducing(&mut self) {}
 }
 
 /// An operator that is being read. It does nothing until its first row is asked for.
@@ -259,10 +313,41 @@ impl<'p> Cursor<'p> {
         Cursor { state: Some(Box::new(state)), ..Cursor::new(node) }
     }
 
+    /// If `node` is a scan, other nodes may reduce its rows.
+    fn reducing(node: &'p Node, reduction: Reduction<'p>) -> Cursor<'p> {
+        match &node.operator {
+            Operator::Scan(scan) => {
+                Cursor::with_state(node, scan::ScanCursor::new(scan).reducing(reduction))
+            }
+            _ => Cursor::new(node),
+        }
+    }
+
+    fn stop_reducing(&mut self) {
+        self.state.iter_mut().for_each(|state| state.stop_reducing());
+    }
+
+    /// Does what `next` does if that takes no waiting, and otherwise returns `None`.
+    #[inline]
+    fn next_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        if self.finished {
+            return Ok(Some(false));
+        }
+        if run.profile.is_some() || run.must_pause() {
+            return Ok(None);
+        }
+        let state = self.state.get_or_insert_with(|| open(self.node));
+        let found = with_stack(|| state.advance_now(run))?;
+        if found == Some(false) {
+            (self.state, self.finished) = (None, true);
+        }
+        run.count_row().map(|()| found)
+    }
+
     /// Puts the next row into the slots, or returns false at the end.
     pub async fn next(&mut self, run: &mut Run<'_>) -> Result<bool> {
-        if self.finished {
-            return Ok(false);
+        if let Some(found) = self.next_now(run)? {
+            return Ok(found);
         }
         run.pause().await?;
         let start = run.profile.is_some().then(Instant::now);

@@ -140,16 +140,31 @@ impl Race {
         scan: &Scan,
         run: &mut Run<'_>,
     ) -> Result<Option<Rest>> {
-        let Some(first) = page.first().filter(|_| !self.is_over) else { return Ok(None) };
+        let Some(first) = page.first() else { return Ok(None) };
         let fetches = first.entry.is_some() && !scan.covering;
-        self.entries += page.len();
-        self.cost += page.len() * if fetches { 1 + FETCH_COST as usize } else { 1 };
+        let cost = page.len() * if fetches { 1 + FETCH_COST as usize } else { 1 };
+        self.follow_from(first.position().clone(), (page.len(), cost), scan, run).await
+    }
+
+    /// The same for a scan that has returned all rows before the key `from`, and no others.
+    pub async fn follow_from(
+        &mut self,
+        from: Bytes,
+        (entries, cost): (usize, usize),
+        scan: &Scan,
+        run: &mut Run<'_>,
+    ) -> Result<Option<Rest>> {
+        if self.is_over {
+            return Ok(None);
+        }
+        self.entries += entries;
+        self.cost += cost;
         let allowed = (self.cost / scan.tactics.pace).max(FIRST_TRY_ENTRIES);
         if self.entries < UNCHALLENGED_ENTRIES || allowed < 2 * self.allowed {
             return Ok(None);
         }
         self.allowed = allowed.min(RIVAL_ENTRIES_MAX);
-        let (count, from) = (scan.tactics.rivals.len(), Some(first.position().clone()));
+        let (count, from) = (scan.tactics.rivals.len(), Some(from));
         let rest = self.challenge(count, self.allowed, from, scan, run).await?;
         if self.allowed == RIVAL_ENTRIES_MAX {
             (self.is_over, self.readers) = (true, Vec::new());

@@ -17,6 +17,8 @@ use futures_util::future::try_join_all;
 use sql_store::{Direction, Isolation, Locked, Mode, Transaction, View, Wait};
 use sql_types::{Result, Value};
 
+use super::bulk::BulkScan;
+use super::fragment::Reduction;
 use super::loose::LooseScan;
 use super::outdated_offsets::warn_of_outdated;
 use super::ranges::{Span, spans};
@@ -42,6 +44,9 @@ pub(super) struct ScanCursor<'p> {
     spans: VecDeque<Span>,
     /// Ranges that have been opened, each with its index and with what was read ahead.
     opened: VecDeque<(usize, Entries, sql_store::Scan)>,
+    /// The rest of a long range, which comes before the opened ones.
+    bulk: Option<Box<BulkScan<'p>>>,
+    reduction: Reduction<'p>,
     /// Rows that still need their lock.
     candidates: VecDeque<Found>,
     ready: VecDeque<Found>,
@@ -89,6 +94,8 @@ impl<'p> ScanCursor<'p> {
             started: false,
             spans: VecDeque::new(),
             opened: VecDeque::new(),
+            bulk: None,
+            reduction: Reduction::None,
             candidates: VecDeque::new(),
             ready: VecDeque::new(),
             seen: None,
@@ -103,6 +110,11 @@ impl<'p> ScanCursor<'p> {
             loose: None,
             unfetched: 0,
         }
+    }
+
+    /// Lets other nodes reduce the rows of long ranges.
+    pub fn reducing(self, reduction: Reduction<'p>) -> ScanCursor<'p> {
+        ScanCursor { reduction, ..self }
     }
 
     /// Computes the keys to read from the current outer row.
@@ -173,6 +185,50 @@ impl<'p> ScanCursor<'p> {
 
     fn shows_replaced(&self, index: usize) -> bool {
         self.verifies && index != PRIMARY && self.scan.layout.indexes[index].unique
+    }
+
+    /// Returns whether each key that is found in an index is a row that only needs the filter.
+    fn is_plain(&self) -> bool {
+        let Scan { lock, computed, layout, .. } = self.scan;
+        lock.is_none()
+            && computed.is_empty()
+            && layout.table.kind == TableKind::Stored
+            && self.search.is_none()
+            && self.seen.is_none()
+            && self.loose.is_none()
+    }
+
+    /// Takes the range whose first page has been used up, if its rows need no other request.
+    fn take_long_range(&mut self) -> Option<(usize, sql_store::Scan)> {
+        let (index, ahead, scan) = self.opened.front()?;
+        let has_rows = *index == PRIMARY || (self.scan.covering && !self.verifies);
+        // A rival that wins must be told at which key the scan stands.
+        let is_followed = self.race.is_none() || !self.scan.backward;
+        if !(ahead.is_empty() && !scan.is_finished() && has_rows && is_followed && self.is_plain())
+        {
+            return None;
+        }
+        self.opened.pop_front().map(|(index, _, scan)| (index, scan))
+    }
+
+    /// Reads on in the long range, unless a rival wins.
+    async fn fill_bulk(&mut self, run: &mut Run<'_>) -> Result<()> {
+        let Some(bulk) = &mut self.bulk else { return Ok(()) };
+        if let Some((race, (rows, from))) = self.race.as_mut().zip(bulk.progress())
+            && let Some(rest) =
+                Box::pin(race.follow_from(from, (rows, rows), self.scan, run)).await?
+        {
+            self.bulk = None;
+            self.go_on_with(rest);
+        } else if !bulk.fill(run).await? {
+            self.bulk = None;
+        }
+        Ok(())
+    }
+
+    fn count_returned(&mut self) -> bool {
+        self.wanted = self.wanted.map(|wanted| wanted.saturating_sub(1));
+        true
     }
 
     /// Returns how many keys to read next.
@@ -412,8 +468,7 @@ impl<'p> ScanCursor<'p> {
         if let Some(seen) = &mut self.seen {
             seen.insert(Bytes::copy_from_slice(&row.key));
         }
-        self.wanted = self.wanted.map(|wanted| wanted.saturating_sub(1));
-        Ok(true)
+        Ok(self.count_returned())
     }
 }
 
@@ -483,6 +538,33 @@ pub(super) fn with_rows(
 }
 
 impl Advance for ScanCursor<'_> {
+    fn advance_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        if let Some(bulk) = &mut self.bulk {
+            return Ok(bulk.next_now(run)?.then(|| self.count_returned()));
+        }
+        let filter = self.scan.filter.as_ref();
+        if !self.started || self.verifies || !self.is_plain() || filter.is_some_and(|it| it.waits) {
+            return Ok(None);
+        }
+        while !run.must_pause() {
+            let Some(row) = self.ready.pop_front() else {
+                return Ok((self.spans.is_empty() && self.opened.is_empty()).then_some(false));
+            };
+            run.rows_examined += 1;
+            row.load(self.scan, run)?;
+            if filter.map_or(Ok(true), |filter| run.holds_now(filter))? {
+                return Ok(Some(self.count_returned()));
+            }
+            run.count_row()?;
+        }
+        Ok(None)
+    }
+
+    fn stop_reducing(&mut self) {
+        self.reduction = Reduction::None;
+        self.bulk.iter_mut().for_each(|bulk| bulk.stop_reducing());
+    }
+
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         Box::pin(async move {
             if !self.started {
@@ -503,6 +585,11 @@ impl Advance for ScanCursor<'_> {
                         return Ok(true);
                     }
                     run.pause().await?;
+                } else if let Some(bulk) = &mut self.bulk {
+                    if bulk.next(run).await? {
+                        return Ok(self.count_returned());
+                    }
+                    Box::pin(self.fill_bulk(run)).await?;
                 } else if let Some(locking) = self.locking.filter(|_| !self.candidates.is_empty()) {
                     Box::pin(self.lock_candidates(locking, run)).await?;
                 } else if self.spans.is_empty() && self.opened.is_empty() {
@@ -513,6 +600,9 @@ impl Advance for ScanCursor<'_> {
                     let wanted = if is_careful { Some(1) } else { self.wanted };
                     let rows = Box::pin(walk.step(&mut self.spans, wanted, run)).await?;
                     self.ready.extend(rows);
+                } else if let Some(range) = self.take_long_range() {
+                    let bulk = BulkScan::new(self.scan, range, self.reduction, self.wanted, run);
+                    self.bulk = Some(Box::new(bulk));
                 } else {
                     Box::pin(self.fetch(run)).await?;
                     run.pause().await?;

@@ -19,6 +19,8 @@ pub(super) struct Distinct<'p> {
     keys: &'p [Expr],
     saved: &'p [Slot],
     seen: HashSet<Vec<u8>>,
+    /// The key of the current row.
+    key: Vec<u8>,
     reservation: Option<Reservation>,
     full: bool,
     rest: Option<Replay<'p>>,
@@ -26,8 +28,8 @@ pub(super) struct Distinct<'p> {
 
 impl<'p> Distinct<'p> {
     pub fn new(input: &'p Node, keys: &'p [Expr], saved: &'p [Slot]) -> Distinct<'p> {
-        let (input, seen) = (Cursor::new(input), HashSet::new());
-        Distinct { input, keys, saved, seen, reservation: None, full: false, rest: None }
+        let (input, seen, key) = (Cursor::new(input), HashSet::new(), Vec::new());
+        Distinct { input, keys, saved, seen, key, reservation: None, full: false, rest: None }
     }
 
     async fn sort_rest(&mut self, run: &mut Run<'_>) -> Result<Replay<'p>> {
@@ -64,9 +66,10 @@ impl Advance for Distinct<'_> {
                 return rest.advance(run).await;
             }
             while self.input.next(run).await? {
-                let key = run.group_key(self.keys).await?;
-                let bytes = row_bytes(&key, &[]);
-                if self.seen.insert(key) {
+                run.put_group_key(self.keys, &mut self.key).await?;
+                if !self.seen.contains(&self.key) {
+                    self.seen.insert(self.key.clone());
+                    let bytes = row_bytes(&self.key, &[]);
                     let reservation = self.reservation.get_or_insert_with(|| run.memory.reserve());
                     self.full = reservation.grow(bytes, "DISTINCT")?;
                     return Ok(true);

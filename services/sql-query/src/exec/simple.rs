@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 
-use sql_types::Value;
+use sql_types::{Result, Value};
 
+use super::fragment::Reduction;
 use super::sorter::{Sorted, Sorter};
 use super::{Advance, Cursor, Next, Run};
 use crate::expr::{Expr, Slot};
@@ -56,6 +57,18 @@ pub(super) struct Filter<'p> {
 }
 
 impl Advance for Filter<'_> {
+    fn advance_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        if self.condition.waits {
+            return Ok(None);
+        }
+        loop {
+            match self.input.next_now(run)? {
+                Some(true) if !run.holds_now(self.condition)? => {}
+                found => return Ok(found),
+            }
+        }
+    }
+
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         Box::pin(async move {
             while self.input.next(run).await? {
@@ -75,6 +88,10 @@ pub(super) struct Guard<'p> {
 }
 
 impl Advance for Guard<'_> {
+    fn advance_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        if self.condition.is_some() { Ok(None) } else { self.input.next_now(run) }
+    }
+
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         Box::pin(async move {
             match self.condition.take() {
@@ -91,6 +108,17 @@ pub(super) struct Project<'p> {
 }
 
 impl Advance for Project<'_> {
+    fn advance_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        if self.outputs.iter().any(|(_, expr)| expr.waits) {
+            return Ok(None);
+        }
+        let found = self.input.next_now(run)?;
+        for (slot, expr) in self.outputs.iter().filter(|_| found == Some(true)) {
+            run.slots[*slot] = run.evaluate_now(expr)?;
+        }
+        Ok(found)
+    }
+
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         Box::pin(async move {
             if !self.input.next(run).await? {
@@ -112,6 +140,17 @@ pub(super) struct Limited<'p> {
 }
 
 impl Advance for Limited<'_> {
+    fn advance_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        let left = match &mut self.left {
+            Some(left) => left,
+            None if self.limit.offset.is_some() => return Ok(None),
+            none => none.insert(run.limit(self.limit)?.0),
+        };
+        let found = if *left == 0 { Some(false) } else { self.input.next_now(run)? };
+        *left -= u64::from(found == Some(true));
+        Ok(found)
+    }
+
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         Box::pin(async move {
             let (left, mut skipped) = match self.left {
@@ -136,6 +175,10 @@ pub(super) struct Sorting<'p> {
 }
 
 impl Advance for Sorting<'_> {
+    fn advance_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        self.sorted.as_mut().map_or(Ok(None), |sorted| sorted.advance_now(run))
+    }
+
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         if let Some(ref mut sorted) = self.sorted {
             return sorted.advance(run);
@@ -143,9 +186,14 @@ impl Advance for Sorting<'_> {
         Box::pin(async move {
             let Sort { input, keys, saved, limit } = self.sort;
             let limit = run.rows_for(limit.as_ref())?;
-            let (mut input, mut sorter) = (Cursor::new(input), Sorter::new(&run.memory, limit));
+            let reduction = limit.map_or(Reduction::None, |count| Reduction::Top(self.sort, count));
+            let mut input = Cursor::reducing(input, reduction);
+            let (mut sorter, mut key) = (Sorter::new(&run.memory, limit), Vec::new());
             while input.next(run).await? {
-                sorter.push(run.sort_key(keys).await?, run.save(saved))?;
+                run.put_sort_key(keys, &mut key).await?;
+                if sorter.admits(&key) {
+                    sorter.push(key.clone(), run.save(saved))?;
+                }
             }
             self.sorted
                 .insert(Replay { rows: sorter.finish()?, slots: saved.into() })
@@ -163,8 +211,10 @@ pub(super) struct Replay<'p> {
 
 impl Advance for Replay<'_> {
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
-        let row =
-            self.rows.next().map(|row| row.map(|(_, values)| run.restore(&self.slots, values)));
-        Box::pin(std::future::ready(row.map(|row| row.is_some())))
+        Box::pin(std::future::ready(self.advance_now(run).map(|found| found == Some(true))))
+    }
+
+    fn advance_now(&mut self, run: &mut Run<'_>) -> Result<Option<bool>> {
+        Ok(Some(self.rows.next()?.map(|(_, values)| run.restore(&self.slots, values)).is_some()))
     }
 }

@@ -20,6 +20,8 @@ pub(crate) struct Sorter {
     rows: Vec<Record>,
     /// How many of the first rows are wanted.
     limit: usize,
+    /// A later row is wanted only if its key is below this one.
+    bound: Option<Bytes>,
     reservation: Reservation,
     file: Option<SpillFile>,
     /// The sorted runs in the file, oldest first.
@@ -44,7 +46,12 @@ enum Source {
 impl Sorter {
     pub fn new(memory: &Memory, limit: Option<usize>) -> Sorter {
         let (limit, reservation) = (limit.unwrap_or(usize::MAX), memory.reserve());
-        Sorter { rows: Vec::new(), limit, reservation, file: None, runs: Vec::new() }
+        Sorter { rows: Vec::new(), limit, bound: None, reservation, file: None, runs: Vec::new() }
+    }
+
+    /// Returns false if a row with this key is known to lie beyond the limit.
+    pub fn admits(&self, key: &[u8]) -> bool {
+        self.bound.as_ref().is_none_or(|bound| *key < **bound)
     }
 
     pub fn push(&mut self, key: impl Into<Bytes>, values: Vec<Value>) -> Result<()> {
@@ -83,6 +90,9 @@ impl Sorter {
     fn sort(&mut self) -> Result<()> {
         work::sort_by(&mut self.rows, |a, b| a.0.cmp(&b.0))?;
         self.rows.truncate(self.limit);
+        if let Some((key, _)) = self.rows.last().filter(|_| self.rows.len() == self.limit) {
+            self.bound = Some(key.clone());
+        }
         Ok(())
     }
 

@@ -3,8 +3,9 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use sql_types::{Accumulator, Error, Result, Value, work};
+use sql_types::{Error, Result, Value, work};
 
+use super::frames::SlidingAggregate;
 use super::pages::PagedRows;
 use super::{Advance, Cursor, Next, Run, VALUE_WORK};
 use crate::plan::{Edge, Window, WindowCall, WindowFunction};
@@ -85,7 +86,13 @@ impl<'p> WindowCursor<'p> {
         let descending = self.window.calls.order.first().is_some_and(|key| key.descending);
         let (mut computations, mut first) = (Vec::new(), FIRST_INPUTS);
         for call in &self.window.calls.calls {
-            computations.push(Computation { call, first, descending, edges: [0; 2], summed: None });
+            computations.push(Computation {
+                call,
+                first,
+                descending,
+                edges: [0; 2],
+                sliding: None,
+            });
             first += LIMITS + call.args.len();
         }
         self.ahead = next;
@@ -130,8 +137,7 @@ struct Computation<'p> {
     descending: bool,
     /// Where the last RANGE frame started and ended. Neither edge ever moves back.
     edges: [usize; 2],
-    /// The rows that an aggregate has seen. A frame that only grows at its end reuses them.
-    summed: Option<(Range<usize>, Accumulator)>,
+    sliding: Option<SlidingAggregate<'p>>,
 }
 
 impl Computation<'_> {
@@ -180,16 +186,9 @@ impl Computation<'_> {
             WindowFunction::LastValue => self.frame(partition, row, run)?.next_back(),
             WindowFunction::Aggregate(aggregate) => {
                 let frame = self.frame(partition, row, run)?;
-                self.summed.take_if(|(seen, _)| seen.start != frame.start || seen.end > frame.end);
-                let start = || (frame.start..frame.start, aggregate.start());
-                let (seen, accumulator) = self.summed.get_or_insert_with(start);
-                for other in seen.end..frame.end {
-                    let other = partition.rows.get(other)?;
-                    accumulator.add(&other[args..args + call.args.len()], run.cx)?;
-                    run.pause().await?;
-                }
-                seen.end = frame.end;
-                return accumulator.finish(run.cx);
+                let start = || SlidingAggregate::new(aggregate, args..args + call.args.len());
+                let sliding = self.sliding.get_or_insert_with(start);
+                return sliding.over(frame, &mut partition.rows, run).await;
             }
         };
         other.map_or(Ok(Value::Null), |other| Ok(partition.rows.get(other)?[args].clone()))

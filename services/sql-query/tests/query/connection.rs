@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use futures_util::future::BoxFuture;
 use sql_store::{Isolation, Store, Transaction};
-use sql_types::{Context, Error, Result, SqlMode, Type, Value};
+use sql_types::{Context, Error, Result, SqlMode, TimeZone, Type, Value, Warning};
 use underpin_sql_query::schema::{Statistics, Table, TableName};
 use underpin_sql_query::statistics::Effort;
 use underpin_sql_query::{
@@ -17,6 +17,7 @@ pub struct Connection {
     pub state: State,
     pub isolation: Isolation,
     pub mode: SqlMode,
+    pub zone: TimeZone,
     /// Whether secondary indexes are created invisible.
     pub hides_indexes: bool,
     open: Option<Transaction>,
@@ -38,6 +39,7 @@ pub struct Answer {
     pub columns: Option<Vec<ResultColumn>>,
     pub rows: Vec<String>,
     pub outcome: Outcome,
+    pub warnings: Vec<Warning>,
 }
 
 impl Connection {
@@ -51,9 +53,10 @@ impl Connection {
         Connection::on(self.store.clone(), state)
     }
 
-    fn on(store: Store, state: State) -> Connection {
+    pub fn on(store: Store, state: State) -> Connection {
         let (isolation, mode) = (Isolation::RepeatableRead, SqlMode::default());
-        Connection { store, state, isolation, mode, hides_indexes: false, open: None }
+        let zone = TimeZone::default();
+        Connection { store, state, isolation, mode, zone, hides_indexes: false, open: None }
     }
 
     /// Runs statements that must succeed, and returns the rows of the last.
@@ -111,7 +114,7 @@ impl Connection {
         transaction: &Transaction,
     ) -> Result<Answer> {
         let mut cx = Context::new(1_700_000_000_000_000, 1);
-        cx.mode = self.mode;
+        (cx.mode, cx.zone) = (self.mode, self.zone.clone());
         let plan = underpin_sql_query::parse(sql.as_bytes(), cx.mode)?.plan(
             &mut self.state,
             &cx,
@@ -129,7 +132,12 @@ impl Connection {
             cells.collect::<Vec<_>>().join("|")
         };
         let rows = rows.into_iter().map(line).collect();
-        Ok(Answer { columns: plan.columns().map(<[_]>::to_vec), rows, outcome })
+        Ok(Answer {
+            columns: plan.columns().map(<[_]>::to_vec),
+            rows,
+            outcome,
+            warnings: cx.take_warnings(),
+        })
     }
 
     /// Collects the statistics of every table.

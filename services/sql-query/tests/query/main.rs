@@ -3,8 +3,10 @@
 mod access;
 mod connection;
 mod definition;
+mod fragments;
 mod joins;
 mod limits;
+mod operators;
 mod plans;
 mod scripts;
 mod transactions;

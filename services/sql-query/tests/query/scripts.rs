@@ -6,6 +6,7 @@
 use underpin_sql_query::Switches;
 
 use crate::connection::Connection;
+use crate::fragments::Nodes;
 
 async fn answer(connection: &mut Connection, sql: &str) -> Vec<String> {
     let mut answer = match connection.run(sql, &[]).await {
@@ -32,8 +33,8 @@ const REWRITES_OFF: &str = "semijoin=off,subquery_to_derived=off,derived_conditi
     simplify_conditions=off,join_reordering=off,hash_join=off,index_merge=off,\
     use_index_extensions=off,loose_index_scan=off,min_max_seek=off,prefer_ordering_index=off";
 
-/// Runs a script with its secondary indexes, without them, without the planner's rewrites, and with
-/// statistics.
+/// Runs a script with its secondary indexes, without them, without the planner's rewrites, with
+/// statistics, and with all rows after the first of each range read by another node.
 async fn check(script: &str) {
     let mut cases: Vec<(String, Vec<&str>)> = Vec::new();
     for line in script.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
@@ -45,8 +46,12 @@ async fn check(script: &str) {
     }
     let runs =
         [(false, "", false), (true, "", false), (false, REWRITES_OFF, false), (false, "", true)];
-    for (hides_indexes, flags, analyzes) in runs {
-        let (mut connection, mut differences) = (Connection::new(), String::new());
+    let nodes = Nodes::start(1);
+    let runs = runs.map(|run| (Connection::new(), run)).into_iter();
+    for (mut connection, (hides_indexes, flags, analyzes)) in
+        runs.chain([(nodes.connect(), (false, "", false))])
+    {
+        let mut differences = String::new();
         connection.hides_indexes = hides_indexes;
         connection.state.settings.optimizer = Switches::stored(flags);
         for (sql, expected) in &cases {
