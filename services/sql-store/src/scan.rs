@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 const FIRST_PAGE_ROWS: usize = 128;
+const LONG_SCAN_ROWS: usize = 512;
 /// Pages stop growing at about this size.
 const PAGE_BYTES: usize = 2 << 20;
 
@@ -24,6 +25,7 @@ pub struct Scan {
     /// Set by the first read. The inner `None` stands for the newest state.
     source: Option<Option<Arc<Pin>>>,
     page_rows: usize,
+    rows_read: usize,
     shows_replaced: bool,
     ready: VecDeque<(Bytes, Bytes)>,
 }
@@ -39,6 +41,7 @@ impl Scan {
             view,
             opened_at,
             source: None,
+            rows_read: 0,
             shows_replaced: false,
             ready,
         }
@@ -88,6 +91,11 @@ impl Scan {
     /// The keys after the last page.
     pub fn rest(&self) -> &KeyRange {
         &self.rest
+    }
+
+    /// Whether it has read so many rows that asking other nodes for the rest may pay.
+    pub fn is_long(&self) -> bool {
+        self.rows_read >= LONG_SCAN_ROWS.min(self.client().options.page_rows_max)
     }
 
     /// Makes it end after its last page.
@@ -151,6 +159,7 @@ impl Scan {
         let stored = self.read_stored(&covered).await?;
         covered = covered.and(&self.up_to(stored.last().map(|(key, _)| &key[1..]), stored.len()));
 
+        self.rows_read += stored.len();
         let bytes: usize = stored.iter().map(|(key, value)| key.len() + value.len()).sum();
         let rows_that_fit = (PAGE_BYTES * stored.len()).checked_div(bytes).unwrap_or(usize::MAX);
         let rows_max = self.client().options.page_rows_max;

@@ -168,13 +168,15 @@ impl<'p> BulkScan<'p> {
 
     /// Reads a page or an answer. Returns false at the end of the range.
     pub async fn fill(&mut self, run: &mut Run<'_>) -> Result<bool> {
-        if self.pages_left == Some(0) && self.gains_from_sending() {
-            self.remote = Pieces::of(&self.local).await.map_err(store_error)?.map(Remote::new);
+        if let Some(pages) = self.pages_left.filter(|_| self.local.is_long()) {
+            self.pages_left = pages.checked_sub(1);
+            if pages == 0 && self.gains_from_sending() {
+                self.remote = Pieces::of(&self.local).await.map_err(store_error)?.map(Remote::new);
+            }
             if self.remote.is_some() {
                 self.local.close();
             }
         }
-        self.pages_left = self.pages_left.and_then(|pages| pages.checked_sub(1));
         while self.local.is_finished() {
             let Some(remote) = &mut self.remote else { return Ok(false) };
             remote.prepare(&self.selection, self.reduction, self.wanted, run);

@@ -5,10 +5,9 @@
 
 use std::collections::VecDeque;
 
-use futures_util::future::try_join_all;
 use sql_types::{Result, Value};
 
-use super::scan::ScanCursor;
+use super::scan::{ScanCursor, prefetch};
 use super::simple::{Filter, Limited};
 use super::{Advance, Cursor, Next, Run};
 use crate::expr::Slot;
@@ -44,8 +43,7 @@ impl<'p> Join<'p> {
             scans.push(cursor);
         }
         self.batch_rows = (self.batch_rows * 4).min(BATCH_ROWS_MAX);
-        let transaction = run.transaction;
-        try_join_all(scans.iter_mut().map(|scan| scan.prefetch(transaction))).await?;
+        prefetch(&mut scans, run.transaction).await?;
         for (row, scan) in rows.into_iter().zip(scans) {
             self.ahead.push_back((row, open_around(self.right, scan)));
         }

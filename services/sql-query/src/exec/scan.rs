@@ -9,6 +9,8 @@
 //! row that another transaction has deleted or changed since, and an own row. Their index entries
 //! have the same key, so a plain read also looks at the entries that own writes hide.
 
+mod prefetch;
+
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
@@ -31,6 +33,7 @@ use crate::fulltext::Search;
 use crate::layout::PRIMARY;
 use crate::plan::{Lock, OnConflict, Scan, Strength};
 use crate::schema::TableKind;
+pub(super) use prefetch::prefetch;
 
 /// How many keys one request reads or locks, and how many ranges are read at once.
 pub(super) const KEYS_PER_REQUEST: usize = 512;
@@ -172,13 +175,6 @@ impl<'p> ScanCursor<'p> {
         Ok(())
     }
 
-    /// Reads the first rows of a scan without locks.
-    pub async fn prefetch(&mut self, transaction: &Transaction) -> Result<()> {
-        self.step = SHORT_PAGE_ROWS;
-        let rows = self.read(transaction).await?;
-        self.complete(rows, transaction).await
-    }
-
     fn view(&self) -> View {
         if self.locking.is_some() { View::Newest } else { View::Snapshot }
     }
@@ -299,13 +295,21 @@ impl<'p> ScanCursor<'p> {
 
     /// Reads the next rows or entries. Also returns whether they were looked up by their keys.
     async fn read(&mut self, transaction: &Transaction) -> Result<(Vec<Found>, bool)> {
-        let points = self.opened.is_empty() && self.spans.front().is_some_and(|span| span.point);
+        let points = self.has_points_next();
         let read = if points {
             self.read_points(transaction).await?
         } else {
             self.read_page(transaction).await?
         };
         let Some((index, entries)) = read else { return Ok((Vec::new(), points)) };
+        Ok((self.rows_of(index, entries)?, points))
+    }
+
+    fn has_points_next(&self) -> bool {
+        self.opened.is_empty() && self.spans.front().is_some_and(|span| span.point)
+    }
+
+    fn rows_of(&self, index: usize, entries: Entries) -> Result<Vec<Found>> {
         let rows = entries.into_iter().map(|(key, data)| Found::new(self.scan, index, key, data));
         let mut rows = rows.collect::<Result<Vec<Found>>>()?;
         if self.shows_replaced(index) {
@@ -318,44 +322,70 @@ impl<'p> ScanCursor<'p> {
             }
             rows.dedup_by(|one, other| (&one.entry, &one.key) == (&other.entry, &other.key));
         }
-        Ok((rows, points))
+        Ok(rows)
     }
 
     /// Fetches the rows of entries where they are needed, and queues them.
     async fn complete(
         &mut self,
-        (mut rows, points): (Vec<Found>, bool),
+        page: (Vec<Found>, bool),
         transaction: &Transaction,
     ) -> Result<()> {
-        let Some(first) = rows.first() else { return Ok(()) };
-        let index = first.entry.as_ref().map_or(PRIMARY, |(index, _)| *index);
-        let entries_locked = self.locking.is_some_and(|locking| points || locking.gaps);
-        if index != PRIMARY && !entries_locked && (!self.scan.covering || self.verifies) {
-            let keys: Vec<Bytes> = rows.iter().map(|row| row.key.clone()).collect();
-            let stored = transaction.get_many(&keys, self.view()).await.map_err(store_error)?;
+        let mut stored = None;
+        if self.lacks_rows(&page.0, page.1) {
+            let keys: Vec<Bytes> = page.0.iter().map(|row| row.key.clone()).collect();
+            stored = Some(transaction.get_many(&keys, self.view()).await.map_err(store_error)?);
+        }
+        self.queue(page, stored)
+    }
+
+    fn has_locked_entries(&self, were_points: bool) -> bool {
+        self.locking.is_some_and(|locking| were_points || locking.gaps)
+    }
+
+    /// Returns whether these are entries whose rows must be fetched now.
+    fn lacks_rows(&self, rows: &[Found], were_points: bool) -> bool {
+        rows.first().is_some_and(|row| row.entry.is_some())
+            && !self.has_locked_entries(were_points)
+            && (!self.scan.covering || self.verifies)
+    }
+
+    /// Queues rows, or entries with the `stored` rows that they lacked.
+    fn queue(
+        &mut self,
+        (mut rows, were_points): (Vec<Found>, bool),
+        stored: Option<Vec<Option<Bytes>>>,
+    ) -> Result<()> {
+        let are_entries = rows.first().is_some_and(|row| row.entry.is_some());
+        if let Some(stored) = stored {
             if self.locking.is_none() && !self.verifies && stored.iter().any(Option::is_none) {
                 return Err(self.scan.layout.corrupt("an index entry has no row"));
             }
             rows = with_rows(rows, stored).collect();
         }
-        match self.locking.is_none() || (entries_locked && index == PRIMARY) {
+        match self.locking.is_none() || (self.has_locked_entries(were_points) && !are_entries) {
+            true if self.ready.is_empty() => self.ready = rows.into(),
             true => self.ready.extend(rows),
             false => self.candidates.extend(rows),
         }
         Ok(())
     }
 
-    async fn read_points(&mut self, transaction: &Transaction) -> Result<Option<Page>> {
+    /// Takes the next keys to look up, which are of one index.
+    fn take_points(&mut self) -> (usize, Vec<Bytes>) {
         let (index, step) = (self.spans[0].index, self.next_step());
         let count =
             self.spans.iter().take(step).take_while(|s| s.point && s.index == index).count();
-        let keys: Vec<Bytes> = self.spans.drain(..count).map(|span| span.range.start).collect();
+        (index, self.spans.drain(..count).map(|span| span.range.start).collect())
+    }
+
+    async fn read_points(&mut self, transaction: &Transaction) -> Result<Option<Page>> {
+        let (index, keys) = self.take_points();
         let values = match self.locking {
             Some(locking) => locking.lock_and_get(&keys, transaction).await?,
             None => transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?,
         };
-        let found = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
-        Ok(Some((index, found.collect())))
+        Ok(Some((index, found_points(keys, values))))
     }
 
     async fn read_page(&mut self, transaction: &Transaction) -> Result<Option<Page>> {
@@ -526,6 +556,11 @@ impl Found {
 type Entries = Vec<(Bytes, Bytes)>;
 /// Keys and values with the index that they belong to.
 type Page = (usize, Entries);
+
+/// Takes a value for each key, and drops the keys that have none.
+fn found_points(keys: Vec<Bytes>, values: impl IntoIterator<Item = Option<Bytes>>) -> Entries {
+    keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect()
+}
 
 /// Gives each row its stored value, and drops those that have none.
 pub(super) fn with_rows(
