@@ -14,7 +14,26 @@ const LONG: Duration = Duration::from_secs(300);
 
 #[test]
 fn pymysql_and_the_command_line_clients_work_on_three_nodes() {
-    succeed(&mut SqlServers::start(3).pytest("test_server.py"));
+    let nodes = SqlServers::start(3);
+    succeed(nodes.pytest("test_server.py").args(["test_statistics.py", "-k", "not test_deep_"]));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_samples_are_near_the_truth_and_digests_are_bounded() {
+    succeed(SqlServers::start(1).pytest("test_statistics.py").args(["-k", "test_deep_"]));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_digests_warn_of_a_dead_node() {
+    let mut nodes = SqlServers::start(3);
+    nodes.query(0, "CREATE DATABASE d");
+    nodes.servers.kill(2);
+    let read = "DO (SELECT COUNT(*) FROM performance_schema.events_statements_summary_by_digest);
+        SHOW WARNINGS";
+    let warnings = wait::until("an answer", LONG, || nodes.try_query(0, read).ok());
+    assert!(warnings.contains("its statements are missing"), "{warnings}");
 }
 
 #[test]

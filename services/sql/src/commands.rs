@@ -70,15 +70,17 @@ pub enum Counted {
     Close,
     BytesReceived,
     BytesSent,
+    RowsRead,
 }
 
-const COUNTED: [&str; 6] = [
+const COUNTED: [&str; 7] = [
     "Questions",
     "Com_stmt_prepare",
     "Com_stmt_execute",
     "Com_stmt_close",
     "Bytes_received",
     "Bytes_sent",
+    "Handler_read_next",
 ];
 
 /// The counters of a session or of a node.

@@ -3,6 +3,7 @@
 
 use crate::access::{self, INFORMATION_SCHEMA};
 use crate::builtins::{functions, gtids, variables};
+use crate::engine::write_counts::{SMALL_ROWS, is_outdated};
 use crate::restore::STAGED;
 use crate::schema::system_tables;
 use crate::session::Session;
@@ -84,7 +85,28 @@ impl sql_query::Session for Session {
     fn statistics(&mut self, table: &Table) -> Option<Arc<Statistics>> {
         let stored =
             self.catalog.table(&table.name).filter(|stored| stored.table.id == table.id)?;
-        stored.statistics.clone().map(Arc::new)
+        if stored.statistics.is_none() || is_outdated(stored) {
+            // This makes the analyzer look at the table.
+            self.transactions.changes.add(&stored.table, 0, 0);
+        }
+        let known = information_schema::statistics::of(self, stored);
+        (stored.statistics.is_some() || known.rows >= SMALL_ROWS).then(|| Arc::new(known))
+    }
+
+    fn count_row(&mut self, table: &Arc<Table>, growth: i64) {
+        // The copy of a table takes over its statistics.
+        let is_copy = || self.catalog.table(&table.name).is_some_and(|it| it.table.id != table.id);
+        if self.overlay.is_none() || !is_copy() {
+            self.transactions.changes.add(table, 1, growth);
+        }
+    }
+
+    fn count_examined(&mut self, rows: u64) {
+        self.diagnostics.rows_examined += rows;
+    }
+
+    fn count_table_scan(&mut self) {
+        self.work.scans_table = true;
     }
 
     fn rebuild_of(&self, table: &Table) -> Option<TableId> {
@@ -114,6 +136,9 @@ impl sql_query::Session for Session {
         Box::pin(async move {
             match self.listing.as_ref().filter(|(listed, _)| listed.name == table.name) {
                 Some((_, rows)) => Ok(rows.clone()),
+                None if table.name.name == crate::digests::TABLE => {
+                    information_schema::digests::rows(self).await
+                }
                 None => {
                     if table.name.name.ends_with("_variables") {
                         gtids::load(self).await?;

@@ -18,6 +18,7 @@
 //! | `statistics` | counts a node's statements, and lists the slow ones |
 //! | `redaction` | keeps passwords out of the process list and the slow statements |
 //! | `process` | lists and kills sessions |
+//! | `digests` | sums up the cluster's statements by their shape |
 //! | `syntax` | parses the statements that are not queries |
 //! | `catalog` | stores definitions, and caches them on each node |
 //! | `schema` | computes and prints a table's definition, without I/O |
@@ -35,7 +36,7 @@
 //! | `environment` | answers what the planner and the executor ask of a session |
 //! | `planned` | checks EXPLAIN, and audits changes of rows |
 //! | `maintenance` | runs CHECK TABLE and ANALYZE TABLE |
-//! | `analyzer` | collects the planner's statistics in the background |
+//! | `analyzer` | samples tables for the planner in the background |
 //! | `forward` | runs a replica's writes on its source |
 //! | `query` | plans and runs queries and changes of rows |
 //! | `checksum` | runs CHECKSUM TABLE |
@@ -58,6 +59,7 @@ mod checksum;
 mod cli;
 mod commands;
 mod ddl;
+mod digests;
 mod engine;
 mod environment;
 mod execution;

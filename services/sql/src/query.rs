@@ -129,9 +129,6 @@ pub async fn run(
         if is_autocommit && (!plan.tables().is_empty() || plan.calls_functions()) {
             session.transactions.forget_next();
         }
-        for (table, _) in plan.tables().iter().filter(|(_, written)| *written) {
-            crate::analyzer::note_changes(session, table, outcome.affected_rows);
-        }
         session.diagnostics.count(&mut outcome);
         return Ok(if plan.columns().is_some() { Done::Rows } else { Done::Ok(outcome) });
     }

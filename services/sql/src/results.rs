@@ -29,6 +29,37 @@ pub trait ResultSink: RowSink {
     }
 }
 
+/// Counts the rows on their way to another sink.
+pub struct Counting<'a> {
+    pub sink: &'a mut dyn ResultSink,
+    pub rows: u64,
+}
+
+impl ResultSink for Counting<'_> {
+    fn begin(&mut self, columns: &[ResultColumn], presentation: Presentation) {
+        self.sink.begin(columns, presentation);
+    }
+
+    fn end_result(&mut self, is_whole: bool, warnings: usize) -> Result<bool> {
+        self.sink.end_result(is_whole, warnings)
+    }
+
+    fn expect_outputs(&mut self) -> bool {
+        self.sink.expect_outputs()
+    }
+}
+
+impl RowSink for Counting<'_> {
+    fn push(&mut self, row: &[Value]) -> Result<bool> {
+        self.rows += 1;
+        self.sink.push(row)
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
+        self.sink.flush()
+    }
+}
+
 /// How a client wants values written.
 #[derive(Default)]
 pub struct Presentation {

@@ -86,6 +86,7 @@ const FOLDERS: [Layered; 4] = [
             "statistics",
             "redaction",
             "process",
+            "digests",
             "syntax",
             "catalog",
             "schema",

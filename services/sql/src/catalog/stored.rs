@@ -54,9 +54,15 @@ pub struct StoredTable {
     pub options: Vec<(String, String)>,
     /// Set while indexes are built. The definition does not change until they are done.
     pub build: Option<Build>,
-    /// What the last ANALYZE TABLE found.
+    /// What the last sample of its rows has shown.
     #[serde(default)]
     pub statistics: Option<Statistics>,
+    /// The id that the table had then. An earlier release leaves it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sampled_id: Option<TableId>,
+    /// The histograms that users have asked for. The planner does not read them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub histograms: Vec<Histogram>,
     /// Whether it was declared with an engine such as MyISAM, or has one on a replication source.
     #[serde(default)]
     pub has_other_engine: bool,
@@ -72,6 +78,18 @@ pub struct StoredTable {
     /// The id of the last rebuild that has succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_rebuild: Option<TableId>,
+}
+
+/// What `ANALYZE TABLE … UPDATE HISTOGRAM` has made of one column.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Histogram {
+    pub column: ColumnId,
+    /// The column's type then. As in MySQL, the histogram does not outlive it.
+    pub ty: String,
+    pub buckets: u64,
+    /// Whether it is made again with each sample.
+    pub is_automatic: bool,
+    pub json: String,
 }
 
 /// An ALTER TABLE that copies or checks all rows while they are written.
@@ -184,6 +202,14 @@ pub enum Record {
 }
 
 impl StoredTable {
+    /// The histograms whose columns still exist as they were, each with its column's position.
+    pub fn current_histograms(&self) -> impl Iterator<Item = (usize, &Histogram)> {
+        self.histograms.iter().filter_map(|histogram| {
+            let position = self.table.columns.iter().position(|it| it.id == histogram.column)?;
+            (self.table.columns[position].ty.sql() == histogram.ty).then_some((position, histogram))
+        })
+    }
+
     /// Whether it has partitions or a FULLTEXT index, or gets them by its rebuild.
     pub fn has_search_format(&self) -> bool {
         self.table.partitioning.is_some()

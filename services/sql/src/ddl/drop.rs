@@ -88,7 +88,7 @@ pub async fn truncate(op: &mut Operation<'_>, name: &Name) -> Result<()> {
     }
     let (old, id) = (op.session.base_table(&name)?, op.new_table_id().await?);
     let table = Arc::new(Table { id, ..Table::clone(&old.table) });
-    let mut new = StoredTable { table, ..StoredTable::clone(&old) };
+    let mut new = StoredTable { table, statistics: None, ..StoredTable::clone(&old) };
     if old.table.temporary {
         op.session.engine.scratch.mark(&op.session.store, id).await?;
         op.session.temporary.insert(name, Arc::new(new));

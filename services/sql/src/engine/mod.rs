@@ -3,10 +3,11 @@
 
 mod events;
 mod replication;
-mod write_counts;
+pub mod write_counts;
 
 use self::replication::Replication;
 use crate::catalog::{Cache, Catalog};
+use crate::digests::Digests;
 use crate::process::{PROGRAMS_RELEASE, Processes};
 use crate::scratch::Scratch;
 use crate::settings::MYSQL;
@@ -52,6 +53,7 @@ pub struct Engine {
     pub scratch: Scratch,
     pub processes: Arc<Processes>,
     pub statistics: Statistics,
+    pub digests: Arc<Digests>,
     /// The index builds that a task of this node waits for.
     pub watched_builds: Mutex<BTreeSet<(TableId, u32)>>,
     /// The tables whose rows this node repeats in the binlog if their statement does not.
@@ -91,6 +93,7 @@ impl Engine {
             write_counts: WriteCounts::default(),
             processes,
             statistics: Statistics::new(context.metrics()),
+            digests: Digests::start(&context.peers()),
             watched_builds: Mutex::default(),
             watched_repeats: Mutex::default(),
             watched_rebuilds: Mutex::default(),

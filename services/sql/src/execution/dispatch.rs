@@ -2,6 +2,7 @@
 
 use super::programs::{call, conditions};
 use super::{prepared, transfer};
+use crate::information_schema::digests;
 use crate::load::Load;
 use crate::results::{Done, ResultSink};
 use crate::session::{PREPARED_MAX, Prepared, Session, locks, transactions};
@@ -13,6 +14,7 @@ use crate::{access, binlog, checksum, ddl, forward, maintenance, query, syntax};
 use futures_util::future::BoxFuture;
 use sql_query::Outcome;
 use sql_types::{Context, Error, Result, Value};
+use std::sync::Arc;
 
 pub async fn run(
     session: &mut Session,
@@ -108,6 +110,11 @@ fn run_rare<'a>(
         transactions::check_access_mode(session, statement).await?;
         match statement {
             Statement::Nothing | Statement::Query(_) | Statement::Transaction(_) => {}
+            Statement::Definition(Definition::Truncate(name))
+                if digests::is_named(session, name) =>
+            {
+                digests::truncate(session, cx).await?;
+            }
             Statement::Definition(definition) => {
                 return ddl::execute(session, cx, definition, text).await.map(Done::Ok);
             }
@@ -122,7 +129,7 @@ fn run_rare<'a>(
             Statement::Load(_) => return Err(Load::disabled()),
             Statement::Transfer(step) => return transfer::run(session, cx, step, sink).await,
             Statement::Maintain(kind, names) => {
-                return maintenance::run(session, cx, *kind, names, sink).await;
+                return maintenance::run(session, cx, kind, names, sink).await;
             }
             Statement::Replication(command) => {
                 return replication::run(session, cx, command, sink).await;
@@ -184,6 +191,9 @@ async fn execute(
     let values: Vec<Value> = variables.iter().map(value).collect();
     let prepared = session.prepared.remove(name);
     let mut prepared = prepared.ok_or_else(|| Prepared::unknown(name, "EXECUTE"))?;
+    if !session.programs.is_running() {
+        session.work.shape = Some(Arc::clone(&prepared.shape));
+    }
     let result = match values.len() == prepared.parameter_count() {
         true if matches!(prepared.statement, Statement::Call(_)) => {
             let called = call_prepared(session, cx, &mut prepared, &values, sink).await;

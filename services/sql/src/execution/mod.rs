@@ -21,10 +21,11 @@ pub use programs::run_event;
 
 use crate::builtins::gtids;
 use crate::commands::{Counted, Counter};
+use crate::digests::Shape;
 use crate::load::Load;
 use crate::process::TEXT_MAX;
 use crate::redaction;
-use crate::results::{Collected, Done, ResultSink};
+use crate::results::{Collected, Counting, Done, ResultSink};
 use crate::session::{Prepared, Session};
 use crate::syntax::replication::{Command, Transfer};
 use crate::syntax::set::Assignment;
@@ -33,6 +34,7 @@ use crate::syntax::{self, Control, Statement};
 use sql_types::{Result, Value};
 use std::borrow::Cow;
 use std::pin::pin;
+use std::sync::Arc;
 use tokio::time::Instant;
 
 /// A statement to run.
@@ -102,10 +104,12 @@ async fn run(
     sink: &mut dyn ResultSink,
 ) -> Result<Response> {
     let (started, mut cx) = (Instant::now(), session.new_context());
+    let sink = &mut Counting { sink, rows: 0 };
     let (text, result, keeps_warnings) = match request {
         Request::Text(text) => match syntax::parse(text, cx.mode) {
             Ok(statement) => {
                 let shown = begin(session, &statement, text);
+                session.work.shape = Some(Arc::new(Shape::of(text, cx.mode)));
                 let result = match (session.locks.check_before(&statement).await, &statement) {
                     (Err(error), _) => Err(error),
                     (Ok(()), Statement::Load(load)) => {
@@ -122,6 +126,7 @@ async fn run(
         },
         Request::Prepared(prepared, values) => {
             begin(session, &prepared.statement, &prepared.text);
+            session.work.shape = Some(Arc::clone(&prepared.shape));
             let result = match session.locks.check_before(&prepared.statement).await {
                 Ok(()) => dispatch::run_prepared(session, &mut cx, prepared, values, sink).await,
                 Err(error) => Err(error),
@@ -130,7 +135,9 @@ async fn run(
             (shown(statement, &prepared.text), result, dispatch::reads_warnings(statement))
         }
     };
+    session.work.rows_sent = sink.rows;
     session.end(&cx, &text, started, result.as_ref(), keeps_warnings).await;
+    crate::analyzer::note_changes(session);
     result.map(Response::Done)
 }
 

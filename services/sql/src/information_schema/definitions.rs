@@ -1,5 +1,6 @@
 //! The rows that describe tables and views, in the order of the columns in `system_tables`.
 
+use super::statistics;
 use crate::access::{self, INFORMATION_SCHEMA};
 use crate::catalog::{Catalog, Object, StoredTable, StoredView};
 use crate::listing::{Row, row};
@@ -23,7 +24,6 @@ pub async fn next_id(session: &Session, table: &Table) -> Result<Option<u64>> {
     Ok(Some(last.map_err(store_error)?.saturating_add(1)))
 }
 
-/// The number of rows is that of the statistics. Sizes are not tracked, and are given as zero.
 pub async fn tables(session: &Session, objects: Vec<&Object>) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for chunk in objects.chunks(64) {
@@ -88,7 +88,8 @@ pub fn view(session: &Session, catalog: &Catalog, object: &Object) -> Option<Row
     Some([start, row![definer, security, charset.0, charset.1]].concat())
 }
 
-pub fn statistics(table: &Table) -> Vec<Row> {
+pub fn statistics(session: &Session, stored: &StoredTable) -> Vec<Row> {
+    let (table, known) = (&*stored.table, statistics::of(session, stored));
     let (database, name, mut rows) = (&*table.name.database, &*table.name.name, Vec::new());
     for index in public_indexes(table) {
         for (number, part) in (1_u64..).zip(&index.parts) {
@@ -99,7 +100,7 @@ pub fn statistics(table: &Table) -> Vec<Row> {
             row.extend(row![
                 expression.is_none().then_some(&*column.name),
                 index.fulltext.is_none().then_some(if part.descending { "D" } else { "A" }),
-                0_i64,
+                statistics::cardinality(&known, index, number as usize),
                 part.prefix.map(i64::from),
                 NULL,
                 if column.ty.nullable { "YES" } else { "" },
@@ -183,7 +184,7 @@ fn time(micros: i64) -> Value {
 }
 
 async fn table_row(session: &Session, object: &Object) -> Result<Row> {
-    let StoredTable { table, options, created_micros, statistics, .. } = match object {
+    let stored @ StoredTable { table, options, created_micros, .. } = match object {
         Object::Table(stored) => &**stored,
         Object::View(it) => return Ok(view_row(&it.view.name, "VIEW", it.created_micros, "VIEW")),
     };
@@ -191,8 +192,9 @@ async fn table_row(session: &Session, object: &Object) -> Result<Row> {
     let partitioned = table.partitioning.as_ref().map(|_| "partitioned".to_owned());
     let options = options.chain(partitioned).collect::<Vec<_>>().join(" ");
     let mut row = row!["def", &*table.name.database, &*table.name.name, "BASE TABLE", "InnoDB"];
-    let count = statistics.as_ref().map_or(0, |known| known.rows);
-    row.extend(row![10_i64, "Dynamic", count, 0_u64, 0_u64, 0_u64, 0_u64, 0_u64]);
+    let known = statistics::of(session, stored);
+    row.extend(row![10_i64, "Dynamic"]);
+    row.extend(statistics::sizes(stored, &known, known.rows));
     row.extend(row![next_id(session, table).await?, time(*created_micros), NULL, NULL]);
     row.extend(row![&*table.collation, NULL, options, &*table.comment]);
     Ok(row)

@@ -5,12 +5,14 @@
 
 mod accounts;
 pub mod definitions;
+pub mod digests;
 mod lock_table;
 mod locks;
 pub mod partitions;
 pub mod privileges;
 pub mod programs;
 pub mod server;
+pub mod statistics;
 pub mod status;
 
 use crate::access::INFORMATION_SCHEMA;
@@ -50,7 +52,8 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
             shown.flat_map(|it| definitions::columns(session, &catalog, it)).collect()
         }
         "VIEWS" => objects().filter_map(|it| definitions::view(session, &catalog, it)).collect(),
-        "STATISTICS" => of_tables(&|stored| definitions::statistics(&stored.table)),
+        "STATISTICS" => of_tables(&|stored| definitions::statistics(session, stored)),
+        "COLUMN_STATISTICS" => of_tables(&|stored| statistics::histograms(session, stored)),
         "KEY_COLUMN_USAGE" => of_tables(&|stored| definitions::key_columns(&stored.table)),
         "TABLE_CONSTRAINTS" => of_tables(&|stored| definitions::constraints(&stored.table)),
         "CHECK_CONSTRAINTS" => of_tables(&|stored| definitions::checks(&stored.table)),
@@ -92,7 +95,8 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
     }
     if table.name.name == "PARTITIONS" {
         let cx = session.new_context();
-        rows = rows.iter().flat_map(|table| partitions::rows(&catalog, table, &cx)).collect();
+        rows =
+            rows.iter().flat_map(|table| partitions::rows(session, &catalog, table, &cx)).collect();
     }
     rows.iter_mut().for_each(|row| row.truncate(table.columns.len()));
     Ok(rows)

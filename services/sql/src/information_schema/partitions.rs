@@ -1,29 +1,32 @@
 //! The rows of `information_schema.PARTITIONS`.
 
-use super::definitions;
+use super::{definitions, statistics};
 use crate::catalog::Catalog;
 use crate::listing::{Row, row};
 use crate::schema::partition_text::{description, expression, method};
+use crate::session::Session;
 use sql_query::schema::TableName;
 use sql_types::{Context, Value};
 
 /// The rows for one row of TABLES. A view or a table without partitions has one without a name.
-pub fn rows(catalog: &Catalog, table: &Row, cx: &Context) -> Vec<Row> {
+pub fn rows(session: &Session, catalog: &Catalog, table: &Row, cx: &Context) -> Vec<Row> {
     let (unnamed, text) = (definitions::partition(table), |at: usize| table[at].to_text(cx));
     let stored = catalog.table(&TableName { database: text(1), name: text(2) });
     let Some((stored, all)) = stored.and_then(|it| Some((it, it.table.partitioning.as_ref()?)))
     else {
         return vec![unnamed];
     };
-    let counts = stored.statistics.iter().flat_map(|known| &known.partitions);
+    let known = statistics::of(session, stored);
+    let counts = known.partitions.iter();
     let counts =
         std::collections::HashMap::<_, _>::from_iter(counts.map(|(name, rows)| (name, *rows)));
     let rows = (1_u64..).zip(&all.partitions).map(|(number, it)| {
         let count = counts.get(&it.name).copied().unwrap_or(0);
         let place = row![&*it.name, Value::Null, number, Value::Null, method(all), Value::Null];
-        let values = row![expression(all), Value::Null, description(all, it, cx), count];
+        let values = row![expression(all), Value::Null, description(all, it, cx)];
+        let sizes = statistics::sizes(stored, &known, count);
         let end = row![&*it.comment, "default", Value::Null];
-        [&unnamed[..3], &place, &values, &unnamed[13..22], &end].concat()
+        [&unnamed[..3], &place, &values, &sizes, &unnamed[18..22], &end].concat()
     });
     rows.collect()
 }

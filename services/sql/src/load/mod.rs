@@ -140,6 +140,7 @@ impl Load {
             Done::Ok(outcome.clone())
         });
         session.end(&cx, &text, started, result.as_ref(), false).await;
+        crate::analyzer::note_changes(session);
         result.map(|_| outcome)
     }
 
@@ -237,7 +238,6 @@ impl Load {
         let done = process.interruptible(insert).await??;
         let added_bytes = self.scope.txn.written_bytes().saturating_sub(before);
         self.charge.grow_async(COPIES_OF_WRITES * added_bytes).await?;
-        crate::analyzer::note_changes(session, &self.table, done.affected_rows);
         self.outcome.affected_rows += done.affected_rows;
         self.outcome.generated_id = self.outcome.generated_id.or(done.generated_id);
         Ok(())

@@ -149,6 +149,7 @@ impl replica::Session for Applier {
                 writer.apply_row(environment, before.as_deref(), after.as_deref(), finder).await?;
             }
             session.engine.statistics.rows_examined.add(finder.take_examined());
+            crate::analyzer::note_changes(session);
             Ok(())
         })
     }
@@ -169,6 +170,7 @@ impl replica::Session for Applier {
             let text = decode(&statement.query);
             let result = self.change_rows(txn, statement, &text, triggers).await;
             self.session.variables.settings.insert_id = None;
+            crate::analyzer::note_changes(&mut self.session);
             result.map_err(|error| within(&text, error))
         })
     }

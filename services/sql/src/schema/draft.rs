@@ -42,6 +42,8 @@ pub fn empty(name: TableName, collation: Collation, temporary: bool, cx: &Contex
         options: Vec::new(),
         build: None,
         statistics: None,
+        sampled_id: None,
+        histograms: Vec::new(),
         has_other_engine: false,
         repeats_rows: false,
         unlogged_defaults: Vec::new(),

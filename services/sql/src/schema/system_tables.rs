@@ -72,6 +72,12 @@ pub fn make_table<'a>(name: &str, columns: impl Iterator<Item = &'a str>) -> Arc
             Some((name, "uint")) => (name, Type::unsigned_bigint()),
             Some((name, "time")) => (name, Type::datetime(0)),
             Some((name, "instant")) => (name, Type::datetime(2)),
+            Some((name, "timestamp")) => {
+                (name, Type { kind: Kind::Timestamp, ..Type::datetime(6) })
+            }
+            Some((name, "utf8")) => {
+                (name, Type { collation: Collation::DEFAULT, ..Type::new(Kind::LongText) })
+            }
             Some((name, "duration")) => (name, Type::time(0)),
             Some((name, "json")) => (name, Type::json()),
             Some((name, "text")) => (name, Type { collation, ..Type::new(Kind::LongText) }),
@@ -328,6 +334,21 @@ const MONITORING_LAYOUTS: &[(&str, &str, &str)] = &[
         "ENGINE ENGINE_LOCK_ID ENGINE_TRANSACTION_ID:uint THREAD_ID:uint EVENT_ID:uint \
          OBJECT_SCHEMA:name OBJECT_NAME:name PARTITION_NAME SUBPARTITION_NAME INDEX_NAME \
          OBJECT_INSTANCE_BEGIN:uint LOCK_TYPE LOCK_MODE LOCK_STATUS LOCK_DATA:text",
+    ),
+    (
+        PERFORMANCE_SCHEMA,
+        crate::digests::TABLE,
+        "SCHEMA_NAME DIGEST DIGEST_TEXT:utf8 COUNT_STAR:uint SUM_TIMER_WAIT:uint \
+         MIN_TIMER_WAIT:uint AVG_TIMER_WAIT:uint MAX_TIMER_WAIT:uint SUM_LOCK_TIME:uint \
+         SUM_ERRORS:uint SUM_WARNINGS:uint SUM_ROWS_AFFECTED:uint SUM_ROWS_SENT:uint \
+         SUM_ROWS_EXAMINED:uint SUM_CREATED_TMP_DISK_TABLES:uint SUM_CREATED_TMP_TABLES:uint \
+         SUM_SELECT_FULL_JOIN:uint SUM_SELECT_FULL_RANGE_JOIN:uint SUM_SELECT_RANGE:uint \
+         SUM_SELECT_RANGE_CHECK:uint SUM_SELECT_SCAN:uint SUM_SORT_MERGE_PASSES:uint \
+         SUM_SORT_RANGE:uint SUM_SORT_ROWS:uint SUM_SORT_SCAN:uint SUM_NO_INDEX_USED:uint \
+         SUM_NO_GOOD_INDEX_USED:uint SUM_CPU_TIME:uint MAX_CONTROLLED_MEMORY:uint \
+         MAX_TOTAL_MEMORY:uint COUNT_SECONDARY:uint FIRST_SEEN:timestamp LAST_SEEN:timestamp \
+         QUANTILE_95:uint QUANTILE_99:uint QUANTILE_999:uint QUERY_SAMPLE_TEXT:utf8 \
+         QUERY_SAMPLE_SEEN:timestamp QUERY_SAMPLE_TIMER_WAIT:uint",
     ),
     (
         PERFORMANCE_SCHEMA,

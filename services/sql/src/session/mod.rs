@@ -11,6 +11,7 @@
 //! | `prepared` | prepared statements and their plans |
 //! | `programs` | the stored programs that run, with their variables |
 //! | `replication` | what the session records for the binlog |
+//! | `work` | what is counted for the digests and for the analyzer |
 //! | `importing` | the marks that keep clients from changing an unfinished import |
 //! | `source_link` | the connection over which a replica forwards writes |
 
@@ -23,6 +24,7 @@ pub mod programs;
 pub mod replication;
 pub mod source_link;
 pub mod transactions;
+pub mod work;
 pub mod xa;
 
 pub use self::replication::ReplicationVariables;
@@ -33,7 +35,8 @@ pub use transactions::Scope;
 use self::replication::ReplicationState;
 use crate::access::{self, Access, INFORMATION_SCHEMA};
 use crate::catalog::{Catalog, StoredTable};
-use crate::commands::{Commands, Counter};
+use crate::commands::{Commands, Counted, Counter};
+use crate::digests::{Counts, Execution};
 use crate::engine::Engine;
 use crate::process::{self, Process};
 use crate::redaction;
@@ -67,6 +70,7 @@ pub struct Session {
     pub locks: locks::Locks,
     pub diagnostics: Diagnostics,
     pub commands: Commands,
+    pub work: work::Work,
     pub temporary: BTreeMap<TableName, Arc<StoredTable>>,
     /// Scratch tables whose data is removed when no transaction is open.
     pub discarded: Vec<TableId>,
@@ -127,6 +131,7 @@ impl Session {
             locks: locks::Locks::default(),
             diagnostics: Diagnostics::default(),
             commands: Commands::default(),
+            work: work::Work::default(),
             temporary: BTreeMap::new(),
             discarded: Vec::new(),
             overlay: None,
@@ -185,11 +190,27 @@ impl Session {
         keeps_warnings: bool,
     ) {
         self.clean_up(result).await;
+        let work = std::mem::take(&mut self.work);
+        work.warnings.into_iter().for_each(|it| cx.record(sql_types::Level::Warning, it));
         self.diagnostics.end_statement(cx, result, keeps_warnings);
         let (statistics, took) = (&self.engine.statistics, started.elapsed());
         let rows_examined = std::mem::take(&mut self.diagnostics.rows_examined);
         statistics.count(took, result.err().map(|error| error.code));
         statistics.rows_examined.add(rows_examined);
+        self.count(Counted::RowsRead, rows_examined);
+        if let Some(shape) = &work.shape {
+            let counts = Counts {
+                errors: result.is_err().into(),
+                warnings: self.diagnostics.reported as u64,
+                rows_affected: self.diagnostics.row_count.max(0) as u64,
+                rows_sent: work.rows_sent,
+                rows_examined,
+                without_index: work.scans_table.into(),
+            };
+            let (database, started_micros) = (self.database.as_deref(), cx.now_micros);
+            let execution = Execution { database, shape, text, started_micros, took, counts };
+            self.engine.digests.add(&execution);
+        }
         if took > self.variables.slow_after {
             statistics.note_slow(SlowStatement {
                 started_ms: cx.now_micros / 1000,

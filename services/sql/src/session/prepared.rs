@@ -12,6 +12,7 @@ pub const PREPARED_MAX: usize = 16_382;
 
 pub struct Prepared {
     pub text: Vec<u8>,
+    pub shape: std::sync::Arc<crate::digests::Shape>,
     pub statement: Statement,
     /// The places of the parameters in the text.
     pub placeholders: Vec<Range<usize>>,

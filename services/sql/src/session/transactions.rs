@@ -35,6 +35,7 @@ pub struct Transactions {
     pub program_error: Option<u16>,
     /// Set while a statement evaluates its expressions one by one.
     parts: Option<Parts>,
+    pub changes: super::work::Changes,
 }
 
 /// How to undo what the expressions of one statement have written.
@@ -93,6 +94,7 @@ impl Transactions {
             nested: None,
             program_error: None,
             parts: None,
+            changes: Default::default(),
         }
     }
 
@@ -188,7 +190,10 @@ impl Transactions {
         }
         match (scope.savepoint, &result) {
             (None, Ok(_)) => drop(scope.txn.commit().await.map_err(store_error)?),
-            (None, Err(_)) => scope.txn.rollback().await,
+            (None, Err(_)) => {
+                self.changes.undo();
+                scope.txn.rollback().await;
+            }
             (Some(_), Ok(_)) => {}
             (Some(_), Err(error)) if error.is_deadlock() => self.rollback().await,
             (Some(savepoint), Err(_)) => scope.txn.rollback_to(savepoint),
@@ -285,6 +290,9 @@ impl Transactions {
     }
 
     pub async fn rollback(&mut self) {
+        if self.open.is_some() {
+            self.changes.undo();
+        }
         self.failed_commit = None;
         if let Some(branch) = &mut self.xa {
             branch.state = xa::State::RollbackOnly;

@@ -84,7 +84,7 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
             let rows = object(session, name)
                 .await?
                 .as_table()
-                .map(|it| definitions::statistics(&it.table));
+                .map(|it| definitions::statistics(session, it));
             let headings = "Table,Non_unique:int,Key_name,Seq_in_index:uint,Column_name,Collation,\
                 Cardinality:int,Sub_part:int,Packed,Null,Index_type,Comment,Index_comment,Visible,\
                 Expression:text";

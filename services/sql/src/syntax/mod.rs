@@ -84,9 +84,19 @@ pub enum Control {
     Release(String),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// UPDATE HISTOGRAM or DROP HISTOGRAM.
+#[derive(PartialEq, Eq)]
+pub struct HistogramChange {
+    pub columns: Vec<String>,
+    /// It is missing for DROP.
+    pub buckets: Option<u64>,
+    pub is_automatic: bool,
+}
+
+#[derive(PartialEq, Eq)]
 pub enum Maintenance {
     Analyze,
+    Histograms(HistogramChange),
     Check,
     Optimize,
     Repair,
@@ -285,12 +295,36 @@ fn maintain(cursor: &mut Cursor, maintenance: Maintenance) -> Result<Statement> 
     cursor.take_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
     cursor.expect_any(&["TABLE", "TABLES"])?;
     let names = cursor.list(Cursor::name)?;
-    if cursor.take_any(&["UPDATE HISTOGRAM", "DROP HISTOGRAM"]).is_some() {
-        return Err(Error::unsupported("histograms"));
+    if maintenance == Maintenance::Analyze
+        && let Some(verb) = cursor.take_any(&["UPDATE HISTOGRAM ON", "DROP HISTOGRAM ON"])
+    {
+        let change = histogram_change(cursor, verb.starts_with("UPDATE"))?;
+        return Ok(Statement::Maintain(Maintenance::Histograms(change), names));
     }
     let options = ["QUICK", "FAST", "MEDIUM", "EXTENDED", "CHANGED", "FOR UPGRADE"];
     while cursor.take_any(&options).is_some() {}
     Ok(Statement::Maintain(maintenance, names))
+}
+
+fn histogram_change(cursor: &mut Cursor, updates: bool) -> Result<HistogramChange> {
+    let (columns, mut seen) = (cursor.list(Cursor::identifier)?, std::collections::BTreeSet::new());
+    if let Some(name) = columns.iter().find(|name| !seen.insert(name.to_lowercase())) {
+        return Err(Error::new(1060, format!("Duplicate column name '{name}'")));
+    } else if !updates {
+        return Ok(HistogramChange { columns, buckets: None, is_automatic: false });
+    } else if cursor.take("USING DATA") {
+        return Err(Error::unsupported("UPDATE HISTOGRAM with USING DATA"));
+    }
+    let mut buckets = 100;
+    if cursor.take("WITH") {
+        buckets = cursor.number()?;
+        cursor.expect("BUCKETS")?;
+    }
+    if !(1..=1024).contains(&buckets) {
+        return Err(Error::new(1690, "Number of buckets value is out of range in 'ANALYZE TABLE'"));
+    }
+    let is_automatic = cursor.take_any(&["AUTO UPDATE", "MANUAL UPDATE"]) == Some("AUTO UPDATE");
+    Ok(HistogramChange { columns, buckets: Some(buckets), is_automatic })
 }
 
 fn execute(cursor: &mut Cursor) -> Result<Statement> {

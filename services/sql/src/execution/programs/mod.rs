@@ -55,6 +55,7 @@ pub async fn run_event(session: &mut Session, event: &Arc<StoredProgram>) -> Res
     };
     let result = request.scope(pin!(run)).await;
     session.end(&cx, &text, started, result.as_ref(), false).await;
+    crate::analyzer::note_changes(session);
     result.map(drop)
 }
 

@@ -1,0 +1,75 @@
+//! `performance_schema.events_statements_summary_by_digest`.
+
+use crate::access;
+use crate::digests::{Sums, TABLE};
+use crate::listing::{Row, row};
+use crate::schema::system_tables::{PERFORMANCE_SCHEMA, monitoring_table};
+use crate::session::Session;
+use crate::syntax::cursor::Name;
+use kit::resources::memory;
+use sql_query::schema::TableName;
+use sql_types::{Context, DateTime, Error, Level, Result, Value};
+
+/// About what one row takes.
+const ROW_BYTES: usize = 4 << 10;
+
+/// The rows of all nodes that answer, the costliest first.
+pub async fn rows(session: &mut Session) -> Result<Vec<Row>> {
+    let (mut all, missing) = session.engine.digests.read().await;
+    memory::hold(all.len() * ROW_BYTES).await?;
+    let warnings = missing.into_iter().map(|node| warning(node, "its statements are missing"));
+    session.work.warnings = warnings.collect();
+    all.sort_by_key(|sums| std::cmp::Reverse(sums.total_nanos));
+    Ok(all.into_iter().map(row).collect())
+}
+
+/// Whether a statement names this table.
+pub fn is_named(session: &Session, name: &Name) -> bool {
+    session.resolve(name).is_ok_and(|name| name == own_name())
+        && !session.temporary.contains_key(&own_name())
+        && monitoring_table(&session.catalog, &own_name()).is_some()
+}
+
+/// TRUNCATE, which is not written to the binlog.
+pub async fn truncate(session: &mut Session, cx: &Context) -> Result<()> {
+    session.access.require(&access::DROP, &own_name())?;
+    session.transactions.commit().await?;
+    for node in session.engine.digests.clear().await {
+        cx.record(Level::Warning, warning(node, "it may have kept its statements"));
+    }
+    Ok(())
+}
+
+fn own_name() -> TableName {
+    TableName { database: PERFORMANCE_SCHEMA.into(), name: TABLE.into() }
+}
+
+fn warning(node: u64, result: &str) -> Error {
+    Error::new(1105, format!("Node {node} is down or of an earlier version, so {result}"))
+}
+
+/// The columns for what is not measured are 0.
+fn row(sums: Sums) -> Row {
+    let picos = |nanos: u64| nanos.saturating_mul(1000);
+    let time =
+        |micros| Value::Timestamp(DateTime { digits: 6, ..DateTime::from_unix_micros(micros) });
+    let zeros = |count| vec![Value::UInt(0); count];
+    let quantiles = [0.95, 0.99, 0.999].map(|share| Value::from(picos(sums.quantile_nanos(share))));
+    let Sums { statements, total_nanos, least_nanos, most_nanos, counts, sample, .. } = sums;
+    let durations = [total_nanos, least_nanos, total_nanos / statements.max(1), most_nanos];
+    let (seen, nanos) =
+        sample.as_ref().map_or((sums.last_micros, 0), |it| (it.seen_micros, it.nanos));
+    [
+        row![sums.database, sums.digest, sums.shape, statements],
+        durations.map(|nanos| Value::from(picos(nanos))).into(),
+        row![0_u64, counts.errors, counts.warnings],
+        row![counts.rows_affected, counts.rows_sent, counts.rows_examined],
+        zeros(11),
+        row![counts.without_index],
+        zeros(5),
+        row![time(sums.first_micros), time(sums.last_micros)],
+        quantiles.into(),
+        row![sample.map(|it| it.text), time(seen), picos(nanos)],
+    ]
+    .concat()
+}
