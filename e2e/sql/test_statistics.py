@@ -35,8 +35,7 @@ def fill(db, table, values, count):
 
 
 def size(db, table):
-    where = "TABLE_SCHEMA = DATABASE() AND TABLE_NAME = %s"
-    return rows(db, f"SELECT TABLE_ROWS FROM information_schema.TABLES WHERE {where}", [table])[0][0]
+    return rows(db, f"SHOW TABLE STATUS LIKE '{table}'")[0][4]
 
 
 def cardinalities(db, table):
