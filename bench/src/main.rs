@@ -18,6 +18,7 @@
 //! | [`cold`] | a node whose data exceeds its caches |
 //! | [`replication`] | applying a backlog, and the delay of a commit, beside a MySQL replica |
 //! | [`sql`] | sysbench beside Galera and MySQL |
+//! | [`queries`] | analytical and everyday queries beside MySQL |
 //! | [`files`] | S3's API beside MinIO |
 //! | [`tls`] | what TLS costs, beside Redis' own |
 //! | [`shards`] | transactions over two shards beside PostgreSQL's, many shards beside one |
@@ -60,6 +61,7 @@ mod plan;
 #[cfg(test)]
 mod policies;
 mod progress;
+mod queries;
 mod recipes;
 mod recovery;
 mod redis;
@@ -113,6 +115,7 @@ fn main() -> ExitCode {
             "cold" => Timed::parse("cold", 2, rest).map(|options| cold::run(&options)),
             "scale" => Timed::parse("scale", 15, rest).map(|options| scale::run(&options)),
             "sql" => Timed::parse("sql", 3, rest).map(|options| sql::run(&options)),
+            "queries" => options::Queries::parse(rest).map(|options| queries::run(&options)),
             "files" => Timed::parse("files", 3, rest).map(|options| files::run(&options)),
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),
             "topics" => Timed::parse("topics", 3, rest).map(|options| topics::run(&options)),

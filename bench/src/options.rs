@@ -31,6 +31,7 @@ cargo xtask bench messages [OPTIONS]  a half message with its commit beside a pl
 cargo xtask bench one-commit [OPTIONS] a message in a SQL transaction beside MySQL's outbox; options as ids
 cargo xtask bench sagas [OPTIONS]     two-step sagas beside the same commits in PostgreSQL; options as ids
 cargo xtask bench sql [OPTIONS]       sysbench beside three Galera nodes and one MySQL; options as ids
+cargo xtask bench queries [OPTIONS]   analytical and everyday SQL queries beside MySQL: processor time and rows read
 cargo xtask million [--keys N]        a million keys: figures, and turns within their bounds
 cargo xtask unique-ids [--ids N]      ids of servers that are killed again and again: none twice
 
@@ -112,6 +113,16 @@ servers, and then asks a bucket of one shard and one of many for single keys.
   --shards N          of the bucket of many                             [300]
   --rounds N          turns                                             [3]
   --name, --out       as above                                          [shards]
+
+queries generates the same data in Underpin and MySQL 8.4, and compares each query's answer and cost.
+
+  --size N            100 gives 546,000 rows like TPC-H's, and 200,000 events   [100]
+  --only LIST         parts of the names of queries, such as q21,wordpress      [all]
+  --nodes N           of Underpin                                       [1]
+  --timeout N         seconds after which a query counts as failed      [30]
+  --underpin PORT,PID use a server that runs on this machine, with the ids of all its processes. User
+  --mysql PORT,PID    root needs no password. The database bench_queries_SIZE is loaded once, and stays
+  --name, --out       as above                                          [queries]
 ";
 
 /// Everything that can be chosen.
@@ -532,6 +543,69 @@ impl Shards {
         }
         Ok(found)
     }
+}
+
+/// Which SQL queries are measured, and on what.
+#[derive(Clone, Debug)]
+pub struct Queries {
+    /// The amount of data, which is 100 by default.
+    pub size: usize,
+    /// A query runs if its name contains one of these.
+    pub only: Vec<String>,
+    /// The nodes of Underpin.
+    pub nodes: u16,
+    /// When a query counts as failed.
+    pub timeout: Duration,
+    /// The port and the processes of an Underpin that runs already.
+    pub underpin: Option<(u16, Vec<u32>)>,
+    /// The same for MySQL.
+    pub mysql: Option<(u16, Vec<u32>)>,
+    /// What the results are called.
+    pub name: String,
+    /// Where they go.
+    pub out: String,
+}
+
+impl Queries {
+    /// Reads the words after `queries`.
+    pub fn parse(words: &[String]) -> Result<Queries, String> {
+        let mut found = Queries {
+            size: 100,
+            only: vec![String::new()],
+            nodes: 1,
+            timeout: Duration::from_secs(30),
+            underpin: None,
+            mysql: None,
+            name: "queries".into(),
+            out: OUT.into(),
+        };
+        for (flag, value) in pairs(words)? {
+            match flag {
+                "--size" => found.size = number(flag, value)?,
+                "--only" => found.only = value.split(',').map(str::to_owned).collect(),
+                "--nodes" => {
+                    let nodes = number(flag, value)?.try_into();
+                    found.nodes = nodes.map_err(|_| format!("{flag} {value}: too many"))?;
+                }
+                "--timeout" => found.timeout = Duration::from_secs(number(flag, value)? as u64),
+                "--underpin" => found.underpin = Some(running_server(flag, value)?),
+                "--mysql" => found.mysql = Some(running_server(flag, value)?),
+                "--name" => found.name = value.into(),
+                "--out" => found.out = value.into(),
+                _ => return Err(format!("there is no option {flag}")),
+            }
+        }
+        Ok(found)
+    }
+}
+
+fn running_server(flag: &str, value: &str) -> Result<(u16, Vec<u32>), String> {
+    let parse = || {
+        let (port, ids) = value.split_once(',')?;
+        Some((port.parse().ok()?, ids.split(',').map(|id| id.parse().ok()).collect::<Option<_>>()?))
+    };
+    parse()
+        .ok_or_else(|| format!("{flag} {value}: a port and process ids are needed, as 3306,4711"))
 }
 
 /// Flags and their values.
