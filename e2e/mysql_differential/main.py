@@ -81,15 +81,7 @@ class Comparison:
             return True
         self.differences += 1
         print(f"\nDifference in {self.place}: {statement}")
-        for part in ["error", "affected", "insert_id", "names", "types", "rows", "conditions"]:
-            a, b = getattr(expected, part), getattr(seen, part)
-            if a == b:
-                continue
-            if part == "rows" and sorted(a, key=repr) != sorted(b, key=repr):
-                a, b = [r for r in a if r not in b] or a, [r for r in b if r not in a] or b
-            print(f"  {part} of {other}: {str(a)[:2000]} {expected.message}")
-            print(f"  {part} of Underpin: {str(b)[:2000]} {seen.message}", flush=True)
-            break
+        servers.print_difference(other, expected, seen, 2000)
         return False
 
     def explain(self, statement, expected, seen):

@@ -18,31 +18,47 @@ LITERAL = re.compile(r"(\b[ab]\.\w+ [=<>]=? |LIMIT )(\d+|'[^'\\]*')(?=[ ),]|$)")
 def run(connection, statement):
     """Runs a query with some of its literals sent as parameters."""
     literals = [match[2] for match in LITERAL.finditer(statement)]
+    return run_each(connection, LITERAL.sub(r"\1?", statement), [literals])[0]
+
+
+def run_each(connection, statement, runs):
+    """Prepares a query once, and runs it with each list of literals as its parameters."""
     try:
-        connection._execute_command(COMMAND.COM_STMT_PREPARE, LITERAL.sub(r"\1?", statement))
+        connection._execute_command(COMMAND.COM_STMT_PREPARE, statement)
         _, handle, columns, parameters = connection._read_packet().read_struct("<BIHH")
-        read_definitions(connection, parameters)
-        read_definitions(connection, columns)
-        try:
-            connection._execute_command(COMMAND.COM_STMT_EXECUTE, execution(handle, literals))
-            count = connection._read_packet().read_length_encoded_integer()
-            columns, rows = read_definitions(connection, count), []
-            while not (packet := connection._read_packet()).is_eof_packet():
-                rows.append(read_row(packet, columns))
-        finally:
-            connection._execute_command(COMMAND.COM_STMT_CLOSE, struct.pack("<I", handle))
+    except pymysql.Error as error:
+        return [servers.failure(connection, statement, error)]
+    read_definitions(connection, parameters)
+    read_definitions(connection, columns)
+    answers = [execute(connection, statement, execution(handle, each)) for each in runs]
+    connection._execute_command(COMMAND.COM_STMT_CLOSE, struct.pack("<I", handle))
+    return answers
+
+
+def execute(connection, statement, request):
+    try:
+        connection._execute_command(COMMAND.COM_STMT_EXECUTE, request)
+        count = connection._read_packet().read_length_encoded_integer()
+        columns, rows = read_definitions(connection, count), []
+        while not (packet := connection._read_packet()).is_eof_packet():
+            rows.append(read_row(packet, columns))
     except pymysql.Error as error:
         return servers.failure(connection, statement, error)
     return servers.result(statement, columns, rows)
 
 
 def execution(handle, literals):
-    types, values = b"", b""
-    for literal in literals:
+    nulls, types, values = 0, b"", b""
+    for at, literal in enumerate(literals):
         text = literal.strip("'").encode()
-        types += b"\x08\0" if literal.isdigit() else b"\xfd\0"
-        values += struct.pack("<q", int(text)) if literal.isdigit() else bytes([len(text)]) + text
-    parameters = bytes((len(literals) + 7) // 8) + b"\1" + types + values
+        if literal == "NULL":
+            nulls, types = nulls | 1 << at, types + b"\x06\0"
+        elif literal.isdigit():
+            types, values = types + b"\x08\0", values + struct.pack("<q", int(text))
+        else:
+            types += b"\xfd\0" if literal.startswith("'") else b"\xf6\0"
+            values += bytes([len(text)]) + text
+    parameters = nulls.to_bytes((len(literals) + 7) // 8, "little") + b"\1" + types + values
     return struct.pack("<IBI", handle, 0, 1) + (parameters if literals else b"")
 
 

@@ -65,6 +65,19 @@ def call(connection, statement):
     return answer
 
 
+def print_difference(other, expected, seen, width):
+    """Prints the first part in which the answers differ, if there is one."""
+    for part in ["error", "affected", "insert_id", "names", "types", "rows", "conditions"]:
+        a, b = getattr(expected, part), getattr(seen, part)
+        if a == b:
+            continue
+        if part == "rows" and sorted(a, key=repr) != sorted(b, key=repr):
+            a, b = [r for r in a if r not in b] or a, [r for r in b if r not in a] or b
+        print(f"  {part} of {other}: {str(a)[:width]} {expected.message}")
+        print(f"  {part} of Underpin: {str(b)[:width]} {seen.message}", flush=True)
+        return
+
+
 def conditions(connection):
     """The levels and codes of what the last statement has raised."""
     return [condition[:2] for condition in connection.show_warnings()]
