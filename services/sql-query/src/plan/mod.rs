@@ -23,7 +23,6 @@ mod order;
 mod plain;
 pub(crate) mod premises;
 mod restrictions;
-#[allow(dead_code)]
 pub(crate) mod selectivity;
 mod semi;
 mod sets;

@@ -5,20 +5,26 @@
 //! independent, except where an index has counted their combinations. Without statistics, each kind
 //! of condition has a fixed share. No estimate is zero, because statistics are never quite current.
 
+mod guess;
+mod known;
+
 use std::ops::Range;
 
 use sql_types::work::report;
-use sql_types::{Context, Type, Value, key};
+use sql_types::{Type, Value, key};
 
 use super::logical::Stored;
 use super::{Bound, Choice, Probe, Slots};
 use crate::expr::{Comparison, Expr, Op, Slot};
 use crate::layout::{Layout, PRIMARY, Part};
 use crate::statistics::{Distribution, Key, Limit, Statistics};
+use guess::{either, guess, mean};
+
+pub(crate) use guess::guessed_share;
+pub(crate) use known::Known;
 
 /// The size that is assumed of a table without statistics.
 const ROWS_DEFAULT: f64 = 10_000.0;
-const ROW_BYTES_DEFAULT: f64 = 100.0;
 /// The shares of conditions about which nothing is known.
 const EQUAL: f64 = 0.1;
 const ONE_LIMIT: f64 = 0.2;
@@ -31,50 +37,6 @@ const LOOKED_AT_MAX: usize = 32;
 /// Conditions that are nested deeper get a fixed share.
 const DEPTH_MAX: usize = 6;
 const LOOKUP_WORK: usize = 100;
-/// Larger expressions and longer strings are not evaluated for an estimate.
-const EVALUATED_SIZE_MAX: usize = 24;
-const EVALUATED_BYTES_MAX: usize = 1024;
-/// The functions that are evaluated besides those that return a time.
-const CHEAP: [&str; 10] =
-    ["+", "-", "*", "/", "concat", "lower", "upper", "unix_timestamp", "date_add", "date_sub"];
-
-/// The parameters and the context of a statement. The default knows only constants.
-#[derive(Default)]
-pub(crate) struct Known {
-    parameters: Vec<Value>,
-    cx: Context,
-    has_context: bool,
-}
-
-impl Known {
-    pub fn new(parameters: &[Value], cx: &Context) -> Known {
-        Known { parameters: parameters.to_vec(), cx: cx.quiet(), has_context: true }
-    }
-
-    /// Returns the value of a constant, a parameter or a cheap function of them. It may differ from
-    /// what the executor computes, so it must serve only for estimates.
-    pub fn value(&self, expr: &Expr) -> Option<Value> {
-        if expr.volatile || expr.size > EVALUATED_SIZE_MAX {
-            return None;
-        }
-        let value = match &expr.op {
-            Op::Constant(value) => value.clone(),
-            // A statement is prepared with NULL for each parameter.
-            Op::Parameter(at) => self.parameters.get(*at).filter(|it| !it.is_null())?.clone(),
-            Op::Convert | Op::Retype | Op::ValidText | Op::ValidIn(..) => {
-                self.value(&expr.args[0])?
-            }
-            Op::Call(name, function)
-                if self.has_context && (expr.ty.is_temporal() || CHEAP.contains(&&**name)) =>
-            {
-                let args = expr.args.iter().map(|arg| self.value(arg));
-                function.call(&args.collect::<Option<Vec<_>>>()?, &self.cx).ok()?
-            }
-            _ => return None,
-        };
-        (value.string_bytes() <= EVALUATED_BYTES_MAX).then_some(value)
-    }
-}
 
 /// Answers questions about one stored table.
 #[derive(Clone, Copy)]
@@ -128,11 +90,6 @@ impl<'a> Estimator<'a> {
         Estimator { layout, statistics, first, known, uses_histograms: true }
     }
 
-    /// Returns the same estimator for other parameters.
-    pub fn knowing(self, known: &'a Known) -> Estimator<'a> {
-        Estimator { known, ..self }
-    }
-
     pub fn is_analyzed(&self) -> bool {
         self.statistics.is_some()
     }
@@ -141,23 +98,14 @@ impl<'a> Estimator<'a> {
         self.statistics.map_or(ROWS_DEFAULT, |known| known.rows.max(1) as f64)
     }
 
-    pub fn row_bytes(&self) -> f64 {
-        let known = self.statistics.map(|known| known.row_bytes).filter(|bytes| *bytes > 0);
-        known.map_or(ROW_BYTES_DEFAULT, |bytes| bytes as f64)
-    }
-
     /// Returns the share of the rows that pass all conditions. It is that of one row at least.
     pub fn share(&self, conditions: &[&Expr]) -> f64 {
         self.share_of_all(conditions.iter().copied(), 0).clamp(1.0 / self.rows(), 1.0)
     }
 
-    /// Returns how many entries a probe finds.
+    /// Returns how many entries a probe finds. The index's parts are followed by the primary key's.
     pub fn found(&self, probe: &Probe) -> f64 {
-        self.found_by(probe.index, &probe.equal, &probe.bounds)
-    }
-
-    /// The same for the parts of a probe. The index's parts are followed by the primary key's.
-    pub fn found_by(&self, index: usize, equal: &[Choice], bounds: &[Bound]) -> f64 {
+        let (index, equal, bounds) = (probe.index, &probe.equal, &probe.bounds);
         let (rows, own) = (self.rows(), &self.layout.indexes[index]);
         let is_list = |choice: &Choice| matches!(choice, Choice::List(_));
         let keys = if own.unique && equal.len() >= own.parts.len() && equal.iter().all(is_list) {
@@ -177,12 +125,7 @@ impl<'a> Estimator<'a> {
         found.min(if self.is_analyzed() || equal.is_empty() { rows } else { rows / 4.0 }).max(1.0)
     }
 
-    /// Returns the number of distinct values of an expression in the whole table.
-    pub fn distinct(&self, expr: &Expr) -> f64 {
-        self.distinct_together(&[expr])
-    }
-
-    /// The same for the combinations of several expressions.
+    /// Returns the number of distinct combinations of some expressions in the whole table.
     pub fn distinct_together(&self, exprs: &[&Expr]) -> f64 {
         let (mut columns, mut product) = (Vec::new(), 1.0);
         for expr in exprs {
@@ -215,12 +158,6 @@ impl<'a> Estimator<'a> {
             None => rows / (2.0 + 8.0 / parts as f64),
         };
         distinct.clamp(1.0, rows)
-    }
-
-    /// Returns the share of the rows in which an expression is NULL.
-    pub fn null_share(&self, expr: &Expr) -> f64 {
-        let guess = if expr.ty.nullable { NULLS } else { 0.0 };
-        self.column(expr).map_or(guess, |column| self.nulls_in(column))
     }
 
     fn slots(&self) -> Range<Slot> {
@@ -552,44 +489,6 @@ impl Conjunction {
             });
         &mut self.intervals[at].1
     }
-}
-
-/// Returns the share of rows that pass conditions, where no statistics apply.
-pub(crate) fn guessed_share(conditions: &[&Expr]) -> f64 {
-    conditions.iter().map(|condition| guess(condition, 0)).product::<f64>().clamp(1e-4, 1.0)
-}
-
-fn guess(condition: &Expr, depth: usize) -> f64 {
-    let inner = |expr: &Expr| guess(expr, depth + 1);
-    let any_of = |values: usize| (EQUAL * values as f64).min(OTHER);
-    match (&condition.op, condition.as_call()) {
-        _ if depth > DEPTH_MAX => OTHER,
-        (Op::Constant(_), _) => 1.0,
-        (Op::And, _) => condition.args.iter().take(LOOKED_AT_MAX).map(inner).product(),
-        (Op::Or, _) => either(&condition.args, inner),
-        (Op::InList(list), _) => any_of(list.items.len()),
-        (_, Some(("not", [test]))) => (1.0 - inner(test)).max(EQUAL),
-        (_, Some(("in", [_, values @ ..]))) => any_of(values.len()),
-        (_, Some(("=" | "<=>", _))) => EQUAL,
-        (_, Some(("<>", _))) => 1.0 - EQUAL,
-        (_, Some(("<" | "<=" | ">" | ">=", _))) => 1.0 / 3.0,
-        (_, Some(("like" | "between", _))) => PATTERN,
-        (_, Some(("isnull", _))) => NULLS,
-        _ => OTHER,
-    }
-}
-
-/// Returns the share of the rows that pass any of some independent conditions.
-fn either(operands: &[Expr], share: impl Fn(&Expr) -> f64) -> f64 {
-    let failing = mean(operands, |operand| (1.0 - share(operand)).max(1e-9).ln());
-    1.0 - (failing * operands.len() as f64).exp()
-}
-
-/// Returns the mean of a measure over some evenly spread items.
-fn mean(items: &[Expr], measure: impl Fn(&Expr) -> f64) -> f64 {
-    let some = items.iter().step_by(items.len().div_ceil(LOOKED_AT_MAX).max(1));
-    let count = some.len().max(1) as f64;
-    some.map(measure).sum::<f64>() / count
 }
 
 /// Returns how many values a choice has.
