@@ -25,6 +25,8 @@ const SUBQUERY_COST: f64 = 30.0;
 /// If there are fewer outer rows than estimated, a hash table wastes a whole scan. If there are
 /// more, lookups cost a few times too much. So a hash table must promise more to replace an index.
 const HASH_RISK: f64 = 1.5;
+/// A small table may have grown since it was sampled, so a cross join is charged for this size.
+const CROSSED_ROWS_MIN: f64 = 100.0;
 /// No anti-join is assumed to leave less than this share of its rows.
 const UNMATCHED_SHARE_MIN: f64 = 0.2;
 /// As many outer rows as make any hash table worth building.
@@ -183,7 +185,10 @@ impl Graph {
             Vertex::Source(source) => match &source.kind {
                 SourceKind::Stored(table) => {
                     let access = choose_access((source, table), &local, Want::ALL, slots);
-                    (access.cost, access.rows.max(1.0))
+                    // `access` assumes a least size of the table, which would multiply the rows.
+                    let estimator = Estimator::new(table, source.slots.start, slots);
+                    let rows = access.rows.min(estimator.rows() * estimator.share(&local));
+                    (access.cost, rows.max(1.0))
                 }
                 SourceKind::Planned { node, .. } => unindexed(node.rows),
                 _ => unindexed(VIRTUAL_ROWS),
@@ -205,7 +210,13 @@ impl Graph {
     ) -> Addition {
         let (cost, own_rows) = self.alone(at, slots);
         let (by_keys, by_others) = self.shares(at, ready, slots);
-        let each = PROBE_COST + own_rows * by_keys.unwrap_or(1.0);
+        let growth = match &source.kind {
+            SourceKind::Stored(table) => {
+                CROSSED_ROWS_MIN / Estimator::new(table, source.slots.start, slots).rows()
+            }
+            _ => 1.0,
+        };
+        let each = PROBE_COST + own_rows * by_keys.unwrap_or(growth.max(1.0));
         let once = cost + BUILD_COST * own_rows;
         let hashed = Way { method: Method::Hashed, once, opened: 0.0, each };
         let ways = match &source.kind {

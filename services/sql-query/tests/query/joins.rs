@@ -1,5 +1,7 @@
 //! How many rows joins, subqueries and unions read.
 
+use underpin_sql_query::Switches;
+
 use crate::connection::Connection;
 
 /// Makes 100 customers with 10 orders each, and 200 archived orders. `n` copies `id` without an
@@ -77,6 +79,29 @@ async fn the_selective_side_drives_the_other() {
         }
     }
     assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+#[tokio::test]
+async fn a_join_with_the_key_of_a_small_table_is_estimated_to_keep_its_rows() {
+    let mut c = shop().await;
+    c.ok("CREATE TABLE r (id INT PRIMARY KEY); INSERT INTO r VALUES (0), (1), (2), (3), (4)").await;
+    c.analyze().await;
+    let sql = "EXPLAIN FORMAT=TREE SELECT STRAIGHT_JOIN * FROM c JOIN r ON r.id = c.region";
+    let plan = c.ok(sql).await;
+    assert!(plan.lines().next().unwrap().ends_with("(rows=100)"), "{plan}");
+}
+
+#[test]
+fn an_assignment_to_optimizer_switch_keeps_the_other_flags() {
+    let (on, old) = (Switches::default(), Switches::stored("semijoin=off,unknown"));
+    let change = |text| old.changed(text, on).map_err(|error| error.code);
+    assert_eq!(change("HASH_JOIN=Off"), Ok(Switches { semijoin: false, hash_join: false, ..on }));
+    assert_eq!(change("hash_join=off,default"), Ok(Switches { hash_join: false, ..on }));
+    assert_eq!(change("semijoin=default"), Ok(on));
+    assert_eq!(Switches::stored(&old.to_string()), old);
+    for wrong in ["semijoin", "semijoin=1", "unknown=on", "mrr=on,mrr=off"] {
+        assert_eq!(change(wrong), Err(1231), "{wrong}");
+    }
 }
 
 /// MySQL 8.4 filters both operands first, and so returns a row that the EXCEPT does not have.
