@@ -23,6 +23,24 @@ fn deep_generated_statements_get_the_answers_of_mysql() {
     assert!(comparison.status().unwrap().success(), "the output lists the differences");
 }
 
+/// `SQL_ROUNDS` sets how many sets of tables are made, and `SQL_STATEMENTS` how many run on each.
+#[test]
+#[ignore = "deep tier"]
+fn deep_generated_queries_get_the_answers_of_mysql_with_every_plan_while_shards_move() {
+    let (folder, port) = (Folder::new("plans"), place::ports(1));
+    let _mysql = start_mysql(&folder, port);
+    let nodes = SqlServers::start(3);
+    let mut comparison = nodes.client(place::python());
+    comparison.args(["../mysql_differential/plans.py", &port.to_string()]);
+    comparison.args(nodes.ports.clone().map(|port| port.to_string()));
+    // Only a scan of over 512 rows is sent to the nodes that hold them.
+    comparison.arg("--rows=2500");
+    comparison.arg(format!("--split-through={}", nodes.servers.address(0)));
+    comparison.arg(format!("--rounds={}", place::number("SQL_ROUNDS", 8)));
+    comparison.arg(format!("--statements={}", place::number("SQL_STATEMENTS", 1_000)));
+    assert!(comparison.status().unwrap().success(), "the output lists the differences");
+}
+
 fn start_mysql(folder: &Folder, port: u16) -> Process {
     let installed = place::target().join("deep-mysql-8.4");
     if !installed.join("bin/mysqld").exists() {

@@ -34,3 +34,16 @@ fn deep_ten_million_rows_are_loaded_indexed_and_aggregated() {
     let totals = step("aggregate", "SELECT COUNT(*), SUM(id), COUNT(DISTINCT note) FROM d.t");
     assert_eq!(totals, format!("{rows}\t{}\t{rows}\n", rows * (rows - 1) / 2));
 }
+
+/// `UNDERPIN_ROWS` sets the size of the smaller table.
+#[test]
+#[ignore = "deep tier"]
+fn deep_every_operator_takes_linear_time_and_bounded_memory() {
+    let settings = "[sql]\nquery_memory = \"8 MiB\"\n[storage]\nmemory_bytes = \"256 MiB\"\n";
+    let nodes = SqlServers::start_with(1, settings);
+    let mut operators = nodes.client(place::python());
+    operators.args(["operators.py", &nodes.ports.start.to_string()]);
+    operators.arg(nodes.servers.ids()[0].to_string());
+    operators.arg(format!("--rows={}", place::number("UNDERPIN_ROWS", 30_000)));
+    assert!(operators.status().unwrap().success(), "the output lists the operators that fail");
+}
