@@ -174,6 +174,7 @@ fn start(context: &Context) -> Result<Started, String> {
     let feed_retention = Duration::from_secs(3600 * context.settings().number(BINLOG_RETENTION));
     let options = sql_store::Options { feed_retention, ..Default::default() };
     let engine = Engine::start(context, Store::start_with(context, options), ddl::resume);
+    sql_query::serve_fragments(&engine.store, context.resources().clone(), MYSQL.name);
     crate::replication::start(&engine);
     scheduler::start(&engine);
     let served = Arc::clone(&engine);
