@@ -77,6 +77,7 @@ mod splitting;
 mod sql;
 mod sql_accounts;
 mod sql_differential;
+mod sql_fragments;
 mod sql_outdated;
 mod sql_privileges;
 mod sql_programs;
