@@ -96,7 +96,10 @@ impl Collation {
         let scheme = self.scheme();
         match (scheme.ascii(a[0]), scheme.ascii(b[0])) {
             (Some(x), Some(y)) if x != y || scheme.levels() == 1 => Ok(x == y),
-            _ => Ok(self.try_compare(a, b)?.is_eq()),
+            _ if self.try_compare(a, b)?.is_ne() => Ok(false),
+            _ if a == b || scheme.space().is_none() => Ok(true),
+            // Padding makes a character without a weight equal to a space, unless another follows.
+            _ => Ok(self.try_compare(&[a, b"x"].concat(), &[b, b"x"].concat())?.is_eq()),
         }
     }
 }
