@@ -3,8 +3,10 @@
 use sql_types::{Coercibility, Context, Kind, Result, Type, Value};
 
 use super::Binder;
+use super::branches::deliver;
 use super::charsets::prefer_first;
 use super::expression::without_json;
+use super::readings::Reading;
 use crate::expr::{Expr, Op};
 
 impl Binder<'_> {
@@ -86,6 +88,7 @@ pub(super) fn field_operands(operands: Vec<Expr>, cx: &Context) -> Result<Vec<Ex
             _ => return operand,
         };
         let nullable = operand.ty.nullable;
+        let operand = if has_number { deliver(operand, Reading::Double) } else { operand };
         operand.converted(&Type { nullable, coercibility: Coercibility::Numeric, ..to })
     };
     prefer_first(without_json(operands.into_iter().enumerate().map(convert).collect()))
