@@ -186,8 +186,12 @@ fn deep_the_report_names_the_privileges_that_a_switchover_from_mysql_needs() {
     replica.run(&format!("CHANGE REPLICATION SOURCE TO {options}"));
     let mut named =
         || Vec::from_iter(replica.rows("CHECK REPLICATION SOURCE").iter().map(|row| text(&row[1])));
-    assert_eq!(named(), ["REPLICATION SLAVE", "PROCESS", "XA_RECOVER_ADMIN"]);
+    assert_eq!(
+        named(),
+        ["REPLICATION SLAVE", "PROCESS", "XA_RECOVER_ADMIN", "SYSTEM_VARIABLES_ADMIN"]
+    );
     source.run("GRANT REPLICATION SLAVE, PROCESS, XA_RECOVER_ADMIN ON *.* TO mover");
+    source.run("GRANT SYSTEM_VARIABLES_ADMIN ON *.* TO mover");
     assert!(named().is_empty());
     source.run("SET GLOBAL gtid_mode = ON_PERMISSIVE;\nSET GLOBAL gtid_mode = OFF_PERMISSIVE");
     source.run("SET GLOBAL gtid_mode = OFF");

@@ -158,7 +158,7 @@ impl Changefeeds {
                 return Err(Error::new(1236, message));
             }
         };
-        self.prepare_topic(topic).await?;
+        self.prepare_topic(topic, &tables).await?;
         let progress = publisher::Progress::at(first);
         let (id, restores) = (self.db.random(), Identity::load(&self.store).await?.restores());
         let feed = Changefeed {
@@ -180,7 +180,11 @@ impl Changefeeds {
     }
 
     /// Checks that there is room for a changefeed on a topic, and creates the topic if need be.
-    async fn prepare_topic(&self, topic: &str) -> Result<Arc<Topic>> {
+    async fn prepare_topic(
+        &self,
+        topic: &str,
+        tables: &[(String, Option<String>)],
+    ) -> Result<Arc<Topic>> {
         let feeds = self.list().await?;
         if feeds.iter().any(|feed| feed.topic == topic) {
             return Err(exists(topic));
@@ -191,7 +195,8 @@ impl Changefeeds {
         // This replaces what the node has cached of a topic that was just deleted.
         drop(self.topics.catalog().get(topic).await);
         let created = self.topics.catalog().get_or_create(topic, 1, topics::Config::default());
-        created.await.map_err(topic_error)
+        let topic = created.await.map_err(topic_error)?;
+        check_keys(&topic, tables).map(|()| topic)
     }
 
     /// Removes a changefeed, and returns whether it existed. Its topic stays.
@@ -242,6 +247,17 @@ impl Changefeeds {
             self.broken.set(feeds.iter().filter(|it| it.error.is_some()).count() as u64);
         }
     }
+}
+
+/// A record's key does not name its table, so compaction would let one table's rows remove another's.
+fn check_keys(topic: &Topic, tables: &[(String, Option<String>)]) -> Result<()> {
+    if topic.config.is_compacted() && !matches!(tables, [(_, Some(_))]) {
+        let message = "A compacted topic can take the changes of only one table, since rows of \
+                       different tables may have the same key; create a changefeed for each \
+                       table, or set cleanup.policy=delete";
+        return Err(Error::new(1210, message));
+    }
+    Ok(())
 }
 
 fn exists(topic: &str) -> Error {

@@ -8,7 +8,7 @@
 
 use super::envelope::is_truncation;
 use super::reader::{Place, Reader};
-use super::{BUCKET, Changefeed, Changefeeds, POLL, restored, topic_error};
+use super::{BUCKET, Changefeed, Changefeeds, POLL, check_keys, restored, topic_error};
 use crate::{Identity, database_error, is_transient};
 use futures_util::future::join_all;
 use handle::db::log::{LogId, Rejection};
@@ -121,6 +121,7 @@ impl Publisher<'_> {
         let mut records = reader.read_until(feed.progress.until).await?;
         loop {
             let topic = feeds.topics.catalog().cached(&feed.topic).await.map_err(topic_error)?;
+            check_keys(&topic, &feed.tables)?;
             let mut next = self.feed.progress.clone();
             if !append(feeds, &self.feed.progress, &topic, records, &mut next.sequences).await? {
                 // The topic was created again or restored, and has forgotten the producer.

@@ -41,9 +41,10 @@ impl<'a> Snapshot<'a> {
     pub async fn begin(
         feeds: &'a Changefeeds,
         name: &'a str,
+        tables: &[(String, Option<String>)],
         at: sql_store::Snapshot,
     ) -> Result<Snapshot<'a>> {
-        let (topic, mut progress) = (feeds.prepare_topic(name).await?, Progress::default());
+        let (topic, mut progress) = (feeds.prepare_topic(name, tables).await?, Progress::default());
         progress.renew_producer(feeds, &topic);
         let mut has_earlier_records = false;
         for partition in feeds.topics.partitions(&topic) {

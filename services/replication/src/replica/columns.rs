@@ -62,7 +62,7 @@ pub fn mismatches(theirs: &[Column], table: &Table) -> Mismatches {
 }
 
 impl Column {
-    fn read([name, ty, collation, _, key, default, extra]: &[String; 7]) -> Column {
+    pub fn read([name, ty, collation, _, key, default, extra]: &[String; 7]) -> Column {
         let tokens = tokenize(ty.as_bytes(), SqlMode::default()).unwrap_or_default();
         let labels = tokens.iter().filter_map(|it| Some(text(&string_bytes(&it.token)?)));
         let labels = Vec::from_iter(labels);
@@ -156,9 +156,10 @@ impl Column {
             && !self.ty.starts_with("set")
     }
 
-    /// Whether this is an ENUM in which a label looks like what is stored for a wrong value.
+    /// Whether this is an ENUM or a SET in which a label looks like a wrong value or like no label.
     pub fn has_empty_label(&self) -> bool {
-        self.ty.starts_with("enum(") && self.labels.iter().any(String::is_empty)
+        (self.ty.starts_with("enum(") || self.ty.starts_with("set("))
+            && self.labels.iter().any(String::is_empty)
     }
 
     /// A FLOAT is shown with six digits and a DOUBLE(M, D) with D, which is not all that they have.

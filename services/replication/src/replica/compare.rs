@@ -197,8 +197,10 @@ impl Sides<'_> {
         let ours = texts(self.target, &query).await?.concat();
         found.differences =
             self.describe(&definitions::parts(&theirs, &columns), &definitions::parts(&ours, own));
+        let printed =
+            [definitions::printed_parts(&theirs, &columns), definitions::printed_parts(&ours, own)];
         if let ([_, theirs, ..], [_, ours, ..]) = (&theirs[..], &ours[..]) {
-            found.doubt = self.compare_rules(theirs, ours).unwrap_or_else(|error| {
+            found.doubt = self.compare_rules([theirs, ours], printed).unwrap_or_else(|error| {
                 Some(format!("its defaults and checks could not be compared: {}", error.message))
             });
         }
@@ -206,10 +208,14 @@ impl Sides<'_> {
     }
 
     /// Equal defaults and checks may be printed in different ways, so a difference is only a doubt.
-    fn compare_rules(&mut self, theirs: &str, ours: &str) -> Result<Option<String>> {
-        let theirs = self.target.inspect_rules(&plan::spell_out(self.connection, theirs)?)?;
-        let ours = self.target.inspect_rules(ours.as_bytes())?;
-        Ok(self.describe(&theirs, &ours))
+    fn compare_rules(
+        &mut self,
+        [theirs, ours]: [&str; 2],
+        [mut their_rules, mut our_rules]: [BTreeSet<String>; 2],
+    ) -> Result<Option<String>> {
+        their_rules.extend(self.target.inspect_rules(&plan::spell_out(self.connection, theirs)?)?);
+        our_rules.extend(self.target.inspect_rules(ours.as_bytes())?);
+        Ok(self.describe(&their_rules, &our_rules))
     }
 
     fn describe(&self, theirs: &BTreeSet<String>, ours: &BTreeSet<String>) -> Option<String> {

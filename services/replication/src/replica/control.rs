@@ -2,7 +2,7 @@
 
 use super::missing::{self, MissingProgram};
 use super::state::{self, Applied, BUCKET, CONFIG, Config, RECEIVED, Received};
-use super::{Coordinates, Failure, Replica, Role, Source, database_error, progress, relay};
+use super::{Coordinates, Failure, Replica, Role, Source, database_error, progress, relay, stale};
 use crate::{GtidSet, Identity, Uuid};
 use sql_query::store_error;
 use sql_store::{Isolation, Transaction, View};
@@ -151,6 +151,7 @@ impl Replica {
             let mut config =
                 config.filter(|it| !it.source.host.is_empty()).ok_or_else(no_source)?;
             config.is_promoting &= !roles.receiver;
+            config.is_parting &= !roles.receiver;
             let Config { receiver, applier, .. } = &mut config;
             for (role, is_named) in [(receiver, roles.receiver), (applier, roles.applier)] {
                 if is_named && role.run.is_none() {
@@ -178,10 +179,27 @@ impl Replica {
         if roles.applier { self.change_applied(|applied| applied.stops += 1).await } else { Ok(()) }
     }
 
-    /// Forgets the relay log and the position, and with `all` the source too. GTIDs stay.
+    /// Forgets the relay log and the position, and with `all` the source too. GTIDs stay,
+    /// except for those of an incomplete import, which only `all` gives up.
     pub async fn reset(&self, all: bool) -> Result<()> {
-        let config = self.config().await?;
-        let Some(Config { source, epoch, .. }) = stopped(config)? else { return Ok(()) };
+        let Some(config) = stopped(self.config().await?)? else { return Ok(()) };
+        let unfinished = progress::Import::read(&self.db).await?.filter(|it| !it.is_complete);
+        if let Some(import) = &unfinished {
+            if !all {
+                return Err(incomplete_import());
+            }
+            stale::note_given_up(&self.db, import).await?;
+        }
+        let settled = self.change_applied(|applied| {
+            // Sessions that have forwarded writes compare their marks with this last position.
+            *applied = applied.clone().within(&config);
+            if let Some(gtids) = unfinished.and_then(|import| import.gtids) {
+                applied.coordinates.gtids = applied.coordinates.gtids.without(&gtids);
+                applied.coordinates.domains.clear();
+            }
+        });
+        settled.await?;
+        let Config { source, epoch, .. } = config;
         let kept =
             Config { source, epoch: epoch + 1, start: (String::new(), 4), ..Config::default() };
         self.update(|config| stopped(config).map(|_| (!all).then(|| kept.clone()))).await?;
@@ -195,9 +213,11 @@ impl Replica {
         relay::delete_before(&self.db, epoch + 1, 0).await
     }
 
-    /// Stops the receiver, applies the rest of the relay log, and stops the applier. Returns the
-    /// state before the first step, with the positions after the second.
+    /// What every promotion does: it ends forwarding, stops the receiver, applies the rest of the
+    /// relay log, and stops the applier. Returns the state before that, with the last positions.
     pub async fn drain(&self) -> Result<Status> {
+        self.end_import().await?;
+        self.mark_parting(true).await?;
         let before = self.status().await?.ok_or_else(no_source)?;
         self.stop(Roles { receiver: true, applier: false }).await?;
         self.start(Roles { receiver: false, applier: true }).await?;
@@ -219,11 +239,7 @@ impl Replica {
         match progress::Import::read(&self.db).await? {
             None => Ok(()),
             Some(import) if import.is_complete => progress::forget(&self.db).await,
-            Some(_) => Err(Error::new(
-                1872,
-                "An import is incomplete. Run it again to resume it, or give it up with RESET \
-                 REPLICA ALL",
-            )),
+            Some(_) => Err(incomplete_import()),
         }
     }
 
@@ -327,6 +343,14 @@ pub(super) fn stopped(config: Option<Config>) -> Result<Option<Config>> {
         Some(_) => Err(must_stop()),
         None => Ok(config),
     }
+}
+
+fn incomplete_import() -> Error {
+    Error::new(
+        1872,
+        "An import is incomplete. Run it again to resume it, or give it up with RESET REPLICA ALL \
+         and drop its databases",
+    )
 }
 
 fn must_stop() -> Error {

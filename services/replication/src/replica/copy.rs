@@ -15,7 +15,7 @@ use super::programs::{self, Aspects, Server};
 use super::progress::{Entry, Import};
 use super::renames::{self, Renames};
 use super::state::Config;
-use super::{Mark, Replica, Roles, Source, columns, is_transient, missing, snapshot};
+use super::{Mark, Replica, Roles, Source, columns, is_transient, missing, snapshot, stale};
 use crate::Identity;
 use crate::binlog::text;
 use bytes::Bytes;
@@ -125,6 +125,11 @@ impl<'a> Copier<'a> {
             renames::forget_unchecked(db).await?;
         }
         let mut renames = Renames::since(mark.clone());
+        let is_imported = |name: &String| import.databases.contains(name);
+        let passed = stale::passed_by(&mut self.connection, target, is_imported).await?;
+        stale::note_import(db, &import, passed).await?;
+        import.gtids = mark.as_ref().map(|mark| mark.gtids.clone());
+        import.write(db).await?;
         self.continue_from(mark, own).await?;
         drop_leftovers(target, &plan, &import, &self.source.filter).await?;
         create_databases(target, &plan).await?;
@@ -145,6 +150,7 @@ impl<'a> Copier<'a> {
             }
             let count =
                 self.copy_rows(table, target).await.map_err(|it| within(&path(name), it))?;
+            self.check_engine(table).await.map_err(|it| within(&path(name), it))?;
             let checked = renames.check((&self.source, &mut self.connection), name).await;
             if let Some(end) = checked.map_err(|it| within(&path(name), it))? {
                 renames::note_unchecked(db, &import.source.2, end).await?;
@@ -409,6 +415,22 @@ impl<'a> Copier<'a> {
                 return Ok(count);
             }
         }
+    }
+
+    /// Fails if a table that has just been read no longer has snapshots, so that its rows may be
+    /// newer than the position.
+    async fn check_engine(&mut self, table: &Item) -> Result<()> {
+        if !table.object.has_snapshots {
+            return Ok(());
+        }
+        let question = format!("SHOW CREATE TABLE {}", path(&table.object.name));
+        let [_, shown] = self.connection.first_row(&question).await?;
+        let mut engines = shown.lines().filter_map(|line| line.strip_prefix(") ENGINE="));
+        if engines.any(|engine| !engine.starts_with("InnoDB")) {
+            let message = "the source has changed its engine; run the import again";
+            return Err(Error::new(1412, message));
+        }
+        Ok(())
     }
 
     /// Adds what is left out to the filter.

@@ -1,7 +1,9 @@
 //! Whether the source shows all of its tables, and logs all of their changes.
 
 use super::connection::{Connection, Flavor};
+use super::inventory::answered;
 use super::{Mark, triggers};
+use crate::Identity;
 use sql_types::Result;
 
 /// Why a source cannot be followed if [`has_unlogged_changes`] holds.
@@ -9,6 +11,11 @@ pub const UNLOGGED_CHANGES: &str = "it is set up to replicate another server wit
     log_replica_updates (log_slave_updates), so its binlog lacks those changes; turn that on, \
     follow the other server, or run RESET REPLICA ALL on the source; then compare the tables and \
     run CHANGE REPLICATION SOURCE TO again";
+
+/// Why there can be no switchover if [`follows_another`] holds.
+pub const FOLLOWS_ANOTHER: &str = "the source replicates another server, which would go on taking \
+    writes; follow that server instead, or stop its writers, let the source catch up, and run STOP \
+    REPLICA and RESET REPLICA ALL on the source";
 
 /// Whether the source would leave another server's changes out of its binlog.
 pub async fn logs_only_own_changes(connection: &mut Connection) -> Result<bool> {
@@ -25,11 +32,27 @@ pub async fn has_unlogged_changes(connection: &mut Connection) -> Result<bool> {
     if !logs_only_own_changes(connection).await? {
         return Ok(false);
     }
-    // Any user may ask this.
+    Ok(runs_appliers(connection).await? || !channels(connection).await?.is_empty())
+}
+
+/// Whether the source has a source other than this cluster, or is one of a group. `read_only` stops
+/// neither its appliers nor the writers of those servers. A stopped channel may be behind.
+pub async fn follows_another(connection: &mut Connection, own: &Identity) -> Result<bool> {
+    let (channels, own) = (channels(connection).await?, own.server_id.to_string());
+    if !channels.is_empty() {
+        return Ok(channels.iter().any(|row| !row.contains(&own)));
+    } else if !connection.flavor.is_mysql() {
+        return runs_appliers(connection).await;
+    }
+    let members = "SELECT 1 FROM performance_schema.replication_group_members";
+    Ok(answered(connection.query(members).await)?.is_ok_and(|rows| rows.len() > 1))
+}
+
+/// MariaDB tells this to any user, unlike its channels.
+async fn runs_appliers(connection: &mut Connection) -> Result<bool> {
     let question = "SHOW GLOBAL STATUS WHERE Variable_name = 'Slaves_running' AND Value > 0 \
                     OR Variable_name = 'wsrep_cluster_size' AND Value > 1";
-    Ok(connection.is_mariadb() && !connection.query(question).await?.is_empty()
-        || !channels(connection).await?.is_empty())
+    Ok(connection.is_mariadb() && !connection.query(question).await?.is_empty())
 }
 
 /// The rows of `SHOW REPLICA STATUS`, or none if the user may not ask.

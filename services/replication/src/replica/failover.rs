@@ -41,12 +41,14 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
     }
 }
 
-/// A source that has never answered is more likely misspelled than dead.
+/// A source that has never answered is more likely misspelled than dead. An import that
+/// runs the replica has only a part of the tables.
 fn is_watched(config: &Config) -> bool {
     config.source.auto_promote_seconds > 0
         && config.is_running()
         && config.source_id != 0
         && !config.is_untried
+        && config.import_filter.is_none()
 }
 
 async fn answers(replica: &Replica, config: &Config) -> bool {

@@ -5,6 +5,7 @@
 //! runs until it has succeeded once.
 
 use super::connection::Connection;
+use super::inventory::answered;
 use super::state::BUCKET;
 use super::unreplicated::Unreplicated;
 use super::{OpenSession, Replica, Session, Source, Status, coverage, database_error, login};
@@ -146,9 +147,26 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession, gauges: &Gauge
     }
 }
 
+fn variable(connection: &Connection) -> &'static str {
+    if connection.is_mariadb() { "read_only" } else { "super_read_only" }
+}
+
+pub async fn is_read_only(connection: &mut Connection) -> Result<bool> {
+    let question = format!("SELECT @@global.{}", variable(connection));
+    Ok(connection.first_row(&question).await? != ["0"])
+}
+
+/// The privilege that the user needs for [`make_read_only`], if it lacks that.
+pub async fn missing_privilege(connection: &mut Connection) -> Result<Option<&'static str>> {
+    // A server checks the privilege before it refuses the value.
+    let answer = answered(connection.query("SET GLOBAL read_only = 'neither'").await)?;
+    let name = if connection.is_mariadb() { "READ_ONLY ADMIN" } else { "SYSTEM_VARIABLES_ADMIN" };
+    Ok(answer.is_err_and(|error| error.code == 1227).then_some(name))
+}
+
 pub async fn make_read_only(connection: &mut Connection) -> Result<()> {
-    let variable = if connection.is_mariadb() { "read_only" } else { "super_read_only" };
-    if connection.first_row(&format!("SELECT @@global.{variable}")).await? == ["0"] {
+    let variable = variable(connection);
+    if !is_read_only(connection).await? {
         connection.query("SET lock_wait_timeout = 10").await?;
         connection.query(&format!("SET GLOBAL {variable} = ON")).await?;
     }
@@ -231,9 +249,14 @@ impl FormerSource {
         let is_read_only = read_only != "0" || fences && fenced.is_ok();
         self.state = if is_read_only { FormerState::ReadOnly } else { FormerState::Writable };
         let channels = coverage::channels(&mut connection).await?;
+        let follows_another = coverage::follows_another(&mut connection, own).await?;
         let searched = self.unreplicated.search(connection, own).await;
         if is_read_only && channels.concat().contains(&own.server_id.to_string()) {
             self.end(FormerState::Following);
+        } else if follows_another {
+            self.state = FormerState::Writable;
+            let why = "It replicates another server, whose writes read_only does not stop";
+            return fenced.and(searched).and(Err(Error::new(1872, why)));
         }
         fenced.and(searched)
     }

@@ -13,6 +13,8 @@ pub enum Form {
     Label,
     /// The number of a label, in an ENUM that has an empty one. A wrong value has the number 0.
     LabelNumber,
+    /// The number of a SET that has an empty label.
+    Members,
     Bytes,
     Json,
 }
@@ -22,6 +24,7 @@ impl Form {
         let ty = &*column.ty;
         let is_bytes = ["binary", "varbinary", "bit"].iter().any(|it| ty.starts_with(it));
         match ty {
+            _ if column.has_empty_label() && ty.starts_with("set(") => Form::Members,
             _ if column.has_empty_label() => Form::LabelNumber,
             _ if ty.starts_with("enum(") => Form::Label,
             "json" => Form::Json,
@@ -57,7 +60,9 @@ pub fn write_row(
         match (value, form) {
             (None, _) => out.extend(b"NULL"),
             (Some(bytes), Form::Bytes) => write_bytes(bytes, out),
-            (Some(number), Form::LabelNumber) if number.iter().all(u8::is_ascii_digit) => {
+            (Some(number), Form::LabelNumber | Form::Members)
+                if number.iter().all(u8::is_ascii_digit) =>
+            {
                 out.extend(number);
             }
             (Some(text), Form::Json)

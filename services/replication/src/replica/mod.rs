@@ -7,6 +7,7 @@
 //! | `inventory`, `columns` | the tables and columns that another server has |
 //! | `obstacles`, `plan` | what an import would meet, and what it is going to create |
 //! | `copy`, `progress` | copies the source's data before it is followed, and resumes that |
+//! | `stale` | the databases whose rows do not belong to the position that an import has set |
 //! | `snapshot` | a snapshot of the source at a known position, without stalling its writers |
 //! | `hold` | keeps the applier at that position |
 //! | `compare`, `digest` | compares tables with the source's, and names the rows that differ |
@@ -33,6 +34,7 @@
 //! | `verifier` | compares a table's definition with the source's before it gets rows |
 //! | `xa` | keeps prepared XA transactions until they end |
 //! | `failover` | automatic promotion |
+//! | `parting` | ends forwarding before a promotion, so that no acknowledged write is left behind |
 //! | `switchover` | makes the source read-only, and waits for its last transaction |
 //! | `fence`, `unreplicated` | keeps the former source read-only, and finds what only it has |
 //! | `tail`, `renames` | reads the end of a binlog, and finds what is renamed during a copy |
@@ -65,6 +67,7 @@ mod literals;
 mod login;
 mod missing;
 mod obstacles;
+mod parting;
 mod plan;
 mod probe;
 mod programs;
@@ -74,6 +77,7 @@ mod relay;
 mod renames;
 pub mod replay;
 mod snapshot;
+mod stale;
 mod state;
 mod subject;
 mod supervisor;
@@ -95,6 +99,7 @@ pub use fence::{FormerSource, FormerState};
 pub use filter::Filter;
 pub use missing::{MissingProgram, program_name};
 pub use obstacles::Obstacle;
+pub use parting::Farewell;
 pub use probe::Probe;
 pub use programs::Aspects;
 pub use state::{BUCKET, Coordinates, Fault, Role, Source};

@@ -8,8 +8,8 @@ use super::filter::Filter;
 use super::inventory::answered;
 use super::plan::Plan;
 use super::progress::Import;
-use super::triggers;
-use crate::GtidSet;
+use super::{fence, stale, triggers};
+use crate::{GtidSet, Identity};
 use sql_query::schema::TableName;
 use sql_types::Result;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,6 +43,14 @@ impl Copier<'_> {
             report.add("DATABASE", &name, format!("the database {name} exists here already"));
         }
         let connection = &mut self.connection;
+        let is_imported = |name: &String| plan.databases.iter().any(|it| it.0 == *name);
+        for name in stale::passed_by(connection, target, is_imported).await? {
+            let effect = format!(
+                "the database {name} is on both sides, and this import moves the position past \
+                 its changes; to follow it too, drop it here and import all databases together"
+            );
+            report.add("POSITION", &name, effect);
+        }
         report.add_objects(&plan, filter, connection);
         report.add_programs(&plan);
         let rows = connection.query(VARIABLES).await?;
@@ -57,6 +65,11 @@ impl Copier<'_> {
             report.add("PRIVILEGE", "SELECT ON *.*", effect);
         }
         report.add_privileges(connection).await?;
+        let own = Identity::load(&self.replica.store).await?;
+        if coverage::follows_another(connection, &own).await? {
+            let effect = format!("a switchover is refused, because {}", coverage::FOLLOWS_ANOTHER);
+            report.add("SWITCHOVER", "replica", effect);
+        }
         if connection.is_mariadb() {
             let effect = "MariaDB is not known to follow this cluster, so the way back is a dump";
             report.add("WAY BACK", "MariaDB", effect);
@@ -192,6 +205,13 @@ impl Report {
                 let effect = format!("the user lacks {privilege}, which a switchover needs");
                 self.add("SWITCHOVER", privilege, effect);
             }
+        }
+        if let Some(privilege) = fence::missing_privilege(connection).await? {
+            let effect = format!(
+                "the user lacks {privilege}, so a switchover or a promotion cannot make the source \
+                 read-only"
+            );
+            self.add("SWITCHOVER", privilege, effect);
         }
         Ok(())
     }

@@ -4,6 +4,7 @@
 
 use super::database_error;
 use super::state::{self, BUCKET};
+use crate::GtidSet;
 use handle::db::{Database, Range};
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
@@ -23,6 +24,9 @@ pub struct Import {
     /// The kinds and the names of the stored programs that it may have created.
     #[serde(default)]
     pub programs: BTreeSet<(String, TableName)>,
+    /// The GTIDs of its snapshot, once it may have set the replica's position.
+    #[serde(default)]
+    pub gtids: Option<GtidSet>,
 }
 
 /// A table or a view that the import may have created.

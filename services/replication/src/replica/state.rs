@@ -107,6 +107,9 @@ pub struct Config {
     /// Whether an automatic promotion has begun.
     #[serde(default)]
     pub is_promoting: bool,
+    /// Whether any promotion has begun, so that no more writes are forwarded.
+    #[serde(default)]
+    pub is_parting: bool,
     /// The receiver stores these before the events that they explain.
     #[serde(default)]
     pub facts: Facts,
@@ -166,6 +169,10 @@ impl Default for Source {
 impl Config {
     pub fn filter(&self) -> &Filter {
         self.import_filter.as_ref().unwrap_or(&self.source.filter)
+    }
+
+    pub fn refuses_forwarding(&self) -> bool {
+        self.is_parting || self.is_promoting
     }
 
     pub fn is_running(&self) -> bool {

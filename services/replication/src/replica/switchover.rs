@@ -2,7 +2,8 @@
 
 use super::connection::Connection;
 use super::copy::{Copier, Target};
-use super::{Mark, fence, hold};
+use super::{Mark, Roles, coverage, fence, hold, inventory};
+use crate::Identity;
 use sql_types::{Error, Result};
 use std::time::Duration;
 
@@ -26,7 +27,8 @@ impl Copier<'_> {
                  writers of these tables, COMPARE WITH REPLICATION SOURCE and PROMOTE REPLICA",
             ));
         }
-        // A missing privilege shows before the long comparison.
+        // These show before the long comparison.
+        self.check_source().await?;
         self.unfinished_transaction().await?;
         let (uncertain, comparisons): (Vec<_>, Vec<_>) =
             self.compare(target).await?.into_iter().partition(|it| it.result() == "uncertain");
@@ -43,15 +45,53 @@ impl Copier<'_> {
         }
         target.report("making the source read-only".into());
         let was_writable = self.connection.first_row("SELECT @@global.read_only").await? == ["0"];
-        fence::make_read_only(&mut self.connection).await?;
-        let result = self.apply_the_rest().await;
-        if result.is_err() && was_writable {
-            self.connection.query("SET GLOBAL read_only = OFF").await?;
+        match self.apply_the_rest().await {
+            Ok(()) => Ok(uncertain.into_iter().map(|it| it.table).collect()),
+            Err(error) => Err(self.undo(error, was_writable).await),
         }
-        result.map(|()| uncertain.into_iter().map(|it| it.table).collect())
+    }
+
+    /// Fails if making the source read-only is impossible, or would not stop its changes.
+    async fn check_source(&mut self) -> Result<()> {
+        let (connection, own) = (&mut self.connection, Identity::load(&self.replica.store).await?);
+        if coverage::follows_another(connection, &own).await? {
+            let message = format!("Nothing was changed, because {}", coverage::FOLLOWS_ANOTHER);
+            return Err(Error::new(1872, message));
+        } else if !fence::is_read_only(connection).await?
+            && let Some(privilege) = fence::missing_privilege(connection).await?
+        {
+            let message = format!("The source cannot be made read-only; grant {privilege} there");
+            return Err(Error::new(1227, message));
+        }
+        Ok(())
+    }
+
+    /// Lets both sides go on as before. Returns the error, with what could not be undone.
+    async fn undo(&mut self, error: Error, was_writable: bool) -> Error {
+        let mut message = error.message.clone();
+        // The switchover's connection may be what has failed.
+        let release = async {
+            let mut connection = inventory::connect(&self.source).await?;
+            connection.query("SET GLOBAL read_only = OFF").await?;
+            connection.quit().await;
+            Ok::<_, Error>(())
+        };
+        if was_writable && let Err(why) = release.await {
+            message += &format!(
+                ". The source may still be read-only ({}); run SET GLOBAL read_only = OFF there",
+                why.message
+            );
+        }
+        if self.replica.mark_parting(false).await.is_err() {
+            message += ". Run START REPLICA, so that writes are forwarded again";
+        }
+        Error::new(error.code, message)
     }
 
     async fn apply_the_rest(&mut self) -> Result<()> {
+        // On MariaDB, `read_only` does not stop the user as which writes are forwarded.
+        self.replica.mark_parting(true).await?;
+        fence::make_read_only(&mut self.connection).await?;
         // A read-only MySQL still prepares and commits an XA transaction that has written before.
         let (db, began) = (&self.replica.db, self.replica.db.now());
         loop {
@@ -61,8 +101,33 @@ impl Copier<'_> {
                 return Err(Error::new(1399, format!("The source has {what}; end it first")));
             }
         }
-        hold::catch_up(self.replica, &Mark::read(&mut self.connection).await?, None).await?;
-        self.replica.forget_prepared().await
+        let mut last = Mark::read(&mut self.connection).await?;
+        // Statements that were under way may have committed during the first wait.
+        for _ in 0..2 {
+            hold::catch_up(self.replica, &last, None).await?;
+            if !self.has_moved(&mut last).await? {
+                return self.drain_at(last).await;
+            }
+        }
+        Err(still_written())
+    }
+
+    /// Stops the replica, unless the source turns out to have gone on.
+    async fn drain_at(&mut self, mut last: Mark) -> Result<()> {
+        self.check_source().await?;
+        self.replica.drain().await?;
+        let error = match self.has_moved(&mut last).await {
+            Ok(false) => return self.replica.forget_prepared().await,
+            Ok(true) => still_written(),
+            Err(error) => error,
+        };
+        self.replica.start(Roles::BOTH).await.and(Err(error))
+    }
+
+    /// Brings a mark to the end of the source's binlog, and returns whether that has changed it.
+    async fn has_moved(&mut self, mark: &mut Mark) -> Result<bool> {
+        let old = std::mem::replace(mark, Mark::read(&mut self.connection).await?);
+        Ok((&old.file, old.offset) != (&mark.file, mark.offset))
     }
 
     /// What the source may still commit when it is read-only.
@@ -87,6 +152,14 @@ impl Copier<'_> {
         }
         Ok(open)
     }
+}
+
+fn still_written() -> Error {
+    Error::new(
+        1399,
+        "The source is still written although it is read-only; stop the events and the clients \
+         that have an administrator's privileges there",
+    )
 }
 
 /// MySQL's list of transactions is current only if it shows this very query, which has the marker.

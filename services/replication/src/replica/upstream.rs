@@ -12,6 +12,7 @@ use sql_types::Result;
 use std::time::Duration;
 
 const FOUND_ROWS: u32 = 1 << 1;
+const STATUS_IN_TRANSACTION: u16 = 1;
 /// A statement may wait for locks and then work for long.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(3600);
 const POLL_MAX: Duration = Duration::from_millis(100);
@@ -20,6 +21,8 @@ const POLL_MAX: Duration = Duration::from_millis(100);
 pub struct Upstream {
     source: Source,
     connection: Connection,
+    /// Whether a transaction is open, if the answer to the last [`Upstream::send`] has told.
+    in_transaction: Option<bool>,
 }
 
 /// How the source has answered a statement.
@@ -43,7 +46,7 @@ impl Upstream {
     /// With `found_rows`, an UPDATE reports the rows that it matched.
     pub async fn connect(source: Source, found_rows: bool) -> Result<Upstream> {
         let connection = login::connect(&source, if found_rows { FOUND_ROWS } else { 0 }).await?;
-        Ok(Upstream { source, connection })
+        Ok(Upstream { source, connection, in_transaction: None })
     }
 
     /// Whether it leads to this source, and has not been closed from there.
@@ -69,15 +72,21 @@ impl Upstream {
 
     /// Sends a client's statement.
     pub async fn send(&mut self, statement: &[u8]) -> Result<Answer> {
-        self.connection.timeout = STATEMENT_TIMEOUT;
+        (self.connection.timeout, self.in_transaction) = (STATEMENT_TIMEOUT, None);
         let Some(packet) = self.connection.send_query(statement).await? else {
             return Ok(Answer::Rows);
         };
         let mut input = Reader::new(packet.slice(1..));
         let mut read = || Ok((input.packed()?, input.packed()?, input.u16()?, input.u16()?));
-        let (affected_rows, insert_id, _status, warnings) = read().map_err(malformed)?;
+        let (affected_rows, insert_id, status, warnings) = read().map_err(malformed)?;
+        self.in_transaction = Some(status & STATUS_IN_TRANSACTION != 0);
         let info = text(&input.packed_bytes().unwrap_or_default());
         Ok(Answer::Done(Outcome { affected_rows, insert_id, info, ..Outcome::default() }, warnings))
+    }
+
+    /// Whether a transaction is open, if the answer to the last [`Upstream::send`] has told.
+    pub fn in_transaction(&self) -> Option<bool> {
+        self.in_transaction
     }
 
     /// The next row after [`Answer::Rows`].
@@ -123,12 +132,14 @@ impl Mark {
 }
 
 impl Replica {
-    /// Waits until everything before a mark has been applied, or the source has been forgotten.
-    /// Returns false if `timeout` passes first.
+    /// Waits until everything before a mark has been applied. Returns false if `timeout` passes
+    /// first, or if the source has been forgotten before that.
     pub async fn reach(&self, mark: &Mark, timeout: Duration) -> Result<bool> {
         let began = self.db.now();
         loop {
-            let Some(config) = self.config().await? else { return Ok(true) };
+            let Some(config) = self.config().await? else {
+                return Ok(mark.is_reached(&self.applied().await?.coordinates));
+            };
             let is_reached = mark.is_reached(&self.applied().await?.within(&config).coordinates);
             let waited = self.db.now() - began;
             if is_reached || waited >= timeout {

@@ -69,8 +69,12 @@ pub async fn assign(session: &Session, name: &str, value: &Value) -> Result<bool
         "gtid_purged" => {
             let gtids = text.trim_start().trim_start_matches('+').parse()?;
             replica.add_gtids(gtids, session.engine.identity().await?).await?;
+            replica.trust_position().await?;
         }
-        "gtid_slave_pos" => replica.set_domains(text).await?,
+        "gtid_slave_pos" => {
+            replica.set_domains(text).await?;
+            replica.trust_position().await?;
+        }
         "sql_replica_skip_counter" | "sql_slave_skip_counter" => {
             replica.skip(value.to_u64(&Context::default())?).await?;
         }

@@ -30,6 +30,9 @@ pub async fn run(
     (statement, text, values): (&Statement, &[u8], &[Value]),
     sink: &mut dyn ResultSink,
 ) -> Result<Option<Done>> {
+    if matches!(statement, Statement::Query(_) | Statement::Call(_)) {
+        check_locks(session).await?;
+    }
     let is_begun = session.transactions.link.as_ref().is_some_and(|link| link.in_transaction);
     let is_forwarded = is_begun || (is_wanted(session) && is_in_writable_transaction(session));
     match statement {
@@ -62,6 +65,7 @@ pub async fn run(
                     return Err(Error::unsupported(what));
                 }
                 reach::check(session, &plan, &checked)?;
+                check_replicated(session, &plan)?;
                 let text = text::statement(session, cx, text, values).await?;
                 crate::planned::audit_writes(session, &plan, &checked);
                 return forward(session, cx, &text, Some(&plan), &lock_calls, sink).await.map(Some);
@@ -95,11 +99,41 @@ pub async fn run(
     Ok(None)
 }
 
+/// Once forwarding has ended, the session's named locks on the source exclude nobody here.
+async fn check_locks(session: &mut Session) -> Result<()> {
+    let link = session.transactions.link.as_ref();
+    if !link.is_some_and(|link| link.may_hold_locks && !link.in_transaction) {
+        return Ok(());
+    }
+    session.refresh().await?;
+    if is_switched_on(session) && session.engine.replication.replica.source().await?.is_some() {
+        return Ok(());
+    }
+    session.transactions.rollback().await;
+    session.transactions.link.as_mut().map_or(Ok(()), |link| link.disconnect())
+}
+
+/// The session would never read its write to a table that the filter leaves out.
+fn check_replicated(session: &Session, plan: &Plan) -> Result<()> {
+    let Some(link) = &session.transactions.link else { return Ok(()) };
+    match plan.tables().iter().find(|it| it.1 && !link.replicates(&it.0.name)) {
+        None => Ok(()),
+        Some((table, _)) => Err(Error::unsupported(format!(
+            "forwarding a write to {}.{}, which the replica's filter leaves out; send it to the source",
+            table.name.database, table.name.name
+        ))),
+    }
+}
+
+fn is_switched_on(session: &Session) -> bool {
+    session.catalog.globals.contains_key(SWITCH)
+        && session.check_writable().is_err_and(|error| error.code == 1290)
+}
+
 /// A session that has locked tables would block the applier, and then wait for it. An XA
 /// transaction would be prepared here without its writes.
 fn is_wanted(session: &Session) -> bool {
-    session.catalog.globals.contains_key(SWITCH)
-        && session.check_writable().is_err_and(|error| error.code == 1290)
+    is_switched_on(session)
         && !session.locks.has_tables()
         && session.transactions.check_no_branch().is_ok()
 }
@@ -122,7 +156,7 @@ async fn connect(session: &mut Session) -> Result<bool> {
         return Ok(true);
     }
     let replica = &session.engine.replication.replica;
-    let source = if is_wanted(session) { replica.source().await? } else { None };
+    let source = if is_wanted(session) { replica.forwarding_source().await? } else { None };
     let Some(source) = source else { return Ok(false) };
     let link = session.transactions.link.get_or_insert_with(|| Link::new(Arc::clone(replica)));
     let connected = link.connect(source, session.variables.settings.found_rows);
@@ -164,8 +198,10 @@ async fn forward(
         Ok::<_, Failure>(done)
     };
     let result = process.interruptible(work).await;
-    let is_cut_short = matches!(&result, Err(_) | Ok(Err(Failure::CutShort(_))));
-    let result = match result.unwrap_or_else(|error| Err(Failure::CutShort(error))) {
+    let result = result.unwrap_or_else(|error| Err(Failure::CutShort(error)));
+    let result = compare_transactions(&mut link, result).await;
+    let is_cut_short = matches!(&result, Err(Failure::CutShort(_)));
+    let mut result = match result {
         Ok(done) => Ok(done),
         Err(Failure::Refused(error)) => Err(error),
         Err(Failure::CutShort(error)) => Err(link.cut(error)),
@@ -173,7 +209,8 @@ async fn forward(
     link.may_hold_locks &= !(result.is_ok() && lock_calls.contains(&"release_all_locks"));
     link.may_hold_locks |= takes_lock && !is_cut_short;
     if is_autocommit && !is_cut_short {
-        link.note_position().await;
+        let noted = link.note_position().await;
+        result = result.and_then(|done| noted.map(|()| done));
     }
     link.last_insert_id = session.diagnostics.last_insert_id;
     session.transactions.link = Some(link);
@@ -181,6 +218,30 @@ async fn forward(
         session.transactions.rollback().await;
     }
     result
+}
+
+/// Ends the session's transaction if a statement has ended the one on the source, as a lock's
+/// timeout does under `innodb_rollback_on_timeout`. Later statements would commit by themselves.
+async fn compare_transactions(
+    link: &mut Link,
+    result: Result<Done, Failure>,
+) -> Result<Done, Failure> {
+    let refusal = match &result {
+        Err(Failure::CutShort(_)) => return result,
+        Err(Failure::Refused(error)) if error.code == 1213 => return result,
+        Err(Failure::Refused(error)) => Some(error.message.clone()),
+        Ok(_) => None,
+    };
+    if link.is_in_step(refusal.is_some()).await {
+        return result;
+    }
+    Err(match refusal {
+        Some(why) => {
+            let why = format!("the source of this replica has rolled it back: {why}");
+            Failure::Refused(sql_query::store_error(sql_store::Error::Aborted(why)))
+        }
+        None => Failure::CutShort(Error::new(2027, "its transaction is not the session's")),
+    })
 }
 
 /// Why a forwarded statement has failed.

@@ -3,6 +3,7 @@
 
 use super::Session;
 use replication::replica::{Mark, Replica, Source, Upstream};
+use sql_query::schema::TableName;
 use sql_query::store_error;
 use sql_types::{Error, Result};
 use std::sync::Arc;
@@ -15,6 +16,10 @@ pub const LOCK_FUNCTIONS: [&str; 5] =
     ["get_lock", "is_free_lock", "is_used_lock", "release_all_locks", "release_lock"];
 /// What a new session has.
 pub const RUNNING_CLOCK: &str = "SET timestamp = DEFAULT";
+
+/// The source's `completion_type` must not begin another transaction.
+const COMMIT: &str = "COMMIT AND NO CHAIN NO RELEASE";
+const ROLLBACK: &str = "ROLLBACK AND NO CHAIN NO RELEASE";
 
 /// What the source's session must have before a statement.
 pub struct Prelude {
@@ -71,14 +76,36 @@ impl Link {
         self.upstream.as_ref().is_some_and(Upstream::knows_default_collation)
     }
 
+    /// Whether the changes of a table come back from the source that it is connected to.
+    pub fn replicates(&self, table: &TableName) -> bool {
+        self.upstream.as_ref().is_some_and(|it| it.source().filter.has_table(table))
+    }
+
+    /// Ends the connection, and fails if locks of GET_LOCK may have ended with it.
+    pub fn disconnect(&mut self) -> Result<()> {
+        (self.upstream, self.settings, self.last_insert_id) = Default::default();
+        if std::mem::take(&mut self.may_hold_locks) {
+            let why = "the connection to the source has ended, and with it the locks of GET_LOCK";
+            return Err(store_error(sql_store::Error::Aborted(why.into())));
+        }
+        Ok(())
+    }
+
+    /// Whether the source's session is in a transaction exactly if this one is, after a statement.
+    /// An error may have rolled it back, and does not tell.
+    pub async fn is_in_step(&mut self, has_failed: bool) -> bool {
+        let Some(upstream) = &mut self.upstream else { return false };
+        if has_failed && !self.in_transaction {
+            return true;
+        } else if has_failed && upstream.send(b"DO 0").await.is_err() {
+            return false;
+        }
+        upstream.in_transaction().is_none_or(|theirs| theirs == self.in_transaction)
+    }
+
     pub async fn connect(&mut self, source: Source, found_rows: bool) -> Result<()> {
         if !self.upstream.as_mut().is_some_and(|it| it.is_usable_for(&source)) {
-            (self.upstream, self.settings, self.last_insert_id) = Default::default();
-            if std::mem::take(&mut self.may_hold_locks) {
-                let why =
-                    "the connection to the source has ended, and with it the locks of GET_LOCK";
-                return Err(store_error(sql_store::Error::Aborted(why.into())));
-            }
+            self.disconnect()?;
             let connected = Upstream::connect(source, found_rows).await;
             self.upstream = Some(connected.map_err(|error| unavailable(&error))?);
         }
@@ -129,15 +156,23 @@ impl Link {
         }
     }
 
-    /// Asks for the source's position after a commit, while it is sure to be reachable.
-    pub async fn note_position(&mut self) {
-        if let Some(upstream) = &mut self.upstream
-            && std::mem::take(&mut self.is_writing)
-        {
-            let mark = upstream.mark().await;
-            self.upstream.take_if(|_| mark.as_ref().is_err_and(is_lost));
-            self.written = mark.map_or(Written::Unlocated, Written::Before);
-        }
+    /// Asks for the source's position after a commit, while it is sure to be reachable. It fails
+    /// if the commit may not be acknowledged, because a promotion may leave it behind.
+    pub async fn note_position(&mut self) -> Result<()> {
+        let Some(upstream) = self.upstream.as_mut().filter(|_| self.is_writing) else {
+            return Ok(());
+        };
+        self.is_writing = false;
+        let mark = upstream.mark().await;
+        let is_kept = self.replica.keeps_commit(upstream.source(), mark.as_ref().ok()).await;
+        self.upstream.take_if(|_| mark.as_ref().is_err_and(is_lost));
+        self.written = mark.map_or(Written::Unlocated, Written::Before);
+        let why = match is_kept {
+            Ok(true) => return Ok(()),
+            Ok(false) => "the source has committed, but the replica is being promoted".into(),
+            Err(error) => error.message,
+        };
+        Err(store_error(sql_store::Error::Unknown(why)))
     }
 
     pub async fn commit(&mut self) -> Result<()> {
@@ -145,18 +180,24 @@ impl Link {
             return Ok(());
         };
         // After a promotion, a commit on the former source would never arrive here.
-        match self.replica.source().await {
+        match self.replica.forwarding_source().await {
             Ok(Some(source)) if upstream.is_usable_for(&source) => {}
             Ok(_) => return Err(self.cut(Error::new(1213, "it has changed or gone away"))),
             Err(error) => return Err(self.cut(error)),
         }
         self.in_transaction = false;
-        match upstream.query("COMMIT").await {
+        match upstream.query(COMMIT).await {
             Err(error) if is_lost(&error) => Err(self.cut(error)),
-            result => {
-                self.note_position().await;
-                result.map(drop)
+            Err(error) => {
+                // A refused commit may leave the transaction open, and the next BEGIN would commit it.
+                if upstream.query(ROLLBACK).await.is_err() {
+                    self.upstream = None;
+                }
+                let _ = self.note_position().await;
+                self.is_writing = false;
+                Err(error)
             }
+            Ok(_) => self.note_position().await,
         }
     }
 
@@ -164,7 +205,7 @@ impl Link {
         self.is_writing = false;
         if let Some(upstream) = &mut self.upstream
             && std::mem::take(&mut self.in_transaction)
-            && upstream.query("ROLLBACK").await.is_err()
+            && upstream.query(ROLLBACK).await.is_err()
         {
             self.upstream = None;
         }
@@ -173,7 +214,7 @@ impl Link {
     pub async fn await_own_writes(&mut self, timeout: Duration) -> Result<()> {
         if let Written::Unlocated = self.written {
             self.written = match self.replica.source().await? {
-                None => Written::Nothing,
+                None => return Err(self.left_behind()),
                 Some(source) => {
                     let mark = async { Upstream::connect(source, false).await?.mark().await };
                     Written::Before(mark.await.map_err(|error| unavailable(&error))?)
@@ -183,12 +224,23 @@ impl Link {
         if let Written::Before(mark) = &self.written
             && !self.replica.reach(mark, timeout).await?
         {
+            if self.replica.source().await?.is_none() {
+                return Err(self.left_behind());
+            }
             let message = "The replica has not applied this session's writes within \
                            innodb_lock_wait_timeout; see SHOW REPLICA STATUS";
             return Err(Error::new(1205, message));
         }
         self.written = Written::Nothing;
         Ok(())
+    }
+
+    /// The error that a session gets once if its writes have not arrived before a promotion.
+    fn left_behind(&mut self) -> Error {
+        self.written = Written::Nothing;
+        let message = "The replica was promoted or reset before it had applied this session's \
+                       last writes, so they may be only on the former source";
+        Error::new(1180, message)
     }
 }
 

@@ -63,7 +63,7 @@ async fn create_with_snapshot(
         }
     };
     let (catalog, context) = (Arc::clone(&session.catalog), &mut Context::new(0, 0));
-    let mut snapshot = Snapshot::begin(&engine.replication.changefeeds, topic, at).await?;
+    let mut snapshot = Snapshot::begin(&engine.replication.changefeeds, topic, tables, at).await?;
     let all = catalog.objects.values().filter_map(|object| object.as_table());
     for table in all.map(|it| &it.table).filter(|it| includes(tables, &it.name)) {
         let reader = TableWriter::new(Arc::clone(table), session, context)?;

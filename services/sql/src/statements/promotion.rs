@@ -4,8 +4,9 @@ use super::replica_status;
 use super::replication::set_read_only;
 use crate::listing::{Listing, row};
 use crate::session::Session;
+use crate::session::source_link::SWITCH;
 use replication::GtidSet;
-use replication::replica::{FormerSource, FormerState, Replica, Status};
+use replication::replica::{Farewell, FormerSource, FormerState, Replica, Status};
 use sql_store::Isolation;
 use sql_types::Result;
 use std::sync::Arc;
@@ -27,7 +28,11 @@ pub async fn promote(
 ) -> Result<Listing> {
     let engine = Arc::clone(&session.engine);
     let replica = &engine.replication.replica;
-    replica.end_import().await?;
+    let forwards = engine.newest_catalog().await?.globals.contains_key(SWITCH);
+    let farewell = match manner {
+        Manner::Switchover => Farewell { is_complete: true, has_own_source: false },
+        _ => replica.part(forwards).await?,
+    };
     let mut status = replica.drain().await?;
     replica_status::forget_created(&mut status, &*engine.newest_catalog().await?);
     let prepared = replica.prepared_transactions().await?;
@@ -41,7 +46,13 @@ pub async fn promote(
         replica.watch_former_source(&status).await?;
     }
     replica.reset(true).await?;
-    let (applied, warning) = (&status.applied, warning(&status, manner, &prepared, uncertain));
+    let (applied, mut warning) = (&status.applied, warning(&status, manner, &prepared, uncertain));
+    if forwards && !farewell.is_complete {
+        warning += " Writes that this cluster has forwarded may be among what is not here.";
+    }
+    if farewell.has_own_source {
+        warning += " The source replicates another server, whose writers are not stopped.";
+    }
     let row = row![&*applied.file, applied.offset, applied.gtids_text(), warning, own.to_string()];
     let headings =
         "Source_Log_File,Source_Log_Pos:uint,Source_Gtids:text,Warning:text,Own_Gtids:text";

@@ -62,6 +62,8 @@ async fn execute(
         Command::Start(roles) => {
             if replica.status().await?.is_some() {
                 replica.end_import().await?;
+                let catalog = engine.newest_catalog().await?;
+                replica.check_position(&Vec::from_iter(catalog.objects.keys())).await?;
                 replica.forget_former_source().await?;
                 set_read_only(session, true).await?;
             }
@@ -180,7 +182,11 @@ async fn change_source(replica: &Replica, options: &[(String, Value)], cx: &Cont
     let (file, offset) = set_options(&mut source, options, cx)?;
     let is_moved = file.is_some() || offset.is_some();
     replica.change_source(source, file, offset).await?;
-    if is_moved { replica.forget_prepared().await } else { Ok(()) }
+    if is_moved {
+        replica.forget_prepared().await?;
+        replica.trust_position().await?;
+    }
+    Ok(())
 }
 
 async fn change_filter(replica: &Replica, rules: &[Rule]) -> Result<()> {

@@ -46,6 +46,9 @@ pub fn of_table(text: &[u8], cx: &Context) -> Result<BTreeSet<String>> {
             _ => None,
         };
         rules.extend(default.map(|it| format!("default {it} of {name}")));
+        if let Some(generated) = &column.generated {
+            rules.insert(format!("expression {} of {name}", essence(&generated.expression)?));
+        }
         rules.extend(column.on_update_now.then(|| format!("ON UPDATE of {name}")));
     }
     for check in table.checks.iter().filter(|it| it.enforced) {

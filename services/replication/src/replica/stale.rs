@@ -1,0 +1,81 @@
+//! The databases whose rows do not belong to the replica's position.
+//!
+//! An import moves the position past the source's changes of all databases, but brings only its own
+//! to that point, and only if it is completed. Following the source with the others would leave a
+//! gap, so the replica does not start while their tables pass the filter.
+
+use super::connection::Connection;
+use super::copy::{Target, texts};
+use super::progress::Import;
+use super::state::{self, BUCKET};
+use super::{Replica, database_error, inventory};
+use handle::db::Database;
+use sql_query::schema::TableName;
+use sql_types::{Error, Result};
+use std::collections::BTreeSet;
+
+const KEY: &str = "stale";
+
+impl Replica {
+    /// Fails if one of the cluster's tables would be replicated from a position that is not its own.
+    pub async fn check_position(&self, tables: &[&TableName]) -> Result<()> {
+        let filter = self.source().await?.unwrap_or_default().filter;
+        let exists = |name: &String| tables.iter().any(|it| it.database == *name);
+        let stale = change(&self.db, |stale| stale.retain(exists)).await?;
+        match tables.iter().find(|it| stale.contains(&it.database) && filter.has_table(it)) {
+            None => Ok(()),
+            Some(TableName { database, .. }) => Err(Error::new(
+                1872,
+                format!(
+                    "The database '{database}' may lack changes from before the replica's \
+                     position, because its import was given up or a later import has moved the \
+                     position. Drop it, leave it out with CHANGE REPLICATION FILTER, or import \
+                     all databases together"
+                ),
+            )),
+        }
+    }
+
+    /// Takes a position that an administrator has given as that of all databases.
+    pub async fn trust_position(&self) -> Result<()> {
+        change(&self.db, BTreeSet::clear).await.map(drop)
+    }
+}
+
+/// The databases that both sides have, apart from those of an import.
+pub async fn passed_by(
+    connection: &mut Connection,
+    target: &mut dyn Target,
+    is_imported: impl Fn(&String) -> bool,
+) -> Result<Vec<String>> {
+    let theirs = connection.query(&inventory::databases_query()).await?.concat();
+    let mut ours = texts(target, &inventory::databases_query()).await?.concat();
+    ours.retain(|name| theirs.contains(name) && !is_imported(name));
+    Ok(ours)
+}
+
+/// Notes what an import leaves behind. Its own databases are guarded by its progress.
+pub async fn note_import(db: &Database, import: &Import, passed: Vec<String>) -> Result<()> {
+    let changed = change(db, |stale| {
+        stale.retain(|name| !import.databases.contains(name));
+        stale.extend(passed);
+    });
+    changed.await.map(drop)
+}
+
+pub async fn note_given_up(db: &Database, import: &Import) -> Result<()> {
+    change(db, |stale| stale.extend(import.databases.iter().cloned())).await.map(drop)
+}
+
+async fn change(
+    db: &Database,
+    change: impl FnOnce(&mut BTreeSet<String>),
+) -> Result<BTreeSet<String>> {
+    let old: BTreeSet<String> = state::read(db, KEY).await?.unwrap_or_default();
+    let mut new = old.clone();
+    change(&mut new);
+    if new != old {
+        db.set(&BUCKET, KEY, crate::encode(&new)).await.map_err(database_error)?;
+    }
+    Ok(new)
+}
