@@ -32,7 +32,7 @@ fn command(underpin: &Underpin, words: &[&str]) -> (bool, String) {
     (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 
-fn source_options(address: SocketAddr) -> String {
+pub fn source_options(address: SocketAddr) -> String {
     format!("SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {}, SOURCE_USER = 'root'", address.port())
 }
 
@@ -347,6 +347,16 @@ fn a_former_source_that_comes_back_is_made_read_only_and_its_own_transactions_ar
 
 /// Runs a copy as a user with these privileges, during which the source swaps two tables' names.
 fn copy_during_swap(maria: &MySql, replica: &mut Client, privileges: &str) -> mysql::Result<()> {
+    copy_during(maria, replica, privileges, "RENAME TABLE y TO x, z TO y, x TO z")
+}
+
+/// The same with any change, which comes after the snapshot and before the copy of `y` and `z`.
+pub fn copy_during(
+    maria: &MySql,
+    replica: &mut Client,
+    privileges: &str,
+    change: &str,
+) -> mysql::Result<()> {
     let (mut source, mut renamer) =
         (Client::connect(maria.address), Client::connect(maria.address));
     source.run(&format!(
@@ -364,7 +374,7 @@ fn copy_during_swap(maria: &MySql, replica: &mut Client, privileges: &str) -> my
             let waits = "SELECT 1 FROM information_schema.processlist WHERE state LIKE '%lock'";
             renamer.rows(waits).pop()
         });
-        renamer.run("USE shop;\nRENAME TABLE y TO x, z TO y, x TO z");
+        renamer.run(&format!("USE shop;\n{change}"));
         source.run("UNLOCK TABLES");
         copy.join().unwrap()
     })

@@ -6,6 +6,7 @@ mod fidelity;
 mod generated;
 mod logged;
 mod migration;
+mod parting;
 mod restored;
 mod search;
 mod servers;

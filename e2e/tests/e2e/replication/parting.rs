@@ -1,0 +1,101 @@
+//! What must hold when a cluster parts from its source: its position belongs to its rows, its
+//! definitions are the source's, and no write that it has acknowledged stays behind.
+
+use super::BY_GTID;
+use super::migration::{copy_during, source_options};
+use super::servers::{Client, MySql, PATIENCE, Underpin};
+use mysql::prelude::Queryable;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use underpin_e2e::wait;
+
+#[test]
+fn a_position_belongs_to_its_rows_and_forwarded_writes_survive_a_switchover() {
+    let maria = MySql::start_mariadb_with(1, &["--innodb-rollback-on-timeout"]);
+    let underpin = Underpin::start(1);
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    starts_only_at_its_own_position(&maria, &mut source, &mut replica);
+    replica.run("SET GLOBAL replica_forward_writes = ON");
+    shares_the_transaction(&mut source, &mut underpin.client(0));
+
+    // The channel is never started.
+    source.run(&format!(
+        "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {}",
+        maria.address.port()
+    ));
+    assert_eq!(replica.error("SWITCHOVER"), 1872);
+    source.run("RESET SLAVE ALL");
+    let mut holder = underpin.client(0);
+    assert_eq!(holder.value("SELECT GET_LOCK('job', 0)"), "1");
+    keeps_acknowledged_writes(&underpin, "SWITCHOVER");
+    assert_eq!(holder.error("DELETE FROM shop.a"), 1213);
+    holder.run("DELETE FROM shop.a");
+
+    let topic = ["topic", "create", "latest", "--config", "cleanup.policy=compact"];
+    underpin.nodes.servers.tell(0, &topic);
+    assert_eq!(replica.error("CREATE CHANGEFEED latest FOR shop.* WITH SNAPSHOT"), 1210);
+    assert_eq!(replica.error("CREATE CHANGEFEED latest FOR shop.y, shop.z"), 1210);
+    replica.run("CREATE CHANGEFEED latest FOR shop.ledger");
+}
+
+/// Leaves the replica following the database `shop`.
+fn starts_only_at_its_own_position(maria: &MySql, source: &mut Client, replica: &mut Client) {
+    let copied = copy_during(maria, replica, "ALL", "ALTER TABLE z ENGINE = MyISAM");
+    assert!(matches!(&copied, Err(mysql::Error::MySqlError(it)) if it.code == 1412), "{copied:?}");
+    assert_eq!(replica.error("RESET REPLICA"), 1872);
+    let change = format!("CHANGE REPLICATION SOURCE TO {}", source_options(maria.address));
+    replica.run(&format!("RESET REPLICA ALL;\n{change}, {BY_GTID}"));
+    assert_eq!(replica.error("START REPLICA"), 1872);
+    assert_eq!(replica.value("SELECT @@global.gtid_slave_pos"), "");
+
+    source.run("ALTER TABLE shop.z ENGINE = InnoDB;\nCREATE DATABASE early");
+    source.run("CREATE TABLE early.t (n INT)");
+    replica.run("DROP DATABASE shop");
+    for name in ["early", "shop"] {
+        replica.run(&format!(
+            "RESET REPLICA ALL;\n{change};\nCHANGE REPLICATION FILTER REPLICATE_DO_DB = ({name});
+            COPY FROM REPLICATION SOURCE"
+        ));
+    }
+    replica.run("CHANGE REPLICATION FILTER REPLICATE_DO_DB = ()");
+    assert_eq!(replica.error("START REPLICA"), 1872);
+    source.run("SET sql_log_bin = 0;\nDROP DATABASE early;\nSET sql_log_bin = 1");
+    replica.run("DROP DATABASE early;\nSTART REPLICA");
+}
+
+/// The source rolls a transaction back at a timeout, and chains transactions by default.
+fn shares_the_transaction(source: &mut Client, client: &mut Client) {
+    source.run("SET GLOBAL completion_type = CHAIN;\nBEGIN;\nUPDATE shop.y SET n = 5");
+    client.run("SET autocommit = 0, innodb_lock_wait_timeout = 1;\nINSERT INTO shop.a VALUES (1)");
+    assert_eq!(client.error("UPDATE shop.y SET n = 6"), 1213);
+    client.run("INSERT INTO shop.a VALUES (2);\nROLLBACK;\nINSERT INTO shop.a VALUES (3);\nCOMMIT");
+    client.run("SET autocommit = 1;\nINSERT INTO shop.a VALUES (4)");
+    source.run("ROLLBACK;\nSET GLOBAL completion_type = DEFAULT");
+    assert_eq!(source.value("SELECT GROUP_CONCAT(n ORDER BY n) FROM shop.a"), "3,4");
+}
+
+/// Runs a promotion on the first node while clients write through the last.
+fn keeps_acknowledged_writes(underpin: &Underpin, promotion: &str) {
+    let (last_id, is_done) = (AtomicU64::new(0), AtomicBool::new(false));
+    let write = || {
+        let (mut client, mut ids) = (underpin.client(underpin.addresses.len() - 1), Vec::new());
+        while !is_done.load(SeqCst) {
+            let id = last_id.fetch_add(1, SeqCst) + 1;
+            let written = client.0.query_drop(format!("INSERT INTO shop.ledger VALUES ({id}, 0)"));
+            ids.extend(written.ok().map(|()| id));
+            std::thread::sleep(std::time::Duration::from_millis(20));
+        }
+        ids
+    };
+    let mut admin = underpin.client(0);
+    let acknowledged = std::thread::scope(|scope| {
+        let writers = [scope.spawn(write), scope.spawn(write)];
+        wait::within(PATIENCE, || (last_id.load(SeqCst) > 10).then_some(()));
+        let promoted = admin.0.query_drop(promotion);
+        is_done.store(true, SeqCst);
+        promoted.unwrap();
+        writers.map(|it| it.join().unwrap()).concat()
+    });
+    let stored: Vec<u64> = admin.0.query("SELECT id FROM shop.ledger").unwrap();
+    let lost = Vec::from_iter(acknowledged.iter().filter(|id| !stored.contains(id)));
+    assert!(!acknowledged.is_empty() && lost.is_empty(), "{lost:?} of {acknowledged:?}");
+}
