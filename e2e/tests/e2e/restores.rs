@@ -264,6 +264,10 @@ fn no_group_skips_the_new_records_of_a_topic_that_was_restored_without_its_own()
     assert_eq!(tell(&old, receive), "old\n");
     let (whole, bare) = (backup(&old, "whole"), old.home(0).join("bare").display().to_string());
     tell(&old, &format!("backup {bare} --without-tree --without-records"));
+    for (only, flag) in [("topic:t --as u", "--without-records"), ("sql:shop", "--without-sql")] {
+        let (code, said) = run(&old, &format!("restore {whole} --only {only} {flag}"), b"");
+        assert!(code == 2 && said.contains(flag), "{said}");
+    }
     // An earlier version made this one in the same way, and saved the groups in it.
     let earlier = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/stored/without-records.backup");
     for source in [bare, format!("{whole} --without-records"), earlier.to_owned()] {

@@ -84,6 +84,14 @@ impl Hooks {
         &self.kinds
     }
 
+    /// The flag, if one is set, that leaves things of this kind out.
+    pub(crate) fn flag_against(&self, kind: &Kind) -> Option<&'static str> {
+        let hook = kind.block_kind.and_then(|kind| self.of_kind(kind));
+        let holds = |whole: &&&Whole| kind.buckets.iter().any(|it| includes(whole, it.name()));
+        let of_blocks = hook.filter(|hook| !hook.is_wanted).map(|hook| hook.backup.flag);
+        of_blocks.or_else(|| Some(self.left_out.iter().find(holds)?.flag))
+    }
+
     /// The service that has blocks of this kind, even if it is left out.
     pub(crate) fn backup(&self, kind: u8) -> Option<&'static Backup> {
         Some(self.of_kind(kind)?.backup)

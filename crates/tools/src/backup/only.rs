@@ -143,6 +143,11 @@ impl Only {
     ) -> Result<String, Failed> {
         let only = self.only.as_deref().unwrap_or_default();
         let (kind, name) = only.split_once(':').filter(|it| !it.1.is_empty()).unwrap_or_default();
+        let known = hooks.kinds().iter().find(|known| known.name == kind);
+        if let Some(flag) = known.and_then(|kind| hooks.flag_against(kind)) {
+            let what = format!("--{flag} leaves out what --only {only} restores");
+            return Err(Failed::new(Exit::Usage, what).help("pass only one of them"));
+        }
         let options = connect.options()?;
         let request = Request {
             name: name.to_owned(),
@@ -150,7 +155,7 @@ impl Only {
             overwrites: self.overwrite,
             cluster: Arc::new(Session::new(options.clone())),
         };
-        Ok(match (kind, hooks.kinds().iter().find(|known| known.name == kind)) {
+        Ok(match (kind, known) {
             ("keys", _) => only_keys::restore(source, options, &request, attempt)?,
             ("tree", _) => restore_subtree(source, connect.tree(&options)?, &request)?,
             (_, Some(kind)) => match (kind.begin)(request)? {
