@@ -8,7 +8,7 @@
 //! | --- | --- |
 //! | `buckets` | the numbers of buckets, and the creation of system buckets by their first write |
 //! | `logs` | the creation of logs, appends and reads |
-//! | `reads` | keys, ranges, watches and the cluster's time |
+//! | `reads` | keys, ranges and their shards, watches and the cluster's time |
 //! | `writes` | commits, compare-and-set and counters |
 
 mod buckets;
@@ -19,7 +19,8 @@ mod writes;
 use api::{Call, Reply};
 use base::{Bytes, Failure, KeyRange, MetaRefusal, Refusal};
 use handle::db::{
-    Backend, Bucket, Changes, Commit, Database, Error, Page, Position, Version, Versioned, Write,
+    Backend, Bucket, Changes, Commit, Database, Error, Page, Position, Shard, Version, Versioned,
+    Write,
 };
 use handle::{Later, World};
 use state::keyspace::guarded::covering_prefix;
@@ -57,7 +58,11 @@ struct Link {
 
 impl Link {
     async fn call(&self, call: Call, timeout: Duration) -> Result<Reply, Error> {
-        self.node.call(call, timeout).await.map_err(|failure| match failure {
+        self.node.call(call, timeout).await.map_err(|failure| self.error(failure))
+    }
+
+    fn error(&self, failure: Failure) -> Error {
+        match failure {
             Failure::NotDone(why) => why.into(),
             Failure::Unknown => Error::Unknown("no answer came in time".into()),
             // Either the bucket was dropped, or this node's map does not have it yet. The next
@@ -73,7 +78,7 @@ impl Link {
                 self.numbers.forget_user_buckets();
                 refused(&refusal)
             }
-        })
+        }
     }
 
     /// Runs a batch and returns one answer for each of its operations.
@@ -111,6 +116,25 @@ impl Backend for Link {
         timeout: Duration,
     ) -> Later<Result<Page, Error>> {
         self.later(|link| reads::scan(link, bucket, keys, limit, timeout))
+    }
+
+    fn scan_backward(
+        &self,
+        bucket: Bucket,
+        keys: KeyRange,
+        limit: usize,
+        timeout: Duration,
+    ) -> Later<Result<Option<Page>, Error>> {
+        self.later(|link| reads::scan_backward(link, bucket, keys, limit, timeout))
+    }
+
+    fn shards(
+        &self,
+        bucket: Bucket,
+        keys: KeyRange,
+        timeout: Duration,
+    ) -> Later<Result<Vec<Shard>, Error>> {
+        self.later(|link| reads::shards(link, bucket, keys, timeout))
     }
 
     fn position(

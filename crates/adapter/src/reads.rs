@@ -2,14 +2,15 @@
 
 use crate::buckets::find;
 use crate::{Link, covering_prefix, failed, unexpected};
+use api::leaderless::Ask;
 use api::watch::{self, KeyChange, Seen, Watch, Watched};
 use api::{Call, Reply};
-use base::{Bytes, KeyRange, ShardId};
-use handle::db::{Bucket, Change, Changes, Error, Page, Position, Version, Versioned};
+use base::{Bytes, Failure, KeyRange, Refusal, ShardId};
+use handle::db::{Bucket, Change, Changes, Error, Page, Position, Shard, Version, Versioned};
 use state::keyspace::row::{Kind, Row};
 use state::keyspace::sharded::is_sharded;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
-use state::kv::{self, Answer, Batch, Op};
+use state::kv::{self, Answer, Batch, Op, Outcome};
 use std::time::Duration;
 
 /// How often a watch looks whether its system bucket has been created.
@@ -49,7 +50,58 @@ pub async fn scan(
     let count = limit as u64;
     let walk =
         Walk::Range { range, count, values: true, matching: None, goes_on: false, kind: None };
-    match link.call(Call::Walk(WalkRequest { bucket, walk }), timeout).await? {
+    page(link.call(Call::Walk(WalkRequest { bucket, walk }), timeout).await?)
+}
+
+pub async fn scan_backward(
+    link: Link,
+    bucket: Bucket,
+    range: KeyRange,
+    limit: usize,
+    timeout: Duration,
+) -> Result<Option<Page>, Error> {
+    let Some(bucket) = find(&link, &bucket, timeout).await? else {
+        return Ok(Some(Page::default()));
+    };
+    let walk = Walk::Reverse { range, count: limit as u64, goes_on: false };
+    match link.node.call(Call::Walk(WalkRequest { bucket, walk }), timeout).await {
+        Ok(reply) => page(reply).map(Some),
+        Err(Failure::Refused(Refusal::Unsupported(_))) => Ok(None),
+        Err(failure) => Err(link.error(failure)),
+    }
+}
+
+pub async fn shards(
+    link: Link,
+    bucket: Bucket,
+    keys: KeyRange,
+    timeout: Duration,
+) -> Result<Vec<Shard>, Error> {
+    let Some(bucket) = find(&link, &bucket, timeout).await? else {
+        return Ok(vec![Shard { keys, leader: None, bytes: 0 }]);
+    };
+    let ask = Call::Leaderless(Box::new(Ask::ShardsOf(bucket, keys.clone())));
+    let answers = match link.call(ask, timeout).await? {
+        Reply::Kv(Outcome::Answers(answers)) => answers,
+        other => return Err(unexpected(&other)),
+    };
+    let mut shards: Vec<Shard> = Vec::with_capacity(answers.len());
+    for answer in &answers {
+        let [Answer::Bytes(start), leader, Answer::Integer(bytes)] = answer.items() else {
+            return Err(unexpected(answer));
+        };
+        if let Some(previous) = shards.last_mut() {
+            previous.keys.end = Some(start.clone());
+        }
+        let leader = if let Answer::Integer(node) = leader { Some(*node as u64) } else { None };
+        let keys = KeyRange { start: start.clone(), end: keys.end.clone() };
+        shards.push(Shard { keys, leader, bytes: *bytes as u64 });
+    }
+    Ok(shards)
+}
+
+fn page(reply: Reply) -> Result<Page, Error> {
+    match reply {
         Reply::Walk(WalkReply::Range { next, found }) => {
             let strings = found.into_iter().filter_map(|found| Some((found.key, found.value?)));
             Ok(Page { entries: strings.collect(), next })

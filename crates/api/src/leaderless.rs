@@ -1,6 +1,6 @@
 //! What clients want of buckets without a leader, and of all buckets at once.
 
-use base::{Bytes, NodeId};
+use base::{Bytes, KeyRange, NodeId};
 use state::kv::scan::WalkRequest;
 use state::kv::{Bucket, Op};
 
@@ -28,6 +28,9 @@ pub enum Ask {
     Plan,
     /// The way through the index to the shard that has a key.
     Locate(Bucket, Bytes),
+    /// The shards of a range of an ordered bucket, as far as this node's map knows them. Answers
+    /// for each, in order, a list of its first key in the range, its leader or nil, and its bytes.
+    ShardsOf(Bucket, KeyRange),
     /// How many replicas this node holds of a bucket's keys.
     Held(Bucket),
     /// A view of all shards that have a leader, as of one moment. Answers its name; then of each shard its

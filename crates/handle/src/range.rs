@@ -52,8 +52,8 @@ impl Range {
     }
 
     /// The same keys in descending order, so that a limit keeps the greatest. A
-    /// [`Database`](crate::db::Database) may need some dozens of requests to find the end of a
-    /// large range, and the SDK's `Cluster` reads all of it.
+    /// [`Database`](crate::db::Database) reads about as many entries as it returns, but the SDK's
+    /// `Cluster` reads all of the range.
     #[must_use]
     pub fn reverse(self) -> Range {
         Range { reverse: true, ..self }

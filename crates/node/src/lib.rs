@@ -43,6 +43,7 @@ pub use crate::core::effect::{Boot, Effect, Fetch, FetchId, Fetched, Input, Room
 pub use crate::core::heartbeats::Heartbeats;
 pub use crate::core::options::Options;
 pub use crate::core::peer::{describe_message, is_heartbeat, rewrite_message, step_in_message};
+pub use crate::core::range_read::{RangeRead, Walked};
 pub use crate::core::shard_ids::{KV, META, TREE, is_local};
 pub use crate::core::work::Work;
 pub use node::Node;

@@ -115,13 +115,14 @@ mod tests {
         ) -> Result<Vec<Option<base::Bytes>>, TablesError> {
             self.0.get(keys, generation)
         }
-        fn range(
+        fn scan(
             &self,
             range: &base::KeyRange,
+            direction: storage::tables::Direction,
             generation: u64,
-            limit: storage::tables::RangeLimit,
-        ) -> Result<storage::tables::RangeSlice, TablesError> {
-            self.0.range(range, generation, limit)
+            visit: storage::tables::Visitor<'_>,
+        ) -> Result<(), TablesError> {
+            self.0.scan(range, direction, generation, visit)
         }
         fn compact(
             &self,

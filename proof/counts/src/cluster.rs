@@ -13,7 +13,7 @@ use gateway::resp::{self, Resp};
 use node::{Boot, Effect, Fetch, Fetched, Identity, Input, KV, Node, Options};
 use std::collections::BTreeMap;
 use storage::disk::SimDisk;
-use storage::tables::{ModelTables, RangeLimit, Tables};
+use storage::tables::{ModelTables, Tables};
 use storage::wal::queue::WriteQueue;
 use storage::wal::{Wal, WalOptions};
 
@@ -224,17 +224,7 @@ impl Member {
     }
 
     fn fetch(&self, fetch: Fetch) -> Fetched {
-        let fetched = match fetch {
-            Fetch::Keys { generation, keys } => {
-                self.tables.get(&keys, generation).map(Fetched::Keys)
-            }
-            Fetch::Range { generation, range, rows_max, bytes_max } => {
-                let limit = RangeLimit { rows: rows_max, bytes: bytes_max };
-                let slice = self.tables.range(&range, generation, limit);
-                slice.map(|slice| Fetched::Range(slice.rows, slice.covered_until))
-            }
-        };
-        fetched.expect("tables in memory are whole")
+        fetch.run(&self.tables).expect("tables in memory are whole")
     }
 }
 

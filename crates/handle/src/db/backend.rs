@@ -30,6 +30,28 @@ pub trait Backend: Send + Sync + 'static {
         timeout: Duration,
     ) -> Later<Result<Page, Error>>;
 
+    /// Reads the last entries of a range in descending order, about `limit` of them. Answers `None`
+    /// if the store cannot read backwards, as a cluster cannot while some node is older.
+    fn scan_backward(
+        &self,
+        _bucket: Bucket,
+        _keys: KeyRange,
+        _limit: usize,
+        _timeout: Duration,
+    ) -> Later<Result<Option<Page>, Error>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    /// The shards of a range that is not empty; see [`Database::shards`](super::Database::shards).
+    fn shards(
+        &self,
+        _bucket: Bucket,
+        keys: KeyRange,
+        _timeout: Duration,
+    ) -> Later<Result<Vec<Shard>, Error>> {
+        Box::pin(async { Ok(vec![Shard { keys, leader: None, bytes: 0 }]) })
+    }
+
     /// How far the logs are that hold a range.
     fn position(
         &self,
@@ -146,12 +168,23 @@ pub struct RangeRead {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position(pub BTreeMap<u64, u64>);
 
-/// The first entries of a range.
+/// The part of a range that one shard holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Shard {
+    /// Its keys within the range.
+    pub keys: KeyRange,
+    /// The [id](crate::peers::Node::id) of the node that leads it, if that is known.
+    pub leader: Option<u64>,
+    /// The size of the whole shard when it was last reported, or 0 if this node has not been told.
+    pub bytes: u64,
+}
+
+/// The first entries of a range, or the last ones in descending order.
 #[derive(Clone, Debug, Default)]
 pub struct Page {
     /// Keys and values, in order.
     pub entries: Vec<(Bytes, Bytes)>,
-    /// Where the rest of the range begins, if anything may be left.
+    /// If anything may be left: the start of the rest, or its end after a backward scan.
     pub next: Option<Bytes>,
 }
 

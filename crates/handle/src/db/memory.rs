@@ -143,6 +143,29 @@ impl Backend for Memory {
         })
     }
 
+    fn scan_backward(
+        &self,
+        bucket: Bucket,
+        keys: KeyRange,
+        limit: usize,
+        _: Duration,
+    ) -> Later<Result<Option<Page>, Error>> {
+        self.request(move |store| {
+            let end = match &keys.end {
+                Some(end) => (bucket.clone(), end.clone()),
+                // No bucket sorts between this one and its name with a zero appended.
+                None => (Bucket(format!("{}\0", bucket.name()).into()), Bytes::new()),
+            };
+            let until = store.rows.range(..end).rev();
+            let inside = until.take_while(|((of, key), _)| *of == bucket && keys.contains(key));
+            let mut live = inside
+                .filter_map(|((_, key), row)| Some((key.clone(), store.live(row)?.value.clone())));
+            let entries = live.by_ref().take(limit).collect();
+            let next = live.next().map(|(key, _)| [&key[..], &[0]].concat().into());
+            Ok(Some(Page { entries, next }))
+        })
+    }
+
     fn position(&self, _: Bucket, _: KeyRange, _: Duration) -> Later<Result<Position, Error>> {
         self.request(|store| Ok(store.position()))
     }

@@ -44,7 +44,7 @@ mod transaction;
 mod watch;
 
 pub use crate::range::Range;
-pub use backend::{Backend, Changes, Commit, Page, Position, RangeRead, Write};
+pub use backend::{Backend, Changes, Commit, Page, Position, RangeRead, Shard, Write};
 pub use memory::Memory;
 pub use transaction::Transaction;
 pub use watch::{Change, Watch};
@@ -53,10 +53,11 @@ use crate::backoff::Tries;
 use crate::task::{Task, locked};
 use crate::word::Word;
 use crate::world::{Later, Pending, World, until};
-use base::NotDone;
+use base::{KeyRange, NotDone};
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -64,10 +65,11 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a reading of the cluster's clock is continued on the local monotonic clock.
 const CLOCK_READING_LASTS: Duration = Duration::from_secs(5);
-/// The most entries that one request of a range read asks for.
-const PAGE_ENTRIES: usize = 1_000;
-/// The fewest entries that a probe of a reverse read asks for.
-const PROBE_ENTRIES_MIN: usize = 64;
+/// The most entries that one request of a range read asks for. A node also ends a page after a few
+/// megabytes.
+const PAGE_ENTRIES: usize = 4_096;
+/// How many entries a probe asks for that searches for the end of a range.
+const PROBE_ENTRIES: RangeInclusive<usize> = 64..=1_000;
 /// How many keys one transaction of a range delete removes.
 const DELETE_ENTRIES: usize = 500;
 
@@ -221,6 +223,26 @@ impl Database {
                 keys.start = next;
             }
             Ok(range.select(entries.into_iter()))
+        })
+    }
+
+    /// The shards that hold a range of an ordered bucket, in ascending order. Their keys are exactly
+    /// those of the range, whose limit and direction are ignored. The answer comes from this node's
+    /// own map and may be stale, so use it to decide where work runs, never what it reads. Shards
+    /// that the node has not looked up yet appear as one without a leader.
+    pub fn shards<'a>(
+        &'a self,
+        bucket: &'a Bucket,
+        range: &'a Range,
+    ) -> Pending<'a, Result<Vec<Shard>, Error>> {
+        Box::pin(async move {
+            if range.keys.is_empty() {
+                return Ok(Vec::new());
+            }
+            self.read(|time_left| {
+                self.backend.shards(bucket.clone(), range.keys.clone(), time_left)
+            })
+            .await
         })
     }
 
@@ -389,16 +411,41 @@ impl Database {
         bucket: &Bucket,
         range: &Range,
     ) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        let (mut entries, mut search) = (Vec::new(), reverse::Search::new(range.keys.clone()));
-        let limit = range.limit.clamp(PROBE_ENTRIES_MIN, PAGE_ENTRIES);
-        while entries.len() < range.limit
+        let (mut entries, mut keys) = (Vec::new(), range.keys.clone());
+        while entries.len() < range.limit && !keys.is_empty() {
+            let wanted = range.limit - entries.len();
+            let limit = wanted.min(PAGE_ENTRIES);
+            let scan = |time_left| {
+                self.backend.scan_backward(bucket.clone(), keys.clone(), limit, time_left)
+            };
+            let Some(page) = self.read(scan).await? else {
+                entries.extend(self.search_from_end(bucket, keys, wanted).await?);
+                break;
+            };
+            entries.extend(page.entries);
+            let Some(next) = page.next else { break };
+            keys.end = Some(next);
+        }
+        entries.truncate(range.limit);
+        Ok(entries)
+    }
+
+    /// Finds at least the last `wanted` entries with forward scans.
+    async fn search_from_end(
+        &self,
+        bucket: &Bucket,
+        keys: KeyRange,
+        wanted: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, Error> {
+        let (mut entries, mut search) = (Vec::new(), reverse::Search::new(keys));
+        let limit = wanted.clamp(*PROBE_ENTRIES.start(), *PROBE_ENTRIES.end());
+        while entries.len() < wanted
             && let Some(keys) = search.next_probe()
         {
             let scan =
                 |time_left| self.backend.scan(bucket.clone(), keys.clone(), limit, time_left);
             entries.extend(search.take(self.read(scan).await?));
         }
-        entries.truncate(range.limit);
         Ok(entries)
     }
 

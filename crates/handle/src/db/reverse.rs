@@ -1,9 +1,9 @@
-//! Reading a range from its end.
+//! Reading a range from its end during an upgrade, while some node can only scan forwards.
 //!
-//! Shards scan only forwards. So a reverse read searches for a start key from which the rest of the
-//! range fits in one page, takes that page, and continues before it. A range that fits in one page
-//! costs one request. Otherwise the search for the end grows with the logarithm of the range's
-//! size, and each further page takes about ten requests.
+//! A reverse read then searches for a start key from which the rest of the range fits in one page,
+//! takes that page, and continues before it. A range that fits in one page costs one request.
+//! Otherwise the search for the end grows with the logarithm of the range's size, and each further
+//! page takes about ten requests.
 
 use super::Page;
 use base::KeyRange;

@@ -2,7 +2,7 @@
 
 use super::View;
 use crate::core::shard_ids::{KV, META};
-use base::{Bytes, NodeId, ShardId};
+use base::{Bytes, KeyRange, NodeId, ShardId};
 use state::keyspace::sharded::{at_position, is_ordered, is_sharded};
 use state::kv::{Answer, Bucket};
 use state::meta::{GAP, META_BUCKET, SpanRecord, meta_rows};
@@ -14,6 +14,26 @@ impl View<'_> {
     /// All shards in the map.
     pub fn list_shards(&self) -> Answer {
         Answer::List(self.map.spans.values().filter_map(|span| self.describe(span)).collect())
+    }
+
+    /// The shards of a range, as [`Ask::ShardsOf`](api::leaderless::Ask::ShardsOf) answers. A gap in
+    /// the map stands as one shard without a leader.
+    pub fn list_shards_of(&self, bucket: Bucket, range: &KeyRange) -> Vec<Answer> {
+        let first = self.map.shard_at(bucket, &range.start).unwrap_or(GAP);
+        let others = self.map.starts.range((bucket.0, range.start.clone())..);
+        let others = others
+            .take_while(|((of, start), _)| *of == bucket.0 && range.contains(start))
+            .filter(|((_, start), _)| *start != range.start)
+            .map(|((_, start), shard)| (start, *shard));
+        let describe = |(start, shard): (&Bytes, ShardId)| {
+            let leader = if shard == GAP { None } else { self.leader_of(shard) };
+            Answer::List(vec![
+                Answer::Bytes(start.clone()),
+                leader.map_or(Answer::Nil, |(node, _)| Answer::Integer(node.0 as i64)),
+                Answer::Integer(self.size_of(shard).bytes as i64),
+            ])
+        };
+        [(&range.start, first)].into_iter().chain(others).map(describe).collect()
     }
 
     /// What should move, a line for each step.

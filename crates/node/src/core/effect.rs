@@ -1,10 +1,12 @@
 //! What goes into a node and what comes out of it.
 
+use super::range_read::{RangeRead, Walked};
 use api::{Answer, FromConn, Push};
 use base::{Bytes, Incarnation, KeyRange, NodeId};
 use std::collections::BTreeMap;
 use storage::directory::Identity;
 pub use storage::disk::Room;
+use storage::tables::{RangeLimit, Tables, TablesError};
 
 /// What a node starts from, read by its driver from the data directory: first the tables are
 /// opened, then the log.
@@ -170,6 +172,26 @@ pub enum Fetch {
         /// Stop after so many bytes.
         bytes_max: usize,
     },
+    /// A slice of a client's range read, which is merged with the memtables too.
+    Walk(Box<RangeRead>),
+}
+
+impl Fetch {
+    /// Does the work. It may wait for the disk.
+    pub fn run(self, tables: &dyn Tables) -> Result<Fetched, TablesError> {
+        Ok(match self {
+            Fetch::Keys { generation, keys } => Fetched::Keys(tables.get(&keys, generation)?),
+            Fetch::Range { generation, range, rows_max, bytes_max } => {
+                let limit = RangeLimit { rows: rows_max, bytes: bytes_max };
+                let slice = tables.range(&range, generation, limit)?;
+                Fetched::Range(slice.rows, slice.covered_until)
+            }
+            Fetch::Walk(read) => {
+                let generation = read.rows.generation();
+                Fetched::Walk(Box::new(read.run(Some((tables, generation)))?))
+            }
+        })
+    }
 }
 
 /// What the tables answered.
@@ -180,6 +202,8 @@ pub enum Fetched {
     /// Rows in order, and where the slice ended: everything before that key is covered; `None`:
     /// the whole range is.
     Range(Vec<(Bytes, Bytes)>, Option<Bytes>),
+    /// The walk after its slice.
+    Walk(Box<Walked>),
     /// A table is damaged; the message says which and what to do. The node stops.
     Damaged(String),
 }

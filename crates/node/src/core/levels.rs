@@ -4,7 +4,7 @@
 //! level has reached the feature's.
 
 /// The apply level that this build supports: logs hold only what every node can apply.
-pub(crate) const APPLY_LEVEL: u32 = 18;
+pub(crate) const APPLY_LEVEL: u32 = 19;
 /// The apply level from which on logs may hold commands about ids.
 pub(crate) const IDS_LEVEL: u32 = 2;
 /// The apply level from which on logs may hold rows that a leader computed, and keys other types than
@@ -49,6 +49,8 @@ pub(crate) const UNBLOCK_LEVEL: u32 = 15;
 pub(crate) const SUBSCRIBERS_LEVEL: u32 = 15;
 /// The apply level from which on logs and the tree can pause for a snapshot.
 pub(crate) const CUTS_LEVEL: u32 = 18;
+/// The apply level from which on shards are asked to read ranges backwards.
+pub(crate) const REVERSE_LEVEL: u32 = 19;
 
 /// The peer protocol's and the log's versions that this build speaks.
 pub(crate) const PROTOCOL: (u32, u32) = (1, 1);

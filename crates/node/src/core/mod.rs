@@ -4,6 +4,7 @@
 //! | file | what it is about |
 //! | --- | --- |
 //! | `effect`, `options` | the inputs, effects and settings of a node |
+//! | `range_read` | a slice of a range read, as work for a fetch thread |
 //! | `origin`, `shard_ids`, `levels` | callers, well-known shards and apply levels |
 //! | `peer`, `outbox`, `raft_frames`, `heartbeats`, `roster` | messages to other nodes, and links |
 //! | `receipts` | records in the log that tell a node the outcome of a write that it forwarded |
@@ -21,6 +22,7 @@ mod origin;
 pub mod outbox;
 pub mod peer;
 mod raft_frames;
+pub mod range_read;
 pub mod receipts;
 mod roster;
 pub mod segment_files;

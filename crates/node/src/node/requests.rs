@@ -208,6 +208,7 @@ impl Node {
             Ask::Locate(bucket, key) => {
                 tasks.catalog.ask(cx, request, About::Location(bucket, key))
             }
+            Ask::ShardsOf(bucket, range) => catalog::list_shards_of(cx, client.0, bucket, &range),
             Ask::Snapshot(also) => tasks.snapshot_reads.begin(cx, client, also),
             Ask::ResumeTree(name) => snapshot_read::resume_tree(cx, client, name),
             Ask::Of(node, walk) => leaderless::read_view(cx, client, node, walk),

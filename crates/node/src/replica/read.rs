@@ -385,6 +385,11 @@ fn bound_walk(data: &Data, walk: &mut Walk) -> Result<(), NotDone> {
             *goes_on |= here.end != range.end;
             *range = here;
         }
+        kv::scan::Walk::Reverse { range, goes_on, .. } => {
+            let here = bounds.before(range.end.as_ref()).ok_or(NotDone::Moved)?.and(range);
+            *goes_on |= here.start != range.start;
+            *range = here;
+        }
         kv::scan::Walk::Page { cursor, .. } => {
             if let Some(end) = &bounds.around(&cursor.position()).ok_or(NotDone::Moved)?.end {
                 walk.request = Wanted::Page(request.clone(), Cursor::of_position(end));

@@ -334,6 +334,9 @@ impl Store {
             (FetchPurpose::Slice { scan }, Fetched::Range(rows, until)) => {
                 self.scans.sliced(core, scan, rows, until);
             }
+            (FetchPurpose::Slice { scan }, Fetched::Walk(walked)) => {
+                self.scans.walked(core, scan, *walked);
+            }
             (FetchPurpose::Slice { scan }, Fetched::Keys(rows)) => {
                 self.scans.found(core, scan, rows)
             }

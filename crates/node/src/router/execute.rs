@@ -228,11 +228,11 @@ fn transfer(cx: &mut Context, id: ShardId, origin: Origin, to: Option<NodeId>) {
 /// Whether a scan shows a client which keys exist. The scans of backups carry each key's expiry,
 /// and services read ranges of their system buckets, in which a TTL only collects garbage.
 fn lists_keys(request: &WalkRequest) -> bool {
-    use Sought::{Any, Count, Keys, Page, Range};
+    use Sought::{Any, Count, Keys, Page, Range, Reverse};
     use kv::BucketKind::{Database, Hashed, Ordered, System};
     matches!(
         (request.bucket.kind(), &request.walk),
         (Database | Hashed | Ordered | System, Page { .. } | Keys { .. } | Count | Any { .. })
-            | (Database | Hashed | Ordered, Range { .. })
+            | (Database | Hashed | Ordered, Range { .. } | Reverse { .. })
     )
 }

@@ -27,7 +27,7 @@ mod routes;
 pub mod streams;
 
 pub(crate) use clients::{Clients, Forwarding, Place};
-pub(crate) use routes::Route;
+pub(crate) use routes::{Route, heir_before};
 
 use crate::cluster::{Cluster, View};
 use crate::core::levels::{RECEIPTS_LEVEL, TRACES_LEVEL};

@@ -46,9 +46,10 @@ impl Routes {
             {
                 return invalid("session: it works only in the databases 0 to 15");
             }
-            Declared::Scan(WalkRequest { bucket, walk: Walk::Range { .. } })
-                if !is_ordered(*bucket) =>
-            {
+            Declared::Scan(WalkRequest {
+                bucket,
+                walk: Walk::Range { .. } | Walk::Reverse { .. },
+            }) if !is_ordered(*bucket) => {
                 return invalid("range: this bucket is not ordered; create one with ORDERED");
             }
             Declared::Scan(WalkRequest { bucket, walk: Walk::Copy { .. } })
@@ -197,6 +198,15 @@ fn heir_of(map: &ClusterMap, from: ShardId, position: &[u8]) -> Option<ShardId> 
     }
     let heir = map.moving.iter().find(|shard| map.spans[shard].from == Some(from))?;
     (map.spans[heir].start <= position).then_some(*heir)
+}
+
+/// The shard to which `from` is giving the last keys before `end`, or is going to.
+pub(crate) fn heir_before(map: &ClusterMap, from: ShardId, end: Option<&Bytes>) -> Option<ShardId> {
+    if let Some(heir) = map.merges.get(&from) {
+        return Some(*heir);
+    }
+    let heir = map.moving.iter().find(|shard| map.spans[shard].from == Some(from))?;
+    end.is_none_or(|end| map.spans[heir].start < end).then_some(*heir)
 }
 
 fn names_sharded_bucket(batch: &Batch) -> bool {

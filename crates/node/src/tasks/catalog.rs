@@ -15,7 +15,7 @@ use api::leaderless::Ask;
 use api::log::Location;
 use api::watch::{Watch, Watched};
 use api::{Call, Reply, Request};
-use base::{Bytes, ConnId, Failure, Mono, NotDone, Stamp};
+use base::{Bytes, ConnId, Failure, KeyRange, Mono, NotDone, Refusal, Stamp};
 use state::keyspace::bucket::LEADERLESS;
 use state::keyspace::number::parse_integer;
 use state::keyspace::sharded::{at_position, is_ordered, is_sharded, is_system};
@@ -66,6 +66,19 @@ enum Newest {
     At(Stamp),
     /// The whole question is to be sent to its leader, or sent there again.
     AtController,
+}
+
+/// Answers with the shards of a range at once. Entries that the map lacks are looked up for next time.
+pub(crate) fn list_shards_of(cx: &mut Context, origin: Origin, bucket: Bucket, range: &KeyRange) {
+    if !is_ordered(bucket) {
+        let why = "range: this bucket is not ordered; create one with ORDERED";
+        return cx.core.reply(origin, Err(Failure::Refused(Refusal::Invalid(why))));
+    }
+    if cx.cluster.map.first_gap(bucket, range).is_some() {
+        cx.knows_range(bucket, range);
+    }
+    let shards = cx.view().list_shards_of(bucket, range);
+    cx.core.reply(origin, Ok(Reply::Kv(Outcome::Answers(shards))));
 }
 
 impl Catalog {

@@ -1,7 +1,8 @@
 //! Scans of a sharded bucket: SCAN, KEYS, RANDOMKEY, and UNDERPIN.RANGE if it is ordered.
 //!
 //! The shard that has the first key is asked for what it has from there on, then the one that has the next. Keys
-//! may move meanwhile; a shard says how far it has them, and nothing is passed over.
+//! may move meanwhile; a shard says how far it has them, and nothing is passed over. A reverse
+//! range read goes the other way, from the shard that has the last key.
 //!
 //! A client's cursor is a number. In a hashed bucket so is a position, which means the same everywhere. In an
 //! ordered one it is a key, so this node remembers the keys that it told numbers for. Whoever asks another node,
@@ -9,14 +10,15 @@
 
 use super::{Context, Purpose, gone, late};
 use crate::core::Origin;
-use crate::core::levels::RANGES_LEVEL;
+use crate::core::levels::{RANGES_LEVEL, REVERSE_LEVEL};
+use crate::router::heir_before;
 use api::{Call, Reply};
-use base::{Bytes, Failure, Key, KeyRange, Mono, NotDone, Refusal, Stamp};
+use base::{Bytes, Failure, Key, KeyRange, Mono, NotDone, Refusal, ShardId, Stamp};
 use state::keyspace::cursor::{Cursor, slot};
 use state::keyspace::glob;
-use state::keyspace::sharded::{is_ordered, of_prefix};
+use state::keyspace::sharded::{is_ordered, is_system, of_prefix};
 use state::kv::scan::{Found, Walk, WalkReply, WalkRequest};
-use state::kv::{Bucket, Walker};
+use state::kv::{Bucket, PAGE_BYTES_MAX, Walker};
 use state::meta::GAP;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -51,6 +53,10 @@ struct Scan {
     /// So many keys are still wanted.
     count: u64,
     found: Vec<Found>,
+    /// Bytes of keys and values in `found`.
+    bytes: usize,
+    /// A reverse scan has heard that its next keys have left the shard that the map names.
+    asks_heir: bool,
     /// It began somewhere in the middle, and has not been at the beginning.
     may_wrap: bool,
     again_at: Option<Mono>,
@@ -59,19 +65,55 @@ struct Scan {
 impl Scan {
     /// What the next shard is asked for.
     fn next_page(&self, apply_level: u32) -> Walk {
+        if self.is_reverse() {
+            return Walk::Reverse { range: self.left.clone(), count: self.count, goes_on: false };
+        }
         let (matching, values, kind) = match &self.walk {
             Walk::Range { matching, values, kind, .. }
             | Walk::Page { matching, values, kind, .. } => (matching.clone(), *values, *kind),
             Walk::Keys { matching } => (Some(matching.clone()), false, None),
             _ => (None, false, None),
         };
-        let count = self.count.min(PAGE_KEYS);
+        let count = match self.walk {
+            // Every key that the shard looks at is wanted, and the shard bounds its own pages.
+            Walk::Range { matching: None, .. } => self.count,
+            _ => self.count.min(PAGE_KEYS),
+        };
         if !is_ordered(self.bucket) {
             let cursor = Cursor::of_position(&self.left.start);
             return Walk::Page { cursor, matching, count, values, kind };
         }
         let kind = kind.filter(|_| apply_level >= RANGES_LEVEL);
         Walk::Range { range: self.left.clone(), count, values, matching, goes_on: false, kind }
+    }
+
+    fn is_reverse(&self) -> bool {
+        matches!(self.walk, Walk::Reverse { .. })
+    }
+
+    /// Whether it asks for no more keys. A service follows short pages, so its pages are bounded in
+    /// bytes too.
+    fn is_full(&self) -> bool {
+        let is_bounded = self.is_reverse() || is_system(self.bucket);
+        let is_range = matches!(self.walk, Walk::Range { .. } | Walk::Reverse { .. });
+        self.count == 0 || is_range && is_bounded && self.bytes >= PAGE_BYTES_MAX
+    }
+
+    /// The shard to ask next. If that is [`GAP`], the position is the one to look up.
+    fn next_shard(&self, cx: &Context) -> Result<(ShardId, Key), Failure> {
+        let (map, end) = (&cx.cluster.map, self.left.end.as_ref());
+        if !self.is_reverse() {
+            let shard = cx.router.routes.shard_at(map, self.bucket, &self.left.start);
+            return Ok((shard.map_err(Failure::Refused)?, self.left.start.clone()));
+        }
+        Ok(match map.shard_up_to(self.bucket, end).ok_or_else(gone)? {
+            // If yet another shard begins after this position, the next lookup begins with that one.
+            (start, GAP) => (GAP, shortly_before(end).max(start.clone())),
+            (start, shard) => {
+                let heir = heir_before(map, shard, end).filter(|_| self.asks_heir);
+                (heir.unwrap_or(shard), start.clone())
+            }
+        })
     }
 }
 
@@ -112,7 +154,14 @@ impl Scans {
         let WalkRequest { bucket, walk } = request;
         let (mut left, mut count, mut may_wrap) = (KeyRange::all(), u64::MAX, false);
         match &walk {
-            Walk::Range { range, count: wanted, .. } => (left, count) = (range.clone(), *wanted),
+            Walk::Reverse { .. } if cx.cluster.map.apply_level < REVERSE_LEVEL => {
+                let why = "apply level: the cluster needs a newer version";
+                return cx.finish(origin, Err(Failure::Refused(Refusal::Unsupported(why))));
+            }
+            Walk::Range { range, count: wanted, .. }
+            | Walk::Reverse { range, count: wanted, .. } => {
+                (left, count) = (range.clone(), *wanted);
+            }
             Walk::Page { cursor: Cursor(0), count: wanted, .. } => count = *wanted,
             Walk::Page { cursor, count: wanted, .. } if !is_ordered(bucket) => {
                 (left.start, count) = (cursor.position(), *wanted);
@@ -157,6 +206,8 @@ impl Scans {
             left,
             count,
             found,
+            bytes: 0,
+            asks_heir: false,
             may_wrap,
             again_at,
             shard_end: None,
@@ -169,14 +220,14 @@ impl Scans {
         let Some(scan) = self.open.get(&id) else { return };
         let (bucket, until) = (scan.bucket, scan.until);
         let walk = scan.next_page(cx.cluster.map.apply_level);
-        let shard = match cx.router.routes.shard_at(&cx.cluster.map, bucket, &scan.left.start) {
-            Ok(shard) => shard,
-            Err(refusal) => return self.end(cx, id, Err(Failure::Refused(refusal))),
+        let (shard, position) = match scan.next_shard(cx) {
+            Ok(next) => next,
+            Err(failure) => return self.end(cx, id, Err(failure)),
         };
         let (scan, now) = (self.open.get_mut(&id).expect("just seen"), cx.core.now.mono);
         if shard == GAP && now < until {
             scan.again_at = Some(now + LOOKUP);
-            return cx.cluster.want_position(bucket, &scan.left.start, now);
+            return cx.cluster.want_position(bucket, &position, now);
         } else if shard == GAP {
             return self.end(cx, id, Err(late()));
         }
@@ -195,6 +246,16 @@ impl Scans {
             Ok(Reply::Walk(WalkReply::Page { next, found })) => {
                 cut_page(next, found, scan.shard_end.take())
             }
+            // The keys are with the shard that the map names or with its heir, and only their owner
+            // answers. If neither does, the map is stale.
+            Err(Failure::NotDone(NotDone::Moved)) if now < scan.until && scan.is_reverse() => {
+                scan.asks_heir = !scan.asks_heir;
+                if scan.asks_heir {
+                    return self.ask_for_more(cx, id);
+                }
+                scan.again_at = Some(now + AGAIN);
+                return;
+            }
             Err(Failure::NotDone(NotDone::Moved)) if now < scan.until => {
                 scan.again_at = Some(now + AGAIN);
                 let (bucket, start) = (scan.bucket, scan.left.start.clone());
@@ -206,8 +267,10 @@ impl Scans {
         };
         scan.count = scan.count.saturating_sub(found.len() as u64);
         let over = next.is_none();
-        if let Some(next) = next {
-            scan.left.start = next;
+        match next {
+            Some(end) if scan.is_reverse() => (scan.left.end, scan.asks_heir) = (Some(end), false),
+            Some(start) => scan.left.start = start,
+            None => {}
         }
         if matches!(scan.walk, Walk::Keys { .. }) && !over {
             let page = WalkReply::Page { next: Cursor(0), found };
@@ -215,18 +278,26 @@ impl Scans {
             cx.core.replies.push((origin, true, Ok(Reply::Walk(page))));
             return self.ask_for_more(cx, id);
         }
-        scan.found.append(&mut found);
+        let bytes = |found: &Found| found.key.len() + found.value.as_ref().map_or(0, Bytes::len);
+        scan.bytes += found.iter().map(bytes).sum::<usize>();
+        match scan.found.is_empty() {
+            true => scan.found = found,
+            false => scan.found.append(&mut found),
+        }
         if over && scan.found.is_empty() && std::mem::take(&mut scan.may_wrap) {
             scan.left = KeyRange::all();
             return self.ask_for_more(cx, id);
         }
         // SCAN may answer fewer keys than were asked for, and does so where a shard ends.
-        if !over && scan.count > 0 && !matches!(scan.walk, Walk::Page { .. }) {
+        if !over && !scan.is_full() && !matches!(scan.walk, Walk::Page { .. }) {
             return self.ask_for_more(cx, id);
         }
         let (found, next) = (std::mem::take(&mut scan.found), scan.left.start.clone());
         let reply = match &scan.walk {
             Walk::Range { .. } => WalkReply::Range { next: (!over).then_some(next), found },
+            Walk::Reverse { .. } => {
+                WalkReply::Range { next: scan.left.end.clone().filter(|_| !over), found }
+            }
             Walk::Page { .. } if !over && !is_ordered(scan.bucket) => {
                 WalkReply::Page { next: Cursor::of_position(&next), found }
             }
@@ -252,6 +323,16 @@ impl Scans {
         if let Some(scan) = self.open.remove(&id) {
             cx.finish(scan.origin, result);
         }
+    }
+}
+
+/// A key before `end` that hardly any other follows. There is no last one, since keys have any length.
+fn shortly_before(end: Option<&Key>) -> Key {
+    const HIGH: [u8; 32] = [0xff; 32];
+    match end.and_then(|end| end.split_last()) {
+        Some((0, head)) => Key::copy_from_slice(head),
+        Some((last, head)) => [head, &[last - 1], &HIGH].concat().into(),
+        None => Key::from_static(&HIGH),
     }
 }
 

@@ -19,6 +19,7 @@ mod members;
 mod merges;
 mod moves;
 mod parts;
+mod range_reads;
 mod ranges;
 mod recover;
 mod replicas;

@@ -339,17 +339,7 @@ impl Cluster {
     }
 
     pub fn fetch(&self, id: NodeId, asked: Fetch) -> Fetched {
-        let tables = &self.hosts[&id].tables;
-        match asked {
-            Fetch::Keys { generation, keys } => {
-                Fetched::Keys(tables.get(&keys, generation).unwrap())
-            }
-            Fetch::Range { generation, range, rows_max, bytes_max } => {
-                let limit = RangeLimit { rows: rows_max, bytes: bytes_max };
-                let slice = tables.range(&range, generation, limit).unwrap();
-                Fetched::Range(slice.rows, slice.covered_until)
-            }
-        }
+        asked.run(&self.hosts[&id].tables).unwrap()
     }
 
     /// Asks `node` and waits up to ten seconds.

@@ -10,7 +10,7 @@ use std::sync::atomic::AtomicUsize;
 use storage::disk::SimDisk;
 use storage::engine::{Engine, EngineOptions};
 use storage::tables::{
-    Compacted, ModelTables, RangeLimit, RangeSlice, Reserved, Run, TablesError, TablesStats,
+    Compacted, Direction, ModelTables, Reserved, Run, TablesError, TablesStats, Visitor,
 };
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -56,14 +56,15 @@ impl Tables for Gated {
         self.rows.get(keys, generation)
     }
 
-    fn range(
+    fn scan(
         &self,
         range: &KeyRange,
+        direction: Direction,
         generation: u64,
-        limit: RangeLimit,
-    ) -> Result<RangeSlice, TablesError> {
+        visit: Visitor<'_>,
+    ) -> Result<(), TablesError> {
         self.wait("range");
-        self.rows.range(range, generation, limit)
+        self.rows.scan(range, direction, generation, visit)
     }
 
     fn compact(&self, _: u64, _: &BTreeSet<u64>) -> Result<Compacted, TablesError> {

@@ -1,4 +1,4 @@
-//! The fetch threads: rows that are not in memory. They take their work from one queue.
+//! The fetch threads: rows that are not in memory, and range reads. They share one queue.
 //!
 //! A slice of a range takes the tables a hundred times as long as a few keys do, and dozens of walks
 //! may have asked for one each. So keys go first: whoever waits for a row waits for one slice at most.
@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::sync::mpsc::Receiver;
 use std::time::Instant;
-use storage::tables::{RangeLimit, Tables, TablesError};
+use storage::tables::Tables;
 
 /// After so many questions for keys in a row one for a range is answered, if any waits.
 const KEYS_IN_A_ROW: usize = 64;
@@ -43,8 +43,7 @@ pub(super) fn run(tables: &dyn Tables, queue: &Queue, post: &Post) -> Result<(),
             return Ok(());
         }
         let started = Instant::now();
-        let fetched =
-            read(tables, fetch).unwrap_or_else(|error| Fetched::Damaged(error.to_string()));
+        let fetched = fetch.run(tables).unwrap_or_else(|error| Fetched::Damaged(error.to_string()));
         post.metrics.fetch.observe(started.elapsed());
         post.report(Report::Input(Input::Fetched(id, fetched)));
     }
@@ -79,20 +78,9 @@ impl Line {
     fn join(&mut self, job: Job) {
         match job.1 {
             Fetch::Keys { .. } => self.keys.push_back(job),
-            Fetch::Range { .. } => self.ranges.push_back(job),
+            Fetch::Range { .. } | Fetch::Walk(_) => self.ranges.push_back(job),
         }
     }
-}
-
-fn read(tables: &dyn Tables, fetch: Fetch) -> Result<Fetched, TablesError> {
-    Ok(match fetch {
-        Fetch::Keys { generation, keys } => Fetched::Keys(tables.get(&keys, generation)?),
-        Fetch::Range { generation, range, rows_max, bytes_max } => {
-            let limit = RangeLimit { rows: rows_max, bytes: bytes_max };
-            let slice = tables.range(&range, generation, limit)?;
-            Fetched::Range(slice.rows, slice.covered_until)
-        }
-    })
 }
 
 #[cfg(test)]

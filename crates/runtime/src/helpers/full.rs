@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use storage::disk::SimDisk;
 use storage::engine::{Engine, EngineOptions};
 use storage::tables::{
-    Compacted, ModelTables, RangeLimit, RangeSlice, Reserved, Run, TablesError, TablesStats,
+    Compacted, Direction, ModelTables, Reserved, Run, TablesError, TablesStats, Visitor,
 };
 
 /// Bytes of a table; the reserve has room for one, and for a segment.
@@ -70,13 +70,14 @@ impl Tables for Shared {
         self.rows.get(keys, generation)
     }
 
-    fn range(
+    fn scan(
         &self,
         range: &KeyRange,
+        direction: Direction,
         generation: u64,
-        limit: RangeLimit,
-    ) -> Result<RangeSlice, TablesError> {
-        self.rows.range(range, generation, limit)
+        visit: Visitor<'_>,
+    ) -> Result<(), TablesError> {
+        self.rows.scan(range, direction, generation, visit)
     }
 
     fn compact(&self, oldest: u64, dead: &BTreeSet<u64>) -> Result<Compacted, TablesError> {

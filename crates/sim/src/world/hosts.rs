@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use storage::disk::{Crash, SimDisk};
 use storage::engine::FlushJob;
-use storage::tables::{ModelTables, Prepared, RangeLimit, Tables, TablesError};
+use storage::tables::{ModelTables, Prepared, RangeLimit, Tables};
 use storage::wal::{Position, Record, Wal, WalError, WalOptions};
 
 /// Connections of the world itself, which speak to the node without a gateway.
@@ -575,7 +575,7 @@ impl World<'_> {
         let Some(fetch) = host.fetching.remove(&id) else { return };
         self.totals.fetches += 1;
         self.totals.marks.hit(Mark::Fetched);
-        let fetched = answer(&host.tables, fetch.clone());
+        let fetched = fetch.clone().run(&host.tables);
         match fetched {
             Ok(fetched) => {
                 self.compare_shadow(number, &fetch, &fetched);
@@ -621,16 +621,4 @@ impl World<'_> {
         self.trace.mix([self.now, number as u64, ticket, 3]);
         self.note(Line::Logged { node: number as u64 + 1, ticket });
     }
-}
-
-/// What the tables say.
-fn answer(tables: &ModelTables, fetch: Fetch) -> Result<Fetched, TablesError> {
-    Ok(match fetch {
-        Fetch::Keys { generation, keys } => Fetched::Keys(tables.get(&keys, generation)?),
-        Fetch::Range { generation, range, rows_max, bytes_max } => {
-            let limit = RangeLimit { rows: rows_max, bytes: bytes_max };
-            let slice = tables.range(&range, generation, limit)?;
-            Fetched::Range(slice.rows, slice.covered_until)
-        }
-    })
 }

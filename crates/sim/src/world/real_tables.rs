@@ -112,6 +112,12 @@ impl ShadowTables {
                 }
                 _ => None,
             },
+            Fetch::Walk(read) => match self.real(read.rows.generation()) {
+                Some(real) if !self.is_dead(&read.rows.range().start) => {
+                    Some(Fetched::Walk(Box::new(read.clone().run(Some((&**tables, real)))?)))
+                }
+                _ => None,
+            },
         })
     }
 }

@@ -6,6 +6,7 @@ mod ids;
 mod layer;
 mod logs;
 mod raft;
+mod ranges;
 mod scripts;
 mod seeds;
 mod shrink;

@@ -12,6 +12,7 @@
 
 mod apply;
 mod check;
+mod chunks;
 mod classify;
 pub(crate) mod once;
 pub mod pack;

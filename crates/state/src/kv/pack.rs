@@ -803,6 +803,12 @@ impl WalkRequest {
                 out.option(matching.as_ref(), |out, glob| out.blob(glob));
                 out.bool(*goes_on);
             }
+            Walk::Reverse { range, count, goes_on } => {
+                out.u8(11);
+                encode_range(range, out);
+                out.varint(*count);
+                out.bool(*goes_on);
+            }
             Walk::Rows { range, bytes } => {
                 out.u8(7);
                 encode_range(range, out);
@@ -848,6 +854,11 @@ impl WalkRequest {
             7 => Walk::Rows { range: decode_range(reader)?, bytes: reader.varint()? },
             8 => Walk::Measure,
             9 => Walk::Snapshot { view: reader.u64()?, step: SnapshotStep::decode(reader)? },
+            11 => Walk::Reverse {
+                range: decode_range(reader)?,
+                count: reader.varint()?,
+                goes_on: reader.bool()?,
+            },
             seen => return Err(DecodeError::unknown("walk", seen)),
         };
         Ok(WalkRequest { bucket, walk })

@@ -51,6 +51,16 @@ pub enum Walk {
         /// Only keys that hold this type. Only said to nodes that know it: apply level 8.
         kind: Option<Kind>,
     },
+    /// Keys of an ordered bucket in descending order, with the values of strings and all expiries.
+    /// Answers [`WalkReply::Range`]. It is refused as unsupported until every node knows it.
+    Reverse {
+        /// The keys to read.
+        range: KeyRange,
+        /// So many at most, at least 1.
+        count: u64,
+        /// What is wanted goes on before the range, with another shard.
+        goes_on: bool,
+    },
     /// Rows as they are, by their places in the bucket's space. Answers [`WalkReply::Range`] with places in
     /// place of keys.
     Rows {
@@ -145,7 +155,8 @@ pub enum WalkReply {
     Count(u64),
     /// Keys in their order.
     Range {
-        /// Where the next ones begin; none if there are no more in the range.
+        /// The start of the rest of the range, or its end after a [`Walk::Reverse`]; none if there
+        /// are no more keys in the range.
         next: Option<Key>,
         /// What was found.
         found: Vec<Found>,

@@ -18,6 +18,7 @@
 //! than was asked.
 
 use super::apply::{ReadOutcome, read};
+use super::chunks::Chunks;
 use super::scan::{Found, SnapshotStep, Walk, WalkReply, WalkRequest};
 use crate::changes::{RowKey, Space};
 use crate::keyspace::cursor::Cursor;
@@ -54,6 +55,8 @@ pub struct Walker {
     applied: Stamp,
     left: KeyRange,
     found: Vec<Found>,
+    /// Where a range read keeps what it has found.
+    chunks: Chunks,
     /// Bytes in `found`.
     bytes: usize,
     /// Keys looked at, or counted.
@@ -79,7 +82,7 @@ impl Walker {
         let all = KeyRange { start: place_of_slot(from), end: prefix_end(&[TAG_KEY]) };
         let place = |key: &Key| row::place(request.bucket, key).key;
         let left = match &request.walk {
-            Walk::Range { range, .. } => KeyRange {
+            Walk::Range { range, .. } | Walk::Reverse { range, .. } => KeyRange {
                 start: place(&range.start),
                 end: range.end.as_ref().map(place).or(all.end),
             },
@@ -95,6 +98,7 @@ impl Walker {
             request,
             applied,
             found: Vec::new(),
+            chunks: Chunks::default(),
             bytes: 0,
             looked: 0,
             step: Cursor(0),
@@ -128,9 +132,15 @@ impl Walker {
         self.left.clone()
     }
 
+    /// Whether it takes its rows in descending order.
+    pub fn is_reverse(&self) -> bool {
+        matches!(self.request.walk, Walk::Reverse { .. })
+    }
+
     /// Takes rows of [`Walker::range`], in order, from its beginning. They are all that lie before
     /// `covered_until`, or in the whole range if that is `None`. Not all may be taken: afterwards the
-    /// range begins at the first row that was not.
+    /// range begins at the first row that was not. A reverse walk takes them from the range's end, and
+    /// `covered_until` is the end of the rest.
     pub fn feed(
         &mut self,
         rows: impl Iterator<Item = (Bytes, Bytes)>,
@@ -142,6 +152,10 @@ impl Walker {
             }
         }
         match covered_until {
+            Some(place) if self.is_reverse() => {
+                self.left.end = Some(place);
+                More
+            }
             Some(place) => {
                 self.left.start = place;
                 More
@@ -150,8 +164,56 @@ impl Walker {
         }
     }
 
+    /// Takes the next row of a [`Walk::Range`] or a [`Walk::Reverse`], and returns the answer if it is
+    /// complete without that row. After the last row of a slice, [`Walker::feed`] is told what the
+    /// slice has covered.
+    pub fn feed_range(&mut self, place: &[u8], row: &Bytes) -> Option<Progress> {
+        let (count, values, matching, wanted_kind) = match &self.request.walk {
+            Walk::Range { count, values, matching, kind, .. } => {
+                (*count, *values, matching.as_ref(), *kind)
+            }
+            Walk::Reverse { count, .. } => (*count, true, None, None),
+            other => panic!("{other:?} reads no range"),
+        };
+        let Some(key) = row::key_in(place) else {
+            panic!("row {place:?} of space {} is no key's", self.space().0)
+        };
+        if self.looked >= count.clamp(1, PAGE_KEYS_MAX) || self.bytes >= PAGE_BYTES_MAX {
+            let next = if self.is_reverse() { [key, &[0]].concat() } else { key.to_vec() };
+            return Some(Finished(self.stretch(Some(next.into()))));
+        }
+        self.looked += 1;
+        let decoded;
+        let (kind, expires_at_ms, value) = match Row::lasting_string(row) {
+            Some(value) => (Kind::String, None, value),
+            None => {
+                let at = RowKey { space: self.space(), key: Bytes::copy_from_slice(place) };
+                decoded = Row::of_table(&at, row.clone());
+                if !decoded.live(self.applied) {
+                    return None;
+                }
+                (decoded.kind, decoded.key_expiry(), &decoded.value[..])
+            }
+        };
+        if wanted_kind.is_none_or(|wanted| wanted == kind)
+            && matching.is_none_or(|glob| glob::matches(glob, key))
+        {
+            self.bytes += key.len() + if values { value.len() } else { 0 };
+            self.found.push(Found {
+                key: self.chunks.copy(key),
+                value: (values && kind == Kind::String).then(|| self.chunks.keep(row, value)),
+                expires_at_ms: expires_at_ms.filter(|_| values),
+                dumped: false,
+            });
+        }
+        None
+    }
+
     /// Looks at one row; says how the walk goes on if it does not just go on.
     fn look(&mut self, place: &Bytes, row: Bytes) -> Option<Progress> {
+        if let Walk::Range { .. } | Walk::Reverse { .. } = self.request.walk {
+            return self.feed_range(place, &row);
+        }
         if let Walk::Rows { bytes, .. } = self.request.walk {
             if self.bytes as u64 >= bytes && !self.found.is_empty() {
                 return Some(Finished(self.stretch(Some(place.clone()))));
@@ -173,25 +235,11 @@ impl Walker {
         let row = Row::of_table(&RowKey { space: self.space(), key: place.clone() }, row);
         let live = row.live(self.applied);
         match &self.request.walk {
-            Walk::Rows { .. } => {}
+            Walk::Range { .. } | Walk::Reverse { .. } | Walk::Rows { .. } => {}
             Walk::Measure => {
                 self.sample(&key);
                 self.looked += 1;
                 self.bytes += place.len() + row.value.len();
-            }
-            Walk::Range { values, matching, count, kind, .. } => {
-                if self.looked >= (*count).clamp(1, PAGE_KEYS_MAX) || self.bytes >= PAGE_BYTES_MAX {
-                    return Some(Finished(self.stretch(Some(key))));
-                }
-                let values = *values;
-                self.looked += 1;
-                let is_of_kind = kind.is_none_or(|kind| kind == row.kind);
-                if live
-                    && is_of_kind
-                    && matching.as_ref().is_none_or(|glob| glob::matches(glob, &key))
-                {
-                    self.keep(key, values.then_some(row));
-                }
             }
             Walk::Count => self.looked += u64::from(live),
             Walk::Any { .. } if live => {
@@ -260,14 +308,15 @@ impl Walker {
     fn at_the_end(&mut self) -> Progress {
         match self.request.walk {
             Walk::Count => Finished(WalkReply::Count(self.looked)),
-            Walk::Range { goes_on: true, .. } => {
-                let end = match &self.request.walk {
-                    Walk::Range { range, .. } => range.end.clone(),
-                    _ => None,
-                };
-                Finished(self.stretch(end))
+            Walk::Range { goes_on: true, ref range, .. } => {
+                Finished(self.stretch(range.end.clone()))
             }
-            Walk::Range { .. } | Walk::Rows { .. } => Finished(self.stretch(None)),
+            Walk::Reverse { goes_on: true, ref range, .. } => {
+                Finished(self.stretch(Some(range.start.clone())))
+            }
+            Walk::Range { .. } | Walk::Reverse { .. } | Walk::Rows { .. } => {
+                Finished(self.stretch(None))
+            }
             Walk::Measure => Finished(self.measured()),
             Walk::Snapshot { .. } => Finished(self.part(None)),
             Walk::Any { from } if !self.wrapped => {

@@ -168,6 +168,17 @@ impl ClusterMap {
         (of.0 == bucket.0).then_some(*shard)
     }
 
+    /// The shard or [`GAP`](super::GAP) that has the last positions before `end`, with its start.
+    pub fn shard_up_to(&self, bucket: Bucket, end: Option<&Bytes>) -> Option<(&Bytes, ShardId)> {
+        let end = match (end, bucket.0.checked_add(1)) {
+            (Some(end), _) => Bound::Excluded((bucket.0, end.clone())),
+            (None, Some(next)) => Bound::Excluded((next, Bytes::new())),
+            (None, None) => Bound::Unbounded,
+        };
+        let ((of, start), shard) = self.starts.range((Bound::Unbounded, end)).next_back()?;
+        (*of == bucket.0).then_some((start, *shard))
+    }
+
     /// The same for two maps that have the same shards.
     pub fn shards_sum(&self) -> u64 {
         if self.has_meta_shards() {

@@ -80,6 +80,14 @@ impl Bounds {
         self.0.iter().find(|range| range.contains(key))
     }
 
+    /// The range in which the last keys before `end` lie; without an end, the last keys of all.
+    pub fn before(&self, end: Option<&Key>) -> Option<&KeyRange> {
+        self.0.iter().find(|range| match end {
+            Some(end) => range.start < end && range.end.as_ref().is_none_or(|own| end <= own),
+            None => range.end.is_none(),
+        })
+    }
+
     /// The first key from `key` on that it may have.
     pub fn next(&self, key: &Key) -> Option<Key> {
         let left = KeyRange { start: key.clone(), end: None };

@@ -236,6 +236,7 @@ fn outcomes_failures_and_walks_are_read_back() {
         page(Some(b("*"))),
         Walk::Keys { matching: b("a*") },
         Walk::Count,
+        Walk::Reverse { range: base::KeyRange::of_prefix(b"a"), count: 3, goes_on: true },
         Walk::Any { from: 7 },
         Walk::Copy { view: 5, cursor: Cursor(9) },
     ] {

@@ -3,6 +3,7 @@
 use super::cache::touch;
 use super::index::{Hash, PARTS, Table};
 use super::order::Order;
+use crate::tables::Direction;
 use base::{Key, KeyRange};
 use bytes::{Bytes, BytesMut};
 
@@ -199,6 +200,21 @@ impl Memtable {
         let end = range.end.as_ref().map(|end| &end[..]);
         let rows = (!range.is_empty()).then(|| self.in_order(&range.start, end));
         rows.into_iter().flatten().map(move |row| (&row.key, row.at(seq)))
+    }
+
+    /// The same in either direction.
+    pub fn range_towards<'a>(
+        &'a self,
+        range: &'a KeyRange,
+        direction: Direction,
+        seq: u64,
+    ) -> Box<dyn Iterator<Item = (&'a Key, Option<&'a Option<Bytes>>)> + 'a> {
+        if direction == Direction::Forward || range.is_empty() {
+            return Box::new(self.range(range, seq));
+        }
+        let key_of = |row| &self.rows.get(row).key[..];
+        let rows = self.order.range_backward(&range.start, range.end.as_deref(), key_of);
+        Box::new(rows.map(|row| self.rows.get(row)).map(move |row| (&row.key, row.at(seq))))
     }
 
     fn in_order(&self, start: &[u8], end: Option<&[u8]>) -> impl Iterator<Item = &Row> {

@@ -38,6 +38,7 @@ mod cache;
 mod index;
 mod memtable;
 mod order;
+mod pinned;
 #[cfg(test)]
 mod tests;
 
@@ -46,6 +47,7 @@ use bytes::Bytes;
 use cache::Cache;
 pub use index::Hash;
 use memtable::Memtable;
+pub use pinned::Pinned;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -128,6 +130,15 @@ pub struct FrozenMemtable {
     table: Memtable,
     id: u64,
 }
+
+/// It never changes, so its number stands for its rows.
+impl PartialEq for FrozenMemtable {
+    fn eq(&self, other: &FrozenMemtable) -> bool {
+        self.id == other.id
+    }
+}
+
+impl Eq for FrozenMemtable {}
 
 impl FrozenMemtable {
     /// The latest version of every row, in order; `None` deletes the row.
@@ -591,10 +602,15 @@ impl Engine {
 
     /// The memtables that are not in the tables of the view's generation, newest first.
     fn tables_of(&self, view: View) -> impl Iterator<Item = &Memtable> {
+        [&self.active].into_iter().chain(self.frozen_of(view).map(|frozen| &frozen.table))
+    }
+
+    /// The frozen ones among them.
+    fn frozen_of(&self, view: View) -> impl Iterator<Item = &Arc<FrozenMemtable>> {
         let above = move |frozen: &&Frozen| frozen.published.is_none_or(|g| g > view.generation);
         let frozen = self.frozen.iter().rev().filter(above);
         let kept = self.kept.iter().rev().filter(move |frozen| frozen.is_seen_by(view));
-        [&self.active].into_iter().chain(frozen.chain(kept).map(|frozen| &frozen.memtable.table))
+        frozen.chain(kept).map(|frozen| &frozen.memtable)
     }
 
     /// Lets go of memtables that are tables, but for those that open views need, and for some that are

@@ -41,6 +41,17 @@ pub(super) struct Order {
     rows: usize,
 }
 
+/// The leaves that hold a range.
+struct Span<'a> {
+    leaves: &'a [Vec<Place>],
+    /// Rows of the first leaf that lie before the range.
+    from: usize,
+    /// Rows of the last leaf that lie after it.
+    until: usize,
+    /// Rows in it.
+    rows: usize,
+}
+
 impl Order {
     pub fn len(&self) -> usize {
         self.rows
@@ -81,6 +92,27 @@ impl Order {
         end: Option<&[u8]>,
         key_of: impl Fn(u32) -> &'k [u8] + Copy + 'k,
     ) -> impl Iterator<Item = u32> + 'k {
+        let Span { leaves, from, rows, .. } = self.span(start, end, key_of);
+        leaves.iter().flat_map(move |leaf| sorted(leaf, key_of)).skip(from).take(rows)
+    }
+
+    /// The same rows in descending order.
+    pub fn range_backward<'k>(
+        &'k self,
+        start: &[u8],
+        end: Option<&[u8]>,
+        key_of: impl Fn(u32) -> &'k [u8] + Copy + 'k,
+    ) -> impl Iterator<Item = u32> + 'k {
+        let Span { leaves, until, rows, .. } = self.span(start, end, key_of);
+        leaves.iter().rev().flat_map(move |leaf| sorted(leaf, key_of).rev()).skip(until).take(rows)
+    }
+
+    fn span<'k>(
+        &'k self,
+        start: &[u8],
+        end: Option<&[u8]>,
+        key_of: impl Fn(u32) -> &'k [u8] + Copy,
+    ) -> Span<'k> {
         let first = self.leaf(start, &key_of);
         let last = end.map_or(self.bounds.len(), |end| self.leaf(end, &key_of));
         let leaves = self.leaves.get(first..=last).unwrap_or_default();
@@ -90,8 +122,7 @@ impl Order {
             last.map_or(0, Vec::len) - self.before(last, end, key_of)
         });
         let rows: usize = leaves.iter().map(Vec::len).sum();
-        let rows = rows.saturating_sub(from + until);
-        leaves.iter().flat_map(move |leaf| sorted(leaf, key_of)).skip(from).take(rows)
+        Span { leaves, from, until, rows: rows.saturating_sub(from + until) }
     }
 
     /// How many rows of a leaf stand before `key`.
@@ -106,7 +137,10 @@ impl Order {
     }
 }
 
-fn sorted<'k>(leaf: &[Place], key_of: impl Fn(u32) -> &'k [u8]) -> impl Iterator<Item = u32> {
+fn sorted<'k>(
+    leaf: &[Place],
+    key_of: impl Fn(u32) -> &'k [u8],
+) -> impl DoubleEndedIterator<Item = u32> {
     let mut places = leaf.to_vec();
     sort(&mut places, &key_of);
     places.into_iter().map(|place| place.row)
@@ -152,10 +186,13 @@ mod tests {
                 let end = random.chance(3, 4).then_some(end).filter(|end| *end >= start);
                 let key_of = |row: u32| &keys[row as usize][..];
                 let found: Vec<u32> = order.range(&start, end.as_deref(), key_of).collect();
+                let first = start.clone();
                 let inside = tree
                     .range(start..)
                     .take_while(|(k, _)| end.as_ref().is_none_or(|end| *k < end));
                 assert_eq!(found, inside.map(|(_, row)| *row).collect::<Vec<u32>>());
+                let backward = order.range_backward(&first, end.as_deref(), key_of);
+                assert!(backward.eq(found.into_iter().rev()));
             }
         }
         assert_eq!(order.len(), tree.len());

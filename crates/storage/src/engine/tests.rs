@@ -1,7 +1,7 @@
 //! The engine over model tables, against the history of a map.
 
 use super::*;
-use crate::tables::{ModelTables, Prepared, RangeLimit, Tables};
+use crate::tables::{Direction, ModelTables, Prepared, RangeLimit, Tables};
 use base::Random;
 
 type Map = BTreeMap<Key, Bytes>;
@@ -211,6 +211,36 @@ impl World {
         let expected: Vec<(Key, Bytes)> =
             inside.map(|(key, value)| (key.clone(), value.clone())).collect();
         assert_eq!(rows, expected, "{range:?} at {id:?}");
+        assert_eq!(self.read_pinned(id, &range, Direction::Forward), expected);
+        rows.reverse();
+        assert_eq!(self.read_pinned(id, &range, Direction::Backward), rows, "{range:?} at {id:?}");
+    }
+
+    /// All rows of a range, in slices that end at a limit or because their reader has enough.
+    fn read_pinned(
+        &mut self,
+        id: ViewId,
+        range: &KeyRange,
+        direction: Direction,
+    ) -> Vec<(Key, Bytes)> {
+        let (mut left, mut rows) = (range.clone(), Vec::new());
+        loop {
+            let mut draw = |most| self.random.between(1, most) as usize;
+            let limit = Limit { rows: draw(20), bytes: draw(400), visits: draw(20) };
+            let (before, enough) = (left.clone(), rows.len() + draw(20));
+            let pinned = self.engine.pin(id, left.clone(), direction, limit);
+            let boundary = pinned.read(Some((&self.tables, pinned.generation())), |key, value| {
+                let is_wanted = rows.len() < enough;
+                rows.extend(is_wanted.then(|| (key.clone(), value.clone())));
+                is_wanted
+            });
+            match (boundary.unwrap(), direction) {
+                (None, _) => return rows,
+                (Some(start), Direction::Forward) => left.start = start,
+                (end, Direction::Backward) => left.end = end,
+            }
+            assert!(left != before && left.and(&before) == left, "a slice makes progress");
+        }
     }
 
     /// With no view open and everything flushed, only the cache takes memory.

@@ -32,8 +32,8 @@ use super::garbage::Garbage;
 use super::reserve::Reserve;
 use super::writeback::{TableFiles, Writeback};
 use super::{
-    Compacted, DATA_ID_BYTES, RangeLimit, RangeSlice, Reserved, Run, Tables, TablesError,
-    TablesStats, blocks, data_id, reclaim,
+    Compacted, DATA_ID_BYTES, Direction, Reserved, Run, Tables, TablesError, TablesStats, Visitor,
+    blocks, data_id, reclaim,
 };
 use crate::disk::is_full;
 use base::key::prefix_end;
@@ -661,35 +661,34 @@ impl Tables for LsmTables {
             .map_err(|error| self.explain("reading rows", error))
     }
 
-    fn range(
+    fn scan(
         &self,
         range: &KeyRange,
+        direction: Direction,
         generation: u64,
-        limit: RangeLimit,
-    ) -> Result<RangeSlice, TablesError> {
-        let mut slice = RangeSlice::default();
+        visit: Visitor<'_>,
+    ) -> Result<(), TablesError> {
         let cut = |key: &Key| key.slice(..key.len().min(KEY_BYTES_MAX));
         let range = KeyRange { start: cut(&range.start), end: range.end.as_ref().map(cut) };
         if range.is_empty() {
-            return Ok(slice);
+            return Ok(());
         }
         let end = range.end.clone().map_or(Bound::Unbounded, Bound::Excluded);
-        let rows = {
+        let mut rows = {
             let (_guard, at) = self.readable(generation)?;
             self.tree.range::<Bytes, _>((Bound::Included(range.start.clone()), end), at, None)
         };
-        let mut bytes = 0;
-        for row in rows {
+        while let Some(row) = match direction {
+            Direction::Forward => rows.next(),
+            Direction::Backward => rows.next_back(),
+        } {
             let (key, value) =
                 row.into_inner().map_err(|error| self.explain("reading a range", error))?;
-            if slice.rows.len() >= limit.rows || bytes >= limit.bytes {
-                slice.covered_until = Some(copied(&key));
+            if !visit(&key.into(), &value.into()) {
                 break;
             }
-            bytes += key.len() + value.len();
-            slice.rows.push((copied(&key), copied(&value)));
         }
-        Ok(slice)
+        Ok(())
     }
 
     fn compact(&self, oldest: u64, dead: &BTreeSet<u64>) -> Result<Compacted, TablesError> {

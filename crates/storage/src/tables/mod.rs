@@ -45,6 +45,38 @@ pub fn data_id(key: &[u8]) -> Option<u64> {
 /// A sorted run: rows in strictly ascending order of their keys; `None` deletes the row.
 pub type Run<'r, 'a> = &'r mut (dyn Iterator<Item = (&'a Key, Option<&'a Bytes>)> + 'r);
 
+/// Takes a row, and returns whether it wants the next. The row may share its memory with a whole
+/// block, so whoever keeps it should copy it.
+pub type Visitor<'v> = &'v mut dyn FnMut(&Key, &Bytes) -> bool;
+
+/// The order in which a range is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// Ascending, from its start.
+    Forward,
+    /// Descending, from its end.
+    Backward,
+}
+
+impl Direction {
+    /// Whether `one` is read before `other`.
+    pub fn precedes(self, one: &[u8], other: &[u8]) -> bool {
+        match self {
+            Direction::Forward => one < other,
+            Direction::Backward => one > other,
+        }
+    }
+
+    /// The boundary between the keys that are read before `key` and the rest, which includes `key`.
+    /// It is the rest's start when reading forwards, and the rest's end when reading backwards.
+    pub fn boundary_before(self, key: &[u8]) -> Key {
+        match self {
+            Direction::Forward => Bytes::copy_from_slice(key),
+            Direction::Backward => [key, &[0]].concat().into(),
+        }
+    }
+}
+
 /// How much one read of a range may bring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RangeLimit {
@@ -166,13 +198,34 @@ pub trait Tables: Send + Sync {
     /// The rows of `keys` as of `generation`.
     fn get(&self, keys: &[Key], generation: u64) -> Result<Vec<Option<Bytes>>, TablesError>;
 
+    /// Hands the rows of `range` as of `generation` to `visit`, for as long as it wants more.
+    fn scan(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        generation: u64,
+        visit: Visitor<'_>,
+    ) -> Result<(), TablesError>;
+
     /// The first rows of `range` as of `generation`.
     fn range(
         &self,
         range: &KeyRange,
         generation: u64,
         limit: RangeLimit,
-    ) -> Result<RangeSlice, TablesError>;
+    ) -> Result<RangeSlice, TablesError> {
+        let (mut slice, mut bytes) = (RangeSlice::default(), 0);
+        self.scan(range, Direction::Forward, generation, &mut |key, value| {
+            if slice.rows.len() >= limit.rows || bytes >= limit.bytes {
+                slice.covered_until = Some(Bytes::copy_from_slice(key));
+                return false;
+            }
+            bytes += key.len() + value.len();
+            slice.rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+            true
+        })?;
+        Ok(slice)
+    }
 
     /// Does one piece of merging. Generations before `oldest` are read no more; rows of `dead` data
     /// ids are dropped where their file is rewritten.

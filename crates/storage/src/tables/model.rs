@@ -5,7 +5,7 @@
 //! before it gives anything back, piece by piece; only files of dead ids alone go without.
 
 use super::{
-    Compacted, RangeLimit, RangeSlice, Reserved, Run, Tables, TablesError, TablesStats, data_id,
+    Compacted, Direction, Reserved, Run, Tables, TablesError, TablesStats, Visitor, data_id,
 };
 use crate::disk::SimDisk;
 use base::{Key, KeyRange};
@@ -203,32 +203,27 @@ impl Tables for ModelTables {
         Ok(keys.iter().map(row).collect())
     }
 
-    fn range(
+    fn scan(
         &self,
         range: &KeyRange,
+        direction: Direction,
         generation: u64,
-        limit: RangeLimit,
-    ) -> Result<RangeSlice, TablesError> {
+        visit: Visitor<'_>,
+    ) -> Result<(), TablesError> {
         let state = self.state();
         state.check(generation)?;
-        let mut slice = RangeSlice::default();
         if range.is_empty() {
-            return Ok(slice);
+            return Ok(());
         }
         state.is_whole(|damaged| range.contains(damaged))?;
         let end = range.end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
-        let mut bytes = 0;
-        for (key, versions) in state.rows.range::<[u8], _>((Bound::Included(&range.start[..]), end))
-        {
-            let Some(value) = at(versions, generation) else { continue };
-            if slice.rows.len() >= limit.rows || bytes >= limit.bytes {
-                slice.covered_until = Some(key.clone());
-                break;
-            }
-            bytes += key.len() + value.len();
-            slice.rows.push((key.clone(), value.clone()));
-        }
-        Ok(slice)
+        let rows = state.rows.range::<[u8], _>((Bound::Included(&range.start[..]), end));
+        let mut rows = rows.filter_map(|(key, versions)| Some((key, at(versions, generation)?)));
+        match direction {
+            Direction::Forward => rows.all(|(key, value)| visit(key, value)),
+            Direction::Backward => rows.rev().all(|(key, value)| visit(key, value)),
+        };
+        Ok(())
     }
 
     fn compact(&self, oldest: u64, dead: &BTreeSet<u64>) -> Result<Compacted, TablesError> {

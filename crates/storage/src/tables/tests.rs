@@ -80,6 +80,17 @@ pub(super) fn scan(
     }
 }
 
+/// The last `count` rows of a range, in descending order.
+fn last_rows(tables: &dyn Tables, range: &KeyRange, at: u64, count: usize) -> Vec<(Key, Bytes)> {
+    let mut rows = Vec::new();
+    let mut visit = |key: &Key, value: &Bytes| {
+        rows.push((key.clone(), value.clone()));
+        rows.len() < count
+    };
+    tables.scan(range, Direction::Backward, at, &mut visit).unwrap();
+    rows
+}
+
 /// The caller merges for as long as there is more to do, so there must be an end to it, whether dead
 /// ids have rows left or not.
 #[test]
@@ -191,6 +202,13 @@ fn matches_a_map(seed: u64) {
                     inside.map(|(key, value)| (key.clone(), value.clone())).collect();
                 assert_eq!(scan(&real, &range, *a, limit), expected, "seed {seed}, step {step}");
                 assert_eq!(scan(&model, &range, *b, limit), expected);
+                let last: Vec<_> = expected.into_iter().rev().take(limit.rows).collect();
+                assert_eq!(
+                    last_rows(&real, &range, *a, limit.rows),
+                    last,
+                    "seed {seed}, step {step}"
+                );
+                assert_eq!(last_rows(&model, &range, *b, limit.rows), last);
             }
         }
     }

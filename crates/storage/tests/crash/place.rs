@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use underpin_storage::disk::{Disk, RealDisk};
 use underpin_storage::tables::{
-    Compacted, LsmOptions, LsmTables, ModelTables, RangeLimit, RangeSlice, Run, Tables,
-    TablesError, TablesStats,
+    Compacted, Direction, LsmOptions, LsmTables, ModelTables, Run, Tables, TablesError,
+    TablesStats, Visitor,
 };
 use underpin_storage::wal::Wal;
 
@@ -95,13 +95,14 @@ impl Tables for NotedTables {
         self.model.get(keys, generation)
     }
 
-    fn range(
+    fn scan(
         &self,
         range: &KeyRange,
+        direction: Direction,
         generation: u64,
-        limit: RangeLimit,
-    ) -> Result<RangeSlice, TablesError> {
-        self.model.range(range, generation, limit)
+        visit: Visitor<'_>,
+    ) -> Result<(), TablesError> {
+        self.model.scan(range, direction, generation, visit)
     }
 
     fn compact(&self, oldest: u64, dead: &BTreeSet<u64>) -> Result<Compacted, TablesError> {

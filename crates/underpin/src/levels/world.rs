@@ -10,7 +10,7 @@ use node::{Boot, Effect, Fetch, Fetched, Identity, Input, Node, Options};
 use state::kv::{self, Batch, Bucket, Op, Outcome};
 use state::meta::{BucketRecord, Command, Members};
 use std::collections::{BTreeMap, BTreeSet};
-use storage::tables::{ModelTables, RangeLimit, Tables};
+use storage::tables::{ModelTables, Tables};
 
 /// From one node to another, in nanoseconds.
 const TRIP: u64 = MILLISECOND / 2;
@@ -158,16 +158,7 @@ impl World {
 
     fn fetch(&self, id: NodeId, asked: Fetch) -> Option<Fetched> {
         let (_, tables) = self.nodes.get(&id)?;
-        match asked {
-            Fetch::Keys { generation, keys } => {
-                tables.get(&keys, generation).ok().map(Fetched::Keys)
-            }
-            Fetch::Range { generation, range, rows_max, bytes_max } => {
-                let limit = RangeLimit { rows: rows_max, bytes: bytes_max };
-                let slice = tables.range(&range, generation, limit).ok()?;
-                Some(Fetched::Range(slice.rows, slice.covered_until))
-            }
-        }
+        asked.run(tables).ok()
     }
 
     /// Who leads the keys.

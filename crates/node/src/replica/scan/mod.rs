@@ -3,7 +3,8 @@
 //! Everything that must see a shard's rows one after the other is a scan: a client's walk or its read of
 //! many keys, a state hash, a sweep for what is due, a snapshot, a machine's memory at start. A scan reads one view of
 //! the engine from beginning to end. A slice asks the tables for the next rows (if there are tables
-//! at all) and merges them with the memtables; between slices other work goes on.
+//! at all) and merges them with the memtables; between slices other work goes on. A client's
+//! range read leaves that merge to the fetch threads too (`range`).
 //!
 //! A *copy* is a walk in pages that all see the same view. It stays open between them, under a name that the
 //! client gives back (`views`). Only the node that opened it has it. A *moment* is a view that many shards have
@@ -13,17 +14,20 @@
 //! at once ([`Options::walks_max`](crate::Options)); the rest hold no view, wait at their shard, and
 //! are forgotten once nobody waits for them any more.
 
+mod range;
 mod value;
 mod views;
 
 use crate::core::descriptor::{Descriptor, engine_key};
 use crate::core::effect::Fetch;
+use crate::core::range_read::Walked;
 use crate::core::{Core, FetchPurpose, Origin};
 use api::Reply;
 use api::watch::{Seen, Version};
 use base::codec::DecodeError;
 use base::key::prefix_end;
 use base::{Bytes, Index, KeyRange, Mono, ReplicaId, ShardId, Stamp};
+use range::Ranging;
 use state::hash::StateHash;
 use state::keyspace::cursor::Cursor;
 use state::keyspace::listing::Listing;
@@ -103,6 +107,7 @@ enum Purpose {
         name: u64,
         shard: ShardId,
     },
+    Range(Box<Ranging>),
     Read(Box<Reading>),
     Value(Box<Value>),
     Hash {
@@ -209,17 +214,11 @@ impl Scans {
                 self.copy(core, descriptor, origin, request, view);
             }
             Wanted::Walk(request) => {
-                let rows = first_slice_rows(&request.walk);
-                self.walk(core, descriptor, origin, Walker::new(request, applied), rows);
+                let count = range_count(&request.walk);
+                self.walk(core, descriptor, origin, Walker::new(request, applied), count);
             }
             Wanted::Page(request, end) => {
-                self.walk(
-                    core,
-                    descriptor,
-                    origin,
-                    Walker::new(request, applied).until(end),
-                    SLICE_ROWS,
-                );
+                self.walk(core, descriptor, origin, Walker::new(request, applied).until(end), None);
             }
             Wanted::Read(batch) => self.read(core, descriptor, origin, batch),
             Wanted::Version => {
@@ -235,15 +234,18 @@ impl Scans {
         descriptor: &Descriptor,
         origin: Origin,
         walker: Walker,
-        slice_rows: usize,
+        range_count: Option<u64>,
     ) {
         let Some(data) = descriptor.spaces.get(&walker.space()) else {
             return core.reply(origin, Ok(Reply::Walk(walker.of_nothing())));
         };
         let left = vec![(walker.space(), *data, walker.range())];
         self.walks += 1;
-        let id = self.start(core.engine.open_view(), left, Purpose::Walk { origin, walker });
-        self.scans.get_mut(&id).expect("just started").slice_rows = slice_rows;
+        let purpose = match range_count {
+            Some(count) => Purpose::Range(Box::new(Ranging::new(origin, *data, walker, count))),
+            None => Purpose::Walk { origin, walker },
+        };
+        self.start(core.engine.open_view(), left, purpose);
     }
 
     fn read(&mut self, core: &mut Core, descriptor: &Descriptor, origin: Origin, batch: Batch) {
@@ -453,6 +455,14 @@ impl Scans {
         self.sliced(core, id, Vec::new(), None);
     }
 
+    /// A fetch thread has read a slice of a range.
+    pub fn walked(&mut self, core: &mut Core, id: u64, walked: Walked) {
+        if let Some(Scan { purpose: Purpose::Range(ranging), .. }) = self.scans.get_mut(&id) {
+            ranging.learn(walked);
+        }
+        self.sliced(core, id, Vec::new(), None);
+    }
+
     /// Lets the scans go on, one slice each in turn, for about `budget` rows.
     pub fn run(&mut self, core: &mut Core, mut budget: usize, out: &mut Vec<Found>) {
         if !self.views.are_none() {
@@ -474,6 +484,7 @@ impl Scans {
                         scan.purpose,
                         Purpose::Walk { .. }
                             | Purpose::Page { .. }
+                            | Purpose::Range(_)
                             | Purpose::Read(_)
                             | Purpose::Value(_)
                     );
@@ -492,11 +503,11 @@ enum Next {
     Over,
 }
 
-/// A short range read looks at little more than it returns. One more row shows where it continues.
-fn first_slice_rows(walk: &Walk) -> usize {
+/// How many keys a walk wants, if it reads a range.
+fn range_count(walk: &Walk) -> Option<u64> {
     match walk {
-        Walk::Range { count, .. } => (*count).min(SLICE_ROWS as u64) as usize + 1,
-        _ => SLICE_ROWS,
+        Walk::Range { count, .. } | Walk::Reverse { count, .. } => Some(*count),
+        _ => None,
     }
 }
 
@@ -524,6 +535,7 @@ fn engine_range(data: u64, range: &KeyRange) -> KeyRange {
 impl Scan {
     fn go_on(&mut self, core: &mut Core, id: u64, out: &mut Vec<Found>) -> (usize, Next) {
         let read = match &mut self.purpose {
+            Purpose::Range(ranging) => Some(ranging.go_on(core, id, self.view, out)),
             Purpose::Read(reading) => Some(reading.go_on(core, id, self.view, &self.left, out)),
             Purpose::Value(value) => Some(value.go_on(core, id, self.view, &self.left, out)),
             _ => None,
@@ -591,7 +603,11 @@ impl Scan {
             None => drop(self.left.pop_front()),
         }
         match &mut self.purpose {
-            Purpose::Walk { .. } | Purpose::Page { .. } | Purpose::Read(_) | Purpose::Value(_) => {
+            Purpose::Walk { .. }
+            | Purpose::Page { .. }
+            | Purpose::Range(_)
+            | Purpose::Read(_)
+            | Purpose::Value(_) => {
                 unreachable!("dealt with above")
             }
             Purpose::Hash { hash, .. } => rows.for_each(|(key, row)| hash.add(space, &key, &row)),
@@ -700,7 +716,11 @@ impl Purpose {
 
     fn finish(self, id: u64, out: &mut Vec<Found>) {
         match self {
-            Purpose::Walk { .. } | Purpose::Page { .. } | Purpose::Read(_) | Purpose::Value(_) => {}
+            Purpose::Walk { .. }
+            | Purpose::Page { .. }
+            | Purpose::Range(_)
+            | Purpose::Read(_)
+            | Purpose::Value(_) => {}
             Purpose::Hash { shard, index, hash } => {
                 out.push(Found::Hash { shard, index, hash: hash.finish() });
             }

@@ -113,6 +113,12 @@ impl Row {
         })
     }
 
+    /// The value in a row's bytes, if it is a string that never expires. Most rows are, and this
+    /// is much cheaper than [`Row::decode`].
+    pub(crate) fn lasting_string(bytes: &[u8]) -> Option<&[u8]> {
+        bytes.strip_prefix(&[FORMAT, (Kind::String as u8) << KIND_SHIFT])?.get(size_of::<u64>()..)
+    }
+
     /// The row that our own tables hold at `at`. Its bytes passed a checksum on the way here, so
     /// one that can't be read was written by a newer version: going on would be wrong, and the
     /// replica stops.

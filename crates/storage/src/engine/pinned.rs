@@ -1,0 +1,180 @@
+//! A slice of a range that is read on another thread than the node's.
+//!
+//! Frozen memtables and the tables never change, so any thread may read them. Only the active
+//! memtable belongs to the node's thread. [`Engine::pin`] therefore takes references to its next rows,
+//! and ends the slice where they end. [`Pinned::read`] then merges all three, in either direction,
+//! without copying a row.
+
+use super::{Engine, FrozenMemtable, Limit, ViewId};
+use crate::tables::{Direction, Tables, TablesError};
+use base::{Key, KeyRange};
+use bytes::Bytes;
+use std::iter::Peekable;
+use std::sync::Arc;
+
+/// The next slice of a range as a view sees it. The view must stay open until it has been read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pinned {
+    seq: u64,
+    generation: u64,
+    direction: Direction,
+    limit: Limit,
+    /// The part of the range that `active` covers.
+    range: KeyRange,
+    /// Where that part ends, if the range goes on.
+    boundary: Option<Key>,
+    /// The active memtable's rows in the order of reading; `None` is a deletion.
+    active: Vec<(Key, Option<Bytes>)>,
+    /// Newest first.
+    frozen: Vec<Arc<FrozenMemtable>>,
+}
+
+impl Engine {
+    /// Pins the next slice of `range`. The work is bounded by `limit`, and so is that of reading it.
+    pub fn pin(&self, view: ViewId, range: KeyRange, direction: Direction, limit: Limit) -> Pinned {
+        let view = self.view(view);
+        let (mut active, mut taken, mut boundary) = (Vec::new(), Taken::default(), None);
+        for (key, version) in self.active.range_towards(&range, direction, view.seq) {
+            if taken.has_reached(limit) {
+                boundary = Some(direction.boundary_before(key));
+                break;
+            }
+            taken.add(key, version.and_then(Option::as_ref));
+            active.extend(version.map(|value| (key.clone(), value.clone())));
+        }
+        let range = match (boundary.clone(), direction) {
+            (None, _) => range,
+            (Some(end), Direction::Forward) => KeyRange { end: Some(end), ..range },
+            (Some(start), Direction::Backward) => KeyRange { start, ..range },
+        };
+        let frozen = self.frozen_of(view).cloned().collect();
+        let (seq, generation) = (view.seq, view.generation);
+        Pinned { seq, generation, direction, limit, range, boundary, active, frozen }
+    }
+}
+
+impl Pinned {
+    /// The generation of the tables that it reads; zero says that it needs none.
+    pub fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// The keys that it may read.
+    pub fn range(&self) -> &KeyRange {
+        &self.range
+    }
+
+    /// How many rows and deletions it has taken from the active memtable.
+    pub fn active_rows(&self) -> usize {
+        self.active.len()
+    }
+
+    /// Whether there is nothing else to read.
+    pub fn is_all_active(&self) -> bool {
+        self.generation == 0 && self.frozen.is_empty()
+    }
+
+    /// Hands its rows to `take`, in order, until that refuses one. `tables` come with the number
+    /// that they have for [its generation](Pinned::generation), and are needed unless that is zero.
+    /// Returns the [boundary](Direction::boundary_before) of the rest of the range, if there is one.
+    pub fn read(
+        &self,
+        tables: Option<(&dyn Tables, u64)>,
+        take: impl FnMut(&Key, &Bytes) -> bool,
+    ) -> Result<Option<Key>, TablesError> {
+        let active: Rows = Box::new(self.active.iter().map(|(key, value)| (key, value.as_ref())));
+        let frozen = self.frozen.iter().map(|frozen| -> Rows {
+            let rows = frozen.table.range_towards(&self.range, self.direction, self.seq);
+            Box::new(rows.filter_map(|(key, version)| Some((key, version?.as_ref()))))
+        });
+        let mut sources: Vec<_> =
+            [active].into_iter().chain(frozen).map(Iterator::peekable).collect();
+        sources.retain_mut(|source| source.peek().is_some());
+        let (direction, limit) = (self.direction, self.limit);
+        let mut merge =
+            Merge { sources, direction, limit, taken: Taken::default(), boundary: None, take };
+        if self.generation > 0 {
+            let (tables, generation) = tables.expect("a view of a generation reads the tables");
+            tables.scan(&self.range, direction, generation, &mut |key, value| {
+                merge.advance_to(Some((key, value)))
+            })?;
+        }
+        if merge.boundary.is_none() {
+            merge.advance_to(None);
+        }
+        Ok(merge.boundary.or_else(|| self.boundary.clone()))
+    }
+}
+
+/// A memtable's rows in the order of reading; `None` is a deletion.
+type Rows<'a> = Box<dyn Iterator<Item = (&'a Key, Option<&'a Bytes>)> + 'a>;
+
+/// How much of a [`Limit`] is used.
+#[derive(Default)]
+struct Taken {
+    rows: usize,
+    bytes: usize,
+    visits: usize,
+}
+
+impl Taken {
+    fn add(&mut self, key: &Key, value: Option<&Bytes>) {
+        self.visits += 1;
+        if let Some(value) = value {
+            self.rows += 1;
+            self.bytes += key.len() + value.len();
+        }
+    }
+
+    fn has_reached(&self, limit: Limit) -> bool {
+        self.rows >= limit.rows || self.bytes >= limit.bytes || self.visits >= limit.visits
+    }
+}
+
+/// Merges the memtables into the rows of the tables, as these come.
+struct Merge<'a, F> {
+    /// Newest first.
+    sources: Vec<Peekable<Rows<'a>>>,
+    direction: Direction,
+    limit: Limit,
+    taken: Taken,
+    /// Where the merge has stopped.
+    boundary: Option<Key>,
+    take: F,
+}
+
+impl<'a, F: FnMut(&Key, &Bytes) -> bool> Merge<'a, F> {
+    /// Visits all rows up to and including the tables' next one, or all if the tables have no more.
+    /// Returns whether the merge goes on.
+    fn advance_to(&mut self, below: Option<(&Key, &Bytes)>) -> bool {
+        while let Some((key, value)) = self.next_in_memory(below.map(|(key, _)| key)) {
+            let goes_on = self.visit(key, value);
+            if !goes_on || below.is_some_and(|(hidden, _)| hidden == key) {
+                return goes_on;
+            }
+        }
+        below.is_none_or(|(key, value)| self.visit(key, Some(value)))
+    }
+
+    /// The newest version of the memtables' next row, unless that row comes after `last`.
+    fn next_in_memory(&mut self, last: Option<&Key>) -> Option<(&'a Key, Option<&'a Bytes>)> {
+        let direction = self.direction;
+        let heads = self.sources.iter_mut().filter_map(|source| source.peek().copied());
+        let (key, value) = heads
+            .reduce(|newer, older| if direction.precedes(older.0, newer.0) { older } else { newer })
+            .filter(|(key, _)| last.is_none_or(|last| !direction.precedes(last, key)))?;
+        for source in &mut self.sources {
+            source.next_if(|(head, _)| *head == key);
+        }
+        Some((key, value))
+    }
+
+    fn visit(&mut self, key: &Key, value: Option<&Bytes>) -> bool {
+        if self.taken.has_reached(self.limit) || value.is_some_and(|it| !(self.take)(key, it)) {
+            self.boundary = Some(self.direction.boundary_before(key));
+            return false;
+        }
+        self.taken.add(key, value);
+        true
+    }
+}
