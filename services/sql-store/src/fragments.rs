@@ -12,7 +12,7 @@
 //! The sender's pin keeps the snapshot's versions, so the sender checks that pin after each answer.
 
 use crate::client::Client;
-use crate::layout::{Decoded, Field, fields};
+use crate::layout::{self, BUCKET, Decoded, Field, fields};
 use crate::{Direction, Result, Scan, Snapshot, Transaction, View, locked};
 use base::KeyRange;
 use base::codec::{Reader, Writer};
@@ -153,7 +153,12 @@ impl Fragments {
 pub(crate) async fn shards(client: &Client, range: &KeyRange) -> Result<Vec<Shard>> {
     let placed = locked(&client.fragments.placement).clone();
     if placed.is_empty() {
-        return Ok(vec![Shard { keys: range.clone(), leader: None }]);
+        let stored = client.db.shards(&BUCKET, &layout::stored_range(range)).await?;
+        let shard = |it: handle::db::Shard| Shard {
+            keys: layout::plain_range(&it.keys),
+            leader: it.leader,
+        };
+        return Ok(stored.into_iter().map(shard).collect());
     }
     let clipped = placed.into_iter().map(|it| Shard { keys: it.keys.and(range), ..it });
     Ok(clipped.filter(|it| !it.keys.is_empty()).collect())
