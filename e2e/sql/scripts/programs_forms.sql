@@ -44,3 +44,7 @@ INSERT INTO times VALUES ('10:00', '2020-01-01', 2020);
 CREATE PROCEDURE compares(x TIME, short_year INT, short_date INT)
   SELECT @compared a, x > '9:00' b, x IN ('10:00', 'x') c, x = t e, ten() = '10:00' f, y = short_year g, y = short_year + 2000 h, d = short_date i, d = short_date + 20000000 j FROM times;
 CALL compares('10:00', 20, 200101);
+CREATE TABLE floats (f FLOAT(5,2));
+INSERT INTO floats VALUES (1.1);
+CREATE PROCEDURE floats(x DOUBLE, y DECIMAL(3,2)) SELECT f = x a, f = y b FROM floats;
+CALL floats(1.1, 1.1);

@@ -61,8 +61,7 @@ impl Binder<'_> {
 /// YEAR 2020, 1.1 as what a FLOAT(5,2) holds for it, a parameter as a TIME with all its digits, and
 /// a number as a date if it is one.
 pub(super) fn adapts(value: &Expr, column: &Expr, cx: &Context) -> bool {
-    let is_fixed = || value.is_fixed() && !value.waits;
-    let is_constant = || is_fixed() && !reads_local(value);
+    let is_constant = || value.is_fixed() && !value.waits && !reads_local(value);
     (value.ty.is_numeric() || value.ty.is_text())
         && match &column.ty {
             Type { kind: Kind::Time, .. } => matches!(value.op, Op::Parameter(_)),
@@ -70,7 +69,7 @@ pub(super) fn adapts(value: &Expr, column: &Expr, cx: &Context) -> bool {
             ty if ty.is_temporal() => {
                 value.ty.is_numeric() && is_constant() && !is_date_literal(value, cx)
             }
-            ty => ty.kind == Kind::Year && is_constant() || ty.is_fixed_float() && is_fixed(),
+            ty => (ty.kind == Kind::Year || ty.is_fixed_float()) && is_constant(),
         }
 }
 
