@@ -37,7 +37,7 @@ pub fn source_options(address: SocketAddr) -> String {
 }
 
 /// The tables that a comparison does not find the same, with what differs.
-fn differences(client: &mut Client, statement: &str) -> Vec<String> {
+pub fn differences(client: &mut Client, statement: &str) -> Vec<String> {
     let rows = client.rows(statement).into_iter().filter(|row| text(&row[3]) != "same");
     rows.map(|row| format!("{}: {}", text(&row[0]), text(&row[4]))).collect()
 }

@@ -1,9 +1,9 @@
 //! What must hold when a cluster parts from its source: its position belongs to its rows, its
 //! definitions are the source's, and no write that it has acknowledged stays behind.
 
-use super::BY_GTID;
-use super::migration::{copy_during, source_options};
-use super::servers::{Client, MySql, PATIENCE, Underpin};
+use super::migration::{copy_during, differences, source_options};
+use super::servers::{Client, MySql, PATIENCE, Underpin, text};
+use super::{BY_GTID, LEDGER};
 use mysql::prelude::Queryable;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use underpin_e2e::wait;
@@ -98,4 +98,66 @@ fn keeps_acknowledged_writes(underpin: &Underpin, promotion: &str) {
     let stored: Vec<u64> = admin.0.query("SELECT id FROM shop.ledger").unwrap();
     let lost = Vec::from_iter(acknowledged.iter().filter(|id| !stored.contains(id)));
     assert!(!acknowledged.is_empty() && lost.is_empty(), "{lost:?} of {acknowledged:?}");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_promotion_keeps_the_writes_that_another_node_has_forwarded() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(3));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(&format!("{LEDGER};\nCREATE TABLE shop.logs (n INT)"));
+    replica.run(&format!(
+        "CHANGE REPLICATION SOURCE TO {};\nCOPY FROM REPLICATION SOURCE;
+        CHANGE REPLICATION FILTER REPLICATE_IGNORE_TABLE = (shop.logs);
+        START REPLICA;\nSTOP REPLICA;\nSET GLOBAL replica_forward_writes = ON",
+        source_options(maria.address)
+    ));
+    let mut client = underpin.client(1);
+    assert_eq!(client.error("INSERT INTO shop.logs VALUES (1)"), 1235);
+    client.run("UPDATE shop.total SET amount = 1");
+    assert_eq!(replica.error("PROMOTE REPLICA"), 1872);
+    replica.run("START REPLICA");
+    keeps_acknowledged_writes(&underpin, "PROMOTE REPLICA");
+    assert_eq!(client.value("SELECT amount FROM shop.total"), "1");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_comparison_notices_each_part_of_a_definition() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    let cases = [
+        ("e ENUM('a', 'b'))", "MODIFY e ENUM('a', 'b', 'c')", "different"),
+        ("e SET('a', 'b'))", "MODIFY e SET('b', 'a')", "different"),
+        ("e CHAR(9) CHARSET latin1)", "MODIFY e CHAR(9) CHARSET utf8mb4", "different"),
+        ("e INT)", "MODIFY e INT AS (k * 2) STORED", "different"),
+        ("e DOUBLE(8, 2))", "MODIFY e DOUBLE(8, 4)", "different"),
+        ("e INT, f INT)", "MODIFY f INT AFTER k", "different"),
+        ("e INT)", "MODIFY e INT INVISIBLE", "different"),
+        ("e INT AS (k + 1) STORED)", "MODIFY e INT AS (k * 2) STORED", "uncertain"),
+        ("e CHAR(9) CHARSET latin1)", "MODIFY e CHAR(9) COLLATE latin1_bin", "uncertain"),
+        ("e INT, KEY (e))", "ADD FOREIGN KEY (e) REFERENCES t0 (k)", "uncertain"),
+        (
+            "e INT) PARTITION BY RANGE (k) (PARTITION p VALUES LESS THAN (5))",
+            "REMOVE PARTITIONING",
+            "uncertain",
+        ),
+    ];
+    source.run("CREATE DATABASE d;\nUSE d;\nCREATE TABLE s (e SET('', 'a'))");
+    source.run("INSERT INTO s VALUES (0), (1), (3)");
+    for (at, (definition, ..)) in cases.iter().enumerate() {
+        source.run(&format!("CREATE TABLE t{at} (k INT PRIMARY KEY, {definition}"));
+    }
+    let (options, compare) = (source_options(maria.address), "COMPARE WITH REPLICATION SOURCE");
+    replica.run(&format!("CHANGE REPLICATION SOURCE TO {options};\nCOPY FROM REPLICATION SOURCE"));
+    assert_eq!(replica.value("SELECT SUM(e + 0) FROM d.s"), "4");
+    assert_eq!(differences(&mut replica, compare), [""; 0]);
+    for (at, (_, change, _)) in cases.iter().enumerate() {
+        source.run(&format!("ALTER TABLE t{at} {change}"));
+    }
+    let rows = replica.rows(compare);
+    for (at, (_, change, verdict)) in cases.iter().enumerate() {
+        let row = rows.iter().find(|row| text(&row[0]) == format!("`d`.`t{at}`")).unwrap();
+        assert_eq!(text(&row[3]), *verdict, "{change}");
+    }
 }
