@@ -81,7 +81,7 @@ impl<'p> Walk<'p> {
             }
             Action::Change(change) => ("Update rows".into(), "UPDATE", Some(&change.node), &[][..]),
             Action::Insert(insert) => match &insert.rows {
-                NewRows::Query(rows) => {
+                NewRows::Query { rows, .. } => {
                     ("Insert rows".into(), "SIMPLE", Some(&rows.node), &rows.outputs[..])
                 }
                 NewRows::Values { .. } => ("Insert rows".into(), "INSERT", None, &[][..]),

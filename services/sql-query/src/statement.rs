@@ -16,15 +16,14 @@ use crate::expr::Expr;
 use crate::narrow::{self, Inputs, Verdict};
 use crate::plan::logical::Block;
 use crate::plan::premises::Premises;
-use crate::plan::{Limit, Lock, Rows, plan_block};
+use crate::plan::{Limit, Lock, Node, Operator, Rows, plan_block};
 use crate::programs::Enclosing;
 use crate::schema::{Table, TableId};
 use crate::session::{Environment, Outcome, ResultColumn, RowSink, Session};
 use crate::syntax::statement::{
     Body, Explain, IntoTarget, Syntax, parse_expression, parse_statement,
 };
-use crate::syntax::tree::QueryBody;
-use crate::write::{ChangePlan, InsertPlan, OnDuplicate, TableWriter};
+use crate::write::{ChangePlan, InsertPlan, NewRows, OnDuplicate, TableWriter};
 use crate::{estimate, explain};
 
 const LARGE_ROW_BYTES: usize = 64 << 10;
@@ -277,8 +276,7 @@ impl Statement {
                     let message = "The used SELECT statements have a different number of columns";
                     return Err(Error::new(1222, message));
                 }
-                let counts = into.is_empty() && counts_found_rows(&query.body);
-                let counted = counts.then(|| block.limit.take());
+                let counted = query.body.counts_found_rows().then(|| block.limit.take());
                 let rows = plan_block(block, false, &mut bindings.slots);
                 Action::Query(Query { rows, limited, counted, into })
             }
@@ -307,21 +305,16 @@ fn parameter_types(parameters: &[Value], cx: &Context) -> Vec<Type> {
     parameters.iter().map(|value| parameter_type(value, cx.collation)).collect()
 }
 
-fn counts_found_rows(mut body: &QueryBody) -> bool {
-    loop {
-        body = match body {
-            QueryBody::Set(operands) => &operands[0].body,
-            QueryBody::Nested(query) => &query.body,
-            QueryBody::Select(select) => return select.counts_found_rows,
-            _ => return false,
-        };
-    }
-}
-
 impl Plan {
-    /// Returns whether it is a query with SQL_CALC_FOUND_ROWS.
+    /// Returns whether it has a query with SQL_CALC_FOUND_ROWS.
     pub fn counts_found_rows(&self) -> bool {
-        matches!(&self.action, Action::Query(query) if query.counted.is_some())
+        match &self.action {
+            Action::Query(query) => query.counted.is_some(),
+            Action::Insert(insert) => {
+                matches!(insert.rows, NewRows::Query { counted: Some(_), .. })
+            }
+            Action::Change(_) | Action::Do(_) => false,
+        }
     }
 
     /// Returns the columns of the result, if the statement has one.
@@ -462,15 +455,22 @@ impl Plan {
 }
 
 impl Query {
+    /// Returns the operators below the limit, and the limit. FOUND_ROWS() counts what it skips too.
+    fn split_limit(&self) -> (&Node, Option<&Limit>) {
+        match (&self.counted, &self.rows.node.operator) {
+            (Some(limit), _) => (&self.rows.node, limit.as_ref()),
+            (None, Operator::Limit { input, limit }) if self.limited => (input, Some(limit)),
+            (None, _) => (&self.rows.node, None),
+        }
+    }
+
     async fn send(&self, sink: &mut dyn RowSink, run: &mut Run<'_>) -> Result<Outcome> {
-        let (count, offset) = match &self.counted {
-            Some(Some(limit)) => run.limit(limit)?,
-            _ => (if self.limited { u64::MAX } else { run.settings.select_limit }, 0),
-        };
-        let (mut cursor, mut found) = (Cursor::new(&self.rows.node), 0);
-        let end = offset.saturating_add(count);
-        while (found < end || self.counted.is_some()) && cursor.next(run).await? {
-            if (offset..end).contains(&found) {
+        let (node, limit) = self.split_limit();
+        let wanted =
+            if self.limited { run.positions(limit)? } else { 0..run.settings.select_limit };
+        let (mut cursor, mut found) = (Cursor::new(node), 0);
+        while (found < wanted.end || self.counted.is_some()) && cursor.next(run).await? {
+            if wanted.contains(&found) {
                 let row = run.evaluate_all(&self.rows.outputs).await?;
                 self.check_zone(run)?;
                 // The sink copies the row.
@@ -499,12 +499,28 @@ impl Query {
 
     /// Runs `SELECT … INTO`.
     async fn store(&self, run: &mut Run<'_>) -> Result<Outcome> {
-        let mut cursor = Cursor::new(&self.rows.node);
-        if !cursor.next(run).await? {
+        let (node, limit) = self.split_limit();
+        let wanted = run.positions(limit)?;
+        let (mut cursor, mut found, mut stored) = (Cursor::new(node), 0, 0);
+        while (found < wanted.end || self.counted.is_some()) && cursor.next(run).await? {
+            if wanted.contains(&found) {
+                if stored > 0 {
+                    return Err(Error::new(1172, "Result consisted of more than one row"));
+                }
+                self.assign(run).await?;
+                stored += 1;
+            }
+            found += 1;
+        }
+        if stored == 0 {
             let message = "No data - zero rows fetched, selected, or processed";
             run.cx.record(Level::Warning, Error::new(1329, message));
-            return Ok(Outcome { found_rows: Some(0), ..Outcome::default() });
         }
+        Ok(Outcome { affected_rows: stored, found_rows: Some(found), ..Outcome::default() })
+    }
+
+    /// Puts the current row into the variables of INTO.
+    async fn assign(&self, run: &mut Run<'_>) -> Result<()> {
         // A local variable is assigned as a column is.
         let has_locals = self.into.iter().any(|it| matches!(it, Variable::Local(_)));
         run.cx.strict = has_locals && run.cx.mode.is_strict();
@@ -523,9 +539,6 @@ impl Query {
             }
         }
         run.cx.strict = false;
-        if cursor.next(run).await? {
-            return Err(Error::new(1172, "Result consisted of more than one row"));
-        }
-        Ok(Outcome { affected_rows: 1, found_rows: Some(1), ..Outcome::default() })
+        Ok(())
     }
 }

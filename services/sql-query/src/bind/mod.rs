@@ -113,6 +113,8 @@ pub(crate) struct Bindings {
     volatile_count: usize,
     /// How many of them are calls of stored functions.
     volatile_stored_count: usize,
+    /// How many calls of stored functions there are so far, deterministic or not.
+    stored_count: usize,
     query_count: usize,
     query_depth: usize,
 }
@@ -185,6 +187,7 @@ struct Dependencies {
     /// The slots that it reads and that belong to something else.
     outer: Vec<Slot>,
     volatile: bool,
+    calls_function: bool,
     /// Whether it cannot be merged into the query that uses it. As in MySQL, that holds for what is
     /// volatile, except for stored functions. See also [`Bindings::restart_for_copies`].
     is_materialized: bool,
@@ -253,7 +256,7 @@ impl<'a> Binder<'a> {
         let (mark, volatile_count) = (self.bindings.resolved.len(), self.bindings.volatile_count);
         let built_in = |it: &Bindings| it.volatile_count - it.volatile_stored_count;
         let built_in_before = built_in(&*self.bindings);
-        let uses_before = self.bindings.uses.len();
+        let (uses_before, stored_count) = (self.bindings.uses.len(), self.bindings.stored_count);
         let bound = bind(self)?;
         // An aggregate in a subquery may belong to an enclosing query.
         let is_outer = |slot: &Slot| {
@@ -269,7 +272,8 @@ impl<'a> Binder<'a> {
         self.bindings.reads_target |= reads_target;
         let is_materialized = built_in(&*self.bindings) > built_in_before
             || reads_target && self.bindings.copies_targets;
-        Ok((bound, Dependencies { outer, volatile, is_materialized }))
+        let calls_function = self.bindings.stored_count > stored_count;
+        Ok((bound, Dependencies { outer, volatile, calls_function, is_materialized }))
     }
 
     /// Binds one level of a query, within the limits on size and depth.
@@ -305,7 +309,8 @@ impl<'a> Binder<'a> {
             && !dependencies.outer.is_empty()
             && self.bindings.slots.switches.subquery_to_derived
             && !self.bindings.reads_variables;
-        let Dependencies { outer, volatile, .. } = dependencies;
+        let Dependencies { outer, volatile, calls_function, .. } = dependencies;
+        alternatives.runs_for_each_row = calls_function && !outer.is_empty();
         let rows = plan_block(block, !outer.is_empty(), &mut self.bindings.slots);
         Arc::new(Subquery { id: CacheId::new(), rows, outer, volatile, alternatives })
     }

@@ -75,6 +75,7 @@ impl Binder<'_> {
         let volatile = !function.is_deterministic;
         self.bindings.volatile_count += usize::from(volatile);
         self.bindings.volatile_stored_count += usize::from(volatile);
+        self.bindings.stored_count += 1;
         self.bindings.calls_functions = true;
         let call = StoredCall { program: function.program, invoker: self.definer.clone() };
         Ok(Expr::with_volatility(Op::Stored(Arc::new(call)), args.collect(), ty, volatile))

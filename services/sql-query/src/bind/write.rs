@@ -181,12 +181,13 @@ impl<'a> Binder<'a> {
         for item in &mut block.items {
             item.expr = returned_form(item.expr.clone());
         }
+        let counted = query.body.counts_found_rows().then(|| block.limit.take());
         let mut rows = plan_block(block, false, &mut self.bindings.slots);
         for (output, &at) in rows.outputs.iter_mut().zip(columns) {
             self.record_conversion("store", output, &target.table.columns[at].ty);
             *output = stored_form(output.clone(), &target.table.columns[at].ty);
         }
-        Ok((NewRows::Query(rows), upsert))
+        Ok((NewRows::Query { rows, counted }, upsert))
     }
 
     /// Makes the new row visible under its alias.

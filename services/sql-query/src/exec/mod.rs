@@ -37,6 +37,7 @@ mod window;
 
 use std::collections::{BTreeMap, HashMap};
 use std::future::poll_fn;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -219,6 +220,12 @@ impl<'a> Run<'a> {
     /// Writes values to consecutive slots.
     pub fn fill(&mut self, first: Slot, values: impl IntoIterator<Item = Value>) {
         self.slots[first..].iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
+    }
+
+    /// Returns the positions of the rows that a limit keeps.
+    pub fn positions(&mut self, limit: Option<&Limit>) -> Result<Range<u64>> {
+        let (count, offset) = limit.map_or(Ok((u64::MAX, 0)), |limit| self.limit(limit))?;
+        Ok(offset..offset.saturating_add(count))
     }
 
     /// Returns the count and the offset.

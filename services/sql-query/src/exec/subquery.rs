@@ -95,6 +95,10 @@ impl RowSet {
     }
 }
 
+fn may_reuse(subquery: &Subquery) -> bool {
+    !subquery.volatile && !subquery.alternatives.runs_for_each_row
+}
+
 fn set_key(row: &[Value], comparators: &[Comparator], cx: &Context) -> Result<Vec<u8>> {
     let mut key = Vec::new();
     for (value, comparator) in row.iter().zip(comparators) {
@@ -157,7 +161,7 @@ impl Run<'_> {
     /// If `scalar`, it returns the row's values and fails if there is a second row.
     async fn first_row(&mut self, subquery: &Subquery, scalar: bool) -> Result<Option<Vec<Value>>> {
         let known = self.results.get(subquery.id, &subquery.outer, &self.slots);
-        if let Some(row) = known.filter(|_| !subquery.volatile) {
+        if let Some(row) = known.filter(|_| may_reuse(subquery)) {
             return Ok(row.clone());
         }
         let key = self.remembered_key(subquery);
@@ -187,7 +191,7 @@ impl Run<'_> {
         extremes: bool,
     ) -> Result<Arc<RowSet>> {
         let known = self.sets.get(subquery.id, &subquery.outer, &self.slots);
-        if let Some(set) = known.filter(|_| !subquery.volatile) {
+        if let Some(set) = known.filter(|_| may_reuse(subquery)) {
             return Ok(set.clone());
         }
         self.sets.0.remove(&subquery.id);

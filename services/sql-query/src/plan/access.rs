@@ -9,7 +9,7 @@ use std::ops::Range;
 use sql_types::Context;
 
 pub(super) use super::cost::SORT_COST;
-use super::cost::{FETCH_COST, POINT_COST, RANGE_COST, REQUEST_COST};
+use super::cost::{FETCH_COST, POINT_COST, RANGE_COST, REQUEST_COST, TERMS_PER_ROW};
 use super::logical::Stored;
 use super::restrictions::{FEW_BRANCHES, Matcher, Restriction, Restrictions};
 use super::selectivity::Estimator;
@@ -318,8 +318,11 @@ impl Request<'_> {
             None => route.found * (1.0 + FETCH_COST),
         };
         let opening = route.spans * if route.is_unique { POINT_COST } else { RANGE_COST };
+        let terms: usize = self.conditions.iter().map(|it| it.size).sum();
+        let checking = route.found * (terms / TERMS_PER_ROW) as f64;
         // Where estimates are equal, the probe that says more wins.
-        let mut cost = (reading + opening) * (1.0 - 1e-4 * route.probes[0].depth() as f64);
+        let mut cost =
+            (reading + opening + checking) * (1.0 - 1e-4 * route.probes[0].depth() as f64);
         let may_stop = self.order.is_empty() || self.slots.switches.prefer_ordering_index;
         if let Some(wanted) = self.wanted.filter(|_| route.backward.is_some() && may_stop) {
             // The wanted rows are rarely spread evenly, so a scan that filters is charged more.

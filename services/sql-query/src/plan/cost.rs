@@ -10,3 +10,5 @@ pub(super) const POINT_COST: f64 = 2.0;
 pub(crate) const FETCH_COST: f64 = 4.0;
 /// Sorting one row.
 pub(super) const SORT_COST: f64 = 1.0;
+/// Checking this many terms of a condition costs as much as reading a row.
+pub(super) const TERMS_PER_ROW: usize = 64;

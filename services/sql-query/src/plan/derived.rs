@@ -85,7 +85,10 @@ fn plan_source(source: &mut Source, conditions: &[Expr], top: Option<Top>, slots
             let top = top.filter(|_| appends && safe.iter().all(Option::is_some));
             let safe = Vec::from_iter(safe.into_iter().filter(Option::is_some));
             for branch in &mut set.branches {
-                push(safe.iter().copied(), top, &own, &mut branch.block);
+                // Any other condition could fail for a row that the branch's join drops.
+                let joins = branch.block.from.sources().len() > 1;
+                let safe = safe.iter().map(|it| it.filter(|it| !joins || only_tests(it)));
+                push(safe, top, &own, &mut branch.block);
             }
             SourceKind::Planned { node: plan_set(*set, own.start, slots), stable: false }
         }

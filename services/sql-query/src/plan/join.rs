@@ -11,7 +11,7 @@ use super::order::{Step, Want};
 use super::plain::are_alike;
 use super::semi::{Driver, Semi};
 use super::steps::{Method, VIRTUAL_ROWS, choose_access, is_costly};
-use super::{JoinKey, Limit, Lookup, Node, Operator, Scan, Slots, SortKey, topic};
+use super::{JoinKey, Limit, Lookup, Node, Operator, Scan, Slots, SortKey, initializers, topic};
 use crate::bind::with_stack;
 use crate::expr::{CacheId, Expr, Slot};
 use crate::layout::{Decoder, PRIMARY};
@@ -29,9 +29,11 @@ pub(super) struct Goal<'a> {
 }
 
 /// Plans the joins. Also returns whether the rows come in the order of the goal.
-pub(super) fn plan_joins(joined: Joined, goal: Goal, slots: &mut Slots) -> (Node, bool) {
+pub(super) fn plan_joins(mut joined: Joined, goal: Goal, slots: &mut Slots) -> (Node, bool) {
+    let first = initializers::take(&mut joined, slots);
     let want = Want::new(goal.order, goal.limit, goal.repeated, slots);
-    Graph::new(joined, 0, slots).build(want, slots)
+    let (node, ordered) = Graph::new(joined, 0, slots).build(want, slots);
+    (initializers::put_before(first, node), ordered)
 }
 
 /// The operators of one member.

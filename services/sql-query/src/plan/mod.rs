@@ -16,6 +16,7 @@ pub(crate) mod cost;
 mod derived;
 mod extremes;
 mod graph;
+mod initializers;
 mod join;
 pub(crate) mod logical;
 mod membership;

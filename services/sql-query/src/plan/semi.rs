@@ -33,6 +33,9 @@ pub(crate) struct Alternatives {
     pub membership: Option<Membership>,
     /// Whether its results are kept for other outer values than the last.
     pub is_remembered: bool,
+    /// Whether not even the last result is kept. A function may have effects although it is declared
+    /// DETERMINISTIC, and MySQL runs a correlated subquery for each row.
+    pub runs_for_each_row: bool,
 }
 
 /// The tables, conditions and columns of a subquery that only joins and filters.

@@ -409,3 +409,18 @@ impl LockClause {
         self.tables.is_empty() || self.tables.iter().any(|table| table == alias)
     }
 }
+
+impl QueryBody {
+    /// Returns whether its first SELECT has SQL_CALC_FOUND_ROWS.
+    pub(crate) fn counts_found_rows(&self) -> bool {
+        let mut body = self;
+        loop {
+            body = match body {
+                QueryBody::Set(operands) => &operands[0].body,
+                QueryBody::Nested(query) => &query.body,
+                QueryBody::Select(select) => return select.counts_found_rows,
+                _ => return false,
+            };
+        }
+    }
+}

@@ -226,6 +226,7 @@ impl ChangePlan {
 fn first_scan(node: &Node) -> Option<&Scan> {
     match &node.operator {
         Operator::Scan(scan) => Some(scan),
+        Operator::Join { left, right, .. } if left.is_initializer() => first_scan(right),
         Operator::Filter { input, .. }
         | Operator::Guard { input, .. }
         | Operator::Project { input, .. }

@@ -16,7 +16,7 @@ use crate::errors::store_error;
 use crate::exec::Run;
 use crate::expr::{Expr, Slot};
 use crate::layout::row_id_counter;
-use crate::plan::Rows;
+use crate::plan::{Limit, Rows};
 use crate::programs::{Timing, TriggerEvent};
 use crate::schema::TableKind;
 use crate::session::Outcome;
@@ -40,7 +40,11 @@ pub(crate) enum NewRows {
         bulk: Option<Arc<BulkRows>>,
         row_slot: Option<Slot>,
     },
-    Query(Rows),
+    Query {
+        rows: Rows,
+        /// With SQL_CALC_FOUND_ROWS the limit is applied last, so that all rows can be counted.
+        counted: Option<Option<Limit>>,
+    },
 }
 
 /// ON DUPLICATE KEY UPDATE.
@@ -56,6 +60,7 @@ pub(crate) struct Upsert {
 impl InsertPlan {
     pub async fn execute(&self, run: &mut Run<'_>) -> Result<Outcome> {
         let mut inserter = Inserter::new(&self.writer, self.on_duplicate, self.upsert.as_ref());
+        let mut found_rows = None;
         let fed = match &self.rows {
             NewRows::Values { rows, bulk: None, row_slot } => {
                 inserter.row_count = Some(rows.len() as u64);
@@ -64,15 +69,19 @@ impl InsertPlan {
             NewRows::Values { rows, bulk: Some(bulk), .. } => {
                 Box::pin(self.feed_bulk(&mut inserter, rows, bulk, run)).await
             }
-            NewRows::Query(query) => Box::pin(self.feed_query(&mut inserter, query, run)).await,
+            NewRows::Query { rows, counted } => {
+                let limit = counted.as_ref().and_then(Option::as_ref);
+                let fed = Box::pin(self.feed_query(&mut inserter, (rows, limit), run)).await;
+                fed.map(|found| found_rows = counted.is_some().then_some(found))
+            }
         };
-        let mut outcome = inserter.finish(fed, run).await?;
+        let mut outcome = Outcome { found_rows, ..inserter.finish(fed, run).await? };
         if matches!(&self.rows, NewRows::Values { rows, .. } if rows.len() == 1) {
             outcome.info.clear();
         }
         // MySQL reports no explicit id for INSERT … SELECT with an upsert or with triggers.
         let hides_id = self.upsert.is_some() || self.writer.fires(TriggerEvent::Insert);
-        if matches!(self.rows, NewRows::Query(_)) && hides_id {
+        if matches!(self.rows, NewRows::Query { .. }) && hides_id {
             outcome.insert_id = outcome.generated_id.unwrap_or(0);
         }
         Ok(outcome)

@@ -12,20 +12,26 @@ use super::insert::Inserter;
 use super::messages::check_field;
 use crate::exec::sorter::Sorter;
 use crate::exec::{Cursor, Run};
-use crate::plan::Rows;
+use crate::plan::{Limit, Rows};
 use crate::programs::TriggerEvent;
 use crate::schema::TableKind;
 
 impl InsertPlan {
+    /// Inserts the rows within the limit, and returns how many the query has.
     pub(super) async fn feed_query(
         &self,
         inserter: &mut Inserter<'_>,
-        query: &Rows,
+        (query, limit): (&Rows, Option<&Limit>),
         run: &mut Run<'_>,
-    ) -> Result<()> {
+    ) -> Result<u64> {
         let (mut cursor, mut waiting) = (Cursor::new(&query.node), Sorter::new(&run.memory, None));
         let (interleaves, mut number) = (self.interleaves(run), 0);
+        let (wanted, mut found) = (run.positions(limit)?, 0);
         while cursor.next(run).await? {
+            found += 1;
+            if !wanted.contains(&(found - 1)) {
+                continue;
+            }
             let mut values = run.evaluate_all(&query.outputs).await?;
             for ((value, output), &at) in values.iter_mut().zip(&query.outputs).zip(&self.columns) {
                 check_field(self.writer.own().table(), at, value)?;
@@ -43,7 +49,7 @@ impl InsertPlan {
             number += 1;
             inserter.push_values(&self.columns, values, number, run).await?;
         }
-        Ok(())
+        Ok(found)
     }
 
     fn interleaves(&self, run: &Run<'_>) -> bool {

@@ -299,6 +299,10 @@ async fn exchange(
         let id = upstream.query("SELECT LAST_INSERT_ID()").await?.concat().concat();
         outcome.generated_id = id.parse().ok();
     }
+    if plan.is_some_and(Plan::counts_found_rows) {
+        let found = upstream.query("SELECT FOUND_ROWS()").await?.concat().concat();
+        outcome.found_rows = found.parse().ok();
+    }
     session.diagnostics.count(&mut outcome);
     Ok(Done::Ok(outcome))
 }

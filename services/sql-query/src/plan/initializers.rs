@@ -1,0 +1,56 @@
+//! Computes derived tables such as `(SELECT @rank := 0)` before the other tables of their query.
+//!
+//! MySQL reads a table of one row first, and programs rely on that to set a variable for the rest of
+//! the query. The other tables then see its columns as they would those of an enclosing query.
+
+use super::logical::{Joined, Member, Source, SourceKind};
+use super::{Lookup, Node, Operator, Slots};
+use crate::expr::CacheId;
+
+/// Takes such tables out of a join that has others too. Each is computed once in the statement.
+pub(super) fn take(joined: &mut Joined, slots: &Slots) -> Vec<Node> {
+    if joined.members.iter().all(is_initializer) {
+        return Vec::new();
+    }
+    let taken = joined.members.extract_if(.., |member| is_initializer(member));
+    let kept = taken.filter_map(|member| {
+        let Member::Source(source) = member else { return None };
+        let Source { slots: own, kind: SourceKind::Planned { node, .. }, .. } = *source else {
+            return None;
+        };
+        let (id, saved) = (CacheId::new(), slots.used_in(own).collect());
+        let lookup = Lookup { id, input: node, keys: Vec::new(), saved, outer: Vec::new() };
+        Some(Node::new(Operator::Lookup(Box::new(lookup)), 1.0))
+    });
+    kept.collect()
+}
+
+/// Joins them, in their order, before `rest`. That keeps the order of its rows.
+pub(super) fn put_before(initializers: Vec<Node>, rest: Node) -> Node {
+    let join = |right: Node, left: Node| {
+        right.wrap(|right| Operator::Join { left: Box::new(left), right, batch: None })
+    };
+    initializers.into_iter().rev().fold(rest, join)
+}
+
+fn is_initializer(member: &Member) -> bool {
+    let Member::Source(source) = member else { return false };
+    let SourceKind::Planned { node, .. } = &source.kind else { return false };
+    source.outer.is_empty() && has_one_volatile_row(node)
+}
+
+fn has_one_volatile_row(mut node: &Node) -> bool {
+    let mut is_volatile = false;
+    while let Operator::Project { input, outputs } = &node.operator {
+        is_volatile |= outputs.iter().any(|(_, expr)| expr.volatile);
+        node = input;
+    }
+    is_volatile && matches!(&node.operator, Operator::Values { rows, .. } if rows.len() == 1)
+}
+
+impl Node {
+    /// Returns whether it reads such a table.
+    pub fn is_initializer(&self) -> bool {
+        matches!(&self.operator, Operator::Lookup(it) if has_one_volatile_row(&it.input))
+    }
+}
