@@ -205,7 +205,12 @@ impl Matcher<'_> {
         }
         match (&condition.op, condition.as_call()) {
             (Op::And, _) => condition.args.iter().for_each(|operand| self.restrict(operand, out)),
-            (Op::Or, _) => out.extend(self.listed(condition)),
+            (Op::Or, _) => {
+                match Vec::from_iter(condition.args.iter().filter(|it| may_hold(it)))[..] {
+                    [only] => self.restrict(only, out),
+                    _ => out.extend(self.listed(condition)),
+                }
+            }
             (Op::Present, _) => out.extend(self.not_null(&condition.args[0])),
             (_, Some(("not", [test]))) => out.extend(self.negated(test)),
             (_, Some(("<=>", [a, b]))) => {
@@ -331,6 +336,19 @@ pub(super) fn value_count(choice: &Choice) -> usize {
         Choice::List(values) => values.len(),
         Choice::NullSafe(_) => 1,
         Choice::Subquery(..) | Choice::Every => usize::MAX,
+    }
+}
+
+/// Returns false for the first half of an optional filter, `? IS NULL OR a = ?`, if a value is given.
+/// A plan serves only parameters of its own types, and NULL has a type of its own.
+fn may_hold(condition: &Expr) -> bool {
+    let Some(("isnull", [operand])) = condition.as_call() else { return true };
+    match &operand.op {
+        // A zero date counts as NULL in some places.
+        _ if operand.ty.is_temporal() => true,
+        Op::Constant(value) => value.is_null(),
+        Op::Parameter(_) => operand.ty.kind == Kind::Null,
+        _ => true,
     }
 }
 

@@ -64,6 +64,7 @@ async fn few_rows_are_read_whatever_the_statistics_say() {
         ("SELECT * FROM e WHERE path BETWEEN 'ab1' AND 'ab9'", 30),
         ("SELECT * FROM e WHERE kind NOT IN ('view', 'buy')", 40),
         ("SELECT * FROM e WHERE usr = 7 OR usr IS NULL OR at < 5", 14),
+        ("SELECT * FROM e WHERE (NULL IS NULL OR at = NULL) AND (7 IS NULL OR usr = 7)", 14),
         ("SELECT * FROM e WHERE at NOT BETWEEN 3 AND 3998", 4),
         ("SELECT DISTINCT kind FROM e", 3),
         ("SELECT kind, MIN(n), MAX(n) FROM e GROUP BY kind", 6),
