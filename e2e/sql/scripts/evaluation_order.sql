@@ -3,7 +3,7 @@ INSERT INTO t WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WH
 CREATE FUNCTION p() RETURNS INT DETERMINISTIC NO SQL RETURN @p;
 CREATE VIEW chosen AS SELECT * FROM t WHERE k = p();
 SELECT id FROM (SELECT @p := 3 p) parameter, chosen ORDER BY id;
-SET @r = 7;
+SET @r = 7, @n = 7;
 SELECT n FROM (SELECT @n := @n + 1 n FROM t WHERE id < 4) a, (SELECT @n := 0) b ORDER BY n;
 SELECT id, @r := @r + 1 r FROM t, (SELECT @r := 0) b ORDER BY id DESC LIMIT 3;
 SELECT a, id FROM (SELECT @a := 99 a) b LEFT JOIN t ON id = a;
