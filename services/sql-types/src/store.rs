@@ -351,9 +351,7 @@ impl Target<'_> {
         if is_bad || mask > all {
             self.cx.warn(self.truncated())?;
         }
-        let chosen = self.ty.labels().iter().enumerate().filter(|(at, _)| mask >> at & 1 == 1);
-        let labels: Vec<&str> = chosen.map(|(_, label)| label.as_str()).collect();
-        Ok(Value::Enum(mask & all, labels.join(",").into()))
+        Ok(Value::Enum(mask & all, self.ty.members(mask).into()))
     }
 
     fn whole(&self, value: &Value) -> Result<Option<u64>> {

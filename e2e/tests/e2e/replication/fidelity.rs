@@ -69,6 +69,11 @@ const ANY_SOURCE: &[Case] = &[
         Same("SELECT *, e + 0, s + 0 FROM lossy ORDER BY e"),
     ),
     (
+        "CREATE TABLE blank (s SET('', 'a'));\nSET binlog_format = ROW;
+        INSERT INTO blank VALUES (0), (1), (3)",
+        Same("SELECT s, CAST(s AS UNSIGNED) FROM blank ORDER BY 2"),
+    ),
+    (
         "CREATE TABLE narrowed (e ENUM('a', 'é')) CHARSET utf8mb4;\nINSERT INTO narrowed VALUES (2);
         SET sql_mode = '';\nALTER TABLE narrowed CONVERT TO CHARACTER SET ascii",
         Stop("labels that the new character set lacks"),

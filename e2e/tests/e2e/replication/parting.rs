@@ -24,6 +24,7 @@ fn a_position_belongs_to_its_rows_and_forwarded_writes_survive_a_switchover() {
     ));
     assert_eq!(replica.error("SWITCHOVER"), 1872);
     source.run("RESET SLAVE ALL");
+    runs_alone(&underpin, &mut source);
     let mut holder = underpin.client(0);
     assert_eq!(holder.value("SELECT GET_LOCK('job', 0)"), "1");
     keeps_acknowledged_writes(&underpin, "SWITCHOVER");
@@ -51,6 +52,9 @@ fn starts_only_at_its_own_position(maria: &MySql, source: &mut Client, replica: 
     source.run("CREATE TABLE early.t (n INT)");
     replica.run("DROP DATABASE shop");
     for name in ["early", "shop"] {
+        if name == "shop" {
+            source.run("DROP DATABASE early");
+        }
         replica.run(&format!(
             "RESET REPLICA ALL;\n{change};\nCHANGE REPLICATION FILTER REPLICATE_DO_DB = ({name});
             COPY FROM REPLICATION SOURCE"
@@ -58,7 +62,6 @@ fn starts_only_at_its_own_position(maria: &MySql, source: &mut Client, replica: 
     }
     replica.run("CHANGE REPLICATION FILTER REPLICATE_DO_DB = ()");
     assert_eq!(replica.error("START REPLICA"), 1872);
-    source.run("SET sql_log_bin = 0;\nDROP DATABASE early;\nSET sql_log_bin = 1");
     replica.run("DROP DATABASE early;\nSTART REPLICA");
 }
 
@@ -71,6 +74,23 @@ fn shares_the_transaction(source: &mut Client, client: &mut Client) {
     client.run("SET autocommit = 1;\nINSERT INTO shop.a VALUES (4)");
     source.run("ROLLBACK;\nSET GLOBAL completion_type = DEFAULT");
     assert_eq!(source.value("SELECT GROUP_CONCAT(n ORDER BY n) FROM shop.a"), "3,4");
+}
+
+/// Holds a switchover up at the source's table, and tries what would interfere with it.
+fn runs_alone(underpin: &Underpin, source: &mut Client) {
+    let (mut first, mut second) = (underpin.client(0), underpin.client(0));
+    let id = first.value("SELECT CONNECTION_ID()");
+    source.run("LOCK TABLES shop.a WRITE");
+    std::thread::scope(|scope| {
+        let switchover = scope.spawn(|| first.error("SWITCHOVER"));
+        let waiting = "SELECT COUNT(*) FROM information_schema.PROCESSLIST \
+                       WHERE state LIKE 'Waiting for % lock'";
+        wait::until("the switchover", PATIENCE, || (source.value(waiting) != "0").then_some(()));
+        assert_eq!(second.error("PROMOTE REPLICA"), 1205);
+        second.run(&format!("KILL QUERY {id}"));
+        assert_eq!(switchover.join().unwrap(), 1317);
+    });
+    source.run("UNLOCK TABLES");
 }
 
 /// Runs a promotion on the first node while clients write through the last.

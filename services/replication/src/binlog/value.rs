@@ -234,9 +234,7 @@ fn labelled(number: u64, ty: &Type) -> Decoded<Value> {
         let label = labels.get((number as usize).wrapping_sub(1));
         (label.cloned().unwrap_or_default(), number == 0 || label.is_some())
     } else {
-        let chosen = labels.iter().enumerate().filter(|(bit, _)| number >> bit & 1 == 1);
-        let chosen: Vec<&str> = chosen.map(|(_, label)| label.as_str()).collect();
-        (chosen.join(","), chosen.len() == number.count_ones() as usize)
+        (ty.members(number), number.checked_shr(labels.len() as u32).unwrap_or(0) == 0)
     };
     is_valid.then(|| Value::Enum(number, text.into())).ok_or(DecodeError::Invalid("ENUM or SET"))
 }

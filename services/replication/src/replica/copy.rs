@@ -127,7 +127,7 @@ impl<'a> Copier<'a> {
         let mut renames = Renames::since(mark.clone());
         let is_imported = |name: &String| import.databases.contains(name);
         let passed = stale::passed_by(&mut self.connection, target, is_imported).await?;
-        stale::note_import(db, &import, passed).await?;
+        stale::note_import(db, (&self.source, &import), passed).await?;
         import.gtids = mark.as_ref().map(|mark| mark.gtids.clone());
         import.write(db).await?;
         self.continue_from(mark, own).await?;

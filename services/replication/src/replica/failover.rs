@@ -5,7 +5,7 @@
 //! login, means that it is alive.
 
 use super::state::{self, CONFIG, Config};
-use super::{OpenSession, Replica, fence, is_transient, login};
+use super::{Exclusion, OpenSession, Replica, fence, is_transient, login};
 use sql_types::Result;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -32,12 +32,14 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
                 continue;
             }
         }
-        if let Err(error) = promote(replica, &config, open_session).await
+        let Ok(exclusion) = replica.exclude_others().await else { continue };
+        if let Err(error) = promote(replica, &config, &exclusion, open_session).await
             && !is_transient(&error)
         {
             tracing::error!("the SQL replica cannot be promoted: {}", error.message);
             let _ = replica.mark_promoting(&config, false).await;
         }
+        failing_since = None;
     }
 }
 
@@ -63,14 +65,25 @@ async fn answers(replica: &Replica, config: &Config) -> bool {
 }
 
 /// Each step can be repeated, and the mark has the next elected node do that.
-async fn promote(replica: &Replica, config: &Config, open_session: &OpenSession) -> Result<()> {
-    if !config.is_promoting && !replica.mark_promoting(config, true).await? {
+async fn promote(
+    replica: &Replica,
+    config: &Config,
+    exclusion: &Exclusion,
+    open_session: &OpenSession,
+) -> Result<()> {
+    // A statement may have started or promoted the replica since `config` was read.
+    let goes_on = match config.is_promoting {
+        true => replica.config().await?.is_some_and(|config| config.is_promoting),
+        false => replica.mark_promoting(config, true).await?,
+    };
+    if !goes_on {
         return Ok(());
     }
     let status = replica.drain().await?;
     replica.watch_former_source(&status).await?;
     fence::await_hook(replica).await?;
     let applied = status.applied;
+    exclusion.check().await?;
     open_session().await?.make_writable().await?;
     tracing::warn!(
         file = applied.file,

@@ -33,6 +33,7 @@
 //! | `subject` | what a statement of the source is about |
 //! | `verifier` | compares a table's definition with the source's before it gets rows |
 //! | `xa` | keeps prepared XA transactions until they end |
+//! | `exclusion` | lets one promotion run at a time, and nothing interfere with it |
 //! | `failover` | automatic promotion |
 //! | `parting` | ends forwarding before a promotion, so that no acknowledged write is left behind |
 //! | `switchover` | makes the source read-only, and waits for its last transaction |
@@ -56,6 +57,7 @@ pub mod dialect;
 mod digest;
 pub mod documents;
 mod downstream;
+mod exclusion;
 mod facts;
 mod failover;
 mod fence;
@@ -95,6 +97,7 @@ pub use compare::{Comparison, ViewFindings};
 pub use control::{Roles, Status};
 pub use copy::{Copied, Copier, RowVisitor, Target};
 pub use downstream::compare_with_replica;
+pub use exclusion::Exclusion;
 pub use fence::{FormerSource, FormerState};
 pub use filter::Filter;
 pub use missing::{MissingProgram, program_name};

@@ -8,13 +8,15 @@ use super::connection::Connection;
 use super::copy::{Target, texts};
 use super::progress::Import;
 use super::state::{self, BUCKET};
-use super::{Replica, database_error, inventory};
+use super::{Replica, Source, database_error, inventory};
 use handle::db::Database;
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const KEY: &str = "stale";
+/// Has the address of the server from which each database was last imported.
+const ORIGINS: &str = "origins";
 
 impl Replica {
     /// Fails if one of the cluster's tables would be replicated from a position that is not its own.
@@ -55,12 +57,22 @@ pub async fn passed_by(
 }
 
 /// Notes what an import leaves behind. Its own databases are guarded by its progress.
-pub async fn note_import(db: &Database, import: &Import, passed: Vec<String>) -> Result<()> {
+pub async fn note_import(
+    db: &Database,
+    (source, import): (&Source, &Import),
+    passed: Vec<String>,
+) -> Result<()> {
+    let address = format!("{}:{}", source.host, source.port);
+    let mut origins: BTreeMap<String, String> = state::read(db, ORIGINS).await?.unwrap_or_default();
+    // The source may have dropped these meanwhile, which the replica would never learn.
+    let earlier = origins.iter().filter(|(_, origin)| **origin == address);
     let changed = change(db, |stale| {
+        stale.extend(passed.into_iter().chain(earlier.map(|(name, _)| name.clone())));
         stale.retain(|name| !import.databases.contains(name));
-        stale.extend(passed);
     });
-    changed.await.map(drop)
+    changed.await?;
+    origins.extend(import.databases.iter().map(|name| (name.clone(), address.clone())));
+    db.set(&BUCKET, ORIGINS, crate::encode(&origins)).await.map_err(database_error)
 }
 
 pub async fn note_given_up(db: &Database, import: &Import) -> Result<()> {

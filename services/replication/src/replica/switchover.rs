@@ -68,6 +68,10 @@ impl Copier<'_> {
 
     /// Lets both sides go on as before. Returns the error, with what could not be undone.
     async fn undo(&mut self, error: Error, was_writable: bool) -> Error {
+        // A node that has lost its exclusion must not open the source of a promoted cluster.
+        if matches!(self.replica.config().await, Ok(None)) {
+            return error;
+        }
         let mut message = error.message.clone();
         // The switchover's connection may be what has failed.
         let release = async {

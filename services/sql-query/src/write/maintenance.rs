@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use sql_store::{Direction, Locked, Mode, View, Wait};
-use sql_types::{Context, Error, Json, Result, Value};
+use sql_types::{Context, Error, Json, Kind, Result, Value};
 
 use super::editor::{Change, Editor, Image, duplicate_entry};
 use super::ids::Ids;
@@ -133,6 +133,14 @@ impl TableWriter {
         let row = values.iter().enumerate().map(|(at, value)| match value {
             // Rounding them to the column's digits a second time could change them.
             Value::Float(_) | Value::Double(_) => Ok(value.clone()),
+            // The text of a SET does not show whether an empty member is among them.
+            Value::Enum(mask, text)
+                if let ty = &target.table().columns[at].ty
+                    && ty.kind == Kind::Set
+                    && ty.members(*mask).as_bytes() == &text[..] =>
+            {
+                target.convert(at, Value::UInt(*mask), place, run)
+            }
             _ => target.convert(at, value.clone(), place, run),
         });
         let mut row = row.collect::<Result<Vec<Value>>>()?;

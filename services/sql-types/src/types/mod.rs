@@ -282,6 +282,14 @@ impl Type {
         self.labels.as_ref().map_or(&[], |labels| labels)
     }
 
+    /// Returns the text of a SET's value. As in MySQL, no comma follows an empty first member.
+    pub fn members(&self, mask: u64) -> String {
+        let chosen =
+            self.labels().iter().take(64).enumerate().filter(|(at, _)| mask >> at & 1 == 1);
+        let chosen = chosen.map(|(_, label)| label.as_str()).skip_while(|label| label.is_empty());
+        Vec::from_iter(chosen).join(",")
+    }
+
     /// The implicit default of a NOT NULL column.
     pub fn zero(&self) -> Value {
         let date = DateTime { digits: self.scale, ..DateTime::default() };

@@ -82,8 +82,9 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
             verdicts("Replica", compare_with_replica(replica, &server, worker).await?)
         }
         Transfer::Switchover => {
+            let exclusion = replica.exclude_others().await?;
             let uncertain = Copier::connect(replica).await?.hand_over(worker).await?;
-            promotion::promote(session, Manner::Switchover, &uncertain).await?
+            promotion::promote(session, &exclusion, Manner::Switchover, &uncertain).await?
         }
     })
 }

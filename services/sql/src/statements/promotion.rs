@@ -6,7 +6,7 @@ use crate::listing::{Listing, row};
 use crate::session::Session;
 use crate::session::source_link::SWITCH;
 use replication::GtidSet;
-use replication::replica::{Farewell, FormerSource, FormerState, Replica, Status};
+use replication::replica::{Exclusion, Farewell, FormerSource, FormerState, Replica, Status};
 use sql_store::Isolation;
 use sql_types::Result;
 use std::sync::Arc;
@@ -23,6 +23,7 @@ pub enum Manner {
 /// `uncertain` are the views that a switchover could not confirm.
 pub async fn promote(
     session: &mut Session,
+    exclusion: &Exclusion,
     manner: Manner,
     uncertain: &[String],
 ) -> Result<Listing> {
@@ -41,6 +42,7 @@ pub async fn promote(
     let executed =
         Replica::executed(&engine.store.begin(Isolation::RepeatableRead), &identity).await?;
     own.add(identity.uuid, 1, executed.gtids.last(identity.uuid));
+    exclusion.check().await?;
     set_read_only(session, false).await?;
     if manner != Manner::Unfenced {
         replica.watch_former_source(&status).await?;

@@ -56,6 +56,13 @@ async fn execute(
 ) -> Result<Option<Listing>> {
     let engine = Arc::clone(&session.engine);
     let (replica, store) = (&engine.replication.replica, &engine.store);
+    let _exclusion = match command {
+        Command::ChangeSource(_)
+        | Command::ChangeFilter(_)
+        | Command::Start(_)
+        | Command::Reset { .. } => Some(replica.exclude_others().await?),
+        _ => None,
+    };
     match command {
         Command::ChangeSource(options) => change_source(replica, options, cx).await?,
         Command::ChangeFilter(rules) => change_filter(replica, rules).await?,
@@ -84,7 +91,8 @@ async fn execute(
         Command::ShowChangefeeds => return changefeeds::listing(session).await.map(Some),
         Command::Promote { fences } => {
             let manner = if *fences { Manner::Fenced } else { Manner::Unfenced };
-            return promotion::promote(session, manner, &[]).await.map(Some);
+            let exclusion = replica.exclude_others().await?;
+            return promotion::promote(session, &exclusion, manner, &[]).await.map(Some);
         }
         Command::ShowFormerSource => {
             return Ok(Some(promotion::former_source(replica.former_source().await?)));
