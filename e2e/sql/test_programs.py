@@ -301,6 +301,15 @@ def test_a_definer_needs_grants_on_a_routine_that_another_user_has_created(db, d
         assert rows(db, "CALL p()") == [(1,)]
 
 
+def test_a_new_account_has_no_right_on_the_routines_of_a_dropped_one(db, database):
+    grant = f"SELECT, CREATE ROUTINE ON {database}.*"
+    with account(db, database, "author", grant) as first:
+        run(first, "CREATE PROCEDURE p() SQL SECURITY INVOKER SELECT 1", "CALL p()")
+    with account(db, database, "author", grant) as second:
+        for statement in ["CALL p()", "DROP PROCEDURE p"]:
+            assert error_of(rows, second, statement) == 1370, statement
+
+
 def test_a_table_refuses_a_field_that_it_would_compute_otherwise_than_mysql(db):
     columns = "g CHAR(9) COLLATE utf8mb4_general_ci, b CHAR(9) COLLATE utf8mb4_bin, d DATE"
     for part in [

@@ -103,3 +103,21 @@ def test_a_query_does_not_see_the_work_under_a_write_lock_half_done(db, database
     before = [f"LOCK TABLES {name} WRITE", f"DELETE FROM {name}"]
     after = [f"INSERT INTO {name} VALUES (2)", "UNLOCK TABLES"]
     assert interleave(db, database, before, "SELECT a FROM t", after) == [(2,)]
+
+
+def test_a_definition_behind_the_global_read_lock_times_out_and_can_be_killed(db, database):
+    create = "CREATE TABLE t (a INT)"
+    with connect(database=database) as other, ThreadPoolExecutor() as threads:
+        rows(db, "FLUSH TABLES WITH READ LOCK")
+        try:
+            rows(other, "SET lock_wait_timeout = 1")
+            assert error_of(rows, other, create) == 1205
+            rows(other, "SET lock_wait_timeout = DEFAULT")
+            waits = waits_so_far()
+            answer = threads.submit(error_of, rows, other, create)
+            until(lambda: waits_so_far() != waits)
+            rows(db, f"KILL QUERY {other.thread_id()}")
+            assert answer.result() == 1317
+        finally:
+            rows(db, "UNLOCK TABLES")
+    assert rows(db, "SHOW TABLES") == []

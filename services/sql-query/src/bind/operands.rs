@@ -7,11 +7,16 @@ use super::branches::deliver;
 use super::charsets::prefer_first;
 use super::expression::without_json;
 use super::readings::Reading;
+use super::scope::Clause;
 use crate::expr::{Expr, Op};
 
 impl Binder<'_> {
     /// Binds a comparison of the first operand with each of the others.
     pub(super) fn comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
+        if let ("=", [a, b]) = (name, &mut operands[..]) {
+            *b = self.looked_up(b, a)?;
+            *a = self.looked_up(a, b)?;
+        }
         let first = operands[0].clone();
         let is_list = name == "in" && operands.len() > 2;
         for value in &mut operands[1..] {
@@ -45,10 +50,36 @@ impl Binder<'_> {
         Ok(pair)
     }
 
-    fn adapted(&mut self, value: &Expr, column: &Expr) -> Result<Expr> {
-        if !adapts(value, column, self.cx) {
-            return Ok(value.clone());
+    /// MySQL stores a program's variable as a date or a time to look it up in an index of those.
+    fn looked_up(&mut self, value: &Expr, column: &Expr) -> Result<Expr> {
+        let converts = match column.ty.kind {
+            Kind::Time => value.ty.is_text() || value.ty.is_integer(),
+            kind => (column.ty.is_temporal() || kind == Kind::Year) && value.ty.is_integer(),
+        };
+        match converts && matches!(value.op, Op::Local(_)) && self.searches_index_of(column) {
+            true => self.as_operand(value, column),
+            false => Ok(value.clone()),
         }
+    }
+
+    fn searches_index_of(&self, column: &Expr) -> bool {
+        let scope = self.scopes.last().filter(|it| matches!(it.clause, Clause::Where | Clause::On));
+        let items = scope.into_iter().flat_map(|scope| &scope.fields).map(|field| &field.item);
+        let mut own = items.filter(|it| column.as_slot().is_some() && it.expr.is_same(column));
+        own.find_map(|item| item.origin.as_ref()).is_some_and(|(table, at)| {
+            let mut parts = table.indexes.iter().flat_map(|index| &index.parts);
+            parts.any(|part| part.column == table.columns[*at].id)
+        })
+    }
+
+    fn adapted(&mut self, value: &Expr, column: &Expr) -> Result<Expr> {
+        match adapts(value, column, self.cx) {
+            true => self.as_operand(value, column),
+            false => Ok(value.clone()),
+        }
+    }
+
+    fn as_operand(&mut self, value: &Expr, column: &Expr) -> Result<Expr> {
         let sample = Expr::constant(column.ty.zero(), column.ty.clone().not_null());
         let call = self.function("as operand", vec![value.clone(), sample])?;
         // A string may give a warning, which belongs to the statement's run.

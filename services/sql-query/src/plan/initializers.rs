@@ -3,7 +3,10 @@
 //! MySQL reads a table of one row first, and programs rely on that to set a variable for the rest of
 //! the query. The other tables then see its columns as they would those of an enclosing query.
 
+use sql_types::Value;
+
 use super::logical::{Joined, Member, Source, SourceKind};
+use super::restrictions::value_count;
 use super::{Lookup, Node, Operator, Slots};
 use crate::expr::CacheId;
 
@@ -40,12 +43,36 @@ fn is_initializer(member: &Member) -> bool {
 }
 
 fn has_one_volatile_row(mut node: &Node) -> bool {
-    let mut is_volatile = false;
-    while let Operator::Project { input, outputs } = &node.operator {
-        is_volatile |= outputs.iter().any(|(_, expr)| expr.volatile);
-        node = input;
+    let (mut is_volatile, mut has_one_row) = (false, false);
+    loop {
+        node = match &node.operator {
+            Operator::Project { input, outputs } => {
+                is_volatile |= outputs.iter().any(|(_, expr)| expr.volatile);
+                input
+            }
+            Operator::Shared { query, .. } => {
+                is_volatile |= query.volatile;
+                &query.rows.node
+            }
+            Operator::Limit { input, limit } => {
+                has_one_row |= matches!(limit.count.as_constant(), Some(Value::UInt(..=1)));
+                input
+            }
+            Operator::Filter { input, .. } | Operator::Guard { input, .. } => input,
+            Operator::Sort(sort) => &sort.input,
+            source => return is_volatile && (has_one_row || has_at_most_one_row(source)),
+        };
     }
-    is_volatile && matches!(&node.operator, Operator::Values { rows, .. } if rows.len() == 1)
+}
+
+fn has_at_most_one_row(source: &Operator) -> bool {
+    match source {
+        Operator::Values { rows, .. } => rows.len() == 1,
+        Operator::Aggregate(it) => it.grouping.keys.is_empty(),
+        Operator::Scan(scan) => matches!(&scan.probes[..], [probe]
+            if probe.is_unique(&scan.layout) && probe.equal.iter().all(|it| value_count(it) == 1)),
+        _ => false,
+    }
 }
 
 impl Node {

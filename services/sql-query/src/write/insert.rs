@@ -72,7 +72,7 @@ impl InsertPlan {
             NewRows::Query { rows, counted } => {
                 let limit = counted.as_ref().and_then(Option::as_ref);
                 let fed = Box::pin(self.feed_query(&mut inserter, (rows, limit), run)).await;
-                fed.map(|found| found_rows = counted.is_some().then_some(found))
+                fed.map(|found| found_rows = Some(found))
             }
         };
         let mut outcome = Outcome { found_rows, ..inserter.finish(fed, run).await? };

@@ -30,7 +30,17 @@ pub struct Edit {
 impl Edit {
     /// Begins an edit within `txn`, which should hold the metadata locks already.
     pub async fn begin(store: &Store, cache: &Cache, txn: &Transaction) -> Result<Edit> {
-        let locked = txn.lock_and_get(&[GENERATION], Mode::Exclusive, Wait::For(LOCK_WAIT)).await;
+        Edit::begin_within(LOCK_WAIT, store, cache, txn).await
+    }
+
+    /// The same for a client's statement, which may wait for FLUSH TABLES WITH READ LOCK.
+    pub async fn begin_within(
+        wait: Duration,
+        store: &Store,
+        cache: &Cache,
+        txn: &Transaction,
+    ) -> Result<Edit> {
+        let locked = txn.lock_and_get(&[GENERATION], Mode::Exclusive, Wait::For(wait)).await;
         let Some(Locked::Value(generation)) = locked.map_err(store_error)?.pop() else {
             return Err(Error::internal("the lock of the catalog was skipped"));
         };

@@ -108,7 +108,16 @@ impl<'a> Operation<'a> {
         let engine = &self.session.engine;
         let is_upgraded = repair::is_cluster_upgraded(engine).await;
         let is_current = engine.processes.all_nodes_have(PROGRAMS_RELEASE).await;
-        let mut edit = Edit::begin(&engine.store, &engine.catalog, &self.txn).await?;
+        // A statement that has been killed still cleans up, so only a long wait can be interrupted.
+        let brief = Duration::from_secs(1);
+        let begin = |wait| Edit::begin_within(wait, &engine.store, &engine.catalog, &self.txn);
+        let mut edit = match begin(brief).await {
+            Err(error) if error.code == 1205 => {
+                let rest = self.session.variables.metadata_lock_wait().saturating_sub(brief);
+                self.session.process.interruptible(Box::pin(begin(rest))).await??
+            }
+            begun => begun?,
+        };
         (edit.has_older_writers, edit.has_older_readers) = (!is_upgraded, !is_current);
         views::expand_stored(self.session, &mut edit).map(|()| edit)
     }

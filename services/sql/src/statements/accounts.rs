@@ -2,7 +2,9 @@
 
 use super::{roles, users};
 use crate::access::{self, Access, EMPTY_PRIVILEGES, PRIVILEGES, rule_parts};
-use crate::catalog::programs::Detail;
+use crate::catalog::Edit;
+use crate::catalog::programs::{Detail, StoredProgram};
+use crate::catalog::stored::Record;
 use crate::engine::Engine;
 use crate::information_schema::privileges::{self, LISTED, is_global};
 use crate::process::{NARROW_PRIVILEGES_RELEASE, PROGRAMS_RELEASE};
@@ -13,6 +15,7 @@ use crate::text::quote_name;
 use crate::users::{Account, Directory, Users, restricts, spread};
 use kit::{UserChange, UserError};
 use sql_query::schema::TableName;
+use sql_store::Isolation;
 use sql_types::{Context, Error, Level, Result};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -180,6 +183,28 @@ impl<'a> Accounts<'a> {
             self.cx.record(Level::Warning, Error::new(4005, message));
         }
         Ok(())
+    }
+
+    /// Keeps a later account of the same name from passing for the creator of this one's routines.
+    pub async fn disown_routines(&self, account: &Account) -> Result<()> {
+        let is_its_own = |program: &&Arc<StoredProgram>| {
+            program
+                .owner()
+                .is_some_and(|it| it.user == account.name && it.host == account.named_host)
+        };
+        if !self.engine.newest_catalog().await?.programs.iter().any(|it| is_its_own(&it)) {
+            return Ok(());
+        }
+        let txn = self.engine.store.begin(Isolation::ReadCommitted);
+        let mut edit = Edit::begin(&self.engine.store, &self.engine.catalog, &txn).await?;
+        for program in Vec::from_iter(edit.catalog().programs.iter().filter(is_its_own).cloned()) {
+            let mut program = StoredProgram::clone(&program);
+            if let Detail::Routine(routine) = &mut program.detail {
+                routine.needs_grants = true;
+            }
+            edit.put(Record::Program(program))?;
+        }
+        edit.commit().await
     }
 
     pub async fn delete(&self, user: &str) -> Result<()> {

@@ -61,7 +61,13 @@ pub async fn run(
             return result;
         }
     }
-    listing.send(session, sink).await
+    // Drivers ask for warnings by themselves, between a query and its FOUND_ROWS().
+    let found_rows = session.diagnostics.found_rows;
+    let done = listing.send(session, sink).await;
+    if let Subject::Warnings { .. } = show.subject {
+        session.diagnostics.found_rows = found_rows;
+    }
+    done
 }
 
 async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {

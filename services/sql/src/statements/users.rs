@@ -147,6 +147,7 @@ pub async fn drop(
     }
     for account in found {
         accounts.warn_of_programs(account).await?;
+        accounts.disown_routines(account).await?;
         roles::forget(accounts, &account.user.name).await?;
         accounts.delete(&account.user.name).await?;
     }
