@@ -54,7 +54,7 @@ impl Binder<'_> {
     fn looked_up(&mut self, value: &Expr, column: &Expr) -> Result<Expr> {
         let converts = match column.ty.kind {
             Kind::Time => value.ty.is_text() || value.ty.is_integer(),
-            kind => (column.ty.is_temporal() || kind == Kind::Year) && value.ty.is_integer(),
+            _ => column.ty.is_temporal() && value.ty.is_integer(),
         };
         match converts && matches!(value.op, Op::Local(_)) && self.searches_index_of(column) {
             true => self.as_operand(value, column),
