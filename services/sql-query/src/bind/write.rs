@@ -187,7 +187,7 @@ impl<'a> Binder<'a> {
             self.record_conversion("store", output, &target.table.columns[at].ty);
             *output = stored_form(output.clone(), &target.table.columns[at].ty);
         }
-        Ok((NewRows::Query { rows, counted }, upsert))
+        Ok((NewRows::Query { rows: Box::new(rows), counted }, upsert))
     }
 
     /// Makes the new row visible under its alias.

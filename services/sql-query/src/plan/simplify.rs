@@ -62,7 +62,8 @@ pub(super) fn filter_before_grouping(block: &mut Block, slots: &Slots) {
     let has_effects = |expr: &Expr| expr.volatile || expr.calls_function();
     let mut calls = block.grouping.iter().flat_map(|it| &it.calls).flat_map(|call| call.exprs());
     if !slots.switches.simplify_conditions
-        || !(block.early.is_empty() && block.late.is_empty())
+        || !block.early.is_empty()
+        || !block.late.is_empty()
         || has_effects(having)
         || calls.any(has_effects)
         || block.from.locks()

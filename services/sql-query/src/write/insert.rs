@@ -41,7 +41,7 @@ pub(crate) enum NewRows {
         row_slot: Option<Slot>,
     },
     Query {
-        rows: Rows,
+        rows: Box<Rows>,
         /// With SQL_CALC_FOUND_ROWS the limit is applied last, so that all rows can be counted.
         counted: Option<Option<Limit>>,
     },
@@ -71,7 +71,7 @@ impl InsertPlan {
             }
             NewRows::Query { rows, counted } => {
                 let limit = counted.as_ref().and_then(Option::as_ref);
-                let fed = Box::pin(self.feed_query(&mut inserter, (rows, limit), run)).await;
+                let fed = Box::pin(self.feed_query(&mut inserter, (&**rows, limit), run)).await;
                 fed.map(|found| found_rows = Some(found))
             }
         };
