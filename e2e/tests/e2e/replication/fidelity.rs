@@ -70,7 +70,8 @@ const ANY_SOURCE: &[Case] = &[
     ),
     (
         "CREATE TABLE blank (s SET('', 'a'));\nSET binlog_format = ROW;
-        INSERT INTO blank VALUES (0), (1), (3)",
+        INSERT INTO blank VALUES (0), (1), (3);\nALTER TABLE blank ADD n INT;
+        ALTER TABLE blank MODIFY n CHAR(3)",
         Same("SELECT s, CAST(s AS UNSIGNED) FROM blank ORDER BY 2"),
     ),
     (
@@ -1157,6 +1158,10 @@ fn a_source_that_hides_tables_or_does_not_log_all_changes_is_reported() {
     assert_eq!(obstacles("reader"), ["PRIVILEGE"]);
     source.run("CREATE DATABASE d;\nCREATE TABLE d.t (e CHAR(2) CHARSET utf8mb4 DEFAULT 'a?')");
     assert_eq!(obstacles("root"), ["COLUMN"]);
+    // Tables, triggers, events and routines may be hidden.
+    source.run("ALTER TABLE d.t ALTER e DROP DEFAULT");
+    source.run("GRANT SELECT ON d.* TO reader@'127.0.0.1', reader@localhost");
+    assert_eq!(obstacles("reader").iter().filter(|kind| *kind == "PRIVILEGE").count(), 4);
     source.run("DROP DATABASE d;\nCREATE DATABASE unlogged");
     assert_eq!(obstacles("root"), ["SETTING"]);
     source.run("DROP DATABASE unlogged");

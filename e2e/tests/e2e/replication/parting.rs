@@ -6,6 +6,8 @@ use super::servers::{Client, MySql, PATIENCE, Underpin, text};
 use super::{BY_GTID, LEDGER};
 use mysql::prelude::Queryable;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use underpin_e2e::place::Folder;
+use underpin_e2e::sql::SqlServers;
 use underpin_e2e::wait;
 
 #[test]
@@ -180,4 +182,36 @@ fn deep_a_comparison_notices_each_part_of_a_definition() {
         let row = rows.iter().find(|row| text(&row[0]) == format!("`d`.`t{at}`")).unwrap();
         assert_eq!(text(&row[3]), *verdict, "{change}");
     }
+}
+
+#[test]
+fn the_fence_command_spares_a_shared_source_and_does_not_hold_up_read_only() {
+    let (maria, folder) = (MySql::start_mariadb(1), Folder::new("hook"));
+    let (started, released) = (folder.join("started"), folder.join("released"));
+    let script = "touch $0; until [ -e $1 ]; do sleep 0.1; done";
+    let setting =
+        format!("[sql]\nfence_command = ['sh', '-c', {script:?}, {started:?}, {released:?}]");
+    let underpin = Underpin::of(SqlServers::start_with(1, &setting));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    let change =
+        format!("CHANGE REPLICATION SOURCE TO {}, {BY_GTID}", source_options(maria.address));
+    source.run(LEDGER);
+    replica.run(&format!("{change};\nCHANGE REPLICATION FILTER REPLICATE_DO_DB = (shop)"));
+    replica.run("START REPLICA");
+    replica.catch_up(&mut source);
+    replica.run("PROMOTE REPLICA");
+    assert_eq!(text(&replica.rows("SHOW FORMER SOURCE")[0][2]), "shared");
+    // The command's loop looks once in a second.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    assert!(!started.exists());
+
+    source.book(1);
+    replica.run(&format!("{change};\nSTART REPLICA"));
+    replica.catch_up(&mut source);
+    replica.run("PROMOTE REPLICA");
+    let mut is_fenced = || started.exists() && source.value("SELECT @@global.read_only") == "1";
+    wait::until("the fence", PATIENCE, || is_fenced().then_some(()));
+    // The first run has neither ended nor timed out.
+    assert_eq!(text(&replica.rows("SHOW FORMER SOURCE")[0][8]), "");
+    std::fs::write(released, "").unwrap();
 }

@@ -8,8 +8,7 @@ use super::copy::{Target, texts};
 use super::filter::Filter;
 use super::inventory::{self, answered, path, quote};
 use super::programs::{self, Aspects, Program, Server};
-use super::triggers::{self, Triggers};
-use super::{columns, is_transient};
+use super::{columns, coverage, is_transient};
 use sql_query::schema::TableName;
 use sql_types::Result;
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,32 +98,18 @@ impl Sides<'_> {
         Ok(ViewFindings { error: Some(error), ..ViewFindings::default() })
     }
 
-    /// A server lists no triggers or events to a user who lacks their privilege.
     async fn hidden_programs(&mut self, databases: &BTreeSet<&String>) -> Result<Vec<Comparison>> {
         let tables = texts(self.target, &inventory::objects_query()).await?;
-        let (mut found, tables) = (Vec::new(), inventory::read_objects(tables, &Filter::default()));
-        for privilege in ["TRIGGER", "EVENT"] {
-            let Some(grants) = triggers::grants(self.connection, privilege).await? else {
-                continue;
-            };
-            let (objects, revoked) = (Some(&grants.objects[..]), Some(&grants.revoked[..]));
-            let granted = Triggers { known: &[], grants: objects, revoked };
-            for &database in databases {
-                let whole = TableName { database: database.clone(), name: String::new() };
-                let mut own = tables.iter().filter(|it| it.name.database == *database);
-                let covers_tables = privilege == "TRIGGER"
-                    && own.all(|it| it.is_view || granted.are_shown(&it.name));
-                if !granted.are_shown(&whole) && !covers_tables {
-                    let error = format!(
-                        "the {} may hide programs; grant {privilege} to the user",
-                        self.other
-                    );
-                    let (table, error) = (format!("DATABASE {}", quote(database)), Some(error));
-                    found.push(Comparison { table, error, ..Comparison::default() });
-                }
-            }
-        }
-        Ok(found)
+        let tables = inventory::read_objects(tables, &Filter::default());
+        let tables = Vec::from_iter(&tables);
+        let lacking = coverage::lacks_for_programs(self.connection, databases, &tables).await?;
+        let comparison = |(database, privilege): (String, &str)| {
+            let error =
+                format!("the {} may hide programs; grant {privilege} to the user", self.other);
+            let (table, error) = (format!("DATABASE {}", quote(&database)), Some(error));
+            Comparison { table, error, ..Comparison::default() }
+        };
+        Ok(lacking.into_iter().map(comparison).collect())
     }
 }
 

@@ -1,10 +1,12 @@
 //! Whether the source shows all of its tables, and logs all of their changes.
 
 use super::connection::{Connection, Flavor};
-use super::inventory::answered;
+use super::inventory::{Object, answered};
 use super::{Mark, triggers};
 use crate::Identity;
+use sql_query::schema::TableName;
 use sql_types::Result;
+use std::collections::BTreeSet;
 
 /// Why a source cannot be followed if [`has_unlogged_changes`] holds.
 pub const UNLOGGED_CHANGES: &str = "it is set up to replicate another server without \
@@ -80,6 +82,37 @@ pub async fn replicated_position(connection: &mut Connection) -> Option<String> 
 /// Whether the source may have tables that it hides from the replica's user.
 pub async fn may_hide_tables(connection: &mut Connection) -> Result<bool> {
     Ok(triggers::grants(connection, "SELECT").await?.is_some())
+}
+
+/// The databases in which a server may hide programs, each with a privilege that the user lacks.
+/// A server does not even list a program without that.
+pub async fn lacks_for_programs(
+    connection: &mut Connection,
+    databases: &BTreeSet<&String>,
+    tables: &[&Object],
+) -> Result<Vec<(String, &'static str)>> {
+    let mut sees_routines = false;
+    for privilege in ["SELECT", "SHOW_ROUTINE"] {
+        sees_routines |= triggers::grants(connection, privilege).await?.is_none();
+    }
+    let mut lacking = Vec::new();
+    for privilege in ["TRIGGER", "EVENT"].into_iter().chain((!sees_routines).then_some("EXECUTE")) {
+        let Some(grants) = triggers::grants(connection, privilege).await? else { continue };
+        let (objects, revoked) = (Some(&grants.objects[..]), Some(&grants.revoked[..]));
+        let granted = triggers::Triggers { known: &[], grants: objects, revoked };
+        for &database in databases {
+            let whole = TableName { database: database.clone(), name: String::new() };
+            let mut own = tables.iter().filter(|it| it.name.database == *database);
+            let covers_tables =
+                privilege == "TRIGGER" && own.all(|it| it.is_view || granted.are_shown(&it.name));
+            if !granted.are_shown(&whole) && !covers_tables {
+                // EXECUTE would show only the names of routines.
+                let needed = if privilege == "EXECUTE" { "SELECT ON *.*" } else { privilege };
+                lacking.push((database.clone(), needed));
+            }
+        }
+    }
+    Ok(lacking)
 }
 
 /// Those of these databases that the source's filters keep out of its binlog.

@@ -96,10 +96,13 @@ impl Replica {
             server_uuid: status.source_uuid,
             promoted: Identity::load(&self.store).await?.uuid,
         };
-        if status.source.filter.is_selective() {
+        let is_shared = status.source.filter.is_selective();
+        if is_shared {
             former.end(FormerState::Shared);
         }
-        if self.fence_command.is_empty() {
+        // The command would take the other databases down too, unless the server is taken for dead.
+        let is_automatic = self.config().await?.is_some_and(|config| config.is_promoting);
+        if self.fence_command.is_empty() || is_shared && !is_automatic {
             former.hook = Some(Ok(()));
         }
         self.db.set(&BUCKET, KEY, crate::encode(&former)).await.map_err(database_error)?;
@@ -133,7 +136,19 @@ pub async fn await_hook(replica: &Replica) -> Result<()> {
     Ok(())
 }
 
+/// The command has a loop of its own, so that a slow one does not hold up `read_only`.
 pub async fn watch(replica: &Replica, open_session: &OpenSession, gauges: &Gauges) {
+    let commands = async {
+        loop {
+            // A failure here is one of this cluster, and the next round begins anew.
+            let _ = hook_round(replica, open_session).await;
+            replica.db.sleep(POLL).await;
+        }
+    };
+    futures_util::future::join(visits(replica, open_session, gauges), commands).await;
+}
+
+async fn visits(replica: &Replica, open_session: &OpenSession, gauges: &Gauges) {
     let _cleared = crate::ClearOnDrop([&gauges.writable, &gauges.transactions]);
     let mut session = None;
     loop {
@@ -186,11 +201,7 @@ async fn round(
         return replica.forget_former_source().await.map(|()| None);
     }
     let mut new = old.clone();
-    if new.hook != Some(Ok(())) {
-        new.hook = Some(run_hook(replica, &new.source).await);
-    }
-    // A promotion may be waiting for the first result of the command.
-    if old.hook.is_some() && !new.has_ended() {
+    if !new.has_ended() {
         let session = match session {
             Some(session) => session,
             None => session.insert(open_session().await?),
@@ -206,6 +217,41 @@ async fn round(
         new.log_changes_since(&old);
     }
     Ok(Some(new))
+}
+
+async fn hook_round(replica: &Replica, open_session: &OpenSession) -> Result<()> {
+    let (db, own) = (&replica.db, Identity::load(&replica.store).await?);
+    let Some(former) = replica.former_source().await? else { return Ok(()) };
+    let is_due = match former.hook {
+        _ if former.promoted != own.uuid => false,
+        None => true,
+        Some(Ok(())) => false,
+        // A cluster that is made read-only is about to hand its role back.
+        Some(Err(_)) => {
+            former.state != FormerState::Replaced && open_session().await?.is_writable().await?
+        }
+    };
+    if !is_due {
+        return Ok(());
+    }
+    let hook = Some(run_hook(replica, &former.source).await);
+    while let Some(stored) = db.get(&BUCKET, KEY).await.map_err(database_error)? {
+        let old: FormerSource = crate::decode(&stored.value)?;
+        if (old.server_id, &old.hook) != (former.server_id, &former.hook) || old.hook == hook {
+            break;
+        }
+        let new = FormerSource { hook: hook.clone(), ..old.clone() };
+        let row = Write::set(crate::encode(&new));
+        match db.compare_and_set(&BUCKET, KEY, stored.version, row).await {
+            Err(db::Error::Conflict) => {}
+            Err(error) => return Err(database_error(error)),
+            Ok(_) => {
+                new.log_changes_since(&old);
+                break;
+            }
+        }
+    }
+    Ok(())
 }
 
 async fn run_hook(replica: &Replica, source: &Source) -> std::result::Result<(), String> {
@@ -253,6 +299,7 @@ impl FormerSource {
         let searched = self.unreplicated.search(connection, own).await;
         if is_read_only && channels.concat().contains(&own.server_id.to_string()) {
             self.end(FormerState::Following);
+            self.hook = Some(Ok(()));
         } else if follows_another {
             self.state = FormerState::Writable;
             let why = "It replicates another server, whose writes read_only does not stop";

@@ -64,6 +64,15 @@ impl Copier<'_> {
                           copied nor compared";
             report.add("PRIVILEGE", "SELECT ON *.*", effect);
         }
+        let databases = plan.databases.iter().map(|it| &it.0).collect();
+        let tables = Vec::from_iter(plan.items.iter().map(|it| &it.object));
+        for (name, needed) in coverage::lacks_for_programs(connection, &databases, &tables).await? {
+            let effect = format!(
+                "the user lacks {needed}, so the source may hide stored programs of the database \
+                 {name}, which are then not copied"
+            );
+            report.add("PRIVILEGE", needed, effect);
+        }
         report.add_privileges(connection).await?;
         let own = Identity::load(&self.replica.store).await?;
         if coverage::follows_another(connection, &own).await? {

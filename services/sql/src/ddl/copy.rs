@@ -8,7 +8,7 @@ use crate::schema::columns::garbled;
 use sql_query::schema::{ColumnDefault, ColumnId, IndexId, Table};
 use sql_query::{OnDuplicate, StoredRow, TableWriter, layout, store_error};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Charset, Context, Error, Result, SqlMode, Type, Value, alter};
+use sql_types::{Charset, Context, Error, Kind, Result, SqlMode, Type, Value, alter};
 use std::sync::Arc;
 
 /// Turns rows of one definition into values for another.
@@ -69,6 +69,10 @@ impl Converter {
                     Value::Enum(at @ 1.., _) if self.relabelled.contains(&from) => {
                         Ok(Value::UInt(at))
                     }
+                    // The text of a SET does not show whether an empty member is among them.
+                    Value::Enum(mask, _) if keeps_members(&self.old.columns[from].ty, &to.ty) => {
+                        Ok(Value::UInt(mask))
+                    }
                     _ => alter(value, &self.old.columns[from].ty, &to.ty, &to.name, number, cx),
                 }
             };
@@ -78,6 +82,10 @@ impl Converter {
         }
         Ok(())
     }
+}
+
+fn keeps_members(from: &Type, to: &Type) -> bool {
+    [from.kind, to.kind] == [Kind::Set; 2] && to.labels().starts_with(from.labels())
 }
 
 /// Copies the rows of `old` to `new`, and returns their number.

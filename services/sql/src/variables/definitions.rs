@@ -111,7 +111,7 @@ pub const ALL: &[Definition] = &[
     global("event_scheduler", Kind::Choice(&["OFF", "ON"]), "ON"),
     both("explicit_defaults_for_timestamp", Kind::Fixed, "ON"),
     both("foreign_key_checks", Kind::Switch, "ON"),
-    constant("ft_boolean_syntax", ANY, "+ -><()~*:\"\"&|"),
+    constant("ft_boolean_syntax", Kind::Text, "+ -><()~*:\"\"&|"),
     constant("ft_min_word_len", ANY, "4"),
     global("general_log", Kind::Fixed, "OFF"),
     both("group_concat_max_len", Kind::Number(4, u64::MAX), "1024"),

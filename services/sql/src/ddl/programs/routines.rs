@@ -136,6 +136,7 @@ fn characterize(
     let may_write = matches!(&*routine.data_access, "CONTAINS SQL" | "MODIFIES SQL DATA");
     let is_trusted = op.session.catalog.globals.contains_key("log_bin_trust_function_creators")
         || !op.session.variables.logs_changes
+        || op.session.variables.is_restoring
         || op.session.access.caller().is_none();
     // A MySQL replica would stop at such a function.
     if routine.returns.is_some() && may_write && !routine.is_deterministic && !is_trusted {
