@@ -43,7 +43,7 @@ async fn fill(db: &Database) -> Result<(), Error> {
 
 async fn churn(db: Database, until: Duration) {
     while db.now() < until {
-        let key = key(db.random() % KEYS | 1);
+        let key = key((db.random() % KEYS) | 1);
         _ = match db.random() % 2 {
             0 => db.set(&DATA, key.clone(), key).await,
             _ => db.delete(&DATA, key).await,
@@ -76,7 +76,7 @@ async fn read(db: Database, counts: Arc<Counts>, until: Duration) -> Result<(), 
             _ => (Range::between(key(start), key(end)), start..end),
         };
         let range = range.limit([1, 7, 300, 5_000][db.random() as usize % 4]);
-        let range = if db.random() % 3 > 0 { range.reverse() } else { range };
+        let range = if db.random().is_multiple_of(3) { range } else { range.reverse() };
         let Ok(found) = db.range(&DATA, &range).await else { continue };
         // What is found is a beginning of all keys that stay and the others that were found.
         let is_there = |key: &Bytes| stays(key) || found.iter().any(|(found, _)| found == key);

@@ -1151,8 +1151,8 @@ fn a_source_that_hides_tables_or_does_not_log_all_changes_is_reported() {
         ));
         let kinds = replica.rows("CHECK REPLICATION SOURCE").into_iter();
         let kinds = kinds.map(|row| String::from_utf8(row[0].clone().unwrap()).unwrap());
-        // Every MariaDB with the format MIXED has these.
-        Vec::from_iter(kinds.filter(|kind| kind != "STOP" && kind != "WAY BACK"))
+        // Every MariaDB with the format MIXED has the first two, and the third stops no import.
+        Vec::from_iter(kinds.filter(|kind| !["STOP", "WAY BACK", "SWITCHOVER"].contains(&&**kind)))
     };
     assert!(obstacles("root").is_empty());
     assert_eq!(obstacles("reader"), ["PRIVILEGE"]);
