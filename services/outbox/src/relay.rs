@@ -60,6 +60,8 @@ impl Relay {
             std::thread::sleep(PAUSE);
         })?;
         let mut outbox = Outbox::open(&self.database, &self.table)?;
+        // On a read-only database, the same rows would be delivered again and again.
+        outbox.delete(&[-1])?;
         outbox.listen()?;
         report_once(reported, format!("relaying {}", self.table));
         loop {

@@ -215,3 +215,31 @@ fn the_fence_command_spares_a_shared_source_and_does_not_hold_up_read_only() {
     assert_eq!(text(&replica.rows("SHOW FORMER SOURCE")[0][8]), "");
     std::fs::write(released, "").unwrap();
 }
+
+#[test]
+fn a_program_of_mariadb_keeps_its_meaning_or_is_named() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(
+        "CREATE DATABASE d;\nCREATE TABLE d.t (at DATETIME, s SET('', 'a'));
+        CREATE PROCEDURE d.cuts(t DATETIME(6)) INSERT INTO d.t (at) VALUES (t);
+        CREATE PROCEDURE d.json_text(j JSON) DO j;
+        CREATE PROCEDURE d.padded(x CHAR(9) CHARSET utf8mb4) DO x",
+    );
+    let (options, compare) = (source_options(maria.address), "COMPARE WITH REPLICATION SOURCE");
+    replica.run(&format!("CHANGE REPLICATION SOURCE TO {options}"));
+    let report = replica.rows("CHECK REPLICATION SOURCE");
+    let named = report.iter().filter(|row| text(&row[0]) == "PROCEDURE").map(|row| text(&row[1]));
+    assert_eq!(Vec::from_iter(named), ["d.json_text", "d.padded"]);
+    replica.run("COPY FROM REPLICATION SOURCE");
+    let doubts = differences(&mut replica, compare);
+    assert!(
+        doubts.len() == 2 && doubts.iter().all(|it| it.contains("other results")),
+        "{doubts:?}"
+    );
+    for server in [&mut source, &mut replica] {
+        server.run("CALL d.cuts('2020-12-31 23:59:59.7')");
+        assert_eq!(server.value("SELECT at FROM d.t"), "2020-12-31 23:59:59");
+    }
+    assert_eq!(replica.error("ALTER TABLE d.t MODIFY s SET('', 'a', 'b')"), 1235);
+}

@@ -92,5 +92,12 @@ async fn promote(
         "the SQL replica was promoted, because its source is unreachable; what the source \
          committed after this position is not here"
     );
+    for id in replica.prepared_transactions().await? {
+        tracing::error!(
+            id,
+            "the promoted SQL replica lacks an XA transaction that is prepared on its former \
+             source; if its coordinator commits it, repeat its changes here"
+        );
+    }
     replica.reset(true).await
 }

@@ -148,6 +148,7 @@ impl Report {
         for (program, problem) in &plan.programs {
             let effect = match problem {
                 Some(problem) => format!("is not copied: {problem}"),
+                None if let Some(doubt) = program.doubt => format!("may give other results: {doubt}"),
                 None if program.kind == "EVENT" => "is copied disabled; enable it with ALTER EVENT once the source no longer runs it".into(),
                 None => continue,
             };

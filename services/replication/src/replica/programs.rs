@@ -1,12 +1,13 @@
 //! The source's procedures, functions, triggers and events, which an import copies.
 
-use super::connection::Connection;
+use super::connection::{Connection, Flavor};
 use super::copy::{Target, texts};
 use super::filter::Filter;
 use super::inventory::{IS_USERS, SETTINGS, answered, literal, path, quote};
 use super::missing::MissingProgram;
 use super::zone;
 use sql_query::schema::TableName;
+use sql_query::syntax::{byte_range, tokenize};
 use sql_types::{Collation, Result, SqlMode};
 use std::collections::BTreeMap;
 
@@ -50,6 +51,8 @@ pub struct Program {
     pub table: Option<TableName>,
     /// Or why it cannot be read.
     pub definition: std::result::Result<Definition, String>,
+    /// What in its text means something else here than on its server.
+    pub doubt: Option<&'static str>,
 }
 
 /// The answer to SHOW CREATE.
@@ -76,6 +79,13 @@ impl Server<'_> {
 /// `SYSTEM` is UTC here.
 pub async fn list(connection: &mut Connection, filter: &Filter) -> Result<Vec<Program>> {
     let mut programs = list_on(&mut Server::Other(&mut *connection), filter).await?;
+    for program in programs.iter_mut().filter(|_| connection.flavor != Flavor::Underpin) {
+        let Ok(definition) = &mut program.definition else { continue };
+        if connection.is_mariadb() {
+            definition.cut_fractions();
+        }
+        program.doubt = definition.doubt(connection.flavor);
+    }
     let is_local =
         |it: &Program| it.definition.as_ref().is_ok_and(|it| it.zone.as_deref() == Some("SYSTEM"));
     if !programs.iter().any(is_local)
@@ -109,7 +119,7 @@ pub async fn list_on(server: &mut Server<'_>, filter: &Filter) -> Result<Vec<Pro
             let shown = server.query(&format!("SHOW CREATE {kind} {}", path(&name))).await;
             let shown = answered(shown)?.map_err(|error| error.message);
             let definition = shown.and_then(|rows| Definition::read(&kind, rows.concat()));
-            programs.push(Program { kind, name, definer, table, definition });
+            programs.push(Program { kind, name, definer, table, definition, doubt: None });
         }
     }
     Ok(programs)
@@ -176,6 +186,34 @@ impl Definition {
         let mode =
             Vec::from_iter(mode.split(',').filter(|it| *it != "NO_AUTO_CREATE_USER")).join(",");
         Ok(Definition { text, mode, zone, client_charset, collation, database_collation })
+    }
+
+    /// MariaDB cuts fractions of a second off unless a mode has them rounded. Here it is the reverse.
+    fn cut_fractions(&mut self) {
+        let mut modes = Vec::from_iter(self.mode.split(',').filter(|it| !it.is_empty()));
+        match modes.iter().position(|it| *it == "TIME_ROUND_FRACTIONAL") {
+            Some(at) => _ = modes.remove(at),
+            None => modes.push("TIME_TRUNCATE_FRACTIONAL"),
+        }
+        self.mode = modes.join(",");
+    }
+
+    fn doubt(&self, flavor: Flavor) -> Option<&'static str> {
+        let (text, mode) = (self.text.as_bytes(), SqlMode::parse(&self.mode).ok()?);
+        let tokens = tokenize(text, mode).ok()?;
+        let word = |at: usize| tokens.get(at).map(|it| text[byte_range(it)].to_ascii_lowercase());
+        let is_old = matches!(flavor, Flavor::MariaDb | Flavor::MySql5);
+        (0..tokens.len()).find_map(|at| match &word(at)?[..] {
+            b"json" if flavor == Flavor::MariaDb => {
+                Some("the type JSON is LONGTEXT there, and MySQL's JSON here")
+            }
+            b"utf8mb4" | b"_utf8mb4"
+                if is_old && word(at + 1).is_none_or(|it| it != b"collate") =>
+            {
+                Some("utf8mb4 without COLLATE has the collation utf8mb4_0900_ai_ci here")
+            }
+            _ => None,
+        })
     }
 
     fn settings(&self) -> String {

@@ -85,7 +85,7 @@ impl Converter {
 }
 
 fn keeps_members(from: &Type, to: &Type) -> bool {
-    [from.kind, to.kind] == [Kind::Set; 2] && to.labels().starts_with(from.labels())
+    [from.kind, to.kind] == [Kind::Set; 2] && to.labels() == from.labels()
 }
 
 /// Copies the rows of `old` to `new`, and returns their number.

@@ -22,6 +22,7 @@ pub fn check(op: &Operation, old: &Table, new: &Table, changes: &[Change]) -> Re
     check_charsets(changes)?;
     changes.iter().try_for_each(|it| check_default(op, new, it))?;
     check_parents(op, old, changes)?;
+    check_empty_members(old, new)?;
     if !new.name.name.starts_with(STAGED)
         && default_of_generated(old).is_none()
         && let Some(name) = default_of_generated(new)
@@ -121,6 +122,24 @@ fn check_parents(op: &Operation, old: &Table, changes: &[Change]) -> Result<()> 
         return Err(Error::unsupported(
             "a parent without its database in a statement that moves the table; name the database",
         ));
+    }
+    Ok(())
+}
+
+/// Whether MySQL keeps the empty member of a SET that gets other members depends on its algorithm.
+fn check_empty_members(old: &Table, new: &Table) -> Result<()> {
+    let is_set = |it: &&Column| it.ty.kind == Kind::Set;
+    for from in old.columns.iter().filter(is_set) {
+        let (labels, to) = (from.ty.labels(), new.columns.iter().find(|it| it.id == from.id));
+        if labels.iter().any(String::is_empty)
+            && to.filter(is_set).is_some_and(|to| to.ty.labels() != labels)
+        {
+            return Err(Error::unsupported(format!(
+                "other members for the SET '{}', which has an empty one; add a new column, and \
+                 fill it with UPDATE",
+                from.name
+            )));
+        }
     }
     Ok(())
 }

@@ -198,7 +198,9 @@ fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Resu
             1560,
             "Cannot change the binary logging format inside a stored function or trigger".into(),
         ),
-        _ if name == "sql_log_bin" => return session.access.require_on_server(&access::VARIABLES),
+        _ if name == "sql_log_bin" || name == "underpin_restoring" => {
+            return session.access.require_on_server(&access::VARIABLES);
+        }
         _ => return Ok(()),
     };
     Err(Error::new(code, message))
