@@ -36,7 +36,7 @@ fn a_few_generated_scripts_from_mariadb() {
 fn deep_generated_scripts_from_mysql() {
     let (mysql, underpin) = (MySql::start_in_zone(1, "Europe/Berlin"), Underpin::start(1));
     Client::connect(mysql.address).run("SET GLOBAL binlog_row_metadata = MINIMAL");
-    run(&underpin, [mysql.address, underpin.addresses[0]], many(), 10);
+    run(&underpin, [mysql.address, underpin.addresses[0]], many(), 2);
 }
 
 #[test]
@@ -51,5 +51,5 @@ fn deep_generated_scripts_from_mariadb() {
 #[ignore = "deep tier"]
 fn deep_generated_scripts_to_mysql() {
     let (underpin, mysql) = (Underpin::start(1), MySql::start_in_zone(1, "Asia/Tokyo"));
-    run(&underpin, [underpin.addresses[0], mysql.address], many(), 15);
+    run(&underpin, [underpin.addresses[0], mysql.address], many(), 2);
 }

@@ -200,7 +200,8 @@ fn the_fence_command_spares_a_shared_source_and_does_not_hold_up_read_only() {
     replica.run("START REPLICA");
     replica.catch_up(&mut source);
     replica.run("PROMOTE REPLICA");
-    assert_eq!(text(&replica.rows("SHOW FORMER SOURCE")[0][2]), "shared");
+    let former = replica.rows("SHOW FORMER SOURCE").concat();
+    assert_eq!((&*text(&former[2]), &former[3]), ("shared", &None));
     // The command's loop looks once in a second.
     std::thread::sleep(std::time::Duration::from_secs(2));
     assert!(!started.exists());
@@ -218,25 +219,26 @@ fn the_fence_command_spares_a_shared_source_and_does_not_hold_up_read_only() {
 
 #[test]
 fn a_program_of_mariadb_keeps_its_meaning_or_is_named() {
-    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let maria = MySql::start_mariadb_with(1, &["--innodb-ft-min-token-size=2"]);
+    let underpin = Underpin::start(1);
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     source.run(
-        "CREATE DATABASE d;\nCREATE TABLE d.t (at DATETIME, s SET('', 'a'));
+        "CREATE DATABASE d;\nCREATE TABLE d.t (at DATETIME, s SET('', 'a'), b TEXT, FULLTEXT (b));
         CREATE PROCEDURE d.cuts(t DATETIME(6)) INSERT INTO d.t (at) VALUES (t);
         CREATE PROCEDURE d.json_text(j JSON) DO j;
-        CREATE PROCEDURE d.padded(x CHAR(9) CHARSET utf8mb4) DO x",
+        CREATE PROCEDURE d.padded(x CHAR(9) CHARSET 'utf8mb4') DO x",
     );
     let (options, compare) = (source_options(maria.address), "COMPARE WITH REPLICATION SOURCE");
     replica.run(&format!("CHANGE REPLICATION SOURCE TO {options}"));
     let report = replica.rows("CHECK REPLICATION SOURCE");
-    let named = report.iter().filter(|row| text(&row[0]) == "PROCEDURE").map(|row| text(&row[1]));
-    assert_eq!(Vec::from_iter(named), ["d.json_text", "d.padded"]);
+    let named = |kind: &str| {
+        Vec::from_iter(report.iter().filter(|it| text(&it[0]) == kind).map(|it| text(&it[1])))
+    };
+    assert_eq!(named("PROCEDURE"), ["d.json_text", "d.padded"]);
+    assert_eq!(named("MEANING"), ["innodb_ft_min_token_size", "group_concat_max_len", "MariaDB"]);
     replica.run("COPY FROM REPLICATION SOURCE");
     let doubts = differences(&mut replica, compare);
-    assert!(
-        doubts.len() == 2 && doubts.iter().all(|it| it.contains("other results")),
-        "{doubts:?}"
-    );
+    assert!(doubts.len() == 2 && doubts.iter().all(|it| it.contains("its results")), "{doubts:?}");
     for server in [&mut source, &mut replica] {
         server.run("CALL d.cuts('2020-12-31 23:59:59.7')");
         assert_eq!(server.value("SELECT at FROM d.t"), "2020-12-31 23:59:59");

@@ -45,7 +45,7 @@ impl Sides<'_> {
             if error.is_some() || differences.is_some() {
                 found.push(Comparison { table, error, differences, ..Comparison::default() });
             } else if let Some(doubt) = doubts.get(&table) {
-                let doubt = Some(format!("it may give other results: {doubt}"));
+                let doubt = Some(format!("its results, because {doubt}"));
                 found.push(Comparison { table, doubt, ..Comparison::default() });
             }
         }

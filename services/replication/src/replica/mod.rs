@@ -6,6 +6,7 @@
 //! | `filter` | which of the source's tables are replicated |
 //! | `inventory`, `columns` | the tables and columns that another server has |
 //! | `obstacles`, `plan` | what an import would meet, and what it is going to create |
+//! | `meanings` | what gives other results here although the rows are equal |
 //! | `copy`, `progress` | copies the source's data before it is followed, and resumes that |
 //! | `stale` | the databases whose rows do not belong to the position that an import has set |
 //! | `snapshot` | a snapshot of the source at a known position, without stalling its writers |
@@ -67,6 +68,7 @@ mod hold;
 mod inventory;
 mod literals;
 mod login;
+mod meanings;
 mod missing;
 mod obstacles;
 mod parting;

@@ -6,6 +6,7 @@ use super::coverage;
 use super::facts::Facts;
 use super::filter::Filter;
 use super::inventory::answered;
+use super::meanings;
 use super::plan::Plan;
 use super::progress::Import;
 use super::{fence, stale, triggers};
@@ -59,6 +60,10 @@ impl Copier<'_> {
         let value = |name: &str| variables.get(name).map_or("", String::as_str);
         report.add_settings(connection, &plan, &value).await?;
         report.add_stops(connection, &plan, &value).await?;
+        let rows = connection.query(&meanings::question()).await?;
+        for (name, effect) in meanings::find(&plan, &rows, connection.is_mariadb()) {
+            report.add("MEANING", &name, effect);
+        }
         if coverage::may_hide_tables(connection).await? {
             let effect = "the user lacks SELECT ON *.*, so tables that it cannot see are neither \
                           copied nor compared";

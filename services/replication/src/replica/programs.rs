@@ -142,9 +142,8 @@ impl Program {
         let mode = SqlMode::parse(&definition.mode).map_err(|error| error.message)?;
         let inspected = target.inspect_program(definition.text.as_bytes(), mode);
         let mut aspects = inspected.map_err(|error| error.message)?;
-        // MariaDB does not show these two, which its statements get here.
-        let implied = SqlMode::ONLY_FULL_GROUP_BY.0 | SqlMode::TIME_TRUNCATE_FRACTIONAL.0;
-        aspects.insert("sql_mode", (mode.0 | implied).to_string());
+        // MariaDB does not show this mode, which its statements get here.
+        aspects.insert("sql_mode", (mode.0 | SqlMode::ONLY_FULL_GROUP_BY.0).to_string());
         aspects.insert("definer", self.definer.clone());
         if let Ok(collation) = Collation::from_name(&definition.database_collation) {
             aspects.insert("database collation", collation.name().into());
@@ -202,13 +201,16 @@ impl Definition {
         let (text, mode) = (self.text.as_bytes(), SqlMode::parse(&self.mode).ok()?);
         let tokens = tokenize(text, mode).ok()?;
         let word = |at: usize| tokens.get(at).map(|it| text[byte_range(it)].to_ascii_lowercase());
+        let is_utf8mb4 =
+            |word: &[u8]| word.iter().filter(|it| !b"'\"`_".contains(it)).eq(b"utf8mb4");
         let is_old = matches!(flavor, Flavor::MariaDb | Flavor::MySql5);
         (0..tokens.len()).find_map(|at| match &word(at)?[..] {
             b"json" if flavor == Flavor::MariaDb => {
                 Some("the type JSON is LONGTEXT there, and MySQL's JSON here")
             }
-            b"utf8mb4" | b"_utf8mb4"
-                if is_old && word(at + 1).is_none_or(|it| it != b"collate") =>
+            name if is_old
+                && is_utf8mb4(name)
+                && word(at + 1).is_none_or(|it| it != b"collate") =>
             {
                 Some("utf8mb4 without COLLATE has the collation utf8mb4_0900_ai_ci here")
             }

@@ -63,6 +63,8 @@ pub async fn promote(
 
 pub fn former_source(former: Option<FormerSource>) -> Listing {
     let row = |FormerSource { source, state, error, hook, unreplicated, .. }| {
+        // A shared server is never read.
+        let count = (state != FormerState::Shared).then_some(unreplicated.count);
         let state = match state {
             FormerState::Unreachable => "unreachable",
             FormerState::Writable => "writable",
@@ -75,7 +77,7 @@ pub fn former_source(former: Option<FormerSource>) -> Listing {
             source.host,
             u64::from(source.port),
             state,
-            unreplicated.count,
+            count,
             unreplicated.found.gtids_text(),
             unreplicated.after.file,
             unreplicated.after.offset,
