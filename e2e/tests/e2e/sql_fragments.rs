@@ -1,11 +1,15 @@
 //! Large scans run on the nodes that lead their shards.
 
+use std::time::Duration;
+
 use underpin_e2e::metrics::Metrics;
 use underpin_e2e::sql::SqlServers;
 use underpin_e2e::wait;
 
 /// The rows are wide, so that they outweigh what idle nodes send each other.
 const ROW_BYTES: u64 = 250;
+/// More than three idle nodes send each other.
+const IDLE_BYTES_PER_SECOND: u64 = 200_000;
 
 #[test]
 #[ignore = "deep tier"]
@@ -31,6 +35,15 @@ fn deep_an_aggregate_sends_bytes_for_its_groups_and_not_for_its_rows() {
             (answers + more as u64, all + it.value("underpin_peer_received_bytes_total") as u64)
         })
     };
+    // A split goes on copying rows between the nodes after its new shard is listed.
+    let mut quiet_seconds = 0;
+    wait::until("the end of the split's traffic", wait::READY, || {
+        let before = received().1;
+        std::thread::sleep(Duration::from_secs(1));
+        let is_quiet = received().1 - before < IDLE_BYTES_PER_SECOND;
+        quiet_seconds = if is_quiet { quiet_seconds + 1 } else { 0 };
+        (quiet_seconds == 5).then_some(())
+    });
     for (name, rows) in tables {
         let mut answer_bytes = Vec::new();
         for groups in [5, 200] {
