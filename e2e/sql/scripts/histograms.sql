@@ -24,3 +24,7 @@ RENAME TABLE h TO g;
 SELECT * FROM listed ORDER BY 2;
 DROP TABLE g;
 SELECT * FROM listed;
+# Each assignment to optimizer_switch starts from the value before its SET.
+SET optimizer_switch = 'semijoin=off', optimizer_switch = 'hash_join=off';
+SET optimizer_switch = 'skip_scan=off';
+SELECT @@optimizer_switch LIKE '%semijoin=off%' AS a, @@optimizer_switch LIKE '%hash_join=off%' AS b, @@optimizer_switch LIKE '%skip_scan=off%' AS c;

@@ -72,10 +72,7 @@ async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) ->
                 };
                 let mut value = definition.check(&value, cx)?;
                 if matches!(definition.kind, definitions::Kind::Optimizer) {
-                    let is_same =
-                        |it: &&(Scope, &str, Value)| it.0 == *scope && it.1 == definition.name;
-                    let earlier = system.iter().rfind(is_same).map(|it| &it.2);
-                    value = merged_switches(session, (*scope, definition), earlier, &value)?;
+                    value = merged_switches(session, *scope, definition, &value)?;
                 }
                 if definition.name == "binlog_format" && value != definition.default_value() {
                     session.access.require_on_server(&access::VARIABLES)?;
@@ -104,12 +101,12 @@ async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) ->
     Ok(Values { users, system, is_restored })
 }
 
-/// `optimizer_switch` keeps the flags that an assignment does not name. `earlier` is the value that
-/// the same SET has already given it.
+/// `optimizer_switch` keeps the flags that an assignment does not name. As in MySQL, they are those
+/// from before the statement, so of two assignments in one SET only the last counts.
 fn merged_switches(
     session: &Session,
-    (scope, definition): (Scope, &Definition),
-    earlier: Option<&Value>,
+    scope: Scope,
+    definition: &Definition,
     change: &Value,
 ) -> Result<Value> {
     let read = |value: &Value| sql_query::Switches::stored(value.as_str().unwrap_or_default());
@@ -118,7 +115,7 @@ fn merged_switches(
         Scope::Global => (global, sql_query::Switches::default()),
         _ => (session.variables.settings.optimizer, global),
     };
-    let new = earlier.map_or(old, read).changed(change.as_str().unwrap_or_default(), defaults)?;
+    let new = old.changed(change.as_str().unwrap_or_default(), defaults)?;
     Ok(new.to_string().into())
 }
 
