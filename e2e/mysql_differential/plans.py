@@ -22,6 +22,7 @@ FLAGS = ["semijoin", "subquery_to_derived", "derived_condition_pushdown", "index
 FLAGS += ["use_index_extensions", "skip_scan", "prefer_ordering_index", "hash_join"]
 FLAGS += ["engine_condition_pushdown", "simplify_conditions", "loose_index_scan", "min_max_seek"]
 FLAGS += ["join_reordering", "histograms"]
+FLAGS += ["semijoin_in_writes", "derived_join_pushdown", "decorrelate_aggregates"]
 PLAIN_MYSQL = "semijoin=off,materialization=off,derived_merge=off,derived_condition_pushdown=off"
 HOLE = re.compile(r"<<([a-z ]+)>>")
 CHECKSUM = "SELECT COUNT(*), SUM(CRC32(CONCAT_WS('|', id, k, a, b, g, d, s, e))) FROM "

@@ -25,6 +25,7 @@ class Generator(Conditions):
         self.aliases = 0
         shapes = {self.ranges: 4, self.extremes: 1, self.groups: 3, self.joins: 4}
         shapes |= {self.subqueries: 5, self.derived: 4, self.windows: 1}
+        shapes |= {self.keyed_joins: 2, self.correlated_aggregates: 2}
         shape = self.random.choices(list(shapes), list(shapes.values()))[0]
         return shape.__name__, shape()
 
@@ -35,6 +36,9 @@ class Generator(Conditions):
         source = Source(table.name, columns_of(table.name), table.rows)
         where = self.indexed(table, table.name)
         if self.chance(0.5):
+            parts = [where] * self.chance(0.3) + [self.keyed_subquery(table, others)]
+            where = " AND ".join(parts + [self.keyed_subquery(table, others)] * self.chance(0.15))
+        elif self.chance(0.5):
             where += f" {self.random.choice(['AND', 'AND', 'OR'])} {self.subquery(source, others)}"
         changes = ["b = {}.b + 1", "a = 6 - {}.a", "k = {}.b", "s = 'ab'", "d = NULL", "e = 'm'"]
         change = f"{table.name}.{self.random.choice(changes).format(table.name)}"
@@ -49,6 +53,26 @@ class Generator(Conditions):
                 where += f"{self.order(index)} LIMIT {self.random.choice([1, 5, 20])}"
         self.mixes_types = True
         return table.name, f"{self.random.choice(heads)} WHERE {where}"
+
+    def keyed_subquery(self, table, others):
+        """IN or EXISTS whose rows can be looked up in an index of `table`."""
+        other, alias = self.random.choice(others), self.alias()
+        every = columns_of(alias)
+        outer = self.index(table, table.name)[: self.random.choice([1, 1, 2, 3])]
+        outer = [each for each in outer if each.kind != "other text"] or columns_of(table.name)[:1]
+        inner = [self.counterpart(column, every) for column in outer]
+        parts = [self.indexed(other, alias)] * self.chance(0.8)
+        parts += [f"({alias}.b <= {table.name}.b)"] * self.chance(0.2)
+        negation = "NOT " * self.chance(0.15)
+        if self.chance(0.4):
+            rest = f"FROM {other.name} {alias}{where_all(parts)}"
+            return f"(({listed(outer)}) {negation}IN (SELECT {listed(inner)} {rest}))"
+        parts += [f"({a.text} = {b.text})" for a, b in zip(inner, outer, strict=True)]
+        return f"({negation}EXISTS (SELECT 1 FROM {other.name} {alias}{where_all(parts)}))"
+
+    def counterpart(self, column, columns):
+        """One of `columns` whose values often equal those of `column`."""
+        return self.random.choice([each for each in columns if each.kind == column.kind])
 
     def view(self):
         body, columns, rows = self.body()
@@ -150,6 +174,56 @@ class Generator(Conditions):
             joined = f"{small.text} {kind} {source.text} ON {on}"
             source = Source(joined, source.columns + small.columns, rows)
         return prefix + self.select(source, parts)
+
+    def keyed_joins(self):
+        """A few rows, joined with an indexed column of a derived table that cannot be merged."""
+        table, every = self.random.choice(self.tables[:2]), columns_of("x")
+        key = self.index(table, "x")[0]
+        key = every[1] if key.kind in ("other text", "enum") else key
+        rest = f"FROM {table.name} x{where_all([self.any(every, 0)] * self.chance(0.4))}"
+        shown, choice = [key, self.random.choice(every[:7])], self.random.random()
+        if choice < 0.5:
+            body, shown, _ = self.union(shown, rest, table.rows)
+            if self.chance(0.3):
+                shown = [Column("u.c0", key.kind).merged(), Column("COUNT(*)", "small")]
+                body = f"SELECT {named(shown)} FROM ({body}) u GROUP BY u.c0"
+        elif choice < 0.85:
+            shown = [key.merged(), self.aggregate(every[:6])]
+            body = f"SELECT {named(shown)} {rest} GROUP BY {key.text}"
+            body += " HAVING COUNT(*) > 1" * self.chance(0.2)
+        elif choice < 0.93 or table is self.tables[0]:
+            shown = [column.merged() for column in shown]
+            body = f"SELECT DISTINCT {named(shown)} {rest}"
+        else:
+            shown.append(Column(self.window(every, key if self.chance(0.8) else None), "decimal"))
+            body = f"SELECT {named(shown)} {rest}"
+        few, columns = self.source(self.random.choice(self.tables[1:4])), aliased("y", shown)
+        on = f"y.c0 = {self.counterpart(key, few.columns).text}"
+        on += f" AND y.c1 = {few.columns[2].text}" * self.chance(0.15)
+        parts = [self.equality(self.random.choice(few.columns[:4]))] * self.chance(0.7)
+        if self.chance(0.15):
+            count = f"(SELECT COUNT(y.c1) FROM ({body}) y WHERE {on})"
+            return f"SELECT {few.columns[0].text}, {count} FROM {few.text}{where_all(parts)}"
+        joined = f"{few.text} {self.random.choice(['JOIN', 'LEFT JOIN'])} ({body}) y ON {on}"
+        return self.select(Source(joined, columns + few.columns, table.rows), parts)
+
+    def correlated_aggregates(self):
+        """An aggregate for each outer row, over the rows that equalities connect with it."""
+        outer = self.source(self.random.choice(self.tables[1:4]))
+        inner = self.source(self.large_table())
+        keys = self.random.sample(inner.columns, self.random.choice([1, 1, 2]))
+        links = [self.pair([key], outer.columns) for key in keys]
+        parts = [f"({left} = {right})" for left, right in links]
+        parts += [self.any(inner.columns, 1)] * self.chance(0.4)
+        if self.chance(0.15):
+            inner = self.join(inner, self.tables[2:])
+        call = self.aggregate(inner.columns[:7]).text
+        call = self.random.choice([call, call, f"COALESCE({call}, {outer.columns[2].text})"])
+        having = f" HAVING COUNT(*) <> {outer.columns[2].text}" * self.chance(0.15)
+        scalar = f"(SELECT {call} FROM {inner.text}{where_all(parts)}{having})"
+        if self.chance(0.3):
+            return self.select(outer, [f"({outer.columns[3].text} < {scalar})"])
+        return f"SELECT {outer.columns[0].text}, {scalar} FROM {outer.text}"
 
     def windows(self):
         table, every = self.random.choice(self.tables[1:4]), columns_of("x")

@@ -50,7 +50,8 @@ pub(crate) fn rows(
     profile: Option<&HashMap<usize, Measured>>,
     counted: Option<Counted>,
 ) -> Vec<Vec<Value>> {
-    let mut walk = Walk { lines: Vec::new(), queries: 1, seen: HashSet::new() };
+    let shows_spares = format != Explain::Table;
+    let mut walk = Walk { lines: Vec::new(), queries: 1, seen: HashSet::new(), shows_spares };
     walk.action(action);
     let text = match format {
         Explain::Table => return table(&walk.lines, counted),
@@ -67,6 +68,8 @@ struct Walk<'p> {
     queries: u64,
     /// The subqueries that have been listed, by address.
     seen: HashSet<usize>,
+    /// Whether it lists the second plans that are not expected to run.
+    shows_spares: bool,
 }
 
 impl<'p> Walk<'p> {
@@ -95,6 +98,10 @@ impl<'p> Walk<'p> {
             self.node(node, depth, query);
         }
         exprs.iter().for_each(|expr| self.subqueries(expr, 1));
+        if let Action::Change(change) = action {
+            let assignments = change.targets.iter().flat_map(|target| &target.assignments);
+            assignments.flat_map(|it| &it.value).for_each(|value| self.subqueries(value, 1));
+        }
     }
 
     fn node(&mut self, node: &'p Node, depth: usize, query: (u64, &'static str)) {
@@ -104,6 +111,10 @@ impl<'p> Walk<'p> {
         } else {
             self.lines.push(Line { depth, text, node: Some(node), query });
             inputs.into_iter().for_each(|input| with_stack(|| self.node(input, depth + 1, query)));
+        }
+        if let Some((text, spare)) = spare_plan(node).filter(|_| self.shows_spares) {
+            self.lines.push(Line { depth: depth + 1, text: text.into(), node: None, query });
+            with_stack(|| self.node(spare, depth + 2, query));
         }
         exprs.into_iter().for_each(|expr| self.subqueries(expr, depth + 1));
         if let Operator::Shared { query, .. } = &node.operator {
@@ -176,6 +187,17 @@ fn describe(node: &Node) -> (String, Vec<&Node>, Vec<&Expr>) {
             ("Nested loop, batched", vec![left, right], Vec::new())
         }
         Operator::Outer { input, .. } => ("Outer join: NULL if no row", vec![input], Vec::new()),
+        Operator::Lookup(lookup)
+            if let Some(keyed) = lookup.keyed.as_ref().filter(|it| it.is_expected) =>
+        {
+            ("Compute for each key", vec![&keyed.input], Vec::new())
+        }
+        Operator::Decorrelated(plan) if plan.budget > 0.0 => {
+            ("Compute for each key", vec![&plan.each], Vec::new())
+        }
+        Operator::Decorrelated(plan) => {
+            ("Group once, then look up", vec![&plan.groups.input], Vec::new())
+        }
         Operator::Lookup(lookup) if lookup.keys.is_empty() => {
             ("Materialize", vec![&lookup.input], Vec::new())
         }
@@ -206,6 +228,20 @@ fn describe(node: &Node) -> (String, Vec<&Node>, Vec<&Expr>) {
         }
     };
     (text.to_owned(), inputs, exprs)
+}
+
+/// Returns the plan of an operator that `describe` leaves out, and when it runs.
+fn spare_plan(node: &Node) -> Option<(&'static str, &Node)> {
+    Some(match &node.operator {
+        Operator::Lookup(lookup) => match lookup.keyed.as_ref()? {
+            keyed if keyed.is_expected => ("After many keys, compute once", &lookup.input),
+            keyed => ("For the first keys, compute each", &keyed.input),
+        },
+        Operator::Decorrelated(plan) if plan.budget > 0.0 => {
+            ("After many keys, group once", &plan.groups.input)
+        }
+        _ => return None,
+    })
 }
 
 /// Returns the probes through which the rows are expected to be found.
@@ -299,6 +335,7 @@ fn describe_scan(scan: &Scan) -> String {
         (scan.backward, ", backward"),
         (scan.lock.is_some(), ", locking"),
         (skips(&scan.probes), ", skipping its first column"),
+        (scan.probes.iter().flat_map(|it| &it.equal).any(is_subquery), ", keys from a subquery"),
         (tactics.loose.is_some(), ", jumping over groups"),
         (tactics.entry_filter.is_some(), ", checking entries"),
     ];
@@ -311,6 +348,10 @@ fn describe_scan(scan: &Scan) -> String {
         text += &format!(", {when} trying {}", index_names(scan, probes));
     }
     text
+}
+
+fn is_subquery(choice: &Choice) -> bool {
+    matches!(choice, Choice::Subquery(..))
 }
 
 fn skips(probes: &[Probe]) -> bool {
@@ -381,6 +422,11 @@ fn table(lines: &[Line], counted: Option<Counted>) -> Vec<Vec<Value>> {
                     Operator::Sort(_) => Some("Using filesort"),
                     Operator::Distinct { .. } => Some("Using temporary"),
                     Operator::Aggregate(plan) if !plan.sorted => Some("Using temporary"),
+                    Operator::Lookup(lookup)
+                        if lookup.keyed.as_ref().is_some_and(|it| it.is_expected) =>
+                    {
+                        Some("Rematerialize")
+                    }
                     Operator::Lookup(_) => Some("Using join buffer (hash join)"),
                     _ => None,
                 });

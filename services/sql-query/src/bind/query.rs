@@ -2,9 +2,9 @@
 
 use sql_types::{Coercibility, Error, Kind, Result, Type};
 
-use super::Binder;
 use super::scope::{Clause, Field, Scope, names};
 use super::select::Tail;
+use super::{Binder, Bindings};
 use crate::expr::{Expr, Slot};
 use crate::plan::logical::{Block, Branch, Item, Joined, SetOperation, Source, SourceKind};
 use crate::plan::{Node, Operator, Rows, plan_block};
@@ -43,11 +43,16 @@ impl<'a> Binder<'a> {
             tail.order = if outer.order.is_empty() { tail.order } else { outer.order };
         }
         self.nested(|binder| {
-            let known = binder.ctes.len();
+            let (known, volatile_before) = (binder.ctes.len(), binder.bindings.volatile_count);
             binder.declare_ctes(query.with.as_ref())?;
-            let bound = binder.body(&query.body, tail)?;
+            let (mut block, fields) = binder.body(&query.body, tail)?;
             binder.ctes.truncate(known);
-            Ok(bound)
+            let Bindings { volatile_count, calls_functions, assigns, writes, .. } =
+                *binder.bindings;
+            block.is_deterministic =
+                volatile_count == volatile_before && !calls_functions && !assigns;
+            block.is_in_write = writes;
+            Ok((block, fields))
         })
     }
 
@@ -234,7 +239,7 @@ impl Filled {
         outer: Vec<Slot>,
         stable: bool,
     ) -> (Source, Vec<Field>) {
-        let kind = SourceKind::Planned { node: self.node, stable };
+        let kind = SourceKind::Planned { node: self.node, stable, keyed: Vec::new() };
         source_of(kind, (self.first, self.items), alias, outer)
     }
 }

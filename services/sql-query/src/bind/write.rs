@@ -12,7 +12,7 @@ use super::write_order::{Facts, updated};
 use super::{Binder, Bindings, returned_form};
 use crate::expr::{Expr, Slot, slots_of};
 use crate::plan::logical::{Block, Item, Joined, SourceKind};
-use crate::plan::{Lock, OnConflict, Strength, plan_block};
+use crate::plan::{Lock, OnConflict, Strength, choose_sides, plan_block};
 use crate::schema::{Table, TableName};
 use crate::session::Privilege;
 use crate::syntax::statement::{Action, Change, Insert, InsertSource, parse_rows};
@@ -343,7 +343,13 @@ impl<'a> Binder<'a> {
             }
         }
         let items = needed.into_iter().map(carrier).collect();
-        let block = Block { from, order, limit, items, ..Block::default() };
+        let mut block = Block { from, order, limit, items, ..Block::default() };
+        let Bindings { calls_functions, assigns, .. } = *self.bindings;
+        if !calls_functions && !assigns && !targets.iter().any(|it| it.may_interleave) {
+            // `sql_safe_updates` would refuse the scan of a small table.
+            let keeps_keys = self.session("a write")?.settings().safe_updates;
+            choose_sides(&mut block, keeps_keys, &mut self.bindings.slots);
+        }
         let node = plan_block(block, false, &mut self.bindings.slots).node;
         Ok(ChangePlan { node, targets, deletes, joins, has_limit, ignore: change.ignore })
     }

@@ -15,7 +15,7 @@ use super::sorter::Sorter;
 use super::spill::{self, SpillFile, SpillReader};
 use super::{Advance, Cursor, Next, Run};
 use crate::expr::{Expr, Slot, Subquery};
-use crate::plan::{JoinKey, Lookup};
+use crate::plan::{JoinKey, Keyed, Lookup, Node};
 
 const BLOCK_BYTES: usize = 4 << 10;
 /// Most keys fit into this.
@@ -159,16 +159,51 @@ impl<'p> LookupCursor<'p> {
         if let Some(table) = run.tables.get(lookup.id, &lookup.outer, &run.slots) {
             return Ok(Matches::new(table.clone(), key));
         }
+        // A stored program could change what the rows are between two keys.
+        let table = match lookup.keyed.as_ref().filter(|_| run.has_fixed_settings) {
+            Some(keyed) if !run.has_spent(keyed.id, keyed.budget) => {
+                Self::keyed_table(lookup, keyed, run).await?
+            }
+            _ => Self::whole_table(lookup, run).await?,
+        };
+        Ok(Matches::new(table, key))
+    }
+
+    /// Builds the table of all keys, and keeps it.
+    pub async fn whole_table(lookup: &Lookup, run: &mut Run<'_>) -> Result<Arc<RowTable>> {
         run.tables.0.remove(&lookup.id);
-        let (mut input, mut builder) = (Cursor::new(&lookup.input), Builder::new(&run.memory));
+        let table = Self::build(lookup, &lookup.input, run).await?;
+        run.tables.0.insert(lookup.id, (run.save(&lookup.outer), table.clone()));
+        Ok(table)
+    }
+
+    /// Returns a table that has at least the rows of the current key.
+    async fn keyed_table(
+        lookup: &Lookup,
+        keyed: &Keyed,
+        run: &mut Run<'_>,
+    ) -> Result<Arc<RowTable>> {
+        if let Some(table) = run.tables.get(keyed.id, &keyed.outer, &run.slots) {
+            return Ok(table.clone());
+        }
+        run.tables.0.remove(&keyed.id);
+        let rows_before = run.rows_examined;
+        let table = Self::build(lookup, &keyed.input, run).await?;
+        run.count_run(keyed.id, keyed.work.each, rows_before);
+        if !run.has_spent(keyed.id, keyed.budget) {
+            run.tables.0.insert(keyed.id, (run.save(&keyed.outer), table.clone()));
+        }
+        Ok(table)
+    }
+
+    async fn build(lookup: &Lookup, input: &Node, run: &mut Run<'_>) -> Result<Arc<RowTable>> {
+        let (mut input, mut builder) = (Cursor::new(input), Builder::new(&run.memory));
         while input.next(run).await? {
             if let Some(key) = join_key(&lookup.keys, |key| &key.build, run).await? {
                 builder.push(key, run.save(&lookup.saved))?;
             }
         }
-        let table = builder.finish(run).await?;
-        run.tables.0.insert(lookup.id, (run.save(&lookup.outer), table.clone()));
-        Ok(Matches::new(table, key))
+        builder.finish(run).await
     }
 }
 

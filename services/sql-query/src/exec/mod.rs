@@ -27,6 +27,7 @@ mod read_committed;
 mod remembered;
 pub(crate) mod rivals;
 mod scan;
+mod second_plans;
 mod sets;
 mod simple;
 pub(crate) mod sorter;
@@ -94,6 +95,7 @@ pub(crate) struct Run<'a> {
     kept: HashMap<CacheId, Value>,
     results: Cache<Option<Vec<Value>>>,
     remembered: remembered::Remembered,
+    second_plans: second_plans::SecondPlans,
     sets: Cache<Arc<subquery::RowSet>>,
     tables: Cache<Arc<lookup::RowTable>>,
     /// The rows that the last round of each recursive query added.
@@ -158,6 +160,7 @@ impl<'a> Run<'a> {
             kept: HashMap::new(),
             results: Cache(HashMap::new()),
             remembered: remembered::Remembered::default(),
+            second_plans: second_plans::SecondPlans::default(),
             sets: Cache(HashMap::new()),
             tables: Cache(HashMap::new()),
             working: HashMap::new(),
@@ -405,6 +408,9 @@ fn open<'p>(node: &'p Node) -> Box<dyn Advance + 'p> {
         }
         Operator::Lookup(lookup) => Box::new(lookup::LookupCursor::new(lookup)),
         Operator::Aggregate(aggregation) => Box::new(aggregate::AggregateCursor::new(aggregation)),
+        Operator::Decorrelated(plan) => {
+            Box::new(second_plans::DecorrelatedCursor { plan: Some(plan) })
+        }
         Operator::Window(window) => Box::new(window::WindowCursor::new(window)),
         Operator::Sort(sort) => Box::new(simple::Sorting { sort, sorted: None }),
         Operator::Distinct { input, keys, saved } => {

@@ -247,8 +247,10 @@ async fn add_spans(
     run: &mut Run<'_>,
 ) -> Result<()> {
     let index = &layout.indexes[probe.index];
-    // Each prefix comes with whether it has a NULL, which a unique index allows many times.
-    let mut prefixes = vec![(index.prefix.to_vec(), false)];
+    // Each prefix comes with whether it has a NULL, which a unique index allows many times, and with
+    // the row of `tuples` that it was made of.
+    let mut prefixes = vec![(index.prefix.to_vec(), false, 0)];
+    let mut tuples: Option<&Choice> = None;
     let mut matched = 0;
     let parts: Vec<Part> = key_parts(layout, probe.index).take(probe.equal.len() + 1).collect();
     for (choice, &part) in probe.equal.iter().zip(&parts) {
@@ -257,15 +259,23 @@ async fn add_spans(
             _ => choice_values(layout, part, choice, run).await?,
         };
         let Some(values) = values else { break };
-        if prefixes.len().min(values.len()) > 1 && prefixes.len() * values.len() > COMBINATIONS_MAX
-        {
+        let is_paired = tuples.is_some_and(|first| first.is_paired_with(choice));
+        let count = if is_paired { 1 } else { values.len() };
+        if prefixes.len().min(count) > 1 && prefixes.len() * count > COMBINATIONS_MAX {
             break;
         }
-        for (prefix, has_null) in std::mem::take(&mut prefixes) {
-            for value in &values {
+        let begins_tuples = tuples.is_none() && choice.is_paired_with(choice);
+        tuples = tuples.or(begins_tuples.then_some(choice));
+        for (prefix, has_null, row) in std::mem::take(&mut prefixes) {
+            let skipped = if is_paired { row } else { 0 };
+            for (at, value) in values[skipped..][..count].iter().enumerate() {
                 let key = extend(layout, &prefix, part, value);
                 bytes.add(&key)?;
-                prefixes.push((key, has_null || value.is_null()));
+                prefixes.push((
+                    key,
+                    has_null || value.is_null(),
+                    if begins_tuples { at } else { row },
+                ));
             }
         }
         matched += 1;
@@ -292,7 +302,7 @@ async fn add_spans(
         bounds.push((bound, value, excepted.unwrap_or_default()));
     }
     let may_split = prefixes.len() <= SPLIT_KEYS_MAX;
-    for (prefix, has_null) in prefixes {
+    for (prefix, has_null, _) in prefixes {
         let mut sets = Vec::new();
         let mut range = KeyRange::of_prefix(&prefix);
         spend(SPAN_BYTES)?;
@@ -350,7 +360,7 @@ async fn choice_values(
     let sources = match choice {
         Choice::List(values) => &values[..],
         Choice::NullSafe(value) => std::slice::from_ref(value),
-        Choice::Subquery(subquery, _) => &subquery.rows.outputs,
+        Choice::Subquery(subquery, column) => &subquery.rows.outputs[column.at..=column.at],
         Choice::Every => return Ok(None),
     };
     let values = match choice {
@@ -359,14 +369,11 @@ async fn choice_values(
             Value::Null => return Ok(Some(vec![Value::Null])),
             value => vec![value],
         },
-        Choice::Subquery(subquery, comparator) => {
-            let set =
-                Box::pin(run.row_set(subquery, std::slice::from_ref(comparator), false)).await?;
-            if set.overflow.is_some() {
-                // There are too many values to look up, so the scan is filtered instead.
-                return Ok(None);
-            }
-            set.complete.concat()
+        Choice::Subquery(subquery, column) => {
+            let set = Box::pin(run.key_set(subquery, &column.comparators)).await?;
+            // If there are too many values to look up, the scan is filtered instead.
+            let Some(set) = set.filter(|set| set.overflow.is_none()) else { return Ok(None) };
+            set.complete.iter().map(|row| row[column.at].clone()).collect()
         }
         Choice::Every => return Ok(None),
     };

@@ -144,6 +144,11 @@ impl Run<'_> {
                     self.slots[membership.slot] = left[0].clone();
                     return self.evaluate(&membership.result).await;
                 }
+                if let Some(fallback) = &subquery.alternatives.fallback
+                    && self.key_set(subquery, comparators).await?.is_none()
+                {
+                    return self.evaluate(fallback).await;
+                }
                 // If any row compares as asked, the least or the greatest does.
                 let extremes = *comparison != Comparison::Equal
                     && key::is_usable(&subquery.rows.outputs[0].ty, &expr.args[0].ty);
@@ -183,8 +188,22 @@ impl Run<'_> {
         Ok(row)
     }
 
+    /// Returns the rows of an IN, unless its fallback must decide.
+    pub(super) async fn key_set(
+        &mut self,
+        subquery: &Subquery,
+        comparators: &[Comparator],
+    ) -> Result<Option<Arc<RowSet>>> {
+        if subquery.alternatives.fallback.is_none() || self.sets.0.contains_key(&subquery.id) {
+            return Box::pin(self.row_set(subquery, comparators, false)).await.map(Some);
+        }
+        let Some(attempt) = self.begin_attempt(subquery.id) else { return Ok(None) };
+        let set = Box::pin(self.row_set(subquery, comparators, false)).await;
+        self.end_attempt(attempt, set)
+    }
+
     /// With `extremes`, only the least and the greatest value and NULL are kept.
-    pub(super) async fn row_set(
+    async fn row_set(
         &mut self,
         subquery: &Subquery,
         comparators: &[Comparator],

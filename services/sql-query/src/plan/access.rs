@@ -30,6 +30,28 @@ const UNION_VALUES_MAX: usize = 1 << 22;
 const ESTIMATED_PROBES_MAX: usize = 32;
 /// A skip scan is considered if the first column of the index has at most this many values.
 const SKIPPED_VALUES_MAX: f64 = 256.0;
+/// The number of keys that a subquery is assumed to give lies within these.
+const SUBQUERY_KEYS_MIN: f64 = 2.0;
+const SUBQUERY_KEYS_MAX: f64 = 100.0;
+/// No lookup of a join is estimated to find fewer rows.
+const JOINED_ROWS_MIN: f64 = 0.01;
+/// Reading an entry of a covering index, and what it costs more if it is as wide as its row.
+const ENTRY_COST: f64 = 0.8;
+const ENTRY_WIDTH_COST: f64 = 0.1;
+/// A wider column counts as this many bytes, since values rarely fill it.
+const COLUMN_BYTES_MAX: u64 = 100;
+/// A locking read fetches rows even through a covering index, which this share only prefers.
+const COVERED_FETCH_SHARE: f64 = 0.9;
+/// Conditions on entries are assumed to leave at least this share of them.
+const FETCHED_SHARE_MIN: f64 = 0.05;
+/// Where estimates are equal, the probe that says more wins by this share for each unit of depth.
+const DEPTH_DISCOUNT: f64 = 1e-4;
+/// The wanted rows are rarely spread evenly. So a scan that stops early is charged `STOP_RISK` times
+/// its estimate if it reads more than `FILTERING_RATIO` entries for each row that passes.
+const FILTERING_RATIO: f64 = 4.0;
+const STOP_RISK: f64 = 4.0;
+/// Makes an index that FORCE INDEX does not name the last resort.
+const RULED_OUT_FACTOR: f64 = 1e9;
 
 /// What is known when a table is read.
 pub(super) struct Request<'a> {
@@ -121,7 +143,7 @@ impl Request<'_> {
             backward: best.backward,
             saves_sort: !self.order.is_empty() && best.backward.is_some(),
             covering: best.covering,
-            rows: rows.max(if is_correlated { 0.01 } else { 1.0 }),
+            rows: rows.max(if is_correlated { JOINED_ROWS_MIN } else { 1.0 }),
             // The lookups of a join share their requests.
             cost: cost + if is_correlated { POINT_COST } else { REQUEST_COST },
             tactics,
@@ -236,7 +258,8 @@ impl Request<'_> {
         }
         let start = Probe { index: plain.index, equal: vec![Choice::Every], bounds: Vec::new() };
         let probe = self.matcher().continued(start, &[common]);
-        (probe.depth() > 8 && !probe.is_correlated()).then_some(probe)
+        let searches_later_part = probe.equal.len() > 1 || !probe.bounds.is_empty();
+        (searches_later_part && !probe.is_correlated()).then_some(probe)
     }
 
     fn route(&self, probes: Vec<Probe>, restrictions: &Restrictions) -> Route {
@@ -280,10 +303,13 @@ impl Request<'_> {
 
     /// Estimates how many ranges and keys a probe stands for.
     fn spans(&self, probe: &Probe) -> f64 {
-        let keys = probe.equal.iter().map(|choice| match choice {
+        let keys = probe.equal.iter().enumerate().map(|(at, choice)| match choice {
+            _ if probe.equal[..at].iter().any(|it| it.is_paired_with(choice)) => 1.0,
             Choice::List(values) => values.len() as f64,
             Choice::NullSafe(_) => 1.0,
-            Choice::Subquery(subquery, _) => subquery.rows.node.rows.clamp(2.0, 100.0),
+            Choice::Subquery(subquery, _) => {
+                subquery.rows.node.rows.clamp(SUBQUERY_KEYS_MIN, SUBQUERY_KEYS_MAX)
+            }
             // The search for each value is a request of its own.
             Choice::Every => {
                 self.estimator().distinct_prefixes(probe.index, 1) * REQUEST_COST / RANGE_COST
@@ -311,27 +337,25 @@ impl Request<'_> {
         let reading = match route.index {
             Some(PRIMARY) => route.found,
             Some(index) if route.covering && self.table.lock.is_none() => {
-                route.found * (0.8 + 0.1 * self.width_share(index))
+                route.found * (ENTRY_COST + ENTRY_WIDTH_COST * self.width_share(index))
             }
-            Some(_) if route.covering => route.found * (1.0 + 0.9 * FETCH_COST),
+            Some(_) if route.covering => route.found * (1.0 + COVERED_FETCH_SHARE * FETCH_COST),
             Some(index) => route.found + FETCH_COST * self.fetched(route, index),
             None => route.found * (1.0 + FETCH_COST),
         };
         let opening = route.spans * if route.is_unique { POINT_COST } else { RANGE_COST };
         let terms: usize = self.conditions.iter().map(|it| it.size).sum();
         let checking = route.found * (terms / TERMS_PER_ROW) as f64;
-        // Where estimates are equal, the probe that says more wins.
-        let mut cost =
-            (reading + opening + checking) * (1.0 - 1e-4 * route.probes[0].depth() as f64);
+        let mut cost = (reading + opening + checking)
+            * (1.0 - DEPTH_DISCOUNT * route.probes[0].depth() as f64);
         let may_stop = self.order.is_empty() || self.slots.switches.prefer_ordering_index;
         if let Some(wanted) = self.wanted.filter(|_| route.backward.is_some() && may_stop) {
-            // The wanted rows are rarely spread evenly, so a scan that filters is charged more.
-            let risk = if route.found > 4.0 * rows { 4.0 } else { 1.0 };
+            let risk = if route.found > FILTERING_RATIO * rows { STOP_RISK } else { 1.0 };
             let first = if route.is_unique { POINT_COST } else { RANGE_COST };
             cost = cost.min(first + cost * risk * wanted / rows.max(1.0));
         }
         let is_ruled_out = self.table.forced && !self.table.usable[route.probes[0].index];
-        if is_ruled_out { cost * 1e9 } else { cost }
+        if is_ruled_out { cost * RULED_OUT_FACTOR } else { cost }
     }
 
     /// Estimates for how many entries of a secondary index the row is fetched.
@@ -344,13 +368,16 @@ impl Request<'_> {
             return route.found;
         }
         // The conditions may depend on each other, so they are not trusted to drop everything.
-        (estimator.rows() * estimator.share(&checked)).max(route.found / 20.0).min(route.found)
+        (estimator.rows() * estimator.share(&checked))
+            .max(route.found * FETCHED_SHARE_MIN)
+            .min(route.found)
     }
 
     /// Returns how wide the entries of an index are, as a share of a row.
     fn width_share(&self, index: usize) -> f64 {
         let layout = &self.table.layout;
-        let bytes = |at: usize| layout.table.columns[at].ty.max_bytes().clamp(1, 100) as f64;
+        let bytes =
+            |at: usize| layout.table.columns[at].ty.max_bytes().clamp(1, COLUMN_BYTES_MAX) as f64;
         let entry: f64 = layout.indexes[index].parts.iter().map(|part| bytes(part.column)).sum();
         (entry / (0..layout.table.columns.len()).map(bytes).sum::<f64>()).min(1.0)
     }

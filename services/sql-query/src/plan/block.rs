@@ -1,5 +1,6 @@
 //! Plans the clauses that follow the joins of a SELECT.
 
+use super::decorrelate::Candidate;
 use super::derived::plan_derived;
 use super::extremes::{
     Groups, extreme_orders, lone_scan, plan_extreme, plan_extremes, plan_groups,
@@ -19,8 +20,11 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
     let later = later_slots(&block);
     let from_slots: Vec<Slot> =
         later.iter().copied().filter(|&slot| block.from.owns(slot)).collect();
-    let Block { from, early, grouping, late, having, windows, distinct, order, limit, items } =
-        block;
+    let may_group = repeated && from_slots.is_empty();
+    let candidate = may_group.then(|| Candidate::of(&block, slots)).flatten();
+    let Block {
+        from, early, grouping, late, having, windows, distinct, order, limit, items, ..
+    } = block;
 
     // The order of the joins survives DISTINCT, and grouping on the same keys.
     let (mut node, mut ordered) = match grouping {
@@ -56,6 +60,9 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
             (aggregate(node, grouping, keys, saved, sorted), keeps_order)
         }
     };
+    if let Some(candidate) = candidate {
+        node = candidate.plan(node, slots);
+    }
     node = node.project(late).filter(having.into_iter().collect());
     for calls in windows {
         node = window(node, calls, later.clone());
@@ -115,7 +122,7 @@ fn starts_with(keys: &[SortKey], prefix: &[SortKey]) -> bool {
             .all(|(a, b)| a.descending == b.descending && a.expr.is_same(&b.expr))
 }
 
-fn aggregate(
+pub(super) fn aggregate(
     mut input: Node,
     grouping: Grouping,
     keys: Vec<SortKey>,

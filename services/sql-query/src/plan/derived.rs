@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use sql_types::Value;
 
+use super::keyed::{self, Equality};
 use super::logical::{Block, Joined, Member, Source, SourceKind};
 use super::plain::{only_tests, restated, tested, unwidened};
 use super::sets::plan_set;
@@ -44,17 +45,25 @@ pub(super) fn plan_derived(block: &mut Block, slots: &mut Slots) {
 fn plan_members(joined: &mut Joined, top: Option<Top>, slots: &mut Slots) {
     let pushes = slots.switches.derived_condition_pushdown;
     let conditions = if pushes { &joined.conditions[..] } else { &[] };
-    for member in &mut joined.members {
+    let equalities =
+        Vec::from_iter(joined.members.iter().map(|it| keyed::equalities(it, joined, slots)));
+    for (member, equalities) in joined.members.iter_mut().zip(equalities) {
         match member {
             Member::Outer { inner, .. } => plan_members(inner, None, slots),
             Member::Source(source) => {
-                plan_source(source, conditions, top.filter(|_| pushes), slots)
+                plan_source(source, conditions, equalities, top.filter(|_| pushes), slots)
             }
         }
     }
 }
 
-fn plan_source(source: &mut Source, conditions: &[Expr], top: Option<Top>, slots: &mut Slots) {
+fn plan_source(
+    source: &mut Source,
+    conditions: &[Expr],
+    equalities: Vec<Vec<Equality>>,
+    top: Option<Top>,
+    slots: &mut Slots,
+) {
     if !matches!(source.kind, SourceKind::Derived(_) | SourceKind::Set(_)) {
         return;
     }
@@ -67,15 +76,16 @@ fn plan_source(source: &mut Source, conditions: &[Expr], top: Option<Top>, slots
         Some(condition)
     };
     let conditions: Vec<Option<&Expr>> = conditions.iter().map(fits).collect();
-    let planned = SourceKind::Planned { node: Node::single(), stable: true };
+    let planned = SourceKind::Planned { node: Node::single(), stable: true, keyed: Vec::new() };
     source.kind = match std::mem::replace(&mut source.kind, planned) {
         SourceKind::Derived(mut block) => {
             let is_set = |it: &&Source| matches!(it.kind, SourceKind::Set(_));
             let top = top.filter(|_| block.from.sources().iter().any(is_set));
             push(conditions.into_iter(), top, &own, &mut block);
+            let copies = keyed::plan_copies(&block, own.start, equalities, slots);
             let rows = with_stack(|| plan_block(*block, !source.outer.is_empty(), slots));
             let node = rows.node.project(own.zip(rows.outputs).collect());
-            SourceKind::Planned { node, stable: true }
+            SourceKind::Planned { keyed: keyed::worthwhile(copies, &node), node, stable: true }
         }
         SourceKind::Set(mut set) => {
             // Where equal rows are merged or cancel out, a condition must not tell them apart.
@@ -90,7 +100,8 @@ fn plan_source(source: &mut Source, conditions: &[Expr], top: Option<Top>, slots
                 let safe = safe.iter().map(|it| it.filter(|it| !joins || only_tests(it)));
                 push(safe, top, &own, &mut branch.block);
             }
-            SourceKind::Planned { node: plan_set(*set, own.start, slots), stable: false }
+            let node = plan_set(*set, own.start, slots);
+            SourceKind::Planned { node, stable: false, keyed: Vec::new() }
         }
         other => other,
     };
@@ -132,11 +143,19 @@ fn push<'e>(
 }
 
 /// Returns whether the block may compute fewer rows without changing the others.
-fn may_skip_rows(block: &Block) -> bool {
+pub(super) fn may_skip_rows(block: &Block) -> bool {
     block.limit.is_none()
         && block.early.is_empty()
         && block.late.is_empty()
         && !block.items.iter().any(|item| item.expr.volatile)
+}
+
+/// Returns whether a condition on an item drops only whole groups and partitions of its block.
+pub(super) fn keeps_groups_whole(item: &Expr, block: &Block) -> bool {
+    let among = |keys: &[Expr]| keys.iter().any(|key| key.is_same(unwidened(item)));
+    !item.waits
+        && block.grouping.as_ref().is_none_or(|it| it.rollup.is_none() && among(&it.keys))
+        && block.windows.iter().all(|window| among(&window.partition))
 }
 
 /// Returns `condition` in terms of the block's tables, if it drops only whole rows of the result.
@@ -150,13 +169,7 @@ fn inner_condition(condition: &Expr, own: &Range<Slot>, block: &Block) -> Option
         return None;
     }
     let item = |slot: usize| &block.items[slot - own.start].expr;
-    let is_safe = |item: &Expr| {
-        let among = |keys: &[Expr]| keys.iter().any(|key| key.is_same(unwidened(item)));
-        !item.waits
-            && block.grouping.as_ref().is_none_or(|g| g.rollup.is_none() && among(&g.keys))
-            && block.windows.iter().all(|window| among(&window.partition))
-    };
-    if !condition.reads(is_own) || condition.reads(|slot| !is_safe(item(slot))) {
+    if !condition.reads(is_own) || condition.reads(|slot| !keeps_groups_whole(item(slot), block)) {
         return None;
     }
     // An index serves a column, but not its conversion to the type that a union has given it.

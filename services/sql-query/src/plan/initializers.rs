@@ -22,7 +22,8 @@ pub(super) fn take(joined: &mut Joined, slots: &Slots) -> Vec<Node> {
             return None;
         };
         let (id, saved) = (CacheId::new(), slots.used_in(own).collect());
-        let lookup = Lookup { id, input: node, keys: Vec::new(), saved, outer: Vec::new() };
+        let lookup =
+            Lookup { id, input: node, keys: Vec::new(), saved, outer: Vec::new(), keyed: None };
         Some(Node::new(Operator::Lookup(Box::new(lookup)), 1.0))
     });
     kept.collect()

@@ -2,13 +2,14 @@
 
 use std::ops::Range;
 
-use sql_types::{Comparator, Kind};
+use sql_types::Comparator;
 
 use super::access::Access;
 use super::graph::{Graph, Members, Vertex};
+use super::keyed::{self, Keyed};
 use super::logical::{Joined, Source, SourceKind, Stored};
 use super::order::{Step, Want};
-use super::plain::are_alike;
+use super::plain::are_keys;
 use super::semi::{Driver, Semi};
 use super::steps::{Method, VIRTUAL_ROWS, choose_access, is_costly};
 use super::{JoinKey, Limit, Lookup, Node, Operator, Scan, Slots, SortKey, initializers, topic};
@@ -112,14 +113,7 @@ impl Graph {
 impl Place<'_> {
     fn member(&self, member: Vertex) -> Side {
         match member {
-            Vertex::Source(source) if self.step.method == Method::Direct => {
-                let (node, ordered) = read(*source, &self.conditions, self.want, self.slots);
-                Side { node, ordered, after: Vec::new() }
-            }
-            Vertex::Source(source) => {
-                let outer = source.outer.clone();
-                self.hashed(|local| read(*source, local, Want::ALL, self.slots).0, outer)
-            }
+            Vertex::Source(source) => self.source(*source),
             Vertex::Outer { inner, matched } => self.outer(*inner, matched),
             Vertex::Semi(semi) => match (self.step.method, *semi) {
                 (Method::Hashed, Semi { driver: Some(driver), .. }) => self.driver(driver),
@@ -128,8 +122,23 @@ impl Place<'_> {
         }
     }
 
+    fn source(&self, mut source: Source) -> Side {
+        let keyed = keyed::take(&mut source, &self.conditions, self.step.method);
+        if self.step.method == Method::Direct && keyed.is_none() {
+            let (node, ordered) = read(source, &self.conditions, self.want, self.slots);
+            return Side { node, ordered, after: Vec::new() };
+        }
+        let outer = source.outer.clone();
+        self.hashed(|local| read(source, local, Want::ALL, self.slots).0, outer, keyed)
+    }
+
     /// Keeps the member's rows in a hash table. `input` reads those that pass some conditions.
-    fn hashed(&self, input: impl FnOnce(&[&Expr]) -> Node, outer: Vec<Slot>) -> Side {
+    fn hashed(
+        &self,
+        input: impl FnOnce(&[&Expr]) -> Node,
+        outer: Vec<Slot>,
+        keyed: Option<Keyed>,
+    ) -> Side {
         let (graph, at) = (self.graph, self.step.at);
         let (mut keys, mut rest) = (Vec::new(), Vec::new());
         for &condition in &self.conditions {
@@ -138,10 +147,7 @@ impl Place<'_> {
                 let (build, probe) = (build.clone(), probe.clone());
                 Some(JoinKey { build, probe, comparator: comparator.ok()? })
             });
-            // Two instants can have one local time, and so one key.
-            let decides = |JoinKey { build, probe, .. }: &JoinKey| {
-                are_alike(&build.ty, &probe.ty) && build.ty.kind != Kind::Timestamp
-            };
+            let decides = |key: &JoinKey| are_keys(&key.build.ty, &key.probe.ty);
             rest.extend((!key.as_ref().is_some_and(decides)).then_some(condition));
             keys.extend(key);
         }
@@ -151,7 +157,8 @@ impl Place<'_> {
         });
         let (input, saved) = (input(&local), graph.used_slots(at, self.slots));
         let rows = if keys.is_empty() { input.rows } else { self.step.rows };
-        let lookup = Lookup { id: CacheId::new(), input, keys, saved, outer };
+        let keyed = keyed.map(|it| Keyed { input: it.input.filter(owned(&local)), ..it });
+        let lookup = Lookup { id: CacheId::new(), input, keys, saved, outer, keyed };
         let node = Node::new(Operator::Lookup(Box::new(lookup)), rows).filter(owned(&others));
         Side { node, ordered: false, after: Vec::new() }
     }
@@ -190,7 +197,7 @@ impl Place<'_> {
         let saved = outputs.iter().map(|(slot, _)| *slot).collect();
         let input = Box::new(input.project(outputs));
         let distinct = Node::new(Operator::Distinct { input, keys, saved }, rows);
-        self.hashed(|local| distinct.filter(owned(local)), outer)
+        self.hashed(|local| distinct.filter(owned(local)), outer, None)
     }
 }
 
@@ -302,6 +309,7 @@ fn scan(
         lock,
         limit,
         tactics: access.tactics,
+        cost: access.cost,
     };
     Node::new(Operator::Scan(Box::new(scan)), access.rows)
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{Grouping, Limit, Lock, Node, SortKey, WindowCalls};
+use super::{Grouping, Keyed, Limit, Lock, Node, SortKey, WindowCalls};
 use crate::expr::{Expr, Op, Slot};
 use crate::layout::Layout;
 use crate::schema::{Statistics, Table};
@@ -25,6 +25,10 @@ pub(crate) struct Block {
     pub order: Vec<SortKey>,
     pub limit: Option<Limit>,
     pub items: Vec<Item>,
+    /// Whether it is known to have no effects, and to give the same rows whenever it reads the same.
+    pub is_deterministic: bool,
+    /// Whether its statement changes rows, so that it matters when its tables are read.
+    pub is_in_write: bool,
 }
 
 impl Block {
@@ -104,6 +108,8 @@ pub(crate) enum SourceKind {
     Planned {
         node: Node,
         stable: bool,
+        /// Plans for the rows of one join key, the cheapest first.
+        keyed: Vec<Keyed>,
     },
 }
 

@@ -8,6 +8,7 @@
 use sql_types::Type;
 
 use super::Slots;
+use super::copy::copy;
 use super::graph::Graph;
 use super::logical::{Block, Joined, Member, SourceKind};
 use super::order::Want;
@@ -48,9 +49,9 @@ impl Membership {
         let (mut found, mut has_null, mut has_row) = (Vec::new(), Vec::new(), Vec::new());
         for (from, item) in branches {
             let with = |condition: Option<Expr>| {
-                let mut copy = semi::copy(&from)?;
-                copy.conditions.extend(condition);
-                Some(copy)
+                let mut joined = copy(&from)?;
+                joined.conditions.extend(condition);
+                Some(joined)
             };
             let equal = call("=", vec![item.clone(), value.clone()])?;
             whole_cost += cost(with(None)?, Want::ALL, slots);

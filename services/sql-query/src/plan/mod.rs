@@ -7,17 +7,25 @@
 //! the estimates of `steps`, `access` chooses an index for each table, and `join` builds the
 //! operators. `block` adds grouping, windows, sorting and the limit.
 //!
+//! `semi_writes` chooses the side of a subquery that an UPDATE or a DELETE reads first. `keyed` and
+//! `decorrelate` give derived tables and correlated aggregates a second plan, to which the executor
+//! can change. `work` estimates both plans.
+//!
 //! An index only narrows what is read. Every condition is still checked on each row, so a range
 //! that is too wide costs time but cannot change a result.
 
 mod access;
 mod block;
+mod copy;
+mod correlation;
 pub(crate) mod cost;
+mod decorrelate;
 mod derived;
 mod extremes;
 mod graph;
 mod initializers;
 mod join;
+mod keyed;
 pub(crate) mod logical;
 mod membership;
 mod order;
@@ -26,12 +34,14 @@ pub(crate) mod premises;
 mod restrictions;
 pub(crate) mod selectivity;
 mod semi;
+mod semi_writes;
 mod sets;
 mod simplify;
 mod steps;
 pub(crate) mod switches;
 pub(crate) mod tactics;
 mod topic;
+mod work;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -44,9 +54,12 @@ use crate::schema::Table;
 use crate::session::ResultColumn;
 
 pub(crate) use block::plan_block;
+pub(crate) use decorrelate::Decorrelated;
+pub(crate) use keyed::Keyed;
 pub(crate) use membership::Membership;
 pub(crate) use restrictions::key_parts;
 pub(crate) use semi::{Alternatives, Joinable};
+pub(crate) use semi_writes::choose_sides;
 pub(crate) use sets::append;
 pub(crate) use topic::TopicScan;
 
@@ -158,6 +171,8 @@ pub(crate) enum Operator {
     },
     Lookup(Box<Lookup>),
     Aggregate(Box<Aggregation>),
+    /// A correlated aggregate that may be looked up among the groups of all outer values.
+    Decorrelated(Box<Decorrelated>),
     Window(Box<Window>),
     Sort(Box<Sort>),
     /// Drops rows whose keys were seen before, and keeps the order of the others.
@@ -235,6 +250,8 @@ pub(crate) struct Scan {
     /// The query's limit, if it may end the scan early.
     pub limit: Option<Limit>,
     pub tactics: tactics::Tactics,
+    /// The estimated cost each time that it is opened.
+    pub cost: f64,
 }
 
 /// A search in one index.
@@ -254,10 +271,26 @@ pub(crate) enum Choice {
     List(Vec<Expr>),
     /// One value, which also matches if it is NULL.
     NullSafe(Expr),
-    /// The rows of a subquery, with the comparator of its IN.
-    Subquery(Arc<Subquery>, Comparator),
+    /// One column of the rows of a subquery.
+    Subquery(Arc<Subquery>, InColumn),
     /// Each value that the first part has, for a skip scan.
     Every,
+}
+
+impl Choice {
+    /// Returns whether both are columns of one IN, so that only values of one row go together.
+    pub fn is_paired_with(&self, other: &Choice) -> bool {
+        matches!((self, other), (Choice::Subquery(a, column), Choice::Subquery(b, _))
+            if a.id == b.id && column.comparators.len() > 1)
+    }
+}
+
+/// One of the columns that an IN compares.
+#[derive(Clone)]
+pub(crate) struct InColumn {
+    pub at: usize,
+    /// Those of all columns.
+    pub comparators: Vec<Comparator>,
 }
 
 #[derive(Clone)]
@@ -321,6 +354,8 @@ pub(crate) struct Lookup {
     pub saved: Vec<Slot>,
     /// The table is built again when one of these slots changes.
     pub outer: Vec<Slot>,
+    /// A plan for the rows of one key, which serves the first outer rows.
+    pub keyed: Option<Keyed>,
 }
 
 pub(crate) struct JoinKey {
@@ -352,6 +387,7 @@ pub(crate) struct Aggregation {
     pub sorted: bool,
 }
 
+#[derive(Clone)]
 pub(crate) struct Grouping {
     pub keys: Vec<Expr>,
     pub calls: Vec<AggregateCall>,
@@ -360,6 +396,7 @@ pub(crate) struct Grouping {
     pub rollup: Option<Slot>,
 }
 
+#[derive(Clone)]
 pub(crate) struct AggregateCall {
     pub name: String,
     pub aggregate: Aggregate,
@@ -383,6 +420,7 @@ pub(crate) struct Window {
 }
 
 /// The calls that have the same partitions and order.
+#[derive(Clone)]
 pub(crate) struct WindowCalls {
     pub partition: Vec<Expr>,
     pub order: Vec<SortKey>,
@@ -402,6 +440,7 @@ impl WindowCalls {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct WindowCall {
     pub name: String,
     pub function: WindowFunction,
@@ -411,6 +450,7 @@ pub(crate) struct WindowCall {
     pub slot: Slot,
 }
 
+#[derive(Clone)]
 pub(crate) enum WindowFunction {
     RowNumber,
     Rank,
@@ -428,6 +468,7 @@ pub(crate) enum WindowFunction {
 }
 
 /// One end of a window's frame.
+#[derive(Clone)]
 pub(crate) enum Edge {
     /// That end of the partition.
     Unbounded,

@@ -22,7 +22,7 @@ const OPENS_ASSUMED: f64 = 10.0;
 /// The cost of passing a row on to the next member.
 const ROW_COST: f64 = 0.5;
 /// Rows are rarely spread evenly, so a limit is assumed to need more of them than the average.
-const LIMIT_RISK: f64 = 2.0;
+pub(super) const LIMIT_RISK: f64 = 2.0;
 /// Keeps the estimates of large cross joins finite.
 const ROWS_MAX: f64 = 1e30;
 const STEP_WORK: usize = 30;
@@ -103,7 +103,7 @@ pub(super) struct Step {
 /// The estimate for the members so far.
 #[derive(Clone, Copy)]
 pub(super) struct State {
-    rows: f64,
+    pub rows: f64,
     /// The cost once in the statement, and each time that the join is opened.
     pub once: f64,
     pub each: f64,

@@ -19,6 +19,12 @@ pub(super) fn are_alike(a: &Type, b: &Type) -> bool {
     (is_exact(a) && is_exact(b)) || (a.has_date() && a.kind == b.kind)
 }
 
+/// Returns whether they are alike, and their keys in a hash table are equal only for equal values.
+/// Two instants can have one local time, and so one key.
+pub(super) fn are_keys(a: &Type, b: &Type) -> bool {
+    are_alike(a, b) && a.kind != Kind::Timestamp
+}
+
 fn comparator(a: &Type, b: &Type) -> Option<Comparator> {
     Comparator::new(a, b).ok()
 }

@@ -1,18 +1,22 @@
 //! Finds what conditions say about the columns of one table, and makes probes of that.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use sql_types::work::{report, spend};
-use sql_types::{Kind, Type, key};
+use sql_types::{Comparator, Kind, Type, key};
 
 use super::logical::Stored;
-use super::{Bound, Choice, Probe};
-use crate::expr::{Comparison, Expr, Op, Slot};
+use super::plain::are_keys;
+use super::{Bound, Choice, InColumn, Probe};
+use crate::expr::{Comparison, Expr, Op, Slot, Subquery};
 use crate::layout::{Layout, PRIMARY, Part};
 
 const CONDITION_WORK: usize = 100;
 /// A longer list of NOT IN is not cut out of a range.
 const EXCEPTIONS_MAX: usize = 32;
+/// What an equality adds to the depth of a probe. Any number of bounds add less.
+const EQUALITY_DEPTH: usize = 8;
 /// An OR of at most this many operands is small enough to be combined with other conditions.
 pub(super) const FEW_BRANCHES: usize = 16;
 
@@ -212,6 +216,9 @@ impl Matcher<'_> {
                 }
             }
             (Op::Present, _) => out.extend(self.not_null(&condition.args[0])),
+            (Op::Any(subquery, Comparison::Equal, comparators), _) => {
+                self.among_rows(&condition.args, subquery, comparators, out);
+            }
             (_, Some(("not", [test]))) => out.extend(self.negated(test)),
             (_, Some(("<=>", [a, b]))) => {
                 for (left, value) in [(a, b), (b, a)] {
@@ -239,14 +246,6 @@ impl Matcher<'_> {
             (Op::InList(list), _) if condition.args.len() == 1 && all_keys(&list.items) => {
                 out.push(equal(Choice::List(list.items.clone())));
             }
-            (Op::Any(subquery, Comparison::Equal, comparators), _)
-                if comparators.len() == 1
-                    && !subquery.volatile
-                    && !subquery.outer.iter().any(|slot| self.own.contains(slot))
-                    && key::is_usable(self.column_type(column), &subquery.rows.outputs[0].ty) =>
-            {
-                out.push(equal(Choice::Subquery(subquery.clone(), comparators[0])));
-            }
             (_, Some(("in", [_, values @ ..]))) if all_keys(values) => {
                 out.push(equal(Choice::List(values.to_vec())));
             }
@@ -265,6 +264,28 @@ impl Matcher<'_> {
                 out.push((column, Restriction::Bound(Bound::Pattern(pattern.clone()))));
             }
             _ => {}
+        }
+    }
+
+    /// The same for `(values) IN (subquery)`.
+    fn among_rows(
+        &self,
+        values: &[Expr],
+        subquery: &Arc<Subquery>,
+        comparators: &[Comparator],
+        out: &mut Restrictions,
+    ) {
+        if subquery.volatile || subquery.outer.iter().any(|slot| self.own.contains(slot)) {
+            return;
+        }
+        for (at, (value, output)) in values.iter().zip(&subquery.rows.outputs).enumerate() {
+            let Some(column) = self.column(value) else { continue };
+            let ty = self.column_type(column);
+            let is_in_tuple = subquery.alternatives.gives_tuples && are_keys(ty, &output.ty);
+            if (values.len() == 1 || is_in_tuple) && key::is_usable(ty, &output.ty) {
+                let of_row = InColumn { at, comparators: comparators.to_vec() };
+                out.push((column, Restriction::Equal(Choice::Subquery(subquery.clone(), of_row))));
+            }
         }
     }
 
@@ -409,6 +430,6 @@ impl Probe {
 
     /// A measure of how much it says about the keys of its index.
     pub fn depth(&self) -> usize {
-        8 * self.equal.len() + self.bounds.len().min(7)
+        EQUALITY_DEPTH * self.equal.len() + self.bounds.len().min(EQUALITY_DEPTH - 1)
     }
 }

@@ -6,31 +6,37 @@
 //! distinct keys are computed once, and are then joined like a table, in any position.
 //!
 //! The binder has planned each subquery already, and that plan stays in use wherever nothing here
-//! applies. Statements that lock rows or have effects are left as they are.
+//! applies. Statements that lock rows or have effects are left as they are, or to `semi_writes`.
 
 use std::sync::Arc;
 
 use sql_types::{Kind, Type, Value};
 
+use super::copy::copy;
 use super::graph::Graph;
-use super::logical::{Block, Item, Joined, Member, Source, SourceKind};
+use super::logical::{Block, Item, Joined, SourceKind};
 use super::membership::Membership;
 use super::order::Want;
 use super::plain::{are_alike, call};
 use super::simplify::{simplify, tests_outside};
 use super::{Grouping, Limit, Rows, Slots};
 use crate::expr::{CacheId, Comparison, Expr, Op, Slot, Subquery, slots_of};
-use crate::schema::TableKind;
 
 /// Each level is planned again for the levels above it, so these bound the time of planning.
 pub(super) const DEPTH_MAX: usize = 2;
-const SUBQUERIES_MAX: usize = 16;
+pub(super) const SUBQUERIES_MAX: usize = 16;
 
 /// What may take the place of a subquery's own plan.
 #[derive(Default)]
 pub(crate) struct Alternatives {
     pub joinable: Option<Joinable>,
+    /// The same in a statement that changes rows.
+    pub joinable_in_write: Option<Joinable>,
     pub membership: Option<Membership>,
+    /// Whether an index may be searched for the rows of an IN that has several columns.
+    pub gives_tuples: bool,
+    /// If the planner has made this IN: the condition that decides if its rows raise anything.
+    pub fallback: Option<Expr>,
     /// Whether its results are kept for other outer values than the last.
     pub is_remembered: bool,
     /// Whether not even the last result is kept. A function may have effects although it is declared
@@ -47,6 +53,10 @@ pub(crate) struct Joinable {
 impl Joinable {
     /// `is_exists` says that only the existence of a row matters.
     pub fn of(block: &Block, is_exists: bool) -> Option<Joinable> {
+        Joinable::with_any_locks(block, is_exists).filter(|it| !it.from.locks())
+    }
+
+    fn with_any_locks(block: &Block, is_exists: bool) -> Option<Joinable> {
         let keeps_a_row = |limit: &Limit| {
             let count = limit.count.as_constant();
             is_exists && limit.offset.is_none() && matches!(count, Some(Value::UInt(1..)))
@@ -119,14 +129,14 @@ pub(super) fn extract(joined: &mut Joined, depth: usize, slots: &mut Slots) -> V
 }
 
 /// Returns whether it matters for which rows, or in which order, a condition is evaluated.
-fn needs_its_place(condition: &Expr) -> bool {
+pub(super) fn needs_its_place(condition: &Expr) -> bool {
     condition.volatile
         || matches!(condition.op, Op::Stored(_) | Op::Match(_))
         || (condition.waits && condition.args.iter().any(needs_its_place))
 }
 
 /// Returns the IN or EXISTS of a condition, its subquery, and whether it is negated.
-fn parts(condition: &Expr) -> Option<(&Expr, &Subquery, &Joinable, bool)> {
+pub(super) fn subquery_test(condition: &Expr) -> Option<(&Expr, &Subquery, bool)> {
     let (test, is_negated) = match condition.as_call() {
         Some(("not", [test])) => (test, true),
         _ => (condition, false),
@@ -134,6 +144,12 @@ fn parts(condition: &Expr) -> Option<(&Expr, &Subquery, &Joinable, bool)> {
     let (Op::Exists(subquery) | Op::Any(subquery, Comparison::Equal, _)) = &test.op else {
         return None;
     };
+    Some((test, subquery, is_negated))
+}
+
+/// The same for a subquery that can become a join.
+fn parts(condition: &Expr) -> Option<(&Expr, &Subquery, &Joinable, bool)> {
+    let (test, subquery, is_negated) = subquery_test(condition)?;
     Some((test, subquery, subquery.alternatives.joinable.as_ref()?, is_negated))
 }
 
@@ -163,11 +179,12 @@ impl Rewrite<'_> {
         }
         let reads = slots_of([test]);
         if !is_connected {
-            return Some((None, vec![self.exists(inner, reads)]));
+            return Some((None, vec![exists(inner, reads, self.depth, self.slots)]));
         }
         let (mut conditions, mut unmatched) = (Vec::new(), None);
         if is_anti {
-            conditions = self.without_nulls(&test.args, joinable, &subquery.outer)?;
+            conditions =
+                without_nulls(&test.args, joinable, &subquery.outer, self.depth, self.slots)?;
             let slot = self.slots.allocate_used();
             unmatched = Some((slot, call("isnull", vec![Expr::slot(slot, Type::bigint())])?));
         }
@@ -176,38 +193,6 @@ impl Rewrite<'_> {
         let driver = if is_anti { None } else { self.driver(&inner) };
         let probe = Graph::new(inner, self.depth, self.slots);
         Some((Some(Semi { probe, reads, unmatched, driver }), conditions))
-    }
-
-    /// Returns what NOT IN requires besides the lack of an equal row: that the subquery has no
-    /// NULL, and that it is empty if the value is NULL.
-    fn without_nulls(
-        &mut self,
-        values: &[Expr],
-        joinable: &Joinable,
-        outer: &[Slot],
-    ) -> Option<Vec<Expr>> {
-        let Joinable { from, items } = joinable;
-        if !values.iter().chain(items).any(|it| it.ty.nullable) {
-            return Some(Vec::new());
-        }
-        let ([value], [item]) = (values, &items[..]) else { return None };
-        let mut conditions = Vec::new();
-        if item.ty.nullable {
-            // Without an index, one pass that collects the values is cheaper than two.
-            let mut nulls = leads_index(from, item.as_slot()?).then(|| copy(from))??;
-            nulls.conditions.push(call("isnull", vec![item.clone()])?);
-            conditions.push(call("not", vec![self.exists(nulls, outer.to_vec())])?);
-        }
-        if value.ty.nullable {
-            let is_empty = call("not", vec![self.exists(copy(from)?, outer.to_vec())])?;
-            let is_present = Expr::logical(Op::Present, vec![value.clone()]);
-            conditions.push(Expr::logical(Op::Or, vec![is_present, is_empty]));
-        }
-        Some(conditions)
-    }
-
-    fn exists(&mut self, inner: Joined, outer: Vec<Slot>) -> Expr {
-        exists(inner, outer, self.depth, self.slots)
     }
 
     /// The two sides of each key are alike, so an outer row equals at most one distinct row.
@@ -243,6 +228,35 @@ impl Rewrite<'_> {
     }
 }
 
+/// Returns what NOT IN requires besides the lack of an equal row: that the subquery has no
+/// NULL, and that it is empty if the value is NULL.
+pub(super) fn without_nulls(
+    values: &[Expr],
+    joinable: &Joinable,
+    outer: &[Slot],
+    depth: usize,
+    slots: &mut Slots,
+) -> Option<Vec<Expr>> {
+    let Joinable { from, items } = joinable;
+    if !values.iter().chain(items).any(|it| it.ty.nullable) {
+        return Some(Vec::new());
+    }
+    let ([value], [item]) = (values, &items[..]) else { return None };
+    let mut conditions = Vec::new();
+    if item.ty.nullable {
+        // Without an index, one pass that collects the values is cheaper than two.
+        let mut nulls = leads_index(from, item.as_slot()?).then(|| copy(from))??;
+        nulls.conditions.push(call("isnull", vec![item.clone()])?);
+        conditions.push(call("not", vec![exists(nulls, outer.to_vec(), depth, slots)])?);
+    }
+    if value.ty.nullable {
+        let is_empty = call("not", vec![exists(copy(from)?, outer.to_vec(), depth, slots)])?;
+        let is_present = Expr::logical(Op::Present, vec![value.clone()]);
+        conditions.push(Expr::logical(Op::Or, vec![is_present, is_empty]));
+    }
+    Some(conditions)
+}
+
 /// Plans EXISTS of a join that reads the slots `outer` of enclosing queries.
 pub(super) fn exists(mut inner: Joined, outer: Vec<Slot>, depth: usize, slots: &mut Slots) -> Expr {
     simplify(&mut inner, &[], slots);
@@ -266,25 +280,4 @@ pub(super) fn leads_index(from: &Joined, slot: Slot) -> bool {
         let mut leading = usable.filter_map(|(index, _)| index.parts.first());
         leading.any(|part| source.slots.start + part.column == slot)
     })
-}
-
-/// Copies a join of ordinary tables that takes no locks.
-pub(super) fn copy(joined: &Joined) -> Option<Joined> {
-    let member = |member: &Member| match member {
-        Member::Outer { inner, matched } => {
-            Some(Member::Outer { inner: copy(inner)?, matched: *matched })
-        }
-        Member::Source(source) => {
-            let Source { alias, slots, outer, keys, kind } = &**source;
-            let SourceKind::Stored(table) = kind else { return None };
-            if table.lock.is_some() || table.layout.table.kind != TableKind::Stored {
-                return None;
-            }
-            let (alias, slots, outer) = (alias.clone(), slots.clone(), outer.clone());
-            let (keys, kind) = (keys.clone(), SourceKind::Stored(table.clone()));
-            Some(Member::Source(Box::new(Source { alias, slots, outer, keys, kind })))
-        }
-    };
-    let members = joined.members.iter().map(member).collect::<Option<_>>()?;
-    Some(Joined { members, conditions: joined.conditions.clone(), straight: joined.straight })
 }

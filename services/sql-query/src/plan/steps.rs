@@ -12,14 +12,14 @@ use super::logical::{Source, SourceKind, Stored};
 use super::order::{Order, Want};
 use super::selectivity::{Estimator, guessed_share};
 use super::semi::{Driver, Semi};
-use super::topic;
+use super::{keyed, topic};
 use crate::bind::with_stack;
 use crate::expr::{Expr, slots_of};
 
 pub(super) const VIRTUAL_ROWS: f64 = 100.0;
 /// The cost of keeping a row in a hash table, and of looking a key up in one.
-const BUILD_COST: f64 = 2.0;
-const PROBE_COST: f64 = 1.0;
+pub(super) const BUILD_COST: f64 = 2.0;
+pub(super) const PROBE_COST: f64 = 1.0;
 /// The cost of running a correlated subquery.
 const SUBQUERY_COST: f64 = 30.0;
 /// If there are fewer outer rows than estimated, a hash table wastes a whole scan. If there are
@@ -190,7 +190,10 @@ impl Graph {
                     let rows = access.rows.min(estimator.rows() * estimator.share(&local));
                     (access.cost, rows.max(1.0))
                 }
-                SourceKind::Planned { node, .. } => unindexed(node.rows),
+                SourceKind::Planned { node, keyed, .. } => {
+                    let (cost, rows) = unindexed(node.rows);
+                    (keyed.first().map_or(cost, |plan| plan.budget), rows)
+                }
                 _ => unindexed(VIRTUAL_ROWS),
             },
             Vertex::Semi(semi) => semi.driver.as_ref().map_or((0.0, 1.0), |it| it.estimate(slots)),
@@ -238,6 +241,12 @@ impl Graph {
                 }
             }
             SourceKind::Planned { stable: false, .. } => [Some(Way::direct(cost)), None, None],
+            SourceKind::Planned { keyed: plans, .. }
+                if let Some(at) = keyed::usable(plans, ready) =>
+            {
+                let work = plans[at].work;
+                [Some(Way { once: work.once, ..Way::direct(work.each) }), Some(hashed), None]
+            }
             kind if topic::is_looked_up(kind, &source.slots, ready) => {
                 [Some(Way::direct(SUBQUERY_COST)), None, None]
             }

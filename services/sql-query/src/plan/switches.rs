@@ -92,6 +92,12 @@ switches! {
     join_reordering: true,
     /// Whether estimates use histograms and frequent values.
     histograms: true,
+    /// Whether UPDATE and DELETE may choose which side of IN and EXISTS they read first.
+    semijoin_in_writes: true,
+    /// Whether a derived table or a view may be computed for one key of a join at a time.
+    derived_join_pushdown: true,
+    /// Whether a correlated aggregate may be computed for all outer values at once.
+    decorrelate_aggregates: true,
 }
 
 impl Switches {

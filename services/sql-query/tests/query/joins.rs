@@ -6,7 +6,7 @@ use crate::connection::Connection;
 
 /// Makes 100 customers with 10 orders each, and 200 archived orders. `n` copies `id` without an
 /// index, and nine orders have `rare = 1`.
-async fn shop() -> Connection {
+pub async fn shop() -> Connection {
     let mut c = Connection::new();
     c.ok("CREATE TABLE c (id INT PRIMARY KEY, n INT, region INT)").await;
     for (table, key) in [("o", "INT"), ("old", "BIGINT")] {

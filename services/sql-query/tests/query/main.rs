@@ -9,5 +9,6 @@ mod limits;
 mod operators;
 mod plans;
 mod scripts;
+mod second_plans;
 mod transactions;
 mod writer;

@@ -31,7 +31,8 @@ async fn answer(connection: &mut Connection, sql: &str) -> Vec<String> {
 /// The flags of `optimizer_switch` with which a script is run again.
 const REWRITES_OFF: &str = "semijoin=off,subquery_to_derived=off,derived_condition_pushdown=off,\
     simplify_conditions=off,join_reordering=off,hash_join=off,index_merge=off,\
-    use_index_extensions=off,loose_index_scan=off,min_max_seek=off,prefer_ordering_index=off";
+    use_index_extensions=off,loose_index_scan=off,min_max_seek=off,prefer_ordering_index=off,\
+    semijoin_in_writes=off,derived_join_pushdown=off,decorrelate_aggregates=off";
 
 /// Runs a script with its secondary indexes, without them, without the planner's rewrites, with
 /// statistics, and with all rows after the first of each range read by another node.
@@ -99,4 +100,4 @@ macro_rules! scripts {
     )*};
 }
 
-scripts!(syntax grammar joins indexes paths grouping subqueries sets windows inserts changes foreign_keys rewrites);
+scripts!(syntax grammar joins indexes paths grouping subqueries sets windows inserts changes foreign_keys rewrites second_plans);

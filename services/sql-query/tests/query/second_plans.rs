@@ -1,0 +1,79 @@
+//! What writes with subqueries, joins with views and correlated aggregates read and lock.
+
+use underpin_sql_query::Switches;
+
+use crate::connection::Connection;
+use crate::joins::shop;
+
+/// Checks that each statement reads at most so many rows, and that its plan has a text.
+async fn check(c: &mut Connection, cases: &[(&str, u64, &str)]) {
+    let mut faults = Vec::new();
+    for (sql, most, shown) in cases {
+        let plan = c.ok(&format!("EXPLAIN FORMAT=TREE {sql}")).await;
+        let read = c.run(sql, &[]).await.unwrap().outcome.rows_examined;
+        if read > *most || !plan.contains(shown) {
+            faults.push(format!("{sql} read {read} rows; expected {most} and `{shown}`:\n{plan}"));
+        }
+    }
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+#[tokio::test]
+async fn a_join_computes_only_its_keys_of_a_view() {
+    let mut c = shop().await;
+    c.ok("CREATE VIEW sums (c, total) AS SELECT c, SUM(n) FROM o GROUP BY c").await;
+    c.ok("CREATE VIEW counts (c, n) AS SELECT c, COUNT(*) FROM v GROUP BY c").await;
+    let (each, whole) = ("Compute for each key", "Hash lookup");
+    let ranked = "SELECT c, RANK() OVER (PARTITION BY c ORDER BY n) FROM o";
+    let cases = [
+        ("SELECT * FROM c JOIN v ON v.id = c.n WHERE c.id < 4", 6, each),
+        ("SELECT * FROM c JOIN v ON v.c = c.n WHERE c.id < 4", 39, each),
+        ("SELECT * FROM c JOIN sums ON sums.c = c.n WHERE c.id < 4", 33, each),
+        ("SELECT * FROM c LEFT JOIN counts ON counts.c = c.n WHERE c.id < 4", 39, each),
+        (&format!("SELECT * FROM c JOIN ({ranked}) r ON r.c = c.n WHERE c.id < 3"), 22, each),
+        ("SELECT (SELECT total FROM sums WHERE sums.c = c.n) FROM c WHERE id = 7", 11, each),
+        ("SELECT COUNT(*) FROM o LEFT JOIN sums ON sums.c = o.c", 2100, whole),
+    ];
+    check(&mut c, &cases).await;
+    c.state.settings.optimizer = Switches::stored("derived_join_pushdown=off");
+    assert!(!c.ok(&format!("EXPLAIN FORMAT=TREE {}", cases[0].0)).await.contains(each));
+}
+
+#[tokio::test]
+async fn far_more_keys_than_estimated_make_a_join_compute_its_view_once() {
+    let mut c = shop().await;
+    c.ok("INSERT INTO c SELECT id + 100, c, 77 FROM o").await;
+    let sums = "(SELECT c, SUM(n) total FROM o GROUP BY c) d";
+    let sql = format!("SELECT SUM(total) FROM c JOIN {sums} ON d.c = c.n WHERE region = 77");
+    check(&mut c, &[(&sql, 2500, "After many keys, compute once")]).await;
+    assert_eq!(c.ok(&sql).await, (10 * 500_500).to_string());
+}
+
+#[tokio::test]
+async fn a_correlated_aggregate_reads_its_table_about_once() {
+    let mut c = shop().await;
+    let (once, later) = ("Group once, then look up", "After many keys, group once");
+    let extreme = "SELECT SUM((SELECT MAX(id) FROM o i WHERE i.n = o.id + 900)) FROM o";
+    let cases = [
+        ("SELECT (SELECT COUNT(*) FROM o WHERE o.n = c.n) FROM c", 1100, once),
+        (extreme, 6000, "roup once"),
+        ("SELECT (SELECT SUM(n) FROM o WHERE o.c = c.id) FROM c WHERE id < 4", 33, later),
+        ("UPDATE c SET n = (SELECT COUNT(*) FROM o WHERE o.n % 5 = c.region)", 1100, once),
+    ];
+    check(&mut c, &cases).await;
+    assert_eq!(c.ok(extreme).await, (901..=1000).sum::<u32>().to_string());
+    let counts = "SELECT SUM((SELECT COUNT(*) FROM o i WHERE i.c = o.id)) FROM o";
+    assert_eq!(c.ok(counts).await, "1000");
+    assert!(!c.ok(&format!("EXPLAIN ANALYZE {counts}")).await.contains("never executed"));
+    c.state.settings.optimizer = Switches::stored("decorrelate_aggregates=off");
+    assert!(!c.ok(&format!("EXPLAIN FORMAT=TREE {}", cases[0].0)).await.contains(once));
+}
+
+#[tokio::test]
+async fn rows_that_nobody_asks_for_raise_nothing() {
+    let mut c = shop().await;
+    let sum = "SELECT (SELECT SUM(100 DIV (o.id - 500)) FROM o WHERE o.n = c.id) FROM c";
+    assert!(c.run(sum, &[]).await.unwrap().warnings.is_empty());
+    let asked = c.run(&sum.replace("500", "50"), &[]).await.unwrap();
+    assert_eq!(Vec::from_iter(asked.warnings.iter().map(|it| it.error.code)), [1365]);
+}
