@@ -1,4 +1,6 @@
-//! Lets the linker make a release smaller by 4 %: functions of the same instructions are there once, and
+//! Tells the binary its commit.
+//!
+//! It also lets the linker make a release smaller by 4 %: functions of the same instructions are there once, and
 //! addresses that are to be moved when the program starts take a bit each instead of 24 bytes.
 //!
 //! Only lld does the first, which Rust brings for this target, and only glibc from 2.36 on reads the second.
@@ -14,6 +16,34 @@ const TARGET: &str = "x86_64-unknown-linux-gnu";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
+    println!("cargo::rerun-if-env-changed=UNDERPIN_COMMIT");
+    // A build without the repository's history can name its commit in this variable.
+    let given = env::var("UNDERPIN_COMMIT").ok().filter(|it| !it.is_empty());
+    let commit = given.or_else(commit).unwrap_or_else(|| "unknown".into());
+    println!("cargo::rustc-env=UNDERPIN_COMMIT={commit}");
+    shrink_release();
+}
+
+/// The commit that is checked out. Another one rebuilds this crate, on which no other depends.
+fn commit() -> Option<String> {
+    // Sources that were unpacked inside another repository do not have that one's commit.
+    if !Path::new("../../.git").exists() {
+        return None;
+    }
+    let git = |words: &[&str]| output_of(Command::new("git").args(words));
+    let branch = git(&["symbolic-ref", "--quiet", "HEAD"]);
+    // A branch has no file while it is packed, but the log of HEAD still changes with it.
+    for name in ["HEAD", "logs/HEAD"].into_iter().chain(branch.as_deref()) {
+        let path = git(&["rev-parse", "--git-path", name])?;
+        // Cargo would run this script for every build if it had to watch a missing file.
+        if Path::new(&path).exists() {
+            println!("cargo::rerun-if-changed={path}");
+        }
+    }
+    git(&["rev-parse", "--short=12", "HEAD"])
+}
+
+fn shrink_release() {
     let is = |name: &str, value: &str| env::var(name).is_ok_and(|found| found == value);
     if !is("PROFILE", "release")
         || !is("TARGET", TARGET)

@@ -18,6 +18,7 @@ pub use cmdline::Done;
 /// The distributed foundation of a backend, in one binary.
 #[derive(Debug, Parser)]
 #[command(name = "underpin", version, max_term_width = 100, after_help = EXIT_CODES)]
+#[command(long_version = crate::version::long())]
 pub struct Cli {
     #[command(subcommand)]
     noun: Noun,
@@ -35,7 +36,19 @@ enum Noun {
     Trace(traces::Args),
     Health(health::Args),
     Bench(bench::Args),
+    /// Write all data of the cluster to one file
+    ///
+    /// The cluster keeps serving clients meanwhile. The backup is one snapshot of keys, tables,
+    /// topics, files and the coordination tree, and also has the users and the ID namespaces. An
+    /// existing file is replaced only when the new backup is complete. The file contains password
+    /// hashes and access keys, so only its owner may read it. `underpin restore FILE --check`
+    /// verifies a backup.
     Backup(WithBackupHooks<backup::Args>),
+    /// Restore a backup into an empty cluster, or one part of it into a cluster in use
+    ///
+    /// The command verifies the whole file before it writes anything. If the restore is
+    /// interrupted, run the same command again to continue it. Use --only to restore one table,
+    /// topic or other part, and --merge to restore everything into a cluster that has data.
     Restore(WithBackupHooks<backup::Restore>),
     #[command(subcommand)]
     Archive(ArchiveVerb),

@@ -6,6 +6,7 @@
 //! | --- | --- |
 //! | the list of commands | `cli.rs` |
 //! | the table of settings | `config/settings.rs` |
+//! | the files of a new cluster | `init/` |
 //! | several nodes in one process | `server/group.rs`, `server/zones.rs`, `sizing.rs` |
 //! | users and TLS in a running node | `users/`, `tls/` |
 //! | adding, removing and replacing nodes | `node_command/`, `recover.rs` |
@@ -49,6 +50,7 @@ mod tls;
 mod traces;
 mod tree;
 mod users;
+mod version;
 
 use cmdline::{connect, logs, signals, text};
 use kit::cli::{report, table};

@@ -154,8 +154,9 @@ fn add_switch(files: &mut Files) -> Result<(), String> {
 /// is the same here: without another version, this build and the ordinary one would each take the
 /// other's crates for its own.
 fn rename(files: &mut Files) {
+    let own = concat!("\nversion = \"", env!("CARGO_PKG_VERSION"));
     let version = |text: &mut String| {
-        *text = text.replacen("\nversion = \"0.1.0\"", "\nversion = \"0.1.0-zoo\"", 1);
+        *text = text.replacen(&format!("{own}\""), &format!("{own}-zoo\""), 1);
     };
     files.entry("Cargo.toml".into()).and_modify(version);
     if let Some(lock) = files.get_mut("Cargo.lock") {
