@@ -1,5 +1,6 @@
 //! From four sources to one valid configuration, with the origin of every value.
 
+use super::parts::parts;
 use super::problem::{Place, Problem, lookalike, suggest_key, suggest_section};
 use super::settings::{Kind, SETTINGS, Setting, find, sections};
 use super::{Address, Config, PeerTls, Tls, Value};
@@ -131,20 +132,14 @@ impl Loaded {
                 return problems.push(Problem::new(format!("cannot read {file}: {error}")));
             }
         };
-        let tables = match DeTable::parse(&source) {
-            Ok(tables) => tables,
-            Err(error) => {
-                let at = error.span().map_or(0, |span| span.start);
-                if let Some(problem) = lookalike(&file, &source, at) {
-                    return problems.push(problem);
-                }
-                let place = Place::new(&file, &source, error.span().unwrap_or(0..0), "");
-                let what = format!("{file} is not valid TOML: {}", error.message());
-                return problems.push(Problem::new(what).at(place));
+        for part in parts(&source) {
+            let tables = match DeTable::parse(&part) {
+                Ok(tables) => tables,
+                Err(error) => return problems.push(not_toml(&file, &source, &error)),
+            };
+            for (section, value) in tables.get_ref().iter() {
+                self.read_section(&source, section, value, problems);
             }
-        };
-        for (section, value) in tables.get_ref().iter() {
-            self.read_section(&source, section, value, problems);
         }
         // In the file's order, whatever the parser's.
         problems
@@ -188,6 +183,12 @@ impl Loaded {
             let what = format!("unknown key `{name}` in {}", self.file);
             return problems.push(Problem::new(what).at(place));
         };
+        if let Some((_, Origin::File(first))) = self.values.get(setting.full_name) {
+            let remark = format!("line {} sets it too; keep one of them", first.line);
+            let place = Place::new(&self.file, source, key.span(), remark);
+            let what = format!("`{}` is set twice in {}", setting.full_name, self.file);
+            return problems.push(Problem::new(what).at(place));
+        }
         match Value::from_toml(setting.kind, value.get_ref()) {
             Ok(read) => {
                 let place = Place::new(&self.file, source, value.span(), "");
@@ -721,6 +722,14 @@ impl Loaded {
             Origin::Variable(_) | Origin::Flag(_) => Some(PathBuf::from(text)),
         }
     }
+}
+
+fn not_toml(file: &str, source: &str, error: &toml::de::Error) -> Problem {
+    let span = error.span().unwrap_or(0..0);
+    lookalike(file, source, span.start).unwrap_or_else(|| {
+        let what = format!("{file} is not valid TOML: {}", error.message());
+        Problem::new(what).at(Place::new(file, source, span, ""))
+    })
 }
 
 /// A secret's file without the line end that editors add.

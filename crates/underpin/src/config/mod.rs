@@ -13,9 +13,11 @@
 //!
 //! A key that isn't in the table is an error that points at its place and says what was probably
 //! meant: a misspelt `fsync` that is silently ignored costs more than a refusal. All that is wrong
-//! is reported at once. A path in a file is relative to the file.
+//! is reported at once. A path in a file is relative to the file. A section may appear several
+//! times, but a key only once.
 
 mod layers;
+mod parts;
 mod problem;
 pub mod services;
 pub mod settings;

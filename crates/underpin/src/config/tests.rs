@@ -285,3 +285,36 @@ fn tls_between_nodes_needs_its_files_and_silences_the_warning_once_it_is_require
         assert_eq!(warned, warnings, "{mode}");
     }
 }
+
+#[test]
+fn a_section_may_be_repeated_but_a_key_may_not() {
+    let kafka = "[listen] # für Kafka\nkafka = \"127.0.0.1:9092\"\n";
+    let mysql = "  [ listen ]\r\nmysql = \"127.0.0.1:3306\"\r\n";
+    let folder = Folder::new("repeated", &format!("{kafka}{MINIMAL}{mysql}[listen]\n[node]\n"));
+    let config = folder.load().map_err(|problems| format!("{problems:?}")).unwrap();
+    assert_eq!(Vec::from_iter(config.listeners.into_keys()), ["kafka", "mysql"]);
+
+    let said = Folder::new("twice", &format!("{kafka}{MINIMAL}{kafka}")).complaint();
+    for part in ["`listen.kafka` is set twice", "underpin.toml:10:1", "line 2 sets it too"] {
+        assert!(said.contains(part), "{said}");
+    }
+    let said = Folder::new("broken", &format!("{kafka}{MINIMAL}{mysql}s3 = \n")).complaint();
+    assert!(said.contains("not valid TOML") && said.contains("underpin.toml:11:"), "{said}");
+}
+
+#[test]
+fn all_examples_of_the_guide_can_be_pasted_into_one_file() {
+    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guide");
+    let mut toml = MINIMAL.to_owned();
+    for page in std::fs::read_dir(guide).unwrap().map(|entry| entry.unwrap().path()) {
+        // The load balancer has a file of its own.
+        if page.extension().is_some_and(|it| it == "md") && !page.ends_with("balancing.md") {
+            let text = std::fs::read_to_string(page).unwrap();
+            let blocks = text.split("```toml\n").skip(1);
+            toml.extend(blocks.map(|rest| rest.split_once("```").unwrap().0));
+        }
+    }
+    let config = Folder::new("guide", &toml).load().map_err(|it| format!("{it:?}")).unwrap();
+    let listeners = Vec::from_iter(config.listeners.into_keys());
+    assert_eq!(listeners, ["grpc", "kafka", "mysql", "s3", "thrift"]);
+}
