@@ -3,7 +3,7 @@
 //! A container that starts with an empty volume is either new or has lost its data. If it formatted
 //! in both cases, two nodes with lost volumes would form an empty cluster of their own. So an empty
 //! node first asks all other founding nodes, and formats only if none of them can have known it.
-//! While it waits, it tells them on its Redis port that it is empty too.
+//! While it waits, it tells them on its Redis ports that it is empty too.
 
 use super::read_identity;
 use crate::cli::Done;
@@ -18,8 +18,10 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
+use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned, version};
 
 /// Wait until this node has a data directory, and format one if the cluster is new
 ///
@@ -164,40 +166,67 @@ fn classify(status: &Value, cluster: &str, node: u64) -> Witness {
     }
 }
 
-/// Answers other nodes and health checks until the process ends.
+/// Answers other nodes and health checks until the process ends, also on the ports with TLS.
 fn answer_while_waiting(config: &Config) -> Done {
     let unformatted = format!("-{UNFORMATTED} {} {}\r\n", config.cluster, config.node.0);
-    serve(&config.resp, b"\r\n", move |_| unformatted.clone())?;
-    serve(&config.http, b"\r\n\r\n", |request| {
-        let (status, body) = match request.starts_with(b"GET /livez") {
-            true => ("200 OK", "ok\n"),
-            false => ("503 Service Unavailable", "[-] the node has no data directory yet\n"),
-        };
-        let length = body.len();
-        format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}")
-    })
+    let redis = move |_: &[u8]| unformatted.clone();
+    serve(&config.resp, None, b"\r\n", redis.clone())?;
+    serve(&config.http, None, b"\r\n\r\n", health)?;
+    let Some(tls) = &config.tls else { return Ok(()) };
+    let server = tls.files.server(&[&version::TLS13, &version::TLS12]).map_err(|why| {
+        Failed::new(Exit::Usage, format!("the files in [tls] cannot be used: {why}"))
+    })?;
+    let server = Arc::new(server);
+    if let Some(address) = tls.listeners.get("resp") {
+        serve(address, Some(Arc::clone(&server)), b"\r\n", redis)?;
+    }
+    if let Some(address) = tls.listeners.get("http") {
+        serve(address, Some(server), b"\r\n\r\n", health)?;
+    }
+    Ok(())
+}
+
+fn health(request: &[u8]) -> String {
+    let (status, body) = match request.starts_with(b"GET /livez") {
+        true => ("200 OK", "ok\n"),
+        false => ("503 Service Unavailable", "[-] the node has no data directory yet\n"),
+    };
+    let length = body.len();
+    format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}")
 }
 
 /// Answers one request on each connection. A request is complete when it ends with `end`.
 fn serve(
     address: &Address,
+    tls: Option<Arc<ServerConfig>>,
     end: &'static [u8],
     answer: impl Fn(&[u8]) -> String + Send + 'static,
 ) -> Done {
     let listener = TcpListener::bind((address.host.as_str(), address.port))
         .map_err(|error| Failed::new(Exit::No, format!("listening on {address}: {error}")))?;
-    let reply = move |mut stream: TcpStream| {
-        stream.set_read_timeout(Some(PAUSE))?;
-        let (mut request, mut length) = ([0; 4096], 0);
-        while !request[..length].ends_with(end) {
-            match stream.read(&mut request[length..])? {
-                0 => break,
-                count => length += count,
-            }
-        }
-        stream.write_all(answer(&request[..length]).as_bytes())
+    let reply = move |mut socket: TcpStream| {
+        socket.set_read_timeout(Some(PAUSE))?;
+        let Some(tls) = &tls else { return exchange(&mut socket, end, &answer) };
+        let connection = ServerConnection::new(Arc::clone(tls)).map_err(std::io::Error::other)?;
+        exchange(&mut StreamOwned::new(connection, socket), end, &answer)
     };
     // A client whose connection fails asks again.
     std::thread::spawn(move || listener.incoming().flatten().for_each(|it| drop(reply(it))));
     Ok(())
+}
+
+fn exchange(
+    stream: &mut (impl Read + Write),
+    end: &[u8],
+    answer: &impl Fn(&[u8]) -> String,
+) -> std::io::Result<()> {
+    let (mut request, mut length) = ([0; 4096], 0);
+    while !request[..length].ends_with(end) {
+        match stream.read(&mut request[length..])? {
+            0 => break,
+            count => length += count,
+        }
+    }
+    stream.write_all(answer(&request[..length]).as_bytes())?;
+    stream.flush()
 }

@@ -30,8 +30,8 @@ pub struct Args {
     /// route to them]
     #[arg(long, value_name = "ADDRESS")]
     host: Option<String>,
-    /// This machine's certificate, if the nodes use TLS with each other. Its key (*.key) and the
-    /// cluster's `ca.pem` must be next to it
+    /// This machine's certificate, if the cluster uses TLS. Its key (*.key) and the cluster's
+    /// `ca.pem` must be next to it
     #[arg(long, value_name = "FILE")]
     certificate: Option<PathBuf>,
     /// Write this setting into the configuration (may be repeated)
@@ -50,8 +50,9 @@ pub fn run(args: &Args) -> Done {
         Some("-") => stdin()?,
         token => token.unwrap_or_default().to_owned(),
     })?;
-    let overrides = args.set.iter().map(|flag| parse_override(flag).map_err(|why| (flag, why)));
-    let overrides = overrides
+    let flags = token.settings.iter().chain(&args.set);
+    let overrides = flags
+        .map(|flag| parse_override(flag).map_err(|why| (flag, why)))
         .collect::<Result<Vec<_>, _>>()
         .map_err(|(flag, why)| Failed::new(Exit::Usage, format!("--set {flag}: {why}")))?;
     let tls = tls(args.certificate.as_deref(), &token, &overrides)?;
@@ -64,8 +65,9 @@ pub fn run(args: &Args) -> Done {
         }
     }
     std::fs::create_dir_all(&args.dir).map_err(|error| Failed::file("make", &args.dir, &error))?;
-    let options =
-        Options { password: token.password.clone(), ..Options::new(token.endpoints.clone()) };
+    let ca_file = args.certificate.as_ref().map(|it| it.with_file_name("ca.pem"));
+    let password = token.password.clone();
+    let options = Options { password, ca_file, ..Options::new(token.endpoints.clone()) };
     let mut client = Client::new(options);
     let status = ask(&mut client)?;
     if status["cluster"].as_str() != Some(token.cluster.as_str()) {
@@ -78,7 +80,14 @@ pub fn run(args: &Args) -> Done {
         Some(host) => host.clone(),
         None => way_to(peers.values().next())?,
     };
-    let ports = Ports::free(&host, token.password.is_some(), &overrides)?;
+    let is_plain = token.settings.is_empty();
+    let ports = Ports::free(&host, token.password.is_some() && is_plain, &overrides)?;
+    let mut set = tls;
+    let mut clients = ports.resp.clone();
+    if let Some(address) = given_address(&overrides, "tls.resp").filter(|_| !is_plain) {
+        clients = Address { host, port: address.port };
+        set.insert("listen.resp_advertised", quoted(&clients.to_string()));
+    }
     let incarnation = draw_incarnation()?;
     let command =
         ["UNDERPIN.NODE".into(), "JOIN".into(), incarnation.to_string(), ports.peer.to_string()];
@@ -86,7 +95,6 @@ pub fn run(args: &Args) -> Done {
     let node = answer.integer().and_then(|node| u64::try_from(node).ok()).ok_or_else(|| {
         Failed::new(Exit::No, format!("the cluster answered {answer:?} instead of a number"))
     })?;
-    let mut set = tls;
     set.extend(settings(node, &token, peers, &ports, &overrides));
     let made =
         make(&args.dir, &token, &set).and_then(|config| format_joining(&config, incarnation));
@@ -95,11 +103,19 @@ pub fn run(args: &Args) -> Done {
     })?;
     let config = args.dir.join(CONFIG);
     put(&format!("this machine is n{node} of cluster {}", token.cluster))?;
-    put(&format!("  Redis clients  {}\n  other nodes    {}", ports.resp, ports.peer))?;
+    put(&format!("  Redis clients  {clients}\n  other nodes    {}", ports.peer))?;
     put(&format!("\nNext:  underpin server --config {}", config.display()))
 }
 
-/// What the configuration says of TLS between nodes.
+/// The address that the last of the overrides gives to a setting.
+fn given_address<'a>(overrides: &'a [(&str, Value)], name: &str) -> Option<&'a Address> {
+    match overrides.iter().rev().find(|(overridden, _)| *overridden == name) {
+        Some((_, Value::Address(address))) => Some(address),
+        _ => None,
+    }
+}
+
+/// What the configuration says of certificates, and of TLS between nodes.
 fn tls(
     certificate: Option<&Path>,
     token: &Token,
@@ -107,20 +123,26 @@ fn tls(
 ) -> Result<BTreeMap<&'static str, String>, Failed> {
     let Some(certificate) = certificate else {
         let overridden = overrides.iter().any(|(name, _)| *name == "peer_tls.certificate");
-        return match token.tls && !overridden {
-            false => Ok(BTreeMap::new()),
-            true => Err(Failed::new(Exit::Usage, "the nodes of this cluster accept only TLS connections from peers")
-                .help(
-                    "`underpin cert create NAME`, where the cluster's ca.key is, makes a certificate; bring \
-                     NAME.pem, NAME.key and ca.pem here, and add --certificate NAME.pem",
-                )),
+        let whom = match (token.tls && !overridden, token.settings.is_empty()) {
+            (true, _) => "peers",
+            (false, false) => "clients",
+            (false, true) => return Ok(BTreeMap::new()),
         };
+        let what = format!("the nodes of this cluster accept only TLS connections from {whom}");
+        return Err(Failed::new(Exit::Usage, what).help(
+            "`underpin cert create NAME`, where the cluster's ca.key is, makes a certificate; bring \
+             NAME.pem, NAME.key and ca.pem here, and add --certificate NAME.pem",
+        ));
     };
-    let files = [
+    let mut files = vec![
         ("peer_tls.certificate", certificate.to_owned()),
         ("peer_tls.key", certificate.with_extension("key")),
         ("peer_tls.ca", certificate.with_file_name("ca.pem")),
     ];
+    if !token.settings.is_empty() {
+        files.push(("tls.certificate", certificate.to_owned()));
+        files.push(("tls.key", certificate.with_extension("key")));
+    }
     let mode = if token.tls { "require" } else { "prefer" };
     let mut set = BTreeMap::from([("peer_tls.mode", quoted(mode))]);
     for (name, path) in files {
@@ -170,14 +192,13 @@ impl Ports {
     /// The usual ports, or the first free ones behind them. What asks for no password stays on loopback.
     fn free(
         host: &str,
-        password: bool,
+        opens_resp: bool,
         overrides: &[(&'static str, Value)],
     ) -> Result<Ports, Failed> {
         const LOOPBACK: &str = "127.0.0.1";
         let mut taken = Vec::new();
         let mut free = |name: &str, host: &str, usual: u16| {
-            let given = overrides.iter().rev().find(|(overridden, _)| *overridden == name);
-            if let Some((_, Value::Address(address))) = given {
+            if let Some(address) = given_address(overrides, name) {
                 return Ok::<_, Failed>(address.clone());
             }
             let mut ports = usual..usual + PORTS_TRIED;
@@ -192,7 +213,7 @@ impl Ports {
         };
         Ok(Ports {
             peer: free("listen.peer", host, 7400)?,
-            resp: free("listen.resp", if password { host } else { LOOPBACK }, 6379)?,
+            resp: free("listen.resp", if opens_resp { host } else { LOOPBACK }, 6379)?,
             zookeeper: free("listen.zookeeper", LOOPBACK, 2181)?,
             http: free("listen.http", LOOPBACK, 7480)?,
         })

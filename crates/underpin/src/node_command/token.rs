@@ -1,10 +1,11 @@
 //! What a new machine needs to know of a cluster that it joins, as one word.
 //!
 //! ```text
-//! underpin1.eyJjbHVzdGVyIjoi…          JSON in base64: cluster, secret, password, endpoints, TLS between nodes
+//! underpin1.eyJjbHVzdGVyIjoi…          JSON in base64: cluster, secret, password, endpoints, TLS
 //! ```
 
 use crate::cli::Done;
+use crate::config::{Address, Config};
 use crate::config_command::From;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed, put, say};
@@ -38,6 +39,9 @@ pub struct Token {
     pub endpoints: Vec<String>,
     /// Whether they take links by TLS only.
     pub tls: bool,
+    /// If clients reach the cluster only with TLS, the settings with which a new node serves them in
+    /// the same way, as for `--set`. Otherwise there are none.
+    pub settings: Vec<String>,
 }
 
 /// Carries it out.
@@ -47,18 +51,23 @@ pub fn run(args: &Args) -> Done {
     options.password = options.password.or_else(|| config.password.clone());
     let mut endpoints = options.endpoints.clone();
     let status = ask(&mut Client::new(options))?;
+    let settings = client_settings(&config);
+    let scheme = if settings.is_empty() { "" } else { "rediss://" };
     for node in status["nodes"].as_array().into_iter().flatten() {
-        match node["client_address"].as_str() {
-            Some(address) if !address.is_empty() && !endpoints.iter().any(|it| it == address) => {
-                endpoints.push(address.to_owned());
-            }
-            _ => {}
+        let address = node["client_address"].as_str().unwrap_or_default();
+        let endpoint = format!("{scheme}{address}");
+        if !address.is_empty() && !endpoints.contains(&endpoint) {
+            endpoints.push(endpoint);
         }
+    }
+    if !settings.is_empty() {
+        // The plain port is on loopback, where the new machine would find itself.
+        endpoints.retain(|endpoint| endpoint.starts_with(scheme));
     }
     let cluster = config.cluster.to_string();
     let tls = config.peer_tls.is_some_and(|tls| tls.required);
     let (secret, password) = (config.secret, config.password);
-    put(&Token { cluster, secret, password, endpoints, tls }.write())?;
+    put(&Token { cluster, secret, password, endpoints, tls, settings }.write())?;
     if std::io::stdout().is_terminal() {
         say("\nAnyone with this token can join the cluster and read all its data. On the new \
              machine:");
@@ -67,12 +76,41 @@ pub fn run(args: &Args) -> Done {
     Ok(())
 }
 
+/// See [`Token::settings`]. A cluster that asks for clients' certificates is set up by hand.
+fn client_settings(config: &Config) -> Vec<String> {
+    let Some(tls) = config.tls.as_ref().filter(|tls| tls.files.client_ca.is_none()) else {
+        return Vec::new();
+    };
+    let is_open = tls.listeners.get("resp").is_some_and(|address| !address.is_loopback());
+    let is_advertised = config.resp_advertised.as_ref().is_some_and(|it| !it.is_loopback());
+    if !is_open || !is_advertised || !config.resp.is_loopback() {
+        return Vec::new();
+    }
+    let listeners = tls.listeners.iter().filter(|(_, address)| !address.is_loopback());
+    let mut settings = Vec::new();
+    for (name, Address { host, port }) in listeners {
+        let everywhere = if host.contains(':') { "[::]" } else { "0.0.0.0" };
+        settings.push(format!("tls.{name}={everywhere}:{port}"));
+        match *name {
+            "http" => settings.push("listen.http_open_to=anyone".into()),
+            "zookeeper" if !config.login_required => {
+                settings.push("listen.zookeeper_open_to=anyone".into());
+            }
+            _ => {}
+        }
+    }
+    settings.extend(config.login_required.then(|| "auth.login=required".into()));
+    let hosts = config.services.get("sql").and_then(|sql| sql.choices.get("account_hosts"));
+    settings.extend(hosts.map(|hosts| format!("sql.account_hosts={hosts}")));
+    settings
+}
+
 impl Token {
     fn write(&self) -> String {
-        let Token { cluster, secret, password, endpoints, tls } = self;
+        let Token { cluster, secret, password, endpoints, tls, settings } = self;
         let text = json!({
             "cluster": cluster, "secret": secret, "password": password, "endpoints": endpoints,
-            "tls": tls,
+            "tls": tls, "settings": settings,
         });
         format!("{PREFIX}{}", base64::encode(text.to_string().as_bytes()))
     }
@@ -92,13 +130,15 @@ impl Token {
             .and_then(|json| serde_json::from_str(&json).ok())
             .ok_or_else(|| wrong("it is damaged; copy all of it, up to its last letter"))?;
         let word = |name: &str| json[name].as_str().map(str::to_owned);
-        let endpoints = json["endpoints"].as_array().into_iter().flatten();
-        let endpoints: Vec<String> =
-            endpoints.filter_map(|endpoint| endpoint.as_str().map(str::to_owned)).collect();
+        let words = |name: &str| -> Vec<String> {
+            let items = json[name].as_array().into_iter().flatten();
+            items.filter_map(|item| item.as_str().map(str::to_owned)).collect()
+        };
+        let (endpoints, settings) = (words("endpoints"), words("settings"));
         let tls = json["tls"] == true; // Earlier versions have no word on it.
         match (word("cluster"), word("secret")) {
             (Some(cluster), Some(secret)) if !endpoints.is_empty() => {
-                Ok(Token { cluster, secret, password: word("password"), endpoints, tls })
+                Ok(Token { cluster, secret, password: word("password"), endpoints, tls, settings })
             }
             _ => Err(wrong("it is of another version")),
         }
@@ -117,6 +157,7 @@ mod tests {
             password: None,
             endpoints: vec!["db1:6379".into()],
             tls: true,
+            settings: vec!["tls.resp=0.0.0.0:6380".into()],
         };
         let text = token.write();
         let (start, end) = text.split_at(text.len() / 2);

@@ -16,6 +16,9 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+/// How long a certificate is valid by default. Some clients refuse a longer time.
+pub const DAYS: u32 = 825;
+
 /// Create TLS certificates
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
@@ -36,35 +39,42 @@ pub struct Create {
     #[arg(long, value_name = "DIRECTORY", default_value = "certs")]
     directory: PathBuf,
     /// How many days the certificate is valid
-    #[arg(long, default_value_t = 825, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    #[arg(long, default_value_t = DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
     days: u32,
 }
 
 /// Carries it out.
 pub fn run(Verb::Create(args): &Verb) -> Done {
-    let directory = &args.directory;
-    std::fs::create_dir_all(directory).map_err(|error| Failed::file("make", directory, &error))?;
-    let name = &args.names[0];
+    let Create { names, directory, days } = args;
+    let certificate = issue(directory, names, *days)?;
+    say(&format!("{} and its key are for {}", certificate.display(), names.join(", ")));
+    say(&format!("clients trust it by {}", directory.join("ca.pem").display()));
+    Ok(())
+}
+
+/// Writes a certificate for these names and its key, and returns the certificate's path. The first
+/// name is that of the files.
+pub fn issue(directory: &Path, names: &[String], days: u32) -> Result<PathBuf, Failed> {
+    let name = &names[0];
     if name == "ca" || name.contains('/') {
         return Err(Failed::new(Exit::Usage, format!("`{name}` is not a valid server name")));
     }
+    std::fs::create_dir_all(directory).map_err(|error| Failed::file("make", directory, &error))?;
     let issuer = authority(directory)?;
-    let mut params = CertificateParams::new(args.names.clone()).map_err(wrong)?;
+    let mut params = CertificateParams::new(names.to_vec()).map_err(wrong)?;
     params.distinguished_name.push(DnType::CommonName, name.as_str());
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     // Strict clients, Python's from 3.13 on, refuse a certificate without it.
     params.use_authority_key_identifier_extension = true;
-    last(&mut params, args.days);
+    last(&mut params, days);
     let key = KeyPair::generate().map_err(wrong)?;
     let certificate = params.signed_by(&key, &issuer).map_err(wrong)?;
     let path = |end: &str| directory.join(format!("{name}.{end}"));
     // Certificates may be renewed: the files are replaced, and a server takes up the new ones.
     write(&path("key"), &key.serialize_pem(), 0o600)?;
     write(&path("pem"), &certificate.pem(), 0o644)?;
-    say(&format!("{} and its key are for {}", path("pem").display(), args.names.join(", ")));
-    say(&format!("clients trust it by {}", directory.join("ca.pem").display()));
-    Ok(())
+    Ok(path("pem"))
 }
 
 /// The authority in this directory, made if there is none. Its key is all that there is to it: the name is
