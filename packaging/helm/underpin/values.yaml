@@ -1,0 +1,81 @@
+# docs/guide/kubernetes.md shows how to use these values.
+
+image:
+  # An image that you have built from packaging/Containerfile.
+  repository: underpin
+  # By default, the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The number of nodes, from 1 to 9. It cannot be changed after the installation.
+nodes: 3
+
+# A Secret with the keys id, secret and password. By default it has the name of the release.
+secretName: ""
+
+# The protocols to serve besides Redis and HTTP. RocketMQ's clients use grpc.
+services: [zookeeper, kafka, mysql, s3, grpc, thrift]
+
+tls:
+  # A Secret with the keys tls.crt, tls.key and ca.crt. With it, nodes and clients must use TLS.
+  secretName: ""
+
+# The addresses that clients are told, as a list of HOST:PORT with one entry for each node. Kafka's
+# clients connect to every node, by default under its pod's name.
+advertised: {}
+#  kafka: [kafka-0.example.com:9092, kafka-1.example.com:9092, kafka-2.example.com:9092]
+
+# The Service RELEASE-clients, which leads to every node that is ready.
+service:
+  type: ClusterIP
+  annotations: {}
+
+# A Service for each node, RELEASE-0 and so on, for clients outside Kubernetes.
+nodeServices:
+  enabled: false
+  type: LoadBalancer
+  annotations: {}
+
+# Further settings of every node, by section. They override those of the chart.
+settings: {}
+#  kafka:
+#    partitions: 6
+
+persistence:
+  size: 20Gi
+  # By default, the cluster's default storage class.
+  storageClass: ""
+
+# A node sizes its caches from its memory limit.
+resources:
+  requests: { cpu: "1", memory: 4Gi }
+  limits: { memory: 4Gi }
+
+# With "required", no two nodes run on one machine. "preferred" allows that, for a trial.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+
+disruptionBudget:
+  # It lets Kubernetes evict one node at a time.
+  enabled: true
+
+archiver:
+  enabled: false
+  # s3://BUCKET/PREFIX, or a directory below /archive if claimName is set.
+  location: ""
+  # The S3 server, such as https://s3.example.com.
+  s3Endpoint: ""
+  # A PersistentVolumeClaim, which is mounted at /archive.
+  claimName: ""
+  # A Secret with the encryption key in archive.key. For S3, it also has AWS_ACCESS_KEY_ID,
+  # AWS_SECRET_ACCESS_KEY and optionally AWS_REGION.
+  secretName: ""
+  # How far back a restore must be possible.
+  keep: 14d
+  # With 2, one archiver stands by. Both must reach the same location.
+  replicas: 1
+  resources:
+    requests: { cpu: 250m, memory: 512Mi }
