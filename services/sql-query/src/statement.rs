@@ -10,11 +10,13 @@ use resources::memory::charge;
 use sql_types::work::spend;
 use sql_types::{Context, Error, Kind, Level, Result, SqlMode, Type, Value};
 
-use crate::bind::{Binder, Bindings, BoundCall, parameter_type, returned_form, with_stack};
+use crate::bind::{
+    Binder, Bindings, BoundCall, parameter_type, result_type, returned_form, with_stack,
+};
 use crate::exec::{Cursor, Run};
 use crate::expr::Expr;
 use crate::narrow::{self, Inputs, Verdict};
-use crate::plan::logical::Block;
+use crate::plan::logical::{Block, Item};
 use crate::plan::premises::Premises;
 use crate::plan::{Limit, Lock, Node, Operator, Rows, plan_block};
 use crate::programs::Enclosing;
@@ -56,6 +58,8 @@ pub struct Statement(Syntax, Option<Lock>, Role);
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Whole,
+    /// The query gives a table or a view its columns.
+    Definition,
     /// The query only wraps an expression whose value is assigned.
     Value,
     /// The query only wraps an expression whose truth is tested.
@@ -129,7 +133,13 @@ impl Statement {
     /// READ COMMITTED.
     #[must_use]
     pub fn for_copy(self) -> Statement {
-        Statement(self.0, Some(Lock::SOURCE), Role::Whole)
+        Statement(self.0, Some(Lock::SOURCE), Role::Definition)
+    }
+
+    /// Gives a query's columns the types that those of a view have.
+    #[must_use]
+    pub fn for_description(self) -> Statement {
+        Statement(self.0, self.1, Role::Definition)
     }
 
     /// Marks a query that wraps the value of an assignment. Its subqueries read under shared locks.
@@ -277,7 +287,12 @@ impl Statement {
                     return Err(Error::new(1222, message));
                 }
                 let counted = query.body.counts_found_rows().then(|| block.limit.take());
-                let rows = plan_block(block, false, &mut bindings.slots);
+                let retyped = |it: &Item| result_type(&it.expr, self.2 == Role::Definition);
+                let types = Vec::from_iter(block.items.iter().map(retyped));
+                let mut rows = plan_block(block, false, &mut bindings.slots);
+                for (column, ty) in rows.columns.iter_mut().zip(types) {
+                    column.ty = ty.unwrap_or_else(|| column.ty.clone());
+                }
                 Action::Query(Query { rows, limited, counted, into })
             }
         })
@@ -287,7 +302,7 @@ impl Statement {
 impl Role {
     /// Keeps the query around an expression from giving it a meaning that it lacks by itself.
     fn apply(self, block: &mut Block) -> Result<()> {
-        if self == Role::Whole {
+        if matches!(self, Role::Whole | Role::Definition) {
             return Ok(());
         } else if block.grouping.is_some() {
             return Err(Error::new(1111, "Invalid use of group function"));

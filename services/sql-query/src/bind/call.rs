@@ -57,6 +57,10 @@ impl<'a> Binder<'a> {
             ("ifnull", [_, _]) | ("coalesce", [_, ..]) => {
                 self.expressions(args).and_then(|it| self.coalesce(it, name))
             }
+            ("nullif", [a, b]) => {
+                let (a, b) = (self.expression(a)?, self.expression(b)?);
+                self.null_if(a, b)
+            }
             ("like", [_, _, _]) => self.like_with_escape(args),
             // It is bound without the session too, because a column's default may call it.
             ("uuid_short", []) => {

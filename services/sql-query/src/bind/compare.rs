@@ -8,6 +8,7 @@ use super::Binder;
 use super::branches::deliver;
 use super::charsets::{are_mixed, unmix};
 use super::expression::wrong_width;
+use super::late::{is_late, lends_type};
 use super::operands::{adapts, lenient_dates};
 use super::readings::Reading;
 use crate::expr::{CacheId, Comparison, Expr, InList, Op};
@@ -83,7 +84,8 @@ impl<'a> Binder<'a> {
         let spelled_out = (left.len() > 1).then(|| Expr::logical(Op::Or, alternatives));
         let column = |at: usize| hashable_type(values[at..].iter().step_by(left.len()));
         let common: Option<Vec<&Type>> = (0..left.len()).map(column).collect();
-        let is_plain = values.iter().zip(left.iter().cycle()).all(|(a, b)| !adapts(a, b, self.cx));
+        let is_plain = values.iter().zip(left.iter().cycle()).all(|(a, b)| !adapts(a, b, self.cx))
+            && !left.iter().any(|it| lends_type(it) && is_late(it));
         let Some(common) = common.filter(|_| hashes && is_plain) else {
             return spelled_out.map_or_else(|| self.comparison("in", [left, values].concat()), Ok);
         };
@@ -145,9 +147,11 @@ impl<'a> Binder<'a> {
                  index, or CONCAT(column) for its label"
             )));
         }
+        let is_joined = comparison == Comparison::Equal || block.from.sources().is_empty();
         for (value, item) in left.iter_mut().zip(&mut block.items) {
             self.record("in", [&*value, &item.expr]);
-            let sides = unmix(operator, vec![value.clone(), item.expr.clone()])?;
+            let sides = self.any_operands([value.clone(), item.expr.clone()], is_joined)?;
+            let sides = unmix(operator, sides)?;
             let sides = self.convertible(operator, sides)?;
             let mut sides = lenient_dates(operator, self.without_time(sides)?);
             (*value, item.expr) = (sides.remove(0), sides.remove(0));

@@ -112,7 +112,7 @@ impl<'a> Binder<'a> {
             let mut condition = self.expression(condition)?;
             if let Some((next, later)) = &mut operand {
                 let operand = std::mem::replace(next, later.clone());
-                condition = self.function("=", without_json(vec![operand, condition]))?;
+                condition = self.case_test(operand, condition)?;
             }
             args.extend([condition, self.expression(result)?]);
         }

@@ -6,6 +6,7 @@ use super::Binder;
 use super::branches::deliver;
 use super::charsets::prefer_first;
 use super::expression::without_json;
+use super::late::{is_column, is_late, unconverted, unconverted_if_late};
 use super::readings::Reading;
 use super::scope::Clause;
 use crate::expr::{Expr, Op};
@@ -13,13 +14,18 @@ use crate::expr::{Expr, Op};
 impl Binder<'_> {
     /// Binds a comparison of the first operand with each of the others.
     pub(super) fn comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
-        if let ("=", [a, b]) = (name, &mut operands[..]) {
+        if let ("=" | "in", [a, b]) = (name, &mut operands[..]) {
             *b = self.looked_up(b, a)?;
             *a = self.looked_up(a, b)?;
         }
         let first = operands[0].clone();
         let is_list = name == "in" && operands.len() > 2;
+        // The expressions of a table keep the rules by which their stored values were computed.
+        if is_list && self.session.is_some() {
+            self.adapt_list(&mut operands)?;
+        }
         for value in &mut operands[1..] {
+            *value = unconverted_if_late(value, &first);
             // MySQL takes the numbers of a list as they are.
             *value = match &first.ty {
                 ty if is_list && ty.is_fixed_float() && value.ty.is_numeric() => {
@@ -30,9 +36,77 @@ impl Binder<'_> {
             };
         }
         if let [value, column] = &mut operands[..] {
-            *value = self.adapted(value, column)?;
+            *value = self.adapted(&unconverted_if_late(value, column), column)?;
         }
         self.function(name, operands)
+    }
+
+    /// MySQL converts either all items of IN or none, and never its left side.
+    fn adapt_list(&mut self, operands: &mut [Expr]) -> Result<()> {
+        let [first, items @ ..] = operands else { return Ok(()) };
+        if let Some(column) = items.iter().find(|it| super::late::lends_type(it)) {
+            *first = unconverted(first, column);
+        }
+        let converts = match first.ty.kind {
+            Kind::Time => items.iter().any(|it| !it.is_fixed()),
+            Kind::Year => items.iter().all(|it| it.ty.is_text() && adapts(it, first, self.cx)),
+            _ => false,
+        };
+        let has_late = first.ty.is_temporal() && items.iter().any(is_late);
+        for item in items {
+            if converts && item.ty.is_text() {
+                *item = self.as_operand(item, first)?;
+            } else if has_late {
+                *item = unconverted(item, first);
+            }
+        }
+        Ok(())
+    }
+
+    /// Binds the test of one branch of `CASE operand WHEN value`. No constant takes the type of a
+    /// column there, but any string is read as a time if the operand is one.
+    pub(super) fn case_test(&mut self, operand: Expr, value: Expr) -> Result<Expr> {
+        let pair = if self.session.is_none() {
+            vec![operand, value]
+        } else if operand.ty.kind == Kind::Time && value.ty.is_text() {
+            vec![operand.clone(), self.as_operand(&value, &operand)?]
+        } else {
+            vec![unconverted(&operand, &value), unconverted(&value, &operand)]
+        };
+        self.function("=", without_json(pair))
+    }
+
+    /// Binds NULLIF, which compares dates, times and years as `=` does.
+    pub(super) fn null_if(&mut self, a: Expr, b: Expr) -> Result<Expr> {
+        let is_year =
+            |value, column: &Expr| column.ty.kind == Kind::Year && adapts(value, column, self.cx);
+        if self.session.is_none() {
+            return self.function("nullif", vec![a, b]);
+        } else if is_year(&a, &b) {
+            let test = self.comparison("=", vec![a.clone(), b])?;
+            return self.conditional(vec![test, Expr::null(), a], "nullif");
+        }
+        let b = if is_year(&b, &a) { self.as_operand(&b, &a)? } else { b };
+        self.function("nullif", vec![unconverted_if_late(&a, &b), unconverted_if_late(&b, &a)])
+    }
+
+    /// Prepares the left side of ANY and an item of its subquery. `is_joined` says that MySQL may
+    /// compare the item itself, because it turns the subquery into a join or into an expression.
+    pub(super) fn any_operands(
+        &mut self,
+        [left, item]: [Expr; 2],
+        is_joined: bool,
+    ) -> Result<Vec<Expr>> {
+        let item = match left.ty.kind {
+            _ if !is_joined => unconverted(&item, &left),
+            Kind::Year => self.adapted(&item, &left)?,
+            _ => unconverted_if_late(&item, &left),
+        };
+        let left = match item.ty.kind {
+            Kind::Year => self.adapted(&left, &item)?,
+            _ => unconverted_if_late(&left, &item),
+        };
+        Ok(vec![left, item])
     }
 
     /// For an operator such as `=`, a string beside a DATE loses its time, unless one is constant.
@@ -50,13 +124,13 @@ impl Binder<'_> {
         Ok(pair)
     }
 
-    /// MySQL stores a program's variable as a date or a time to look it up in an index of those.
+    /// MySQL stores a late value as a date, a time or a year to look it up in an index of those.
     fn looked_up(&mut self, value: &Expr, column: &Expr) -> Result<Expr> {
         let converts = match column.ty.kind {
-            Kind::Time => value.ty.is_text() || value.ty.is_integer(),
+            Kind::Time | Kind::Year => value.ty.is_text() || value.ty.is_integer(),
             _ => column.ty.is_temporal() && value.ty.is_integer(),
         };
-        match converts && matches!(value.op, Op::Local(_)) && self.searches_index_of(column) {
+        match converts && is_late(value) && value.is_fixed() && self.searches_index_of(column) {
             true => self.as_operand(value, column),
             false => Ok(value.clone()),
         }
@@ -92,15 +166,16 @@ impl Binder<'_> {
 /// YEAR 2020, 1.1 as what a FLOAT(5,2) holds for it, a parameter as a TIME with all its digits, and
 /// a number as a date if it is one.
 pub(super) fn adapts(value: &Expr, column: &Expr, cx: &Context) -> bool {
-    let is_constant = || value.is_fixed() && !value.waits && !reads_local(value);
+    let is_constant = || value.is_fixed() && !is_late(value);
     (value.ty.is_numeric() || value.ty.is_text())
         && match &column.ty {
             Type { kind: Kind::Time, .. } => matches!(value.op, Op::Parameter(_)),
-            ty if column.as_slot().is_none() || ty.coercibility != Coercibility::Implicit => false,
+            ty if !is_column(column) || ty.coercibility != Coercibility::Implicit => false,
             ty if ty.is_temporal() => {
                 value.ty.is_numeric() && is_constant() && !is_date_literal(value, cx)
             }
-            ty => (ty.kind == Kind::Year || ty.is_fixed_float()) && is_constant(),
+            Type { kind: Kind::Year, .. } => is_constant(),
+            ty => ty.is_fixed_float() && value.is_fixed() && !value.waits && !reads_local(value),
         }
 }
 

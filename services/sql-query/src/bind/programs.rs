@@ -97,6 +97,26 @@ pub(crate) fn returned_form(value: Expr) -> Expr {
     value.converted(&text)
 }
 
+/// Returns the type that MySQL gives a query's item, if that is not the type of its expression.
+/// `is_column` says that a table or a view gets a column for it, and no client its value.
+pub(crate) fn result_type(item: &Expr, is_column: bool) -> Option<Type> {
+    let ty = &item.ty;
+    match item.op {
+        Op::Stored(_) | Op::Local(_)
+            if is_column && matches!(ty.kind, Kind::Char | Kind::Enum | Kind::Set) =>
+        {
+            Some(Type::varchar(ty.characters() as u32, ty.collation).with_nullable(true))
+        }
+        Op::Local(_) if is_column && ty.is_integer() => {
+            Some(Type::bigint().with_unsigned(ty.unsigned).with_nullable(true))
+        }
+        Op::Stored(_) | Op::Scalar(..) if !is_column && ty.zerofill && ty.kind != Kind::Decimal => {
+            Some(Type { zerofill: false, ..ty.clone() })
+        }
+        _ => None,
+    }
+}
+
 /// The note about a stored function that a built-in one hides.
 pub fn native_name(name: &str) -> Error {
     Error::new(1585, format!("This function '{name}' has the same name as a native function"))

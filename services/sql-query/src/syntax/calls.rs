@@ -1,6 +1,6 @@
 //! Calls of functions, some of which have their own syntax between the parentheses.
 
-use sql_types::{Aggregate, Error, Result};
+use sql_types::{Aggregate, Error, Function, Result};
 
 use super::expression::{Level, above, expression};
 use super::is_reserved;
@@ -32,6 +32,14 @@ const RESERVED_FUNCTIONS: [&str; 34] = [
     "lag", "last_value", "lead", "left", "localtime", "localtimestamp", "mod", "nth_value",
     "ntile", "percent_rank", "rank", "repeat", "replace", "right", "row_number", "schema", "values",
     "utc_date", "utc_time", "utc_timestamp",
+];
+
+/// Other functions that MySQL's grammar names, so that an alias in their arguments is a syntax error.
+#[rustfmt::skip]
+const KEYWORD_FUNCTIONS: [&str; 25] = [
+    "adddate", "ascii", "charset", "coalesce", "collation", "curtime", "date", "date_add",
+    "date_sub", "day", "format", "hour", "microsecond", "minute", "month", "now", "quarter",
+    "reverse", "second", "subdate", "time", "timestamp", "truncate", "week", "year",
 ];
 
 /// Returns whether a reserved word, in lower case, is also the name of a function.
@@ -187,12 +195,28 @@ fn arguments(parser: &mut Parser, call: &mut Call) -> Result<()> {
     let all_rows = call.name == "count" && !call.distinct && parser.take_token(&Token::Mul);
     if !all_rows && (is_aggregate || *parser.peek() != Token::RParen) {
         call.args = parser.list(expression)?;
+        if !is_aggregate {
+            refuse_alias(parser, &call.name)?;
+        }
     }
     if call.name == "group_concat" {
         call.order = order_by(parser)?;
         call.separator = parser.after("SEPARATOR", Parser::literal)?;
     }
     Ok(())
+}
+
+/// MySQL reads an alias after an argument, which only a loadable function may have.
+fn refuse_alias(parser: &mut Parser, function: &str) -> Result<()> {
+    let has_as = parser.sees("AS");
+    let is_alias = (has_as || parser.sees_name() || parser.sees_string())
+        && matches!(parser.peek_at(1 + usize::from(has_as)), Token::Comma | Token::RParen);
+    if !is_alias || is_reserved(function) || KEYWORD_FUNCTIONS.contains(&function) {
+        return Ok(());
+    }
+    let (code, kind) = if Function::exists(function) { (1583, "native") } else { (1584, "stored") };
+    let message = format!("Incorrect parameters in the call to {kind} function `{function}`");
+    Err(Error::new(code, message))
 }
 
 /// Parses the other arguments of a function whose first is a keyword.
