@@ -119,9 +119,15 @@ impl From<Counted> for Counter {
 }
 
 impl Counter {
+    /// That of queries, which are the first kind.
+    pub const SELECT: Counter = Counter(COUNTED.len());
+
     /// The counter of a statement, if it has one. `is_select` is for those that begin with WITH.
     pub fn of(text: &[u8], is_select: bool) -> Option<Counter> {
-        let text = if is_select { b"SELECT" } else { code(text) };
+        let text = code(text);
+        if is_select && !text.get(..2).is_some_and(|it| it.eq_ignore_ascii_case(b"DO")) {
+            return Some(Counter::SELECT);
+        }
         let is_at_start = |(words, _): &(&str, &str)| {
             let mut found = text.split(|it| !it.is_ascii_alphabetic()).filter(|it| !it.is_empty());
             words

@@ -26,6 +26,7 @@
 //! | `results` | receives rows and warnings |
 //! | `variables` | defines the system variables, and holds a session's values |
 //! | `engine` | holds what a node's sessions share |
+//! | `creators` | keeps the privileges that a routine's creator gets |
 //! | `session` | holds one client's state, with its transactions and locks |
 //! | `topic_tables` | lets statements use topics and consumers' offsets as tables |
 //! | `binlog` | records changes for replicas |
@@ -58,6 +59,7 @@ mod catalog;
 mod checksum;
 mod cli;
 mod commands;
+mod creators;
 mod ddl;
 mod digests;
 mod engine;

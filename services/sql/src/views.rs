@@ -24,7 +24,8 @@ pub fn describe_view(
     let mut planner = Planner { session, catalog, database: view.default_database.as_deref() };
     let name = quote_names([&*view.name.database, &*view.name.name], ".");
     let query = sql_query::parse(format!("SELECT * FROM {name}").as_bytes(), SqlMode::default())?;
-    let plan = query.plan(&mut planner, cx, &[]).map_err(|error| view.failure(error))?;
+    let plan = query.for_description().plan(&mut planner, cx, &[]);
+    let plan = plan.map_err(|error| view.failure(error))?;
     let mut table =
         Arc::unwrap_or_clone(draft::empty(view.name.clone(), cx.collation, false, cx).table);
     for (name, result) in view.columns.iter().zip(plan.columns().unwrap_or_default()) {

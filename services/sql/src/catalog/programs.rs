@@ -63,7 +63,7 @@ pub struct Routine {
     /// Such as `READS SQL DATA`.
     pub data_access: String,
     pub runs_as_invoker: bool,
-    /// Whether another user has created it, so that its definer has only what is granted.
+    /// Whether its definer has only what is granted, and not the privileges of a creator.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_grants: bool,
 }

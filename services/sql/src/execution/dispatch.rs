@@ -116,7 +116,11 @@ fn run_rare<'a>(
                 digests::truncate(session, cx).await?;
             }
             Statement::Definition(definition) => {
-                return ddl::execute(session, cx, definition, text).await.map(Done::Ok);
+                let outcome = ddl::execute(session, cx, definition, text).await?;
+                if let Definition::Program(change) = definition {
+                    accounts::forget_dropped(session, cx, change).await?;
+                }
+                return Ok(Done::Ok(outcome));
             }
             Statement::Show(statement) => return show::run(session, cx, statement, sink).await,
             Statement::Call(it) => return Ok(call::run(session, cx, (it, &[]), sink).await?.0),
@@ -191,6 +195,7 @@ async fn execute(
     let values: Vec<Value> = variables.iter().map(value).collect();
     let prepared = session.prepared.remove(name);
     let mut prepared = prepared.ok_or_else(|| Prepared::unknown(name, "EXECUTE"))?;
+    super::count(session, &prepared.statement, &prepared.text);
     if !session.programs.is_running() {
         session.work.shape = Some(Arc::clone(&prepared.shape));
     }

@@ -154,12 +154,22 @@ pub async fn collect(session: &mut Session, text: &[u8], collected: &mut Collect
 /// Shows a statement in the process list, and returns the text that is shown.
 fn begin<'a>(session: &mut Session, statement: &Statement, text: &'a [u8]) -> Cow<'a, [u8]> {
     gtids::forget(session);
-    let is_select =
-        matches!(statement, Statement::Query(it) if !it.changes_rows() && !it.explains());
-    Counter::of(text, is_select).into_iter().for_each(|counter| session.count(counter, 1));
+    count(session, statement, text);
     let text = shown(statement, text);
     session.process.begin(Some(&text), session.database.as_deref());
     text
+}
+
+/// Counts a statement of a client or of a stored program for SHOW STATUS.
+fn count(session: &Session, statement: &Statement, text: &[u8]) {
+    let counter = match statement {
+        Statement::Prepare { .. } => Some(Counted::Prepare.into()),
+        Statement::Execute { .. } => Some(Counted::Execute.into()),
+        Statement::Deallocate(_) => Some(Counted::Close.into()),
+        Statement::Query(it) => Counter::of(text, !it.changes_rows() && !it.explains()),
+        _ => Counter::of(text, false),
+    };
+    counter.into_iter().for_each(|counter| session.count(counter, 1));
 }
 
 /// What others may see of a statement. Passwords stay hidden, also on their way through a user

@@ -2,6 +2,7 @@
 
 use super::privileges::{self, Level};
 use crate::access::{ALTER_ROUTINE, EXECUTE, routine_parts, rule_parts};
+use crate::creators::Creators;
 use crate::listing::{Row, row};
 use crate::session::Session;
 use crate::users::{self, Account, Directory, HIDDEN_PASSWORD};
@@ -24,6 +25,7 @@ const COLUMNS: &[(&str, &str)] = &[
 /// The rows of a table of `mysql`. Whoever may read it sees all accounts.
 pub async fn mysql(session: &Session, table: &Table) -> Vec<Row> {
     let (directory, mut rows) = (session.engine.users.read(), Vec::new());
+    let creators = Creators::read(&session.catalog, &directory);
     for account in Vec::from_iter(directory.all()) {
         let (name, host) = (&*account.name, &*account.host);
         let granted = |level| privileges::granted(session, account, level);
@@ -40,7 +42,7 @@ pub async fn mysql(session: &Session, table: &Table) -> Vec<Row> {
             "tables_priv" => rows.extend(granted(Level::Table).into_iter().map(|(on, given)| {
                 row![host, &*on[0], name, &*on[1], "", NULL, set_of(&given), ""]
             })),
-            "procs_priv" => rows.extend(routine_grants(account)),
+            "procs_priv" => rows.extend(routine_grants(account, &creators.with_grants(account))),
             "global_grants" => {
                 let dynamic =
                     granted(Level::Global).into_values().flatten().filter(|it| it.contains('_'));
@@ -104,9 +106,9 @@ fn applicable(directory: &Directory, own: &Account) -> Vec<Row> {
     rows
 }
 
-fn routine_grants(account: &Account) -> Vec<Row> {
+fn routine_grants(account: &Account, rules: &[String]) -> Vec<Row> {
     let mut actions: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
-    for (action, resource) in account.user.grants.iter().filter_map(|rule| rule_parts(rule)) {
+    for (action, resource) in rules.iter().filter_map(|rule| rule_parts(rule)) {
         if let Some(routine) = routine_parts(resource) {
             actions.entry(routine).or_default().insert(action);
         }

@@ -289,6 +289,13 @@ impl Session {
         Ok(())
     }
 
+    /// Whether it repeats what was defined elsewhere, for a restore, an import or a replica.
+    pub fn repeats_definitions(&self) -> bool {
+        self.variables.is_restoring
+            || self.replication.origin.is_some()
+            || self.access.caller().is_none()
+    }
+
     /// Whether the user has a privilege on anything in a database.
     pub fn sees_database(&self, catalog: &Catalog, name: &str) -> bool {
         self.access.sees_all_in(name)
@@ -299,7 +306,7 @@ impl Session {
                     && self.access.may_on_routine(
                         &access::EXECUTE,
                         (it.kind().name(), &it.name),
-                        None,
+                        it.owner(),
                     )
             })
     }

@@ -106,6 +106,11 @@ impl Transactions {
         self.open.as_ref().is_some_and(|open| open.read_only)
     }
 
+    /// The isolation level of the open transaction, and whether it is read-only.
+    fn characteristics(&self) -> Option<(Isolation, bool)> {
+        self.open.as_ref().map(|open| (open.txn.isolation(), open.read_only))
+    }
+
     pub fn holds(&self, table: &TableName) -> bool {
         self.open.as_ref().is_some_and(|open| open.tables.contains(table))
     }
@@ -385,15 +390,20 @@ pub async fn control(session: &mut Session, control: &Control) -> Result<()> {
     }
     match control {
         Control::Begin { snapshot, read_only } => {
+            let ended = transactions.characteristics();
             transactions.commit().await?;
             locks.unlock_named_tables().await;
+            // As in MySQL, it follows an open transaction as if by COMMIT AND CHAIN.
+            if ended.is_some() {
+                (transactions.next_isolation, transactions.next_read_only) = ended.unzip();
+            }
             let txn = &transactions.begin(variables, *read_only).txn;
             if *snapshot && txn.isolation() == Isolation::RepeatableRead {
                 txn.snapshot().await.map_err(store_error)?;
             }
         }
         Control::End { commit, chain, release } => {
-            let ended = transactions.open.as_ref().map(|it| (it.txn.isolation(), it.read_only));
+            let ended = transactions.characteristics();
             transactions.forget_next();
             if *commit {
                 transactions.failed_commit.clone().map_or(Ok(()), Err)?;

@@ -2,20 +2,19 @@
 
 use super::{roles, users};
 use crate::access::{self, Access, EMPTY_PRIVILEGES, PRIVILEGES, rule_parts};
-use crate::catalog::Edit;
-use crate::catalog::programs::{Detail, StoredProgram};
-use crate::catalog::stored::Record;
+use crate::catalog::programs::Detail;
+use crate::creators::{self, Creators};
 use crate::engine::Engine;
 use crate::information_schema::privileges::{self, LISTED, is_global};
 use crate::process::{NARROW_PRIVILEGES_RELEASE, PROGRAMS_RELEASE};
 use crate::schema::system_tables::has_topic_tables;
 use crate::session::Session;
 use crate::syntax::account::{Account as Statement, Grant, Target, Tolerance, User};
+use crate::syntax::program::{Action, Kind, ProgramChange};
 use crate::text::quote_name;
 use crate::users::{Account, Directory, Users, restricts, spread};
 use kit::{UserChange, UserError};
 use sql_query::schema::TableName;
-use sql_store::Isolation;
 use sql_types::{Context, Error, Level, Result};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -56,6 +55,34 @@ pub async fn execute(session: &Session, cx: &Context, statement: &Statement) -> 
             roles::set_default(accounts, roles, users).await
         }
     }
+}
+
+/// Revokes all privileges on a routine that the change has dropped, so that they do not pass to the
+/// next one of its name. The routine is gone in any case, so a failure is a warning.
+pub async fn forget_dropped(session: &Session, cx: &Context, change: &ProgramChange) -> Result<()> {
+    let (kind, accounts) = (change.header.kind, Accounts::new(session, cx));
+    let drops_routine =
+        matches!((&change.action, kind), (Action::Drop, Kind::Procedure | Kind::Function));
+    if !drops_routine || session.repeats_definitions() {
+        return Ok(());
+    }
+    let (name, directory) = (session.resolve(&change.name)?, accounts.read());
+    let routine = access::routine_resource(kind.name(), &name.database, &name.name);
+    for account in Vec::from_iter(directory.all()) {
+        let change = revocation(account, &[], &routine, true);
+        if !change.revoke.is_empty()
+            && let Err(error) = accounts.change(&account.user.name, change).await
+        {
+            let message = format!(
+                "Failed to revoke all privileges to dropped routine. They hold for a new routine \
+                 of this name until an administrator revokes them. {}",
+                error.message
+            );
+            cx.record(Level::Warning, Error::new(1405, message));
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// The accounts, as one statement of a session reads and changes them.
@@ -187,24 +214,8 @@ impl<'a> Accounts<'a> {
 
     /// Keeps a later account of the same name from passing for the creator of this one's routines.
     pub async fn disown_routines(&self, account: &Account) -> Result<()> {
-        let is_its_own = |program: &&Arc<StoredProgram>| {
-            program
-                .owner()
-                .is_some_and(|it| it.user == account.name && it.host == account.named_host)
-        };
-        if !self.engine.newest_catalog().await?.programs.iter().any(|it| is_its_own(&it)) {
-            return Ok(());
-        }
-        let txn = self.engine.store.begin(Isolation::ReadCommitted);
-        let mut edit = Edit::begin(&self.engine.store, &self.engine.catalog, &txn).await?;
-        for program in Vec::from_iter(edit.catalog().programs.iter().filter(is_its_own).cloned()) {
-            let mut program = StoredProgram::clone(&program);
-            if let Detail::Routine(routine) = &mut program.detail {
-                routine.needs_grants = true;
-            }
-            edit.put(Record::Program(program))?;
-        }
-        edit.commit().await
+        let creators = Creators::read(&*self.engine.newest_catalog().await?, &self.read());
+        creators::disown(self.engine, &creators.routines(account)).await
     }
 
     pub async fn delete(&self, user: &str) -> Result<()> {
@@ -283,13 +294,18 @@ impl<'a> Accounts<'a> {
         let all = grant.privileges.iter().any(|privilege| privilege == "ALL");
         // All accounts are checked before the first one is changed.
         let (directory, mut changes) = (self.read(), Vec::new());
+        let creators = Creators::read(&*self.engine.newest_catalog().await?, &directory);
         for (user, account) in self.holders(&directory, &grant.users, tolerance, no_grant)? {
             if account.user.administrator {
                 return Err(Error::unsupported("REVOKE from a user with +@all ~*"));
             }
-            let change = revocation(account, &rules, &resource, all);
-            if !change.revoke.is_empty() {
-                changes.push((account, change));
+            let mut change = revocation(account, &rules, &resource, all);
+            let mut created = creators.routines(account);
+            created.retain(|it| *it == resource && !rules.is_empty() || all && resource == "*");
+            let left = created.iter().flat_map(|it| creators::rules(it));
+            change.grant.extend(left.filter(|rule| !all && !rules.contains(rule)));
+            if !change.revoke.is_empty() || !created.is_empty() {
+                changes.push((account, change, created));
             } else if rules.is_empty() || all && resource == "*" {
                 // Such as USAGE and GRANT OPTION, which no rule stands for.
             } else if tolerance.of_grants || all {
@@ -298,8 +314,9 @@ impl<'a> Accounts<'a> {
                 return Err(no_grant(user));
             }
         }
-        for (account, change) in changes {
+        for (account, change, created) in changes {
             self.change(&account.user.name, change).await?;
+            creators::disown(self.engine, &created).await?;
         }
         Ok(())
     }

@@ -141,7 +141,7 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
             Listing::with("Id:uint,User,Host,db,Command,Time:int,State,Info", rows)
         }
         Subject::Grants(user, using) => {
-            show_accounts::grants(session, cx, user.as_ref(), using.as_ref())?
+            show_accounts::grants(session, cx, user.as_ref(), using.as_ref()).await?
         }
         Subject::CreateUser(user) => show_accounts::create_user(session, cx, user).await?,
         Subject::Privileges => show_accounts::privileges(),

@@ -3,6 +3,7 @@
 use super::accounts::{Accounts, failed, no_grant, target_text};
 use super::roles;
 use crate::access::{PRIVILEGES, rule_parts};
+use crate::creators::Creators;
 use crate::information_schema::privileges::{LISTED, Level};
 use crate::listing::{Listing, row};
 use crate::session::Session;
@@ -15,7 +16,7 @@ use std::collections::BTreeMap;
 const ALL: &str = "ALL PRIVILEGES";
 
 /// A session's own grants include those of its active roles, unless `using` names others.
-pub fn grants(
+pub async fn grants(
     session: &Session,
     cx: &Context,
     user: Option<&User>,
@@ -32,9 +33,12 @@ pub fn grants(
     };
     let name = accounts.shown_name(account);
     let grantee = format!("{}@{}", quote_name(name), quote_name(&account.host));
+    let creators = Creators::read(&*session.engine.newest_catalog().await?, &directory);
+    let holders = [vec![account], directory.closure(&active)].concat();
+    let rules = Vec::from_iter(holders.into_iter().flat_map(|it| creators.with_grants(it)));
     let mut lines = match account.user.administrator {
         true => vec![format!("GRANT {ALL} ON *.* TO {grantee} WITH GRANT OPTION")],
-        false => privilege_lines(&[vec![account], directory.closure(&active)].concat(), &grantee),
+        false => privilege_lines(&rules, &grantee),
     };
     let roles = role_list(&directory, &account.roles);
     lines.extend((!roles.is_empty()).then(|| format!("GRANT {roles} TO {grantee}")));
@@ -102,10 +106,9 @@ fn role_list<'a>(directory: &Directory, users: impl IntoIterator<Item = &'a Stri
 }
 
 /// The lines for the server, then for databases, and then for tables.
-fn privilege_lines(holders: &[&Account], grantee: &str) -> Vec<String> {
+fn privilege_lines(rules: &[String], grantee: &str) -> Vec<String> {
     let mut by_target = BTreeMap::from([((0, "*.*".to_owned()), Vec::new())]);
-    let rules = holders.iter().flat_map(|holder| &holder.user.grants);
-    for (action, resource) in rules.filter_map(|rule| rule_parts(rule)) {
+    for (action, resource) in rules.iter().filter_map(|rule| rule_parts(rule)) {
         let known = PRIVILEGES.iter().find(|(_, known)| known.name == action);
         let target = target_text(resource);
         let rank = u8::from(target != "*.*") + u8::from(!target.ends_with(".*"));

@@ -43,8 +43,10 @@ pub async fn create(
     };
     let mut program =
         super::define(op, &edit, (change, name), (&spec.body, Detail::Routine(routine)))?;
+    let needs_grants =
+        is_for_another(op.session, &program.definer) || has_privileges(op.session, &program);
     if let Detail::Routine(routine) = &mut program.detail {
-        routine.needs_grants = is_for_another(op.session, &program.definer);
+        routine.needs_grants = needs_grants;
     }
     super::check_code(&spec.code, &program)?;
     characterize(op, &mut program, &spec.characteristics)?;
@@ -63,8 +65,16 @@ pub async fn create(
 /// MySQL gives a routine's creator its privileges. A restore and a replica do not know who that
 /// was, so they take the definer for it.
 fn is_for_another(session: &Session, definer: &Definer) -> bool {
-    let is_copy = session.variables.is_restoring || session.replication.origin.is_some();
-    !is_copy && session.access.caller().is_some() && !session.access.is_definer(definer)
+    !session.repeats_definitions() && !session.access.is_definer(definer)
+}
+
+/// MySQL adds nothing for a creator who has both privileges, so revoking those leaves it none.
+fn has_privileges(session: &Session, program: &StoredProgram) -> bool {
+    let routine = (program.kind().name(), &program.name);
+    session.access.of_definer(&program.definer).is_some_and(|definer| {
+        let needed = [access::EXECUTE, access::ALTER_ROUTINE];
+        needed.iter().all(|action| definer.may_on_routine(action, routine, None))
+    })
 }
 
 pub async fn alter(

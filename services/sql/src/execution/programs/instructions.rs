@@ -2,7 +2,8 @@
 
 use super::conditions::{self, Stacked};
 use crate::builtins::gtids;
-use crate::execution::dispatch;
+use crate::commands::Counter;
+use crate::execution::{count, dispatch};
 use crate::query;
 use crate::results::{Done, Presentation, ResultSink};
 use crate::session::memory::COPIES_OF_WRITES;
@@ -170,6 +171,7 @@ impl<'a> Machine<'a> {
             session.locks.check_before(statement).await?;
         }
         gtids::forget(session);
+        count(session, statement, text);
         frame(session).is_hidden = match statement {
             Statement::Definition(Definition::CreateTable(_) | Definition::Program(_)) => false,
             Statement::Definition(_) | Statement::Execute { .. } | Statement::Maintain(..) => true,
@@ -219,6 +221,7 @@ impl<'a> Machine<'a> {
         }
         let (declared, mut rows) = (&self.code.cursors[cursor], Rows::default());
         frame(session).visible = declared.visible;
+        session.count(Counter::SELECT, 1);
         let plan = self.plans.cached.entry(at).or_default();
         query::run(session, cx, &declared.query, plan, &[], &mut rows).await?;
         self.cursors.insert(cursor, rows);
