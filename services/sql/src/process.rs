@@ -31,13 +31,15 @@ const LISTED_MAX: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// What a node answers when it is asked for its revision. It rises with each release that stores
 /// something which an earlier one must not meet. A new [`REVISION`] takes the next of these numbers.
-pub const RELEASE: u32 = SPATIAL_RELEASE;
+pub const RELEASE: u32 = PARTING_RELEASE;
 /// The first release with stored programs, FULLTEXT indexes, partitions, roles and topics as tables.
 pub const PROGRAMS_RELEASE: u32 = 7;
 /// The first release with spatial types.
 pub const SPATIAL_RELEASE: u32 = 8;
 /// The first release with CREATE VIEW, RELOAD and the dynamic privileges as rules of their own.
 pub const NARROW_PRIVILEGES_RELEASE: u32 = 8;
+/// The first release that is known to stop forwarding writes when a promotion begins.
+pub const PARTING_RELEASE: u32 = 9;
 const _: () = assert!(RELEASE >= REVISION);
 /// Asks a node for its revision. Earlier releases answer `null`.
 const REVISION_REQUEST: Bytes = Bytes::from_static(b"revision");
@@ -376,6 +378,19 @@ impl Processes {
         let lowest = releases.fold(RELEASE, u32::min);
         self.common_release.fetch_max(lowest, Relaxed);
         lowest >= release
+    }
+
+    /// Whether a node that answers is of an earlier release. One that is down does not count.
+    pub async fn any_node_lacks(&self, release: u32) -> bool {
+        if self.common_release.load(Relaxed) >= release {
+            return false;
+        }
+        let (nodes, own) = (self.peers.nodes().await, self.peers.node());
+        let others = nodes.iter().filter(|node| node.alive && node.id != own);
+        let calls: Vec<_> =
+            others.map(|node| self.peers.call(node.id, REVISION_REQUEST, CALL_TIMEOUT)).collect();
+        let mut answers = join_all(calls).await.into_iter().flatten();
+        answers.any(|it| serde_json::from_slice(&it).unwrap_or(0) < release)
     }
 
     /// Whether a node that answers is of a release without rebuilds.

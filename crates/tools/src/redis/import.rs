@@ -62,6 +62,9 @@ pub struct Import {
     /// For mysql://: only report what would be left out, stop the replica or prevent a way back
     #[arg(long)]
     pub check: bool,
+    /// For mysql://: go on although some definitions or settings may give other results here
+    #[arg(long)]
+    pub accept_uncertain: bool,
     /// For kafka://: copy only the topics whose whole name matches this regular expression
     #[arg(long, value_name = "REGEX")]
     pub topics: Option<String>,

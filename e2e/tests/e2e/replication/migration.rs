@@ -25,7 +25,7 @@ CREATE DATABASE other;
 CREATE TABLE other.t (a INT)";
 
 /// Returns whether the command succeeds, and all that it prints.
-fn command(underpin: &Underpin, words: &[&str]) -> (bool, String) {
+pub fn command(underpin: &Underpin, words: &[&str]) -> (bool, String) {
     let mut command = Command::new(place::underpin());
     command.args(words).args(["--endpoint", &underpin.nodes.servers.address(0).to_string()]);
     let output = command.output().unwrap();
@@ -39,6 +39,13 @@ pub fn source_options(address: SocketAddr) -> String {
 /// The tables that a comparison does not find the same, with what differs.
 pub fn differences(client: &mut Client, statement: &str) -> Vec<String> {
     let rows = client.rows(statement).into_iter().filter(|row| text(&row[3]) != "same");
+    rows.map(|row| format!("{}: {}", text(&row[0]), text(&row[4]))).collect()
+}
+
+/// The same without what is only uncertain.
+fn certain_differences(client: &mut Client) -> Vec<String> {
+    let rows = client.rows("COMPARE WITH REPLICATION SOURCE").into_iter();
+    let rows = rows.filter(|row| !["same", "uncertain"].contains(&&*text(&row[3])));
     rows.map(|row| format!("{}: {}", text(&row[0]), text(&row[4]))).collect()
 }
 
@@ -143,7 +150,7 @@ fn moves_from(address: SocketAddr) {
                 }
             });
             let written = branch.0.query_drop("XA START 'a'; INSERT INTO shop.zeros VALUES (-1)");
-            let result = written.and_then(|()| replica.0.query_drop("SWITCHOVER"));
+            let result = written.and_then(|()| replica.0.query_drop("SWITCHOVER ACCEPT UNCERTAIN"));
             is_done.store(true, SeqCst);
             result
         });
@@ -151,10 +158,11 @@ fn moves_from(address: SocketAddr) {
             matches!(&hidden, Err(mysql::Error::MySqlError(it)) if it.code == 1399),
             "{hidden:?}"
         );
-        assert_eq!(replica.error("SWITCHOVER"), 1399);
+        assert_eq!(replica.error("SWITCHOVER ACCEPT UNCERTAIN"), 1399);
         branch.run("XA END 'a';\nXA PREPARE 'a';\nXA COMMIT 'a'");
     }
-    let (passed, said) = command(&underpin, &["sql", "switchover"]);
+    // The source shows two labels of `moods` as the same.
+    let (passed, said) = command(&underpin, &["sql", "switchover", "--accept-uncertain"]);
     assert!(passed && said.contains("only on the source: shop.hits"), "{said}");
     assert_eq!(source.value("SELECT @@global.read_only"), "1");
     let total = "SELECT amount FROM shop.total";
@@ -244,7 +252,8 @@ fn programs_and_views_are_compared_and_the_status_names_those_that_are_missing()
     ));
     let options = source_options(maria.address);
     replica.run(&format!(
-        "CHANGE REPLICATION SOURCE TO {options};\nCOPY FROM REPLICATION SOURCE;\nSTART REPLICA"
+        "CHANGE REPLICATION SOURCE TO {options};\nCOPY FROM REPLICATION SOURCE ACCEPT UNCERTAIN;
+        START REPLICA"
     ));
     // The function has its former collation, and the database has never had it.
     assert_eq!(replica.value("SELECT shop.f('IT''S É')"), "1");
@@ -254,8 +263,7 @@ fn programs_and_views_are_compared_and_the_status_names_those_that_are_missing()
         "CREATE TRIGGER late BEFORE DELETE ON ledger FOR EACH ROW {own_dialect};
         CREATE TRIGGER shop.plain BEFORE UPDATE ON ledger FOR EACH ROW SET NEW.amount = 1"
     ));
-    let compare = "COMPARE WITH REPLICATION SOURCE";
-    let found = differences(&mut replica, compare);
+    let found = certain_differences(&mut replica);
     assert!(
         found[0].starts_with("PROCEDURE `shop`.`early`: it is only on the source"),
         "{found:?}"
@@ -270,7 +278,7 @@ fn programs_and_views_are_compared_and_the_status_names_those_that_are_missing()
         "DROP PROCEDURE early;\nDROP TRIGGER late;\nSET sql_log_bin = 0;\nDROP VIEW v;
         ALTER EVENT e ON SCHEDULE EVERY 2 DAY DO DO 2;\nSET sql_log_bin = 1",
     );
-    let found = differences(&mut replica, compare);
+    let found = certain_differences(&mut replica);
     assert!(found[0].starts_with("EVENT `shop`.`e`: it differs in its body"), "{found:?}");
     assert_eq!(found[1..], ["VIEW `shop`.`v`: it is only here"]);
     assert_eq!(replica.status()["Missing_Programs"], "");
@@ -289,12 +297,10 @@ fn programs_and_views_are_compared_and_the_status_names_those_that_are_missing()
         "VIEW `shop`.`other_table`: it differs in its SQL SECURITY, columns, query",
         "VIEW `shop`.`v`: it is only here",
     ];
-    let found = differences(&mut replica, compare);
-    assert!(
-        found[1].starts_with("VIEW `shop`.`kept`: a column has the generated name"),
-        "{found:?}"
-    );
-    assert_eq!(found[2..], expected);
+    assert_eq!(certain_differences(&mut replica)[1..], expected);
+    let compare = "COMPARE WITH REPLICATION SOURCE";
+    let found = differences(&mut replica, compare).concat();
+    assert!(found.contains("VIEW `shop`.`kept`: a column has the generated name"), "{found}");
 
     // Equal views may give other rows, and some views cannot be compared at all.
     source.run(
@@ -308,7 +314,7 @@ fn programs_and_views_are_compared_and_the_status_names_those_that_are_missing()
         let row = rows.iter().find(|row| text(&row[0]) == format!("VIEW `shop`.`{view}`"));
         row.map_or("same".into(), |row| text(&row[3]))
     };
-    assert_eq!([result("chance"), result("place")], ["uncertain", "same"]);
+    assert_eq!([result("chance"), result("place")], ["uncertain", "uncertain"]);
     assert!(result("failing").starts_with("it could not be compared"), "{rows:?}");
 
     source.run(&format!("CREATE OR REPLACE EVENT e ON SCHEDULE EVERY 1 DAY DO {own_dialect}"));
@@ -369,7 +375,8 @@ pub fn copy_during(
     let options = source_options(maria.address).replace("root", "mover");
     replica.run(&format!("CHANGE REPLICATION SOURCE TO {options}"));
     std::thread::scope(|scope| {
-        let copy = scope.spawn(|| replica.0.query_drop("COPY FROM REPLICATION SOURCE"));
+        let copy =
+            scope.spawn(|| replica.0.query_drop("COPY FROM REPLICATION SOURCE ACCEPT UNCERTAIN"));
         wait::until("the copy of the first table", PATIENCE, || {
             let waits = "SELECT 1 FROM information_schema.processlist WHERE state LIKE '%lock'";
             renamer.rows(waits).pop()

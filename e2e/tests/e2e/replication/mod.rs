@@ -235,17 +235,17 @@ fn deep_mysqlbinlog_reads_the_same_rows_and_a_dump_seeds_a_replica() {
 #[ignore = "deep tier"]
 fn deep_an_import_copies_follows_and_compares_a_mysql_that_is_written() {
     let mysql = MySql::start(1);
-    import_from(mysql.address);
+    import_from(mysql.address, &[]);
 }
 
 #[test]
 #[ignore = "deep tier"]
 fn deep_an_import_copies_follows_and_compares_a_mariadb_that_is_written() {
     let maria = MySql::start_mariadb(1);
-    import_from(maria.address);
+    import_from(maria.address, &["--accept-uncertain"]);
 }
 
-fn import_from(address: SocketAddr) {
+fn import_from(address: SocketAddr, flags: &[&str]) {
     let (underpin, folder) = (Underpin::start(1), Folder::new("import"));
     let mut source = Client::connect(address);
     source.run(WORKLOAD);
@@ -257,7 +257,7 @@ fn import_from(address: SocketAddr) {
     };
     let url = format!("mysql://root@{address}");
     let mut import =
-        Process::start(&mut command(&["import", &url, "--follow"]), &folder.join("log"));
+        Process::start(command(&["import", &url, "--follow"]).args(flags), &folder.join("log"));
     wait::until("the end of the copy", PATIENCE, || {
         assert_eq!(import.ended(), None, "{}", import.log());
         source.book(1);
@@ -279,11 +279,11 @@ fn import_from(address: SocketAddr) {
         import.ended()
     });
     assert!(ended.success(), "{}", import.log());
-    assert!(import.out().contains("all 12 tables are the same"), "{}", import.out());
+    assert!(import.out().contains("12 tables are the same"), "{}", import.out());
 
     source.run("SET sql_log_bin = 0;\nUPDATE emptied SET a = 8");
     let verdicts = replica.rows("COMPARE WITH REPLICATION SOURCE");
-    assert_eq!(verdicts.iter().filter(|row| row[3].as_deref() != Some(b"same")).count(), 1);
+    assert_eq!(verdicts.iter().filter(|row| row[3].as_deref() == Some(b"different")).count(), 1);
     output(&mut command(&["sql", "promote"]));
     replica.book(1);
 }

@@ -1,10 +1,11 @@
 //! What must hold when a cluster parts from its source: its position belongs to its rows, its
 //! definitions are the source's, and no write that it has acknowledged stays behind.
 
-use super::migration::{copy_during, differences, source_options};
+use super::migration::{command, copy_during, differences, source_options};
 use super::servers::{Client, MySql, PATIENCE, Underpin, text};
 use super::{BY_GTID, LEDGER};
 use mysql::prelude::Queryable;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use underpin_e2e::place::Folder;
 use underpin_e2e::sql::SqlServers;
@@ -29,7 +30,11 @@ fn a_position_belongs_to_its_rows_and_forwarded_writes_survive_a_switchover() {
     runs_alone(&underpin, &mut source);
     let mut holder = underpin.client(0);
     assert_eq!(holder.value("SELECT GET_LOCK('job', 0)"), "1");
+    // This one has waited in vain for the first lock, and has released the second.
+    let mut idle = underpin.client(0);
+    idle.run("DO GET_LOCK('job', 0), GET_LOCK('own', 0);\nDO RELEASE_LOCK('own')");
     keeps_acknowledged_writes(&underpin, "SWITCHOVER");
+    idle.run("SELECT 1");
     assert_eq!(holder.error("DELETE FROM shop.a"), 1213);
     holder.run("DELETE FROM shop.a");
 
@@ -212,36 +217,116 @@ fn the_fence_command_spares_a_shared_source_and_does_not_hold_up_read_only() {
     replica.run("PROMOTE REPLICA");
     let mut is_fenced = || started.exists() && source.value("SELECT @@global.read_only") == "1";
     wait::until("the fence", PATIENCE, || is_fenced().then_some(()));
+    // A channel that has not connected yet may be about to follow the cluster.
+    source.run(&format!(
+        "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {}",
+        underpin.addresses[0].port()
+    ));
+    source.book(1);
+    let former = wait::until("the next visit", PATIENCE, || {
+        Some(replica.rows("SHOW FORMER SOURCE").concat()).filter(|row| text(&row[3]) == "1")
+    });
+    assert_eq!(text(&former[2]), "read-only");
     // The first run has neither ended nor timed out.
     assert_eq!(text(&replica.rows("SHOW FORMER SOURCE")[0][8]), "");
     std::fs::write(released, "").unwrap();
 }
 
 #[test]
-fn a_program_of_mariadb_keeps_its_meaning_or_is_named() {
+fn what_may_give_other_results_stops_an_import_and_a_switchover_until_it_is_accepted() {
     let maria = MySql::start_mariadb_with(1, &["--innodb-ft-min-token-size=2"]);
     let underpin = Underpin::start(1);
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    // An import needs no flag for what means the same everywhere.
     source.run(
-        "CREATE DATABASE d;\nCREATE TABLE d.t (at DATETIME, s SET('', 'a'), b TEXT, FULLTEXT (b));
-        CREATE PROCEDURE d.cuts(t DATETIME(6)) INSERT INTO d.t (at) VALUES (t);
-        CREATE PROCEDURE d.json_text(j JSON) DO j;
-        CREATE PROCEDURE d.padded(x CHAR(9) CHARSET 'utf8mb4') DO x",
+        "CREATE DATABASE d;\nUSE d;
+        CREATE TABLE p (k INT, twice INT AS (k * 2), s CHAR(9), j JSON, CHECK (k > 0));
+        CREATE VIEW plain AS SELECT a.s, b.k + 1 FROM p a LEFT JOIN p b ON a.k = b.k WHERE a.k > 9",
     );
-    let (options, compare) = (source_options(maria.address), "COMPARE WITH REPLICATION SOURCE");
-    replica.run(&format!("CHANGE REPLICATION SOURCE TO {options}"));
-    let report = replica.rows("CHECK REPLICATION SOURCE");
-    let named = |kind: &str| {
-        Vec::from_iter(report.iter().filter(|it| text(&it[0]) == kind).map(|it| text(&it[1])))
-    };
-    assert_eq!(named("PROCEDURE"), ["d.json_text", "d.padded"]);
-    assert_eq!(named("MEANING"), ["innodb_ft_min_token_size", "group_concat_max_len", "MariaDB"]);
-    replica.run("COPY FROM REPLICATION SOURCE");
-    let doubts = differences(&mut replica, compare);
-    assert!(doubts.len() == 2 && doubts.iter().all(|it| it.contains("its results")), "{doubts:?}");
+    let url = format!("mysql://root@{}", maria.address);
+    let (passed, said) = command(&underpin, &["import", &url, "--check"]);
+    assert!(passed, "{said}");
+
+    source.run(
+        "CREATE TABLE t (at DATETIME, s SET('', 'a'), b TEXT, FULLTEXT (b));
+        CREATE TABLE checked (s CHAR(9) CHECK (s > 1));
+        CREATE TABLE computed (k INT, half INT AS (k / 2));
+        CREATE TABLE parted (at DATE) PARTITION BY HASH (YEAR(at));
+        CREATE VIEW mixed AS SELECT k FROM p WHERE s = k;
+        CREATE VIEW nested AS SELECT s FROM plain;
+        CREATE PROCEDURE cuts(t DATETIME(6)) INSERT INTO t (at) VALUES (t);
+        SET GLOBAL time_zone = '+08:00'",
+    );
+    for words in [&["import", &url, "--check"][..], &["import", &url]] {
+        let (passed, said) = command(&underpin, words);
+        let advice = ["SET GLOBAL time_zone = '+08:00'", "--accept-uncertain"];
+        assert!(!passed && advice.iter().all(|it| said.contains(it)), "{said}");
+    }
+    let change = format!("CHANGE REPLICATION SOURCE TO {}", source_options(maria.address));
+    replica.run(&change);
+    assert_eq!(replica.error("COPY FROM REPLICATION SOURCE"), 1235);
+    assert!(replica.rows("SHOW DATABASES LIKE 'd'").is_empty());
+    let mut expected = vec![
+        "PROCEDURE `d`.`cuts`",
+        "SETTING innodb_ft_min_token_size",
+        "VIEW `d`.`mixed`",
+        "VIEW `d`.`nested`",
+        "`d`.`checked`",
+        "`d`.`computed`",
+        "`d`.`parted`",
+        "`d`.`t`",
+    ];
+    // The report's advice removes the other settings from it.
+    for row in replica.rows("CHECK REPLICATION SOURCE") {
+        if let Some((_, advice)) = text(&row[2]).split_once(", so run ") {
+            replica.run(advice.trim_end_matches(" here"));
+        }
+    }
+    assert_eq!(named(replica.rows("CHECK REPLICATION SOURCE"), (0, "MEANING"), 1), expected);
+    replica.run("RESET REPLICA ALL");
+    let (passed, said) = command(&underpin, &["import", &url, "--accept-uncertain"]);
+    assert!(passed && said.contains("warning: VIEW `d`.`mixed`"), "{said}");
+
+    replica.run(&format!("{change}, {BY_GTID};\nSTART REPLICA"));
+    source.run("CREATE VIEW late AS SELECT CAST(at AS DATETIME) AS at FROM t");
+    expected.insert(2, "VIEW `d`.`late`");
+    let compared = replica.rows("COMPARE WITH REPLICATION SOURCE");
+    assert_eq!(named(compared, (3, "uncertain"), 0), expected);
+    assert_eq!(replica.error("SWITCHOVER"), 1235);
+    assert_eq!(source.value("SELECT @@global.read_only"), "0");
+    let warning = text(&replica.rows("SWITCHOVER ACCEPT UNCERTAIN")[0][3]);
+    assert!(warning.contains("VIEW `d`.`late`"), "{warning}");
     for server in [&mut source, &mut replica] {
         server.run("CALL d.cuts('2020-12-31 23:59:59.7')");
         assert_eq!(server.value("SELECT at FROM d.t"), "2020-12-31 23:59:59");
     }
     assert_eq!(replica.error("ALTER TABLE d.t MODIFY s SET('', 'a', 'b')"), 1235);
+}
+
+/// The sorted names in the rows that have a word in some column.
+fn named(rows: Vec<Vec<Option<Vec<u8>>>>, (at, word): (usize, &str), name: usize) -> Vec<String> {
+    let rows = rows.iter().filter(|row| text(&row[at]) == word);
+    Vec::from_iter(BTreeSet::from_iter(rows.map(|row| text(&row[name]))))
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_import_from_mysql_stops_only_at_settings_that_a_definition_may_use() {
+    let (mysql, underpin) = (MySql::start(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(mysql.address), underpin.client(0));
+    replica.run(&format!("CHANGE REPLICATION SOURCE TO {}", source_options(mysql.address)));
+    let mut after = |script: &str| {
+        source.run(script);
+        named(replica.rows("CHECK REPLICATION SOURCE"), (0, "MEANING"), 1)
+    };
+    let defaults = "CREATE DATABASE d;\nUSE d;\nCREATE TABLE t (k INT, s CHAR(9) DEFAULT (UUID()));
+        CREATE VIEW v AS SELECT GROUP_CONCAT(s) FROM t;\nCREATE PROCEDURE p() DO 1";
+    assert_eq!(after(defaults), [""; 0]);
+    assert_eq!(after("SET GLOBAL group_concat_max_len = 9"), ["SETTING group_concat_max_len"]);
+    let plain = "DROP PROCEDURE p;\nALTER TABLE t ALTER s DROP DEFAULT;
+        ALTER VIEW v AS SELECT s FROM t WHERE k > 1;\nSET GLOBAL time_zone = '+08:00'";
+    assert_eq!(after(plain), [""; 0]);
+    assert_eq!(after("ALTER TABLE t ADD at DATETIME DEFAULT NOW()"), ["SETTING time_zone"]);
+    let searched = "SET innodb_ft_enable_stopword = OFF;\nALTER TABLE t DROP at, ADD FULLTEXT (s)";
+    assert_eq!(after(searched), ["`d`.`t`"]);
 }

@@ -6,12 +6,13 @@ use super::digest::{Digest, Layout, Suspects};
 use super::filter::Filter;
 use super::hold::Hold;
 use super::inventory::{self, Object, SETTINGS, answered, path, quote};
+use super::meanings::{self, Doubt};
 use super::{columns, coverage, definitions, is_transient, plan, snapshot};
 use sql_query::schema::{TableName, same_name};
 use sql_types::Result;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// One table on both sides, or a view or a stored program that is not the same.
+/// One table on both sides, or a view, a stored program or a setting that is not the same.
 #[derive(Default)]
 pub struct Comparison {
     /// Its quoted name, which follows its kind unless it is a table.
@@ -24,7 +25,7 @@ pub struct Comparison {
     pub error: Option<String>,
     /// What differs, if anything does.
     pub differences: Option<String>,
-    /// Why a table, a view or a database may be another, although nothing was found to differ.
+    /// Why it may be another or give other results, although nothing was found to differ.
     pub doubt: Option<String>,
 }
 
@@ -79,8 +80,25 @@ impl Copier<'_> {
         let unseen = unseen_databases(connection, target, filter, &databases).await?;
         let found =
             Sides { connection, target, other: "source" }.compare(filter, &databases).await?;
-        Ok(found.into_iter().chain(unseen).collect())
+        let doubts = meanings::of_source(connection, target, filter).await?;
+        Ok(with_doubts(found.into_iter().chain(unseen).collect(), doubts))
     }
+}
+
+/// Adds each doubt to the row of what it is about.
+fn with_doubts(mut found: Vec<Comparison>, doubts: Vec<Doubt>) -> Vec<Comparison> {
+    let mut places = BTreeMap::from_iter(found.iter().map(|it| it.table.clone()).zip(0..));
+    for Doubt { name, why } in doubts {
+        let at = *places.entry(name.clone()).or_insert_with(|| {
+            found.push(Comparison { table: name, ..Comparison::default() });
+            found.len() - 1
+        });
+        match &mut found[at].doubt {
+            Some(doubt) => *doubt += &format!("; {why}"),
+            none => *none = Some(why),
+        }
+    }
+    found
 }
 
 /// The databases with tables here that the source does not show. The cluster may have some of its

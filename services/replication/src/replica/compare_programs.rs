@@ -29,8 +29,6 @@ impl Sides<'_> {
         for side in [&mut theirs, &mut ours] {
             side.retain(|it| databases.contains(&it.name.database));
         }
-        let doubts = theirs.iter().filter_map(|it| Some((label(it), it.doubt?)));
-        let doubts = BTreeMap::from_iter(doubts);
         let [theirs, mut ours] = [theirs, ours].map(|it| describe(&it, &mut *self.target));
         let mut found = self.hidden_programs(databases).await?;
         for (key, (table, aspects)) in theirs {
@@ -44,9 +42,6 @@ impl Sides<'_> {
             };
             if error.is_some() || differences.is_some() {
                 found.push(Comparison { table, error, differences, ..Comparison::default() });
-            } else if let Some(doubt) = doubts.get(&table) {
-                let doubt = Some(format!("its results, because {doubt}"));
-                found.push(Comparison { table, doubt, ..Comparison::default() });
             }
         }
         found.extend(ours.into_values().map(|(table, _)| Comparison {
@@ -118,10 +113,6 @@ impl Sides<'_> {
     }
 }
 
-fn label(program: &Program) -> String {
-    format!("{} {}", program.kind, path(&program.name))
-}
-
 /// The names of each view's columns, in lower case. A view whose table is gone has none.
 async fn view_columns(
     mut server: Server<'_>,
@@ -177,7 +168,7 @@ fn describe(programs: &[Program], target: &mut dyn Target) -> Described {
             aspects.extend([("table", path(table)), ("order", count.to_string())]);
         }
         let key = if program.table.is_some() { name.clone() } else { name.to_lowercase() };
-        described.insert((kind.clone(), key), (label(program), aspects));
+        described.insert((kind.clone(), key), (program.label(), aspects));
     }
     described
 }

@@ -15,17 +15,20 @@ use super::programs::{self, Aspects, Server};
 use super::progress::{Entry, Import};
 use super::renames::{self, Renames};
 use super::state::Config;
-use super::{Mark, Replica, Roles, Source, columns, is_transient, missing, snapshot, stale};
+use super::{
+    Mark, Replica, Roles, Source, columns, is_transient, meanings, missing, snapshot, stale,
+};
 use crate::Identity;
 use crate::binlog::text;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use handle::db::Database;
-use sql_query::schema::TableName;
+use sql_query::schema::{Table, TableName};
 use sql_query::store_error;
 use sql_store::{Mode, Wait};
 use sql_types::{Collation, Error, Result, SqlMode, Value};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// An INSERT takes further rows until it has this size.
@@ -59,6 +62,10 @@ pub trait Target: Send {
     fn read<'a>(&'a mut self, query: &'a str, visit: RowVisitor<'a>) -> BoxFuture<'a, Result<()>>;
     /// Checks a definition without running it. Returns the parents of its foreign keys.
     fn inspect(&mut self, database: &str, definition: &[u8]) -> Result<Vec<TableName>>;
+    /// The table that a definition would create.
+    fn inspect_table(&mut self, definition: &[u8]) -> Result<Arc<Table>>;
+    /// A number that rises with each change of a definition or a global variable here.
+    fn catalog_generation(&mut self) -> BoxFuture<'_, Result<u64>>;
     /// The defaults and the checks in a table's definition, in a form that all servers share.
     fn inspect_rules(&mut self, definition: &[u8]) -> Result<BTreeSet<String>>;
     /// Keeps clients from changing the tables of these databases, and releases all others.
@@ -94,6 +101,8 @@ pub struct Copier<'a> {
     pub(super) replica: &'a Replica,
     pub(super) source: Source,
     pub(super) connection: Connection,
+    /// Whether a copy or a switchover goes on past what may give other results here.
+    pub(super) accepts_uncertain: bool,
 }
 
 /// The tables that are finished, with the numbers of their rows.
@@ -103,7 +112,13 @@ impl<'a> Copier<'a> {
     /// Connects to the source that has been configured.
     pub async fn connect(replica: &'a Replica) -> Result<Copier<'a>> {
         let source = replica.source().await?.ok_or_else(no_source)?;
-        Ok(Copier { replica, connection: inventory::connect(&source).await?, source })
+        let connection = inventory::connect(&source).await?;
+        Ok(Copier { replica, connection, source, accepts_uncertain: false })
+    }
+
+    /// Says whether the operator has accepted what may give other results here.
+    pub fn accepting(self, accepts_uncertain: bool) -> Copier<'a> {
+        Copier { accepts_uncertain, ..self }
     }
 
     /// Copies what passes the filter, and sets the replica's position to the instant of the copy.
@@ -228,6 +243,10 @@ impl<'a> Copier<'a> {
             let plan = Plan::make(&mut self.connection, target, filter).await?;
             if let Some(name) = Copier::taken_databases(target, &plan, import).await?.first() {
                 return Err(within(name, Error::new(1007, "the database exists here already")));
+            }
+            if !self.accepts_uncertain {
+                let doubts = meanings::of_plan(&mut self.connection, target, &plan).await?;
+                meanings::refuse(&doubts, "COPY FROM REPLICATION SOURCE")?;
             }
             import.databases.extend(plan.databases.iter().map(|it| it.0.clone()));
             import
@@ -394,6 +413,7 @@ impl<'a> Copier<'a> {
         let query = columns::select(&self.connection, name, stored.iter().copied());
         let (mut statement, mut parameters, mut bytes, mut count) = (Vec::new(), Vec::new(), 0, 0);
         let mut truncations = 0;
+        target.report(format!("copying {}: 0 rows", path(name)));
         self.connection.begin_query(&query).await?;
         loop {
             let row = self.connection.next_row().await?;

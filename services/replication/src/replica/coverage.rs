@@ -50,6 +50,13 @@ pub async fn follows_another(connection: &mut Connection, own: &Identity) -> Res
     Ok(answered(connection.query(members).await)?.is_ok_and(|rows| rows.len() > 1))
 }
 
+/// Whether none of these [`channels`] has reached its source yet, which may therefore be this cluster.
+pub fn are_untried(channels: &[Vec<String>], flavor: Flavor) -> bool {
+    // The column with the server id of a channel's source.
+    let at = if flavor == Flavor::MariaDb { 41 } else { 39 };
+    !channels.is_empty() && channels.iter().all(|row| row.get(at).is_some_and(|id| id == "0"))
+}
+
 /// MariaDB tells this to any user, unlike its channels.
 async fn runs_appliers(connection: &mut Connection) -> Result<bool> {
     let question = "SHOW GLOBAL STATUS WHERE Variable_name = 'Slaves_running' AND Value > 0 \

@@ -295,7 +295,8 @@ impl FormerSource {
         let is_read_only = read_only != "0" || fences && fenced.is_ok();
         self.state = if is_read_only { FormerState::ReadOnly } else { FormerState::Writable };
         let channels = coverage::channels(&mut connection).await?;
-        let follows_another = coverage::follows_another(&mut connection, own).await?;
+        let follows_another = !coverage::are_untried(&channels, connection.flavor)
+            && coverage::follows_another(&mut connection, own).await?;
         let searched = self.unreplicated.search(connection, own).await;
         if is_read_only && channels.concat().contains(&own.server_id.to_string()) {
             self.end(FormerState::Following);

@@ -1,57 +1,248 @@
-//! What gives other results after a move although all rows are equal.
+//! What may give other results after a move although all rows and definitions are equal.
+//!
+//! No list of the differences between two dialects is complete. So every definition that computes
+//! something is uncertain if it comes from another dialect, and otherwise the settings that it may
+//! depend on must agree. The report, the copy, the comparison and the switchover all ask here.
 
-use super::plan::{Item, Plan};
+use super::connection::{Connection, Flavor};
+use super::copy::{Target, texts};
+use super::filter::Filter;
+use super::inventory::{Object, SETTINGS, literal, path};
+use super::plain::{self, Tables};
+use super::plan::{self, Plan};
+use super::programs::{self, Program, Server};
+use super::zone;
+use sql_query::schema::{ColumnDefault, Table};
+use sql_types::{Error, Kind, Result, SqlMode};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-/// The source's variables that decide which words a search finds, with their fixed values here.
-const SEARCH_SETTINGS: [(&str, &str); 5] = [
-    ("innodb_ft_min_token_size", "3"),
-    ("innodb_ft_max_token_size", "84"),
-    ("ngram_token_size", "2"),
-    ("innodb_ft_enable_stopword", "ON"),
-    ("innodb_ft_server_stopword_table", ""),
+/// Each variable that decides what a definition gives, with those definitions.
+const VARIABLES: [(&str, &[Use], Here); 19] = [
+    ("block_encryption_mode", COMPUTING, Here::Fixed("aes-128-ecb")),
+    ("default_collation_for_utf8mb4", &[Use::Program], Here::Fixed("utf8mb4_0900_ai_ci")),
+    ("default_week_format", COMPUTING, Here::Fixed("0")),
+    ("div_precision_increment", &[Use::Table], Here::Fixed("4")),
+    ("div_precision_increment", &[Use::View, Use::Program], Here::Settable),
+    ("group_concat_max_len", COMPUTING, Here::Settable),
+    ("innodb_ft_enable_stopword", &[Use::Search], Here::Fixed("ON")),
+    ("innodb_ft_max_token_size", &[Use::Search], Here::Fixed("84")),
+    ("innodb_ft_min_token_size", &[Use::Search], Here::Fixed("3")),
+    ("innodb_ft_server_stopword_table", &[Use::Search], Here::Fixed("")),
+    ("innodb_ft_user_stopword_table", &[Use::Search], Here::Fixed("")),
+    ("lc_time_names", COMPUTING, Here::Fixed("en_US")),
+    ("max_allowed_packet", &[Use::Program], Here::Settable),
+    ("max_sp_recursion_depth", &[Use::Program], Here::Settable),
+    ("ngram_token_size", &[Use::Search], Here::Fixed("2")),
+    ("sql_auto_is_null", COMPUTING, Here::Fixed("OFF")),
+    // A program has a mode of its own.
+    ("sql_mode", &[Use::Table, Use::View], Here::Settable),
+    ("time_zone", &[Use::Table, Use::View, Use::Program, Use::Clock], Here::Settable),
+    ("windowing_use_high_precision", COMPUTING, Here::Fixed("ON")),
 ];
-/// Those on which stored programs rely, with their defaults here.
-const PROGRAM_SETTINGS: [(&str, &str); 2] =
-    [("group_concat_max_len", "1024"), ("max_sp_recursion_depth", "0")];
+const COMPUTING: &[Use] = &[Use::Table, Use::View, Use::Program];
+/// A session can create an index with other stopwords, and a server can have changed its settings.
+const SEARCH: &str = "a search may find other rows, since the source does not show the stopwords \
+                      and token sizes with which a FULLTEXT index was built";
+const UTC: &str = "+00:00";
 
-/// Asks for those variables.
-pub fn question() -> String {
-    let names = SEARCH_SETTINGS.iter().chain(&PROGRAM_SETTINGS).map(|it| format!("'{}'", it.0));
-    format!("SHOW GLOBAL VARIABLES WHERE Variable_name IN ({})", Vec::from_iter(names).join(", "))
+/// A definition or a setting that may give other results here.
+pub struct Doubt {
+    /// As a comparison names it, such as `SETTING time_zone`.
+    pub name: String,
+    pub why: String,
 }
 
-/// Returns a name and an effect for each difference. `variables` answer [`question`].
-pub fn find(plan: &Plan, variables: &[Vec<String>], is_mariadb: bool) -> Vec<(String, String)> {
-    let differing = |settings: &[(&str, &str)]| {
-        let pairs = variables.iter().filter_map(|row| row.first_chunk::<2>());
-        let differs = |[name, value]: &&[String; 2]| {
-            settings.iter().any(|(own, here)| own == name && here != value)
+/// What a source's definitions do.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Use {
+    /// An expression of a table that is not [`plain`].
+    Table,
+    /// A view that is not plain.
+    View,
+    Program,
+    Search,
+    /// A DATETIME that gets the current time.
+    Clock,
+}
+
+/// The cluster's value of a variable.
+#[derive(Clone, Copy)]
+enum Here {
+    Fixed(&'static str),
+    Settable,
+}
+
+struct Survey {
+    flavor: Flavor,
+    uses: BTreeSet<Use>,
+    doubts: Vec<Doubt>,
+}
+
+/// The doubts about what an import is going to copy.
+pub async fn of_plan(
+    connection: &mut Connection,
+    target: &mut dyn Target,
+    plan: &Plan,
+) -> Result<Vec<Doubt>> {
+    let items = plan.items.iter().filter(|item| item.problem.is_none());
+    let objects = Vec::from_iter(items.map(|item| (&item.object, &item.definition[..])));
+    find(connection, target, &objects, &Vec::from_iter(plan.copied_programs())).await
+}
+
+/// The doubts about all that the source has now, however it has come here.
+pub async fn of_source(
+    connection: &mut Connection,
+    target: &mut dyn Target,
+    filter: &Filter,
+) -> Result<Vec<Doubt>> {
+    let shown = plan::definitions(connection, filter).await?;
+    let readable = shown.iter().filter_map(|(it, text)| Some((it, text.as_ref().ok()?.as_bytes())));
+    let objects = Vec::from_iter(readable);
+    let programs = programs::list_on(&mut Server::Other(&mut *connection), filter).await?;
+    find(connection, target, &objects, &Vec::from_iter(&programs)).await
+}
+
+/// Fails if there is any doubt. `statement` is the one that would go on.
+pub fn refuse(doubts: &[Doubt], statement: &str) -> Result<()> {
+    let Some(Doubt { name, why }) = doubts.first() else { return Ok(()) };
+    let message = format!(
+        "Nothing was changed, because {} definitions or settings may give other results here. Test \
+         them, and run {statement} ACCEPT UNCERTAIN or add --accept-uncertain. {name}: {why:.250}",
+        doubts.len()
+    );
+    Err(Error::new(1235, message))
+}
+
+async fn find(
+    connection: &mut Connection,
+    target: &mut dyn Target,
+    objects: &[(&Object, &[u8])],
+    programs: &[&Program],
+) -> Result<Vec<Doubt>> {
+    let mut survey =
+        Survey { flavor: connection.flavor, uses: BTreeSet::new(), doubts: Vec::new() };
+    let mut tables = Tables::new();
+    for (object, text) in objects.iter().filter(|it| !it.0.is_view) {
+        // An import leaves out a table that cannot be read here, and a comparison says so.
+        let Ok(table) = target.inspect_table(text) else { continue };
+        survey.add_table(object, &table);
+        tables.entry(object.name.name.to_lowercase()).or_default().push(Arc::clone(&table));
+    }
+    for (view, _) in objects.iter().filter(|it| it.0.is_view && !plain::is_view(it.1, &tables)) {
+        survey.add(Use::View, format!("VIEW {}", path(&view.name)), "its query");
+    }
+    for program in programs {
+        survey.add(Use::Program, program.label(), "its body");
+    }
+    survey.add_settings(connection, target).await?;
+    Ok(survey.doubts)
+}
+
+impl Survey {
+    fn add(&mut self, used: Use, name: String, part: &str) {
+        self.uses.insert(used);
+        let dialect = match self.flavor {
+            Flavor::MariaDb => "MariaDB",
+            Flavor::MySql5 => "MySQL 5",
+            Flavor::MySql | Flavor::Underpin => return,
         };
-        Vec::from_iter(pairs.filter(differs).cloned())
+        let why = format!("{part} was written for {dialect}, and has MySQL 8.4's meaning here");
+        self.doubts.push(Doubt { name, why });
+    }
+
+    fn add_table(&mut self, object: &Object, table: &Table) {
+        for part in plain::other_expressions(table) {
+            self.add(Use::Table, path(&object.name), &part);
+        }
+        let mut local_times = table.columns.iter().filter(|it| it.ty.kind == Kind::DateTime);
+        if local_times.any(|it| it.on_update_now || matches!(it.default, Some(ColumnDefault::Now)))
+        {
+            self.uses.insert(Use::Clock);
+        }
+        if self.flavor != Flavor::Underpin && table.indexes.iter().any(|it| it.fulltext.is_some()) {
+            self.uses.insert(Use::Search);
+            self.doubts.push(Doubt { name: path(&object.name), why: SEARCH.into() });
+        }
+    }
+
+    async fn add_settings(
+        &mut self,
+        connection: &mut Connection,
+        target: &mut dyn Target,
+    ) -> Result<()> {
+        let is_used = |uses: &[Use]| uses.iter().any(|it| self.uses.contains(it));
+        let used = Vec::from_iter(VARIABLES.into_iter().filter(|it| is_used(it.1)));
+        if used.is_empty() {
+            return Ok(());
+        }
+        let names = Vec::from_iter(used.iter().map(|it| literal(it.0))).join(", ");
+        let question = format!("SHOW GLOBAL VARIABLES WHERE Variable_name IN ({names})");
+        let theirs = by_name(connection.query(&question).await?);
+        let ours = by_name(texts(target, &question).await?);
+        for (name, _, here) in used {
+            let Some(shown) = theirs.get(name) else { continue };
+            let wanted = match name {
+                "sql_mode" => programs::own_mode(shown, self.flavor),
+                "time_zone" if shown == "SYSTEM" => system_zone(connection).await?,
+                _ => shown.clone(),
+            };
+            let own = match here {
+                Here::Fixed(value) => value,
+                Here::Settable => ours.get(name).map_or("", String::as_str),
+            };
+            if !is_same(name, &wanted, own) {
+                let advice = advice(name, &wanted, here);
+                let why = format!("it is '{shown}' on the source and '{own}' here, {advice}");
+                self.doubts.push(Doubt { name: format!("SETTING {name}"), why });
+            }
+        }
+        Ok(())
+    }
+}
+
+fn by_name(rows: Vec<Vec<String>>) -> BTreeMap<String, String> {
+    let pairs = rows.iter().filter_map(|row| row.first_chunk().cloned());
+    pairs.map(|[name, value]| (name, value)).collect()
+}
+
+/// It is empty if no zone that is known here has the same rules.
+async fn system_zone(connection: &mut Connection) -> Result<String> {
+    if connection.first_row("SELECT @@global.system_time_zone").await? == ["UTC"] {
+        return Ok(UTC.into());
+    }
+    let zone = zone::identify(connection).await?;
+    connection.query(SETTINGS).await?;
+    Ok(zone.unwrap_or_default())
+}
+
+fn is_same(name: &str, theirs: &str, ours: &str) -> bool {
+    let is_utc = |zone: &str| [UTC, "SYSTEM", "UTC", "Etc/UTC"].contains(&zone);
+    // These two only decide which statements are refused.
+    let matters =
+        |mode: &&str| !["", "ONLY_FULL_GROUP_BY", "NO_ENGINE_SUBSTITUTION"].contains(mode);
+    match name {
+        "time_zone" if is_utc(theirs) => is_utc(ours),
+        "sql_mode" => {
+            let [theirs, ours] =
+                [theirs, ours].map(|it| BTreeSet::from_iter(it.split(',').filter(matters)));
+            theirs == ours
+        }
+        _ => theirs.eq_ignore_ascii_case(ours),
+    }
+}
+
+fn advice(name: &str, wanted: &str, here: Here) -> String {
+    let value = match (name, here) {
+        (_, Here::Fixed(_)) => return "where it cannot be changed".into(),
+        ("sql_mode", _) if SqlMode::parse(wanted).is_err() => {
+            return "where some of these modes do not exist".into();
+        }
+        ("time_zone", _) if wanted.is_empty() => {
+            return "where no zone has the rules of the source's system".into();
+        }
+        ("sql_mode" | "time_zone", _) => literal(wanted),
+        _ => wanted.into(),
     };
-    let is_searched = |item: &&Item| String::from_utf8_lossy(&item.definition).contains("FULLTEXT");
-    let (searched, mut found) = (Vec::from_iter(plan.items.iter().filter(is_searched)), Vec::new());
-    for [name, value] in differing(&SEARCH_SETTINGS).into_iter().filter(|_| !searched.is_empty()) {
-        let effect = format!(
-            "{name} is {value} there and has its default here, so searches find other rows"
-        );
-        found.push((name, effect));
-    }
-    for item in searched.iter().filter(|item| !item.object.has_snapshots) {
-        let name = format!("{}.{}", item.object.name.database, item.object.name.name);
-        let effect = format!("{name} is searched by InnoDB's rules here, which find other rows");
-        found.push((name, effect));
-    }
-    let has_programs = !plan.programs.is_empty();
-    for [name, value] in differing(&PROGRAM_SETTINGS).into_iter().filter(|_| has_programs) {
-        let effect = format!("{name} is {value} there; if programs rely on that, set it here too");
-        found.push((name, effect));
-    }
-    if is_mariadb && (has_programs || plan.items.iter().any(|item| item.object.is_view)) {
-        let effect = "views and stored programs get MySQL 8.4's meaning here. JSON functions, \
-                      regular expressions, the default collation of utf8mb4 and the rounding of \
-                      fractions of a second differ from MariaDB's, so test their results";
-        found.push(("MariaDB".into(), effect.into()));
-    }
-    found
+    format!("so run SET GLOBAL {name} = {value} here")
 }

@@ -6,7 +6,7 @@
 //! | `filter` | which of the source's tables are replicated |
 //! | `inventory`, `columns` | the tables and columns that another server has |
 //! | `obstacles`, `plan` | what an import would meet, and what it is going to create |
-//! | `meanings` | what gives other results here although the rows are equal |
+//! | `meanings`, `plain` | what may give other results here although the rows are equal |
 //! | `copy`, `progress` | copies the source's data before it is followed, and resumes that |
 //! | `stale` | the databases whose rows do not belong to the position that an import has set |
 //! | `snapshot` | a snapshot of the source at a known position, without stalling its writers |
@@ -72,6 +72,7 @@ mod meanings;
 mod missing;
 mod obstacles;
 mod parting;
+mod plain;
 mod plan;
 mod probe;
 mod programs;

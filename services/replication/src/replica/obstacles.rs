@@ -6,7 +6,7 @@ use super::coverage;
 use super::facts::Facts;
 use super::filter::Filter;
 use super::inventory::answered;
-use super::meanings;
+use super::meanings::{self, Doubt};
 use super::plan::Plan;
 use super::progress::Import;
 use super::{fence, stale, triggers};
@@ -60,9 +60,8 @@ impl Copier<'_> {
         let value = |name: &str| variables.get(name).map_or("", String::as_str);
         report.add_settings(connection, &plan, &value).await?;
         report.add_stops(connection, &plan, &value).await?;
-        let rows = connection.query(&meanings::question()).await?;
-        for (name, effect) in meanings::find(&plan, &rows, connection.is_mariadb()) {
-            report.add("MEANING", &name, effect);
+        for Doubt { name, why } in meanings::of_plan(connection, target, &plan).await? {
+            report.add("MEANING", &name, format!("{name}: {why}"));
         }
         if coverage::may_hide_tables(connection).await? {
             let effect = "the user lacks SELECT ON *.*, so tables that it cannot see are neither \
@@ -153,7 +152,6 @@ impl Report {
         for (program, problem) in &plan.programs {
             let effect = match problem {
                 Some(problem) => format!("is not copied: {problem}"),
-                None if let Some(doubt) = program.doubt => format!("may give other results: {doubt}"),
                 None if program.kind == "EVENT" => "is copied disabled; enable it with ALTER EVENT once the source no longer runs it".into(),
                 None => continue,
             };

@@ -199,7 +199,8 @@ async fn with_exact_default(
     Ok(before.to_owned() + &rest.replacen(&clause, &format!(" DEFAULT {exact}"), 1))
 }
 
-async fn definitions(
+/// The tables and views that pass a filter, each with what SHOW CREATE answers.
+pub async fn definitions(
     connection: &mut Connection,
     filter: &Filter,
 ) -> Result<Vec<(Object, Result<String>)>> {

@@ -7,7 +7,6 @@ use super::inventory::{IS_USERS, SETTINGS, answered, literal, path, quote};
 use super::missing::MissingProgram;
 use super::zone;
 use sql_query::schema::TableName;
-use sql_query::syntax::{byte_range, tokenize};
 use sql_types::{Collation, Result, SqlMode};
 use std::collections::BTreeMap;
 
@@ -51,8 +50,6 @@ pub struct Program {
     pub table: Option<TableName>,
     /// Or why it cannot be read.
     pub definition: std::result::Result<Definition, String>,
-    /// What in its text means something else here than on its server.
-    pub doubt: Option<&'static str>,
 }
 
 /// The answer to SHOW CREATE.
@@ -79,12 +76,8 @@ impl Server<'_> {
 /// `SYSTEM` is UTC here.
 pub async fn list(connection: &mut Connection, filter: &Filter) -> Result<Vec<Program>> {
     let mut programs = list_on(&mut Server::Other(&mut *connection), filter).await?;
-    for program in programs.iter_mut().filter(|_| connection.flavor != Flavor::Underpin) {
-        let Ok(definition) = &mut program.definition else { continue };
-        if connection.is_mariadb() {
-            definition.cut_fractions();
-        }
-        program.doubt = definition.doubt(connection.flavor);
+    for definition in programs.iter_mut().filter_map(|it| it.definition.as_mut().ok()) {
+        definition.mode = own_mode(&definition.mode, connection.flavor);
     }
     let is_local =
         |it: &Program| it.definition.as_ref().is_ok_and(|it| it.zone.as_deref() == Some("SYSTEM"));
@@ -119,13 +112,33 @@ pub async fn list_on(server: &mut Server<'_>, filter: &Filter) -> Result<Vec<Pro
             let shown = server.query(&format!("SHOW CREATE {kind} {}", path(&name))).await;
             let shown = answered(shown)?.map_err(|error| error.message);
             let definition = shown.and_then(|rows| Definition::read(&kind, rows.concat()));
-            programs.push(Program { kind, name, definer, table, definition, doubt: None });
+            programs.push(Program { kind, name, definer, table, definition });
         }
     }
     Ok(programs)
 }
 
+/// The `sql_mode` that comes closest here to one of another server.
+pub fn own_mode(mode: &str, flavor: Flavor) -> String {
+    // MySQL 8 always behaves as this mode of earlier servers asks.
+    let mut modes =
+        Vec::from_iter(mode.split(',').filter(|it| !["", "NO_AUTO_CREATE_USER"].contains(it)));
+    // MariaDB cuts fractions of a second off unless a mode has them rounded. Here it is the reverse.
+    if flavor == Flavor::MariaDb {
+        match modes.iter().position(|it| *it == "TIME_ROUND_FRACTIONAL") {
+            Some(at) => _ = modes.remove(at),
+            None => modes.push("TIME_TRUNCATE_FRACTIONAL"),
+        }
+    }
+    modes.join(",")
+}
+
 impl Program {
+    /// As a comparison names it: its kind and its quoted name.
+    pub fn label(&self) -> String {
+        format!("{} {}", self.kind, path(&self.name))
+    }
+
     /// Such as `the trigger shop.audit`.
     pub fn description(&self) -> String {
         format!("the {} {}.{}", self.kind.to_lowercase(), self.name.database, self.name.name)
@@ -181,41 +194,7 @@ impl Definition {
         let hidden = "the source hides its body; grant SELECT ON *.* or SHOW_ROUTINE to the user";
         let cells = cells.first_chunk().cloned().filter(|cells: &[String; 6]| !cells[2].is_empty());
         let [_, mode, text, client_charset, collation, database_collation] = cells.ok_or(hidden)?;
-        // MySQL 8 always behaves as this mode of earlier servers asks.
-        let mode =
-            Vec::from_iter(mode.split(',').filter(|it| *it != "NO_AUTO_CREATE_USER")).join(",");
         Ok(Definition { text, mode, zone, client_charset, collation, database_collation })
-    }
-
-    /// MariaDB cuts fractions of a second off unless a mode has them rounded. Here it is the reverse.
-    fn cut_fractions(&mut self) {
-        let mut modes = Vec::from_iter(self.mode.split(',').filter(|it| !it.is_empty()));
-        match modes.iter().position(|it| *it == "TIME_ROUND_FRACTIONAL") {
-            Some(at) => _ = modes.remove(at),
-            None => modes.push("TIME_TRUNCATE_FRACTIONAL"),
-        }
-        self.mode = modes.join(",");
-    }
-
-    fn doubt(&self, flavor: Flavor) -> Option<&'static str> {
-        let (text, mode) = (self.text.as_bytes(), SqlMode::parse(&self.mode).ok()?);
-        let tokens = tokenize(text, mode).ok()?;
-        let word = |at: usize| tokens.get(at).map(|it| text[byte_range(it)].to_ascii_lowercase());
-        let is_utf8mb4 =
-            |word: &[u8]| word.iter().filter(|it| !b"'\"`_".contains(it)).eq(b"utf8mb4");
-        let is_old = matches!(flavor, Flavor::MariaDb | Flavor::MySql5);
-        (0..tokens.len()).find_map(|at| match &word(at)?[..] {
-            b"json" if flavor == Flavor::MariaDb => {
-                Some("the type JSON is LONGTEXT there, and MySQL's JSON here")
-            }
-            name if is_old
-                && is_utf8mb4(name)
-                && word(at + 1).is_none_or(|it| it != b"collate") =>
-            {
-                Some("utf8mb4 without COLLATE has the collation utf8mb4_0900_ai_ci here")
-            }
-            _ => None,
-        })
     }
 
     fn settings(&self) -> String {

@@ -1,7 +1,9 @@
 //! The steps of a planned switchover that come before the promotion.
 
+use super::compare::Comparison;
 use super::connection::Connection;
 use super::copy::{Copier, Target};
+use super::meanings::{self, Doubt};
 use super::{Mark, Roles, coverage, fence, hold, inventory};
 use crate::Identity;
 use sql_types::{Error, Result};
@@ -14,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 
 impl Copier<'_> {
     /// Compares the tables, makes the source read-only, and applies its last transaction. If that
-    /// fails, the source takes writes as before. Returns the views whose comparison is uncertain.
+    /// fails, the source takes writes as before. Returns the names of what is uncertain.
     pub async fn hand_over(&mut self, target: &mut dyn Target) -> Result<Vec<String>> {
         if !self.replica.config().await?.is_some_and(|config| config.is_running()) {
             return Err(Error::new(
@@ -30,6 +32,7 @@ impl Copier<'_> {
         // These show before the long comparison.
         self.check_source().await?;
         self.unfinished_transaction().await?;
+        let generation = target.catalog_generation().await?;
         let (uncertain, comparisons): (Vec<_>, Vec<_>) =
             self.compare(target).await?.into_iter().partition(|it| it.result() == "uncertain");
         let mut different = comparisons.iter().filter(|it| it.result() != "same");
@@ -43,10 +46,15 @@ impl Copier<'_> {
             );
             return Err(Error::new(1032, message));
         }
+        let doubt = |it: Comparison| Doubt { name: it.table, why: it.doubt.unwrap_or_default() };
+        let uncertain = Vec::from_iter(uncertain.into_iter().map(doubt));
+        if !self.accepts_uncertain {
+            meanings::refuse(&uncertain, "SWITCHOVER")?;
+        }
         target.report("making the source read-only".into());
         let was_writable = self.connection.first_row("SELECT @@global.read_only").await? == ["0"];
-        match self.apply_the_rest().await {
-            Ok(()) => Ok(uncertain.into_iter().map(|it| it.table).collect()),
+        match self.apply_the_rest(target, generation).await {
+            Ok(()) => Ok(uncertain.into_iter().map(|it| it.name).collect()),
             Err(error) => Err(self.undo(error, was_writable).await),
         }
     }
@@ -92,7 +100,8 @@ impl Copier<'_> {
         Error::new(error.code, message)
     }
 
-    async fn apply_the_rest(&mut self) -> Result<()> {
+    /// `generation` is that of the catalog before the comparison.
+    async fn apply_the_rest(&mut self, target: &mut dyn Target, generation: u64) -> Result<()> {
         // On MariaDB, `read_only` does not stop the user as which writes are forwarded.
         self.replica.mark_parting(true).await?;
         fence::make_read_only(&mut self.connection).await?;
@@ -110,6 +119,12 @@ impl Copier<'_> {
         for _ in 0..2 {
             hold::catch_up(self.replica, &last, None).await?;
             if !self.has_moved(&mut last).await? {
+                // A definition may have arrived since it was compared.
+                if !self.accepts_uncertain && target.catalog_generation().await? != generation {
+                    let (connection, filter) = (&mut self.connection, &self.source.filter);
+                    let doubts = meanings::of_source(connection, target, filter).await?;
+                    meanings::refuse(&doubts, "SWITCHOVER")?;
+                }
                 return self.drain_at(last).await;
             }
         }

@@ -16,6 +16,8 @@ pub(super) const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30 * 86_400);
 
 const RESUME: &str = "run the command again to resume the import, or give it up with: underpin sql \
     'STOP REPLICA; RESET REPLICA ALL'";
+const ACCEPT: &str = "set the settings that it names, and add --accept-uncertain for the rest. Then \
+    test the results of those definitions before you switch";
 const NO_FILTER: &str = "REPLICATE_DO_DB = (), REPLICATE_DO_TABLE = (), REPLICATE_IGNORE_DB = (), \
     REPLICATE_IGNORE_TABLE = ()";
 
@@ -31,6 +33,8 @@ pub struct Import<'a> {
     pub follows: bool,
     /// Whether it only reports what an import would meet.
     pub only_checks: bool,
+    /// Whether it goes on past what may give other results here.
+    pub accepts_uncertain: bool,
     /// The databases and the tables, as `database.table`, to copy. Without any, all are copied.
     pub only: &'a [String],
     /// Those to leave out.
@@ -81,7 +85,8 @@ impl Import<'_> {
         if self.only_checks {
             return report::put("all tables can be copied and followed").map(|()| Vec::new());
         }
-        let tables = self.watch(cluster, "COPY FROM REPLICATION SOURCE", self.is_interrupted)?;
+        let copy = accepting("COPY FROM REPLICATION SOURCE", self.accepts_uncertain);
+        let tables = self.watch(cluster, &copy, self.is_interrupted)?;
         let (left_out, tables): (Vec<_>, Vec<_>) =
             tables.into_iter().partition(|it| it.get("Error").is_some_and(|it| !it.is_empty()));
         let rows: u64 = tables.iter().filter_map(|table| table["Rows"].parse::<u64>().ok()).sum();
@@ -97,6 +102,7 @@ impl Import<'_> {
     /// Reports all obstacles, and then fails if one of them rules the import out.
     fn check(&self, cluster: &Cluster) -> Result<(), Failed> {
         let (mut fatal, follows) = (Vec::new(), self.follows || self.only_checks);
+        let mut is_uncertain = false;
         for obstacle in cluster.rows("CHECK REPLICATION SOURCE")? {
             // An older node names no effect.
             let (kind, name) = (&obstacle["Kind"], &obstacle["Name"]);
@@ -106,12 +112,17 @@ impl Import<'_> {
                 "SETTING" | "STOP" | "SWITCHOVER" | "WAY BACK" if !follows => {}
                 "SETTING" | "DATABASE" | "FILTER" => fatal.push(effect),
                 "TABLE" if self.only_checks => fatal.push(effect),
+                "MEANING" if !self.accepts_uncertain => {
+                    fatal.push(effect);
+                    is_uncertain = true;
+                }
                 _ => report::say(&format!("warning: {effect}")),
             }
         }
         let mut fatal = fatal.into_iter();
         let Some(first) = fatal.next() else { return Ok(()) };
-        Err(fatal.fold(Failed::new(Exit::No, first), |failed, more| failed.line("also", more)))
+        let failed = fatal.fold(Failed::new(Exit::No, first), |it, more| it.line("also", more));
+        Err(if is_uncertain { failed.help(ACCEPT) } else { failed })
     }
 
     fn compare(&self, cluster: &Cluster) -> Result<(), Failed> {
@@ -123,8 +134,17 @@ impl Import<'_> {
         }
         let different: Vec<&Row> = tables.iter().filter(|row| row["Result"] != "same").collect();
         if different.is_empty() {
-            report::say("the cluster still follows; to switch to it, run: underpin sql switchover");
-            return report::put(&format!("all {} tables are the same", tables.len()));
+            let (flag, verdict) = match (tables.len(), uncertain.len()) {
+                (same, 0) => ("", format!("all {same} tables are the same")),
+                (same, doubts) => (
+                    " --accept-uncertain",
+                    format!("{same} tables are the same, and {doubts} objects are uncertain"),
+                ),
+            };
+            report::say(&format!(
+                "the cluster still follows; to switch to it, run: underpin sql switchover{flag}"
+            ));
+            return report::put(&verdict);
         }
         let message = format!("{} tables, views or programs are not the same", different.len());
         let failed = Failed::new(Exit::No, message);
@@ -216,6 +236,11 @@ impl Import<'_> {
             [rules("DO", database.as_deref(), self.only), rules("IGNORE", None, self.except)];
         Ok((source, has_filter.then(|| format!("{only}, {except}"))))
     }
+}
+
+/// A statement with the clause that accepts what is uncertain, if the user has.
+pub(super) fn accepting(statement: &str, accepts_uncertain: bool) -> String {
+    format!("{statement}{}", if accepts_uncertain { " ACCEPT UNCERTAIN" } else { "" })
 }
 
 /// The two rules of a filter that let these databases and tables pass, or ignore them.

@@ -52,6 +52,9 @@ struct Sql {
     /// Print each result as a line of JSON
     #[arg(long)]
     json: bool,
+    /// For `switchover`: go on although the comparison calls something uncertain
+    #[arg(long)]
+    accept_uncertain: bool,
 }
 
 struct Shell<'a> {
@@ -68,14 +71,17 @@ struct Shell<'a> {
 
 fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
     let sql = Sql::from_arg_matches(matches);
-    let Sql { statements, database, json } =
+    let Sql { statements, database, json, accept_uncertain } =
         sql.map_err(|it| Failed::new(Exit::Usage, it.to_string()))?;
+    if accept_uncertain && statements.as_deref() != Some("switchover") {
+        return Err(Failed::new(Exit::Usage, "--accept-uncertain is only for the word switchover"));
+    }
     let (extra_time, session, quoting, is_uncommitted) = Default::default();
     let database = database.into();
     let mut shell = Shell { remote, json, extra_time, database, session, quoting, is_uncommitted };
     if let Some(statements) = statements {
         if statements == "switchover" {
-            let body = json!({"sql": statements});
+            let body = json!({"sql": import::accepting(&statements, accept_uncertain)});
             let answer = remote.session()?.json(
                 "POST",
                 "/v1/sql",

@@ -65,9 +65,11 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
             let rows = found.map(|it| row![it.kind, it.name, it.effect]);
             Listing::with("Kind,Name:text,Effect:text", rows.collect())
         }
-        Transfer::Copy => {
+        Transfer::Copy | Transfer::CopyUncertain => {
+            let accepts_uncertain = &matches!(transfer, Transfer::CopyUncertain);
             let own = engine.identity().await?;
-            let tables = Copier::connect(replica).await?.copy(worker, own).await?.into_iter();
+            let mut copier = Copier::connect(replica).await?.accepting(*accepts_uncertain);
+            let tables = copier.copy(worker, own).await?.into_iter();
             let row = |Copied { table, rows }| {
                 row![table, rows.clone().ok(), rows.err().unwrap_or_default()]
             };
@@ -81,9 +83,11 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
             set_options(&mut server, options, cx)?;
             verdicts("Replica", compare_with_replica(replica, &server, worker).await?)
         }
-        Transfer::Switchover => {
+        Transfer::Switchover { accepts_uncertain } => {
+            promotion::check_forwarders(&engine).await?;
             let exclusion = replica.exclude_others().await?;
-            let uncertain = Copier::connect(replica).await?.hand_over(worker).await?;
+            let mut copier = Copier::connect(replica).await?.accepting(*accepts_uncertain);
+            let uncertain = copier.hand_over(worker).await?;
             promotion::promote(session, &exclusion, Manner::Switchover, &uncertain).await?
         }
     })
@@ -164,6 +168,14 @@ impl Target for Worker {
         let empty = schema::draft::empty(name, Collation::DEFAULT, false, &cx);
         let stored = schema::apply(&empty, &cx, &table.changes)?;
         Ok(stored.table.foreign_keys.iter().map(|key| key.parent.clone()).collect())
+    }
+
+    fn inspect_table(&mut self, definition: &[u8]) -> Result<Arc<Table>> {
+        aspects::table(definition, &self.session.new_context())
+    }
+
+    fn catalog_generation(&mut self) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move { Ok(self.session.engine.newest_catalog().await?.generation) })
     }
 
     fn inspect_rules(&mut self, definition: &[u8]) -> Result<BTreeSet<String>> {

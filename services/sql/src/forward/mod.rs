@@ -10,7 +10,7 @@ mod reach;
 mod text;
 
 use crate::results::{Done, ResultSink};
-use crate::session::source_link::{Link, SWITCH};
+use crate::session::source_link::{Link, SWITCH, SourceLocks};
 use crate::session::{Session, source_link};
 use crate::syntax::{Control, Statement};
 use replication::replica::{Answer, Upstream};
@@ -102,7 +102,7 @@ pub async fn run(
 /// Once forwarding has ended, the session's named locks on the source exclude nobody here.
 async fn check_locks(session: &mut Session) -> Result<()> {
     let link = session.transactions.link.as_ref();
-    if !link.is_some_and(|link| link.may_hold_locks && !link.in_transaction) {
+    if !link.is_some_and(|link| !link.locks.is_empty() && !link.in_transaction) {
         return Ok(());
     }
     session.refresh().await?;
@@ -171,6 +171,10 @@ async fn forward(
     lock_calls: &[&str],
     sink: &mut dyn ResultSink,
 ) -> Result<Done> {
+    let taken = match lock_calls.contains(&"get_lock") {
+        true => SourceLocks::taken_by(&text.statement, cx.mode)?,
+        false => SourceLocks::default(),
+    };
     let scope = session.transactions.enter(&session.variables, true);
     let (is_autocommit, isolation) = (scope.is_autocommit(), scope.txn.isolation());
     if is_autocommit {
@@ -183,8 +187,9 @@ async fn forward(
     let process = Arc::clone(&session.process);
     process.set_state("Waiting for the source");
     // Whoever takes a lock must then read what its last holder wrote, as if it were its own write.
-    let takes_lock = lock_calls.contains(&"get_lock");
-    let writes = takes_lock || plan.is_some_and(|it| it.writes() || it.calls_functions());
+    let writes = !taken.is_empty() || plan.is_some_and(|it| it.writes() || it.calls_functions());
+    let mut locks = link.locks.clone();
+    locks.add(&taken);
     let work = async {
         let upstream = link.prepare(prelude, is_autocommit, writes).await?;
         if let Some(set) = &variables {
@@ -194,6 +199,13 @@ async fn forward(
         if text.sets_insert_id {
             let id = upstream.query("SELECT LAST_INSERT_ID()").await?.concat().concat();
             session.diagnostics.last_insert_id = id.parse().unwrap_or_default();
+        }
+        if lock_calls.contains(&"release_all_locks") {
+            locks = SourceLocks::default();
+            locks.add(&taken);
+        }
+        if !lock_calls.is_empty() {
+            locks.confirm(upstream).await?;
         }
         Ok::<_, Failure>(done)
     };
@@ -206,8 +218,9 @@ async fn forward(
         Err(Failure::Refused(error)) => Err(error),
         Err(Failure::CutShort(error)) => Err(link.cut(error)),
     };
-    link.may_hold_locks &= !(result.is_ok() && lock_calls.contains(&"release_all_locks"));
-    link.may_hold_locks |= takes_lock && !is_cut_short;
+    if !is_cut_short {
+        link.locks = locks;
+    }
     if is_autocommit && !is_cut_short {
         let noted = link.note_position().await;
         result = result.and_then(|done| noted.map(|()| done));

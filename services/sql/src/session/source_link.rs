@@ -1,6 +1,10 @@
 //! A session's connection to the replica's source, over which `forward` sends its writes. It tracks
 //! the transaction there, and which writes the replica may not have applied yet.
 
+mod locks;
+
+pub use locks::SourceLocks;
+
 use super::Session;
 use replication::replica::{Mark, Replica, Source, Upstream};
 use sql_query::schema::TableName;
@@ -39,8 +43,7 @@ pub struct Link {
     /// Whether the running transaction or lone statement has sent a write.
     is_writing: bool,
     written: Written,
-    /// Whether the source's session may have locks of GET_LOCK.
-    pub may_hold_locks: bool,
+    pub locks: SourceLocks,
 }
 
 /// What the session has committed on the source that may not have been applied here.
@@ -63,7 +66,7 @@ impl Link {
             in_transaction,
             is_writing,
             written,
-            may_hold_locks: false,
+            locks: SourceLocks::default(),
         })
     }
 
@@ -84,7 +87,7 @@ impl Link {
     /// Ends the connection, and fails if locks of GET_LOCK may have ended with it.
     pub fn disconnect(&mut self) -> Result<()> {
         (self.upstream, self.settings, self.last_insert_id) = Default::default();
-        if std::mem::take(&mut self.may_hold_locks) {
+        if !std::mem::take(&mut self.locks).is_empty() {
             let why = "the connection to the source has ended, and with it the locks of GET_LOCK";
             return Err(store_error(sql_store::Error::Aborted(why.into())));
         }

@@ -2,13 +2,15 @@
 
 use super::replica_status;
 use super::replication::set_read_only;
+use crate::engine::Engine;
 use crate::listing::{Listing, row};
+use crate::process::PARTING_RELEASE;
 use crate::session::Session;
 use crate::session::source_link::SWITCH;
 use replication::GtidSet;
 use replication::replica::{Exclusion, Farewell, FormerSource, FormerState, Replica, Status};
 use sql_store::Isolation;
-use sql_types::Result;
+use sql_types::{Error, Result};
 use std::sync::Arc;
 
 /// How the cluster parts from its source.
@@ -20,7 +22,19 @@ pub enum Manner {
     Switchover,
 }
 
-/// `uncertain` are the views that a switchover could not confirm.
+/// Fails if a node would go on forwarding and acknowledging writes during a promotion.
+pub async fn check_forwarders(engine: &Arc<Engine>) -> Result<()> {
+    let forwards = engine.newest_catalog().await?.globals.contains_key(SWITCH);
+    if forwards && engine.processes.any_node_lacks(PARTING_RELEASE).await {
+        return Err(Error::unsupported(
+            "a promotion while nodes of an earlier version forward writes; finish the upgrade, or \
+             run SET GLOBAL replica_forward_writes = OFF and let their transactions end",
+        ));
+    }
+    Ok(())
+}
+
+/// `uncertain` names what a switchover could not confirm.
 pub async fn promote(
     session: &mut Session,
     exclusion: &Exclusion,
@@ -63,8 +77,13 @@ pub async fn promote(
 
 pub fn former_source(former: Option<FormerSource>) -> Listing {
     let row = |FormerSource { source, state, error, hook, unreplicated, .. }| {
-        // A shared server is never read.
-        let count = (state != FormerState::Shared).then_some(unreplicated.count);
+        // Having found nothing says nothing about a server whose binlog is not being read.
+        let is_read = error.is_none()
+            && matches!(
+                state,
+                FormerState::Writable | FormerState::ReadOnly | FormerState::Following
+            );
+        let count = Some(unreplicated.count).filter(|count| is_read || *count > 0);
         let state = match state {
             FormerState::Unreachable => "unreachable",
             FormerState::Writable => "writable",

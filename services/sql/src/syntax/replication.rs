@@ -57,10 +57,13 @@ pub enum Rule {
 pub enum Transfer {
     Check,
     Copy,
+    CopyUncertain,
     Compare,
     /// With the options that say how the replica is reached.
     CompareReplica(Vec<(String, Value)>),
-    Switchover,
+    Switchover {
+        accepts_uncertain: bool,
+    },
 }
 
 /// Reads a statement if it is one of these.
@@ -81,16 +84,19 @@ pub fn parse(cursor: &mut Cursor) -> Result<Option<Statement>> {
 }
 
 fn transfer(cursor: &mut Cursor) -> Result<Option<Transfer>> {
-    if cursor.take("COMPARE WITH REPLICA") {
-        return Ok(Some(Transfer::CompareReplica(cursor.list(option)?)));
-    }
-    let steps = [
-        ("CHECK REPLICATION SOURCE", Transfer::Check),
-        ("COPY FROM REPLICATION SOURCE", Transfer::Copy),
-        ("COMPARE WITH REPLICATION SOURCE", Transfer::Compare),
-        ("SWITCHOVER", Transfer::Switchover),
-    ];
-    Ok(steps.into_iter().find_map(|(words, step)| cursor.take(words).then_some(step)))
+    Ok(Some(if cursor.take("COMPARE WITH REPLICA") {
+        Transfer::CompareReplica(cursor.list(option)?)
+    } else if cursor.take("CHECK REPLICATION SOURCE") {
+        Transfer::Check
+    } else if cursor.take("COPY FROM REPLICATION SOURCE") {
+        if cursor.take("ACCEPT UNCERTAIN") { Transfer::CopyUncertain } else { Transfer::Copy }
+    } else if cursor.take("COMPARE WITH REPLICATION SOURCE") {
+        Transfer::Compare
+    } else if cursor.take("SWITCHOVER") {
+        Transfer::Switchover { accepts_uncertain: cursor.take("ACCEPT UNCERTAIN") }
+    } else {
+        return Ok(None);
+    }))
 }
 
 fn command(cursor: &mut Cursor) -> Result<Option<Command>> {

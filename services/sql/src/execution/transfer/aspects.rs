@@ -7,10 +7,11 @@ use crate::syntax::program::event::{EventClauses, ScheduleSpec};
 use crate::syntax::program::{Action, RoutineSpec, event_name, timing_name};
 use crate::syntax::{self, Statement};
 use replication::replica::Aspects;
-use sql_query::schema::{ColumnDefault, TableName};
+use sql_query::schema::{ColumnDefault, Table, TableName};
 use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_types::{Collation, Context, Error, Result, SqlMode};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Reads what SHOW CREATE has printed.
 pub fn of_program(text: &[u8], mode: SqlMode) -> Result<Aspects> {
@@ -29,14 +30,19 @@ pub fn of_program(text: &[u8], mode: SqlMode) -> Result<Aspects> {
     }
 }
 
-/// The defaults and the checks in what SHOW CREATE TABLE has printed.
-pub fn of_table(text: &[u8], cx: &Context) -> Result<BTreeSet<String>> {
+/// The table that SHOW CREATE TABLE has printed.
+pub fn table(text: &[u8], cx: &Context) -> Result<Arc<Table>> {
     let Statement::Definition(Definition::CreateTable(spec)) = syntax::parse(text, cx.mode)? else {
         return Err(Error::syntax("the server has shown no definition of a table"));
     };
     let name = TableName { database: String::new(), name: spec.name.name };
     let empty = schema::draft::empty(name, Collation::DEFAULT, false, cx);
-    let (table, mut rules) = (schema::apply(&empty, cx, &spec.changes)?.table, BTreeSet::new());
+    Ok(schema::apply(&empty, cx, &spec.changes)?.table)
+}
+
+/// The defaults and the checks in what SHOW CREATE TABLE has printed.
+pub fn of_table(text: &[u8], cx: &Context) -> Result<BTreeSet<String>> {
+    let (table, mut rules) = (table(text, cx)?, BTreeSet::new());
     for column in &table.columns {
         let name = column.name.to_lowercase();
         let default = match &column.default {
