@@ -117,7 +117,8 @@ impl<'a> Binder<'a> {
 
     fn has_row(&mut self, block: Block, dependencies: super::Dependencies) -> Expr {
         let joinable = Joinable::of(&block, true).filter(|_| self.may_rewrite(&dependencies));
-        let alternatives = Alternatives { joinable, ..Alternatives::default() };
+        let joinable_in_write = Joinable::in_write(&block, true);
+        let alternatives = Alternatives { joinable, joinable_in_write, ..Alternatives::default() };
         let subquery = self.plan_with(first_row_of(block), alternatives, dependencies);
         Expr::new(Op::Exists(subquery), Vec::new(), Type::boolean().not_null())
     }
@@ -167,6 +168,11 @@ impl<'a> Binder<'a> {
                 let (outer, slots) = (&dependencies.outer, &mut self.bindings.slots);
                 alternatives.joinable = Joinable::of(&block, false);
                 alternatives.membership = Membership::of(&block, &left[0].ty, outer, slots);
+            } else if comparison == Comparison::Equal && block.is_in_write {
+                let switches = self.bindings.slots.switches;
+                alternatives.joinable_in_write = Joinable::in_write(&block, false);
+                alternatives.gives_tuples =
+                    switches.semijoin && switches.semijoin_in_writes && block.is_deterministic;
             }
             let subquery = self.plan_with(block, alternatives, dependencies);
             let ty = Type::boolean().with_nullable(nullable);

@@ -14,7 +14,7 @@ use sql_types::{Comparator, Kind};
 use super::block::aggregate;
 use super::correlation::Correlation;
 use super::join::{Goal, plan_joins};
-use super::logical::{Block, Source, SourceKind};
+use super::logical::Block;
 use super::steps::BUILD_COST;
 use super::work::Work;
 use super::{AggregateCall, Grouping, JoinKey, Lookup, Node, Operator, Slots, SortKey};
@@ -62,10 +62,10 @@ impl Candidate {
 
     /// Adds the second plan to `each`, unless it is unsafe or cannot be estimated.
     pub fn plan(self, each: Node, slots: &mut Slots) -> Node {
-        let (work, sources) = (Work::of(&each), self.correlation.alone.sources());
-        let reads_all = sources.len() == 1 && work.once > 0.0 && !work.searches;
+        let (work, tables) = (Work::of(&each), self.correlation.alone.sources().len());
+        let reads_all = tables == 1 && work.once > 0.0 && !work.searches;
         // The size of a table without statistics is a guess, so its index is not given up.
-        let is_estimated = !work.searches || sources.into_iter().all(is_analyzed);
+        let is_estimated = !work.searches || self.correlation.alone.is_analyzed();
         if !(reads_all || self.may_read_more && is_estimated) {
             return each;
         }
@@ -103,8 +103,4 @@ fn ignores_order(call: &AggregateCall) -> bool {
         "sum" | "avg" => call.aggregate.ty.kind == Kind::Decimal,
         _ => false,
     }
-}
-
-fn is_analyzed(source: &Source) -> bool {
-    matches!(&source.kind, SourceKind::Stored(table) if table.statistics.is_some())
 }

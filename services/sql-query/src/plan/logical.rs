@@ -179,6 +179,12 @@ impl Joined {
         })
     }
 
+    /// Returns whether all its tables have statistics.
+    pub fn is_analyzed(&self) -> bool {
+        let mut kinds = self.sources().into_iter().map(|source| &source.kind);
+        kinds.all(|kind| matches!(kind, SourceKind::Stored(table) if table.statistics.is_some()))
+    }
+
     pub fn absorb(&mut self, other: Joined) {
         self.members.extend(other.members);
         self.conditions.extend(other.conditions);

@@ -14,12 +14,12 @@ use sql_types::{Kind, Type, Value};
 
 use super::copy::copy;
 use super::graph::Graph;
-use super::logical::{Block, Item, Joined, SourceKind};
+use super::logical::{Block, Item, Joined, Source, SourceKind};
 use super::membership::Membership;
 use super::order::Want;
 use super::plain::{are_alike, call};
 use super::simplify::{simplify, tests_outside};
-use super::{Grouping, Limit, Rows, Slots};
+use super::{Grouping, Limit, Lock, Rows, Slots};
 use crate::expr::{CacheId, Comparison, Expr, Op, Slot, Subquery, slots_of};
 
 /// Each level is planned again for the levels above it, so these bound the time of planning.
@@ -54,6 +54,18 @@ impl Joinable {
     /// `is_exists` says that only the existence of a row matters.
     pub fn of(block: &Block, is_exists: bool) -> Option<Joinable> {
         Joinable::with_any_locks(block, is_exists).filter(|it| !it.from.locks())
+    }
+
+    /// The same for a subquery of a write, if it has no locking clause of its own.
+    pub fn in_write(block: &Block, is_exists: bool) -> Option<Joinable> {
+        let is_usual = |source: &Source| {
+            let usual = [None, Some(Lock::SOURCE), Some(Lock::SHARED)];
+            matches!(&source.kind, SourceKind::Stored(table) if usual.contains(&table.lock))
+        };
+        let applies = block.is_in_write
+            && block.is_deterministic
+            && block.from.sources().into_iter().all(is_usual);
+        applies.then(|| Joinable::with_any_locks(block, is_exists))?
     }
 
     fn with_any_locks(block: &Block, is_exists: bool) -> Option<Joinable> {

@@ -24,6 +24,9 @@ use crate::expr::{CacheId, Comparison, Expr, Op, Subquery, slots_of};
 
 /// The subqueries within these copies keep the plans that they have.
 const DEPTH: usize = semi::DEPTH_MAX;
+/// A subquery without statistics is assumed to give at most this many keys. Its table is often a
+/// list that was made for this statement, and a larger table soon has statistics.
+const UNSAMPLED_KEYS_MAX: f64 = 500.0;
 
 /// Rewrites the conditions of a write. It must find all its rows before it changes any, and nothing
 /// may depend on the order in which it finds them. With `keeps_keys`, an IN that can give keys stays.
@@ -143,7 +146,10 @@ impl<'a> Test<'a> {
         let count = correlation.links.len();
         correlation.links.retain(|link| link.value.as_slot().is_some());
         correlation.is_complete &= correlation.links.len() == count;
-        let (collecting, keys) = collected(&correlation.alone, slots)?;
+        let (mut collecting, mut keys) = collected(&correlation.alone, slots)?;
+        if !correlation.alone.is_analyzed() && keys > UNSAMPLED_KEYS_MAX {
+            (collecting, keys) = (collecting * UNSAMPLED_KEYS_MAX / keys, UNSAMPLED_KEYS_MAX);
+        }
         let mut outer = copy(rest).filter(|_| !correlation.links.is_empty())?;
         outer.conditions.extend(correlation.links.iter().map(|link| link.condition.clone()));
         let found = estimate(&outer, Want::inner(None, keys), slots)?;
