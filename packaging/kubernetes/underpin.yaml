@@ -1,10 +1,12 @@
-# A cluster of three nodes. Create its secrets first:
+# A cluster of three nodes without TLS. The Helm chart in packaging/helm also has TLS, addresses for
+# clients outside Kubernetes, and the archiver. Create the secrets first:
 #
 #   kubectl create secret generic underpin --from-literal=id=$(openssl rand -hex 16) \
 #     --from-literal=secret=$(openssl rand -hex 32) --from-literal=password=$(openssl rand -hex 16)
 #   kubectl apply -f underpin.yaml
 #
-# Clients connect to underpin-clients:6379. All three pods must run once for the cluster to form.
+# Clients connect to underpin-clients, and log in as "default" or as a user that you have created.
+# All three pods must run once for the cluster to form.
 #
 # A pod that has lost its volume stays unready and says so in its log. To bring it back:
 #
@@ -24,10 +26,15 @@ data:
 
     [listen]
     resp = "0.0.0.0:6379"
-    zookeeper = "127.0.0.1:2181"
+    zookeeper = "0.0.0.0:2181"
     peer = "0.0.0.0:7400"
     http = "0.0.0.0:7480"
     http_open_to = "anyone"
+    kafka = "0.0.0.0:9092"
+    mysql = "0.0.0.0:3306"
+    s3 = "0.0.0.0:9000"
+    grpc = "0.0.0.0:8081"
+    thrift = "0.0.0.0:9190"
 
     [cluster]
     secret_file = "/run/underpin/secret"
@@ -35,10 +42,15 @@ data:
 
     [auth]
     password_file = "/run/underpin/password"
+    login = "required"
+
+    [sql]
+    account_hosts = "enforce"
   # Runs any command with this pod's settings and the cluster's addresses and password.
   cli: |
     export UNDERPIN_NODE__ID=$((${HOSTNAME##*-} + 1))
     export UNDERPIN_LISTEN__RESP_ADVERTISED="$HOSTNAME.underpin:6379"
+    export UNDERPIN_LISTEN__KAFKA_ADVERTISED="$HOSTNAME.underpin.$POD_NAMESPACE.svc:9092"
     export UNDERPIN_ENDPOINT=underpin-0.underpin:6379,underpin-1.underpin:6379,underpin-2.underpin:6379
     export UNDERPIN_PASSWORD="${UNDERPIN_PASSWORD:-$(cat /run/underpin/password)}"
     exec underpin "$@"
@@ -72,6 +84,12 @@ spec:
   ports:
     - { name: redis, port: 6379 }
     - { name: http, port: 7480 }
+    - { name: zookeeper, port: 2181 }
+    - { name: kafka, port: 9092 }
+    - { name: mysql, port: 3306 }
+    - { name: s3, port: 9000 }
+    - { name: grpc, port: 8081 }
+    - { name: thrift, port: 9190 }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -123,10 +141,19 @@ spec:
             - name: UNDERPIN_CLUSTER__ID
               valueFrom:
                 secretKeyRef: { name: underpin, key: id }
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef: { fieldPath: metadata.namespace }
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: peer, containerPort: 7400 }
             - { name: http, containerPort: 7480 }
+            - { name: zookeeper, containerPort: 2181 }
+            - { name: kafka, containerPort: 9092 }
+            - { name: mysql, containerPort: 3306 }
+            - { name: s3, containerPort: 9000 }
+            - { name: grpc, containerPort: 8081 }
+            - { name: thrift, containerPort: 9190 }
           livenessProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 10
@@ -144,7 +171,10 @@ spec:
             - { name: data, mountPath: /data }
             - { name: config, mountPath: /etc/underpin }
             - { name: secret, mountPath: /run/underpin }
+            - { name: tmp, mountPath: /tmp }
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: config
           configMap: { name: underpin }
         - name: secret

@@ -10,7 +10,7 @@ use underpin_e2e::process::Process;
 use underpin_e2e::{http, wait};
 
 const MANIFEST: &str = include_str!("../../../packaging/kubernetes/underpin.yaml");
-const PORTS: [u16; 4] = [6379, 2181, 7400, 7480];
+const PORTS: [u16; 9] = [6379, 2181, 7400, 7480, 9092, 3306, 9000, 8081, 9190];
 
 struct StatefulSet {
     pods: [Option<Process>; 3],
@@ -20,7 +20,8 @@ struct StatefulSet {
 
 impl StatefulSet {
     fn create() -> StatefulSet {
-        let (first_port, folder) = (place::ports(12), Folder::new("kubernetes"));
+        let (first_port, folder) =
+            (place::ports(3 * PORTS.len() as u16), Folder::new("kubernetes"));
         let set = StatefulSet { pods: [None, None, None], first_port, folder };
         for pod in 0..3 {
             for directory in ["etc/underpin", "run/underpin", "data"] {
@@ -70,6 +71,7 @@ impl StatefulSet {
         command.args(self.localized(pod, line).strip_prefix("sh ").unwrap().split(' '));
         command.env_clear().env("PATH", format!("{directory}:/usr/bin:/bin"));
         command.env("HOSTNAME", format!("underpin-{pod}"));
+        command.env("POD_NAMESPACE", "default");
         command.env("UNDERPIN_CLUSTER__ID", "ab".repeat(16));
         command
     }
