@@ -151,12 +151,23 @@ def test_definitions_that_would_stop_a_mysql_replica_are_refused(db):
         ("ADD e ENUM('a', 'b') DEFAULT 2", 1067),
         ("ADD n INT AUTO_INCREMENT UNIQUE", 1235),
         ("ADD v INT AS (a + 1), ADD d INT DEFAULT (v)", 1235),
+        ("ADD u CHAR(36) NOT NULL DEFAULT (UUID()) UNIQUE", 1235),
+        ("ADD u CHAR(36) DEFAULT (UUID()) CHECK (u IS NOT NULL)", 1235),
+        ("ADD u CHAR(36) DEFAULT (UUID()), ADD w TEXT NOT NULL DEFAULT (u)", 1235),
+        ("ADD d DATETIME, ADD g DATETIME AS (CONVERT_TZ(d, 'SYSTEM', '+01:00'))", 1235),
     ]:
         assert error_of(rows, db, f"ALTER TABLE t {clauses}") == code, clauses
+    rows(db, "ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID()) UNIQUE")
     rows(db, "ALTER TABLE p MODIFY b BLOB, CONVERT TO CHARSET latin1")
     assert rows(db, "SHOW COLUMNS FROM p")[1][1] == "tinyblob"
     rows(db, "SET sql_log_bin = 0")
     rows(db, "ALTER TABLE t ADD g INT AS (a + 1) STORED")
+    rows(db, "CREATE USER restorer")
+    with connect(user="restorer") as restorer:
+        assert error_of(rows, restorer, "SET underpin_restoring = ON") == 1227
+        rows(db, "GRANT SYSTEM_VARIABLES_ADMIN ON *.* TO restorer")
+    with connect(user="restorer") as restorer:
+        rows(restorer, "SET underpin_restoring = ON")
 
 
 def test_explain_counts_the_chunks_of_pt_table_checksum(db):

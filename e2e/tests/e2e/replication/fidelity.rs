@@ -1132,6 +1132,29 @@ fn a_prepared_cascade_does_not_reach_a_child_that_was_added_later() {
     };
     assert_eq!(overtake("INSERT INTO parent VALUES (3)", 3), "");
     assert!(overtake("DELETE FROM parent WHERE id = 1", 1).contains("did not see"));
+    reports_discarded_inserts(&underpin, &mut source, &mut replica);
+}
+
+/// MariaDB logs the first insert, although the failure of the second discards it.
+fn reports_discarded_inserts(underpin: &Underpin, source: &mut Client, replica: &mut Client) {
+    let cases = [("kept", "ROW", false), ("by_row", "ROW", true), ("by_text", "STATEMENT", true)];
+    for (table, format, fails) in cases {
+        source.run(&format!(
+            "CREATE TABLE {table} (id INT PRIMARY KEY);
+            SET binlog_format = {format}, unique_checks = 0, foreign_key_checks = 0;
+            BEGIN;\nINSERT INTO {table} VALUES (1)"
+        ));
+        if fails {
+            source.error(&format!("INSERT INTO {table} VALUES (1)"));
+        }
+        source.run("COMMIT;\nSET unique_checks = 1");
+        assert_eq!(skip_to_the_end(source, replica), [""; 0]);
+        let query = format!("SELECT id FROM {table} ORDER BY id");
+        let log = underpin.nodes.servers.process(0).unwrap().log();
+        let is_reported = log.lines().any(|it| it.contains("discarded") && it.contains(table));
+        let differs = source.rows(&query) != replica.rows(&query);
+        assert_eq!((differs, is_reported), (fails, fails), "{table}: {log}");
+    }
 }
 
 #[test]

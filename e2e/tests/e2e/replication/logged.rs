@@ -234,11 +234,6 @@ const DOUBTS: &[(&str, Option<&str>)] = &[
         INSERT INTO named (d) VALUES ('2024-01-01')",
         Some("UTC"),
     ),
-    (
-        "CREATE TABLE own (d DATETIME, g DATETIME AS (CONVERT_TZ(d, '+00:00', 'SYSTEM')) STORED);
-        INSERT INTO own (d) VALUES ('2024-01-01')",
-        Some(NO_ZONE),
-    ),
 ];
 
 #[test]

@@ -12,6 +12,7 @@ const AUTO_IS_NULL: u32 = 1 << 14;
 const MARIADB_NO_CHECKS: u32 = 1 << 15;
 const MARIADB_EXPLICIT_TIMESTAMPS: u32 = 1 << 24;
 const NO_FOREIGN_KEY_CHECKS: u32 = 1 << 26;
+const NO_UNIQUE_CHECKS: u32 = 1 << 27;
 /// MariaDB's own bits of `sql_mode`.
 const MARIADB_MODES: [(u64, Setting); 4] = [
     (1 << 9, Setting::Oracle),
@@ -77,6 +78,8 @@ pub enum Setting {
     SimultaneousAssignment,
     /// MariaDB's `check_constraint_checks` is off.
     NoChecks,
+    /// MariaDB's `unique_checks` and `foreign_key_checks` are off, so it may buffer inserts.
+    BufferedInserts,
     /// `time_zone` was `SYSTEM`, and has been replaced by the name of that zone.
     SystemZone,
     /// The source's global `div_precision_increment`, which no event has.
@@ -261,6 +264,8 @@ impl Query {
 
     fn set_flags(&mut self, flags: u32) {
         self.foreign_key_checks = flags & NO_FOREIGN_KEY_CHECKS == 0;
+        let is_unchecked = !self.foreign_key_checks && flags & NO_UNIQUE_CHECKS != 0;
+        self.note(Setting::BufferedInserts, self.is_mariadb && is_unchecked);
         self.note(Setting::AutoIsNull, flags & AUTO_IS_NULL != 0);
         self.note(Setting::NoChecks, self.is_mariadb && flags & MARIADB_NO_CHECKS != 0);
         let is_implicit = self.is_mariadb && flags & MARIADB_EXPLICIT_TIMESTAMPS == 0;

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 
 const STATEMENT_END: u16 = 1;
 const NO_FOREIGN_KEY_CHECKS: u16 = 2;
+const NO_UNIQUE_CHECKS: u16 = 4;
 /// Our own flag of a table map, which other readers ignore: its key is not a primary key.
 const NO_PRIMARY_KEY: u16 = 1 << 12;
 /// An option of a new row: some of its JSON values are changes to the old ones.
@@ -60,6 +61,7 @@ pub struct TableMap {
 pub struct Rows {
     pub table_id: u64,
     pub foreign_key_checks: bool,
+    pub unique_checks: bool,
     /// Whether the source's table has shown that its engine has no transactions.
     pub lacks_transactions: bool,
     /// Whether they may be those of a REPLACE.
@@ -214,6 +216,7 @@ impl Rows {
         Ok(Rows {
             table_id,
             foreign_key_checks: flags & NO_FOREIGN_KEY_CHECKS == 0,
+            unique_checks: flags & NO_UNIQUE_CHECKS == 0,
             may_replace: event.flags & event::NO_REPLACE == 0,
             lacks_transactions: event.flags & event::NO_TRANSACTIONS != 0,
             present,

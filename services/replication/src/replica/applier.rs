@@ -101,6 +101,8 @@ pub struct Changes {
     pub foreign_key_checks: bool,
     /// Whether the source's table has an engine without transactions, such as MyISAM.
     pub lacks_transactions: bool,
+    /// Whether they are from a session in which MariaDB buffers inserts, and may discard them.
+    pub may_be_buffered: bool,
     /// Whether MariaDB has logged them.
     pub is_mariadb: bool,
 }
@@ -312,6 +314,7 @@ impl<'a> Applier<'a> {
                     let (lacks_transactions, may_replace) =
                         (rows.lacks_transactions, rows.may_replace);
                     let is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
+                    let may_be_buffered = is_mariadb && !foreign_key_checks && !rows.unique_checks;
                     let place = (relayed, segment);
                     let known = self.verifier.mismatches(self.replica, &table, place).await?;
                     let (rows, gaps) =
@@ -331,6 +334,7 @@ impl<'a> Applier<'a> {
                         gaps,
                         foreign_key_checks,
                         lacks_transactions,
+                        may_be_buffered,
                         is_mariadb,
                     })
                 }

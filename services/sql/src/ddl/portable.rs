@@ -5,8 +5,9 @@
 
 use super::alter::has_rows;
 use super::operation::Operation;
-use super::{numbering, switch};
-use crate::binlog::{doubts, known};
+use super::{defaults, numbering, switch};
+use crate::binlog::doubts::{self, Zones};
+use crate::binlog::known;
 use crate::restore::STAGED;
 use crate::schema::expression;
 use crate::syntax::change::Change;
@@ -40,11 +41,21 @@ pub fn check(op: &Operation, old: &Table, new: &Table, changes: &[Change]) -> Re
     };
     let mut keys = new.foreign_keys.iter().filter(|key| !was_wrong(key));
     keys.find_map(|key| key_conflict(new, key)).map_or(Ok(()), Err)?;
+    check_zones(old, new)?;
     check_casts(op, old, new)
 }
 
 /// Checks what an ALTER TABLE does to existing rows.
 pub async fn check_rows(op: &Operation<'_>, old: &Table, new: &Table) -> Result<()> {
+    if let Some(name) = constrained_default(old, new)
+        && is_logged(op, new)
+        && has_rows(op, old).await?
+    {
+        return Err(Error::unsupported(format!(
+            "a key, a check or an expression on '{name}' in the statement that fills it with \
+             varying values, at which a MySQL replica would stop; use two statements"
+        )));
+    }
     let fills_geometry = new.columns.iter().any(|it| {
         is_added(old, it) && it.ty.is_spatial() && !it.ty.nullable && it.generated.is_none()
     });
@@ -102,6 +113,38 @@ fn is_logged(op: &Operation, table: &Table) -> bool {
 
 fn is_added(old: &Table, column: &Column) -> bool {
     column.id.0 >= old.next_column_id
+}
+
+/// A replica gets the values of a new column with [such a default](defaults) only after the statement.
+fn constrained_default<'a>(old: &Table, new: &'a Table) -> Option<&'a str> {
+    let is_constrained = |column: &&Column| {
+        let mut unique = new.indexes.iter().filter(|it| it.unique).flat_map(|it| &it.parts);
+        let is_key = unique.any(|it| it.column == column.id)
+            || new.foreign_keys.iter().any(|it| it.columns.contains(&column.id));
+        let computed = new.columns.iter().filter_map(|it| match (&it.generated, &it.default) {
+            (Some(generated), _) => Some(&generated.expression),
+            (_, Some(ColumnDefault::Expression(sql))) => Some(sql),
+            _ => None,
+        });
+        let mut expressions = computed.chain(new.checks.iter().map(|it| &it.expression));
+        is_key && !column.ty.nullable
+            || expressions.any(|it| expression::mentions(it, &column.name))
+    };
+    let mut added = defaults::added(old, new).into_iter().map(|id| &new.columns[new.position(id)]);
+    added.find(is_constrained).map(|it| it.name.as_str())
+}
+
+/// Each server has its own system time zone.
+fn check_zones(old: &Table, new: &Table) -> Result<()> {
+    let uses_system =
+        |it: &Table| doubts::zones(&Arc::new(it.clone())).map(|it| it == Zones::System);
+    if uses_system(new)? && !uses_system(old)? {
+        return Err(Error::unsupported(
+            "CONVERT_TZ with the zone SYSTEM in a generated column, which a MySQL replica would \
+             compute otherwise; write '+00:00'",
+        ));
+    }
+    Ok(())
 }
 
 /// Defaults are computed before generated columns here, and in the order of the columns in MySQL.

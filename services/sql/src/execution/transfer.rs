@@ -65,8 +65,7 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
             let rows = found.map(|it| row![it.kind, it.name, it.effect]);
             Listing::with("Kind,Name:text,Effect:text", rows.collect())
         }
-        Transfer::Copy | Transfer::CopyUncertain => {
-            let accepts_uncertain = &matches!(transfer, Transfer::CopyUncertain);
+        Transfer::Copy { accepts_uncertain } => {
             let own = engine.identity().await?;
             let mut copier = Copier::connect(replica).await?.accepting(*accepts_uncertain);
             let tables = copier.copy(worker, own).await?.into_iter();

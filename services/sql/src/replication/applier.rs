@@ -1,5 +1,6 @@
 //! The session in which the replica's applier runs.
 
+use super::bulk::EmptyTable;
 use super::{
     cascades, computed, definitions, determinism, engines, gaps, labels, local_times, programs,
     settings,
@@ -138,6 +139,10 @@ impl replica::Session for Applier {
             // An update leaves out the columns that it has not changed.
             let is_update = changes.rows.first().is_some_and(|it| it.before.is_some());
             uncertain.retain(|(at, _)| !(is_update && changes.gaps.after.contains(at)));
+            let empty = match changes.may_be_buffered && !is_update {
+                true => EmptyTable::find(session, txn, &changes.table).await?,
+                false => None,
+            };
             let finder = self.finders.entry(changes.table.id).or_default();
             for number in 0..changes.rows.len() {
                 let change = gaps::fill((session, txn, &mut cx), &writer, changes, number).await?;
@@ -147,6 +152,9 @@ impl replica::Session for Applier {
                 }
                 let environment = Environment { session, transaction: txn, context: &mut cx };
                 writer.apply_row(environment, before.as_deref(), after.as_deref(), finder).await?;
+            }
+            if let Some(table) = empty {
+                table.confirm(session, txn).await?;
             }
             session.engine.statistics.rows_examined.add(finder.take_examined());
             crate::analyzer::note_changes(session);
@@ -329,6 +337,13 @@ impl Applier {
         determinism::check_triggers(&tokens, &written, triggers)?;
         let shape = determinism::shape(&self.session, (&parsed, &plan), &statement.variables, &cx)?;
         self.check_source_tables(&statement.query, &tokens, &plan, &written).await?;
+        let may_be_buffered = statement.query.settings.contains(&Setting::BufferedInserts);
+        let empty = match plan.tables().iter().find(|(_, is_written)| *is_written) {
+            Some((table, _)) if may_be_buffered && shape.inserts => {
+                EmptyTable::find(&mut self.session, txn, table).await?
+            }
+            _ => None,
+        };
         txn.begin_statement();
         let environment =
             Environment { session: &mut self.session, transaction: txn, context: &mut cx };
@@ -340,6 +355,9 @@ impl Applier {
             } else if statement.query.settings.contains(&Setting::MixedEngines) {
                 engines::check_written(table)?;
             }
+        }
+        if let Some(table) = empty {
+            table.confirm(&mut self.session, txn).await?;
         }
         check_local_times(&self.session, &cx)?;
         determinism::check_outcome(shape, statement.insert_id, &outcome, &cx)

@@ -16,11 +16,13 @@
 //! | `filled` | refuses the values that MariaDB may give existing rows otherwise |
 //! | `labels` | garbles labels as the source's conversion to latin1 does |
 //! | `partitions` | refuses changes of partitions that leave other rows on the source |
+//! | `bulk` | reports the inserts that MariaDB has logged and then discarded |
 //! | `renames` | refuses MariaDB's renames of temporary tables |
 //! | `programs` | applies the definitions of stored programs |
 //! | `definitions` | gives a schema change the meaning that it had on the source, or refuses it |
 
 pub mod applier;
+mod bulk;
 mod cascades;
 mod collations;
 mod computed;

@@ -89,7 +89,7 @@ async fn source_keeps_rows(
 }
 
 /// The primary key, or else all columns whose type a partitioning column can have.
-fn identifying_columns(table: &Table) -> Vec<&Column> {
+pub fn identifying_columns(table: &Table) -> Vec<&Column> {
     let is_simple = |it: &&Column| {
         it.ty.is_integer()
             || it.ty.is_temporal()

@@ -56,8 +56,9 @@ pub enum Rule {
 /// The statements that read another server's tables.
 pub enum Transfer {
     Check,
-    Copy,
-    CopyUncertain,
+    Copy {
+        accepts_uncertain: bool,
+    },
     Compare,
     /// With the options that say how the replica is reached.
     CompareReplica(Vec<(String, Value)>),
@@ -89,7 +90,7 @@ fn transfer(cursor: &mut Cursor) -> Result<Option<Transfer>> {
     } else if cursor.take("CHECK REPLICATION SOURCE") {
         Transfer::Check
     } else if cursor.take("COPY FROM REPLICATION SOURCE") {
-        if cursor.take("ACCEPT UNCERTAIN") { Transfer::CopyUncertain } else { Transfer::Copy }
+        Transfer::Copy { accepts_uncertain: cursor.take("ACCEPT UNCERTAIN") }
     } else if cursor.take("COMPARE WITH REPLICATION SOURCE") {
         Transfer::Compare
     } else if cursor.take("SWITCHOVER") {
