@@ -139,7 +139,7 @@ pub(crate) struct Client {
 /// All routes of a node's HTTP port, for [`serve::handler`]. Call it inside a tokio runtime: it spawns
 /// the tasks that sample the page's charts.
 pub fn site(node: Cluster, options: Options, services: Services) -> Router {
-    let reporter = overview::Reporter::new(node.clone());
+    let reporter = overview::Reporter::new(node.clone(), services.metrics.clone());
     overview::start(&reporter, services.peers.as_ref());
     let site = Arc::new(Site {
         nodes: vec![node],

@@ -4,8 +4,8 @@ use serde_json::Value;
 use underpin_e2e::cluster::{Cluster, Servers};
 use underpin_e2e::{http, resp, wait};
 
-fn overview(servers: &Servers) -> Option<Value> {
-    let answer = http::get(servers.http(0), "/v1/overview").ok()?;
+fn overview(servers: &Servers, query: &str) -> Option<Value> {
+    let answer = http::get(servers.http(0), &format!("/v1/overview{query}")).ok()?;
     serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()
 }
 
@@ -16,7 +16,7 @@ fn a_node_shows_the_load_of_the_others_and_says_which_one_is_missing() {
     let idle: Vec<_> = (0..20).map(|_| resp::Conn::open(servers.address(1), wait::READY)).collect();
     wait::until("the load of n2 and n3 at n1", wait::READY, || {
         busy.repeated(&["SET", "key", "value"]);
-        let seen = overview(&servers)?;
+        let seen = overview(&servers, "")?;
         let (newest, nodes) = (seen["series"].as_array()?.last()?, seen["nodes"].as_array()?);
         let has = |list: &str, is: &dyn Fn(&Value) -> bool| {
             seen[list].as_array().is_some_and(|it| it.iter().any(is))
@@ -29,11 +29,20 @@ fn a_node_shows_the_load_of_the_others_and_says_which_one_is_missing() {
             && has("hot_shards", &|shard| shard["kind"] == "kv");
         is_complete.then_some(())
     });
+    wait::until("the same connections in the points of a day", wait::READY, || {
+        let day = overview(&servers, "?step_ms=300000")?;
+        let newest = day["series"].as_array()?.last()?;
+        assert_eq!(newest["at_ms"].as_u64()? % 300_000, 0);
+        assert_eq!(newest["services"]["sql"]["requests_per_s"], 0.0);
+        (newest["connections"].as_u64()? > idle.len() as u64).then_some(())
+    });
     servers.kill(2);
     wait::until("n3 to be missing", wait::READY, || {
-        let nodes = &overview(&servers)?["nodes"];
+        let nodes = &overview(&servers, "")?["nodes"];
         (nodes[1]["load"].is_object() && nodes[2]["load"].is_null()).then_some(())
     });
     let refusal = http::get(servers.http(0), "/v1/overview?after=soon").expect("an answer");
     assert!(refusal.starts_with("HTTP/1.1 400") && refusal.contains("`at_ms`"), "{refusal}");
+    let refusal = http::get(servers.http(0), "/v1/overview?step_ms=0").expect("an answer");
+    assert!(refusal.starts_with("HTTP/1.1 400") && refusal.contains("300000"), "{refusal}");
 }

@@ -1,4 +1,5 @@
-//! `GET /v1/overview`: the load, disk use, keys and hot shards of the whole cluster.
+//! `GET /v1/overview`: the load of the whole cluster and of its [`services`], with disk use, keys and hot
+//! shards.
 //!
 //! The node that is asked collects a [`report`] from every live node, over the calls between services,
 //! and adds their [`series`] up. Nothing is sent between nodes while nobody asks. A node that does not
@@ -6,8 +7,10 @@
 //!
 //! The route needs the same right as `/v1/status`.
 
+mod histogram;
 mod report;
 mod series;
+mod services;
 
 pub(crate) use report::Reporter;
 
@@ -23,7 +26,7 @@ use kit::Peers;
 use kit::resources::tasks::supervise;
 use runtime::usage;
 use serde_json::{Value, json};
-use series::{Point, STEP_MS};
+use series::{Point, STEP_MS, STEPS_MS};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +45,12 @@ pub(crate) fn start(reporter: &Arc<Reporter>, peers: Option<&Peers>) {
         let reporter = Arc::clone(&reporter);
         async move {
             let request: Value = serde_json::from_slice(&request).unwrap_or_default();
-            reporter.report(request["span_ms"].as_u64().unwrap_or(0)).await.to_string().into()
+            let step_ms = request["step_ms"].as_u64().unwrap_or(STEP_MS);
+            reporter
+                .report(request["span_ms"].as_u64().unwrap_or(0), step_ms)
+                .await
+                .to_string()
+                .into()
         }
     };
     if let Some(peers) = peers {
@@ -62,6 +70,11 @@ pub(crate) async fn overview(
         let text = format!("after={:?}: expected the `at_ms` of a point\n", query["after"]);
         (StatusCode::BAD_REQUEST, text).into_response()
     })?;
+    let step_ms = query.get("step_ms").map_or(Some(STEP_MS), |step| step.parse().ok());
+    let step_ms = step_ms.filter(|step| STEPS_MS.contains(step)).ok_or_else(|| {
+        let text = format!("step_ms={:?}: expected one of {STEPS_MS:?}\n", query["step_ms"]);
+        (StatusCode::BAD_REQUEST, text).into_response()
+    })?;
     let node = &site.nodes[0];
     let status = node.status(ANSWER_MAX).await.ok_or_else(|| {
         (StatusCode::SERVICE_UNAVAILABLE, "the node does not answer; try again\n").into_response()
@@ -69,48 +82,49 @@ pub(crate) async fn overview(
     let now = now_ms();
     let live = status.nodes.iter().filter(|it| it.live).map(|it| it.node.0);
     let (mut reports, keys) = tokio::join!(
-        collect(&site, live.collect(), now.saturating_sub(after)),
+        collect(&site, live.collect(), now.saturating_sub(after), step_ms),
         usage::key_counts(node, status.nodes.len() as u32),
     );
     let (mut sums, mut hot, mut nodes) = (BTreeMap::<u64, Point>::new(), Vec::new(), Vec::new());
     for member in &status.nodes {
         let report = reports.remove(&member.node.0).unwrap_or_default();
-        let points = series::aligned(&report, now);
-        for point in &points {
-            sums.entry(point.at_ms).and_modify(|sum| sum.add(point)).or_insert(point.clone());
+        for point in series::aligned(&report, step_ms, now) {
+            sums.entry(point.at_ms).and_modify(|sum| sum.add(&point)).or_insert(point);
         }
         hot.extend(report["hot_shards"].as_array().into_iter().flatten().cloned());
         nodes.push(json!({
             "node": member.node.0,
-            "load": points.last().map(Point::describe),
+            "load": series::newest(&report).map(|point| point.describe(STEP_MS)),
             "leads": report["leads"],
             "disk": report["disk"],
             "disk_full": report["disk_full"],
         }));
     }
-    // The newest step is left out until every node has had the time to sample it.
-    let is_wanted = |point: &&Point| after < point.at_ms && point.at_ms + STEP_MS / 2 <= now;
+    // The newest step is left out until every node has had the time for its first sample.
+    let is_sampled = |point: &Point| point.at_ms + STEP_MS + STEP_MS / 2 <= now + step_ms;
+    let points = sums.values().filter(|point| after < point.at_ms && is_sampled(point));
     let keys = keys.iter().map(|(bucket, keys)| json!({ "bucket": bucket.0, "keys": keys }));
     Ok(json_response(&json!({
         "now_ms": now,
         "nodes": nodes,
-        "series": sums.values().filter(is_wanted).map(Point::describe).collect::<Vec<_>>(),
+        "step_ms": step_ms,
+        "series": points.map(|point| point.describe(step_ms)).collect::<Vec<_>>(),
         "keys": keys.collect::<Vec<_>>(),
         "hot_shards": hottest(hot),
     })))
 }
 
 /// The reports of those nodes that answer, with their points of the last `span_ms`.
-async fn collect(site: &Site, nodes: Vec<u64>, span_ms: u64) -> BTreeMap<u64, Value> {
+async fn collect(site: &Site, nodes: Vec<u64>, span_ms: u64, step_ms: u64) -> BTreeMap<u64, Value> {
     let own = site.nodes[0].node().0;
-    let request = json!({ "span_ms": span_ms }).to_string();
+    let request = json!({ "span_ms": span_ms, "step_ms": step_ms }).to_string();
     let mut calls = Vec::new();
     if let Some(peers) = &site.peers {
         let others = nodes.into_iter().filter(|node| *node != own);
         let call = |node| (node, tokio::spawn(peers.call(node, request.clone(), REPORT_MAX)));
         calls.extend(others.map(call));
     }
-    let mut reports = BTreeMap::from([(own, site.reporter.report(span_ms).await)]);
+    let mut reports = BTreeMap::from([(own, site.reporter.report(span_ms, step_ms).await)]);
     for (node, call) in calls {
         if let Ok(Ok(answer)) = call.await
             && let Ok(report) = serde_json::from_slice(&answer)

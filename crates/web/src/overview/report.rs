@@ -1,20 +1,19 @@
 //! What one node contributes to the overview.
 
 use super::hottest;
-use super::series::{Point, STEP_MS};
+use super::series::{Point, STEP_MS, STEPS_MS, Series};
 use crate::health::ANSWER_MAX;
 use crate::status::now_ms;
 use api::Status;
 use base::ShardId;
+use kit::metrics::Registry;
 use runtime::{Cluster, usage};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::PoisonError;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-/// Ten minutes.
-const POINTS_MAX: usize = 300;
 /// The rates of shards are taken over at least this time, and at most the next.
 const WINDOW_MIN: Duration = Duration::from_millis(1_500);
 const WINDOW_MAX: Duration = Duration::from_secs(60);
@@ -24,12 +23,14 @@ const DISK_REUSE_MIN: Duration = Duration::from_secs(10);
 /// One node's recent load.
 pub(crate) struct Reporter {
     node: Cluster,
+    services: Registry,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
-    points: VecDeque<Point>,
+    /// The finest comes first.
+    series: Vec<Series>,
     /// The commit index of each shard that is led here, as it was at that time.
     commits: Option<(Instant, BTreeMap<ShardId, u64>)>,
     hot_shards: Vec<Value>,
@@ -38,39 +39,39 @@ struct State {
 }
 
 impl Reporter {
-    pub fn new(node: Cluster) -> Arc<Reporter> {
-        Arc::new(Reporter { node, state: Mutex::default() })
+    pub fn new(node: Cluster, services: Registry) -> Arc<Reporter> {
+        let state = State { series: STEPS_MS.map(Series::new).into(), ..State::default() };
+        Arc::new(Reporter { node, services, state: Mutex::new(state) })
     }
 
-    /// Adds a point at every multiple of the step on the wall clock, for as long as it is polled.
+    /// Takes a sample at every multiple of the step on the wall clock, for as long as it is polled.
     pub(super) async fn sample(self: Arc<Self>) {
         let step = || (now_ms() + STEP_MS / 2) / STEP_MS * STEP_MS;
-        let mut before = Point::totals(step(), self.node.metrics());
+        let measure = || Point::totals(step(), self.node.metrics(), &self.services.text(0));
+        let mut before = measure();
         loop {
             let due_in_ms = (step() + STEP_MS).saturating_sub(now_ms());
             tokio::time::sleep(Duration::from_millis(due_in_ms)).await;
-            let totals = Point::totals(step(), self.node.metrics());
-            let points = &mut self.state().points;
-            points.retain(|point| point.at_ms < totals.at_ms); // The clock may have been set back.
-            points.push_back(totals.since(&before));
-            if points.len() > POINTS_MAX {
-                points.pop_front();
-            }
+            let totals = measure();
+            let sample = totals.since(&before);
+            self.state().series.iter_mut().for_each(|series| series.push(&sample));
             before = totals;
         }
     }
 
-    /// The report, with the points of the last `span_ms` and at least the newest one.
-    pub(super) async fn report(self: &Arc<Self>, span_ms: u64) -> Value {
+    /// The report, with the points of the last `span_ms` in steps of `step_ms`.
+    pub(super) async fn report(self: &Arc<Self>, span_ms: u64, step_ms: u64) -> Value {
         self.measure_disk();
         let status = self.node.status(ANSWER_MAX).await;
         let mut state = self.state();
         let leads = status.as_ref().map(|status| state.note_commits(status));
-        let count = (span_ms / STEP_MS + 2).min(state.points.len() as u64) as usize;
-        let points = state.points.range(state.points.len() - count..).map(Point::encode);
+        let series = state.series.iter().filter(|series| series.step_ms == step_ms);
+        let points = series.flat_map(|series| series.last(span_ms));
         json!({
             "now_ms": now_ms(),
-            "points": points.collect::<Vec<_>>(),
+            "step_ms": step_ms,
+            "points": points.map(|it| it.encode()).collect::<Vec<_>>(),
+            "newest": state.series[0].last(0).last().map(|it| it.encode()),
             "leads": leads,
             "hot_shards": state.hot_shards,
             "disk": state.disk,
