@@ -19,7 +19,7 @@ def buckets(browser):
         visit(browser, f"keys?db={db}&new=")
         browser.sees(kind, "main select")
         fill(browser, {"Name": "greeting", "value": "a"})
-        browser.button("Create it").click()
+        browser.button("Create").click()
         browser.field("Value").write("b")
         browser.button("Save").click()
         browser.until(f"the value in {kind}", lambda: redis("GET", "greeting", db=db) == "b")
@@ -81,11 +81,11 @@ def services(browser):
 def slow(browser):
     """With a threshold of a microsecond every write is slow."""
     visit(browser, "slow")
-    browser.field("Slow from").write("0.001")
+    browser.field("Threshold").write("0.001")
     browser.button("Set").click()
     browser.sees("done", "#command-result")
     redis("SET", "tardy", "<img src=x>")
-    browser.button("Look again").click()
+    browser.button("Refresh").click()
     browser.sees("SET tardy '<img src=x>'", "main table")
     redis("CONFIG", "SET", "slowlog-log-slower-than", 0)
     redis("SLOWLOG", "RESET")
@@ -95,7 +95,7 @@ def slow(browser):
     logged = {words[0] for _, _, _, words, *_ in redis("SLOWLOG", "GET", 128)}
     assert not logged & {"UNDERPIN.STATUS", "UNDERPIN.BUCKET", "UNDERPIN.SHARD"}, logged
     redis("CONFIG", "SET", "slowlog-log-slower-than", -1)
-    browser.button("Forget them").click()
+    browser.button("Clear").click()
     browser.button("Yes", "//dialog").click()
     browser.sees("No command was slow.", "main")
 

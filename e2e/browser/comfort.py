@@ -38,7 +38,7 @@ def keyboard(browser):
     redis("ACL", "SETUSER", "carl")
     visit(browser, "keys")
     browser.press("/mot*" + KEYS["enter"])
-    browser.sees("1 key, that is all", "main")
+    browser.sees("1 key in total", "main")
     assert focus().startswith("Pattern"), focus()
     reach("motto")
     browser.press(KEYS["enter"])
@@ -77,7 +77,7 @@ def many_keys(browser):
     """A page of keys costs a few requests, however many there are. UNDERPIN_PAGE_KEYS=1000000 is the full size."""
     for first in range(0, MANY, 10_000):
         redis("MSET", *(word for at in range(first, first + 10_000) for word in (f"key:{at}", at)), db=1)
-    for match, expected in [("", "100 keys"), ("key:7", "1 key, that is all"), ("key:*", "100 keys")]:
+    for match, expected in [("", "100 keys"), ("key:7", "1 key in total"), ("key:*", "100 keys")]:
         browser.requests()
         started = time.monotonic()
         visit(browser, f"keys?db=1&match={match}")
@@ -89,5 +89,5 @@ def many_keys(browser):
     assert browser.js("return new Set([...document.querySelectorAll('.list a')].map((it) => it.href)).size") == 200
     started = time.monotonic()
     visit(browser, "keys?db=1&match=*:7777")
-    browser.sees("1 key, that is all", "main")
+    browser.sees("1 key in total", "main")
     print(f"a search through all: {time.monotonic() - started:.2f} s")

@@ -20,14 +20,14 @@ def empty(browser):
     """Every part, with nothing to show."""
     redis("FLUSHALL")
     browser.go(BASE)
-    browser.sees("all is well")
+    browser.sees("Healthy")
     for text in ["n1", "n3", "the coordination tree", "Requests"]:
         browser.sees(text, "main")
     browser.sees("n3", ".charts")
     browser.sees("ms", ".charts .chart:nth-child(2) .y-axis")
     for part, text in [
-        ("keys", "0 keys, that is all"), ("tree", "of 1 children"), ("locks", "Nobody has a lock."), ("ids", "default"),
-        ("buckets", "only the sixteen databases"), ("services", "No balancer"), ("slow", "Slow from"),
+        ("keys", "0 keys in total"), ("tree", "of 1 children"), ("locks", "No lock is held."), ("ids", "default"),
+        ("buckets", "only the sixteen databases"), ("services", "No balancer"), ("slow", "Threshold"),
         ("users", "Nothing was refused."), ("console", "Command"),
     ]:
         browser.find(f"nav a[href='#/{part}']").click()
@@ -39,7 +39,7 @@ def values(browser):
     browser.go(f"{BASE}/#/keys?new=")
     browser.field("Name").write("greeting")
     browser.field("value").write("hello")
-    browser.button("Create it").click()
+    browser.button("Create").click()
     browser.field("Value").write("hello, world")
     browser.sees("underpin.cas greeting".upper().replace("GREETING", "greeting"), "#command-text")
     browser.button("Save").click()
@@ -122,9 +122,9 @@ def others(browser):
     browser.button("Yes", "//dialog").click()
     browser.sees("of 1 children", "main")
     browser.go(f"{BASE}/#/ids")
-    browser.button("New id").click()
+    browser.button("New ID").click()
     made = browser.until("an id", lambda: browser.js("return document.querySelector('main pre').textContent"))
-    browser.field("Id").write(made)
+    browser.field("ID").write(made)
     browser.button("Explain").click()
     browser.sees("worker", "main pre")
     browser.go(f"{BASE}/#/console")
@@ -133,7 +133,7 @@ def others(browser):
     browser.field("Command").type("NONSENSE" + KEYS["enter"])
     browser.sees("unknown command", "#answers")
     browser.go(f"{BASE}/#/keys?match=*")
-    browser.sees("that is all", "main")
+    browser.sees("in total", "main")
     browser.find("body").type("/")
     assert browser.js("return document.activeElement.type") == "search"
     browser.find(".list a").type(KEYS["down"])
@@ -181,9 +181,9 @@ with Browser() as browser:
         browser.go(BASE)
         browser.sees(f"{sys.argv[2]} is down", "#problems")
         browser.sees("start it again: underpin server", "#problems")
-        browser.sees("✖ down", "main table")
+        browser.sees("n3\tdown", "main table")
         browser.sees(f"all nodes except {sys.argv[2]}", "#coverage")
-        browser.sees("works, 1 to look at", "#health")
+        browser.sees("1 warning", "#health")
         clean(browser)
     else:
         for part in [empty, values, names, others, buckets, services, slow, users, keyboard, looks, many_keys]:

@@ -55,5 +55,5 @@ def count(browser, selector):
 def visit(browser, part):
     """Goes to a part of the page, and waits until it has its answers."""
     browser.go(f"{BASE}/#/{part}")
-    browser.find(f"nav a[aria-current][href='#/{part.split('?')[0]}']")
-    browser.until("all answers", lambda: "Looking…" not in browser.js("return document.body.innerText"))
+    browser.find(f"#sidebar a[aria-current][href='#/{part.split('?')[0]}']")
+    browser.until("all answers", lambda: "Loading…" not in browser.js("return document.body.innerText"))

@@ -18,7 +18,7 @@ with Browser() as browser:
     browser.button("Run").click()
     browser.sees("42", "main table")
     browser.sees("Error 1054", "main")
-    for link in ("Schemas", "shop", "<i>t"):
+    for link in ("Databases", "shop", "<i>t"):
         browser.find(f'//main//a[text()="{link}"]', "xpath").click()
     browser.sees("CREATE TABLE `<i>t`", "main pre")
     browser.sees("<b>plain</b>", "main table")

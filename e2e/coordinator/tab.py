@@ -32,6 +32,6 @@ with Browser() as browser:
     browser.button("Abort").click()
     browser.button("Yes", "//dialog").click()
     until("the compensation", lambda: coordinator.status(GID) == "failed")
-    browser.button("Look again").click()
+    browser.button("Refresh").click()
     browser.sees("01 compensate")
     assert browser.complaints() == []

@@ -34,11 +34,24 @@ export async function ask(path, body, method = body === undefined ? "GET" : "POS
   try {
     answer = await fetch(path, { method, headers, body: JSON.stringify(body) });
   } catch {
-    throw new Refused(0, "this node does not answer: see another one, or its log");
+    throw new Refused(0, "This node does not answer. Try another node, or read its log.");
   }
   if (!answer.ok) throw new Refused(answer.status, (await answer.text()).trim());
   return answer.json();
 }
+
+/** Like `ask`, for the routes of services, whose errors are JSON with a `message`. */
+export async function call(path, body, method) {
+  try {
+    return await ask(path, body, method);
+  } catch (error) {
+    if (error.message.startsWith("{")) error.message = JSON.parse(error.message).message;
+    throw error;
+  }
+}
+
+/** Whether an error says that the user lacks a permission. */
+export const isForbidden = (error) => error.status === 403 || error.message.startsWith("NOPERM");
 
 export const status = (after) => ask(`/v1/status?after=${after}`);
 
@@ -64,6 +77,8 @@ export const pairs = (flat) => Array.from({ length: flat.length / 2 }, (_, at) =
 export const named = (flat) => Object.fromEntries(pairs(flat));
 
 export const buckets = async () => (await redis(["UNDERPIN.BUCKET", "LIST"])).map(named);
+
+export const shards = async () => (await redis(["UNDERPIN.SHARD", "LIST"])).map(named);
 
 let mayList = true;
 

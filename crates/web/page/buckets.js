@@ -19,10 +19,10 @@ export default function buckets(at) {
   if (at.has("name")) return one(at.get("name"));
   const list = view(async (again) => {
     const rows = (await api.buckets()).map((bucket) => row(bucket, again));
-    return rows.length ? paged(["bucket", "number", "kind", "copies", "shards", ""], rows)
+    return rows.length ? paged(["bucket", "number", "kind", "replicas", "shards", ""], rows)
       : h("p", {}, "There are only the ", h("a", { href: "#/keys" }, "sixteen databases"), ".");
   });
-  return h("div", {}, h("h1", {}, "Buckets"), list, h("h2", {}, "New bucket"), maker(list.again));
+  return h("div", {}, h("h1", {}, "Key buckets"), list, h("h2", {}, "New bucket"), maker(list.again));
 }
 
 /** A choice of the databases and, for whoever may list them, the buckets. Its value is a number for SELECT. */
@@ -64,8 +64,8 @@ function maker(then) {
 function one(name) {
   return h("div", {}, h("h1", {}, `Shards of ${line(name)}`), view(async (again) => {
     const bucket = (await api.buckets()).find((it) => it.name === name);
-    if (!bucket) throw new Error("There is no such bucket, or not any more.");
-    const shards = (await api.redis(["UNDERPIN.SHARD", "LIST"])).map(api.named).filter((it) => it.bucket === name);
+    if (!bucket) throw new Error("This bucket does not exist.");
+    const shards = (await api.shards()).filter((it) => it.bucket === name);
     const ordered = bucket.kind === "ordered";
     const rows = shards.map((it) => [
       `s${it.shard}${it["split-from"] ? `, being split from s${it["split-from"]}` : ""}${it["merging-into"] ? `, merging into s${it["merging-into"]}` : ""}`,
@@ -78,7 +78,7 @@ function one(name) {
     return [
       paged(["shard", ...(ordered ? ["from key"] : []), "nodes", "leader", "bytes", "requests/s"], rows),
       h("div", { class: "row" }, lookAgain(again), h("a", { href: `#/keys?db=${bucket.number}` }, "Its keys")),
-      h("h2", {}, "By hand"), mover(shards, again), ordered && splitter(shards, again),
+      h("h2", {}, "Change a shard"), mover(shards, again), ordered && splitter(shards, again),
     ];
   }));
 }
@@ -95,5 +95,5 @@ function mover(shards, then) {
 function splitter(shards, then) {
   const [shard, key] = [shardChoice(shards), field("", { required: true })];
   return form("Split", [label("Shard", shard), label("From key", key.nodes)],
-    () => plan(["UNDERPIN.SHARD", "SPLIT", shard.value, key.word]), { confirm: "Split it? Shards are never merged.", then });
+    () => plan(["UNDERPIN.SHARD", "SPLIT", shard.value, key.word]), { confirm: "Split this shard?", then });
 }

@@ -39,7 +39,7 @@ export default function console_() {
     answers.append(h("pre", { class: "faint" }, `> ${text}`), said);
     answers.scrollTop = answers.scrollHeight;
   });
-  return h("div", {}, h("h1", {}, "Console"), answers, form,
+  return h("div", {}, h("h1", {}, "Redis console"), answers, form,
     h("p", { class: "faint" }, "Words in quotes may have spaces; \"\\xff\" is a byte. What needs a connection that stays, such as SUBSCRIBE, needs a Redis client."));
 }
 

@@ -5,8 +5,8 @@ import * as api from "./api.js";
 import { h, label, line, shown, table } from "./dom.js";
 
 const WORDS = {
-  "Snowflake ids": ["SNOWFLAKE"],
-  "Snowflake ids of 53 bits, for JavaScript": ["SNOWFLAKE", "LAYOUT", "javascript"],
+  "Snowflake IDs": ["SNOWFLAKE"],
+  "Snowflake IDs of 53 bits, for JavaScript": ["SNOWFLAKE", "LAYOUT", "javascript"],
   "Ranges of numbers": ["RANGES"],
   "Numbers without gaps, one after the other": ["RANGES", "STRICT"],
 };
@@ -22,8 +22,8 @@ export default function ids() {
       const infos = await api.each(names.map((name) => ["ID.INFO", name]));
       const about = ([first, number, , other]) =>
         first === "next" ? `numbers${other ? ", strict" : ""}; the next is ${number}` : `Snowflake; ${number} of ${other} workers in use`;
-      const next = (name) => button("New id", () => plan(["ID.NEXT", name]), {
-        label: `New id of ${line(name)}`, then: (id) => { told.textContent = String(id); },
+      const next = (name) => button("New ID", () => plan(["ID.NEXT", name]), {
+        label: `New ID of ${line(name)}`, then: (id) => { told.textContent = String(id); },
       });
       const rows = names.map((name, at) => [{ data: name }, Array.isArray(infos[at]) ? about(infos[at]) : shown(infos[at]), next(name)]);
       if (fresh) rows.unshift(["default", "Snowflake; not used yet", next("default")]);
@@ -39,9 +39,9 @@ export default function ids() {
     const ms = Number(parts[1]);
     told.textContent = `made ${new Date(ms).toISOString()}, epoch ${parts[3]}, worker ${parts[5]}, number ${parts[7]} of its time`;
   };
-  return h("div", {}, h("h1", {}, "Ids"), list, told,
-    h("h2", {}, "The parts of an id"),
-    form("Explain", [label("Id", id), label("Namespace", space)], () => plan(["ID.EXPLAIN", space.value, id.value]), { then: explain }),
+  return h("div", {}, h("h1", {}, "IDs"), list, told,
+    h("h2", {}, "Decode an ID"),
+    form("Explain", [label("ID", id), label("Namespace", space)], () => plan(["ID.EXPLAIN", space.value, id.value]), { then: explain }),
     h("h2", {}, "New namespace"),
-    form("Create", [label("Name", fresh), label("What", kind)], () => plan(["ID.CREATE", fresh.value, ...WORDS[kind.value]]), { then: load }));
+    form("Create", [label("Name", fresh), label("Kind", kind)], () => plan(["ID.CREATE", fresh.value, ...WORDS[kind.value]]), { then: load }));
 }

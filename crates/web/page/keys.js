@@ -24,7 +24,7 @@ export default function keys(at) {
   const right = h("section", { "aria-label": "Key" });
   if (at.has("new")) right.append(maker(db, here));
   else if (chosen !== null) right.append(value(db, chosen, here));
-  else right.append(h("p", { class: "faint" }, "Choose a key, or make one."));
+  else right.append(h("p", { class: "faint" }, "Select a key, or create one."));
   return h("div", {},
     h("h1", {}, "Keys"),
     h("div", { class: "split" }, h("section", { "aria-label": "Keys" }, finder(at, db, chosen, here)), right));
@@ -69,9 +69,9 @@ function finder(at, db, chosen, here) {
     shownCount = search.found.length;
     list.hidden = shownCount === 0;
     more.hidden = search.over;
-    const looked = (match || kind) && !search.over ? `, some ${search.looked.toLocaleString("en")} looked at` : "";
+    const looked = (match || kind) && !search.over ? `, about ${search.looked.toLocaleString("en")} scanned` : "";
     const count = shownCount === 1 ? "1 key" : `${shownCount.toLocaleString("en")} keys`;
-    said.textContent = `${count}${looked}${search.over ? ", that is all" : ""}`;
+    said.textContent = `${count}${looked}${search.over ? " in total" : ""}`;
   };
   const find = async () => {
     if (search.busy) return;
@@ -158,7 +158,7 @@ function maker(db, here) {
   choose();
   const make = () => plan(kindsOf(db)[kind.value].make(name.word, fields.map((it) => it.word)), db);
   return h("div", {}, h("h2", {}, "New key"),
-    form("Create it", [label("Name", name.nodes, "wide"), label("Type", kind), parts], make, {
+    form("Create", [label("Name", name.nodes, "wide"), label("Type", kind), parts], make, {
       then: (answer) => {
         if (answer === null) throw new Error("there is a key of that name");
         last = { name: null };

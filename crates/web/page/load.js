@@ -1,72 +1,122 @@
-// The charts of the overview, which cover all nodes.
+// The cards and the charts of the overview, which cover all nodes.
 
 import * as api from "./api.js";
-import { barChart, lineChart, short, withUnit } from "./charts.js";
+import { barChart, lineChart, plot } from "./charts.js";
 import { h, line } from "./dom.js";
+import { milliseconds, perSecond, short, size } from "./format.js";
+import { CARDS, CHARTS, pointsOf } from "./metrics.js";
+import { address, badge, facts } from "./widgets.js";
 
-/** Ten minutes. */
-const POINTS_MAX = 300;
 /** So many of the newest points are fetched again, since a node may have been late with its part. */
 const POINTS_AGAIN = 3;
-/** The names of buckets, and the bucket of each shard, change seldom and can be long lists. */
+/** The lists of buckets and shards change seldom, and can be long. */
 const NAMES_EVERY_MS = 30_000;
+const HEALTH_EVERY_MS = 6000;
 const BARS_MAX = 8;
+const HEALTH_TONES = { up: "good", degraded: "poor", down: "bad" };
 
 let mayListShards = true;
 
-/** The shards of buckets. Refusals are logged, so one is enough. */
+/** The shards of buckets, or null if they can't be had. Refusals are logged, so one is enough. */
 async function bucketShards() {
   try {
-    return mayListShards ? (await api.redis(["UNDERPIN.SHARD", "LIST"])).map(api.named) : [];
+    return mayListShards ? await api.shards() : null;
   } catch (error) {
-    mayListShards = !error.message.startsWith("NOPERM");
-    return [];
+    mayListShards = !api.isForbidden(error);
+    return null;
   }
 }
+
+/** A function that returns what `fetch` last came to, and starts it again when that is due. It never waits. */
+function cached(everyMs, fetch) {
+  let [value, due] = [null, 0];
+  return () => {
+    if (Date.now() >= due) {
+      due = Infinity;
+      fetch().catch(() => null).then((found) => ([value, due] = [found, Date.now() + everyMs]));
+    }
+    return value;
+  };
+}
+
+const knownBuckets = cached(NAMES_EVERY_MS, api.knownBuckets);
+const knownShards = cached(NAMES_EVERY_MS, bucketShards);
+const knownHealth = cached(HEALTH_EVERY_MS, async () => (await api.ask("/v1/availability")).services);
 
 const sum = (bars) => bars.reduce((total, bar) => total + bar.value, 0);
 const largest = (bars) => bars.filter((bar) => bar.value > 0).sort((one, other) => other.value - one.value).slice(0, BARS_MAX);
 
-/** An element with the charts. Its `refresh()` redraws them, and returns what is known of each node. */
-export default function load() {
-  const perSecond = withUnit("/s");
-  const megabytes = withUnit("MB");
-  const lines = [
-    lineChart("Requests", perSecond, { requests_per_s: "" }),
-    lineChart("Latency", withUnit("ms"), { latency_p99_ms: "p99", latency_p50_ms: "p50" }, 1),
-    lineChart("Failures", perSecond, { failures_per_s: "" }),
-    lineChart("Sync of the log", withUnit("ms"), { sync_ms: "" }, 1),
-    lineChart("Processor, of one core", withUnit("%"), { cpu_percent: "" }),
-    lineChart("Sent to clients", (bytes) => withUnit("kB/s")(bytes / 1000), { sent_bytes_per_s: "" }, 1000),
-    lineChart("Clients", short, { connections: "" }),
-  ];
-  const disks = barChart("Disk use", megabytes, "Not measured yet.");
+/**
+ * The `cards` of the main services, and the `charts` of one, over a range of `{ stepMs, spanMs }`.
+ * `refresh(status)` redraws them, and returns what is known of each node.
+ */
+export default function load(service, { stepMs, spanMs }) {
+  const cards = CARDS.map(card);
+  const lines = CHARTS[service][1].map((chart) => lineChart(...chart));
+  const bars = service === "" ? barCharts() : null;
+  let points = [];
+  const refresh = async (status) => {
+    [knownBuckets, knownShards, knownHealth].forEach((start) => start());
+    const kept = points.slice(0, -POINTS_AGAIN);
+    const overview = await api.ask(`/v1/overview?step_ms=${stepMs}&after=${kept.at(-1)?.at_ms ?? 0}`);
+    // The newest step may not be over yet.
+    const fresh = overview.series.map((point) => ({ ...point, at_ms: Math.min(point.at_ms, overview.now_ms) }));
+    points = [...kept, ...fresh].filter((point) => point.at_ms > overview.now_ms - spanMs);
+    lines.forEach((chart) => chart.draw(pointsOf(points, service), stepMs));
+    cards.forEach((it) => it.draw(points, stepMs, overview, status));
+    bars?.draw(overview);
+    return overview.nodes;
+  };
+  return { cards: h("div", { class: "cards" }, cards), charts: h("div", { class: "charts" }, lines, bars?.nodes), refresh };
+}
+
+function card({ title, view, service, rate, unit, errors }) {
+  const [state, now, curve, details] = [h("span"), h("strong", {}, "–"), plot([rate]), h("div")];
+  const node = h("a", { class: "card", href: address(view) },
+    h("div", { class: "title" }, h("span", {}, title), state), h("div", { class: "rate" }, now, ` ${unit}`), curve, details);
+  node.draw = (series, stepMs, overview, status) => {
+    const points = pointsOf(series, service);
+    const newest = points.at(-1) ?? {};
+    state.replaceChildren(healthOf(service, status));
+    now.textContent = short(newest[rate]);
+    if (points.length > 0) curve.draw(points, stepMs, Math.max(1, ...points.map((point) => point[rate] ?? 0)));
+    details.replaceChildren(facts([
+      ["p99", milliseconds(newest.latency_p99_ms)], ["errors", perSecond(newest[errors])], spaceOf(service, newest, overview),
+    ], "figures"));
+  };
+  return node;
+}
+
+/** Services are probed once they have stored something. Keys work while their shard has a leader. */
+function healthOf(service, status) {
+  if (service === "") {
+    const shard = status.shards.find((it) => it.kind === "kv");
+    return !shard ? "" : shard.leader === null ? badge("down", "bad") : badge("up", "good");
+  }
+  if (!knownHealth()) return "";
+  const health = knownHealth().find((it) => it.service === service)?.health ?? "unused";
+  return badge(health, HEALTH_TONES[health] ?? "faint");
+}
+
+function spaceOf(service, newest, overview) {
+  if (service === "") return ["keys", short(overview.keys.reduce((total, it) => total + it.keys, 0))];
+  if (service === "files") return ["on disk", size(newest.stored_bytes)];
+  const shards = knownShards()?.filter((it) => it.bucket === { sql: "_sql", topics: "_logs" }[service]);
+  return ["size", size(shards?.reduce((total, it) => total + it.bytes, 0))];
+}
+
+function barCharts() {
+  const disks = barChart("Disk use", size, "Not measured yet.");
   const keys = barChart("Keys", short, "There are no keys.");
   const written = barChart("Hot shards: log entries", perSecond, "Nothing is being written.");
-  const node = h("div", { class: "charts" }, lines, disks, keys, written);
-  let [points, buckets, shards, namesDue] = [[], [], [], 0];
-
-  // This does not hold the charts up, since it may wait for a quorum.
-  async function refreshNames() {
-    namesDue = Infinity;
-    [buckets, shards] = await Promise.all([api.knownBuckets(), bucketShards()]);
-    namesDue = Date.now() + NAMES_EVERY_MS;
-  }
-  const bucketName = (number) => line(buckets.find((it) => it.number === number)?.name ?? `db ${number}`);
-  const shardName = ({ shard, kind }) => `s${shard} ${line(shards.find((it) => it.shard === shard)?.bucket ?? kind)}`;
-
-  node.refresh = async () => {
-    if (Date.now() >= namesDue) refreshNames();
-    const kept = points.slice(0, -POINTS_AGAIN);
-    const overview = await api.ask(`/v1/overview?after=${kept.at(-1)?.at_ms ?? 0}`);
-    points = [...kept, ...overview.series].slice(-POINTS_MAX);
-    lines.forEach((chart) => chart.draw(points));
-    const used = overview.nodes.filter((it) => it.disk).map((it) => ({ label: `n${it.node}`, value: it.disk.used_bytes / 1e6 }));
-    disks.draw(used.length > BARS_MAX ? largest(used) : used, megabytes(sum(used)));
+  const bucketName = (number) => line(knownBuckets()?.find((it) => it.number === number)?.name ?? `db ${number}`);
+  const shardName = ({ shard, kind }) => `s${shard} ${line(knownShards()?.find((it) => it.shard === shard)?.bucket ?? kind)}`;
+  const draw = (overview) => {
+    const used = overview.nodes.filter((it) => it.disk).map((it) => ({ label: `n${it.node}`, value: it.disk.used_bytes }));
+    disks.draw(used.length > BARS_MAX ? largest(used) : used, size(sum(used)));
     const counts = overview.keys.map((it) => ({ label: bucketName(it.bucket), value: it.keys }));
     keys.draw(largest(counts), short(sum(counts)));
     written.draw(overview.hot_shards.map((it) => ({ label: shardName(it), value: it.entries_per_s })));
-    return overview.nodes;
   };
-  return node;
+  return { nodes: [disks, keys, written], draw };
 }

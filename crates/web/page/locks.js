@@ -20,7 +20,7 @@ export default function locks() {
       rows.push(...names.flatMap((name, at) => (Array.isArray(shown[at]) ? [row(name, api.named(shown[at]), again)] : [])));
       list.replaceChildren(rows.length ? table(["lock", "held by", "until", "fence", "waiting", ""], rows) : "");
       more.hidden = cursor === "0";
-      said.textContent = rows.length ? `${rows.length} locks` : "Nobody has a lock.";
+      said.textContent = rows.length ? `${rows.length} locks` : "No lock is held.";
     } catch (error) {
       said.textContent = error.message;
     }
@@ -32,7 +32,7 @@ export default function locks() {
   more.addEventListener("click", load);
   load();
   return h("div", {}, h("h1", {}, "Locks"), list,
-    h("div", { class: "row" }, more, h("button", { type: "button", onclick: again }, "Look again"), said));
+    h("div", { class: "row" }, more, h("button", { type: "button", onclick: again }, "Refresh"), said));
 }
 
 function row(name, lock, again) {

@@ -14,8 +14,8 @@ export default function login(why) {
   };
   queueMicrotask(() => (user.value ? password : user).focus());
   return h("div", {}, h("h1", {}, "Log in"), h("p", { role: "alert" }, why),
-    h("form", { id: "login", onsubmit: enter }, label("User", user), label("Password", password), h("button", { class: "main" }, "Enter")),
-    h("p", { class: "faint" }, "The cluster's own password needs no user. A login lasts as long as this tab."));
+    h("form", { id: "login", onsubmit: enter }, label("User", user), label("Password", password), h("button", { class: "main" }, "Log in")),
+    h("p", { class: "faint" }, "To log in with the cluster's password, leave the user empty. A login lasts as long as this tab."));
 }
 
 /** Logs out, or calls `ask` if nobody is logged in. */

@@ -3,29 +3,41 @@
 // The address says what is shown: #/keys?db=0&match=user:* is the part "keys" with two words, so what
 // somebody sees can be sent to somebody else. A part is a function in a file of its own; it is given the
 // words and returns an element, whose `onstatus` is called with each status. A new part is a file, a line
-// in PARTS and in `page.rs`, and a link in index.html. `dom.js` makes elements, `api.js` asks the server,
-// `view.js` shows what it answers, `action.js` does things and says how a shell would.
+// in PARTS and in `page.rs`, and a title in `sidebar.js`. `dom.js` makes elements, `api.js` asks the server,
+// `view.js` shows what it answers, `action.js` does things and says how a shell would,
+// and `widgets.js`, `charts.js` and `format.js` have what several parts share.
 
 import { where } from "./action.js";
 import * as api from "./api.js";
+import archive from "./archive.js";
 import buckets from "./buckets.js";
 import console_ from "./console.js";
+import { h } from "./dom.js";
+import { counted } from "./format.js";
 import ids from "./ids.js";
 import keys, { forget } from "./keys.js";
 import locks from "./locks.js";
 import login, { who } from "./login.js";
 import overview from "./overview.js";
+import requests from "./requests.js";
+import search from "./search.js";
+import shards from "./shards.js";
+import * as sidebar from "./sidebar.js";
 import slow from "./slow.js";
 import * as tabs from "./tabs.js";
 import tree from "./tree.js";
 import users from "./users.js";
 import { trouble } from "./view.js";
+import { address, current, go, heading, note } from "./widgets.js";
 
-const PARTS = { "": overview, buckets, keys, tree, locks, ids, slow, users, console: console_, ...tabs };
+const PARTS = {
+  "": overview, requests, shards, archive, users, search, buckets, keys, tree, locks, ids, slow, console: console_, ...tabs,
+};
 const EVERY_MS = 2000;
 
 const page = document.getElementById("page");
 const scroller = document.getElementById("scroll");
+const wanted = document.querySelector("#search input");
 const health = document.getElementById("health");
 /** The newest status. */
 let known = null;
@@ -35,22 +47,33 @@ let admitted = false;
 let shownAt = null;
 
 function show() {
-  const [name, words] = location.hash.replace(/^#\/?/, "").split("?");
-  const part = PARTS[name] ?? overview;
-  for (const link of document.querySelectorAll("nav a")) {
-    const here = link.hash.replace(/^#\/?/, "") === name;
-    here ? link.setAttribute("aria-current", "page") : link.removeAttribute("aria-current");
-  }
+  const [asked, words] = current();
+  const name = Object.hasOwn(PARTS, asked) ? asked : "";
+  const part = PARTS[name];
+  sidebar.mark(name);
   const moved = shownAt !== name;
   shownAt = name;
   if (moved) forget();
   if (moved) document.getElementById("command").hidden = true;
-  page.replaceChildren(part === overview && forbidden ? trouble(forbidden) : part(new URLSearchParams(words ?? "")));
+  wanted.value = part === search ? words.get("q") : "";
+  page.replaceChildren(part === overview && forbidden ? withoutStatus() : drawn(part, words));
   // Keys scroll what has the focus.
   if (moved) scroller.focus({ preventScroll: true });
   if (moved) scroller.scrollTop = 0;
   tell();
 }
+
+/** An address that was edited by hand can make a part fail. */
+function drawn(part, words) {
+  try {
+    return part(words);
+  } catch (error) {
+    return trouble(error);
+  }
+}
+
+const withoutStatus = () => h("div", {}, heading("Overview"), trouble(forbidden),
+  note("The other pages show what your permissions allow."));
 
 function tell() {
   if (known) page.firstElementChild?.onstatus?.(known);
@@ -72,7 +95,7 @@ function ask(why) {
 
 function admit() {
   admitted = true;
-  document.getElementById("who").replaceChildren(who(() => page.replaceChildren(login("You are the user default now."))));
+  document.getElementById("who").replaceChildren(who(() => page.replaceChildren(login("You are using the page as the user default."))));
   show();
 }
 
@@ -85,9 +108,9 @@ async function look() {
   if (here?.client_address) where.redis = here.client_address;
   const bad = status.problems.filter((problem) => problem.bad).length;
   const poor = status.problems.length - bad;
-  if (bad) sayHealth("✖ requests fail", "bad");
-  else if (poor) sayHealth(`▲ works, ${poor} to look at`, "poor");
-  else sayHealth("● all is well", "good");
+  if (bad) sayHealth("✖ Requests are failing", "bad");
+  else if (poor) sayHealth(`▲ ${counted(poor, "warning")}`, "poor");
+  else sayHealth("● Healthy", "good");
 }
 
 /** Looks at the cluster, again and again, for as long as it lets us. */
@@ -103,10 +126,10 @@ async function follow() {
     }
     if (error.status === 403) return ask(error.message);
     if (error.status === 401) {
-      return ask(api.user() === null ? "This cluster wants to know who you are."
-        : admitted ? "Your login holds no more." : "That user and password were not accepted.");
+      return ask(api.user() === null ? "This cluster requires a login."
+        : admitted ? "Your login is no longer valid." : "That user and password were not accepted.");
     }
-    sayHealth("✖ no answer", "bad");
+    sayHealth("✖ No answer", "bad");
     if (!admitted) page.replaceChildren(trouble(error));
   }
   setTimeout(follow, EVERY_MS);
@@ -120,12 +143,15 @@ async function findTree() {
 
 addEventListener("hashchange", () => admitted && show());
 addEventListener("keydown", (event) => {
-  if (event.key !== "/" || event.target.closest("input, textarea, select, dialog")) return;
-  const search = page.querySelector("input[type=search]");
-  if (search) {
-    event.preventDefault();
-    search.focus();
-  }
+  const isGlobal = event.key === "k" && (event.ctrlKey || event.metaKey);
+  if (!isGlobal && (event.key !== "/" || event.target.closest("input, textarea, select, dialog"))) return;
+  event.preventDefault();
+  ((!isGlobal && page.querySelector("input[type=search]")) || wanted).focus();
 });
+document.getElementById("search").addEventListener("submit", (event) => {
+  event.preventDefault();
+  go(address("search", { q: wanted.value }));
+});
+sidebar.build(PARTS);
 findTree();
 follow();

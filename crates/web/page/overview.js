@@ -1,21 +1,31 @@
-// The cluster at a glance: what is wrong and what to do, load, nodes, shards.
+// The cluster at a glance: what is wrong and what to do, the services, their load, the nodes and shards.
 
-import { short } from "./charts.js";
 import { h, table } from "./dom.js";
+import { counted, duration, milliseconds, short, size } from "./format.js";
 import load from "./load.js";
+import { CHARTS } from "./metrics.js";
+import { badge, heading, here, note, tabs } from "./widgets.js";
 
-export default function overview() {
+const RANGES = {
+  "": { title: "10 minutes", stepMs: 2000, spanMs: 600_000 },
+  hour: { title: "1 hour", stepMs: 20_000, spanMs: 3_600_000 },
+  day: { title: "24 hours", stepMs: 300_000, spanMs: 86_400_000 },
+};
+
+const titles = (table, title) => Object.fromEntries(Object.entries(table).map(([name, it]) => [name, title(it)]));
+
+export default function overview(query) {
+  const chosen = (name, table) => (Object.hasOwn(table, query.get(name)) ? query.get(name) : "");
+  const [service, range] = [chosen("service", CHARTS), chosen("range", RANGES)];
   const problems = h("div", { id: "problems" });
-  const facts = h("p", { class: "faint" });
-  const coverage = h("p", { class: "faint", id: "coverage" });
-  const nodes = h("div");
-  const shards = h("div");
-  const charts = load();
+  const [facts, coverage] = [note(), h("p", { class: "faint", id: "coverage" })];
+  const [nodes, shards] = [h("div"), h("div")];
+  const figures = load(service, RANGES[range]);
   let [reports, refreshing] = [[], false];
   const refresh = async (own) => {
     refreshing = true;
     try {
-      reports = await charts.refresh();
+      reports = await figures.refresh(own);
       const missing = reports.filter((it) => it.leads === null).map((it) => `n${it.node}`);
       coverage.textContent = missing.length ? `The charts cover all nodes except ${missing.join(", ")}, which did not answer.` : "The charts cover all nodes.";
       nodes.replaceChildren(nodesOf(own, reports));
@@ -25,9 +35,11 @@ export default function overview() {
     refreshing = false;
   };
   const page = h("div", {},
-    h("h1", {}, "Cluster"), problems, facts, charts, coverage,
-    h("h2", {}, "Nodes"), nodes, h("h2", {}, "Shards"), shards,
-    h("p", { class: "faint" }, h("a", { href: "#/buckets" }, "Buckets"), " have shards of their own."));
+    heading("Overview", tabs("Range", titles(RANGES, (it) => it.title), range, (range) => here({ range }), "switch")),
+    problems, figures.cards,
+    tabs("Charts", titles(CHARTS, ([title]) => title), service, (service) => here({ service })), figures.charts, coverage,
+    h("h2", {}, "Nodes"), nodes, facts, h("h2", {}, "System shards"), shards,
+    note("Buckets and services have ", h("a", { href: "#/shards" }, "shards of their own"), "."));
   page.onstatus = (status) => {
     problems.replaceChildren(...status.problems.map((problem) =>
       h("div", { class: problem.bad ? "problem is-bad" : "problem" },
@@ -35,9 +47,8 @@ export default function overview() {
     const seen = status.nodes.map((node) => node.status).filter((status) => status);
     if (seen.length === 0) return;
     const own = seen[0];
-    const size = (own.memory_bytes / 2 ** 20).toLocaleString("en", { maximumFractionDigits: 0 });
-    facts.textContent = `Seen from ${seen.map((one) => `n${one.node}`).join(", ")}, version ${own.version}, up ${lasting(own.uptime_ms)}; ` +
-      `memory ${size} MiB${own.requests_waiting > 1 ? `, ${own.requests_waiting} requests waiting` : ""}.`;
+    facts.textContent = `This page is served by n${own.node}, which runs version ${own.version}, has been up for ${duration(own.uptime_ms)} ` +
+      `and uses ${size(own.memory_bytes)} of memory.`;
     nodes.replaceChildren(nodesOf(own, reports));
     if (!refreshing && !document.hidden) refresh(own);
     shards.replaceChildren(shardsOf(seen));
@@ -55,18 +66,19 @@ function nodesOf(status, reports) {
     const kinds = led.filter((shard) => !ofBucket(shard)).map((shard) => shard.kind);
     // This node does not know the leaders of shards of which it has no replica.
     const more = (report(node).leads ?? led.length) - kinds.length;
-    return [...kinds, ...(more > 0 ? [`${more} of buckets`] : [])];
+    return [...kinds, ...(more > 0 ? [counted(more, "other shard")] : [])];
   };
-  const figure = (value, unit = "") => (value == null ? "–" : `${short(value)}${unit}`);
-  const disk = ({ disk, disk_full }) => (disk_full ? h("span", { class: "bad" }, "✖ full") : figure(disk && disk.free_bytes / 1e9, " GB"));
-  return table(["node", "state", "zone", "leads", "requests/s", "p99", "disk free", "clients connect to", "clock"], status.nodes.map((node) => [
+  const free = ({ disk, disk_full }) => (disk_full ? badge("full", "bad") : size(disk?.free_bytes));
+  const heads = ["node", "state", "zone", "leads", "requests/s", "p99", "disk used", "disk free", "Redis address", "clock"];
+  return table(heads, status.nodes.map((node) => [
     `n${node.node}`,
-    node.live ? h("span", { class: "good" }, "● up") : h("span", { class: "bad" }, "✖ down"),
+    !node.live ? badge("down", "bad") : node.draining ? badge("draining", "poor") : badge("up", "good"),
     node.zone || "–",
     leads(node).join(", ") || "–",
-    figure(report(node).load?.requests_per_s),
-    figure(report(node).load?.latency_p99_ms, " ms"),
-    disk(report(node)),
+    short(report(node).load?.requests_per_s),
+    milliseconds(report(node).load?.latency_p99_ms),
+    size(report(node).disk?.used_bytes),
+    free(report(node)),
     node.client_address || "–",
     node.node === status.node ? "here" : node.clock_offset_ms === null ? "?" : `${node.clock_offset_ms} ms off`,
   ]));
@@ -80,8 +92,8 @@ function shardsOf(seen) {
   }
   return table(["shard", "what", "leader", "term", "entries", "replicas"], [...best.values()].map((shard) => [
     `s${shard.shard}`,
-    { meta: "the cluster itself", kv: "keys, locks, ids", tree: "the coordination tree" }[shard.kind] ?? shard.kind,
-    shard.leader === null ? h("span", { class: "bad" }, "✖ none") : `n${shard.leader}`,
+    { meta: "the cluster itself", kv: "keys, locks, IDs", tree: "the coordination tree" }[shard.kind] ?? shard.kind,
+    shard.leader === null ? badge("none", "bad") : `n${shard.leader}`,
     shard.term,
     shard.commit,
     shard.replicas.map((replica) => {
@@ -89,10 +101,4 @@ function shardsOf(seen) {
       return `n${replica.node}${replica.part === "voter" ? "" : ` (${replica.part})`}${behind > 100 ? `, ${behind} behind` : ""}`;
     }).join("; ") || `known to n${shard.leader ?? "?"}`,
   ]));
-}
-
-function lasting(ms) {
-  const minutes = Math.floor(ms / 60_000);
-  return minutes < 1 ? `${Math.floor(ms / 1000)} s` : minutes < 120 ? `${minutes} min`
-    : minutes < 2880 ? `${Math.floor(minutes / 60)} h` : `${Math.floor(minutes / 1440)} days`;
 }

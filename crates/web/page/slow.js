@@ -10,7 +10,7 @@ const MOST = 1000;
 
 export default function slow() {
   return h("div", {}, h("h1", {}, "Slow commands"),
-    h("p", { class: "faint" }, "Each node keeps those of its own clients; the newest stands first."), view(entries), view(threshold));
+    h("p", { class: "faint" }, "These are the slow Redis commands of this node's clients, newest first."), view(entries), view(threshold));
 }
 
 async function entries(again) {
@@ -23,12 +23,12 @@ async function entries(again) {
   return [
     rows.length ? paged(["when", "ms", "command", "client"], rows) : h("p", {}, "No command was slow."),
     h("div", { class: "row" }, lookAgain(again),
-      rows.length > 0 && button("Forget them", () => plan(["SLOWLOG", "RESET"]), { confirm: "Forget this node's slow commands?", then: again })),
+      rows.length > 0 && button("Clear", () => plan(["SLOWLOG", "RESET"]), { confirm: "Clear this node's slow log?", then: again })),
   ];
 }
 
 async function threshold() {
   const [, us] = await api.redis(["CONFIG", "GET", THRESHOLD]);
   const ms = h("input", { type: "number", min: 0, step: "any", placeholder: "never", value: us >= 0 ? us / 1000 : "" });
-  return form("Set", label("Slow from, in ms", ms), () => plan(["CONFIG", "SET", THRESHOLD, ms.value === "" ? -1 : Math.round(1000 * ms.value)]));
+  return form("Set", label("Threshold in ms", ms), () => plan(["CONFIG", "SET", THRESHOLD, ms.value === "" ? -1 : Math.round(1000 * ms.value)]));
 }

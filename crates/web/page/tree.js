@@ -22,7 +22,7 @@ export default function tree(at) {
     }
   };
   load();
-  return h("div", {}, h("h1", {}, "Tree"), h("h2", { class: "mono" }, steps(path)), h("div", { class: "split" }, left, right));
+  return h("div", {}, h("h1", {}, "Coordination tree"), h("h2", { class: "mono" }, steps(path)), h("div", { class: "split" }, left, right));
 }
 
 /** The way to a node, each step a link. */

@@ -1,14 +1,24 @@
-// Users, their rules, and what this node refused them.
+// Users, their rules, keys and quotas, and what this node refused them.
 
 import { button, form, redis as plan } from "./action.js";
+import { accessKeys, quotas } from "./access.js";
 import * as api from "./api.js";
 import { split } from "./console.js";
 import { h, label, line, paged } from "./dom.js";
 import { view } from "./view.js";
+import { address, heading, listing, tabs } from "./widgets.js";
 
 const REFUSALS = 50;
 
-export default function users() {
+const PARTS = { "": "Users", keys: "Access keys", quotas: "Quotas" };
+
+export default function users(query) {
+  const part = query.get("part") ?? "";
+  return h("div", {}, heading("Users"), tabs("Users", PARTS, part, (part) => address("users", { part })),
+    part === "keys" ? accessKeys() : part === "quotas" ? quotas() : accounts());
+}
+
+function accounts() {
   const name = h("input", { required: true, autocomplete: "off", autocapitalize: "off" });
   const password = h("input", { type: "password", autocomplete: "new-password" });
   const rules = h("input", { class: "mono", spellcheck: "false", autocapitalize: "off", placeholder: "~app:* +@read +set" });
@@ -22,8 +32,8 @@ export default function users() {
     const found = await api.each(names.map((user) => ["ACL", "GETUSER", user]));
     const refused = found.find((user) => user?.error);
     if (refused) throw new Error(refused.error);
-    const rows = names.flatMap((user, at) => (found[at] ? [row(user, api.named(found[at]), change, again)] : []));
-    return paged(["user", "state", "rules", ""], rows);
+    const all = names.flatMap((name, at) => (found[at] ? [{ name, user: api.named(found[at]) }] : []));
+    return listing(["user", "state", "rules", ""], all, { noun: "user", text: (it) => line(it.name), row: (it) => row(it.name, it.user, change, again) });
   });
   const save = () => {
     const on = names.includes(name.value) ? [] : ["on"];
@@ -37,10 +47,10 @@ export default function users() {
     name.value = password.value = rules.value = "";
     return list.again();
   };
-  return h("div", {}, h("h1", {}, "Users"), list,
+  return h("div", {}, list,
     h("h2", {}, "Create or change a user"),
     form("Save", [label("Name", name), label("New password", password), label("Rules", rules, "wide")], save, { then: saved }),
-    h("p", { class: "faint" }, "Rules are added to those that the user has: ~app:* for keys, %L~jobs* for locks, %I~ for ids, " +
+    h("p", { class: "faint" }, "Rules are added to those that the user has: ~app:* for keys, %L~jobs* for locks, %I~ for IDs, " +
       "%T~/app* for the tree, &news for channels, +@read or -del for commands. resetkeys and -@all take them away."),
     h("h2", {}, "Refused by this node"), view(refusals));
 }

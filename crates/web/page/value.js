@@ -87,7 +87,7 @@ export function value(db, key, here) {
   return h("div", {}, h("h2", { class: "mono" }, line(key)), view(async (load) => {
     const [type, ttl, bytes] = await api.each([["TYPE", key], ["PTTL", key], ["MEMORY", "USAGE", key]], db);
     if (type.error) throw new Error(type.error);
-    if (type === "none") return h("p", {}, "There is no such key, or not any more.");
+    if (type === "none") return h("p", {}, "This key does not exist.");
     const kinds = kindsOf(db);
     const body = type !== "string" ? items(db, key, kinds[type], load) : (kinds === LEADERLESS ? versions : text)(db, key, load);
     const facts = [type, bytes > 0 && `about ${bytes.toLocaleString("en")} bytes`, ttl < 0 && "never expires", ttl >= 0 && `expires in ${lasting(ttl)}`];
@@ -172,7 +172,7 @@ function about(db, key, ttl, here, load) {
     forget();
     location.hash = here({ key: null });
   };
-  return h("details", {}, h("summary", {}, "End, rename, delete"),
+  return h("details", {}, h("summary", {}, "Expire, rename or delete"),
     form("Set the TTL", label("Seconds from now", seconds), () => plan(["EXPIRE", key, seconds.value], db), { then: load }),
     ttl > 0 && h("div", { class: "row" }, button("Never expire", () => plan(["PERSIST", key], db), { then: load })),
     form("Rename", label("Name", name.nodes, "wide"), () => plan(["RENAMENX", key, name.word], db), {

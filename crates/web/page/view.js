@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 
 /** An element with what `draw(again)` comes to. Its `again()` draws it anew; the newest call counts. */
 export function view(draw) {
-  const node = h("div", { class: "view", tabindex: "-1" }, h("p", { class: "faint" }, "Looking…"));
+  const node = h("div", { class: "view", tabindex: "-1" }, h("p", { class: "faint" }, "Loading…"));
   let newest = 0;
   node.again = async () => {
     const own = ++newest;
@@ -21,7 +21,8 @@ export function view(draw) {
   return node;
 }
 
-export const lookAgain = (again) => h("button", { type: "button", onclick: again }, "Look again");
+/** The button that draws a view again. */
+export const lookAgain = (again) => h("button", { type: "button", onclick: () => again() }, "Refresh");
 
 /** An error; if it is a missing permission, with the command that gives it. */
 export function trouble(error) {

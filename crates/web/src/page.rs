@@ -20,7 +20,7 @@ use std::sync::Arc;
 const INDEX: &str = include_str!("../page/index.html");
 
 /// The files that the page loads, by name.
-const FILES: [(&str, &str); 19] = [
+const FILES: [(&str, &str); 28] = [
     ("style.css", include_str!("../page/style.css")),
     ("main.js", include_str!("../page/main.js")),
     ("api.js", include_str!("../page/api.js")),
@@ -40,6 +40,15 @@ const FILES: [(&str, &str); 19] = [
     ("buckets.js", include_str!("../page/buckets.js")),
     ("slow.js", include_str!("../page/slow.js")),
     ("users.js", include_str!("../page/users.js")),
+    ("format.js", include_str!("../page/format.js")),
+    ("widgets.js", include_str!("../page/widgets.js")),
+    ("sidebar.js", include_str!("../page/sidebar.js")),
+    ("search.js", include_str!("../page/search.js")),
+    ("metrics.js", include_str!("../page/metrics.js")),
+    ("requests.js", include_str!("../page/requests.js")),
+    ("shards.js", include_str!("../page/shards.js")),
+    ("archive.js", include_str!("../page/archive.js")),
+    ("access.js", include_str!("../page/access.js")),
 ];
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \

@@ -1,70 +1,52 @@
 // The Files tab: buckets and their objects, with the capacity and the state of repair.
 
 import { button, form, quoted } from "./action.js";
-import { Refused, ask, loginHeaders } from "./api.js";
+import { ask } from "./api.js";
 import { h, label, line, table } from "./dom.js";
+import { settings } from "./files-bucket.js";
+import { sharer } from "./files-link.js";
+import { PAGE_KEYS, all, decoded, download, link, read, s3, text, url } from "./files-s3.js";
+import { emptiness, uploads, versions } from "./files-versions.js";
+import { size, utc } from "./format.js";
 import { lookAgain, view } from "./view.js";
+import { address, badge, go, heading, here, listing, note, tabs } from "./widgets.js";
 
-const PAGE_KEYS = 200;
-const UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
-
-const address = (query) => `#/files?${new URLSearchParams(query)}`;
-const url = (bucket, key = "") => quoted(`s3://${bucket}/${key}`);
-const all = (xml, name) => [...xml.getElementsByTagName(name)];
-const text = (xml, name) => all(xml, name)[0]?.textContent ?? "";
-const parse = async (answer) => new DOMParser().parseFromString(await answer.text(), "text/xml");
-const time = (iso) => `${iso.slice(0, 19).replace("T", " ")} UTC`;
+const PARTS = { "": "Objects", versions: "Versions", uploads: "Incomplete uploads", settings: "Settings" };
 
 export default function files(query) {
-  return view((again) => (query.get("bucket") ? folder(query, again) : overview(again)));
+  return query.get("bucket") ? bucketView(query) : view(overview);
 }
 
-/** Sends an S3 request. Slashes in the key are encoded, so that the browser keeps `a/../b`. */
-async function s3(method, bucket, { key = "", query = {}, body } = {}) {
-  if (key === "." || key === "..") throw new Error("a browser cannot address this key");
-  const path = [bucket, key].filter(Boolean).map(encodeURIComponent).join("/");
-  const target = `/v1/files/s3/${path}?${new URLSearchParams(query)}`;
-  const answer = await fetch(target, { method, body, headers: loginHeaders() });
-  if (answer.ok) return answer;
-  const message = text(await parse(answer), "Message");
-  throw new Refused(answer.status, message || `the node answered ${answer.status}`);
-}
+const buckets = async () => all(await read(""), "Bucket").map((entry) => ({ bucket: text(entry, "Name"), created: text(entry, "CreationDate") }));
+
+files.search = { "S3 buckets": async () => (await buckets()).map(({ bucket }) => [bucket, address("files", { bucket })]) };
 
 async function overview(again) {
-  const buckets = all(await parse(await s3("GET", "")), "Bucket").map((entry) => {
-    const bucket = text(entry, "Name");
-    const remove = () => ({
-      cli: `underpin fs rb ${url(bucket)}`,
-      run: () => s3("DELETE", bucket),
-    });
-    return [
-      h("a", { href: address({ bucket }), class: "data" }, bucket),
-      time(text(entry, "CreationDate")),
-      button("Delete", remove, { confirm: `Delete the empty bucket ${bucket}?`, then: again }),
-    ];
-  });
+  const found = await buckets();
+  const row = ({ bucket, created }) => {
+    const remove = () => ({ cli: `underpin fs rb ${url(bucket)}`, run: () => s3("DELETE", bucket) });
+    return [link({ bucket }, bucket), utc(created), button("Delete", remove, { confirm: `Delete the bucket ${bucket}? It must be empty.`, then: again })];
+  };
   const name = h("input", { required: true, minlength: 3, maxlength: 63 });
   const create = () => ({
     cli: `underpin fs mb ${url(name.value)}`,
     run: () => s3("PUT", name.value),
   });
   return [
-    h("h1", {}, "Files"),
-    buckets.length > 0
-      ? table(["bucket", "created", "action"], buckets)
-      : h("p", { class: "faint" }, "There are no buckets that you may see."),
+    heading("Files", lookAgain(again)),
+    listing(["bucket", "created", "actions"], found, { noun: "bucket", text: (it) => it.bucket, row }),
     form("Create bucket", [label("Name", name)], create, { then: again }),
     // Asking for the status starts the store's background tasks, which an unused store spares.
-    buckets.length > 0 && (await capacity(again)),
+    found.length > 0 && view(capacity),
   ];
 }
 
-async function capacity(again) {
+async function capacity() {
   const status = await ask("/v1/files/status").catch((error) => error);
-  if (status instanceof Error) return h("p", { class: "faint" }, status.message);
+  if (status instanceof Error) return note(status.message);
   const rows = status.nodes.map((node) => [
     `n${node.id}`,
-    node.reachable ? (node.draining ? "draining" : "up") : h("span", { class: "bad" }, "down"),
+    !node.reachable ? badge("down", "bad") : node.draining ? badge("draining", "poor") : badge("up", "good"),
     ...[node.live_bytes, node.volume_bytes, node.free_bytes].map(size),
   ]);
   const [tone, health] = status.unavailable_blobs > 0
@@ -74,93 +56,93 @@ async function capacity(again) {
       : ["good", "The last check found no file that lacks redundancy."];
   return [
     h("h2", {}, "Capacity and repair"),
-    h("p", { class: tone }, health, status.checking && " A check is under way."),
+    h("p", { class: tone }, health, status.checking && " A check is under way.", status.rebalancing && " Files are being moved between nodes or disks."),
     table(["node", "state", "stored", "with garbage", "free"], rows),
-    lookAgain(again),
   ];
 }
 
-async function folder(params, again) {
-  const [bucket, prefix] = [params.get("bucket"), params.get("prefix") ?? ""];
-  const query = {
-    "list-type": 2,
-    "encoding-type": "url",
-    "max-keys": PAGE_KEYS,
-    "continuation-token": params.get("after") ?? "",
-    delimiter: "/",
-    prefix,
-  };
-  const page = await parse(await s3("GET", bucket, { query }));
-  const folders = all(page, "CommonPrefixes").map((entry) => {
-    const inner = decodeURIComponent(text(entry, "Prefix"));
-    const href = address({ bucket, prefix: inner });
-    return [h("a", { href, class: "data" }, line(inner.slice(prefix.length))), null, null, null];
+/** `prefix` is the folder, and `find` narrows it to the names that begin with that text. */
+function bucketView(query) {
+  const [bucket, prefix, find, part] = ["bucket", "prefix", "find", "part"].map((name) => query.get(name) ?? "");
+  const body = view(async (again) => {
+    if (query.has("share")) return sharer(bucket, query.get("share"));
+    if (part === "settings") return settings(bucket);
+    if (part === "versions") return versions(bucket, prefix + find, query, again);
+    if (part === "uploads") return uploads(bucket, prefix + find, query, again);
+    return folder(bucket, prefix, find, query.get("after"), again);
   });
-  const objects = all(page, "Contents").map((entry) => object(bucket, prefix, entry, again));
-  const after = text(page, "NextContinuationToken");
+  const wanted = h("input", { type: "search", value: find, placeholder: "Names that begin with…", "aria-label": "Prefix" });
+  const onsubmit = (event) => {
+    event.preventDefault();
+    go(address("files", { bucket, prefix, part, find: wanted.value }));
+  };
+  const isList = part !== "settings" && !query.has("share");
+  return h("div", {},
+    heading(trail(bucket, prefix), lookAgain(body.again)),
+    tabs("Bucket", PARTS, part, (part) => address("files", { bucket, prefix, part })),
+    isList && h("form", { onsubmit }, h("div", { class: "row" }, wanted, h("button", {}, "Find"))),
+    body,
+    isList && part === "" && upload(bucket, prefix, body.again));
+}
+
+async function folder(bucket, prefix, find, after, again) {
+  const page = await read(bucket, {
+    "list-type": 2, "encoding-type": "url", "max-keys": PAGE_KEYS, "continuation-token": after, delimiter: "/", prefix: prefix + find,
+  });
+  const folders = all(page, "CommonPrefixes").map((entry) => decoded(entry, "Prefix"))
+    .map((inner) => [link({ bucket, prefix: inner }, line(inner.slice(prefix.length))), null, null, null]);
+  const rows = [...folders, ...all(page, "Contents").map((entry) => object(bucket, prefix, entry, again))];
+  const next = text(page, "NextContinuationToken");
   return [
-    h("h1", {}, trail(bucket, prefix)),
-    folders.length + objects.length > 0
-      ? table(["name", "size", "modified", "actions"], [...folders, ...objects])
-      : h("p", { class: "faint" }, "There are no objects here."),
-    after !== "" && h("p", {}, h("a", { href: address({ bucket, prefix, after }) }, "Next page")),
-    upload(bucket, prefix, again),
+    rows.length > 0 ? table(["name", "size", "modified", "actions"], rows)
+      : next !== "" || after ? note("This page has no current objects.") : await emptiness(bucket, prefix, find),
+    next !== "" && h("p", {}, h("a", { href: here({ after: next }) }, "Next page")),
   ];
 }
 
 function trail(bucket, prefix) {
   const names = prefix.split("/").slice(0, -1);
-  const link = (name, inner) => [" / ", h("a", { href: address({ bucket, prefix: inner }) }, name)];
-  return [
-    h("a", { href: "#/files" }, "Files"),
-    link(line(bucket), ""),
-    names.map((name, at) => link(line(name), `${names.slice(0, at + 1).join("/")}/`)),
-  ];
+  const step = (name, inner) => [" / ", h("a", { href: address("files", { bucket, prefix: inner }) }, line(name))];
+  return [h("a", { href: "#/files" }, "Files"), step(bucket, ""), names.map((name, at) => step(name, `${names.slice(0, at + 1).join("/")}/`))];
 }
 
 function object(bucket, prefix, entry, again) {
-  const key = decodeURIComponent(text(entry, "Key"));
-  const name = key.slice(prefix.length) || key;
-  const download = () => ({
-    cli: `underpin fs cp ${url(bucket, key)} .`,
-    run: async () => save(await (await s3("GET", bucket, { key })).blob(), name),
-  });
+  const key = decoded(entry, "Key");
+  const name = key.slice(prefix.length);
   const remove = () => ({
     cli: `underpin fs rm ${url(bucket, key)}`,
     run: () => s3("DELETE", bucket, { key }),
   });
   return [
-    { data: line(name) },
-    size(Number(text(entry, "Size"))),
-    time(text(entry, "LastModified")),
+    { data: line(name || key) },
+    size(text(entry, "Size")),
+    utc(text(entry, "LastModified")),
     h("div", { class: "row" },
-      button("Download", download),
+      h("a", { href: address("files", { bucket, prefix, find: name, part: "versions" }) }, "Versions"),
+      h("a", { href: address("files", { bucket, prefix, share: key }) }, "Share"),
+      download(bucket, key),
       button("Delete", remove, { confirm: `Delete ${line(key)}?`, then: again })),
   ];
 }
 
 function upload(bucket, prefix, again) {
   const chooser = h("input", { type: "file", multiple: true, required: true });
+  const replaces = h("input", { type: "checkbox" });
+  const put = (body) => s3("PUT", bucket, { key: prefix + body.name, body, headers: replaces.checked ? {} : { "If-None-Match": "*" } })
+    .catch((error) => {
+      throw error.status === 412 ? new Error(`${line(body.name)} exists. To overwrite it, select "Replace existing objects".`) : error;
+    });
   const plan = () => ({
     cli: [...chooser.files]
       .map((file) => `underpin fs cp ${quoted(`./${file.name}`)} ${url(bucket, prefix)}`)
       .join("; "),
     run: async () => {
-      for (const body of chooser.files) await s3("PUT", bucket, { key: prefix + body.name, body });
+      try {
+        for (const file of chooser.files) await put(file);
+      } finally {
+        await again();
+      }
     },
   });
-  return form("Upload", [label("Files", chooser)], plan, { then: again });
-}
-
-/** A blob's address has the page's origin, so its type must be one that never runs. */
-function save(bytes, name) {
-  const href = URL.createObjectURL(new Blob([bytes], { type: "application/octet-stream" }));
-  h("a", { href, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
-}
-
-function size(bytes) {
-  if (bytes === null) return null;
-  const power = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), UNITS.length - 1);
-  return `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 1)} ${UNITS[power]}`;
+  return form("Upload", [label("Files", [chooser, h("label", { class: "check" }, replaces, "Replace existing objects")])], plan);
 }

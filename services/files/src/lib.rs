@@ -62,7 +62,13 @@ pub const SERVICE: Service = Service {
     tab: Some(Tab {
         id: "files",
         title: "Files",
-        files: &[("files.js", include_str!("../page/files.js"))],
+        files: &[
+            ("files.js", include_str!("../page/files.js")),
+            ("files-s3.js", include_str!("../page/files-s3.js")),
+            ("files-bucket.js", include_str!("../page/files-bucket.js")),
+            ("files-versions.js", include_str!("../page/files-versions.js")),
+            ("files-link.js", include_str!("../page/files-link.js")),
+        ],
     }),
     openapi: include_str!("openapi.json"),
     backup: Some(&backup::BACKUP),

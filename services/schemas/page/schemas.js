@@ -13,6 +13,10 @@ export default function schemas(query) {
   return view((again) => (query.has("subject") ? detail(query, again) : list(query, again)));
 }
 
+schemas.search = {
+  "Schema subjects": async () => (await call("/subjects")).map((subject) => [subject, address({ subject })]),
+};
+
 /** Calls the API, and turns its JSON errors into their messages. */
 async function call(target) {
   try {

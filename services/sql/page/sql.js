@@ -1,38 +1,63 @@
-// The SQL tab: the databases with their tables, a console, this node's slow statements, and replication.
+// The SQL tab: databases and tables, a console, the costliest and the slow statements with their plans,
+// sessions, lock waits and replication. All but the slow statements are queries that any client can send.
 
-import { ask } from "./api.js";
-import { h, paged, table } from "./dom.js";
+import { button, quoted as shellWord } from "./action.js";
+import { ask, call } from "./api.js";
+import { h, line, paged, table } from "./dom.js";
+import { duration, short, utc } from "./format.js";
 import { replication } from "./sql-replication.js";
 import { lookAgain, trouble, view } from "./view.js";
+import { address, facts, heading, here, listing, note, tabs } from "./widgets.js";
 
-const PARTS = { "": "Schemas", console: "Console", slow: "Slow statements", replication: "Replication" };
+const PARTS = {
+  "": "Databases", console: "Console", statements: "Costliest statements", slow: "Slow statements",
+  sessions: "Sessions", locks: "Lock waits", replication: "Replication",
+};
+/** The orders of the costliest statements, each with its title and its column. */
+const ORDERS = {
+  "": ["Total time", "SUM_TIMER_WAIT"], mean: ["Mean time", "AVG_TIMER_WAIT"], runs: ["Runs", "COUNT_STAR"],
+  rows: ["Rows examined", "SUM_ROWS_EXAMINED"], errors: ["Errors", "SUM_ERRORS"],
+};
+const DIGESTS = "performance_schema.events_statements_summary_by_digest";
+const STATEMENTS_MAX = 500;
+const EXPLAINABLE = /^[\s(]*(select|with|table|insert|replace|update|delete)\b/i;
 
-const address = (query) => `#/sql?${new URLSearchParams(query)}`;
 const quoted = (name) => `\`${name.replaceAll("`", "``")}\``;
-const link = (text, query) => h("a", { href: address(query), class: "data" }, text);
+/** A text as an expression, which means the same in every sql_mode. */
+const literal = (text) =>
+  `CONVERT(X'${Array.from(new TextEncoder().encode(text), (byte) => byte.toString(16).padStart(2, "0")).join("")}' USING utf8mb4)`;
+const link = (text, query) => h("a", { href: address("sql", query), class: "data" }, line(text));
+const picoseconds = (time) => duration(time / 1e9);
 
 export default function sql(query) {
   const [part, database, name] = ["part", "database", "table"].map((key) => query.get(key) ?? "");
-  const parts = Object.entries(PARTS).map(([value, title]) =>
-    h("a", { href: address({ part: value, database }), "aria-current": value === part && "page" }, title));
-  return view(async (again) => [
-    h("h1", {}, "SQL"),
-    h("div", { class: "row" }, h("nav", { "aria-label": "SQL" }, parts), part !== "console" && lookAgain(again)),
-    part === "console" ? consoleOf(database)
-      : part === "slow" ? await slow()
-        : part === "replication" ? await replication(resultsOf) : await schemas(database, name),
-  ].flat());
+  const body = view(async (again) => {
+    switch (part) {
+      case "console": return consoleOf(database);
+      case "statements": return query.has("digest") ? statement(query.get("digest"), database) : statements(query);
+      case "slow": return slow();
+      case "sessions": return sessions(again);
+      case "locks": return lockWaits(again);
+      case "replication": return replication(resultsOf);
+      default: return schemas(database, name);
+    }
+  });
+  return h("div", {}, heading("SQL", part !== "console" && lookAgain(body.again)),
+    tabs("SQL", PARTS, part, (part) => address("sql", { part, database })), body);
 }
 
+sql.search = {
+  "Databases": async () => (await resultsOf("SHOW DATABASES"))[0].rows.map(([database]) => [database, address("sql", { database })]),
+  "Tables": async (wanted) => {
+    const [{ rows }] = await resultsOf(`SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES
+      WHERE TABLE_SCHEMA <> 'information_schema'
+        AND LOCATE(CAST(LOWER(${literal(wanted)}) AS BINARY), CAST(LOWER(CONCAT(TABLE_SCHEMA, '.', TABLE_NAME)) AS BINARY)) LIMIT 1000`);
+    return rows.map(([database, table]) => [`${database}.${table}`, address("sql", { database, table })]);
+  },
+};
+
 /** Runs statements in a session of their own. */
-async function send(text, database) {
-  try {
-    return await ask("/v1/sql", { sql: text, database: database || null });
-  } catch (error) {
-    if (error.message.startsWith("{")) error.message = JSON.parse(error.message).message;
-    throw error;
-  }
-}
+const send = (text, database) => call("/v1/sql", { sql: text, database: database || null });
 
 async function resultsOf(text, database) {
   const answer = await send(text, database);
@@ -40,15 +65,25 @@ async function resultsOf(text, database) {
   return answer.results;
 }
 
+/** The rows of one query as objects, and elements for its warnings, such as that a node is missing. */
+async function select(text) {
+  const [{ columns, rows, warnings }] = await resultsOf(text);
+  return [rows.map((row) => Object.fromEntries(columns.map((column, at) => [column.name, row[at]]))), warnings.map(warningOf)];
+}
+
+const warningOf = (warning) => h("p", { class: "poor" }, `Warning ${warning.code}: ${warning.message}`);
+
 async function schemas(database, name) {
+  const text = ([found]) => found;
   if (database === "") {
     const [{ rows }] = await resultsOf("SHOW DATABASES");
-    return paged(["database"], rows.map(([found]) => [link(found, { database: found })]));
+    return listing(["database"], rows, { noun: "database", text, row: ([found]) => [link(found, { database: found })] });
   }
   const path = h("p", {}, link("All databases", {}), " / ", link(database, { database }));
   if (name === "") {
     const [{ rows }] = await resultsOf("SHOW FULL TABLES", database);
-    return [path, paged(["name", "type"], rows.map(([found, type]) => [link(found, { database, table: found }), type]))];
+    const row = ([found, type]) => [link(found, { database, table: found }), type];
+    return [path, listing(["name", "type"], rows, { noun: "table", text, row })];
   }
   const [definition] = await resultsOf(`SHOW CREATE TABLE ${quoted(name)}`, database);
   const first = await send(`SELECT * FROM ${quoted(name)} LIMIT 20`, database);
@@ -58,15 +93,16 @@ async function schemas(database, name) {
 function consoleOf(database) {
   const text = h("textarea", { rows: 6, class: "large", required: true, spellcheck: "false", "aria-label": "Statements" });
   const name = h("input", { value: database, placeholder: "database", "aria-label": "Database" });
-  const [output, run] = [h("div", { role: "status" }), h("button", {}, "Run")];
+  const [output, run] = [h("div", { role: "status" }), h("button", { class: "main" }, "Run")];
+  const explain = h("button", { type: "button", onclick: async () => output.replaceChildren(await planOf(text.value, name.value)) }, "Explain");
   const onsubmit = async (event) => {
     event.preventDefault();
     run.disabled = true;
     output.replaceChildren(...await send(text.value, name.value).then(shown, (error) => [trouble(error)]));
     run.disabled = false;
   };
-  const note = h("span", { class: "faint" }, "Each run is one session. A transaction that it leaves open is rolled back.");
-  return [h("form", { onsubmit, class: "sql-console" }, text, h("div", { class: "row" }, name, run, note)), output];
+  const hint = h("span", { class: "faint" }, "Each run is one session. A transaction that it leaves open is rolled back.");
+  return [h("form", { onsubmit, class: "sql-console" }, text, h("div", { class: "row" }, name, run, explain, hint)), output];
 }
 
 /** The elements for the results of an answer, and for its error. */
@@ -76,19 +112,113 @@ function shown({ results, error }) {
     result.columns
       ? paged(result.columns.map((column) => column.name), result.rows.map((row) => row.map(cell)))
       : h("p", {}, `OK, affected rows: ${result.affected_rows}`),
-    ...result.warnings.map((warning) => h("p", { class: "poor" }, `Warning ${warning.code}: ${warning.message}`)),
+    ...result.warnings.map(warningOf),
   ]);
   return error ? [...elements, trouble(new Error(`Error ${error.code}: ${error.message}`))] : elements;
+}
+
+/** The plan of one statement. PREPARE refuses a second one, so no text can make this run anything. */
+async function planOf(text, database) {
+  try {
+    if (!EXPLAINABLE.test(text)) throw new Error("Only a query, INSERT, REPLACE, UPDATE or DELETE has a plan.");
+    const results = await resultsOf(`SET @text = ${literal(`EXPLAIN FORMAT=TREE ${text}`)}; PREPARE plan FROM @text; EXECUTE plan`, database);
+    return h("pre", {}, results.at(-1).rows[0][0]);
+  } catch (error) {
+    return trouble(error);
+  }
+}
+
+async function statements(query) {
+  const order = Object.hasOwn(ORDERS, query.get("order")) ? query.get("order") : "";
+  const [found, warnings] = await select(`SELECT SCHEMA_NAME, DIGEST, DIGEST_TEXT, COUNT_STAR, SUM_TIMER_WAIT, AVG_TIMER_WAIT, QUANTILE_99,
+    SUM_ROWS_EXAMINED, SUM_ERRORS FROM ${DIGESTS} ORDER BY ${ORDERS[order][1]} DESC LIMIT ${STATEMENTS_MAX}`);
+  const row = (it) => [
+    it.DIGEST === null ? "All other statements" : link(abridged(it.DIGEST_TEXT), { part: "statements", digest: it.DIGEST, database: it.SCHEMA_NAME }),
+    it.SCHEMA_NAME && line(it.SCHEMA_NAME), Number(it.COUNT_STAR), ...[it.SUM_TIMER_WAIT, it.AVG_TIMER_WAIT, it.QUANTILE_99].map(picoseconds),
+    Number(it.SUM_ROWS_EXAMINED), Number(it.SUM_ERRORS),
+  ];
+  const titles = Object.fromEntries(Object.entries(ORDERS).map(([value, [title]]) => [value, title]));
+  return [
+    h("div", { class: "row" }, tabs("Order", titles, order, (order) => here({ order, page: null }), "switch"),
+      h("span", { class: "faint" }, `The first ${STATEMENTS_MAX}, of all nodes since they started.`)),
+    warnings,
+    listing(["statement", "database", "runs", "total", "mean", "p99", "rows examined", "errors"], found,
+      { noun: "statement", text: (it) => `${it.SCHEMA_NAME ?? ""} ${it.DIGEST_TEXT}`, row }),
+  ];
+}
+
+const abridged = (text) => (text.length > 200 ? `${text.slice(0, 200)}…` : text);
+
+async function statement(digest, database) {
+  const [found, warnings] = await select(`SELECT * FROM ${DIGESTS} WHERE CAST(DIGEST AS BINARY) = CAST(${literal(digest)} AS BINARY)`);
+  const it = found.find((row) => (row.SCHEMA_NAME ?? "") === database);
+  if (!it) return [warnings, note("No node remembers this statement.")];
+  const [sample, plan] = [it.QUERY_SAMPLE_TEXT ?? "", h("div", { role: "status" })];
+  const explain = async () => plan.replaceChildren(await planOf(sample, database));
+  return [
+    warnings,
+    h("p", { class: "data" }, it.DIGEST_TEXT),
+    facts([
+      ["Runs", short(it.COUNT_STAR)], ["Mean time", picoseconds(it.AVG_TIMER_WAIT)], ["Longest time", picoseconds(it.MAX_TIMER_WAIT)],
+      ["Rows examined per run", short(it.SUM_ROWS_EXAMINED / it.COUNT_STAR)], ["Rows sent per run", short(it.SUM_ROWS_SENT / it.COUNT_STAR)],
+      ["Runs without an index", short(it.SUM_NO_INDEX_USED)],
+    ]),
+    h("h2", {}, "A recent slow run"), h("pre", {}, sample),
+    EXPLAINABLE.test(sample) && h("button", { type: "button", onclick: explain }, "Explain"), plan,
+  ];
+}
+
+/** A button that ends a session's statement or the session; `what` is QUERY or CONNECTION. */
+function killer(what, id, then) {
+  const text = `KILL ${what} ${BigInt(id)}`;
+  const [name, confirm] = what === "QUERY" ? ["End statement", `End the statement of session ${id}?`]
+    : ["End session", `End the session ${id}? Its open transaction is rolled back.`];
+  return button(name, () => ({ cli: `underpin sql ${shellWord(text)}`, run: () => resultsOf(text) }), { label: `${name} ${id}`, confirm, then });
+}
+
+async function sessions(again) {
+  const [found, warnings] = await select(`SELECT ID, USER, HOST, DB, COMMAND, TIME, STATE, INFO FROM information_schema.PROCESSLIST
+    WHERE ID <> CONNECTION_ID() ORDER BY COMMAND = 'Sleep', TIME DESC`);
+  const row = (it) => [
+    it.ID, line(it.USER), it.HOST, it.DB && line(it.DB), it.STATE || it.COMMAND, `${it.TIME} s`, { data: it.INFO ?? "" },
+    h("div", { class: "row" }, it.INFO !== null && killer("QUERY", it.ID, again), killer("CONNECTION", it.ID, again)),
+  ];
+  return [warnings, listing(["session", "user", "client", "database", "state", "for", "statement", ""], found,
+    { noun: "session", text: (it) => Object.values(it).join(" "), row })];
+}
+
+async function lockWaits(again) {
+  const [[waits, warnings], [pending]] = await Promise.all([
+    select("SELECT * FROM sys.innodb_lock_waits ORDER BY wait_age_secs DESC"),
+    select(`SELECT OBJECT_TYPE, OBJECT_SCHEMA, OBJECT_NAME, LOCK_TYPE, LOCK_STATUS, PROCESSLIST_ID
+      FROM performance_schema.metadata_locks LEFT JOIN performance_schema.threads ON THREAD_ID = OWNER_THREAD_ID`),
+  ]);
+  const ender = (id) => Number(id) > 0 && killer("CONNECTION", id, again);
+  const rowWaits = waits.map((it) => [
+    it.waiting_pid, `${it.wait_age_secs} s`, { data: it.waiting_query ?? "" }, { data: it.locked_table },
+    it.blocking_pid, { data: it.blocking_query ?? "(idle in a transaction)" }, ender(it.blocking_pid),
+  ]);
+  const objectOf = (it) => [it.OBJECT_SCHEMA, it.OBJECT_NAME].filter(Boolean).join(".");
+  const wanted = new Set(pending.filter((it) => it.LOCK_STATUS === "PENDING").map(objectOf));
+  const contended = pending.filter((it) => wanted.has(objectOf(it))).map((it) =>
+    [{ data: objectOf(it) }, it.OBJECT_TYPE, it.LOCK_TYPE, it.LOCK_STATUS === "PENDING" ? "waits" : "holds", it.PROCESSLIST_ID, ender(it.PROCESSLIST_ID)]);
+  return [
+    warnings,
+    h("h2", {}, "Rows"),
+    rowWaits.length > 0 ? paged(["session", "waits for", "statement", "table", "blocked by", "its statement", ""], rowWaits) : note("No statement waits for a row."),
+    h("h2", {}, "Tables and named locks"),
+    contended.length > 0 ? paged(["object", "kind", "lock", "state", "session", ""], contended) : note("No statement waits for a table or a named lock."),
+  ];
 }
 
 async function slow() {
   const { node, statements } = await ask("/v1/sql/slow");
   const rows = statements.map((it) => [
-    new Date(it.started_ms).toISOString(), it.duration_ms, it.rows_examined,
+    utc(it.started_ms), it.duration_ms, it.rows_examined,
     { data: it.user }, { data: it.database ?? "" }, { data: it.text },
   ]);
   return [
-    h("p", { class: "faint" }, `The newest statements on node ${node} that took longer than long_query_time.`),
-    table(["started", "ms", "rows examined", "user", "database", "statement"], rows),
+    note(`The newest statements on node ${node} that took longer than long_query_time.`),
+    rows.length > 0 && table(["started", "ms", "rows examined", "user", "database", "statement"], rows),
   ];
 }

@@ -1,41 +1,33 @@
-// The Topics tab: topics and consumer groups, a topic's partitions and records, and a group's lag.
+// The Topics tab: the list of topics, and one topic with its rate, partitions and configuration.
 
 import { button, form, quoted } from "./action.js";
-import { ask } from "./api.js";
-import { h, label, line, paged, table } from "./dom.js";
+import { call } from "./api.js";
+import { h, label, paged, table } from "./dom.js";
+import { perSecond, short, size } from "./format.js";
+import { chartOverTime, leave, link, title, topicPath } from "./topics-api.js";
+import { group, groupList } from "./topics-groups.js";
+import { producer, records } from "./topics-records.js";
 import { lookAgain, view } from "./view.js";
+import { address, facts, heading, listing, note, tabs } from "./widgets.js";
 
-const PAGE = 50;
-const LOG_COLUMNS = ["partition", "start", "stable", "end", "bytes", "leader", "nodes"];
-const SHOWN_CHARACTERS = 2000;
-
-const address = (query) => `#/topics?${new URLSearchParams(query)}`;
-const link = (query, text) => h("a", { href: address(query), class: "data" }, line(String(text)));
-const topicPath = (name) => `/v1/topics/${encodeURIComponent(name)}`;
-const groupPath = (name) => `/v1/consumer-groups/${encodeURIComponent(name)}`;
-const back = () => h("p", {}, h("a", { href: "#/topics" }, "All topics and groups"));
-const leave = () => { location.hash = "#/topics"; };
+const PARTS = { "": "Records", produce: "Produce", partitions: "Partitions", groups: "Consumer groups", configuration: "Configuration" };
+/** The sizes of a page of topics are measured once the filter has rested for so long. */
+const MEASURE_AFTER_MS = 250;
 
 export default function topics(query) {
   return view((again) => {
     if (query.has("topic")) return topic(query, again);
-    return query.has("group") ? group(query.get("group"), again) : overview(again);
+    return query.has("group") ? group(query, again) : overview(again);
   });
 }
 
-/** Calls the API, and turns its JSON errors into their messages. */
-async function call(target, body, method) {
-  try {
-    return await ask(target, body, method);
-  } catch (error) {
-    if (error.message.startsWith("{")) error.message = JSON.parse(error.message).message;
-    throw error;
-  }
-}
+topics.search = {
+  "Topics": async () => (await call("/v1/topics")).topics.map(({ name }) => [name, address("topics", { topic: name })]),
+  "Consumer groups": async () => (await call("/v1/consumer-groups")).groups.map(({ name }) => [name, address("topics", { group: name })]),
+};
 
 async function overview(again) {
-  const lists = await Promise.all([call("/v1/topics"), call("/v1/consumer-groups")]);
-  const [{ topics }, { groups }] = lists;
+  const { topics } = await call("/v1/topics");
   const name = h("input", { required: true });
   const partitions = h("input", { type: "number", min: 1, value: 1, required: true });
   const create = () => ({
@@ -43,98 +35,86 @@ async function overview(again) {
     run: () => call("/v1/topics", { name: name.value, partitions: Number(partitions.value) }),
   });
   return [
-    h("h1", {}, "Topics"),
-    h("div", { class: "row" }, lookAgain(again)),
-    topics.length > 0
-      ? paged(["topic", "partitions", "type", "configuration"], topics.map((one) => [
-        link({ topic: one.name }, one.name), one.partitions, one.type, { data: configuration(one) },
-      ]))
-      : h("p", { class: "faint" }, "There are no topics yet."),
+    heading("Topics", lookAgain(again)),
+    topicList(topics),
     form("Create", [label("Name", name), label("Partitions", partitions)], create, { then: again }),
     h("h2", {}, "Consumer groups"),
-    groups.length > 0
-      ? paged(["group", "state", "members", "lag", "topics"], groups.map((one) => [
-        link({ group: one.name }, one.name),
-        one.state, one.members, one.lag, { data: one.topics.join(" ") },
-      ]))
-      : h("p", { class: "faint" }, "There are no consumer groups yet."),
+    groupList(),
   ];
 }
 
+/** Only the topics on the current page are measured, and their rows do not wait for that. */
+function topicList(topics) {
+  const cells = new Map();
+  const row = (one) => {
+    cells.set(one.name, [0, 1, 2].map(() => h("span", {}, "…")));
+    return [link({ topic: one.name }, one.name), String(one.partitions), ...cells.get(one.name), one.type, { data: configuration(one) }];
+  };
+  const measure = async (names) => {
+    const { topics } = await call(`/v1/topic-sizes?${new URLSearchParams({ names })}`).catch(() => ({ topics: [] }));
+    for (const name of names) {
+      const { records, bytes, records_per_s } = topics.find((it) => it.name === name) ?? {};
+      [short(records), size(bytes), perSecond(records_per_s)].forEach((text, at) => (cells.get(name)[at].textContent = text));
+    }
+  };
+  let timer;
+  const shown = (page) => {
+    clearTimeout(timer);
+    if (page.length > 0) timer = setTimeout(measure, timer ? MEASURE_AFTER_MS : 0, page.map((one) => one.name));
+  };
+  return listing(["topic", "partitions", "records", "size", "last minute", "type", "configuration"], topics,
+    { noun: "topic", text: (one) => one.name, row, shown });
+}
+
 async function topic(query, again) {
-  const name = query.get("topic");
+  const [name, part] = [query.get("topic"), query.get("part") ?? ""];
   const found = await call(topicPath(name));
-  const log = found.logs[query.get("partition")]
-    ?? found.logs.find((one) => one.stable > one.start)
-    ?? found.logs[0];
-  const offset = Number(query.get("offset") ?? Math.max(log.start, log.stable - PAGE));
-  const records = `${topicPath(name)}/partitions/${log.partition}/records`;
-  const page = await call(`${records}?offset=${offset}&limit=${PAGE}`);
-  const at = (from, text) =>
-    h("a", { href: address({ topic: name, partition: log.partition, offset: from }) }, text);
+  const total = (of) => found.logs.reduce((sum, log) => sum + of(log), 0);
   const remove = () => ({
     cli: `underpin topic delete -- ${quoted(name)}`,
     run: () => call(topicPath(name), undefined, "DELETE"),
   });
+  const [ranges, chart] = chartOverTime(query, `${topicPath(name)}/rates`, "Records, by their timestamps", perSecond, { records_per_s: "" }, 1);
   return [
-    back(),
-    h("h1", {}, name),
-    h("p", { class: "data" }, configuration(found)),
-    h("div", { class: "row" }, lookAgain(again),
-      button("Delete", remove, { confirm: "Delete this topic and its records?", then: leave })),
-    paged(LOG_COLUMNS, found.logs.map((one) => [
-      link({ topic: name, partition: one.partition }, one.partition),
-      one.start, one.stable, one.end, one.bytes, one.leader ?? "", one.nodes.join(" "),
-    ])),
-    h("h2", {}, `Records of partition ${log.partition}`),
-    page.records.length > 0
-      ? table(["offset", "time", "key", "value", "headers"], page.records.map(recordRow))
-      : h("p", { class: "faint" }, "There are no committed records here."),
-    h("div", { class: "row" },
-      offset > page.start && at(Math.max(page.start, offset - PAGE), "Older"),
-      page.next < page.stable && at(page.next, "Newer")),
+    heading(title(name), ranges, lookAgain(again), button("Delete", remove, { confirm: `Delete ${name} with all its records?`, then: leave })),
+    facts([
+      ["Records", total((log) => log.end - log.start).toLocaleString("en")],
+      ["Size of one replica", size(total((log) => log.bytes))],
+      ["Partitions", found.partitions],
+      ["Quota", found.quota ? `${size(found.quota.used_bytes)} of ${size(found.quota.bytes)}` : "none"],
+    ]),
+    chart,
+    tabs("Topic", PARTS, part, (part) => address("topics", { topic: name, part, range: query.get("range") })),
+    part === "produce" ? producer(found)
+      : part === "partitions" ? partitionList(found)
+        : part === "groups" ? groupList(name)
+          : part === "configuration" ? settings(found, again) : records(found, query),
   ];
 }
 
-async function group(name, again) {
-  const found = await call(groupPath(name));
-  const remove = () => ({
-    cli: `underpin group delete -- ${quoted(name)}`,
-    run: () => call(groupPath(name), undefined, "DELETE"),
-  });
+function partitionList({ name, logs }) {
+  return paged(["partition", "start", "stable", "end", "size", "leader", "nodes"], logs.map((one) => [
+    link({ topic: name, partition: one.partition }, one.partition),
+    one.start, one.stable, one.end, size(one.bytes), one.leader && `n${one.leader}`, one.nodes.map((node) => `n${node}`).join(" "),
+  ]));
+}
+
+function settings({ name, config, partitions }, then) {
+  const [key, value] = [h("input", { required: true, placeholder: "retention.ms" }), h("input", { placeholder: "the default" })];
+  const count = h("input", { type: "number", min: partitions + 1, value: partitions + 1, required: true });
+  const change = (flags, body) => ({ cli: `underpin topic set ${flags} -- ${quoted(name)}`, run: () => call(topicPath(name), body, "PATCH") });
+  const configure = () => change(`--config ${quoted(`${key.value}=${value.value}`)}`, { config: { [key.value]: value.value || null } });
+  const grow = () => change(`--partitions ${quoted(count.value)}`, { partitions: Number(count.value) });
+  const rows = Object.entries(config).map((pair) => pair.map((data) => ({ data })));
   return [
-    back(),
-    h("h1", {}, line(name)),
-    h("p", {}, `${found.state}, members ${found.members}, lag ${found.lag}`),
-    h("div", { class: "row" }, lookAgain(again), found.members === 0
-      && button("Delete", remove, { confirm: "Delete this group with its offsets?", then: leave })),
-    paged(["topic", "partition", "offset", "end", "lag"], found.offsets.map((one) => [
-      link({ topic: one.topic, partition: one.partition }, one.topic),
-      one.partition, one.offset ?? "none", one.end, one.lag,
-    ])),
+    rows.length > 0 ? table(["setting", "value"], rows) : note("All settings have their defaults."),
+    form("Set", [label("Setting", key), label("Value", value)], configure,
+      { confirm: "Change this setting? A shorter retention or compaction deletes records.", then }),
+    form("Add partitions", [label("Partitions in total", count)], grow,
+      { confirm: "Add partitions? They cannot be removed, and keys will map to other partitions.", then }),
   ];
 }
 
 function configuration({ config }) {
   return Object.entries(config).map(([key, value]) => `${key}=${value}`).join(" ");
-}
-
-function recordRow(record) {
-  const time = new Date(record.timestamp_ms).toJSON()?.replace("T", " ").replace("Z", " UTC");
-  const headers = record.headers.map(([name, value]) => `${text(name)}=${text(value)}`);
-  return [
-    record.offset,
-    time ?? record.timestamp_ms,
-    { data: text(record.key, record.decoded_key) },
-    { data: text(record.value, record.decoded_value) },
-    { data: headers.join("\n") },
-  ];
-}
-
-/** A key, value or header as people read it: by its schema, as text, or in base64. */
-function text(data, decoded) {
-  const whole = decoded
-    ? `${JSON.stringify(decoded.json)} (schema ${decoded.schema})`
-    : data?.base64 ? `${data.base64} (base64)` : data ?? "(null)";
-  return whole.length > SHOWN_CHARACTERS ? `${whole.slice(0, SHOWN_CHARACTERS)}…` : whole;
 }

@@ -5,6 +5,7 @@
 use crate::compaction::{self, CHECKPOINTS};
 use crate::held::Held;
 use crate::lag::Survey;
+use crate::lag_history::LagHistory;
 use crate::queue::Queues;
 use crate::{Result, Topics, quota};
 use handle::db::Range;
@@ -28,16 +29,18 @@ const LAG_SERIES_MAX: usize = 1_000;
 pub struct LagMetrics {
     by_group: GaugeSet,
     largest: Gauge,
+    history: LagHistory,
 }
 
 /// The quotas, and the bytes that count towards them. Only the node that tidies reports any.
 #[derive(Clone)]
 struct QuotaMetrics([GaugeSet; 2]);
 
-pub fn start(context: &Context, topics: &Topics) {
+pub fn start(context: &Context, topics: &Topics, history: &LagHistory) {
     let db = context.database();
     let (node, compacted) = (context.node(), topics.clone());
-    let metrics = (LagMetrics::new(context.metrics()), QuotaMetrics::new(context.metrics()));
+    let metrics =
+        (LagMetrics::new(context.metrics(), history), QuotaMetrics::new(context.metrics()));
     let (context, topics) = (context.clone(), topics.clone());
     let tidy = move || keep_tidy(context.clone(), topics.clone(), metrics.clone());
     db.spawn(supervise("topics-tidying", tidy));
@@ -54,7 +57,7 @@ async fn keep_tidy(
         let has_logs = context.database().list_logs(None).await.is_ok_and(|logs| !logs.is_empty());
         let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);
         if first != Some(context.node()) || !(has_logs || round.is_multiple_of(IDLE_ROUNDS)) {
-            metrics.report(Vec::new());
+            metrics.report(&[]);
             quotas.report(Default::default());
             continue;
         }
@@ -114,8 +117,9 @@ async fn tidy(topics: &Topics) -> Result<()> {
 }
 
 impl LagMetrics {
-    fn new(registry: &Registry) -> LagMetrics {
+    fn new(registry: &Registry, history: &LagHistory) -> LagMetrics {
         LagMetrics {
+            history: history.clone(),
             by_group: registry.gauge_set(
                 "underpin_topics_consumer_lag",
                 "How far a consumer group is behind in a topic. One node reports it.",
@@ -139,15 +143,18 @@ impl LagMetrics {
                 }
             }
         }
-        self.report(lags.into_iter().collect());
+        let mut lags = Vec::from_iter(lags);
+        lags.sort_by_key(|(_, lag)| u64::MAX - lag);
+        lags.truncate(LAG_SERIES_MAX);
+        self.report(&lags);
+        self.history.record(topics.now_ms().await?, &lags);
         Ok(())
     }
 
-    fn report(&self, mut lags: Vec<([String; 2], u64)>) {
-        lags.sort_by_key(|(_, lag)| u64::MAX - lag);
-        lags.truncate(LAG_SERIES_MAX);
+    /// The largest lag comes first.
+    fn report(&self, lags: &[([String; 2], u64)]) {
         self.largest.set(lags.first().map_or(0, |(_, lag)| *lag));
-        self.by_group.replace(["group", "topic"], &lags);
+        self.by_group.replace(["group", "topic"], lags);
     }
 }
 

@@ -19,7 +19,7 @@
 //! | `validation` | checking records against the schema registry |
 //! | `timestamps` | which timestamps a topic takes, and how they extend its retention |
 //! | `compaction` | keeping only the last record of each key |
-//! | `lag` | how far groups are behind |
+//! | `lag`, `lag_history` | how far groups are behind, now and over the last day |
 //! | `janitor` | what runs in the background: compaction, the metrics of lag, unfinished changes |
 //! | `probe` | whether topics are available |
 //! | [`permissions`] | what users can be allowed |
@@ -39,6 +39,7 @@ pub mod held;
 mod http;
 mod janitor;
 mod lag;
+mod lag_history;
 pub mod outbox;
 mod partition;
 pub mod permissions;
@@ -77,7 +78,12 @@ pub const SERVICE: Service = Service {
     tab: Some(Tab {
         id: "topics",
         title: "Topics",
-        files: &[("topics.js", include_str!("../page/topics.js"))],
+        files: &[
+            ("topics.js", include_str!("../page/topics.js")),
+            ("topics-api.js", include_str!("../page/topics-api.js")),
+            ("topics-groups.js", include_str!("../page/topics-groups.js")),
+            ("topics-records.js", include_str!("../page/topics-records.js")),
+        ],
     }),
     openapi: include_str!("http/openapi.json"),
     commands: cli::COMMANDS,
@@ -90,7 +96,9 @@ pub const SERVICE: Service = Service {
 
 fn start(context: &Context) -> std::result::Result<Started, String> {
     let topics = Topics::new(context.database());
-    janitor::start(context, &topics);
+    let history = lag_history::LagHistory::start(&context.peers());
+    janitor::start(context, &topics, &history);
     probe::register(context, &topics);
-    Ok(Started { http: http::routes(context, &topics), ..Started::default() })
+    let http = http::routes(context, &topics).layer(axum::Extension(history));
+    Ok(Started { http, ..Started::default() })
 }

@@ -1,5 +1,5 @@
-//! `GET /v1/overview`: the load of the whole cluster and of its [`services`], with disk use, keys and hot
-//! shards.
+//! `GET /v1/overview`: the load of the whole cluster and of its [`services`], with disk use, keys and
+//! hot shards.
 //!
 //! The node that is asked collects a [`report`] from every live node, over the calls between services,
 //! and adds their [`series`] up. Nothing is sent between nodes while nobody asks. A node that does not

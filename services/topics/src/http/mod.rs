@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `catalog` | `/v1/topics`: listing, creating, changing and deleting topics |
 //! | `records` | producing and reading records as JSON |
+//! | `activity` | the sizes and rates of topics, and the lag of groups over time |
 //! | `outbox` | the messages of the outbox relay |
 //! | `batches` | a partition's batches with their offsets, for backups |
 //! | `sql_messages` | how far the messages of SQL have got in a partition, for backups |
@@ -11,6 +12,7 @@
 //! | `imported` | `…/imported-batches`: another cluster's records, for `underpin import` |
 //! | `groups` | `/v1/consumer-groups`: lag, resetting and importing offsets, deleting |
 
+mod activity;
 mod batches;
 mod catalog;
 mod groups;
@@ -66,6 +68,8 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
             "/v1/topics/{topic}",
             get(catalog::show).patch(catalog::change).delete(catalog::delete),
         )
+        .route("/v1/topic-sizes", get(activity::sizes))
+        .route("/v1/topics/{topic}/rates", get(activity::rates))
         .route("/v1/topics/{topic}/name", post(catalog::publish))
         .route("/v1/topics/{topic}/records", post(records::produce))
         .route("/v1/topics/{topic}/partitions/{partition}/records", get(records::read))
@@ -82,6 +86,7 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
         .route("/v1/partition-bounds", get(batches::bounds))
         .route("/v1/consumer-groups", get(groups::list))
         .route("/v1/consumer-groups/{group}", get(groups::show).delete(groups::delete))
+        .route("/v1/consumer-groups/{group}/lag", get(activity::lag))
         .route("/v1/consumer-groups/{group}/offsets", post(groups::reset))
         .route("/v1/topics/{topic}/partitions/{partition}/imported-batches", post(imported::store))
         .route("/v1/consumer-groups/{group}/imported-offsets", post(groups::import))

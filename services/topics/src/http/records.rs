@@ -49,6 +49,7 @@ struct NewRecord {
 pub(super) struct Page {
     #[serde(default)]
     offset: u64,
+    time_ms: Option<i64>,
     limit: Option<usize>,
     #[serde(default)]
     wait_ms: u32,
@@ -103,7 +104,15 @@ pub(super) async fn read(
 ) -> Answer {
     let partition = session.partition(&READ, &name, index).await?;
     let limit = page.limit.unwrap_or(100).min(RECORDS_MAX);
-    let fetched = partition.fetch(page.offset, limit, page.wait_ms.min(WAIT_MS_MAX)).await?;
+    let offset = match page.time_ms {
+        None => page.offset,
+        Some(time_ms) => {
+            // This is read first, so that a record that arrives meanwhile is not skipped.
+            let stable = partition.bounds().await?.stable;
+            partition.at_time(time_ms).await?.map_or(stable, |first| first.offset)
+        }
+    };
+    let fetched = partition.fetch(offset, limit, page.wait_ms.min(WAIT_MS_MAX)).await?;
     let (mut records, mut next, mut page_bytes) = (Vec::new(), fetched.next, 0);
     for record in &fetched.records {
         let bytes = record.json_bytes();
