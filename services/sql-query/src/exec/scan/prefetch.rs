@@ -8,7 +8,8 @@ use futures_util::future::try_join_all;
 use sql_store::{Transaction, View};
 use sql_types::Result;
 
-use super::{Found, SHORT_PAGE_ROWS, ScanCursor, found_points};
+use super::reader::found_points;
+use super::{Found, SHORT_PAGE_ROWS, ScanCursor};
 use crate::errors::store_error;
 
 /// Half of the first page of a scan that is wanted only until some rows pass its filter.
@@ -19,7 +20,10 @@ pub(in crate::exec) async fn prefetch(
     scans: &mut [ScanCursor<'_>],
     transaction: &Transaction,
 ) -> Result<()> {
-    assert!(scans.iter().all(|scan| scan.locking.is_none()), "a locking read is never batched");
+    assert!(
+        scans.iter().all(|scan| scan.reader.locking.is_none()),
+        "a locking read is never batched"
+    );
     let pages = first_pages(scans, transaction).await?;
     let lacking =
         scans.iter().zip(&pages).filter(|(scan, (rows, points))| scan.lacks_rows(rows, *points));
@@ -34,31 +38,33 @@ pub(in crate::exec) async fn prefetch(
     Ok(())
 }
 
-/// Returns what `ScanCursor::read` gives for each of the scans.
+/// Returns what `Reader::read` gives for each of the scans.
 async fn first_pages(
     scans: &mut [ScanCursor<'_>],
     transaction: &Transaction,
 ) -> Result<Vec<(Vec<Found>, bool)>> {
     let (mut points, mut keys, mut ranges) = (Vec::new(), Vec::new(), Vec::new());
     for scan in &mut *scans {
-        scan.step = match (scan.wanted, &scan.scan.filter) {
+        scan.reader.step = match (scan.reader.wanted, &scan.scan.filter) {
             (None, _) => SHORT_PAGE_ROWS,
             (Some(_), Some(_)) => FILTERED_STEP,
             (Some(_), None) => 0,
         };
-        if scan.has_points_next() {
-            let (index, own) = scan.take_points();
+        if scan.reader.has_points_next() {
+            let (index, own) = scan.reader.take_points();
             keys.extend_from_slice(&own);
             points.push(Some((index, own)));
         } else {
             points.push(None);
-            ranges.push(scan.read(transaction));
+            ranges.push(scan.reader.read(transaction));
         }
     }
     let mut values = get_many(&keys, transaction).await?;
     let mut ranges = try_join_all(ranges).await?.into_iter();
     let pages = scans.iter().zip(points).map(|(scan, points)| match points {
-        Some((index, keys)) => Ok((scan.rows_of(index, found_points(keys, &mut values))?, true)),
+        Some((index, keys)) => {
+            Ok((scan.reader.rows_of(index, found_points(keys, &mut values))?, true))
+        }
         None => Ok(ranges.next().unwrap_or_default()),
     });
     pages.collect()
