@@ -11,15 +11,25 @@ use std::collections::VecDeque;
 const SLOTS: usize = 1 << 18;
 /// How many writes the manager remembers. A node that has missed more distrusts its whole cache.
 const WRITES_REMEMBERED: usize = 1 << 15;
+/// The manager remembers so much of each written key, for the [range caches](crate::range_cache).
+const PREFIX_BYTES: usize = 64;
+/// The most prefixes in one reply. If there are more, they are shortened until they coincide.
+const PREFIXES_MAX: usize = 1_024;
 /// What an entry needs besides its key and its value.
 const ENTRY_BYTES: usize = 128;
 
-/// The slots of the latest writes, as the manager knows them.
+/// The latest writes, as the manager knows them.
 pub struct RecentWrites {
-    /// Timestamps and slots, oldest first.
-    writes: VecDeque<(u64, u64)>,
+    /// Oldest first.
+    writes: VecDeque<Write>,
     /// It has every write with a later timestamp.
     complete_after: u64,
+}
+
+struct Write {
+    timestamp: u64,
+    slot: u64,
+    prefix: Bytes,
 }
 
 pub struct Cache {
@@ -42,19 +52,43 @@ impl RecentWrites {
     /// Call this before the timestamp is given out as a snapshot.
     pub fn add(&mut self, key: &[u8], timestamp: u64) {
         if self.writes.len() == WRITES_REMEMBERED
-            && let Some((forgotten, _)) = self.writes.pop_front()
+            && let Some(forgotten) = self.writes.pop_front()
         {
-            self.complete_after = self.complete_after.max(forgotten);
+            self.complete_after = self.complete_after.max(forgotten.timestamp);
         }
-        self.writes.push_back((timestamp, slot(key) as u64));
+        let prefix = Bytes::copy_from_slice(&key[..key.len().min(PREFIX_BYTES)]);
+        self.writes.push_back(Write { timestamp, slot: slot(key) as u64, prefix });
     }
 
     /// The slots that were written after `since` and up to `until`, if they are all known.
     pub fn between(&self, since: u64, until: u64) -> Option<Vec<u64>> {
-        let end_of = |timestamp| self.writes.partition_point(|(at, _)| *at <= timestamp);
-        let slots = || self.writes.range(end_of(since)..end_of(until)).map(|(_, slot)| *slot);
-        (since == until || (self.complete_after..until).contains(&since)).then(|| slots().collect())
+        Some(self.all_between(since, until)?.map(|write| write.slot).collect())
     }
+
+    /// Prefixes of the keys of those writes.
+    pub fn prefixes_between(&self, since: u64, until: u64) -> Option<Vec<Bytes>> {
+        Some(self.all_between(since, until)?.map(|write| write.prefix.clone()).collect())
+    }
+
+    fn all_between(&self, since: u64, until: u64) -> Option<impl Iterator<Item = &Write>> {
+        let end_of = |timestamp| self.writes.partition_point(|it| it.timestamp <= timestamp);
+        let are_known = since == until || (self.complete_after..until).contains(&since);
+        are_known.then(|| self.writes.range(end_of(since)..end_of(until)))
+    }
+}
+
+/// Shortens prefixes until they are few enough for a reply.
+pub fn shortened(mut prefixes: Vec<Bytes>) -> Vec<Bytes> {
+    if prefixes.len() > PREFIXES_MAX {
+        prefixes.sort_unstable();
+    }
+    let mut length = PREFIX_BYTES;
+    while prefixes.len() > PREFIXES_MAX {
+        prefixes.iter_mut().for_each(|prefix| prefix.truncate(length));
+        prefixes.dedup();
+        length -= length.div_ceil(4);
+    }
+    prefixes
 }
 
 impl Cache {

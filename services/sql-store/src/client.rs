@@ -82,7 +82,7 @@ impl Client {
         Client {
             // Client 0 stands for the prepared branches.
             id: db.random().max(1),
-            snapshots: Snapshots::new(db.clone(), Arc::clone(&route), options.cache_bytes),
+            snapshots: Snapshots::new(db.clone(), Arc::clone(&route), &options, metrics),
             fragments: Fragments::new(metrics),
             db,
             options,

@@ -31,7 +31,7 @@
 //! | `fragments` | running a part of a query on the leaders of its shards |
 //! | `branch` | prepared transactions, for XA |
 //! | `buffer` | a transaction's own writes, with savepoints |
-//! | `snapshots`, `cache` | getting snapshots, and keeping what they have read |
+//! | `snapshots`, `cache`, `range_cache` | getting snapshots, and keeping what they have read |
 //! | `versions` | reading a key as of a snapshot |
 //! | `holder`, `holding`, `held`, `range_set` | a transaction's or a session's requests for locks, and those granted |
 //! | `timeouts` | a second timeout for locks, while certain names are held |
@@ -64,6 +64,7 @@ mod message;
 mod nodes;
 mod options;
 mod queue;
+mod range_cache;
 mod range_set;
 pub mod restore;
 mod route;

@@ -188,6 +188,10 @@ pub enum Request {
         backward: bool,
     },
     ListLocks,
+    /// The same as `Snapshot`, with the written keys too. Earlier managers answer `Failed`.
+    SnapshotWithKeys {
+        since: u64,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -234,6 +238,12 @@ pub enum Reply {
         first: Option<(u64, KeyRange)>,
     },
     Locks(Listed),
+    /// The same as `Changes`, and each written key begins with one of the `prefixes`.
+    ChangesWithKeys {
+        applied: Snapshot,
+        written: Option<Vec<u64>>,
+        prefixes: Option<Vec<Bytes>>,
+    },
 }
 
 fields!(Ticket: epoch, serial);
@@ -252,13 +262,13 @@ variants!(Request:
     0 Snapshot { since }, 1 AwaitFeed { sequence, wait_ms }, 2 Lock(request), 3 Release(claim),
     4 NameHolder(name), 5 ReadCounter(name), 6 ChangeCounter { claim, name, change },
     7 Commit(request), 8 Resolve { holder, since }, 9 Heartbeat(heartbeat), 10 Versions(keys),
-    11 FindWriter { session, ranges, backward }, 12 ListLocks);
+    11 FindWriter { session, ranges, backward }, 12 ListLocks, 13 SnapshotWithKeys { since });
 variants!(Reply:
     0 NotManager, 1 Interrupted, 2 Lost, 3 Done, 4 Waiting, 5 Forgotten, 6 Snapshot(snapshot),
     7 Lock { ticket, applied, outcome, versions }, 8 Number(number), 9 Counter { ticket, before },
     10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why),
     13 Changes { applied, written }, 14 Versions(versions), 15 Writer { timestamp, first },
-    16 Locks(listed));
+    16 Locks(listed), 17 ChangesWithKeys { applied, written, prefixes });
 
 impl CounterChange {
     pub fn apply(self, last: u64) -> u64 {

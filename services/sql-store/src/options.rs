@@ -27,6 +27,8 @@ pub struct Options {
     /// The memory for values that snapshots have read, and on the manager's node as much again for
     /// those that it has written. Default 64 MiB.
     pub cache_bytes: usize,
+    /// The memory for ranges that snapshots have read. Default 64 MiB.
+    pub range_cache_bytes: usize,
     /// The most rows that a scan reads at once. Default 4,096, which is one request to a shard.
     pub page_rows_max: usize,
 }
@@ -42,6 +44,7 @@ impl Default for Options {
             timestamps_ahead: 256,
             feed_retention: Duration::from_secs(7 * 86_400),
             cache_bytes: 64 << 20,
+            range_cache_bytes: 64 << 20,
             page_rows_max: 4_096,
         }
     }

@@ -66,9 +66,9 @@ impl Route {
     /// Sends a request until a manager has answered it. A commit is sent again only if it has not
     /// arrived, so an error means that it has not happened.
     pub async fn call(self: &Arc<Self>, request: Request) -> Result<Reply> {
-        if let Request::Snapshot { .. } = request
+        if let Request::SnapshotWithKeys { .. } = request
             && let Some(manager) = self.manager()
-            && let reply @ Reply::Changes { .. } = manager.handle(request.clone()).await
+            && let reply @ Reply::ChangesWithKeys { .. } = manager.handle(request.clone()).await
         {
             return Ok(reply);
         }

@@ -2,16 +2,21 @@
 
 use crate::client::{Client, Pin};
 use crate::layout::{self, BUCKET, Field, KeyWrite, Version};
-use crate::{Direction, Isolation, Mode, Result, Savepoint, Snapshot, Transaction, View};
+use crate::range_cache::{Block, Cached, Row};
+use crate::{Direction, Isolation, Mode, Result, Savepoint, Snapshot, Transaction, View, locked};
 use base::KeyRange;
 use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 
 const FIRST_PAGE_ROWS: usize = 128;
 const LONG_SCAN_ROWS: usize = 512;
 /// Pages stop growing at about this size.
 const PAGE_BYTES: usize = 2 << 20;
+/// A scan that has read more lets other tasks run before each page, even if that is cached.
+const BYTES_WITHOUT_WAITING: usize = 1 << 20;
 
 /// The keys and values of a range. It sees only those writes of its transaction that were made
 /// before it was opened, so a statement may change the rows that it scans.
@@ -25,9 +30,34 @@ pub struct Scan {
     /// Set by the first read. The inner `None` stands for the newest state.
     source: Option<Option<Arc<Pin>>>,
     page_rows: usize,
-    rows_read: usize,
+    read: Amount,
     shows_replaced: bool,
     ready: VecDeque<(Bytes, Bytes)>,
+}
+
+/// All committed rows that lie in some keys.
+struct Page {
+    rows: Vec<Row>,
+    keys: KeyRange,
+    read: Amount,
+}
+
+/// What had to be read for some rows, with the versions that the scan does not see.
+#[derive(Clone, Copy, Default)]
+struct Amount {
+    keys: usize,
+    bytes: usize,
+}
+
+impl Amount {
+    fn of(rows: &[Row]) -> Amount {
+        let bytes = rows.iter().map(|(key, value)| key.len() + value.len()).sum();
+        Amount { keys: rows.len(), bytes }
+    }
+
+    fn add(&mut self, more: Amount) {
+        *self = Amount { keys: self.keys + more.keys, bytes: self.bytes + more.bytes };
+    }
 }
 
 impl Scan {
@@ -41,7 +71,7 @@ impl Scan {
             view,
             opened_at,
             source: None,
-            rows_read: 0,
+            read: Amount::default(),
             shows_replaced: false,
             ready,
         }
@@ -95,7 +125,7 @@ impl Scan {
 
     /// Whether it has read so many rows that asking other nodes for the rest may pay.
     pub fn is_long(&self) -> bool {
-        self.rows_read >= LONG_SCAN_ROWS.min(self.client().options.page_rows_max)
+        self.read.keys >= LONG_SCAN_ROWS.min(self.client().options.page_rows_max)
     }
 
     /// Makes it end after its last page.
@@ -155,53 +185,98 @@ impl Scan {
             buffer.range(&self.rest, self.direction, self.opened_at, self.page_rows)
         })?;
         // The page ends where either list ends, unless that list is complete.
-        let mut covered = self.up_to(own.last().map(|(key, _)| &key[..]), own.len());
-        let stored = self.read_stored(&covered).await?;
-        covered = covered.and(&self.up_to(stored.last().map(|(key, _)| &key[1..]), stored.len()));
+        let mut covered = self.rest.clone();
+        if let Some((last, _)) = own.last().filter(|_| own.len() >= self.page_rows) {
+            covered = up_to(covered, last, self.direction);
+        }
+        let Page { rows, keys: covered, read } = match self.pin() {
+            Some(pin) => self.read_cached(covered, pin).await?,
+            None => self.request(covered, self.page_rows).await?,
+        };
 
-        self.rows_read += stored.len();
-        let bytes: usize = stored.iter().map(|(key, value)| key.len() + value.len()).sum();
-        let rows_that_fit = (PAGE_BYTES * stored.len()).checked_div(bytes).unwrap_or(usize::MAX);
+        self.read.add(read);
+        let rows_that_fit = (PAGE_BYTES * read.keys).checked_div(read.bytes).unwrap_or(usize::MAX);
         let rows_max = self.client().options.page_rows_max;
         self.page_rows = (self.page_rows * 4).min(rows_that_fit).clamp(1, rows_max);
 
-        let own: Vec<_> = own.into_iter().filter(|(key, _)| covered.contains(key)).collect();
-        self.ready = match self.pin().filter(|pin| own.is_empty() && are_visible(&stored, pin)) {
-            Some(pin) => pin.check().await.map(|()| unwrapped(stored).into())?,
-            None => {
-                let stored = self.resolve(stored).await?;
-                let merged = merge(stored, own, self.direction, self.shows_replaced);
-                merged.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
-            }
-        };
-        match (self.direction, covered.end) {
-            (Direction::Forward, Some(end)) => self.rest.start = end,
-            (Direction::Forward, None) => self.rest.end = Some(Bytes::new()),
-            (Direction::Backward, _) => self.rest.end = Some(covered.start),
-        }
+        let own = own.into_iter().filter(|(key, _)| covered.contains(key)).collect();
+        self.ready = merge(rows, own, self.direction, self.shows_replaced).into();
+        pass(&mut self.rest, &covered, self.direction);
         Ok(())
     }
 
-    /// The part of the rest about which a page of `count` keys tells everything.
-    fn up_to(&self, last: Option<&[u8]>, count: usize) -> KeyRange {
-        let mut covered = self.rest.clone();
-        if let Some(last) = last.filter(|_| count >= self.page_rows) {
-            match self.direction {
-                Direction::Forward => covered.end = Some([last, &[0]].concat().into()),
-                Direction::Backward => covered.start = Bytes::copy_from_slice(last),
+    /// The first committed rows of a range. Only the gaps between cached blocks are requested.
+    async fn read_cached(&self, keys: KeyRange, pin: &Pin) -> Result<Page> {
+        let (cache, direction) = (&self.client().snapshots.ranges, self.direction);
+        let (mut rows, mut rest, mut has_waited) = (Vec::new(), keys.clone(), false);
+        let mut read = Amount::default();
+        while !rest.is_empty() && read.keys < self.page_rows {
+            let (count, before) = (self.page_rows - read.keys, rows.len());
+            let cached = locked(cache).find(&rest, direction, pin.snapshot.timestamp);
+            match cached {
+                Cached::Block(block) => {
+                    block.read(&rest, direction, count, &mut rows);
+                    read.add(Amount::of(&rows[before..]));
+                    match rows.last().filter(|_| read.keys == self.page_rows) {
+                        Some((last, _)) => pass_key(&mut rest, last, direction),
+                        None => pass(&mut rest, &block.keys, direction),
+                    }
+                }
+                Cached::Gap(gap) => {
+                    let mut page = Box::pin(self.request(gap, count)).await?;
+                    self.keep(&page, pin);
+                    read.add(page.read);
+                    if before == 0 {
+                        rows = page.rows;
+                    } else {
+                        rows.append(&mut page.rows);
+                    }
+                    pass(&mut rest, &page.keys, direction);
+                    has_waited = true;
+                }
             }
         }
-        covered
+        if !has_waited && self.read.bytes > BYTES_WITHOUT_WAITING {
+            yield_now().await;
+        }
+        let keys = match direction {
+            _ if rest.is_empty() => keys,
+            Direction::Forward => KeyRange { end: Some(rest.start), ..keys },
+            Direction::Backward => KeyRange { start: rest.end.unwrap_or_default(), ..keys },
+        };
+        Ok(Page { rows, keys, read })
     }
 
-    /// The bucket's keys with their newest versions.
-    async fn read_stored(&self, range: &KeyRange) -> Result<Vec<(Bytes, Bytes)>> {
-        let (db, range) = (self.txn.database(), layout::stored_range(range).limit(self.page_rows));
+    /// Caches a page, unless this scan alone would displace most of the cache.
+    fn keep(&self, page: &Page, pin: &Pin) {
+        let (client, timestamp) = (self.client(), pin.snapshot.timestamp);
+        let cache = &client.snapshots.ranges;
+        if self.read.bytes < client.options.range_cache_bytes / 2
+            && locked(cache).accepts(timestamp)
+        {
+            for block in Block::cut(&page.keys, &page.rows, self.direction, timestamp) {
+                locked(cache).insert(block);
+            }
+        }
+    }
+
+    /// Reads the first `count` keys of a range from the bucket. Some of them may have no row.
+    async fn request(&self, mut keys: KeyRange, count: usize) -> Result<Page> {
+        let range = layout::stored_range(&keys).limit(count);
         let range = if self.direction == Direction::Backward { range.reverse() } else { range };
-        Ok(db.range(&BUCKET, &range).await?)
+        let stored = self.txn.database().range(&BUCKET, &range).await?;
+        if let Some((last, _)) = stored.last().filter(|_| stored.len() >= count) {
+            keys = up_to(keys, &last[1..], self.direction);
+        }
+        let read = Amount::of(&stored);
+        let rows = match self.pin().filter(|pin| are_visible(&stored, pin)) {
+            Some(pin) => pin.check().await.map(|()| unwrapped(stored))?,
+            None => self.resolve(stored).await?,
+        };
+        Ok(Page { rows, keys, read })
     }
 
-    async fn resolve(&self, stored: Vec<(Bytes, Bytes)>) -> Result<Vec<KeyWrite>> {
+    async fn resolve(&self, stored: Vec<(Bytes, Bytes)>) -> Result<Vec<Row>> {
         let (mut keys, mut newest) = (Vec::new(), Vec::new());
         for (mut key, stored) in stored {
             key.advance(1);
@@ -209,8 +284,42 @@ impl Scan {
             newest.push(Some(Version::decode(stored)?));
         }
         let values = self.txn.resolve(&keys, newest, self.pin()).await?;
-        Ok(keys.into_iter().zip(values).collect())
+        Ok(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect())
     }
+}
+
+/// The part of a range that ends with the key `last`.
+fn up_to(mut keys: KeyRange, last: &[u8], direction: Direction) -> KeyRange {
+    match direction {
+        Direction::Forward => keys.end = Some([last, &[0]].concat().into()),
+        Direction::Backward => keys.start = Bytes::copy_from_slice(last),
+    }
+    keys
+}
+
+/// Moves the beginning of `rest` to the end of `passed`.
+fn pass(rest: &mut KeyRange, passed: &KeyRange, direction: Direction) {
+    match (direction, &passed.end) {
+        (Direction::Forward, Some(end)) => rest.start = end.clone(),
+        (Direction::Forward, None) => rest.end = Some(Bytes::new()),
+        (Direction::Backward, _) => rest.end = Some(passed.start.clone()),
+    }
+}
+
+fn pass_key(rest: &mut KeyRange, key: &[u8], direction: Direction) {
+    pass(rest, &up_to(KeyRange::all(), key, direction), direction);
+}
+
+async fn yield_now() {
+    let mut has_yielded = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await
 }
 
 /// Whether a snapshot sees the newest version of each key, as it does in most pages.
@@ -231,16 +340,16 @@ fn unwrapped(mut stored: Vec<(Bytes, Bytes)>) -> Vec<(Bytes, Bytes)> {
 }
 
 fn merge(
-    stored: Vec<KeyWrite>,
+    stored: Vec<Row>,
     mut own: Vec<KeyWrite>,
     direction: Direction,
     shows_replaced: bool,
-) -> Vec<KeyWrite> {
+) -> Vec<Row> {
     if own.is_empty() {
         return stored;
     }
     // The sort is stable, so an own write comes before the value that it replaces.
-    own.extend(stored);
+    own.extend(stored.into_iter().map(|(key, value)| (key, Some(value))));
     own.sort_by(|(one, _), (other, _)| match direction {
         Direction::Forward => one.cmp(other),
         Direction::Backward => other.cmp(one),
@@ -248,5 +357,5 @@ fn merge(
     if !shows_replaced {
         own.dedup_by(|(one, _), (other, _)| one == other);
     }
-    own
+    own.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
 }

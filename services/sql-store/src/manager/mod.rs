@@ -21,7 +21,7 @@ mod rows;
 mod succession;
 mod writer;
 
-use crate::cache::RecentWrites;
+use crate::cache::{RecentWrites, shortened};
 use crate::layout::{self, BUCKET, Field, HEAD, Head, HolderId, TENURE, Tenure};
 use crate::message::{
     Claim, CommitRequest, CounterChange, LockOutcome, LockRequest, OnConflict, Reply, Request,
@@ -190,8 +190,8 @@ impl Manager {
         if self.confirm().await.is_err() {
             return Reply::NotManager;
         }
-        if let Request::Snapshot { since } = request {
-            return self.changes(since);
+        if let Request::SnapshotWithKeys { since } = request {
+            return self.changes_with_keys(since);
         }
         let reply = self.stop.or(Box::pin(self.dispatch(request))).await;
         reply.map_or(Reply::Interrupted, |reply| reply.unwrap_or_else(Reply::failed))
@@ -209,6 +209,7 @@ impl Manager {
     async fn dispatch(&self, request: Request) -> Result<Reply> {
         Ok(match request {
             Request::Snapshot { since } => self.changes(since),
+            Request::SnapshotWithKeys { since } => self.changes_with_keys(since),
             Request::AwaitFeed { sequence, wait_ms } => self.await_feed(sequence, wait_ms).await,
             Request::Lock(request) => self.lock(request).await,
             Request::Versions(keys) => Reply::Versions(self.state().rows.for_reply(keys.iter())),
@@ -270,6 +271,15 @@ impl Manager {
         let State { applied, recent_writes, .. } = &*self.state();
         let written = recent_writes.between(since, applied.timestamp);
         Reply::Changes { applied: *applied, written }
+    }
+
+    fn changes_with_keys(&self, since: u64) -> Reply {
+        let state = self.state();
+        let (applied, writes) = (state.applied, &state.recent_writes);
+        let written = writes.between(since, applied.timestamp);
+        let prefixes = writes.prefixes_between(since, applied.timestamp);
+        drop(state);
+        Reply::ChangesWithKeys { applied, written, prefixes: prefixes.map(shortened) }
     }
 
     async fn await_feed(&self, sequence: u64, wait_ms: u64) -> Reply {

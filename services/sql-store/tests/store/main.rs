@@ -7,5 +7,6 @@ mod faults;
 mod isolation;
 mod large;
 mod process;
+mod ranges;
 mod transactions;
 mod workload;

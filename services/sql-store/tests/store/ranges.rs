@@ -1,0 +1,131 @@
+//! The cache of ranges beside a map, on nodes that write behind each other's backs.
+
+use crate::clock::{database, run, run_seed};
+use crate::transactions::{b, cluster, set};
+use bytes::Bytes;
+use kit::metrics::Registry;
+use std::collections::BTreeMap;
+use underpin_sql_store::Direction::{Backward, Forward};
+use underpin_sql_store::Isolation::RepeatableRead;
+use underpin_sql_store::{KeyRange, Options, Store, Transaction, View};
+
+type Model = BTreeMap<Bytes, Bytes>;
+
+const KEYS: u64 = 3_000;
+
+/// The last keys differ only after the prefix that the manager remembers.
+fn key(number: u64) -> Bytes {
+    b(format!("{}{number:04}", if number < KEYS - 200 { "k".into() } else { "l".repeat(70) }))
+}
+
+fn between(first: u64, end: u64) -> KeyRange {
+    KeyRange { start: key(first), end: Some(key(end)) }
+}
+
+async fn write(store: &Store, writes: Vec<(u64, Option<Bytes>)>, model: &mut Model) {
+    let txn = store.begin(RepeatableRead);
+    for (number, value) in writes {
+        match value {
+            Some(value) => {
+                model.insert(key(number), value.clone());
+                txn.put(key(number), value).unwrap();
+            }
+            None => {
+                model.remove(&key(number));
+                txn.delete(key(number)).unwrap();
+            }
+        }
+    }
+    txn.commit().await.unwrap();
+}
+
+async fn check(txn: &Transaction, model: &Model, draw: impl Fn(u64) -> u64) {
+    let (first, direction) = (draw(KEYS), [Forward, Backward][draw(2) as usize]);
+    let mut range = between(first, first + draw([3, 40, 900][draw(3) as usize]));
+    range.end = range.end.filter(|_| draw(20) > 0);
+    let rows = model.range(range.start.clone()..).take_while(|(key, _)| range.contains(key));
+    let mut expected = Vec::from_iter(rows.map(|(key, value)| (key.clone(), value.clone())));
+    if direction == Backward {
+        expected.reverse();
+    }
+    let scan = txn.scan(range.clone(), direction, View::Snapshot).expecting(1 << draw(10));
+    assert!(scan.collect().await.unwrap() == expected, "{range:?}, {direction:?}");
+}
+
+#[test]
+fn cached_ranges_agree_with_a_map_at_every_snapshot() {
+    for (seed, range_cache_bytes) in (0..).zip([64 << 20, 100 << 10]) {
+        run_seed(seed, async move {
+            let options = Options { range_cache_bytes, step_bytes: 150_000, ..Options::default() };
+            let (_network, stores) = cluster(options).await;
+            let draw = |below: u64| stores[0].database().random() % below;
+            let (mut model, mut readers) = (Model::new(), Vec::new());
+            for round in 0..120 {
+                // The prefixes of the first kind are shortened. The second is a large transaction.
+                let count = [1_300, 2_600].get(round % 40).copied().unwrap_or_else(|| 1 + draw(3));
+                let value = |_| (draw(KEYS), (draw(5) > 0).then(|| b(round.to_string())));
+                let writes = (0..count).map(value).collect();
+                write(&stores[draw(3) as usize], writes, &mut model).await;
+                let reader = stores[draw(2) as usize].begin(RepeatableRead);
+                reader.snapshot().await.unwrap();
+                readers.push((reader, model.clone()));
+                for _ in 0..12 {
+                    let age = draw(readers.len() as u64).min(draw(8)) as usize;
+                    let (reader, model) = &readers[readers.len() - 1 - age];
+                    check(reader, model, draw).await;
+                }
+                readers.drain(..readers.len().saturating_sub(8));
+            }
+        });
+    }
+}
+
+/// A store with a row for each key, and a function that reads one of its metrics.
+async fn filled(range_cache_bytes: usize) -> (Store, impl Fn(&str) -> u64) {
+    let (options, registry) =
+        (Options { range_cache_bytes, ..Options::default() }, Registry::default());
+    let store = Store::new(database(), None, options, &registry);
+    let rows = (0..KEYS).map(|number| (number, Some(b("row")))).collect();
+    write(&store, rows, &mut Model::new()).await;
+    let metric = move |part: &str| {
+        let text = registry.text(1);
+        let line = text.lines().find(|line| !line.starts_with('#') && line.contains(part));
+        line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).unwrap()
+    };
+    (store, metric)
+}
+
+async fn count(store: &Store, range: KeyRange) -> usize {
+    let scan = store.begin(RepeatableRead).scan(range, Forward, View::Snapshot);
+    scan.collect().await.unwrap().len()
+}
+
+#[test]
+fn a_write_costs_the_cache_only_the_rows_around_it() {
+    run(async {
+        let (store, metric) = filled(64 << 20).await;
+        assert_eq!(count(&store, between(0, 2_000)).await, 2_000);
+        let requests = metric("\"miss\"");
+        assert_eq!(count(&store, between(700, 710)).await, 10);
+        assert_eq!(metric("\"miss\""), requests);
+        set(&store, "k1000", None).await;
+        assert_eq!(count(&store, between(0, 2_000)).await, 1_999);
+        assert_eq!(count(&store, between(990, 1_010)).await, 19);
+        assert_eq!(metric("\"miss\""), requests + 1);
+    });
+}
+
+#[test]
+fn a_full_cache_keeps_the_ranges_in_use() {
+    run(async {
+        let (store, metric) = filled(20_000).await;
+        count(&store, between(0, 5)).await;
+        let requests = metric("\"miss\"");
+        for first in 1..=200 {
+            assert_eq!(count(&store, between(0, 5)).await, 5);
+            assert_eq!(count(&store, between(10 * first, 10 * first + 5)).await, 5);
+        }
+        assert_eq!(metric("\"miss\""), requests + 200);
+        assert!((15_000..=20_000).contains(&metric("range_cache_bytes")));
+    });
+}
