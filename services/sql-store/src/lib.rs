@@ -32,6 +32,7 @@
 //! | `branch` | prepared transactions, for XA |
 //! | `buffer` | a transaction's own writes, with savepoints |
 //! | `snapshots`, `cache`, `range_cache` | getting snapshots, and keeping what they have read |
+//! | `read_ahead` | caching many short ranges by one scan |
 //! | `versions` | reading a key as of a snapshot |
 //! | `holder`, `holding`, `held`, `range_set` | a transaction's or a session's requests for locks, and those granted |
 //! | `timeouts` | a second timeout for locks, while certain names are held |
@@ -66,6 +67,7 @@ mod options;
 mod queue;
 mod range_cache;
 mod range_set;
+mod read_ahead;
 pub mod restore;
 mod route;
 mod scan;

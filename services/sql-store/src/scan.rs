@@ -44,9 +44,9 @@ struct Page {
 
 /// What had to be read for some rows, with the versions that the scan does not see.
 #[derive(Clone, Copy, Default)]
-struct Amount {
-    keys: usize,
-    bytes: usize,
+pub(crate) struct Amount {
+    pub keys: usize,
+    pub bytes: usize,
 }
 
 impl Amount {
@@ -158,6 +158,12 @@ impl Scan {
         self.txn.note(pin.check().await)
     }
 
+    /// Reads the first page of a range that is not empty, only to have it cached.
+    pub(crate) async fn cache_page(mut self) -> Result<Amount> {
+        let result = self.read_page().await;
+        self.txn.note(result).map(|()| self.read)
+    }
+
     pub(crate) fn client(&self) -> &Arc<Client> {
         &self.txn.session().client
     }
@@ -195,9 +201,8 @@ impl Scan {
         };
 
         self.read.add(read);
-        let rows_that_fit = (PAGE_BYTES * read.keys).checked_div(read.bytes).unwrap_or(usize::MAX);
         let rows_max = self.client().options.page_rows_max;
-        self.page_rows = (self.page_rows * 4).min(rows_that_fit).clamp(1, rows_max);
+        self.page_rows = (self.page_rows * 4).min(rows_that_fit(read)).clamp(1, rows_max);
 
         let own = own.into_iter().filter(|(key, _)| covered.contains(key)).collect();
         self.ready = merge(rows, own, self.direction, self.shows_replaced).into();
@@ -286,6 +291,11 @@ impl Scan {
         let values = self.txn.resolve(&keys, newest, self.pin()).await?;
         Ok(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect())
     }
+}
+
+/// How many rows like those that were read make a page.
+pub(crate) fn rows_that_fit(read: Amount) -> usize {
+    (PAGE_BYTES * read.keys).checked_div(read.bytes).unwrap_or(usize::MAX)
 }
 
 /// The part of a range that ends with the key `last`.

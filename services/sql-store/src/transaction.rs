@@ -237,6 +237,11 @@ impl Transaction {
         Scan::new(self.clone(), range, direction, view)
     }
 
+    /// Announces scans of the snapshot. Those that lie close together then share their requests.
+    pub async fn read_ahead(&self, ranges: &[&KeyRange]) -> Result<()> {
+        crate::read_ahead::read_ahead(self, ranges).await
+    }
+
     /// Locks keys in the given order, whether or not they exist. Returns for each whether it is
     /// locked, which is false only with [`Wait::Skip`].
     pub async fn lock(&self, keys: &[Bytes], mode: Mode, wait: Wait) -> Result<Vec<bool>> {

@@ -119,6 +119,13 @@ pub const SERVICE: Service = Service {
             about: &["The memory that one SQL statement may use to sort, join and group rows."],
         },
         Setting {
+            key: "range_cache_bytes",
+            kind: SettingKind::Bytes(0, 1 << 40),
+            default: "67108864",
+            dev: None,
+            about: &["The size of the cache of index and table ranges that queries have read."],
+        },
+        Setting {
             key: BINLOG_RETENTION,
             kind: SettingKind::Number(0, 87_600),
             default: "168",
@@ -174,7 +181,8 @@ pub const SERVICE: Service = Service {
 
 fn start(context: &Context) -> Result<Started, String> {
     let feed_retention = Duration::from_secs(3600 * context.settings().number(BINLOG_RETENTION));
-    let options = sql_store::Options { feed_retention, ..Default::default() };
+    let range_cache_bytes = context.settings().number("range_cache_bytes") as usize;
+    let options = sql_store::Options { feed_retention, range_cache_bytes, ..Default::default() };
     let engine = Engine::start(context, Store::start_with(context, options), ddl::resume);
     sql_query::serve_fragments(&engine.store, context.resources().clone(), MYSQL.name);
     crate::replication::start(&engine);

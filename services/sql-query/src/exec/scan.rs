@@ -110,6 +110,7 @@ impl<'p> ScanCursor<'p> {
         }
         self.reader.spans = spans.into();
         self.reader.locking = scan.lock.and_then(|lock| Locking::new(lock, run));
+        self.reader.reads_ahead = self.reader.locking.is_none() && run.settings.optimizer.mrr;
         if let Some(condition) = &scan.search
             && let Op::Match(of) = &condition.op
         {

@@ -40,7 +40,7 @@ switches! {
     engine_condition_pushdown: true,
     /// Whether conditions may be checked on an index entry, before its row is fetched.
     index_condition_pushdown: true,
-    /// It has no effect.
+    /// Whether short ranges that lie close together may be read by one scan.
     mrr: true,
     /// It has no effect.
     mrr_cost_based: true,

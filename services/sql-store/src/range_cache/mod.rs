@@ -129,6 +129,11 @@ impl RangeCache {
         Cached::Gap(gap)
     }
 
+    /// Whether it has the lowest keys of a range that is not empty.
+    pub fn has_start(&self, keys: &KeyRange, timestamp: u64) -> bool {
+        self.first_block(keys, Direction::Forward, timestamp).is_some()
+    }
+
     /// Whether it can keep what a snapshot reads.
     pub fn accepts(&self, timestamp: u64) -> bool {
         self.bytes_max > 0 && (self.complete_after..=self.known_until).contains(&timestamp)

@@ -129,3 +129,20 @@ fn a_full_cache_keeps_the_ranges_in_use() {
         assert!((15_000..=20_000).contains(&metric("range_cache_bytes")));
     });
 }
+
+#[test]
+fn close_ranges_share_requests_and_distant_ones_waste_only_one() {
+    for (distance, requests) in [(5, 3), (100, 1 + 28)] {
+        run(async move {
+            let (store, metric) = filled(64 << 20).await;
+            let ranges =
+                Vec::from_iter((0..29).map(|at| between(distance * at, distance * at + 2)));
+            let txn = store.begin(RepeatableRead);
+            txn.read_ahead(&Vec::from_iter(ranges.iter().rev())).await.unwrap();
+            for range in ranges {
+                assert_eq!(count(&store, range).await, 2);
+            }
+            assert!(metric("\"miss\"") <= requests, "{distance}: {}", metric("\"miss\""));
+        });
+    }
+}

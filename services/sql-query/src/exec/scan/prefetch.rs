@@ -1,7 +1,7 @@
 //! Reads the first rows of the scans that a join has started for a batch of its outer rows.
 //!
 //! A request costs far more than a key. So all lookups by key share one request, and so do the rows
-//! of all index entries. Only a range needs a request of its own.
+//! of all index entries. Ranges share one if they lie close together.
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
@@ -24,6 +24,10 @@ pub(in crate::exec) async fn prefetch(
         scans.iter().all(|scan| scan.reader.locking.is_none()),
         "a locking read is never batched"
     );
+    let readers = scans.iter().map(|scan| &scan.reader).filter(|reader| reader.reads_ahead);
+    let spans = readers.filter_map(|reader| reader.spans.front()).filter(|span| !span.point);
+    let ranges = Vec::from_iter(spans.map(|span| &span.range));
+    transaction.read_ahead(&ranges).await.map_err(store_error)?;
     let pages = first_pages(scans, transaction).await?;
     let lacking =
         scans.iter().zip(&pages).filter(|(scan, (rows, points))| scan.lacks_rows(rows, *points));

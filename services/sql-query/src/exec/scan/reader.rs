@@ -33,12 +33,14 @@ pub(super) struct Reader<'p> {
     pub wanted: Option<usize>,
     /// How many keys the last request with a limit took. Requests grow while rows fail to match.
     pub step: usize,
+    /// Whether its ranges may be read together with the keys between them.
+    pub reads_ahead: bool,
 }
 
 impl<'p> Reader<'p> {
     pub fn new(scan: &'p Scan) -> Reader<'p> {
-        let (spans, opened, locking, verifies, wanted, step) = Default::default();
-        Reader { scan, spans, opened, locking, verifies, wanted, step }
+        let (spans, opened, locking, verifies, wanted, step, reads_ahead) = Default::default();
+        Reader { scan, spans, opened, locking, verifies, wanted, step, reads_ahead }
     }
 
     pub fn is_finished(&self) -> bool {
@@ -184,6 +186,10 @@ impl<'p> Reader<'p> {
                     .await
                     .map_err(store_error)?;
             }
+        }
+        if self.reads_ahead && count > 1 {
+            let ranges = Vec::from_iter(spans.iter().map(|span| &span.range));
+            transaction.read_ahead(&ranges).await.map_err(store_error)?;
         }
         let opened = spans.into_iter().map(|Span { index, range, .. }| {
             let scan = transaction.scan(range, direction, view).expecting(page_rows);
