@@ -180,11 +180,7 @@ impl Run<'_> {
                 }
             }
             (Op::Call(_, function), [a, b]) => self.call_with_two(expr, function, [a, b]),
-            (Op::Call(_, function), [_, _, _, ..])
-                if let Some(it) = self.shortcut(expr, function) =>
-            {
-                spend(SHORTCUT_WORK * expr.args.len()).map(|()| it)
-            }
+            (Op::Call(_, function), [_, _, _, ..]) => self.call_with_many(expr, function),
             (_, [a]) => {
                 let values = [self.compute(a)?];
                 self.apply(expr, &values)
@@ -193,16 +189,30 @@ impl Run<'_> {
                 let values = [self.compute(a)?, self.compute(b)?];
                 self.apply(expr, &values)
             }
-            (_, args) => {
-                let mut arguments = Arguments::of(expr);
-                for arg in args {
-                    let value = self.compute(arg)?;
-                    if let Some(result) = self.add_argument(expr, value, &mut arguments)? {
-                        return Ok(result);
-                    }
-                }
-                self.apply(expr, &arguments.values)
+            _ => self.apply_to_arguments(expr, None),
+        }
+    }
+
+    /// Computes the arguments, except for a `first` one that is known, and applies the operator.
+    fn apply_to_arguments(&mut self, expr: &Expr, mut first: Option<Value>) -> Result<Value> {
+        let mut arguments = Arguments::of(expr);
+        for arg in &expr.args {
+            let value = match first.take() {
+                Some(value) => value,
+                None => self.compute(arg)?,
+            };
+            if let Some(result) = self.add_argument(expr, value, &mut arguments)? {
+                return Ok(result);
             }
+        }
+        self.apply(expr, &arguments.values)
+    }
+
+    fn call_with_many(&mut self, call: &Expr, function: &Function) -> Result<Value> {
+        let first = if is_leaf(&call.args[0]) { None } else { Some(self.compute(&call.args[0])?) };
+        match self.shortcut(call, function, first.as_ref()) {
+            Some(result) => spend(SHORTCUT_WORK * call.args.len()).map(|()| result),
+            None => self.apply_to_arguments(call, first),
         }
     }
 
@@ -222,12 +232,13 @@ impl Run<'_> {
         self.apply(call, &values)
     }
 
-    /// Tries the shortcut of a call whose arguments are all columns and constants.
-    fn shortcut(&self, call: &Expr, function: &Function) -> Option<Value> {
+    /// Tries the shortcut of a call whose arguments are columns and constants, but for a `first`.
+    fn shortcut(&self, call: &Expr, function: &Function, first: Option<&Value>) -> Option<Value> {
         let null = Value::Null;
         let mut values = [&null; BORROWED_ARGUMENTS_MAX];
         let values = values.get_mut(..call.args.len())?;
-        for (value, arg) in values.iter_mut().zip(&call.args) {
+        values[0] = first.or_else(|| self.leaf(&call.args[0]))?;
+        for (value, arg) in values.iter_mut().zip(&call.args).skip(1) {
             *value = self.leaf(arg)?;
         }
         function.shortcut(values)

@@ -64,20 +64,22 @@ impl<'p> LooseScan<'p> {
         let page = keys.next_page().await.map_err(store_error)?;
         let Some((last, _)) = page.last() else { return Ok(None) };
         let mut rest = beyond(&span.range, &KeyRange::of_prefix(last), backward);
-        let rows = page.into_iter().map(|(key, data)| Found::new(self.scan, span.index, key, data));
-        let (mut rows, mut groups) = (rows.collect::<Result<VecDeque<Found>>>()?, 0);
-        while let Some(first) = rows.front() {
-            let group = self.group_of(first, span.index)?;
-            let count = rows.iter().take_while(|row| group.contains(row.position())).count();
-            let mut members: VecDeque<Found> = rows.drain(..count).collect();
+        // Most entries are passed over, so each is decoded only when it is looked at.
+        let (mut rows, mut groups, index) = (&page[..], 0, span.index);
+        while let Some((key, data)) = rows.first() {
+            let first = Found::new(self.scan, index, key.clone(), data.clone())?;
+            let group = self.group_of(&first, index)?;
+            let (own, later) = rows.split_at(rows.partition_point(|(key, _)| group.contains(key)));
+            let mut members = own.iter();
+            rows = later;
             let goes_on = rows.is_empty() && !keys.is_finished();
             groups += 1;
-            if !self.take_first(std::iter::from_fn(|| members.pop_front()), run).await? {
+            if !self.take_first(members.by_ref(), index, run).await? {
                 continue;
             }
             let unread = if goes_on { Some(rest.and(&group)) } else { None };
-            if needs_far && !self.take_far_end(unread, span.index, run).await? {
-                self.take_first(members.into_iter().rev(), run).await?;
+            if needs_far && !self.take_far_end(unread, index, run).await? {
+                self.take_first(members.rev(), index, run).await?;
             }
             if goes_on {
                 rest = beyond(&rest, &group, backward);
@@ -100,9 +102,8 @@ impl<'p> LooseScan<'p> {
         let Some(unread) = unread.filter(|range| !range.is_empty()) else { return Ok(false) };
         let keys = run.transaction.scan(unread, direction(!self.scan.backward), View::Snapshot);
         let mut keys = keys.expecting(END_PAGE_ROWS);
-        while let Some((key, data)) = keys.next().await.map_err(store_error)? {
-            let row = Found::new(self.scan, index, key, data)?;
-            if self.take_first(std::iter::once(row), run).await? {
+        while let Some(row) = keys.next().await.map_err(store_error)? {
+            if self.take_first(std::iter::once(&row), index, run).await? {
                 return Ok(true);
             }
         }
@@ -112,10 +113,12 @@ impl<'p> LooseScan<'p> {
     /// Makes rows ready up to the first that is an end of its group. Returns whether there is one.
     async fn take_first(
         &mut self,
-        rows: impl Iterator<Item = Found>,
+        rows: impl Iterator<Item = &(Bytes, Bytes)>,
+        index: usize,
         run: &mut Run<'_>,
     ) -> Result<bool> {
-        for row in rows {
+        for (key, data) in rows {
+            let row = Found::new(self.scan, index, key.clone(), data.clone())?;
             run.pause().await?;
             run.rows_examined += 1;
             row.load(self.scan, run)?;
