@@ -102,7 +102,10 @@ function spaceOf(service, newest, overview) {
   if (service === "") return ["keys", short(overview.keys.reduce((total, it) => total + it.keys, 0))];
   if (service === "files") return ["on disk", size(newest.stored_bytes)];
   const shards = knownShards()?.filter((it) => it.bucket === { sql: "_sql", topics: "_logs" }[service]);
-  return ["size", size(shards?.reduce((total, it) => total + it.bytes, 0))];
+  const bytes = shards?.reduce((total, it) => total + it.bytes, 0);
+  // A small shard of rows is measured again only after a mebibyte of writes.
+  const isRough = service === "sql" && shards?.length > 0 && bytes < 2 ** 20;
+  return ["size", isRough ? `< ${shards.length + 1} MiB` : size(bytes)];
 }
 
 function barCharts() {
