@@ -1,44 +1,24 @@
-"""Takes the guide's pictures, of a cluster of three without data whose third node it kills.
+"""Takes the picture for the guide and the README, of a new `underpin dev` under a light load.
 
-    screenshots.py http://127.0.0.1:7480 PID_OF_NODE_3
+UNDERPIN_BIN=target/release/underpin screenshots.py http://127.0.0.1:7480
 """
 
-import os
-import signal
-import sys
 import time
 from pathlib import Path
 
+import shop
 from browser import Browser
-from page import fill, redis, visit
+from page import visit
+from tour import resize
 
-GUIDE = Path(__file__).parents[2] / "docs/guide"
+PICTURE = Path(__file__).parents[2] / "docs/guide/console.png"
 
-with Browser() as browser:
-    for number, name in enumerate(["Ada", "Grace", "Edsger", "Barbara"], 7):
-        redis("HSET", f"user:{number}", "name", name, "visits", 12)
-    redis("RPUSH", "jobs", "resize:1")
-    redis("ZADD", "ranks", 1, "Ada")
-    redis("UNDERPIN.BUCKET", "CREATE", "orders", "SHARDS", 4)
-    for number in range(1000):  # Something for the charts.
-        redis("INCR", "visits")
-        redis("SET", f"order:{number}", "paid", db="orders")
-        time.sleep(0.05)
-    browser.emulate("setDeviceMetricsOverride", width=1200, height=640, deviceScaleFactor=1, mobile=False)
-    browser.emulate("setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": "dark"}])
-    visit(browser, 'keys?key="user:7"')
-    fill(browser, {"field": "city", "value": "London"})
-    browser.screenshot(GUIDE / "page-keys.png")
-
-    os.kill(int(sys.argv[2]), signal.SIGKILL)
-    browser.emulate("setDeviceMetricsOverride", width=1200, height=1240, deviceScaleFactor=1, mobile=False)
-    browser.emulate("setEmulatedMedia", features=[])
-    browser.go("about:blank")
-    visit(browser, "")
-    browser.sees("n3 is down", "#problems")
-    browser.sees("works, 1 to look at", "#health")
-    for _ in range(240):
-        redis("INCR", "visits")
-        redis("INCR", "order:count", db="orders")
-        time.sleep(0.05)
-    browser.screenshot(GUIDE / "page-cluster.png")
+shop.fill()
+with shop.customers(), Browser() as browser:
+    time.sleep(90)  # The charts need some history.
+    resize(browser, 1366, 768)
+    browser.emulate("setScrollbarsHidden", hidden=True)
+    visit(browser, "?service=sql")
+    browser.until("the disks", lambda: "iB" in browser.find("td[data-head='disk used']").text)
+    browser.sees("up", ".cards")
+    browser.screenshot(PICTURE)

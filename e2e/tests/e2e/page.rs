@@ -1,7 +1,10 @@
 //! The web page in a real browser.
 
+use std::cell::Cell;
+use std::path::Path;
 use std::process::Command;
 use underpin_e2e::cluster::{Cluster, Servers};
+use underpin_e2e::files::FileServers;
 use underpin_e2e::{http, place, wait};
 
 #[test]
@@ -23,9 +26,27 @@ fn users_log_in_by_name_and_see_what_is_theirs() {
     use_page(&servers, "login.py", &[password]);
 }
 
+#[test]
+#[ignore = "deep tier"]
+fn deep_the_page_drives_every_service_also_with_a_node_down_and_as_a_restricted_user() {
+    let next = Cell::new(place::ports(6));
+    let listen = |home: &Path| {
+        let (path, port) = (home.join("underpin.toml"), next.replace(next.get() + 2));
+        let listeners = format!("kafka = \"127.0.0.1:{port}\"\nmysql = \"127.0.0.1:{}\"", port + 1);
+        let config = std::fs::read_to_string(&path).expect("a node's configuration");
+        let config = config.replace("[listen]", &format!("[listen]\n{listeners}"));
+        std::fs::write(path, config).expect("a node's configuration");
+    };
+    let mut nodes = FileServers::start_prepared(3, "", &listen);
+    use_page(&nodes.servers, "tour.py", &["all"]);
+    nodes.servers.kill(2);
+    use_page(&nodes.servers, "tour.py", &["without_n3"]);
+}
+
 fn use_page(servers: &Servers, script: &str, words: &[&str]) {
     let output = Command::new(place::python())
         .env("PYTHONDONTWRITEBYTECODE", "1")
+        .env("AWS_EC2_METADATA_DISABLED", "true")
         .env("UNDERPIN_BIN", place::underpin())
         .env("UNDERPIN_ENDPOINT", servers.address(0).to_string())
         .env("UNDERPIN_BALANCE", format!("127.0.0.1:{}", place::ports(1)))
