@@ -343,12 +343,16 @@ def test_definitions_that_would_stop_a_mysql_replica_are_restored(saved, tmp_pat
         "CREATE PROCEDURE p(x CHAR(1) COLLATE utf8mb4_bin) SELECT x = 'A'",
         "CREATE PROCEDURE q() CREATE TABLE u (a INT, g INT NOT NULL AS (a))",
         "CREATE EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO CHECK TABLE t",
+        "SET GLOBAL log_bin_trust_function_creators = ON",
+        "CREATE FUNCTION undeclared() RETURNS INT RETURN 7",
+        "SET GLOBAL log_bin_trust_function_creators = OFF",
     )
     cluster.run("backup", backup)
     for more in [[], ["--overwrite"]]:
         cluster.run("restore", backup, "--only=sql:lax", "--as=loose", *more)
         assert cluster.sql("SELECT COUNT(*) FROM loose.t PARTITION (p1)") == [(1,)]
         assert cluster.sql("CALL loose.p('a')") == [(0,)]
+        assert cluster.sql("SELECT loose.undeclared()") == [(7,)]
         assert len(cluster.sql("SHOW TRIGGERS FROM loose")) == 1
         assert len(cluster.sql("SHOW EVENTS FROM loose")) == 1
 

@@ -185,6 +185,15 @@ class FromPostgres(Relay, WithoutTls, unittest.TestCase):
 class FromMariaDb(Relay, WithoutTls, unittest.TestCase):
     variable = "UNDERPIN_MARIADB_URL"
 
+    def test_a_relay_that_cannot_delete_delivers_nothing(self):
+        self.outbox.add(self.db, "paid", "a", 1)
+        # A view with DISTINCT refuses DELETE, as a read-only database does.
+        cursor, stored = self.db.cursor(), f"{self.table}_rows"
+        cursor.execute(f"RENAME TABLE {self.table} TO {stored}")
+        cursor.execute(f"CREATE VIEW {self.table} AS SELECT DISTINCT * FROM {stored}")
+        self.relay(says="not updatable")
+        self.assertEqual(self.delivered(), [])
+
 
 if __name__ == "__main__":
     unittest.main()
