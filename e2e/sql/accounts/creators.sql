@@ -9,6 +9,7 @@ u> CREATE PROCEDURE made.q() SQL SECURITY INVOKER SELECT 2
 u> CREATE FUNCTION made.f() RETURNS INT NO SQL RETURN 3
 SELECT Routine_name, Routine_type, Proc_priv FROM mysql.procs_priv WHERE Db = 'made' ORDER BY 1
 REVOKE EXECUTE ON PROCEDURE made.p FROM maker
+REVOKE EXECUTE ON PROCEDURE made.p FROM maker
 REVOKE ALTER ROUTINE ON FUNCTION made.f FROM maker
 SELECT Routine_name, Routine_type, Proc_priv FROM mysql.procs_priv WHERE Db = 'made' ORDER BY 1
 login maker secret
@@ -31,6 +32,13 @@ SHOW GRANTS FOR maker
 login maker secret
 u> CALL made.q()
 u> DROP PROCEDURE made.q
+GRANT CREATE ROUTINE ON made.* TO maker
+login maker secret
+u> CREATE PROCEDURE made.s() SELECT 6
+REVOKE EXECUTE ON PROCEDURE made.s FROM maker
+u> DROP PROCEDURE made.s
+CREATE PROCEDURE made.s() SELECT 7
+u> DROP PROCEDURE made.s
 GRANT ALL ON made.* TO maker
 login maker secret
 u> CREATE PROCEDURE made.r() SELECT 4

@@ -251,8 +251,11 @@ pub fn check_privilege(
         Privilege::Update => &access::UPDATE,
         Privilege::Delete => &access::DELETE,
         Privilege::Execute => {
-            let owner =
-                session.catalog.programs.get(Kind::Function, table).and_then(|it| it.owner());
+            let owner = session
+                .catalog
+                .programs
+                .get(Kind::Function, table)
+                .and_then(|it| it.owner(&access::EXECUTE));
             return user.require_routine(&access::EXECUTE, (Kind::Function.name(), table), owner);
         }
         _ if is_system => return Ok(()),

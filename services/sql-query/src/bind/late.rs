@@ -1,9 +1,10 @@
 //! Operands that MySQL does not know yet when it prepares a comparison.
 //!
 //! MySQL converts a constant to the type of the column beside it, so that `'10:00'` equals the TIME
-//! 10:00:00, and 20 the YEAR 2020. It does so before it opens tables or reads variables. A variable,
-//! a stored function and a subquery with a table are *late*: they are compared as the texts or
-//! numbers that they are. A subquery without tables stands for its expression.
+//! 10:00:00, and 20 the YEAR 2020. It does so before it opens tables, so a program's variable, a
+//! stored function and a subquery with a table are *late*. MySQL converts those only to search an
+//! index. Where its answer depends on its plan in that way, a value is converted here.
+//! A subquery without tables stands for its expression.
 
 use sql_types::{Coercibility, Kind, Type};
 
@@ -13,7 +14,7 @@ use crate::plan::{Node, Operator};
 pub(super) fn is_late(operand: &Expr) -> bool {
     match &operand.op {
         Op::Scalar(..) => bare_expression(operand).is_none_or(|it| it.waits && is_late(it)),
-        Op::Local(_) | Op::UserVariable(_) | Op::IntegerVariableText(_) => true,
+        Op::Local(_) => true,
         Op::Stored(_) | Op::Session(_) | Op::Match(_) | Op::Exists(_) | Op::Any(..) => true,
         _ => operand.args.iter().any(is_late),
     }
@@ -29,9 +30,17 @@ pub(super) fn lends_type(operand: &Expr) -> bool {
     operand.ty.is_temporal() && operand.ty.coercibility == Coercibility::Implicit
 }
 
-/// Keeps `value` from being read as the date or time that `other` is, if either of them is late.
+/// Returns whether the operand is a correlated subquery. MySQL materializes a view that selects one,
+/// so it may stand for a column.
+pub(super) fn is_correlated(operand: &Expr) -> bool {
+    matches!(&operand.op, Op::Scalar(subquery, _) if !subquery.outer.is_empty())
+}
+
+/// Keeps a string from being read as a time if `other` is a TIME from an uncorrelated subquery.
+/// MySQL compares their texts in every plan.
 pub(super) fn unconverted_if_late(value: &Expr, other: &Expr) -> Expr {
-    match lends_type(other) && (is_late(other) || is_late(value)) {
+    let is_subquery = matches!(other.op, Op::Scalar(..)) && !is_correlated(other);
+    match is_subquery && value.ty.is_string() && is_late(other) {
         true => unconverted(value, other),
         false => value.clone(),
     }
@@ -41,6 +50,7 @@ pub(super) fn unconverted_if_late(value: &Expr, other: &Expr) -> Expr {
 /// date in any case.
 pub(super) fn unconverted(value: &Expr, other: &Expr) -> Expr {
     let coercibility = match &value.ty {
+        _ if matches!(value.op, Op::Parameter(_)) => None,
         ty if ty.coercibility != Coercibility::Literal || !lends_type(other) => None,
         ty if ty.is_numeric() => Some(Coercibility::Numeric),
         ty => (ty.is_string() && other.ty.kind == Kind::Time).then_some(Coercibility::Implicit),

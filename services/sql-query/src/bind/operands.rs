@@ -6,7 +6,7 @@ use super::Binder;
 use super::branches::deliver;
 use super::charsets::prefer_first;
 use super::expression::without_json;
-use super::late::{is_column, is_late, unconverted, unconverted_if_late};
+use super::late::{is_column, is_correlated, is_late, unconverted, unconverted_if_late};
 use super::readings::Reading;
 use super::scope::Clause;
 use crate::expr::{Expr, Op};
@@ -14,9 +14,13 @@ use crate::expr::{Expr, Op};
 impl Binder<'_> {
     /// Binds a comparison of the first operand with each of the others.
     pub(super) fn comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
-        if let ("=" | "in", [a, b]) = (name, &mut operands[..]) {
-            *b = self.looked_up(b, a)?;
-            *a = self.looked_up(a, b)?;
+        if let [first, others @ ..] = &mut operands[..] {
+            for other in others.iter_mut() {
+                *other = self.looked_up(name, other, first)?;
+            }
+            if let [other] = others {
+                *first = self.looked_up(name, first, other)?;
+            }
         }
         let first = operands[0].clone();
         let is_list = name == "in" && operands.len() > 2;
@@ -52,13 +56,8 @@ impl Binder<'_> {
             Kind::Year => items.iter().all(|it| it.ty.is_text() && adapts(it, first, self.cx)),
             _ => false,
         };
-        let has_late = first.ty.is_temporal() && items.iter().any(is_late);
-        for item in items {
-            if converts && item.ty.is_text() {
-                *item = self.as_operand(item, first)?;
-            } else if has_late {
-                *item = unconverted(item, first);
-            }
+        for item in items.iter_mut().filter(|it| converts && it.ty.is_text()) {
+            *item = self.as_operand(item, first)?;
         }
         Ok(())
     }
@@ -97,15 +96,9 @@ impl Binder<'_> {
         [left, item]: [Expr; 2],
         is_joined: bool,
     ) -> Result<Vec<Expr>> {
-        let item = match left.ty.kind {
-            _ if !is_joined => unconverted(&item, &left),
-            Kind::Year => self.adapted(&item, &left)?,
-            _ => unconverted_if_late(&item, &left),
-        };
-        let left = match item.ty.kind {
-            Kind::Year => self.adapted(&left, &item)?,
-            _ => unconverted_if_late(&left, &item),
-        };
+        let converts = is_joined && left.ty.kind == Kind::Year;
+        let item = if converts { self.adapted(&item, &left)? } else { item };
+        let left = if item.ty.kind == Kind::Year { self.adapted(&left, &item)? } else { left };
         Ok(vec![left, item])
     }
 
@@ -124,13 +117,18 @@ impl Binder<'_> {
         Ok(pair)
     }
 
-    /// MySQL stores a late value as a date, a time or a year to look it up in an index of those.
-    fn looked_up(&mut self, value: &Expr, column: &Expr) -> Result<Expr> {
+    /// MySQL stores a late value as a date or a time to search an index of those. All operators
+    /// read an integer as a date then, since every DATETIME exceeds the number YYYYMMDD.
+    fn looked_up(&mut self, name: &str, value: &Expr, column: &Expr) -> Result<Expr> {
         let converts = match column.ty.kind {
-            Kind::Time | Kind::Year => value.ty.is_text() || value.ty.is_integer(),
-            _ => column.ty.is_temporal() && value.ty.is_integer(),
+            Kind::Time => {
+                name == "="
+                    && matches!(value.op, Op::Local(_))
+                    && (value.ty.is_text() || value.ty.is_integer())
+            }
+            _ => column.ty.has_date() && value.ty.is_integer() && is_late(value),
         };
-        match converts && is_late(value) && value.is_fixed() && self.searches_index_of(column) {
+        match converts && self.searches_index_of(column) {
             true => self.as_operand(value, column),
             false => Ok(value.clone()),
         }
@@ -170,6 +168,13 @@ pub(super) fn adapts(value: &Expr, column: &Expr, cx: &Context) -> bool {
     (value.ty.is_numeric() || value.ty.is_text())
         && match &column.ty {
             Type { kind: Kind::Time, .. } => matches!(value.op, Op::Parameter(_)),
+            ty if ty.has_date()
+                && ty.coercibility != Coercibility::Implicit
+                && matches!(column.op, Op::Scalar(..)) =>
+            {
+                let is_parameter = matches!(value.op, Op::Parameter(_));
+                value.ty.is_numeric() && (is_parameter || is_correlated(column) && is_constant())
+            }
             ty if !is_column(column) || ty.coercibility != Coercibility::Implicit => false,
             ty if ty.is_temporal() => {
                 value.ty.is_numeric() && is_constant() && !is_date_literal(value, cx)

@@ -33,7 +33,14 @@ fn operand(c: &Call) -> Result<Value> {
 /// A date becomes the number that the column has for it. Any other number stays what it is.
 fn date(c: &Call) -> Result<Value> {
     Ok(Value::Decimal(match c[0].to_datetime(&c.cx.quiet())? {
-        Some(date) if c.site.types[1].kind == Kind::Date => date.date_number().into(),
+        Some(date) if c.site.types[1].kind == Kind::Date => {
+            let day: Decimal = date.date_number().into();
+            match date.packed() == date.midnight().packed() {
+                true => day,
+                // A later time lies between its day and the next one.
+                false => Value::Double(Value::Decimal(day).to_f64(c.cx)? + 0.5).to_decimal(c.cx)?,
+            }
+        }
         Some(date) => date.number(),
         None => c[0].to_decimal(c.cx)?,
     }))

@@ -66,6 +66,9 @@ pub struct Routine {
     /// Whether its definer has only what is granted, and not the privileges of a creator.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_grants: bool,
+    /// The action that its creator still has, if a REVOKE has taken only the other one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_action: Option<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -208,9 +211,11 @@ impl StoredProgram {
         if let Detail::Event(event) = &self.detail { Some(event) } else { None }
     }
 
-    /// The account that may call, change and drop a routine without a grant.
-    pub fn owner(&self) -> Option<&Definer> {
-        self.routine().filter(|it| !it.needs_grants).map(|_| &self.definer)
+    /// The account that has a privilege on a routine without a grant, as its creator.
+    pub fn owner(&self, action: &kit::Action) -> Option<&Definer> {
+        let routine = self.routine()?;
+        let is_kept = routine.kept_action.as_deref() == Some(action.name);
+        (!routine.needs_grants || is_kept).then_some(&self.definer)
     }
 
     /// The table of a trigger.

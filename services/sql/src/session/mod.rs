@@ -306,7 +306,7 @@ impl Session {
                     && self.access.may_on_routine(
                         &access::EXECUTE,
                         (it.kind().name(), &it.name),
-                        it.owner(),
+                        it.owner(&access::EXECUTE),
                     )
             })
     }

@@ -49,6 +49,8 @@ enum Parts {
 
 /// A transaction that outlasts its statement.
 struct Open {
+    /// Whether BEGIN or AND CHAIN has begun it.
+    is_explicit: bool,
     txn: Transaction,
     read_only: bool,
     savepoints: Savepoints,
@@ -315,7 +317,13 @@ impl Transactions {
         let read_only = read_only.or(self.next_read_only).unwrap_or(variables.read_only);
         self.forget_next();
         self.failed_commit = None;
-        self.open.insert(Open { txn, read_only, savepoints: Vec::new(), tables: BTreeSet::new() })
+        self.open.insert(Open {
+            is_explicit: false,
+            txn,
+            read_only,
+            savepoints: Vec::new(),
+            tables: BTreeSet::new(),
+        })
     }
 
     /// The transaction with the savepoints that the running statement sees.
@@ -390,14 +398,19 @@ pub async fn control(session: &mut Session, control: &Control) -> Result<()> {
     }
     match control {
         Control::Begin { snapshot, read_only } => {
-            let ended = transactions.characteristics();
+            // MySQL has no transaction yet after statements without tables.
+            let is_active = |open: &Open| open.is_explicit || !open.tables.is_empty();
+            let is_active = transactions.open.as_ref().is_some_and(is_active);
+            let ended = transactions.characteristics().filter(|_| is_active);
             transactions.commit().await?;
             locks.unlock_named_tables().await;
             // As in MySQL, it follows an open transaction as if by COMMIT AND CHAIN.
             if ended.is_some() {
                 (transactions.next_isolation, transactions.next_read_only) = ended.unzip();
             }
-            let txn = &transactions.begin(variables, *read_only).txn;
+            let open = transactions.begin(variables, *read_only);
+            open.is_explicit = true;
+            let txn = &open.txn;
             if *snapshot && txn.isolation() == Isolation::RepeatableRead {
                 txn.snapshot().await.map_err(store_error)?;
             }
@@ -413,7 +426,7 @@ pub async fn control(session: &mut Session, control: &Control) -> Result<()> {
             }
             if *chain {
                 (transactions.next_isolation, transactions.next_read_only) = ended.unzip();
-                transactions.begin(variables, None);
+                transactions.begin(variables, None).is_explicit = true;
             }
             if *release {
                 process.kill(false);

@@ -215,7 +215,7 @@ impl<'a> Accounts<'a> {
     /// Keeps a later account of the same name from passing for the creator of this one's routines.
     pub async fn disown_routines(&self, account: &Account) -> Result<()> {
         let creators = Creators::read(&*self.engine.newest_catalog().await?, &self.read());
-        creators::disown(self.engine, &creators.routines(account)).await
+        creators::disown(self.engine, &creators.rules(account)).await
     }
 
     pub async fn delete(&self, user: &str) -> Result<()> {
@@ -299,15 +299,21 @@ impl<'a> Accounts<'a> {
             if account.user.administrator {
                 return Err(Error::unsupported("REVOKE from a user with +@all ~*"));
             }
-            let mut change = revocation(account, &rules, &resource, all);
-            let mut created = creators.routines(account);
-            created.retain(|it| *it == resource && !rules.is_empty() || all && resource == "*");
-            let left = created.iter().flat_map(|it| creators::rules(it));
-            change.grant.extend(left.filter(|rule| !all && !rules.contains(rule)));
+            let change = revocation(account, &rules, &resource, all);
+            let mut created = creators.rules(account);
+            created.retain(|rule| {
+                let is_on_target = rule_parts(rule).is_some_and(|(_, on)| on == resource);
+                rules.contains(rule) || all && (is_on_target || resource == "*")
+            });
             if !change.revoke.is_empty() || !created.is_empty() {
                 changes.push((account, change, created));
             } else if rules.is_empty() || all && resource == "*" {
                 // Such as USAGE and GRANT OPTION, which no rule stands for.
+            } else if let (Target::Routine(_, _, name), false) =
+                (&grant.target, tolerance.of_grants)
+            {
+                let message = format!("{} on routine '{name}'", no_grant(user).message);
+                return Err(Error::new(1403, message));
             } else if tolerance.of_grants || all {
                 self.cx.record(Level::Warning, no_grant(user));
             } else {

@@ -40,6 +40,7 @@ pub async fn create(
         data_access: "CONTAINS SQL".into(),
         runs_as_invoker: false,
         needs_grants: false,
+        kept_action: None,
     };
     let mut program =
         super::define(op, &edit, (change, name), (&spec.body, Detail::Routine(routine)))?;
@@ -120,7 +121,8 @@ fn find(
     name: &TableName,
 ) -> Result<Option<Arc<StoredProgram>>> {
     let found = edit.catalog().programs.get(kind, name);
-    let (access, definer) = (&op.session.access, found.and_then(|it| it.owner()));
+    let (access, definer) =
+        (&op.session.access, found.and_then(|it| it.owner(&access::ALTER_ROUTINE)));
     // A script drops what it is about to create, which its author may then drop anyway.
     if found.is_some()
         || !access.allows(&access::CREATE_ROUTINE, &access::database_resource(&name.database))

@@ -102,7 +102,7 @@ async fn find(session: &mut Session, call: &Call) -> Result<Arc<StoredProgram>> 
         session.refresh().await?;
     }
     let found = session.catalog.programs.get(Kind::Procedure, &name);
-    let definer = found.and_then(|it| it.owner());
+    let definer = found.and_then(|it| it.owner(&access::EXECUTE));
     session.access.require_routine(&access::EXECUTE, (Kind::Procedure.name(), &name), definer)?;
     found.cloned().ok_or_else(|| programs::missing(Kind::Procedure, &name))
 }

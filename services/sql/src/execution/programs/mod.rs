@@ -120,7 +120,7 @@ fn definer(session: &Session, program: &StoredProgram) -> Result<Access> {
 fn routine_user(session: &Session, program: &StoredProgram) -> Result<Option<Access>> {
     let runs_as_definer = program.routine().is_some_and(|it| !it.runs_as_invoker);
     let user = runs_as_definer.then(|| definer(session, program)).transpose()?;
-    if let (Some(user), None) = (&user, program.owner()) {
+    if let (Some(user), None) = (&user, program.owner(&crate::access::EXECUTE)) {
         let routine = (program.kind().name(), &program.name);
         user.require_routine(&crate::access::EXECUTE, routine, None)?;
     }
