@@ -94,6 +94,7 @@ const FOLDERS: [Layered; 4] = [
             "results",
             "variables",
             "engine",
+            "creators",
             "session",
             "topic_tables",
             "binlog",
