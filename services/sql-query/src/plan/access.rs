@@ -445,9 +445,11 @@ impl Request<'_> {
                 continue;
             }
             let Some(part) = parts.next() else {
-                // The primary key has ordered the rows completely.
+                // The primary key has ordered the rows completely, but not those joined to each.
                 let complete = indexes[PRIMARY].unique && (is_extended || index == PRIMARY);
-                return complete.then_some(backward.unwrap_or(false));
+                let is_own = |key: &SortKey| !key.expr.reads(|slot| !self.own.contains(&slot));
+                return (complete && self.order.iter().all(is_own))
+                    .then_some(backward.unwrap_or(false));
             };
             let opposite = part.descending != key.descending;
             let whole = part.column == column && part.prefix.is_none();

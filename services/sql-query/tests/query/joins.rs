@@ -91,6 +91,18 @@ async fn a_join_with_the_key_of_a_small_table_is_estimated_to_keep_its_rows() {
     assert!(plan.lines().next().unwrap().ends_with("(rows=100)"), "{plan}");
 }
 
+#[tokio::test]
+async fn a_primary_key_does_not_order_the_rows_that_are_joined_to_it() {
+    let mut c = Connection::new();
+    c.ok("CREATE TABLE a (id INT PRIMARY KEY, x INT); INSERT INTO a VALUES (1, 0)").await;
+    c.ok("CREATE TABLE b (id INT PRIMARY KEY, a INT, y INT, KEY (a))").await;
+    c.ok("INSERT INTO b VALUES (1, 1, 9), (2, 1, 7), (3, 1, 9)").await;
+    let (join, keys) = ("FROM a LEFT JOIN b ON b.a = a.id", "a.id, a.x, b.y");
+    assert_eq!(c.ok(&format!("SELECT y {join} ORDER BY {keys}")).await, "7, 9, 9");
+    let groups = format!("SELECT y, COUNT(*) {join} GROUP BY {keys} ORDER BY y");
+    assert_eq!(c.ok(&groups).await, "7|1, 9|2");
+}
+
 #[test]
 fn an_assignment_to_optimizer_switch_keeps_the_other_flags() {
     let (on, old) = (Switches::default(), Switches::stored("semijoin=off,unknown"));
