@@ -1174,8 +1174,9 @@ fn a_source_that_hides_tables_or_does_not_log_all_changes_is_reported() {
         ));
         let kinds = replica.rows("CHECK REPLICATION SOURCE").into_iter();
         let kinds = kinds.map(|row| String::from_utf8(row[0].clone().unwrap()).unwrap());
-        // Every MariaDB with the format MIXED has the first two, and the third stops no import.
-        Vec::from_iter(kinds.filter(|kind| !["STOP", "WAY BACK", "SWITCHOVER"].contains(&&**kind)))
+        // Every MariaDB with the format MIXED has the first three, and the last stops no import.
+        let usual = ["STOP", "WAY BACK", "CLIENTS", "SWITCHOVER"];
+        Vec::from_iter(kinds.filter(|kind| !usual.contains(&&**kind)))
     };
     assert!(obstacles("root").is_empty());
     assert_eq!(obstacles("reader"), ["PRIVILEGE"]);

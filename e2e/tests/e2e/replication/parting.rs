@@ -245,7 +245,8 @@ fn what_may_give_other_results_stops_an_import_and_a_switchover_until_it_is_acce
     );
     let url = format!("mysql://root@{}", maria.address);
     let (passed, said) = command(&underpin, &["import", &url, "--check"]);
-    assert!(passed, "{said}");
+    let warnings = ["DIALECT", "SETTING sql_mode"];
+    assert!(passed && warnings.iter().all(|it| said.contains(it)), "{said}");
 
     source.run(
         "CREATE TABLE t (at DATETIME, s SET('', 'a'), b TEXT, FULLTEXT (b));
@@ -327,6 +328,22 @@ fn deep_an_import_from_mysql_stops_only_at_settings_that_a_definition_may_use() 
         ALTER VIEW v AS SELECT s FROM t WHERE k > 1;\nSET GLOBAL time_zone = '+08:00'";
     assert_eq!(after(plain), [""; 0]);
     assert_eq!(after("ALTER TABLE t ADD at DATETIME DEFAULT NOW()"), ["SETTING time_zone"]);
+    assert_eq!(after("ALTER TABLE t MODIFY at TIMESTAMP"), ["SETTING time_zone"]);
     let searched = "SET innodb_ft_enable_stopword = OFF;\nALTER TABLE t DROP at, ADD FULLTEXT (s)";
     assert_eq!(after(searched), ["`d`.`t`"]);
+
+    // What only clients depend on stops the switchover, and not the import.
+    source.run("DROP DATABASE d;\nSET GLOBAL transaction_isolation = 'READ-COMMITTED'");
+    let report = replica.rows("CHECK REPLICATION SOURCE");
+    let inherited =
+        ["SETTING group_concat_max_len", "SETTING time_zone", "SETTING transaction_isolation"];
+    assert_eq!(named(report.clone(), (0, "CLIENTS"), 1), inherited);
+    replica.run("COPY FROM REPLICATION SOURCE;\nSTART REPLICA");
+    assert_eq!(replica.error("SWITCHOVER"), 1235);
+    for row in report {
+        if let Some((_, advice)) = text(&row[2]).split_once(", so run ") {
+            replica.run(advice.trim_end_matches(" here"));
+        }
+    }
+    replica.run("SWITCHOVER");
 }

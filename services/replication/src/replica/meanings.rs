@@ -3,6 +3,9 @@
 //! No list of the differences between two dialects is complete. So every definition that computes
 //! something is uncertain if it comes from another dialect, and otherwise the settings that it may
 //! depend on must agree. The report, the copy, the comparison and the switchover all ask here.
+//!
+//! The same holds for the statements of clients. Those move only at the switchover, so an import
+//! reports their doubts, and the switchover refuses them.
 
 use super::connection::{Connection, Flavor};
 use super::copy::{Target, texts};
@@ -12,38 +15,60 @@ use super::plain::{self, Tables};
 use super::plan::{self, Plan};
 use super::programs::{self, Program, Server};
 use super::zone;
-use sql_query::schema::{ColumnDefault, Table};
-use sql_types::{Error, Kind, Result, SqlMode};
+use sql_query::schema::{Column, ColumnDefault, Table};
+use sql_types::{Error, Kind, Result, SqlMode, TimeZone};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Each variable that decides what a definition gives, with those definitions.
-const VARIABLES: [(&str, &[Use], Here); 19] = [
+/// Each variable that decides what a statement gives, with what depends on it.
+const VARIABLES: [(&str, &[Use], Here); 35] = [
+    ("auto_increment_increment", RUNNING, Here::Settable),
+    ("auto_increment_offset", RUNNING, Here::Settable),
+    ("autocommit", RUNNING, Here::Settable),
     ("block_encryption_mode", COMPUTING, Here::Fixed("aes-128-ecb")),
-    ("default_collation_for_utf8mb4", &[Use::Program], Here::Fixed("utf8mb4_0900_ai_ci")),
+    ("collation_server", &[Use::Client], Here::Settable),
+    ("completion_type", RUNNING, Here::Fixed("NO_CHAIN")),
+    ("cte_max_recursion_depth", &[Use::View, Use::Program, Use::Client], Here::Settable),
+    ("default_collation_for_utf8mb4", RUNNING, Here::Fixed("utf8mb4_0900_ai_ci")),
     ("default_week_format", COMPUTING, Here::Fixed("0")),
     ("div_precision_increment", &[Use::Table], Here::Fixed("4")),
-    ("div_precision_increment", &[Use::View, Use::Program], Here::Settable),
+    ("div_precision_increment", &[Use::View, Use::Program, Use::Client], Here::Settable),
+    ("explicit_defaults_for_timestamp", RUNNING, Here::Fixed("ON")),
+    ("foreign_key_checks", RUNNING, Here::Settable),
     ("group_concat_max_len", COMPUTING, Here::Settable),
+    ("init_connect", &[Use::Client], Here::Fixed("")),
     ("innodb_ft_enable_stopword", &[Use::Search], Here::Fixed("ON")),
     ("innodb_ft_max_token_size", &[Use::Search], Here::Fixed("84")),
     ("innodb_ft_min_token_size", &[Use::Search], Here::Fixed("3")),
     ("innodb_ft_server_stopword_table", &[Use::Search], Here::Fixed("")),
     ("innodb_ft_user_stopword_table", &[Use::Search], Here::Fixed("")),
+    ("innodb_rollback_on_timeout", RUNNING, Here::Fixed("OFF")),
     ("lc_time_names", COMPUTING, Here::Fixed("en_US")),
-    ("max_allowed_packet", &[Use::Program], Here::Settable),
+    ("max_allowed_packet", RUNNING, Here::Settable),
     ("max_sp_recursion_depth", &[Use::Program], Here::Settable),
     ("ngram_token_size", &[Use::Search], Here::Fixed("2")),
     ("sql_auto_is_null", COMPUTING, Here::Fixed("OFF")),
+    ("sql_generate_invisible_primary_key", &[Use::Client], Here::Fixed("OFF")),
     // A program has a mode of its own.
-    ("sql_mode", &[Use::Table, Use::View], Here::Settable),
-    ("time_zone", &[Use::Table, Use::View, Use::Program, Use::Clock], Here::Settable),
+    ("sql_mode", &[Use::Table, Use::View, Use::Client], Here::Settable),
+    ("sql_safe_updates", RUNNING, Here::Settable),
+    ("sql_select_limit", &[Use::Client], Here::Settable),
+    ("time_zone", &[Use::Table, Use::View, Use::Program, Use::Clock, Use::Client], Here::Settable),
+    ("transaction_isolation", RUNNING, Here::Settable),
+    ("transaction_read_only", RUNNING, Here::Settable),
     ("windowing_use_high_precision", COMPUTING, Here::Fixed("ON")),
+    ("xa_detach_on_prepare", &[Use::Client], Here::Fixed("ON")),
 ];
-const COMPUTING: &[Use] = &[Use::Table, Use::View, Use::Program];
+const COMPUTING: &[Use] = &[Use::Table, Use::View, Use::Program, Use::Client];
+const RUNNING: &[Use] = &[Use::Program, Use::Client];
+/// The names that MariaDB and MySQL 5 have for two of them.
+const OLD_NAMES: [(&str, &str); 2] =
+    [("tx_isolation", "transaction_isolation"), ("tx_read_only", "transaction_read_only")];
 /// A session can create an index with other stopwords, and a server can have changed its settings.
 const SEARCH: &str = "a search may find other rows, since the source does not show the stopwords \
                       and token sizes with which a FULLTEXT index was built";
+/// What the name of a doubt about a variable begins with.
+const SETTING: &str = "SETTING ";
 const UTC: &str = "+00:00";
 
 /// A definition or a setting that may give other results here.
@@ -53,7 +78,7 @@ pub struct Doubt {
     pub why: String,
 }
 
-/// What a source's definitions do.
+/// What depends on a dialect or a setting.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Use {
     /// An expression of a table that is not [`plain`].
@@ -62,8 +87,10 @@ enum Use {
     View,
     Program,
     Search,
-    /// A DATETIME that gets the current time.
+    /// A TIMESTAMP, or a DATETIME that gets the current time.
     Clock,
+    /// The statements of the clients that move from the source.
+    Client,
 }
 
 /// The cluster's value of a variable.
@@ -103,12 +130,31 @@ pub async fn of_source(
     find(connection, target, &objects, &Vec::from_iter(&programs)).await
 }
 
+/// The doubts about the statements of clients, which hold whatever the source stores.
+pub async fn of_clients(
+    connection: &mut Connection,
+    target: &mut dyn Target,
+) -> Result<Vec<Doubt>> {
+    let mut survey = Survey::new(connection.flavor);
+    survey.add(Use::Client, "DIALECT".into(), "the SQL of its clients");
+    survey.add_settings(connection, target).await?;
+    Ok(survey.doubts)
+}
+
+/// Whether a migration compares this variable with the source's.
+pub fn is_compared(variable: &str) -> bool {
+    VARIABLES.iter().any(|it| it.0 == variable)
+}
+
 /// Fails if there is any doubt. `statement` is the one that would go on.
 pub fn refuse(doubts: &[Doubt], statement: &str) -> Result<()> {
-    let Some(Doubt { name, why }) = doubts.first() else { return Ok(()) };
+    // The flag would pass over a setting that one statement can put right.
+    let setting = doubts.iter().find(|it| it.name.starts_with(SETTING));
+    let Some(Doubt { name, why }) = setting.or(doubts.first()) else { return Ok(()) };
     let message = format!(
-        "Nothing was changed, because {} definitions or settings may give other results here. Test \
-         them, and run {statement} ACCEPT UNCERTAIN or add --accept-uncertain. {name}: {why:.250}",
+        "Nothing was changed, because {} definitions or settings may give other results here. \
+         CHECK REPLICATION SOURCE lists them. Set the settings, test the rest, and run {statement} \
+         ACCEPT UNCERTAIN or add --accept-uncertain. {name}: {why:.230}",
         doubts.len()
     );
     Err(Error::new(1235, message))
@@ -120,8 +166,7 @@ async fn find(
     objects: &[(&Object, &[u8])],
     programs: &[&Program],
 ) -> Result<Vec<Doubt>> {
-    let mut survey =
-        Survey { flavor: connection.flavor, uses: BTreeSet::new(), doubts: Vec::new() };
+    let mut survey = Survey::new(connection.flavor);
     let mut tables = Tables::new();
     for (object, text) in objects.iter().filter(|it| !it.0.is_view) {
         // An import leaves out a table that cannot be read here, and a comparison says so.
@@ -140,6 +185,10 @@ async fn find(
 }
 
 impl Survey {
+    fn new(flavor: Flavor) -> Survey {
+        Survey { flavor, uses: BTreeSet::new(), doubts: Vec::new() }
+    }
+
     fn add(&mut self, used: Use, name: String, part: &str) {
         self.uses.insert(used);
         let dialect = match self.flavor {
@@ -155,9 +204,11 @@ impl Survey {
         for part in plain::other_expressions(table) {
             self.add(Use::Table, path(&object.name), &part);
         }
-        let mut local_times = table.columns.iter().filter(|it| it.ty.kind == Kind::DateTime);
-        if local_times.any(|it| it.on_update_now || matches!(it.default, Some(ColumnDefault::Now)))
-        {
+        let depends_on_zone = |it: &Column| match it.ty.kind {
+            Kind::DateTime => it.on_update_now || matches!(it.default, Some(ColumnDefault::Now)),
+            kind => kind == Kind::Timestamp,
+        };
+        if table.columns.iter().any(depends_on_zone) {
             self.uses.insert(Use::Clock);
         }
         if self.flavor != Flavor::Underpin && table.indexes.iter().any(|it| it.fulltext.is_some()) {
@@ -176,25 +227,26 @@ impl Survey {
         if used.is_empty() {
             return Ok(());
         }
-        let names = Vec::from_iter(used.iter().map(|it| literal(it.0))).join(", ");
+        let names = used.iter().map(|it| it.0).chain(OLD_NAMES.map(|it| it.0));
+        let names = Vec::from_iter(names.map(literal)).join(", ");
         let question = format!("SHOW GLOBAL VARIABLES WHERE Variable_name IN ({names})");
         let theirs = by_name(connection.query(&question).await?);
         let ours = by_name(texts(target, &question).await?);
         for (name, _, here) in used {
             let Some(shown) = theirs.get(name) else { continue };
-            let wanted = match name {
-                "sql_mode" => programs::own_mode(shown, self.flavor),
-                "time_zone" if shown == "SYSTEM" => system_zone(connection).await?,
-                _ => shown.clone(),
-            };
             let own = match here {
                 Here::Fixed(value) => value,
                 Here::Settable => ours.get(name).map_or("", String::as_str),
             };
+            let wanted = match name {
+                "sql_mode" => programs::own_mode(shown, self.flavor),
+                "time_zone" if shown == "SYSTEM" => system_zone(connection, own).await?,
+                _ => shown.clone(),
+            };
             if !is_same(name, &wanted, own) {
                 let advice = advice(name, &wanted, here);
                 let why = format!("it is '{shown}' on the source and '{own}' here, {advice}");
-                self.doubts.push(Doubt { name: format!("SETTING {name}"), why });
+                self.doubts.push(Doubt { name: format!("{SETTING}{name}"), why });
             }
         }
         Ok(())
@@ -203,15 +255,19 @@ impl Survey {
 
 fn by_name(rows: Vec<Vec<String>>) -> BTreeMap<String, String> {
     let pairs = rows.iter().filter_map(|row| row.first_chunk().cloned());
-    pairs.map(|[name, value]| (name, value)).collect()
+    let renamed = |name: String| match OLD_NAMES.iter().find(|it| it.0 == name) {
+        Some((_, new)) => (*new).to_owned(),
+        None => name,
+    };
+    pairs.map(|[name, value]| (renamed(name), value)).collect()
 }
 
-/// It is empty if no zone that is known here has the same rules.
-async fn system_zone(connection: &mut Connection) -> Result<String> {
+/// It is `own` if that has the same rules, and empty if no zone that is known here has them.
+async fn system_zone(connection: &mut Connection, own: &str) -> Result<String> {
     if connection.first_row("SELECT @@global.system_time_zone").await? == ["UTC"] {
         return Ok(UTC.into());
     }
-    let zone = zone::identify(connection).await?;
+    let zone = zone::identify_preferring(connection, TimeZone::parse(own).ok()).await?;
     connection.query(SETTINGS).await?;
     Ok(zone.unwrap_or_default())
 }
@@ -228,6 +284,8 @@ fn is_same(name: &str, theirs: &str, ours: &str) -> bool {
                 [theirs, ours].map(|it| BTreeSet::from_iter(it.split(',').filter(matters)));
             theirs == ours
         }
+        // A higher limit changes no result.
+        "max_allowed_packet" => theirs.parse::<u64>().ok() <= ours.parse().ok(),
         _ => theirs.eq_ignore_ascii_case(ours),
     }
 }
@@ -241,8 +299,8 @@ fn advice(name: &str, wanted: &str, here: Here) -> String {
         ("time_zone", _) if wanted.is_empty() => {
             return "where no zone has the rules of the source's system".into();
         }
-        ("sql_mode" | "time_zone", _) => literal(wanted),
-        _ => wanted.into(),
+        _ if wanted.parse::<u64>().is_ok() => wanted.into(),
+        _ => literal(wanted),
     };
     format!("so run SET GLOBAL {name} = {value} here")
 }

@@ -103,6 +103,7 @@ pub use downstream::compare_with_replica;
 pub use exclusion::Exclusion;
 pub use fence::{FormerSource, FormerState};
 pub use filter::Filter;
+pub use meanings::is_compared;
 pub use missing::{MissingProgram, program_name};
 pub use obstacles::Obstacle;
 pub use parting::Farewell;

@@ -63,6 +63,12 @@ impl Copier<'_> {
         for Doubt { name, why } in meanings::of_plan(connection, target, &plan).await? {
             report.add("MEANING", &name, format!("{name}: {why}"));
         }
+        for Doubt { name, why } in meanings::of_clients(connection, target).await? {
+            if !report.0.iter().any(|it| it.name == name) {
+                let effect = format!("clients may get other results here. {name}: {why}");
+                report.add("CLIENTS", &name, effect);
+            }
+        }
         if coverage::may_hide_tables(connection).await? {
             let effect = "the user lacks SELECT ON *.*, so tables that it cannot see are neither \
                           copied nor compared";

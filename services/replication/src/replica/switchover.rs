@@ -47,7 +47,10 @@ impl Copier<'_> {
             return Err(Error::new(1032, message));
         }
         let doubt = |it: Comparison| Doubt { name: it.table, why: it.doubt.unwrap_or_default() };
-        let uncertain = Vec::from_iter(uncertain.into_iter().map(doubt));
+        let mut uncertain = Vec::from_iter(uncertain.into_iter().map(doubt));
+        let mut of_clients = meanings::of_clients(&mut self.connection, target).await?;
+        of_clients.retain(|new| !uncertain.iter().any(|it| it.name == new.name));
+        uncertain.append(&mut of_clients);
         if !self.accepts_uncertain {
             meanings::refuse(&uncertain, "SWITCHOVER")?;
         }

@@ -13,6 +13,14 @@ const INSTANTS_MAX: usize = 500;
 
 /// An offset such as `+08:00` or a name such as `Asia/Shanghai`, if one has the source's rules.
 pub async fn identify(connection: &mut Connection) -> Result<Option<String>> {
+    identify_preferring(connection, None).await
+}
+
+/// The same, but `preferred` wins if several zones have those rules.
+pub async fn identify_preferring(
+    connection: &mut Connection,
+    preferred: Option<TimeZone>,
+) -> Result<Option<String>> {
     connection.query("SET time_zone = 'SYSTEM'").await?;
     let weeks = Vec::from_iter((1..=i64::from(i32::MAX) / WEEK_SECONDS).map(|n| n * WEEK_SECONDS));
     let weekly = offsets_there(connection, &weeks).await?;
@@ -21,7 +29,7 @@ pub async fn identify(connection: &mut Connection) -> Result<Option<String>> {
     let agrees = |zone: &TimeZone, instants: &[i64], offsets: &[i64]| {
         instants.iter().map(|second| offset(zone, *second)).eq(offsets.iter().copied())
     };
-    let all = fixed.into_iter().chain(TimeZone::all_named());
+    let all = preferred.into_iter().chain(fixed).chain(TimeZone::all_named());
     let candidates = Vec::from_iter(all.filter(|zone| agrees(zone, &weeks, &weekly)));
     for zone in candidates {
         let changes = weeks.windows(2).filter_map(|pair| change_between(&zone, pair[0], pair[1]));

@@ -349,3 +349,28 @@ fn the_definitions_are_sorted_and_their_defaults_are_valid() {
         );
     }
 }
+
+#[cfg(test)]
+#[test]
+fn a_migration_compares_every_inherited_variable_that_can_change_a_result() {
+    // They only change speed, messages, how things are shown, or which statements the source refuses.
+    let harmless = "big_tables binlog_format binlog_row_image bulk_insert_buffer_size
+        default_storage_engine default_tmp_storage_engine eq_range_index_dive_limit
+        information_schema_stats_expiry innodb_lock_wait_timeout innodb_strict_mode
+        innodb_table_locks interactive_timeout internal_tmp_mem_storage_engine
+        join_buffer_size lc_messages lock_wait_timeout long_query_time low_priority_updates
+        max_execution_time max_heap_table_size max_join_size max_seeks_for_key
+        max_sort_length myisam_sort_buffer_size profiling range_optimizer_max_mem_size
+        read_buffer_size read_rnd_buffer_size
+        show_gipk_in_create_table_and_information_schema sort_buffer_size sql_big_selects
+        sql_buffer_result sql_notes sql_quote_show_create sql_require_primary_key
+        sql_warnings terminology_use_previous tmp_table_size unique_checks wait_timeout";
+    // Clients and databases set their own character sets, and `collation_server` implies the last.
+    let families =
+        ["character_set_", "collation_", "net_", "optimizer_", "session_track_", "underpin_"];
+    for Definition { name, .. } in ALL.iter().filter(|it| it.scope == VarScope::Both) {
+        let is_harmless = harmless.split_whitespace().any(|it| it == *name)
+            || families.iter().any(|it| name.starts_with(it));
+        assert!(is_harmless || replication::replica::is_compared(name), "{name}");
+    }
+}
