@@ -4,7 +4,7 @@ use sql_types::{Error, Result, Value};
 
 use super::change::ChangePlan;
 use crate::expr::{Comparison, Expr, Op};
-use crate::plan::{Bound, Node, Operator, Probe, Scan};
+use crate::plan::{Bound, Choice, Node, Operator, Probe, Scan};
 
 pub(super) fn check(plan: &ChangePlan) -> Result<()> {
     if reads_whole_target(plan, &plan.node, true) {
@@ -21,7 +21,7 @@ fn reads_whole_target(plan: &ChangePlan, node: &Node, leads: bool) -> bool {
         Operator::Scan(scan) => {
             let is_target = plan.targets.iter().any(|target| target.first == scan.first);
             (is_target || leads && scan.filter.is_none())
-                && scan.probes.iter().any(|probe| finds_all(scan, probe))
+                && scan.probes.iter().any(|it| finds_all(scan, it) || has_keys_of_all(plan, it))
                 && !scan.filter.as_ref().is_some_and(|it| excludes_keys(scan, it))
         }
         Operator::Guard { condition, .. } if is_false(condition) => false,
@@ -55,6 +55,12 @@ fn finds_all(scan: &Scan, probe: &Probe) -> bool {
     let has_nulls = first.is_some_and(|part| scan.layout.table.columns[part.column].ty.nullable);
     probe.equal.is_empty()
         && probe.bounds.iter().all(|bound| matches!(bound, Bound::NotNull) && !has_nulls)
+}
+
+/// Whether the keys come from a subquery that reads a whole table, which then leads the join.
+fn has_keys_of_all(plan: &ChangePlan, probe: &Probe) -> bool {
+    matches!(probe.equal.first(), Some(Choice::Subquery(subquery, _))
+        if reads_whole_target(plan, &subquery.rows.node, true))
 }
 
 /// Whether a condition demands something like `id <> 0`, for which MySQL uses a key.
