@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_store::{Isolation, Transaction, Wait};
-use sql_types::Result;
+use sql_types::{Kind, Result};
 
 use super::bulk::BulkScan;
 use super::fragment::Reduction;
@@ -108,9 +108,11 @@ impl<'p> ScanCursor<'p> {
         if scan.backward {
             spans.reverse();
         }
+        let are_short = spans.iter().all(|it| it.index != PRIMARY) || !may_have_large_rows(scan);
         self.reader.spans = spans.into();
         self.reader.locking = scan.lock.and_then(|lock| Locking::new(lock, run));
-        self.reader.reads_ahead = self.reader.locking.is_none() && run.settings.optimizer.mrr;
+        self.reader.reads_ahead =
+            are_short && self.reader.locking.is_none() && run.settings.optimizer.mrr;
         if let Some(condition) = &scan.search
             && let Op::Match(of) = &condition.op
         {
@@ -423,4 +425,10 @@ impl Advance for ScanCursor<'_> {
             }
         })
     }
+}
+
+/// Whether the rows between two ranges may be too large to be read on the chance that it pays.
+fn may_have_large_rows(scan: &Scan) -> bool {
+    let is_large = |kind| matches!(kind, Kind::MediumText | Kind::LongText | Kind::Json);
+    scan.layout.table.columns.iter().any(|column| is_large(column.ty.kind))
 }
