@@ -196,7 +196,7 @@ mod tests {
     async fn lag_and_quotas_are_reported_and_the_offsets_of_a_deleted_topic_go() {
         let (topics, partition) = partition(&[("quota.bytes", "9000")]).await;
         let context = kit::testing::context(&SERVICE, topics.database().clone());
-        super::start(&context, &topics);
+        super::start(&context, &topics, &super::LagHistory::start(&context.peers()));
         partition.produce(&vec![record("k", "v", 0); 10]).await.unwrap();
         let offsets = Offsets::from([(partition.id(), Offset { offset: 3, ..Offset::default() })]);
         topics.groups().reset("a\"b\n", &offsets).await.unwrap();
