@@ -37,3 +37,9 @@ CALL later(20240408);
 SELECT COUNT(pad) FROM i WHERE d = @moment;
 CALL same(20240102100000);
 DELETE FROM i WHERE dt > @cut;
+# Only a lower bound is converted, and a number need not be a day of the calendar.
+SELECT COUNT(pad) FROM i WHERE dt < cut();
+SELECT COUNT(pad) FROM i WHERE dt BETWEEN (SELECT 20240105 FROM u) AND cut();
+SELECT COUNT(pad) FROM i WHERE dt > 20240231;
+SELECT COUNT(pad) FROM i IGNORE INDEX (dt) WHERE dt <= 240231;
+SELECT COUNT(pad) FROM i WHERE dt BETWEEN 20240201 AND 20240231 AND d <= 20240231;

@@ -12,7 +12,7 @@ use crate::syntax::{Token, tokenize};
 
 /// The revision of this evaluator. Raise it in a release that changes the result of an expression,
 /// and check [`STABLE_WORDS`].
-pub const REVISION: u32 = 8;
+pub const REVISION: u32 = 9;
 
 /// The functions and keywords that give the same results for text and JSON in every revision.
 const STABLE_WORDS: &[&str] =

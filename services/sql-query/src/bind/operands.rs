@@ -1,5 +1,7 @@
 //! The cases in which the meaning or the type of an argument depends on its being constant.
 
+use std::cmp::Ordering;
+
 use sql_types::{Coercibility, Context, Kind, Result, Type, Value};
 
 use super::Binder;
@@ -9,18 +11,14 @@ use super::expression::without_json;
 use super::late::{is_column, is_correlated, is_late, unconverted, unconverted_if_late};
 use super::readings::Reading;
 use super::scope::Clause;
-use crate::expr::{Expr, Op};
+use crate::expr::{Comparison, Expr, Op};
 
 impl Binder<'_> {
     /// Binds a comparison of the first operand with each of the others.
     pub(super) fn comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
-        if let [first, others @ ..] = &mut operands[..] {
-            for other in others.iter_mut() {
-                *other = self.looked_up(name, other, first)?;
-            }
-            if let [other] = others {
-                *first = self.looked_up(name, first, other)?;
-            }
+        if let (Some(comparison), [a, b]) = (Comparison::named(name), &mut operands[..]) {
+            *b = self.looked_up(a, comparison, b)?;
+            *a = self.looked_up(b, comparison.mirrored(), a)?;
         }
         let first = operands[0].clone();
         let is_list = name == "in" && operands.len() > 2;
@@ -117,16 +115,19 @@ impl Binder<'_> {
         Ok(pair)
     }
 
-    /// MySQL stores a late value as a date or a time to search an index of those. All operators
-    /// read an integer as a date then, since every DATETIME exceeds the number YYYYMMDD.
-    fn looked_up(&mut self, name: &str, value: &Expr, column: &Expr) -> Result<Expr> {
+    /// MySQL stores a late value as a date or a time to search an index of those. In a range it then
+    /// compares the numbers too. Every DATETIME exceeds the number YYYYMMDD, so only for a lower
+    /// bound does the converted value decide.
+    fn looked_up(&mut self, column: &Expr, how: Comparison, value: &Expr) -> Result<Expr> {
+        let is_lower_bound = how.holds(Ordering::Greater) && !how.holds(Ordering::Less);
+        let decides = how == Comparison::Equal || is_lower_bound && column.ty.kind != Kind::Date;
         let converts = match column.ty.kind {
             Kind::Time => {
-                name == "="
+                how == Comparison::Equal
                     && matches!(value.op, Op::Local(_))
                     && (value.ty.is_text() || value.ty.is_integer())
             }
-            _ => column.ty.has_date() && value.ty.is_integer() && is_late(value),
+            _ => decides && column.ty.has_date() && value.ty.is_integer() && is_late(value),
         };
         match converts && self.searches_index_of(column) {
             true => self.as_operand(value, column),

@@ -110,6 +110,7 @@ pub(crate) fn result_type(item: &Expr, is_column: bool) -> Option<Type> {
         Op::Local(_) if is_column && ty.is_integer() => {
             Some(Type::bigint().with_unsigned(ty.unsigned).with_nullable(true))
         }
+        Op::Stored(_) if ty.kind == Kind::Year => None,
         Op::Stored(_) | Op::Scalar(..) if !is_column && ty.zerofill && ty.kind != Kind::Decimal => {
             Some(Type { zerofill: false, ..ty.clone() })
         }

@@ -4,7 +4,7 @@ use super::call::{Binding, Call};
 use super::{Definition, define};
 use crate::compare::exact;
 use crate::number::fixed_text;
-use crate::{Decimal, Kind, Result, Time, Type, Value, store};
+use crate::{Decimal, Kind, Result, SqlMode, Time, Type, Value, store};
 
 /// The second argument is any value of the column's type, and only that type matters.
 pub(super) const FUNCTIONS: &[Definition] = &[define("as operand", (2, 2), operand_type, operand)];
@@ -30,9 +30,12 @@ fn operand(c: &Call) -> Result<Value> {
     }
 }
 
-/// A date becomes the number that the column has for it. Any other number stays what it is.
+/// A date becomes the number that the column has for it, even one such as 20240231, which people
+/// write for the end of a month. Any other number stays what it is.
 fn date(c: &Call) -> Result<Value> {
-    Ok(Value::Decimal(match c[0].to_datetime(&c.cx.quiet())? {
+    let mut lenient = c.cx.quiet();
+    lenient.mode = SqlMode(lenient.mode.0 | SqlMode::ALLOW_INVALID_DATES.0);
+    Ok(Value::Decimal(match c[0].to_datetime(&lenient)? {
         Some(date) if c.site.types[1].kind == Kind::Date => {
             let day: Decimal = date.date_number().into();
             match date.packed() == date.midnight().packed() {
