@@ -213,9 +213,12 @@ impl<'a> Accounts<'a> {
     }
 
     /// Keeps a later account of the same name from passing for the creator of this one's routines.
-    pub async fn disown_routines(&self, account: &Account) -> Result<()> {
+    /// Returns the rules for the privileges that this account loses.
+    pub async fn disown_routines(&self, account: &Account) -> Result<BTreeSet<String>> {
         let creators = Creators::read(&*self.engine.newest_catalog().await?, &self.read());
-        creators::disown(self.engine, &creators.rules(account)).await
+        let rules = creators.rules(account);
+        creators::disown(self.engine, &rules).await?;
+        Ok(rules)
     }
 
     pub async fn delete(&self, user: &str) -> Result<()> {
