@@ -76,3 +76,11 @@ SET SESSION TRANSACTION READ WRITE;
 BEGIN;
 INSERT INTO n VALUES (7);
 COMMIT;
+# A transaction that has used no table passes on what SET TRANSACTION has asked for.
+CREATE TABLE untouched (id INT);
+SET autocommit = 0;
+SET TRANSACTION READ ONLY;
+SAVEPOINT s;
+BEGIN;
+INSERT INTO untouched VALUES (1);
+ROLLBACK;

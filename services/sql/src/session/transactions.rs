@@ -51,6 +51,8 @@ enum Parts {
 struct Open {
     /// Whether BEGIN or AND CHAIN has begun it.
     is_explicit: bool,
+    /// The isolation level and the access mode that SET TRANSACTION has asked for.
+    requested: (Option<Isolation>, Option<bool>),
     txn: Transaction,
     read_only: bool,
     savepoints: Savepoints,
@@ -315,10 +317,12 @@ impl Transactions {
     fn begin(&mut self, variables: &Variables, read_only: Option<bool>) -> &mut Open {
         let txn = self.store.begin(self.next_isolation.unwrap_or(variables.isolation));
         let read_only = read_only.or(self.next_read_only).unwrap_or(variables.read_only);
+        let requested = (self.next_isolation, self.next_read_only);
         self.forget_next();
         self.failed_commit = None;
         self.open.insert(Open {
             is_explicit: false,
+            requested,
             txn,
             read_only,
             savepoints: Vec::new(),
@@ -399,14 +403,15 @@ pub async fn control(session: &mut Session, control: &Control) -> Result<()> {
     match control {
         Control::Begin { snapshot, read_only } => {
             // MySQL has no transaction yet after statements without tables.
-            let is_active = |open: &Open| open.is_explicit || !open.tables.is_empty();
-            let is_active = transactions.open.as_ref().is_some_and(is_active);
-            let ended = transactions.characteristics().filter(|_| is_active);
+            let inherited = transactions.open.as_ref().map(|open| {
+                let is_active = open.is_explicit || !open.tables.is_empty();
+                if is_active { transactions.characteristics().unzip() } else { open.requested }
+            });
             transactions.commit().await?;
             locks.unlock_named_tables().await;
             // As in MySQL, it follows an open transaction as if by COMMIT AND CHAIN.
-            if ended.is_some() {
-                (transactions.next_isolation, transactions.next_read_only) = ended.unzip();
+            if let Some(inherited) = inherited {
+                (transactions.next_isolation, transactions.next_read_only) = inherited;
             }
             let open = transactions.begin(variables, *read_only);
             open.is_explicit = true;
