@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Each variable that decides what a statement gives, with what depends on it.
-const VARIABLES: [(&str, &[Use], Here); 35] = [
+const VARIABLES: [(&str, &[Use], Here); 36] = [
     ("auto_increment_increment", RUNNING, Here::Settable),
     ("auto_increment_offset", RUNNING, Here::Settable),
     ("autocommit", RUNNING, Here::Settable),
@@ -44,6 +44,7 @@ const VARIABLES: [(&str, &[Use], Here); 35] = [
     ("innodb_ft_user_stopword_table", &[Use::Search], Here::Fixed("")),
     ("innodb_rollback_on_timeout", RUNNING, Here::Fixed("OFF")),
     ("lc_time_names", COMPUTING, Here::Fixed("en_US")),
+    ("lower_case_table_names", &[Use::Client], Here::Fixed("0")),
     ("max_allowed_packet", RUNNING, Here::Settable),
     ("max_sp_recursion_depth", &[Use::Program], Here::Settable),
     ("ngram_token_size", &[Use::Search], Here::Fixed("2")),
@@ -149,12 +150,16 @@ pub fn is_compared(variable: &str) -> bool {
 /// Fails if there is any doubt. `statement` is the one that would go on.
 pub fn refuse(doubts: &[Doubt], statement: &str) -> Result<()> {
     // The flag would pass over a setting that one statement can put right.
-    let setting = doubts.iter().find(|it| it.name.starts_with(SETTING));
-    let Some(Doubt { name, why }) = setting.or(doubts.first()) else { return Ok(()) };
+    let settings = Vec::from_iter(doubts.iter().filter_map(|it| it.name.strip_prefix(SETTING)));
+    let Some(Doubt { name, why }) = doubts.first() else { return Ok(()) };
+    let example = match settings.is_empty() {
+        true => format!("{name}: {why}"),
+        false => format!("These settings differ: {}", settings.join(", ")),
+    };
     let message = format!(
         "Nothing was changed, because {} definitions or settings may give other results here. \
          CHECK REPLICATION SOURCE lists them. Set the settings, test the rest, and run {statement} \
-         ACCEPT UNCERTAIN or add --accept-uncertain. {name}: {why:.230}",
+         ACCEPT UNCERTAIN or add --accept-uncertain. {example:.250}",
         doubts.len()
     );
     Err(Error::new(1235, message))
@@ -274,9 +279,10 @@ async fn system_zone(connection: &mut Connection, own: &str) -> Result<String> {
 
 fn is_same(name: &str, theirs: &str, ours: &str) -> bool {
     let is_utc = |zone: &str| [UTC, "SYSTEM", "UTC", "Etc/UTC"].contains(&zone);
-    // These two only decide which statements are refused.
+    // A mode that only refuses statements does no harm if only the source has it.
+    let is_harmless = |mode: &str| mode == "ONLY_FULL_GROUP_BY" && theirs.contains(mode);
     let matters =
-        |mode: &&str| !["", "ONLY_FULL_GROUP_BY", "NO_ENGINE_SUBSTITUTION"].contains(mode);
+        |mode: &&str| !["", "NO_ENGINE_SUBSTITUTION"].contains(mode) && !is_harmless(mode);
     match name {
         "time_zone" if is_utc(theirs) => is_utc(ours),
         "sql_mode" => {

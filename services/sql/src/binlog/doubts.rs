@@ -54,6 +54,21 @@ pub fn zones(table: &Arc<Table>) -> Result<Zones> {
     Ok(needed)
 }
 
+/// Whether a column of this row gives the zone SYSTEM to a generated column.
+pub fn has_system_zone(table: &Table, row: &[Value]) -> bool {
+    let is_system =
+        |value: &Value| value.as_str().is_some_and(|it| it.eq_ignore_ascii_case("SYSTEM"));
+    let is_converted_with = |column: &Column| {
+        expressions(table)
+            .any(|it| it.contains("convert_tz") && expression::mentions(it, &column.name))
+    };
+    table
+        .columns
+        .iter()
+        .zip(row)
+        .any(|(column, value)| is_system(value) && is_converted_with(column))
+}
+
 /// A name for a zone, so that a replica without time zone tables stops at it.
 pub fn zone_name(zone: &str) -> Option<String> {
     if !zone.starts_with(['+', '-']) {

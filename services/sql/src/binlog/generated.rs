@@ -45,7 +45,9 @@ pub fn settings_to_log(
     }
     let (table, row) = (Arc::clone(table), after.or(before).unwrap_or_default());
     let (zones, stop) = (doubts::zones(&table)?, after.map(|_| (NO_ZONE.into(), SqlMode(0))));
-    if after.is_some() && (zones == Zones::System || doubts::prints_extreme(&table, row)?) {
+    let uses_system =
+        zones == Zones::System || zones == Zones::Names && doubts::has_system_zone(&table, row);
+    if after.is_some() && (uses_system || doubts::prints_extreme(&table, row)?) {
         return Ok(stop);
     }
     let may_differ = session.replication.copies_rows

@@ -57,7 +57,8 @@ pub async fn run(
 async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Result<Listing> {
     let (engine, process) = (Arc::clone(&session.engine), Arc::clone(&session.process));
     let replica = &*engine.replication.replica;
-    let worker = &mut Worker { session: Session::internal(Arc::clone(&engine)).await?, process };
+    let worker =
+        &mut Worker { session: Session::for_replication(Arc::clone(&engine)).await?, process };
     worker.session.replication.copies_rows = true;
     Ok(match transfer {
         Transfer::Check => {

@@ -61,7 +61,7 @@ struct Applier {
 
 pub fn open(engine: Arc<Engine>) -> BoxFuture<'static, Result<Box<dyn replica::Session>>> {
     Box::pin(async move {
-        let mut session = Session::internal(engine).await?;
+        let mut session = Session::for_replication(engine).await?;
         session.replication.copies_rows = true;
         let (writers, writers_version, finders, settings) = Default::default();
         let applier = Applier { session, writers, writers_version, finders, settings };

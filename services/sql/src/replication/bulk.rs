@@ -12,7 +12,7 @@ use replication::replica::Probe;
 use sql_query::schema::Table;
 use sql_query::{Environment, TableWriter};
 use sql_store::Transaction;
-use sql_types::{Context, Error, Result, Value};
+use sql_types::{Context, Error, Kind, Result, Value};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,7 +38,12 @@ impl EmptyTable {
     pub async fn confirm(self, session: &mut Session, txn: &Transaction) -> Result<()> {
         let EmptyTable(table) = &self;
         let Some(row) = first_row(session, txn, table).await? else { return Ok(()) };
-        let tests = identifying_columns(table).into_iter().map(|column| {
+        let mut columns = identifying_columns(table);
+        if table.primary_key().is_none() {
+            let is_comparable = |kind| matches!(kind, Kind::TinyText | Kind::Text | Kind::Double);
+            columns.extend(table.columns.iter().filter(|it| is_comparable(it.ty.kind)));
+        }
+        let tests = columns.into_iter().map(|column| {
             let value = row[table.position(column.id)].to_sql(&Context::default());
             format!(" AND {} <=> {value}", quote_name(&column.name))
         });

@@ -150,6 +150,15 @@ impl Session {
         Session::open(engine, id, None, "system user".into(), Client::default()).await
     }
 
+    /// An internal session that repeats what a source has done, so no default for clients stops it.
+    pub async fn for_replication(engine: Arc<Engine>) -> Result<Session> {
+        let mut session = Session::internal(engine).await?;
+        session.variables.set("sql_safe_updates", false.into());
+        session.variables.set("transaction_read_only", false.into());
+        session.variables.parse()?;
+        Ok(session)
+    }
+
     /// A new session of the same connection, user and database.
     pub async fn successor(&self) -> Result<Session> {
         let (caller, user) = (self.access.caller().cloned(), self.access.login_name().to_owned());
