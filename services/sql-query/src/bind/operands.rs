@@ -16,9 +16,17 @@ use crate::expr::{Comparison, Expr, Op};
 impl Binder<'_> {
     /// Binds a comparison of the first operand with each of the others.
     pub(super) fn comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
-        if let (Some(comparison), [a, b]) = (Comparison::named(name), &mut operands[..]) {
-            *b = self.looked_up(a, comparison, b)?;
-            *a = self.looked_up(b, comparison.mirrored(), a)?;
+        let comparison =
+            if name == "in" { Some(Comparison::Equal) } else { Comparison::named(name) };
+        match (comparison, &mut operands[..]) {
+            (Some(comparison), [a, b]) => {
+                *b = self.looked_up(a, comparison, b)?;
+                *a = self.looked_up(b, comparison.mirrored(), a)?;
+            }
+            (None, [column, low, _]) if name == "between" => {
+                *low = self.looked_up(column, Comparison::GreaterOrEqual, low)?;
+            }
+            _ => {}
         }
         let first = operands[0].clone();
         let is_list = name == "in" && operands.len() > 2;
@@ -120,7 +128,7 @@ impl Binder<'_> {
     /// bound does the converted value decide.
     fn looked_up(&mut self, column: &Expr, how: Comparison, value: &Expr) -> Result<Expr> {
         let is_lower_bound = how.holds(Ordering::Greater) && !how.holds(Ordering::Less);
-        let decides = how == Comparison::Equal || is_lower_bound && column.ty.kind != Kind::Date;
+        let decides = how == Comparison::Equal || is_lower_bound;
         let converts = match column.ty.kind {
             Kind::Time => {
                 how == Comparison::Equal
@@ -129,9 +137,14 @@ impl Binder<'_> {
             }
             _ => decides && column.ty.has_date() && value.ty.is_integer() && is_late(value),
         };
-        match converts && self.searches_index_of(column) {
-            true => self.as_operand(value, column),
-            false => Ok(value.clone()),
+        if !converts || !self.searches_index_of(column) {
+            return Ok(value.clone());
+        }
+        let converted = self.as_operand(value, column)?;
+        // Beside a DATE, a number with a time is the higher of the two bounds.
+        match is_lower_bound && column.ty.kind == Kind::Date {
+            true => self.function("greatest", vec![converted, value.clone()]),
+            false => Ok(converted),
         }
     }
 
