@@ -59,7 +59,7 @@ u> CALL made.r()
 DROP DATABASE made
 SHOW GRANTS FOR maker
 DROP USER maker
-# They follow an account to its new host, and do not pass to another account of its name.
+# They do not pass from a renamed account to another of its name.
 CREATE DATABASE made
 CREATE USER maker IDENTIFIED BY 'secret'
 GRANT CREATE ROUTINE ON made.* TO maker
@@ -68,7 +68,6 @@ u> CREATE PROCEDURE made.p() SQL SECURITY INVOKER SELECT 1
 RENAME USER maker TO 'maker'@'10.1.%'
 CREATE USER maker IDENTIFIED BY 'secret'
 SHOW GRANTS FOR maker
-SHOW GRANTS FOR 'maker'@'10.1.%'
 login maker secret
 u> DROP PROCEDURE made.p
 DROP DATABASE made

@@ -213,12 +213,9 @@ impl<'a> Accounts<'a> {
     }
 
     /// Keeps a later account of the same name from passing for the creator of this one's routines.
-    /// Returns the rules for the privileges that this account loses.
-    pub async fn disown_routines(&self, account: &Account) -> Result<BTreeSet<String>> {
+    pub async fn disown_routines(&self, account: &Account) -> Result<()> {
         let creators = Creators::read(&*self.engine.newest_catalog().await?, &self.read());
-        let rules = creators.rules(account);
-        creators::disown(self.engine, &rules).await?;
-        Ok(rules)
+        creators::disown(self.engine, &creators.rules(account)).await
     }
 
     pub async fn delete(&self, user: &str) -> Result<()> {

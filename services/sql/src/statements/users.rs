@@ -175,10 +175,8 @@ pub async fn rename(accounts: &Accounts<'_>, pairs: &[(User, User)]) -> Result<(
             warn_of_administrator(accounts, account);
         }
         accounts.warn_of_programs(account).await?;
-        // The routines go on naming the old host, so what their creator may do becomes grants.
-        let created = accounts.disown_routines(account).await?;
-        let mut grant = vec![host_rule(accounts, new, is_enforced)];
-        grant.extend(created.into_iter().filter(|_| !account.user.administrator));
+        accounts.disown_routines(account).await?;
+        let grant = vec![host_rule(accounts, new, is_enforced)];
         accounts.change(&account.user.name, UserChange { revoke, grant, ..<_>::default() }).await?;
     }
     Ok(())
