@@ -115,6 +115,16 @@ impl Transactions {
         self.open.as_ref().map(|open| (open.txn.isolation(), open.read_only))
     }
 
+    /// Forgets what SET TRANSACTION has asked for, if this variable sets the same.
+    pub fn forget_requested(&mut self, variable: &str) {
+        let used = self.open.as_mut().map(|open| (&mut open.requested.0, &mut open.requested.1));
+        let pending = (&mut self.next_isolation, &mut self.next_read_only);
+        for (isolation, read_only) in used.into_iter().chain([pending]) {
+            isolation.take_if(|_| variable == "transaction_isolation");
+            read_only.take_if(|_| variable == "transaction_read_only");
+        }
+    }
+
     pub fn holds(&self, table: &TableName) -> bool {
         self.open.as_ref().is_some_and(|open| open.tables.contains(table))
     }

@@ -142,8 +142,7 @@ async fn apply(session: &mut Session, values: Vec<(Scope, &'static str, Value)>)
                 (Scope::Session, _, value) => {
                     // The session's new value also replaces that of the next transaction.
                     let transactions = &mut session.transactions;
-                    transactions.next_read_only.take_if(|_| name == "transaction_read_only");
-                    transactions.next_isolation.take_if(|_| name == "transaction_isolation");
+                    transactions.forget_requested(name);
                     if transactions.nested.is_some() {
                         let replaced = session.programs.replaced.entry(name);
                         replaced.or_insert_with(|| variables.value(name));
