@@ -49,3 +49,9 @@ SELECT * FROM renamed PARTITION (p1);
 # A dump keeps characters of four bytes.
 CREATE TABLE faces (s varchar(4)) PARTITION BY LIST COLUMNS (s) (PARTITION p0 VALUES IN ('é', 'a😀'));
 SHOW CREATE TABLE faces;
+# A name that goes to another column is checked again.
+CREATE TABLE swapped (a INT, b INT, CONSTRAINT small CHECK (a < 10)) PARTITION BY RANGE (a) (PARTITION p0 VALUES LESS THAN (20));
+INSERT INTO swapped VALUES (2, 15), (3, 99);
+ALTER TABLE swapped DROP CHECK small, RENAME COLUMN a TO old, RENAME COLUMN b TO a PARTITION BY RANGE (a) (PARTITION p0 VALUES LESS THAN (20));
+ALTER TABLE swapped REMOVE PARTITIONING;
+ALTER TABLE swapped DROP CHECK small, RENAME COLUMN a TO old, RENAME COLUMN b TO a, ADD CHECK (a < 10);

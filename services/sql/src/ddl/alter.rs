@@ -438,10 +438,18 @@ pub(super) fn holds_the_same(old: &Type, new: &Type) -> bool {
 pub(super) fn unchecked(old: &Table, new: &Table, foreign_key_checks: bool) -> Option<Table> {
     let mut table = new.clone();
     table.foreign_keys.retain(|key| foreign_key_checks && !references::is_in(old, key));
-    table.checks.retain(|check| {
-        check.enforced && !old.checks.iter().any(|c| c.enforced && c.expression == check.expression)
-    });
-    table.partitioning.take_if(|_| !schema::partitions::may_lack_partition(old, new));
+    // The same text means something else once a name has gone to another column.
+    let has_moved =
+        |it: &&Column| old.column_named(&it.name).is_some_and(|at| old.columns[at].id != it.id);
+    let moved = Vec::from_iter(new.columns.iter().filter(has_moved));
+    let was_checked = |sql: &str| {
+        old.checks.iter().any(|it| it.enforced && it.expression == sql)
+            && !moved.iter().any(|it| schema::expression::mentions(sql, &it.name))
+    };
+    table.checks.retain(|check| check.enforced && !was_checked(&check.expression));
+    table
+        .partitioning
+        .take_if(|_| moved.is_empty() && !schema::partitions::may_lack_partition(old, new));
     let has_constraints = !table.foreign_keys.is_empty() || !table.checks.is_empty();
     (has_constraints || table.partitioning.is_some()).then_some(table)
 }
