@@ -199,6 +199,18 @@ async fn a_definition_publishes_the_rows_that_it_moves_changes_or_removes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn rows_are_published_again_if_a_type_changes_their_keys_or_generated_columns() {
+    let cluster = Cluster::new(1);
+    let engine = engine(&cluster, 1);
+    let script = "CREATE TABLE t (a DECIMAL(3, 1) PRIMARY KEY); INSERT INTO t VALUES (1.5);
+        CREATE TABLE u (e ENUM('a', 'b'), x INT AS (e + 0)); INSERT INTO u (e) VALUES ('a');
+        CREATE CHANGEFEED f; ALTER TABLE t MODIFY a DECIMAL(9, 2);
+        ALTER TABLE u MODIFY e ENUM('b', 'a')";
+    run(&mut session(&engine).await, script).await.unwrap();
+    assert_eq!(summary(&engine, "f").await, ["t t", "c t {a:1.50}", "t u", "c u {e:a,x:2}"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_changefeed_stops_at_rows_that_a_definition_has_not_recorded() {
     let cluster = Cluster::new(1);
     let engine = engine(&cluster, 1);
