@@ -13,7 +13,8 @@ pub const IS_USERS: &str = "NOT IN ('mysql', 'sys', 'information_schema', 'perfo
 /// Both sides read and write values under these settings.
 pub const SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', foreign_key_checks = 0, \
     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', group_concat_max_len = 1073741824, \
-    sql_select_limit = 18446744073709551615, autocommit = 1, completion_type = 'NO_CHAIN'";
+    sql_select_limit = 18446744073709551615, autocommit = 1, completion_type = 'NO_CHAIN' \
+    /*!50708 , max_execution_time = 0 */ /*M!100101 , max_statement_time = 0 */";
 
 /// A table or a view.
 #[derive(Clone, PartialEq, Eq)]

@@ -153,6 +153,7 @@ impl Session {
     /// An internal session that repeats what a source has done, so no default for clients stops it.
     pub async fn for_replication(engine: Arc<Engine>) -> Result<Session> {
         let mut session = Session::internal(engine).await?;
+        session.variables.set("max_execution_time", 0_u64.into());
         session.variables.set("sql_safe_updates", false.into());
         session.variables.set("transaction_read_only", false.into());
         session.variables.parse()?;
