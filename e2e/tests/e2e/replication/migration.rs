@@ -485,7 +485,7 @@ fn prepared_xa_transactions_stop_a_switchover_and_are_never_applied_with_other_r
     source.run("XA ROLLBACK 'a'");
     prepare(&mut source, "INSERT INTO shop.t VALUES (2)");
     replica.run(&follow);
-    assert_eq!(replica.error("SWITCHOVER"), 1399);
+    assert_eq!(replica.error("SWITCHOVER ACCEPT UNCERTAIN"), 1399);
     source.run("XA COMMIT 'a'");
     wait_for(&mut replica, "Last_SQL_Errno", "1397");
 

@@ -33,7 +33,7 @@ fn a_position_belongs_to_its_rows_and_forwarded_writes_survive_a_switchover() {
     // This one has waited in vain for the first lock, and has released the second.
     let mut idle = underpin.client(0);
     idle.run("DO GET_LOCK('job', 0), GET_LOCK('own', 0);\nDO RELEASE_LOCK('own')");
-    keeps_acknowledged_writes(&underpin, "SWITCHOVER");
+    keeps_acknowledged_writes(&underpin, "SWITCHOVER ACCEPT UNCERTAIN");
     idle.run("SELECT 1");
     assert_eq!(holder.error("DELETE FROM shop.a"), 1213);
     holder.run("DELETE FROM shop.a");
