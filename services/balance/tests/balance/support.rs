@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 use underpin_balance::Balance;
 use underpin_balance::config::Config;
@@ -23,10 +23,13 @@ use underpin_balance::config::Config;
 /// A port with a rate limit leaves all requests to hyper; this one is never reached.
 pub const BY_HYPER: &str = "limit = { per-second = 1000000 }";
 
-/// An address on loopback that was free a moment ago.
+/// An address on loopback where nobody listens. A socket stays bound to it, so the system gives the
+/// port to nobody else, but a server that asks for it may listen there.
 pub fn free() -> SocketAddr {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("loopback has free ports");
-    listener.local_addr().expect("it is bound")
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.set_reuseaddr(true).expect("an ordinary option");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("loopback has free ports");
+    Box::leak(Box::new(socket)).local_addr().expect("it is bound")
 }
 
 /// Starts what `text` says.

@@ -43,7 +43,9 @@ impl Redis {
     fn start() -> Redis {
         let free = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = free.local_addr().expect("its address").port();
-        drop(free);
+        // A connection in TIME_WAIT keeps the system from giving the port to another test.
+        let client = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
+        drop((free.accept().expect("a client"), client, free));
         let process = Command::new("redis-server")
             .args(["--port", &port.to_string(), "--save", "", "--appendonly", "no"])
             .args(["--bind", "127.0.0.1", "--enable-debug-command", "yes"])
