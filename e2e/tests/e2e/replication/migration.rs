@@ -378,7 +378,9 @@ pub fn copy_during(
         let copy =
             scope.spawn(|| replica.0.query_drop("COPY FROM REPLICATION SOURCE ACCEPT UNCERTAIN"));
         wait::until("the copy of the first table", PATIENCE, || {
-            let waits = "SELECT 1 FROM information_schema.processlist WHERE state LIKE '%lock'";
+            // Statements before the snapshot pass through states such as "System lock".
+            let waits = "SELECT 1 FROM information_schema.processlist \
+                         WHERE state LIKE 'Waiting for table%' AND info LIKE 'SELECT %`shop`.`a`%'";
             renamer.rows(waits).pop()
         });
         renamer.run(&format!("USE shop;\n{change}"));
