@@ -3,7 +3,8 @@
 use crate::deep::{beside_zookeeper, opponent};
 use crate::steps::{END_TO_END, Steps, has_nextest, tests};
 use crate::{
-    bench, cargo, chaos, counts, deep, e2e, exit, fuzz, lints, package, redis, tidy, upgrade, zoo,
+    background, bench, cargo, chaos, counts, deep, e2e, exit, fuzz, lints, package, redis, tidy,
+    upgrade, zoo,
 };
 use std::process::{Command, ExitCode};
 use std::thread;
@@ -96,7 +97,9 @@ pub fn run(words: &[String]) -> ExitCode {
         ["check"] => {
             let mut steps = Steps::default();
             lint(&mut steps);
-            check(&mut steps);
+            if build_and_test(&mut steps) {
+                steps.run_tests("documentation tests", &mut doc_tests());
+            }
             steps.finish()
         }
         ["lint"] => {
@@ -158,17 +161,18 @@ fn lint(steps: &mut Steps) {
     lints::scripts(steps);
 }
 
-/// What every change passes, besides the linter.
-fn check(steps: &mut Steps) {
+/// Checks the format, and runs the tests that need no server. Returns whether everything compiles.
+fn build_and_test(steps: &mut Steps) -> bool {
     steps.run("format", &mut cargo(&["fmt", "--all", "--", "--check"]));
     // All in one build, so that later steps find each crate built once.
-    if steps.run("build", &mut build()) {
+    let is_built = steps.run("build", &mut build());
+    if is_built {
         // A third of their time is waiting.
         let threads = thread::available_parallelism().map_or(2, usize::from) * 3 / 2;
         let mut tests = tests("not package(underpin-e2e)", &["underpin-e2e"]);
         steps.run_tests("tests", tests.env("NEXTEST_TEST_THREADS", threads.to_string()));
-        steps.run_tests("documentation tests", &mut doc_tests());
     }
+    is_built
 }
 
 /// Programs that steps run.
@@ -206,17 +210,23 @@ fn tree(words: &[&str]) -> ExitCode {
 fn ci() -> ExitCode {
     let mut steps = Steps::default();
     let clients = thread::spawn(e2e::prepare);
-    check(&mut steps);
-    steps.run("simulation", &mut deep::simulator("48"));
-    match clients.join().expect("installing fails without a panic") {
+    build_and_test(&mut steps);
+    let clients = clients.join().expect("installing fails without a panic");
+    // Clippy comes last, because it holds the lock that the test runner needs in order to start.
+    let computing = vec![
+        ("simulation", deep::simulator("48")),
+        ("documentation tests", doc_tests()),
+        ("clippy", lints::clippy()),
+    ];
+    background::run(&mut steps, computing, |steps| match clients {
         Ok(clients) => {
             let mut command = tests("package(underpin-e2e)", &[]);
             clients.tell(&mut command);
             steps.run_tests("end to end", &mut command);
         }
         Err(reason) => steps.fail("end to end", &reason),
-    }
-    lint(&mut steps);
+    });
+    lints::scripts(&mut steps);
     steps.finish()
 }
 

@@ -2,12 +2,14 @@
 //!
 //! `check` is what every change passes, and alters nothing. `ci` is the gate: `check`, some simulation
 //! and the end-to-end tests. [`deep`] has what takes longer. Everything is built once, in the `dev`
-//! profile. [`steps`] runs programs and counts their results, [`e2e`] installs the clients and peers of
-//! the tests, [`tidy`] holds the rules of the repository that no compiler checks, and [`zoo`] builds
-//! known bugs in so that the simulator must find them.
+//! profile. [`steps`] runs programs and counts their results, [`background`] does so on idle
+//! processors, [`e2e`] installs the clients and peers of the tests, [`tidy`] holds the rules of the
+//! repository that no compiler checks, and [`zoo`] builds known bugs in so that the simulator must
+//! find them.
 
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
+pub mod background;
 pub mod bench;
 pub mod chaos;
 pub mod cli;

@@ -5,7 +5,7 @@
 
 use crate::cargo;
 use std::io::{BufRead, BufReader, IsTerminal, Read};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode, Output, Stdio};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Instant;
@@ -63,6 +63,27 @@ impl Steps {
         }
         self.count(name, counts);
         eprintln!("   {name}: {:.1} s", started.elapsed().as_secs_f64());
+    }
+
+    /// Shows what a program that has already run has said. It counts as its tests, or else as one.
+    pub fn report(&mut self, name: &str, output: std::io::Result<Output>) {
+        let Output { status, stdout, stderr } = match output {
+            Ok(output) => output,
+            Err(error) => return self.fail(name, &format!("it does not start: {error}")),
+        };
+        begin(name);
+        let mut tally = Tally::default();
+        let said = [stdout, stderr].concat();
+        for line in String::from_utf8_lossy(&said).lines().filter(|line| !is_empty_run(line)) {
+            eprintln!("{line}");
+            tally.hear(&plain(line));
+        }
+        let Counts { passed, failed } = tally.counts;
+        let counts = match status.success() {
+            true => Counts { passed: passed.max(1), failed },
+            false => Counts { passed, failed: failed.max(1) },
+        };
+        self.count(name, counts);
     }
 
     /// A step that could not even begin.

@@ -32,10 +32,20 @@ fn expect_same(compare: Compare, one: SocketAddr, other: SocketAddr) {
     assert_eq!((function(one), function(other)), (Some(1), Some(1)));
 }
 
-/// UNDERPIN_MOVE_KEYS chooses how many.
 #[test]
 fn a_redis_moves_while_it_is_written_to() {
-    let (keys, folder) = (number("UNDERPIN_MOVE_KEYS", 20_000), Folder::new("moving"));
+    move_there_and_back(4_000);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_larger_redis_moves_while_it_is_written_to() {
+    move_there_and_back(20_000);
+}
+
+/// UNDERPIN_MOVE_KEYS chooses another number of keys.
+fn move_there_and_back(keys: u64) {
+    let (keys, folder) = (number("UNDERPIN_MOVE_KEYS", keys), Folder::new("moving"));
     let redis = Redis::start(&["--repl-diskless-sync-delay", "0"]);
     busy::fill(redis.address, keys, (keys / 2).min(50_000)).expect("it takes them");
     let dev = Dev::start();

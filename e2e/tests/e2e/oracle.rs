@@ -6,10 +6,20 @@ use underpin_e2e::oracle;
 use underpin_e2e::place::number;
 use underpin_e2e::redis::Redis;
 
-/// UNDERPIN_ORACLE_ADDRESS compares with a server that runs already; UNDERPIN_ORACLE_SEED and
-/// UNDERPIN_ORACLE_REQUESTS choose the run.
 #[test]
 fn oracle_finds_no_unexplained_difference() {
+    compare(10_000);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_oracle_finds_no_unexplained_difference_in_a_long_run() {
+    compare(50_000);
+}
+
+/// UNDERPIN_ORACLE_ADDRESS compares with a server that runs already; UNDERPIN_ORACLE_SEED and
+/// UNDERPIN_ORACLE_REQUESTS choose the run.
+fn compare(requests: u64) {
     let redis = Redis::start(&[]);
     let running = std::env::var("UNDERPIN_ORACLE_ADDRESS").ok();
     let dev = running.is_none().then(Dev::start);
@@ -19,7 +29,7 @@ fn oracle_finds_no_unexplained_difference() {
         (None, None) => unreachable!("one of the two is there"),
     };
     let seed = number("UNDERPIN_ORACLE_SEED", 1);
-    let requests = number("UNDERPIN_ORACLE_REQUESTS", 50_000);
+    let requests = number("UNDERPIN_ORACLE_REQUESTS", requests);
     let report = oracle::compare(redis.address, ours, seed, requests).expect("both answer");
     println!("{report}");
     assert_eq!(report.different, 0, "{report}");
