@@ -3,9 +3,6 @@
 Each round makes skewed tables with random indexes. Generated queries, prepared statements and
 writes then run on MySQL 8.4, and on Underpin with the flags of optimizer_switch all on, all off and
 set at random. The second half of a round runs in a transaction that has written to the tables.
-
-Without its rewrites, a join may compare all pairs of rows. A query that then takes too long is
-counted and not compared. With all flags on, it must finish.
 """
 
 import argparse
@@ -27,8 +24,6 @@ FLAGS += ["engine_condition_pushdown", "simplify_conditions", "loose_index_scan"
 FLAGS += ["join_reordering", "histograms"]
 FLAGS += ["semijoin_in_writes", "derived_join_pushdown", "decorrelate_aggregates"]
 PLAIN_MYSQL = "semijoin=off,materialization=off,derived_merge=off,derived_condition_pushdown=off"
-HAMPERED_MILLISECONDS_MAX = 3000
-TIMED_OUT = 3024
 HOLE = re.compile(r"<<([a-z ]+)>>")
 CHECKSUM = "SELECT COUNT(*), SUM(CRC32(CONCAT_WS('|', id, k, a, b, g, d, s, e))) FROM "
 
@@ -144,24 +139,19 @@ class Comparison:
         self.counts["refused by MySQL"] += any(answer.error for answer in expected)
         self.counts["with rows"] += any(answer.rows for answer in expected)
         settings = choices[:1] if self.arguments.quick else choices
-        runs = [(flags, self.run_with(flags, run, text)) for flags in settings]
-        finished = [(flags, each) for flags, each in runs if flags is FLAGS or not timed_out(each)]
-        self.counts["plans compared"] += len(finished)
-        self.counts["plans too slow without rewrites"] += len(runs) - len(finished)
-        seen = [each for _, each in finished]
+        seen = [self.run_with(flags, run, text) for flags in settings]
         if all(each == expected for each in seen):
             return
         if all(each == seen[0] for each in seen) and self.is_plain_answer(run, text, seen[0]):
             self.counts["explained by MySQL's plan"] += 1
             return
         self.counts["differences"] += 1
-        flags = next(flags for flags, each in finished if each != expected)
+        flags = next(flags for flags, each in zip(settings, seen, strict=True) if each != expected)
         self.report(text, run, flags, note)
 
     def run_with(self, flags, run, text):
         value = ",".join(f"{flag}={'on' if flag in flags else 'off'}" for flag in FLAGS)
-        limit = 0 if flags is FLAGS else HAMPERED_MILLISECONDS_MAX
-        must(self.underpin, f"SET optimizer_switch = '{value}', max_execution_time = {limit}")
+        must(self.underpin, f"SET optimizer_switch = '{value}'")
         return run(self.underpin, text)
 
     def is_plain_answer(self, run, text, seen):
@@ -178,9 +168,7 @@ class Comparison:
             if any(answer.error for answer in expected):
                 return False
             seen = self.run_with(flags, run, text)
-            if seen == expected or timed_out(seen):
-                return False
-            return not self.is_plain_answer(run, text, seen)
+            return seen != expected and not self.is_plain_answer(run, text, seen)
 
         text = shrink(text, differs) if not note else text
         print(f"\nDifference in {self.place}: {text}{note}")
@@ -204,10 +192,6 @@ def must(connection, statement):
     if answer.error:
         raise RuntimeError(f"{statement[:300]}: error {answer.error}, {answer.message}")
     return answer
-
-
-def timed_out(answers):
-    return any(answer.error == TIMED_OUT for answer in answers)
 
 
 def normal(text, answer):
@@ -251,7 +235,6 @@ def main():
     comparison = Comparison(arguments)
     for seed in range(arguments.seed, arguments.seed + arguments.rounds):
         comparison.round(seed)
-        print(f"Round {seed} is done.", flush=True)
     comparison.everywhere("ROLLBACK")
     if comparison.shards:
         comparison.counts += comparison.shards.finish()
