@@ -10,6 +10,7 @@ use super::charsets::{require_text, unmix};
 use super::expression::{column_path, without_json};
 use super::operands::{field_operands, known_value, lenient_dates};
 use super::readings::cast_reading;
+use super::scope::Field;
 use super::variables::read_for_call;
 use crate::expr::{Expr, Op};
 use crate::schema::ColumnDefault;
@@ -247,8 +248,14 @@ impl<'a> Binder<'a> {
         };
         // The name may also be that of a column of the new row's alias or of the SELECT.
         let name = path.last().map_or("", |name| &name.value);
-        let fields = self.scopes.iter().flat_map(|scope| &scope.fields);
-        let mut named = fields.filter(|field| crate::schema::same_name(&field.item.name, name));
+        let qualifiers = Vec::from_iter(path.iter().rev().skip(1).rev().map(|it| &*it.value));
+        let is_named = |field: &&Field| crate::schema::same_name(&field.item.name, name);
+        // A subquery's own column hides that of the inserted row, and has no inserted value.
+        let mut inner = self.scopes.iter().skip(1).flat_map(|scope| &scope.fields).filter(is_named);
+        if inner.any(|field| field.belongs_to(&qualifiers)) {
+            return self.column(path).map(|_| Expr::null());
+        }
+        let mut named = self.scopes.iter().flat_map(|scope| &scope.fields).filter(is_named);
         let found = named.find_map(|field| {
             let slot = field.item.expr.as_slot().filter(|slot| existing.contains(slot))?;
             Some(Expr::slot(slot + existing.len(), field.item.expr.ty.clone()).nullable())

@@ -11,6 +11,7 @@ use super::expression::wrong_width;
 use super::late::{is_late, lends_type};
 use super::operands::{adapts, lenient_dates};
 use super::readings::Reading;
+use super::wide::list_comparator;
 use crate::expr::{CacheId, Comparison, Expr, InList, Op};
 use crate::plan::logical::{Block, Item, SourceKind};
 use crate::plan::{Alternatives, Joinable, Limit, Membership};
@@ -92,7 +93,10 @@ impl<'a> Binder<'a> {
         for (value, item) in left.iter().cycle().zip(&values) {
             self.record("in", [value, item]);
         }
-        let comparators = left.iter().zip(common).map(|(a, b)| Comparator::new(&a.ty, b));
+        let comparators = left.iter().zip(common).map(|(a, b)| match self.session {
+            Some(_) => list_comparator(a, b),
+            None => Comparator::new(&a.ty, b),
+        });
         let comparators = comparators.collect::<Result<_>>()?;
         if left.len() == 1 {
             left = self.convertible("in", [left, values].concat())?;

@@ -21,7 +21,7 @@ impl<'a> Binder<'a> {
         spend(BIND_WORK)?;
         let bound = match expr {
             ast::Expr::Literal(literal) => return self.literal(literal),
-            _ => with_stack(|| self.compound(expr))?,
+            _ => with_stack(|| self.positioned(expr))?,
         };
         if bound.height > HEIGHT_MAX {
             return Err(too_deep("levels in an expression", HEIGHT_MAX));
@@ -34,6 +34,15 @@ impl<'a> Binder<'a> {
 
     pub(super) fn expressions(&mut self, exprs: &'a [ast::Expr]) -> Result<Vec<Expr>> {
         exprs.iter().map(|expr| self.expression(expr)).collect()
+    }
+
+    fn positioned(&mut self, expr: &'a ast::Expr) -> Result<Expr> {
+        let Some(depth) = self.scopes.len().checked_sub(1) else { return self.compound(expr) };
+        let outer = self.scopes[depth].position;
+        self.scopes[depth].position = outer.of(expr);
+        let bound = self.compound(expr);
+        self.scopes.get_mut(depth).into_iter().for_each(|scope| scope.position = outer);
+        bound
     }
 
     fn compound(&mut self, expr: &'a ast::Expr) -> Result<Expr> {

@@ -149,6 +149,7 @@ impl<'a> Binder<'a> {
             second[merged].shadowed = true;
             let sides = vec![first[kept].item.expr.clone(), second[merged].item.expr.clone()];
             sides.iter().for_each(|side| self.note(side));
+            let sides = self.exact_operands(sides)?;
             conditions.push(self.function("=", sides)?);
         }
         first.sort_by_key(|field| !names.iter().any(|name| is_named(field, name)));

@@ -33,6 +33,7 @@ mod stand_in;
 mod table;
 mod variables;
 mod view;
+mod wide;
 mod window;
 mod write;
 mod write_order;

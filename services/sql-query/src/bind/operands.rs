@@ -15,19 +15,64 @@ use crate::expr::{Comparison, Expr, Op};
 
 impl Binder<'_> {
     /// Binds a comparison of the first operand with each of the others.
-    pub(super) fn comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
+    pub(super) fn comparison(&mut self, name: &str, operands: Vec<Expr>) -> Result<Expr> {
+        let mut operands = self.exact_operands(operands)?;
+        let scope = self.scopes.last().filter(|it| matches!(it.clause, Clause::Where | Clause::On));
+        let Some(is_wanted) = scope.and_then(|scope| scope.position.own) else {
+            return self.adapted_comparison(name, operands);
+        };
         let comparison =
             if name == "in" { Some(Comparison::Equal) } else { Comparison::named(name) };
+        let comparison = comparison.map(|it| if is_wanted { it } else { it.negated() });
         match (comparison, &mut operands[..]) {
             (Some(comparison), [a, b]) => {
                 *b = self.looked_up(a, comparison, b)?;
                 *a = self.looked_up(b, comparison.mirrored(), a)?;
             }
-            (None, [column, low, _]) if name == "between" => {
+            (None, [column, low, _]) if name == "between" && is_wanted => {
                 *low = self.looked_up(column, Comparison::GreaterOrEqual, low)?;
             }
             _ => {}
         }
+        let is_order = |it: Comparison| it.holds(Ordering::Less) != it.holds(Ordering::Greater);
+        let is_range = name == "between" || comparison.is_some_and(is_order);
+        let range = if is_range { self.range_of_times(name, &operands, is_wanted)? } else { None };
+        let test = self.adapted_comparison(name, operands)?;
+        Ok(match range {
+            Some(range) => {
+                Expr::logical(if is_wanted { Op::And } else { Op::Or }, vec![range, test])
+            }
+            None => test,
+        })
+    }
+
+    /// MySQL reads a program's variable as a time to find a range of an index of times. It then
+    /// compares the rows in that range, bounds included, with the variable as it is.
+    fn range_of_times(
+        &mut self,
+        name: &str,
+        operands: &[Expr],
+        is_wanted: bool,
+    ) -> Result<Option<Expr>> {
+        let is_searched = |it: &&Expr| it.ty.kind == Kind::Time && self.has_index(it);
+        let column = operands.iter().find(is_searched);
+        let repeats = operands.iter().all(|it| !it.volatile && !it.calls_function());
+        let Some(column) = column.filter(|_| repeats && operands.iter().any(is_short_time)) else {
+            return Ok(None);
+        };
+        let mut converted = operands.to_vec();
+        for value in converted.iter_mut().filter(|it| is_short_time(it)) {
+            *value = self.as_operand(value, column)?;
+        }
+        let (above, below) = if is_wanted { (">=", "<=") } else { (">", "<") };
+        let names = if name.starts_with('<') { [below, below] } else { [above, below] };
+        let bounds = names.into_iter().zip(&converted[1..]).map(|(name, bound)| {
+            self.adapted_comparison(name, vec![converted[0].clone(), bound.clone()])
+        });
+        Ok(Expr::all(bounds.collect::<Result<Vec<_>>>()?))
+    }
+
+    fn adapted_comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
         let first = operands[0].clone();
         let is_list = name == "in" && operands.len() > 2;
         // The expressions of a table keep the rules by which their stored values were computed.
@@ -88,7 +133,7 @@ impl Binder<'_> {
         if self.session.is_none() {
             return self.function("nullif", vec![a, b]);
         } else if is_year(&a, &b) {
-            let test = self.comparison("=", vec![a.clone(), b])?;
+            let test = self.adapted_comparison("=", vec![a.clone(), b])?;
             return self.conditional(vec![test, Expr::null(), a], "nullif");
         }
         let b = if is_year(&b, &a) { self.as_operand(&b, &a)? } else { b };
@@ -105,7 +150,7 @@ impl Binder<'_> {
         let converts = is_joined && left.ty.kind == Kind::Year;
         let item = if converts { self.adapted(&item, &left)? } else { item };
         let left = if item.ty.kind == Kind::Year { self.adapted(&left, &item)? } else { left };
-        Ok(vec![left, item])
+        self.exact_operands(vec![left, item])
     }
 
     /// For an operator such as `=`, a string beside a DATE loses its time, unless one is constant.
@@ -130,14 +175,10 @@ impl Binder<'_> {
         let is_lower_bound = how.holds(Ordering::Greater) && !how.holds(Ordering::Less);
         let decides = how == Comparison::Equal || is_lower_bound;
         let converts = match column.ty.kind {
-            Kind::Time => {
-                how == Comparison::Equal
-                    && matches!(value.op, Op::Local(_))
-                    && (value.ty.is_text() || value.ty.is_integer())
-            }
+            Kind::Time => how == Comparison::Equal && is_short_time(value),
             _ => decides && column.ty.has_date() && value.ty.is_integer() && is_late(value),
         };
-        if !converts || !self.searches_index_of(column) {
+        if !converts || !self.has_index(column) {
             return Ok(value.clone());
         }
         let converted = self.as_operand(value, column)?;
@@ -148,8 +189,8 @@ impl Binder<'_> {
         }
     }
 
-    fn searches_index_of(&self, column: &Expr) -> bool {
-        let scope = self.scopes.last().filter(|it| matches!(it.clause, Clause::Where | Clause::On));
+    fn has_index(&self, column: &Expr) -> bool {
+        let scope = self.scopes.last();
         let items = scope.into_iter().flat_map(|scope| &scope.fields).map(|field| &field.item);
         let mut own = items.filter(|it| column.as_slot().is_some() && it.expr.is_same(column));
         own.find_map(|item| item.origin.as_ref()).is_some_and(|(table, at)| {
@@ -196,6 +237,11 @@ pub(super) fn adapts(value: &Expr, column: &Expr, cx: &Context) -> bool {
             Type { kind: Kind::Year, .. } => is_constant(),
             ty => ty.is_fixed_float() && value.is_fixed() && !value.waits && !reads_local(value),
         }
+}
+
+/// Returns whether it is a program's variable that may stand for a time, as `'2:00'` and 20000 do.
+fn is_short_time(value: &Expr) -> bool {
+    matches!(value.op, Op::Local(_)) && (value.ty.is_text() || value.ty.is_integer())
 }
 
 fn reads_local(operand: &Expr) -> bool {

@@ -10,7 +10,7 @@ use crate::expr::{Expr, Slot};
 use crate::plan::logical::Item;
 use crate::plan::{AggregateCall, WindowCalls};
 use crate::schema::same_name;
-use crate::syntax::tree::{Ident, Span, Window};
+use crate::syntax::tree::{Expr as Syntax, Ident, Span, Window};
 
 /// The clause that is being bound.
 #[derive(Clone, Copy, PartialEq)]
@@ -81,6 +81,26 @@ impl Field {
     }
 }
 
+/// Where the expression that is being bound stands in its clause. If only AND, OR and NOT lie above
+/// an expression, it has the truth value with which it helps a row to pass.
+#[derive(Clone, Copy)]
+pub(super) struct Position {
+    pub own: Option<bool>,
+    pub operands: Option<bool>,
+}
+
+impl Position {
+    /// The position of one of the operands.
+    pub fn of(self, operand: &Syntax) -> Position {
+        let operands = match operand {
+            Syntax::Call(call) if matches!(&*call.name, "and" | "or") => self.operands,
+            Syntax::Call(call) if &*call.name == "not" => self.operands.map(|it| !it),
+            _ => None,
+        };
+        Position { own: self.operands, operands }
+    }
+}
+
 /// One SELECT, or the tables of one write.
 pub(super) struct Scope<'a> {
     pub clause: Clause,
@@ -94,6 +114,7 @@ pub(super) struct Scope<'a> {
     pub group_keys: Vec<Expr>,
     pub aggregates: Vec<AggregateCall>,
     pub in_aggregate: bool,
+    pub position: Position,
     /// How often a name has resolved to this scope.
     pub references: usize,
     pub named_windows: &'a [(String, Window)],
@@ -115,6 +136,7 @@ impl Scope<'_> {
             group_keys: Vec::new(),
             aggregates: Vec::new(),
             in_aggregate: false,
+            position: Position { own: None, operands: Some(true) },
             references: 0,
             named_windows: &[],
             windows: Vec::new(),

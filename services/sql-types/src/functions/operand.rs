@@ -6,8 +6,17 @@ use crate::compare::exact;
 use crate::number::fixed_text;
 use crate::{Decimal, Kind, Result, SqlMode, Time, Type, Value, store};
 
-/// The second argument is any value of the column's type, and only that type matters.
-pub(super) const FUNCTIONS: &[Definition] = &[define("as operand", (2, 2), operand_type, operand)];
+pub(super) const FUNCTIONS: &[Definition] = &[
+    // The second argument is any value of the column's type, and only that type matters.
+    define("as operand", (2, 2), operand_type, operand),
+    // The number in a string, with all its digits.
+    define(
+        "as exact",
+        (1, 1),
+        |_| Ok(Type::decimal(65, 30).not_null()),
+        |c| exact(&c[0], c.cx).map(Value::Decimal),
+    ),
+];
 
 fn operand_type(b: &mut Binding) -> Result<Type> {
     Ok(match b.ty(1) {

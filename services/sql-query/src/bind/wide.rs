@@ -1,0 +1,62 @@
+//! Comparisons of a string with a column whose values doubles cannot tell apart.
+//!
+//! MySQL compares a string and a number as doubles, unless the string is a constant or is looked up
+//! in an index. Applications rely on both exceptions, because they pass large ids as strings. Here
+//! such a column is compared exactly with every string, whatever the plan.
+
+use sql_types::{Coercibility, Comparator, Kind, Result, Type};
+
+use super::Binder;
+use super::late::{is_column, is_late};
+use crate::expr::Expr;
+
+/// Every decimal number of this many digits has a double of its own.
+const DOUBLE_DIGITS: u32 = 15;
+
+impl Binder<'_> {
+    /// Prepares a comparison of the first operand with each of the others.
+    pub(super) fn exact_operands(&mut self, mut operands: Vec<Expr>) -> Result<Vec<Expr>> {
+        // The expressions of a table keep the rules by which their stored values were computed.
+        let ([first, others @ ..], Some(_)) = (&mut operands[..], &self.session) else {
+            return Ok(operands);
+        };
+        for other in others.iter_mut().filter(|other| needs_exact(first, other)) {
+            *other = self.function("as exact", vec![other.clone()])?;
+        }
+        if others.iter().all(|other| needs_exact(other, first)) {
+            *first = self.function("as exact", vec![first.clone()])?;
+        }
+        Ok(operands)
+    }
+}
+
+/// The comparator for `left` and the literals or parameters of a list, which have the type `item`.
+pub(super) fn list_comparator(left: &Expr, item: &Type) -> Result<Comparator> {
+    match is_wide(left, true) && item.is_string() {
+        true => Ok(Comparator::of(&left.ty)),
+        false => Comparator::new(&left.ty, item),
+    }
+}
+
+fn needs_exact(number: &Expr, text: &Expr) -> bool {
+    let is_constant = || {
+        matches!(text.ty.coercibility, Coercibility::Literal | Coercibility::Explicit)
+            && text.is_fixed()
+            && !is_late(text)
+    };
+    text.ty.is_string()
+        && text.ty.labels.is_none()
+        && is_wide(number, is_constant())
+        && Comparator::new(&number.ty, &text.ty).is_ok_and(|it| it != Comparator::of(&number.ty))
+}
+
+/// MySQL compares a constant string exactly with any decimal that is computed from a row.
+fn is_wide(number: &Expr, is_beside_constant: bool) -> bool {
+    match number.ty.kind {
+        Kind::BigInt => is_column(number),
+        Kind::Decimal if number.ty.length > DOUBLE_DIGITS => {
+            is_column(number) || is_beside_constant && !number.is_fixed()
+        }
+        _ => false,
+    }
+}
