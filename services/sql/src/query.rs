@@ -227,7 +227,10 @@ fn enter(session: &mut Session, plan: &Plan) -> Result<Scope> {
     if plan.calls_functions() && !forward::is_active(session) {
         session.transactions.expect_writes(&session.variables);
     }
-    let mut scope = session.transactions.enter(&session.variables, uses_tables);
+    let mut scope = match plan.tables() {
+        [] => session.transactions.enter_without_tables(&session.variables, uses_tables),
+        _ => session.transactions.enter(&session.variables),
+    };
     scope.calls_functions = plan.calls_functions();
     Ok(scope)
 }

@@ -175,7 +175,7 @@ async fn forward(
         true => SourceLocks::taken_by(&text.statement, cx.mode)?,
         false => SourceLocks::default(),
     };
-    let scope = session.transactions.enter(&session.variables, true);
+    let scope = session.transactions.enter(&session.variables);
     let (is_autocommit, isolation) = (scope.is_autocommit(), scope.txn.isolation());
     if is_autocommit {
         session.transactions.forget_next();

@@ -303,7 +303,7 @@ async fn open(
     session.refresh().await?;
     loop {
         let destination = Destination::new(session, name, replaces, cx)?;
-        let mut scope = session.transactions.enter(&session.variables, true);
+        let mut scope = session.transactions.enter(&session.variables);
         match query::open_tables(session, &mut scope, &destination.used, true, true).await {
             Ok(true) => return Ok((scope, destination)),
             other => drop(session.transactions.leave(scope, other).await?),

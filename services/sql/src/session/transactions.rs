@@ -49,8 +49,9 @@ enum Parts {
 
 /// A transaction that outlasts its statement.
 struct Open {
-    /// Whether BEGIN or AND CHAIN has begun it.
-    is_explicit: bool,
+    /// Whether a statement has begun it explicitly or has used a table in it. MySQL has no
+    /// transaction until then, so the isolation level and the access mode can still change.
+    is_active: bool,
     /// The isolation level and the access mode that SET TRANSACTION has asked for.
     requested: (Option<Isolation>, Option<bool>),
     txn: Transaction,
@@ -125,6 +126,32 @@ impl Transactions {
         }
     }
 
+    /// Whether the isolation level and the access mode of a transaction are settled.
+    pub fn is_in_progress(&self) -> bool {
+        self.nested.is_some() || self.open.as_ref().is_some_and(|open| open.is_active)
+    }
+
+    /// Gives a transaction that is not active yet what has been set since it was opened.
+    fn follow_settings(&mut self, variables: &Variables) {
+        if self.is_in_progress() || !matches!(self.parts, None | Some(Parts::Unwritten)) {
+            return;
+        }
+        let has_request = self.next_isolation.is_some() || self.next_read_only.is_some();
+        let is_outdated = |open: &mut Open| {
+            has_request
+                || open.txn.isolation() != open.requested.0.unwrap_or(variables.isolation)
+                || open.read_only != open.requested.1.unwrap_or(variables.read_only)
+        };
+        let Some(Open { requested, savepoints, .. }) = self.open.take_if(is_outdated) else {
+            return;
+        };
+        self.next_isolation = self.next_isolation.or(requested.0);
+        self.next_read_only = self.next_read_only.or(requested.1);
+        let open = self.begin(variables, None);
+        let start = open.txn.savepoint();
+        open.savepoints = savepoints.into_iter().map(|(name, _)| (name, start)).collect();
+    }
+
     pub fn holds(&self, table: &TableName) -> bool {
         self.open.as_ref().is_some_and(|open| open.tables.contains(table))
     }
@@ -153,8 +180,16 @@ impl Transactions {
         Scope { txn, read_only: false, calls_functions: false, savepoint: None }
     }
 
-    /// Begins a statement. If it `uses_tables` while autocommit is off, a transaction begins too.
-    pub fn enter(&mut self, variables: &Variables, uses_tables: bool) -> Scope {
+    /// Begins a statement that uses tables. While autocommit is off, a transaction begins too.
+    pub fn enter(&mut self, variables: &Variables) -> Scope {
+        let scope = self.enter_without_tables(variables, true);
+        self.open.iter_mut().for_each(|open| open.is_active = true);
+        scope
+    }
+
+    /// Begins another statement. It needs a transaction only if it `may_write`, through a function.
+    pub fn enter_without_tables(&mut self, variables: &Variables, may_write: bool) -> Scope {
+        self.follow_settings(variables);
         self.program_error = None;
         if let Some(Nested { txn, read_only, .. }) = &self.nested {
             let savepoint = Some(txn.savepoint());
@@ -167,7 +202,7 @@ impl Transactions {
         }
         // A pool may hand the connection to its next user without a ROLLBACK.
         self.failed_commit = None;
-        if self.open.is_none() && uses_tables && !variables.autocommit {
+        if self.open.is_none() && may_write && !variables.autocommit {
             self.begin(variables, None);
         }
         let scope = match &self.open {
@@ -233,6 +268,7 @@ impl Transactions {
         if self.nested.is_some() || !matches!(self.parts, Some(Parts::Unwritten)) {
             return;
         }
+        self.follow_settings(variables);
         let is_autocommit = self.open.is_none() && variables.autocommit;
         let savepoint = match self.open() {
             Some(txn) => txn.savepoint(),
@@ -305,7 +341,9 @@ impl Transactions {
     }
 
     pub fn begin_branch(&mut self, variables: &Variables) -> Transaction {
-        self.begin(variables, None).txn.clone()
+        let open = self.begin(variables, None);
+        open.is_active = true;
+        open.txn.clone()
     }
 
     pub async fn rollback(&mut self) {
@@ -331,7 +369,7 @@ impl Transactions {
         self.forget_next();
         self.failed_commit = None;
         self.open.insert(Open {
-            is_explicit: false,
+            is_active: false,
             requested,
             txn,
             read_only,
@@ -393,6 +431,7 @@ pub async fn check_access_mode(session: &mut Session, statement: &Statement) -> 
         _ => return Ok(()),
     };
     let Session { transactions, variables, access, .. } = session;
+    transactions.follow_settings(variables);
     if commits {
         transactions.commit().await?;
         transactions.forget_next();
@@ -412,10 +451,9 @@ pub async fn control(session: &mut Session, control: &Control) -> Result<()> {
     }
     match control {
         Control::Begin { snapshot, read_only } => {
-            // MySQL has no transaction yet after statements without tables.
+            transactions.follow_settings(variables);
             let inherited = transactions.open.as_ref().map(|open| {
-                let is_active = open.is_explicit || !open.tables.is_empty();
-                if is_active { transactions.characteristics().unzip() } else { open.requested }
+                if open.is_active { transactions.characteristics().unzip() } else { open.requested }
             });
             transactions.commit().await?;
             locks.unlock_named_tables().await;
@@ -424,13 +462,14 @@ pub async fn control(session: &mut Session, control: &Control) -> Result<()> {
                 (transactions.next_isolation, transactions.next_read_only) = inherited;
             }
             let open = transactions.begin(variables, *read_only);
-            open.is_explicit = true;
+            open.is_active = true;
             let txn = &open.txn;
             if *snapshot && txn.isolation() == Isolation::RepeatableRead {
                 txn.snapshot().await.map_err(store_error)?;
             }
         }
         Control::End { commit, chain, release } => {
+            transactions.follow_settings(variables);
             let ended = transactions.characteristics();
             transactions.forget_next();
             if *commit {
@@ -441,7 +480,7 @@ pub async fn control(session: &mut Session, control: &Control) -> Result<()> {
             }
             if *chain {
                 (transactions.next_isolation, transactions.next_read_only) = ended.unzip();
-                transactions.begin(variables, None).is_explicit = true;
+                transactions.begin(variables, None).is_active = true;
             }
             if *release {
                 process.kill(false);

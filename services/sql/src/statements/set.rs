@@ -181,7 +181,7 @@ fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Resu
             1621,
             format!("SESSION variable '{name}' is read-only. Use SET GLOBAL to assign the value"),
         ),
-        (Scope::NextTransaction, _) if session.transactions.enclosing().is_some() => {
+        (Scope::NextTransaction, _) if session.transactions.is_in_progress() => {
             let message =
                 "Transaction characteristics can't be changed while a transaction is in progress";
             (1568, message.into())
