@@ -28,6 +28,11 @@ const ANY_SOURCE: &[Case] = &[
         Stop("the new definition of the column e"),
     ),
     (
+        "SET sql_mode = '';\nCREATE TABLE stub (a CHAR(3), g VARCHAR(2) AS (a) STORED);
+        INSERT INTO stub (a) VALUES ('abc');\nALTER TABLE stub MODIFY g VARCHAR(9) AS (a) STORED",
+        Stop("the new definition of the column g"),
+    ),
+    (
         "CREATE TABLE options (a CHAR(1), b CHAR(1)) COLLATE latin1_bin, CHARSET latin1;
         ALTER TABLE options MODIFY b CHAR(1) CHARSET utf8mb4, COLLATE utf8mb4_bin;
         INSERT INTO options VALUES ('a', 'ß')",
@@ -791,6 +796,11 @@ const MARIADB: &[Case] = &[
 ];
 
 const MYSQL: &[Case] = &[
+    (
+        "SET sql_mode = '';\nCREATE TABLE cut (a CHAR(3), g VARCHAR(2) AS (a) STORED) CHARSET utf8mb4;
+        INSERT INTO cut (a) VALUES ('abc');\nALTER TABLE cut MODIFY g VARCHAR(99) AS (a) STORED",
+        Same("SELECT g FROM cut"),
+    ),
     (
         "CREATE TABLE padded (c CHAR(5), n INT AS (LENGTH(c)) STORED);
         SET sql_mode = 'PAD_CHAR_TO_FULL_LENGTH';\nINSERT INTO padded (c) VALUES ('a');

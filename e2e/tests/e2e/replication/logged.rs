@@ -234,6 +234,12 @@ const DOUBTS: &[(&str, Option<&str>)] = &[
         INSERT INTO named (d) VALUES ('2024-01-01')",
         Some("UTC"),
     ),
+    (
+        "SET sql_log_bin = 0;
+        ALTER TABLE named ADD z TEXT, ADD h DATETIME AS (CONVERT_TZ(d, IFNULL(z, 'SYSTEM'), '+01:00')) STORED;
+        SET sql_log_bin = 1;\nINSERT INTO named (d) VALUES ('2024-01-01')",
+        Some(NO_ZONE),
+    ),
 ];
 
 #[test]
@@ -293,6 +299,11 @@ ALTER TABLE cut ADD a INT /*!80499 DEFAULT 5 */, ADD b INT /*U! DEFAULT 5 */;
 CREATE TABLE spelled (id INT PRIMARY KEY, e ENUM('a'), s CHAR(1) AS (CONCAT(e)) STORED);
 INSERT INTO spelled (id, e) VALUES (1, 'a');
 ALTER TABLE spelled MODIFY e ENUM('A');
+CREATE TABLE stub (id INT PRIMARY KEY, a CHAR(3), g VARCHAR(2) AS (a) STORED,
+    r DOUBLE(5, 1) AS (id + 0.25) STORED);
+INSERT INTO stub (id, a) VALUES (1, 'abc');
+ALTER TABLE stub MODIFY g VARCHAR(9) AS (a) STORED;
+ALTER TABLE stub MODIFY r DOUBLE(6, 2) AS (id + 0.25) STORED;
 RENAME TABLE years TO renamed;
 CREATE TABLE heir (id INT, FOREIGN KEY (id) REFERENCES renamed (id) ON UPDATE CASCADE);
 INSERT INTO heir VALUES (1);

@@ -42,12 +42,16 @@ pub fn zones(table: &Arc<Table>) -> Result<Zones> {
     let mut needed = Zones::Offsets;
     for sql in expressions(table).filter(|it| it.contains("convert_tz")) {
         let calls = expression_calls(sql, table, &Context::default())?;
+        // A zone that is computed, as by IFNULL, may be any constant of the expression.
+        let mut constants = calls.iter().flat_map(|it| &it.arguments).flat_map(|it| &it.constant);
+        let computed = if constants.any(names_system) { Zones::System } else { Zones::Names };
         let conversions = calls.iter().filter(|it| it.name == "convert_tz");
         for zone in conversions.flat_map(|it| it.arguments.iter().skip(1)) {
             needed = needed.max(match zone.constant.as_ref().and_then(Value::as_str) {
                 Some(name) if name.starts_with(['+', '-']) => Zones::Offsets,
                 Some(name) if name.eq_ignore_ascii_case("SYSTEM") => Zones::System,
-                _ => Zones::Names,
+                Some(_) => Zones::Names,
+                None => computed,
             });
         }
     }
@@ -56,17 +60,15 @@ pub fn zones(table: &Arc<Table>) -> Result<Zones> {
 
 /// Whether a column of this row gives the zone SYSTEM to a generated column.
 pub fn has_system_zone(table: &Table, row: &[Value]) -> bool {
-    let is_system =
-        |value: &Value| value.as_str().is_some_and(|it| it.eq_ignore_ascii_case("SYSTEM"));
-    let is_converted_with = |column: &Column| {
-        expressions(table)
-            .any(|it| it.contains("convert_tz") && expression::mentions(it, &column.name))
-    };
-    table
-        .columns
-        .iter()
-        .zip(row)
-        .any(|(column, value)| is_system(value) && is_converted_with(column))
+    let conversions = expressions(table).filter(|it| it.contains("convert_tz"));
+    let inputs = conversions.flat_map(|it| expression::columns(it));
+    inputs.filter_map(|name| row.get(table.column_named(&name)?)).any(names_system)
+}
+
+/// Whether a value is the word SYSTEM, or a document that has this string.
+fn names_system(value: &Value) -> bool {
+    let text = value.to_text(&Context::default()).to_ascii_uppercase();
+    text.trim() == "SYSTEM" || text.contains("\"SYSTEM\"")
 }
 
 /// A name for a zone, so that a replica without time zone tables stops at it.

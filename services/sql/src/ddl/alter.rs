@@ -78,8 +78,9 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     {
         algorithm = Algorithm::Copy;
     }
-    let (is_copied, is_forced) =
-        (algorithm == Algorithm::Copy, requires(changes, Requirement::Rebuild));
+    // A wider type needs no copy, unless the column is generated: its values may have been cut.
+    let is_copied = algorithm == Algorithm::Copy || conversion::retypes_generated(&old.table, new);
+    let is_forced = requires(changes, Requirement::Rebuild);
     if requires(changes, Requirement::Instant)
         && (algorithm != Algorithm::Instant || unchecked.is_some() || is_forced)
     {
@@ -113,14 +114,15 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     let is_stale = may_be_stale
         && generated::stale_column(op.session, op.cx, &old.table, new).await?.is_some();
     let (mut alteration, warnings, mut count) = (alteration, op.cx.warning_count(), 0);
+    let mut findings = Findings { is_stale, ..Findings::default() };
     if is_copied {
-        count = copy_locked(op, &old.table, &mut alteration.new.table, changes).await?;
+        let new = &mut alteration.new.table;
+        count = copy_locked(op, &old.table, new, changes, &mut findings).await?;
     }
     if let Some(unchecked) = unchecked {
         copy::validate(op, &alteration.new.table, unchecked).await?;
     }
-    let findings =
-        Findings { is_stale, has_warned: op.cx.warning_count() > warnings, has_removed: false };
+    findings.has_warned = op.cx.warning_count() > warnings;
     switch::run(op, &old, alteration, findings, is_copied).await?;
     Ok(operation::records(count, op.cx))
 }
@@ -295,6 +297,7 @@ async fn copy_locked(
     old: &Arc<Table>,
     new: &mut Arc<Table>,
     changes: &[Change],
+    findings: &mut Findings,
 ) -> Result<u64> {
     let id = op.new_table_id().await?;
     Arc::make_mut(new).id = id;
@@ -302,7 +305,7 @@ async fn copy_locked(
     // The session removes the copy after the statement, unless its mark is taken off by then.
     op.session.discarded.push(id);
     numbering::begin(op, old, new, changes).await?;
-    copy::rows(op, old, new).await
+    copy::rows(op, (old, new), findings).await
 }
 
 /// The tables whose definitions change when a table or its columns are renamed.
@@ -352,6 +355,7 @@ pub(super) async fn has_rows(op: &Operation<'_>, table: &Table) -> Result<bool> 
 pub fn copies(old: &Table, new: &Table, changes: &[Change]) -> bool {
     let keeps_indexes = new.indexes.iter().all(|index| is_kept(old, index));
     !(keeps_rows(old, new) && (keeps_indexes || only_adds_indexes(changes)))
+        || conversion::retypes_generated(old, new)
 }
 
 /// Whether MySQL may copy the table for changes that need no copy here.

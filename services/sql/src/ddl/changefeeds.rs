@@ -6,7 +6,6 @@
 use super::copy::Batches;
 use super::operation::Operation;
 use crate::binlog;
-use crate::schema::expression;
 use replication::source::{Notice, Recorder};
 use sql_query::schema::{Column, Table, TableName, same_name};
 use sql_types::{Kind, Result, Type, Value};
@@ -57,22 +56,20 @@ pub fn changes_values(old: &Table, new: &Table, has_warned: bool) -> bool {
                 || from.auto_increment.is_none() && to.auto_increment.is_some()
                 || to.generated.is_some() && expression(from) != expression(to)
                 || from.ty != to.ty && (has_warned || !keeps_values(&from.ty, &to.ty))
-                || from.ty != to.ty && affects_others(new, &from.ty, to)
+                || from.ty != to.ty && rewrites_key(new, &from.ty, to)
         })
     })
 }
 
-/// Whether equal values in a column's new type give records other keys, or generated columns other
-/// values.
-fn affects_others(table: &Table, from: &Type, to: &Column) -> bool {
-    let labels = |ty: &Type| ty.labels.as_deref().cloned().unwrap_or_default();
-    let is_reordered = !labels(&to.ty).starts_with(&labels(from));
-    let has_other_text = from.scale != to.ty.scale || is_reordered && to.ty.kind == Kind::Set;
-    let mut keys = table.indexes.iter().filter(|it| it.unique).flat_map(|it| &it.parts);
-    let mut generated = table.columns.iter().filter_map(|it| it.generated.as_ref());
-    has_other_text && keys.any(|part| part.column == to.id)
-        || (has_other_text || is_reordered || from.collation != to.ty.collation)
-            && generated.any(|it| expression::mentions(&it.expression, &to.name))
+/// Whether equal values in a column's new type give records other keys.
+fn rewrites_key(table: &Table, from: &Type, to: &Column) -> bool {
+    let has_other_text = match to.ty.kind {
+        Kind::Decimal | Kind::Timestamp => from.scale != to.ty.scale,
+        Kind::Set => !to.ty.labels().starts_with(from.labels()),
+        _ => false,
+    };
+    let mut key = replication::row_key(table).into_iter().flat_map(|key| &key.parts);
+    has_other_text && key.any(|part| part.column == to.id)
 }
 
 /// Whether records get other keys, in the table's changefeeds or else in a future one.

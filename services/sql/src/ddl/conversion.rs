@@ -2,7 +2,7 @@
 //!
 //! [`sql_types::alter`] converts them as MySQL does.
 
-use super::alter::has_rows;
+use super::alter::{has_rows, holds_the_same};
 use super::operation::Operation;
 use crate::schema::expression;
 use crate::text::quote_name;
@@ -91,7 +91,7 @@ fn is_gbk(ty: &Type) -> bool {
 /// server may keep the old ones, because it needs no copy for that change.
 pub fn retyped_input<'a>(old: &Table, new: &'a Table, column: &Column) -> Option<&'a Column> {
     let generated = column.generated.as_ref().filter(|it| it.stored)?;
-    let is_retyped = |input: &&Column| {
+    let may_be_kept = |input: &&Column| {
         old.columns.iter().find(|it| it.id == input.id).is_some_and(
             |Column { ty: from, .. }| {
                 let (to, is_real) = (&input.ty, matches!(from.kind, Kind::Float | Kind::Double));
@@ -102,7 +102,36 @@ pub fn retyped_input<'a>(old: &Table, new: &'a Table, column: &Column) -> Option
             },
         )
     };
-    inputs(new, &generated.expression).find(is_retyped)
+    inputs(new, &generated.expression).find(may_be_kept)
+}
+
+/// The generated column with a new type that a stored column is or reads. Whether the other server
+/// computes the stored values again depends on its algorithm.
+pub fn retyped_generated<'a>(
+    old: &Table,
+    new: &'a Table,
+    column: &'a Column,
+) -> Option<&'a Column> {
+    let generated = column.generated.as_ref().filter(|it| it.stored)?;
+    let mut involved = [column].into_iter().chain(inputs(new, &generated.expression));
+    involved.find(|it| it.generated.is_some() && is_retyped(old, it))
+}
+
+/// Whether a generated column gets a new type, in which it may have other values.
+pub fn retypes_generated(old: &Table, new: &Table) -> bool {
+    new.columns.iter().any(|it| it.generated.is_some() && is_retyped(old, it))
+}
+
+/// Whether a column is generated, and a new type of its own or of an input may change its values.
+pub(super) fn is_affected(old: &Table, new: &Table, column: &Column) -> bool {
+    column.generated.as_ref().is_some_and(|generated| {
+        is_retyped(old, column) || inputs(new, &generated.expression).any(|it| is_retyped(old, it))
+    })
+}
+
+fn is_retyped(old: &Table, Column { id, ty, .. }: &Column) -> bool {
+    let before = old.columns.iter().find(|it| it.id == *id);
+    before.is_some_and(|it| !holds_the_same(&it.ty, ty) || !holds_the_same(ty, &it.ty))
 }
 
 /// The columns that an expression reads, directly or through generated columns.

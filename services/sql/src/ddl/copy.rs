@@ -2,13 +2,14 @@
 
 use super::alter::holds_the_same;
 use super::batch_size::{BATCH_ROWS_FIRST, next_batch, next_written_batch};
-use super::numbering;
 use super::operation::Operation;
+use super::switch::Findings;
+use super::{conversion, numbering};
 use crate::schema::columns::garbled;
-use sql_query::schema::{ColumnDefault, ColumnId, IndexId, Table};
+use sql_query::schema::{Column, ColumnDefault, ColumnId, IndexId, Table};
 use sql_query::{OnDuplicate, StoredRow, TableWriter, layout, store_error};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Charset, Context, Error, Kind, Result, SqlMode, Type, Value, alter};
+use sql_types::{Charset, Error, Kind, Result, SqlMode, Type, Value, alter};
 use std::sync::Arc;
 
 /// Turns rows of one definition into values for another.
@@ -20,6 +21,8 @@ pub struct Converter {
     pub targets: Vec<usize>,
     /// The positions in `old` of the columns whose labels are found by their numbers.
     relabelled: Vec<usize>,
+    /// The positions in `old` and in `new` of the generated columns that may get other values.
+    recomputed: (Vec<usize>, Vec<usize>),
     /// Writes `new`, and fills its other columns.
     pub writer: TableWriter,
 }
@@ -27,7 +30,7 @@ pub struct Converter {
 impl Converter {
     /// This gives the statement the mode in which the rows are to be written.
     pub fn new(op: &mut Operation, old: &Arc<Table>, new: &Arc<Table>) -> Result<Converter> {
-        let (sources, targets) = column_pairs(old, new);
+        let (sources, targets) = pairs(old, new, |column| column.generated.is_none());
         let mut target = Table { foreign_keys: Vec::new(), ..Table::clone(new) };
         for column in target.columns.iter_mut().filter(|it| it.id.0 >= old.next_column_id) {
             let has_none = column.ty.is_spatial() && !column.ty.nullable;
@@ -55,14 +58,24 @@ impl Converter {
             keeps_numbers && is_garbled(&old.columns[from].ty, &new.columns[to].ty)
         });
         let relabelled = relabelled.map(|(&from, _)| from).collect();
+        let recomputed = pairs(old, new, |column| conversion::is_affected(old, new, column));
         let (old, new) = (Arc::clone(old), Arc::clone(new));
-        Ok(Converter { old, new, sources, targets, relabelled, writer })
+        Ok(Converter { old, new, sources, targets, relabelled, recomputed, writer })
     }
 
-    /// Replaces the values of rows with those for the columns `targets`.
-    pub fn convert(&self, rows: &mut [StoredRow], first_row: u64, cx: &mut Context) -> Result<()> {
-        cx.strict = cx.mode.is_strict();
+    /// Replaces the values of rows with those for the columns `targets`. Returns whether new types
+    /// give a generated column another value in one of them.
+    pub fn convert(
+        &self,
+        op: &mut Operation,
+        txn: &Transaction,
+        rows: &mut [StoredRow],
+        first_row: u64,
+    ) -> Result<bool> {
+        op.cx.strict = op.cx.mode.is_strict();
+        let mut has_other_values = false;
         for (number, row) in (first_row..).zip(rows) {
+            let cx = &*op.cx;
             let value = |(&from, &to): (&usize, &usize)| {
                 let (value, to) = (std::mem::take(&mut row.values[from]), &self.new.columns[to]);
                 match value {
@@ -78,9 +91,30 @@ impl Converter {
             };
             let values: Result<Vec<Value>> =
                 self.sources.iter().zip(&self.targets).map(value).collect();
-            row.values = values?;
+            let before = std::mem::replace(&mut row.values, values?);
+            has_other_values = has_other_values || self.differs(op, txn, &before, &row.values);
         }
-        Ok(())
+        Ok(has_other_values)
+    }
+
+    /// Whether the converted values of a row give other generated values than it had `before`.
+    fn differs(
+        &self,
+        op: &mut Operation,
+        txn: &Transaction,
+        before: &[Value],
+        converted: &[Value],
+    ) -> bool {
+        let (from, to) = &self.recomputed;
+        if to.is_empty() {
+            return false;
+        }
+        let mut row = Vec::from_iter(self.new.columns.iter().map(|it| it.absent_value.clone()));
+        let kept = to.iter().zip(from.iter().map(|at| &before[*at]));
+        for (at, value) in self.targets.iter().zip(converted).chain(kept) {
+            row[*at] = value.clone();
+        }
+        self.writer.first_stale(op.environment(txn), &row, to).is_some()
     }
 }
 
@@ -89,7 +123,11 @@ fn keeps_members(from: &Type, to: &Type) -> bool {
 }
 
 /// Copies the rows of `old` to `new`, and returns their number.
-pub async fn rows(op: &mut Operation<'_>, old: &Arc<Table>, new: &Arc<Table>) -> Result<u64> {
+pub async fn rows(
+    op: &mut Operation<'_>,
+    (old, new): (&Arc<Table>, &Arc<Table>),
+    findings: &mut Findings,
+) -> Result<u64> {
     let converter = Converter::new(op, old, new)?;
     if keeps_counter(old, new) {
         let [from, to] = [old.id, new.id].map(layout::auto_increment_counter);
@@ -100,7 +138,7 @@ pub async fn rows(op: &mut Operation<'_>, old: &Arc<Table>, new: &Arc<Table>) ->
     while let Some((txn, mut rows)) = batches.next(op).await? {
         let first_row = batches.count - rows.len() as u64 + 1;
         batches.size = next_written_batch(new, &rows);
-        converter.convert(&mut rows, first_row, op.cx)?;
+        findings.has_other_values |= converter.convert(op, &txn, &mut rows, first_row)?;
         let (Converter { writer, targets, .. }, environment) = (&converter, op.environment(&txn));
         let rows = rows.into_iter().map(|row| row.values).collect();
         let inserted = writer.insert(environment, targets, rows, OnDuplicate::Fail, first_row);
@@ -147,10 +185,15 @@ fn is_garbled(from: &Type, to: &Type) -> bool {
         && from.labels().iter().map(|it| garbled(it)).eq(to.labels().iter().cloned())
 }
 
-fn column_pairs(old: &Table, new: &Table) -> (Vec<usize>, Vec<usize>) {
-    let written = new.columns.iter().enumerate().filter(|(_, column)| column.generated.is_none());
+/// The positions in `old` and in `new` of those wanted columns of `new` that both have.
+fn pairs(
+    old: &Table,
+    new: &Table,
+    is_wanted: impl Fn(&Column) -> bool,
+) -> (Vec<usize>, Vec<usize>) {
+    let wanted = new.columns.iter().enumerate().filter(|(_, column)| is_wanted(column));
     let source = |id| old.columns.iter().position(|column| column.id == id);
-    written.filter_map(|(target, column)| Some((source(column.id)?, target))).unzip()
+    wanted.filter_map(|(target, column)| Some((source(column.id)?, target))).unzip()
 }
 
 /// The rows of a table in batches, each with a transaction of its own.

@@ -3,7 +3,7 @@
 use super::alter::is_kept;
 use super::operation::Operation;
 use super::retry::OWNER_WAIT;
-use super::{build, changefeeds, defaults, references, repeat};
+use super::{build, changefeeds, conversion, defaults, references, repeat};
 use crate::catalog::StoredTable;
 use crate::catalog::stored::Alteration;
 use crate::results::Collected;
@@ -26,6 +26,9 @@ pub struct Findings {
     /// A row was left out with its partition.
     #[serde(default)]
     pub has_removed: bool,
+    /// A new type has given a generated column another value.
+    #[serde(default)]
+    pub has_other_values: bool,
 }
 
 /// Commits the statement. It holds its metadata locks, and all rows fit the new definition.
@@ -34,10 +37,12 @@ pub async fn run(
     op: &mut Operation<'_>,
     old: &StoredTable,
     Alteration { mut new, name, next_id, .. }: Alteration,
-    Findings { is_stale, has_warned, has_removed }: Findings,
+    Findings { is_stale, has_warned, has_removed, has_other_values }: Findings,
     is_converted: bool,
 ) -> Result<()> {
-    new.repeats_rows |= is_stale && may_repeat(op, &new.table);
+    let is_retyped = |it| conversion::retyped_generated(&old.table, &new.table, it).is_some();
+    let may_differ = is_stale || has_other_values && new.table.columns.iter().any(is_retyped);
+    new.repeats_rows |= may_differ && may_repeat(op, &new.table);
     if let Some(next) = next_id {
         set_next_id(op, &new.table, next).await?;
     }
@@ -46,6 +51,7 @@ pub async fn run(
         let (old, table) = (&old.table, &new.table);
         let is_refilled = old.name != table.name
             || has_removed
+            || has_other_values
             || is_stale && is_converted
             || changefeeds::changes_values(old, table, has_warned)
             // Repeated rows bring the keys of a table that had none.

@@ -294,6 +294,7 @@ async fn check_computed(
             continue;
         }
         let retyped = conversion::retyped_input(old, new, column)
+            .or_else(|| conversion::retyped_generated(old, new, column))
             .or_else(|| computed::redefined_input(old, new, column).filter(|_| query.is_mariadb));
         let reason = settings::statement_dependency(query, new, column, &cx)?
             .or_else(|| retyped.map(|it| format!("the new definition of the column {}", it.name)));

@@ -211,6 +211,26 @@ async fn rows_are_published_again_if_a_type_changes_their_keys_or_generated_colu
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_type_publishes_rows_again_only_if_one_has_another_generated_value() {
+    let cluster = Cluster::new(1);
+    let engine = engine(&cluster, 1);
+    let script = "SET sql_mode = ''; CREATE TABLE t (a INT, g DECIMAL(5, 1) AS (a / 8) STORED);
+        CREATE TABLE u (a CHAR(3), g VARCHAR(2) AS (a)); CREATE TABLE v LIKE u;
+        CREATE TABLE w (at DATETIME PRIMARY KEY, n DECIMAL(3, 1) UNIQUE);
+        INSERT INTO t (a) VALUES (1); INSERT INTO u (a) VALUES ('abc');
+        INSERT INTO v (a) VALUES ('ab'); INSERT INTO w VALUES (NOW(), 1); CREATE CHANGEFEED f;
+        ALTER TABLE t MODIFY g DECIMAL(9, 3) AS (a / 8) STORED, LOCK = SHARED;
+        ALTER TABLE v MODIFY g VARCHAR(9) AS (a);
+        ALTER TABLE w MODIFY at DATETIME(3), MODIFY n DECIMAL(4, 2);
+        ALTER TABLE u MODIFY g VARCHAR(9) AS (a)";
+    run(&mut session(&engine).await, script).await.unwrap();
+    let mut records = summary(&engine, "f").await;
+    // Replicas get the stored value as an update of its row to itself.
+    records.retain(|record| !record.starts_with("u t"));
+    assert_eq!(records, ["t t", "c t {a:1,g:0.125}", "t u", "c u {a:abc,g:abc}"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_changefeed_stops_at_rows_that_a_definition_has_not_recorded() {
     let cluster = Cluster::new(1);
     let engine = engine(&cluster, 1);
