@@ -28,7 +28,7 @@ pub struct Object {
 /// Opens a connection for reading whole tables.
 pub async fn connect(server: &Source) -> Result<Connection> {
     let mut connection = login::connect(server, 0).await?;
-    connection.query(&format!("{SETTINGS}, net_write_timeout = 3600, sql_big_selects = 1")).await?;
+    connection.query(&format!("{SETTINGS}, net_write_timeout = 3600")).await?;
     connection.timeout = TIMEOUT;
     Ok(connection)
 }

@@ -22,6 +22,10 @@ const SSL: u32 = 1 << 11;
 const NATIVE: &[u8] = b"mysql_native_password";
 const CACHING_SHA2: &[u8] = b"caching_sha2_password";
 pub const TIMEOUT: Duration = Duration::from_secs(30);
+/// A session inherits limits that are meant for applications. They would close a connection that
+/// waits for the others, or cut a result short without an error.
+const UNLIMITED: &str = "SET wait_timeout = 28800, sql_select_limit = 18446744073709551615, \
+    sql_big_selects = 1, autocommit = 1";
 
 struct Greeting {
     version: String,
@@ -63,7 +67,8 @@ pub async fn connect(source: &Source, wanted: u32) -> Result<Connection> {
     out.raw(plugin);
     out.u8(0);
     connection.write(out.buffer()).await?;
-    authenticate(&mut connection, source, greeting.nonce).await.map(|()| connection)
+    authenticate(&mut connection, source, greeting.nonce).await?;
+    connection.query(UNLIMITED).await.map(|_| connection)
 }
 
 async fn authenticate(

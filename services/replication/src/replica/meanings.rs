@@ -249,7 +249,11 @@ impl Survey {
                 _ => shown.clone(),
             };
             if !is_same(name, &wanted, own) {
-                let advice = advice(name, &wanted, here);
+                let mut advice = advice(name, &wanted, here);
+                if name == "time_zone" && !wanted.is_empty() && !knows(connection, &wanted).await? {
+                    advice += ", and load the source's time zone tables with mysql_tzinfo_to_sql: \
+                               without them it can neither take forwarded writes nor become a replica";
+                }
                 let why = format!("it is '{shown}' on the source and '{own}' here, {advice}");
                 self.doubts.push(Doubt { name: format!("{SETTING}{name}"), why });
             }
@@ -275,6 +279,12 @@ async fn system_zone(connection: &mut Connection, own: &str) -> Result<String> {
     let zone = zone::identify_preferring(connection, TimeZone::parse(own).ok()).await?;
     connection.query(SETTINGS).await?;
     Ok(zone.unwrap_or_default())
+}
+
+/// Whether the source accepts a value of `time_zone`.
+async fn knows(connection: &mut Connection, zone: &str) -> Result<bool> {
+    let question = format!("SELECT CONVERT_TZ('2020-01-01', '{UTC}', {}) IS NULL", literal(zone));
+    Ok(connection.first_row(&question).await? == ["0"])
 }
 
 fn is_same(name: &str, theirs: &str, ours: &str) -> bool {
