@@ -207,6 +207,22 @@ class InMySqlDialect(InSql):
     waiting = "SELECT count(*) FROM information_schema.processlist WHERE info LIKE 'INSERT%'"
     prepared = "XA RECOVER"
 
+    def test_work_that_goes_on_after_its_transaction_was_rolled_back_is_not_committed(self):
+        def work(db):
+            # A deadlock does the same.
+            sql(db, "ROLLBACK")
+            self.effect("try")(db)
+
+        self.assertRaises(RuntimeError, barrier.run, self.db, self.call("try"), work)
+        self.assertEqual(self.run_op("try"), Outcome.APPLIED)
+        self.assertEqual(self.effects(), ["try"])
+
+    def test_a_branch_whose_id_is_too_long_can_be_rolled_back(self):
+        self.gid = "g" * 65
+        self.assertRaises(ValueError, self.prepare)
+        xa.finish(self.db, self.call("rollback", "xa"))
+        self.assertRaises(ValueError, xa.finish, self.db, self.call("commit", "xa"))
+
     def test_a_repeat_does_not_take_a_running_branch_for_a_prepared_one(self):
         waiting = self.waiting.replace("INSERT", "SELECT GET_LOCK")
         repeats = []

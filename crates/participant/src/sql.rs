@@ -5,7 +5,10 @@ use std::fmt;
 
 const MYSQL_DUPLICATE_KEY: &str = "1062";
 const MYSQL_DEADLOCK: &str = "1213";
+const MYSQL_NO_SAVEPOINT: &str = "1305";
 const DEADLOCK_TRIES: usize = 20;
+const ENDED: &str = "the transaction ended during the work, which must not commit, roll back or \
+    catch a deadlock; what it did after that is rolled back";
 
 /// Which database a connection leads to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,12 +94,17 @@ pub fn insert_new(db: &mut impl Connection, table: &Table, row: &[(&str, &str)])
 /// Runs `claim` and then `work` in a transaction, and commits it unless one of them fails.
 ///
 /// When several transactions wait to insert a key and its holder rolls back, InnoDB reports a
-/// deadlock. No work has run by then, so the claim is repeated.
+/// deadlock. No work has run by then, so the claim is repeated. A deadlock in the work rolls the
+/// claim back too, so nothing may commit after it, even if the work catches the error.
 pub fn transaction<C: Connection, A, T>(
     db: &mut C,
     claim: impl Fn(&mut C) -> Result<A>,
     work: impl FnOnce(&mut C, A) -> Result<T>,
 ) -> Result<T> {
+    let is_mysql = db.dialect() == Dialect::MySql;
+    if is_mysql {
+        db.run("SET @underpin_autocommit = @@autocommit, autocommit = 0")?;
+    }
     let mut open = Open { db, committed: false };
     let mut tries = 1;
     let claimed = loop {
@@ -106,11 +114,22 @@ pub fn transaction<C: Connection, A, T>(
             result => break result?,
         }
     };
+    if is_mysql {
+        open.db.run("SAVEPOINT underpin_claim")?;
+    }
     let result = work(open.db, claimed)?;
+    if is_mysql {
+        open.db.run("RELEASE SAVEPOINT underpin_claim").map_err(|error| {
+            if error.has_code(&[MYSQL_NO_SAVEPOINT]) {
+                Error::Unavailable(ENDED.into())
+            } else {
+                error
+            }
+        })?;
+    }
     // After an error that the work has swallowed, PostgreSQL's COMMIT would roll back without
     // complaint. Any other statement fails.
-    let postgres = open.db.dialect() == Dialect::Postgres;
-    open.db.run(if postgres { "SELECT 1; COMMIT" } else { "COMMIT" })?;
+    open.db.run(if is_mysql { "COMMIT" } else { "SELECT 1; COMMIT" })?;
     open.committed = true;
     Ok(result)
 }
@@ -126,6 +145,9 @@ impl<C: Connection> Drop for Open<'_, C> {
         if !self.committed {
             // If this fails, the connection is lost, and the database rolls back by itself.
             drop(self.db.run("ROLLBACK"));
+        }
+        if self.db.dialect() == Dialect::MySql {
+            drop(self.db.run("SET autocommit = @underpin_autocommit"));
         }
     }
 }

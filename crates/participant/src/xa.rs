@@ -93,7 +93,11 @@ impl Xa {
             "rollback" => "ROLLBACK",
             op => return Err(Error::Invalid(format!("op is {op:?}, expected commit or rollback"))),
         };
-        let xid = xid(db.dialect(), call)?;
+        let xid = match xid(db.dialect(), call) {
+            // No branch can have been prepared under such an id.
+            Err(Error::Invalid(_)) if verb == "ROLLBACK" => return Ok(()),
+            xid => xid?,
+        };
         let sql = match db.dialect() {
             Dialect::MySql => format!("XA {verb} {xid}"),
             Dialect::Postgres => format!("{verb} PREPARED {xid}"),

@@ -2,7 +2,7 @@
 
 use client::{Client, Command, Options};
 use participant::{
-    Barrier, Call, Connection, Coordinator, Error, Inbox, Outbox, Outcome, Result, Step,
+    Barrier, Call, Connection, Coordinator, Dialect, Error, Inbox, Outbox, Outcome, Result, Step,
     StoreBarrier, Table, Xa, http_reply,
 };
 use serde_json::json;
@@ -62,6 +62,16 @@ fn the_barrier_filters_calls<C: Connection>(connect: &(impl Fn() -> C + Sync)) {
     let outcomes = ["try", "try", "cancel", "cancel"].map(|op| run(db, gid, op).unwrap());
     assert_eq!(outcomes[..], [Outcome::Applied, Outcome::Repeated].repeat(2));
     assert_eq!(effects(db, gid), "cancel try");
+
+    // After a deadlock, as after this ROLLBACK, the work's statements must not commit by themselves.
+    if db.dialect() == Dialect::MySql {
+        let gid = &Coordinator::new_gid();
+        let call = Call::new("tcc", gid, "01", "try").unwrap();
+        let ended = barrier.run(db, &call, |db| db.run("ROLLBACK").and(effect(db, &call)));
+        assert!(matches!(ended, Err(Error::Unavailable(_))), "{ended:?}");
+        assert_eq!((run(db, gid, "try"), effects(db, gid)), (Ok(Outcome::Applied), "try".into()));
+        assert_eq!(db.rows("SELECT @@autocommit", &[]).unwrap(), [["1"]]);
+    }
 
     // Cancels pile up behind a try that fails.
     let gid = &Coordinator::new_gid();
@@ -225,10 +235,10 @@ fn serve<C: Connection>(connect: impl Fn() -> C + Send + 'static) -> String {
 
 fn waiting_inserts(db: &impl Connection) -> &'static str {
     match db.dialect() {
-        participant::Dialect::MySql => {
+        Dialect::MySql => {
             "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'INSERT%'"
         }
-        participant::Dialect::Postgres => "SELECT COUNT(*) FROM pg_locks WHERE NOT granted",
+        Dialect::Postgres => "SELECT COUNT(*) FROM pg_locks WHERE NOT granted",
     }
 }
 

@@ -12,6 +12,7 @@ T = TypeVar("T")
 
 MYSQL_DUPLICATE_KEY = 1062
 MYSQL_DEADLOCK = 1213
+_MYSQL_NO_SAVEPOINT = 1305
 _DEADLOCK_TRIES = 20
 _PSYCOPG2_IDLE = 0
 
@@ -62,14 +63,14 @@ class Session:
         return True
 
     @contextlib.contextmanager
-    def autocommit(self) -> Iterator[None]:
-        """Leave transactions to explicit statements. No transaction may be open."""
+    def autocommit(self, enabled: bool = True) -> Iterator[None]:
+        """Leave transactions to explicit statements, or not. No transaction may be open."""
         # In PyMySQL, `autocommit` is a method. In the other drivers it is a property.
         setting = self.connection.autocommit
         method = setting if callable(setting) else None
         before = self.connection.get_autocommit() if method else setting
         change = method or (lambda value: setattr(self.connection, "autocommit", value))
-        change(True)
+        change(enabled)
         try:
             if self._psycopg2:
                 # Inside `with connection:`, psycopg2 begins a transaction even with autocommit.
@@ -90,11 +91,14 @@ class Session:
         """Begin a transaction with `claim`, and commit it unless the block raises.
 
         When several transactions wait to insert a key and its holder rolls back, InnoDB reports a
-        deadlock. No work has run by then, so the claim is repeated.
+        deadlock. No work has run by then, so the claim is repeated. A deadlock in the block rolls
+        the claim back too, so nothing may commit after it, even if the block catches the error.
         """
-        with self.autocommit():
+        with self.autocommit(self.postgres):
             try:
-                yield self._begin(claim)
+                claimed = self._begin(claim)
+                with contextlib.nullcontext() if self.postgres else self._unbroken():
+                    yield claimed
                 # After an error that the work has swallowed, PostgreSQL's COMMIT would roll back
                 # without complaint. Any other statement fails.
                 self.execute("SELECT 1; COMMIT" if self.postgres else "COMMIT")
@@ -102,6 +106,21 @@ class Session:
                 with contextlib.suppress(Exception):
                     self.execute("ROLLBACK")
                 raise
+
+    @contextlib.contextmanager
+    def _unbroken(self) -> Iterator[None]:
+        """Fail if MySQL's transaction has ended within the block."""
+        self.execute("SAVEPOINT underpin_claim")
+        yield
+        try:
+            self.execute("RELEASE SAVEPOINT underpin_claim")
+        except Exception as error:
+            if error_code(error) != _MYSQL_NO_SAVEPOINT:
+                raise
+            raise RuntimeError(
+                "the transaction ended during the work, which must not commit, roll back or catch "
+                "a deadlock; what it did after that is rolled back"
+            ) from error
 
     def _begin(self, claim: Callable[[], T]) -> T:
         for _ in range(_DEADLOCK_TRIES - 1):

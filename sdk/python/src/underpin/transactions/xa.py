@@ -80,6 +80,9 @@ class Xa:
         if call.op not in ("commit", "rollback"):
             raise ValueError(f"op is {call.op!r}, expected commit or rollback")
         session, verb = Session(connection), call.op.upper()
+        if call.op == "rollback" and not _has_xid(call):
+            # No branch can have been prepared under such an id.
+            return
         xid = _xid(session, call)
         with session.autocommit():
             try:
@@ -129,10 +132,15 @@ class Xa:
             session.execute(f"SET {setting} = DEFAULT")
 
 
+def _has_xid(call: Call) -> bool:
+    longest = max(len(call.gid.encode()), len(call.branch_id.encode()))
+    return longest <= _ID_BYTES_MAX and ":" not in call.branch_id
+
+
 def _xid(session: Session, call: Call) -> str:
     """The branch's id as an SQL literal. XA statements take no parameters."""
     gid, branch = call.gid.encode(), call.branch_id.encode()
-    if max(len(gid), len(branch)) > _ID_BYTES_MAX or ":" in call.branch_id:
+    if not _has_xid(call):
         raise ValueError("in XA, gid and branch_id have at most 64 bytes, and branch_id no colon")
     if session.postgres:
         text = f"{_PREFIX}{call.branch_id}:{call.gid}"
