@@ -230,3 +230,21 @@ def test_a_point_says_that_it_is_not_one_cut_or_lacks_something(tmp_path):
     assert points(archive)[0]["newer"] == ["the tree", "topics"]
     said = underpin("archive", "list", archive, "--time=latest")
     assert "changes of the tree that came after" in said and "--without-users" in said
+
+
+def test_points_are_made_while_the_first_endpoint_is_cut_off(tmp_path):
+    archive = tmp_path / "archive"
+    with Cluster(tmp_path, nodes=3) as cluster:
+        # With another secret, the node and its peers refuse each other.
+        cluster.processes[0].kill()
+        (cluster.folder / "0" / "underpin.secret").write_text("another secret: 0123456789abcdef012\n")
+        cluster.start(0)
+        until("the node to listen", lambda: listens(cluster.port("resp")))
+        run = ["archive", "run", archive, "--every=200ms", "--timeout=3s", *cluster.flags]
+        with Background(tmp_path / "log", *run) as archiver:
+            archiver.wait_for("point 1 ")
+
+
+def listens(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0

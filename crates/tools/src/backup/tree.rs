@@ -52,6 +52,29 @@ impl Access {
 
     /// Connects and logs in.
     pub fn open(&self) -> Result<TreeClient, Failed> {
+        self.with_any_node(Access::open_first)
+    }
+
+    /// Tries the nodes in turn. One that is cut off from its peers accepts connections, so only a
+    /// session shows whether it is of use.
+    fn with_any_node<T>(&self, open: impl Fn(&Access) -> Result<T, Failed>) -> Result<T, Failed> {
+        let Some(options) = self.through_http.as_ref().filter(|it| it.endpoints.len() > 1) else {
+            return open(self);
+        };
+        let open_at = |endpoint: &String| {
+            let options = Options { endpoints: vec![endpoint.clone()], ..options.clone() };
+            open(&Access { through_http: Some(options), ..self.clone() })
+        };
+        let mut opened = open_at(&options.endpoints[0]);
+        for endpoint in &options.endpoints[1..] {
+            if matches!(opened, Err(Failed { exit: Exit::Unavailable, .. })) {
+                opened = open_at(endpoint);
+            }
+        }
+        opened
+    }
+
+    fn open_first(&self) -> Result<TreeClient, Failed> {
         self.log_in(match &self.through_http {
             Some(options) => TreeClient::over(tunnel(options)?, self.timeout),
             None => TreeClient::open(&self.endpoints, self.timeout),
@@ -91,6 +114,10 @@ impl Access {
     /// Two sessions for reading all nodes, with whether the server tells their lifetimes. Over HTTP,
     /// no access list holds an administrator back.
     pub(super) fn open_to_read(&self) -> Result<(TreeClient, Stats, bool), Failed> {
+        self.with_any_node(Access::open_both)
+    }
+
+    fn open_both(&self) -> Result<(TreeClient, Stats, bool), Failed> {
         let (mut client, sees_lifetimes) = self.open_and_probe()?;
         let mut is_administrator = self.through_http.is_some();
         match is_administrator.then(|| client.add_auth(ADMINISTRATOR, "")) {
