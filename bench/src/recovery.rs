@@ -416,9 +416,11 @@ mod tests {
 
     #[test]
     fn writers_go_from_a_node_that_fails_to_one_that_does_not() {
-        let dead = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let alive = listener.local_addr().unwrap();
+        // Nothing can listen on the port of a connection's near end while that is open.
+        let taken = std::net::TcpStream::connect(alive).unwrap();
+        let dead = taken.local_addr().unwrap();
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 thread::spawn(move || {

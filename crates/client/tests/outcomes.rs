@@ -159,15 +159,15 @@ fn a_write_that_the_cluster_did_not_take_is_sent_again() {
 
 #[test]
 fn the_next_endpoint_takes_over_and_the_error_names_them_all() {
-    let dead = || {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.local_addr().unwrap().to_string()
-    };
+    // Nothing can listen on the port of a connection's near end while that is open.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = [0, 1].map(|_| TcpStream::connect(listener.local_addr().unwrap()).unwrap());
+    let dead = taken.each_ref().map(|stream| stream.local_addr().unwrap().to_string());
     let server = Server::start(&[&[Reply(":1\r\n")]]);
-    let mut client = Client::new(options([dead(), server.address.clone()]));
+    let mut client = Client::new(options([dead[0].clone(), server.address.clone()]));
     assert_eq!(client.call(&incr()), Ok(Value::Integer(1)));
 
-    let mut client = Client::new(options([dead(), dead()]));
+    let mut client = Client::new(options(dead));
     let Err(Error::NotDone { tried, timeout }) = client.call(&incr()) else { panic!() };
     assert!(!timeout, "every endpoint refused, so there was nothing to wait for");
     assert_eq!(tried.len(), 2);
