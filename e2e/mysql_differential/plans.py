@@ -24,6 +24,9 @@ FLAGS += ["engine_condition_pushdown", "simplify_conditions", "loose_index_scan"
 FLAGS += ["join_reordering", "histograms"]
 FLAGS += ["semijoin_in_writes", "derived_join_pushdown", "decorrelate_aggregates"]
 PLAIN_MYSQL = "semijoin=off,materialization=off,derived_merge=off,derived_condition_pushdown=off"
+# Without its rewrites, a plan may be a nest of whole scans. Such a plan is given up after this many
+# rows. The plan with all flags on has no limit.
+ROWS_MAX, TOO_MANY_ROWS = 300_000, 1104
 HOLE = re.compile(r"<<([a-z ]+)>>")
 CHECKSUM = "SELECT COUNT(*), SUM(CRC32(CONCAT_WS('|', id, k, a, b, g, d, s, e))) FROM "
 
@@ -139,7 +142,10 @@ class Comparison:
         self.counts["refused by MySQL"] += any(answer.error for answer in expected)
         self.counts["with rows"] += any(answer.rows for answer in expected)
         settings = choices[:1] if self.arguments.quick else choices
-        seen = [self.run_with(flags, run, text) for flags in settings]
+        plans = [(flags, self.run_with(flags, run, text)) for flags in settings]
+        self.counts["plans given up"] += sum(each is None for _, each in plans)
+        settings, seen = zip(*(plan for plan in plans if plan[1] is not None), strict=True)
+        self.counts["plans compared"] += len(seen)
         if all(each == expected for each in seen):
             return
         if all(each == seen[0] for each in seen) and self.is_plain_answer(run, text, seen[0]):
@@ -150,9 +156,14 @@ class Comparison:
         self.report(text, run, flags, note)
 
     def run_with(self, flags, run, text):
+        """Returns None if the plan is given up."""
         value = ",".join(f"{flag}={'on' if flag in flags else 'off'}" for flag in FLAGS)
-        must(self.underpin, f"SET optimizer_switch = '{value}'")
-        return run(self.underpin, text)
+        limit = 0 if set(flags) == set(FLAGS) else ROWS_MAX
+        settings = f"optimizer_switch = '{value}', underpin_max_rows_examined = {limit}"
+        must(self.underpin, f"SET {settings}")
+        answers = run(self.underpin, text)
+        must(self.underpin, "SET underpin_max_rows_examined = 0")
+        return None if any(answer.error == TOO_MANY_ROWS for answer in answers) else answers
 
     def is_plain_answer(self, run, text, seen):
         """Whether MySQL gives this answer without indexes, or also without its rewrites."""
@@ -168,7 +179,7 @@ class Comparison:
             if any(answer.error for answer in expected):
                 return False
             seen = self.run_with(flags, run, text)
-            return seen != expected and not self.is_plain_answer(run, text, seen)
+            return seen not in (None, expected) and not self.is_plain_answer(run, text, seen)
 
         text = shrink(text, differs) if not note else text
         print(f"\nDifference in {self.place}: {text}{note}")

@@ -40,8 +40,8 @@ fn deep_ten_million_rows_are_loaded_indexed_and_aggregated() {
 #[ignore = "deep tier"]
 fn deep_every_operator_takes_linear_time_and_bounded_memory() {
     // A cache that held only the smaller table would look like a cost that grows too fast.
-    let settings = "[sql]\nquery_memory = \"8 MiB\"\nrange_cache_bytes = 0\n\
-                    [storage]\nmemory_bytes = \"256 MiB\"\n";
+    let settings = "[sql]\nquery_memory = \"2 MiB\"\nrow_cache_bytes = 0\nrange_cache_bytes = 0\n\
+                    [storage]\nmemory_bytes = \"256 MiB\"\nrow_cache_bytes = 0\n";
     let nodes = SqlServers::start_with(1, settings);
     let mut operators = nodes.client(place::python());
     operators.args(["operators.py", &nodes.ports.start.to_string()]);

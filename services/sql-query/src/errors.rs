@@ -1,4 +1,4 @@
-//! MySQL's errors for failures of the store.
+//! MySQL's errors for failures of the store, and for a limit of the session.
 
 use sql_types::Error;
 
@@ -28,4 +28,9 @@ pub fn store_error(error: sql_store::Error) -> Error {
         Store::TooLarge { .. } => Error::new(1197, format!("Transaction too large: {error}")),
         Store::Trimmed { .. } | Store::Internal(_) => Error::internal(error),
     }
+}
+
+pub(crate) fn too_many_rows(rows_max: u64) -> Error {
+    let advice = "narrow the statement, add an index or raise underpin_max_rows_examined";
+    Error::new(1104, format!("The statement has examined more than {rows_max} rows; {advice}"))
 }

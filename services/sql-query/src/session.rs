@@ -228,6 +228,8 @@ pub struct Settings {
     pub enclosing: Option<Enclosing>,
     /// `cte_max_recursion_depth`. Default: 1000, as in MySQL.
     pub recursion_depth_max: u64,
+    /// `underpin_max_rows_examined`. Default: no limit.
+    pub rows_examined_max: u64,
     /// `innodb_lock_wait_timeout`. Default: 50 seconds, as in MySQL.
     pub lock_wait: Duration,
     /// `optimizer_switch`. Default: all kinds of plans are allowed.
@@ -255,6 +257,7 @@ impl Default for Settings {
             stores_result: false,
             enclosing: None,
             recursion_depth_max: 1000,
+            rows_examined_max: u64::MAX,
             lock_wait: Duration::from_secs(50),
             optimizer: Switches::default(),
             report_changes: false,

@@ -119,6 +119,13 @@ pub const SERVICE: Service = Service {
             about: &["The memory that one SQL statement may use to sort, join and group rows."],
         },
         Setting {
+            key: "row_cache_bytes",
+            kind: SettingKind::Bytes(0, 1 << 40),
+            default: "67108864",
+            dev: None,
+            about: &["The size of the cache of rows that queries have read by key."],
+        },
+        Setting {
             key: "range_cache_bytes",
             kind: SettingKind::Bytes(0, 1 << 40),
             default: "67108864",
@@ -181,8 +188,12 @@ pub const SERVICE: Service = Service {
 
 fn start(context: &Context) -> Result<Started, String> {
     let feed_retention = Duration::from_secs(3600 * context.settings().number(BINLOG_RETENTION));
-    let range_cache_bytes = context.settings().number("range_cache_bytes") as usize;
-    let options = sql_store::Options { feed_retention, range_cache_bytes, ..Default::default() };
+    let options = sql_store::Options {
+        feed_retention,
+        cache_bytes: context.settings().number("row_cache_bytes") as usize,
+        range_cache_bytes: context.settings().number("range_cache_bytes") as usize,
+        ..Default::default()
+    };
     let engine = Engine::start(context, Store::start_with(context, options), ddl::resume);
     sql_query::serve_fragments(&engine.store, context.resources().clone(), MYSQL.name);
     crate::replication::start(&engine);

@@ -49,6 +49,7 @@ use sql_types::{Context, Error, Result, Value, key};
 use tokio::time::Instant;
 
 use crate::bind::with_stack;
+use crate::errors::too_many_rows;
 use crate::expr::{CacheId, Expr, Op, Slot};
 use crate::fulltext::Searches;
 use crate::plan::{Limit, Node, Operator, SortKey};
@@ -184,6 +185,9 @@ impl<'a> Run<'a> {
         self.rows_since_pause += 1;
         if self.rows_since_pause.is_multiple_of(ROWS_BETWEEN_CHECKS) {
             self.session.check_cancelled()?;
+        }
+        if self.rows_examined > self.settings.rows_examined_max {
+            return Err(too_many_rows(self.settings.rows_examined_max));
         }
         spend(ROW_WORK)
     }

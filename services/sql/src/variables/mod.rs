@@ -263,6 +263,10 @@ impl Variables {
             auto_increment_offset: self.number("auto_increment_offset"),
             safe_updates: self.number("sql_safe_updates") == 1,
             select_limit: self.number("sql_select_limit"),
+            rows_examined_max: match self.number("underpin_max_rows_examined") {
+                0 => u64::MAX,
+                rows => rows,
+            },
             recursion_depth_max: self.number("cte_max_recursion_depth"),
             lock_wait: Duration::from_secs(self.number("innodb_lock_wait_timeout")),
             optimizer: Switches::stored(optimizer.unwrap_or_default()),
