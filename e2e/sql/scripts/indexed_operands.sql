@@ -48,3 +48,13 @@ CREATE PROCEDURE times(low VARCHAR(9), high VARCHAR(9)) BEGIN
   SELECT COUNT(*) FROM e;
 END;
 CALL times('2:00', '22:00');
+CALL times('', '23:00');
+CREATE PROCEDURE outside(low VARCHAR(9), high VARCHAR(9)) SELECT COUNT(*) FROM e WHERE tm >= low AND tm NOT BETWEEN '03:00' AND high;
+CALL outside('', '22:00');
+# A constant takes the type of a materialized column, even if its values were computed.
+CREATE TABLE z (tm TIME(1), y YEAR, d DATE);
+INSERT INTO z VALUES ('25:00:00', 2020, '2020-01-02');
+SELECT tm = '25:00:00' a, y = 20 b, d = 200102 c FROM (TABLE z UNION ALL TABLE z) q;
+SELECT COUNT(*) FROM (TABLE z UNION ALL TABLE z) q WHERE tm = '25:00' AND y = 20 AND d = 200102;
+SELECT tm = '25:00' a, y = 20 b, d = 200102 c FROM (SELECT MAX(tm) tm, MAX(y) y, MAX(d) d FROM z) q;
+WITH c AS (SELECT DISTINCT ADDTIME(tm, 0) tm FROM z) SELECT COUNT(*) FROM c, c other WHERE c.tm = '25:00';

@@ -4,6 +4,7 @@ use sql_types::{Coercibility, Error, Kind, Result, Type};
 
 use super::scope::{Clause, Field, Scope, names};
 use super::select::Tail;
+use super::table::as_column;
 use super::{Binder, Bindings};
 use crate::expr::{Expr, Slot};
 use crate::plan::logical::{Block, Branch, Item, Joined, SetOperation, Source, SourceKind};
@@ -113,7 +114,7 @@ impl<'a> Binder<'a> {
     pub(super) fn fill(&mut self, rows: Rows) -> Filled {
         let slots = self.bindings.slots.allocate(rows.outputs.len());
         let items = slots.clone().zip(rows.columns).map(|(slot, column)| Item {
-            expr: Expr::slot(slot, column.ty),
+            expr: Expr::slot(slot, as_column(column.ty)),
             name: column.name,
             table_alias: String::new(),
             origin: column.origin,
@@ -188,7 +189,7 @@ impl<'a> Binder<'a> {
         types: Vec<Type>,
     ) -> (Slot, Vec<Item>) {
         let slots = self.bindings.slots.allocate(types.len());
-        let exprs = slots.clone().zip(types).map(|(slot, ty)| Expr::slot(slot, ty));
+        let exprs = slots.clone().zip(types).map(|(slot, ty)| Expr::slot(slot, as_column(ty)));
         (slots.start, exprs.zip(names).map(|(expr, name)| Item::computed(expr, name)).collect())
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_types::{Error, Result};
+use sql_types::{Coercibility, Error, Kind, Result, Type};
 
 use super::scope::Field;
 use super::{Binder, Dependencies};
@@ -178,7 +178,7 @@ impl<'a> Binder<'a> {
             let slots = self.bindings.slots.allocate(block.items.len());
             let key = result_key(&block).map(|key| key.iter().map(|at| slots.start + at).collect());
             let items = slots.clone().zip(&block.items).map(|(slot, item)| Item {
-                expr: Expr::slot(slot, item.expr.ty.clone()),
+                expr: Expr::slot(slot, as_column(item.expr.ty.clone())),
                 ..item.clone()
             });
             let (items, keys) = (items.collect(), key.into_iter().collect());
@@ -191,6 +191,15 @@ impl<'a> Binder<'a> {
         });
         self.add_fields(fields.collect())?;
         Ok(joined)
+    }
+}
+
+/// The type of a column of a materialized table. A constant beside it is read as its date, time or
+/// year, even if its values were computed.
+pub(super) fn as_column(ty: Type) -> Type {
+    match ty.is_temporal() || ty.kind == Kind::Year {
+        true => Type { coercibility: Coercibility::Implicit, ..ty },
+        false => ty,
     }
 }
 

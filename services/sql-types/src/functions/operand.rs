@@ -29,6 +29,9 @@ fn operand_type(b: &mut Binding) -> Result<Type> {
 
 fn operand(c: &Call) -> Result<Value> {
     match c.site.types[1].kind {
+        Kind::Time if c[0].as_bytes().is_some_and(|text| text.is_empty()) => {
+            Ok(Value::Time(Time { digits: 6, ..Time::default() }))
+        }
         Kind::Time => Ok(c[0].to_time(c.cx)?.map(|t| Value::Time(Time { digits: 6, ..t })).into()),
         Kind::Year => year(c),
         Kind::Date if c.ty.kind == Kind::Date => {
