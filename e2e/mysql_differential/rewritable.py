@@ -220,6 +220,8 @@ class Generator(Conditions):
         call = self.aggregate(inner.columns[:7]).text
         call = self.random.choice([call, call, f"COALESCE({call}, {outer.columns[2].text})"])
         having = f" HAVING COUNT(*) <> {outer.columns[2].text}" * self.chance(0.15)
+        # After HAVING has rejected a group, MySQL repeats its DISTINCT aggregate for an empty one.
+        having *= "DISTINCT" not in call
         scalar = f"(SELECT {call} FROM {inner.text}{where_all(parts)}{having})"
         if self.chance(0.3):
             return self.select(outer, [f"({outer.columns[3].text} < {scalar})"])

@@ -283,7 +283,7 @@ async fn add_spans(
     let mut bounds = Vec::new();
     for bound in probe.bounds.iter().filter(|_| matched == probe.equal.len()) {
         let value = match bound {
-            Bound::Lower { value, .. } | Bound::Upper { value, .. } | Bound::Pattern(value) => {
+            Bound::Lower { value, .. } | Bound::Upper { value, .. } | Bound::Pattern(value, _) => {
                 match run.evaluate(value).await? {
                     Value::Null => return Ok(()),
                     value if value.string_bytes() > PROBE_BYTES_MAX => continue,
@@ -413,8 +413,12 @@ fn exact_key(value: &Value, source: &Expr, column: &Type, run: &Run<'_>) -> Opti
         Value::UInt(integer) => integer >= 1 << f64::MANTISSA_DIGITS,
         _ => false,
     };
-    // Such integers are equal to their neighbours when they are compared as doubles.
-    (!large || key::is_usable(column, &source.ty)).then_some(exact)
+    if !large && column.kind != Kind::Decimal || key::is_usable(column, &source.ty) {
+        return Some(exact);
+    }
+    // They are compared as doubles, and a large integer then equals its neighbours.
+    let double = |it: &Value| it.to_f64(&run.cx.quiet()).ok();
+    (!large && double(&exact) == double(value)).then_some(exact)
 }
 
 pub(super) fn extend(layout: &Layout, prefix: &[u8], part: Part, value: &Value) -> Vec<u8> {
@@ -453,10 +457,10 @@ fn narrow(
         Bound::Upper { inclusive, value: source } => {
             exact(source).iter().for_each(|v| limit(v, false, *inclusive))
         }
-        Bound::Pattern(_) => {
+        Bound::Pattern(_, escape) => {
             let pattern = value.to_bytes(run.cx);
-            *range =
-                range.and(&KeyRange::of_prefix(&pattern_prefix(layout, prefix, part, &pattern)));
+            let start = pattern.split(|byte| Some(*byte) == *escape).next().unwrap_or_default();
+            *range = range.and(&KeyRange::of_prefix(&pattern_prefix(layout, prefix, part, start)));
         }
         Bound::NotNull | Bound::Except(_) => {}
     }

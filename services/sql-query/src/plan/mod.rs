@@ -57,7 +57,7 @@ pub(crate) use block::plan_block;
 pub(crate) use decorrelate::Decorrelated;
 pub(crate) use keyed::Keyed;
 pub(crate) use membership::Membership;
-pub(crate) use restrictions::key_parts;
+pub(crate) use restrictions::{is_false, key_parts};
 pub(crate) use semi::{Alternatives, Joinable};
 pub(crate) use semi_writes::choose_sides;
 pub(crate) use sets::append;
@@ -303,8 +303,8 @@ pub(crate) enum Bound {
         value: Expr,
         inclusive: bool,
     },
-    /// A pattern of LIKE.
-    Pattern(Expr),
+    /// A pattern of LIKE, with the character after ESCAPE.
+    Pattern(Expr, Option<u8>),
     NotNull,
     /// Any value but these and NULL.
     Except(Vec<Expr>),

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use sql_types::work::{report, spend};
-use sql_types::{Comparator, Kind, Type, key};
+use sql_types::{Charset, Collation, Comparator, Context, Kind, Type, Value, key};
 
 use super::logical::Stored;
 use super::plain::are_keys;
@@ -99,7 +99,7 @@ impl Matcher<'_> {
             _ => return None,
         };
         let mut branches = Vec::new();
-        for operand in &any.args {
+        for operand in possible(any) {
             spend(CONDITION_WORK).ok()?;
             if let Some(nested) = self.branches(operand) {
                 branches.extend(nested);
@@ -131,8 +131,16 @@ impl Matcher<'_> {
         (helps && (0..layout.indexes.len()).any(has_all)).then_some(inner)
     }
 
-    /// Returns the two branches of NOT BETWEEN.
+    /// Returns the branches of a negated AND, and the two of NOT BETWEEN.
     fn outside(&self, test: &Expr) -> Option<Vec<Restrictions>> {
+        if let Op::And = test.op {
+            let branch = |operand| {
+                let mut own = Vec::new();
+                self.restrict_negated(operand, &mut own);
+                own
+            };
+            return Some(test.args.iter().map(branch).collect());
+        }
         let ("between", [operand, low, high]) = test.as_call()? else { return None };
         let column = self.column(operand)?;
         let (mut below, mut above) = (Vec::new(), Vec::new());
@@ -173,8 +181,7 @@ impl Matcher<'_> {
 
     /// Returns whether `value` is known before the table is read and can be looked up in `column`.
     fn is_key(&self, column: usize, value: &Expr) -> bool {
-        !value.volatile
-            && !value.reads(|slot| self.own.contains(&slot))
+        self.is_known(value)
             && match self.column_type(column) {
                 _ if value.ty.kind == Kind::Null => true,
                 // The executor finds the labels that equal the text.
@@ -189,8 +196,30 @@ impl Matcher<'_> {
                 {
                     true
                 }
+                ty if ty.kind == Kind::Decimal && ty.length <= f64::DIGITS => {
+                    let doubles = Comparator::of(&Type::double());
+                    key::is_usable(ty, &value.ty) || Comparator::new(ty, &value.ty) == Ok(doubles)
+                }
                 ty => key::is_usable(ty, &value.ty),
             }
+    }
+
+    /// Returns whether looking `value` up in `column` finds every row that equals it. That is also so
+    /// if they are compared more strictly than the index sorts, as in `email = BINARY 'a'`.
+    fn is_equality_key(&self, column: usize, value: &Expr) -> bool {
+        let (ty, strict) = (self.column_type(column), value.ty.collation);
+        let is_utf8 = |it: Collation| matches!(it.charset(), Charset::Utf8mb4 | Charset::Utf8mb3);
+        let is_stricter = [ty, &value.ty].iter().all(|it| it.is_string() && it.labels.is_none())
+            && is_utf8(ty.collation)
+            && (strict == Collation::Binary || is_utf8(strict) && strict.is_exact())
+            && (ty.collation.pads() || !strict.pads())
+            && Comparator::new(ty, &value.ty) == Ok(Comparator::of(&value.ty));
+        is_stricter && self.is_known(value) || self.is_key(column, value)
+    }
+
+    /// Returns whether `value` is known before the table is read.
+    fn is_known(&self, value: &Expr) -> bool {
+        !value.volatile && !value.reads(|slot| self.own.contains(&slot))
     }
 
     /// Returns whether `value` is a key that is compared with `column` without a conversion.
@@ -209,17 +238,15 @@ impl Matcher<'_> {
         }
         match (&condition.op, condition.as_call()) {
             (Op::And, _) => condition.args.iter().for_each(|operand| self.restrict(operand, out)),
-            (Op::Or, _) => {
-                match Vec::from_iter(condition.args.iter().filter(|it| may_hold(it)))[..] {
-                    [only] => self.restrict(only, out),
-                    _ => out.extend(self.listed(condition)),
-                }
-            }
+            (Op::Or, _) => match possible(condition)[..] {
+                [only] => self.restrict(only, out),
+                _ => out.extend(self.listed(condition)),
+            },
             (Op::Present, _) => out.extend(self.not_null(&condition.args[0])),
             (Op::Any(subquery, Comparison::Equal, comparators), _) => {
                 self.among_rows(&condition.args, subquery, comparators, out);
             }
-            (_, Some(("not", [test]))) => out.extend(self.negated(test)),
+            (_, Some(("not", [test]))) => self.restrict_negated(test, out),
             (_, Some(("<=>", [a, b]))) => {
                 for (left, value) in [(a, b), (b, a)] {
                     let column = self.column(left).filter(|&column| self.is_key(column, value));
@@ -241,7 +268,7 @@ impl Matcher<'_> {
             return;
         };
         let equal = |choice| (column, Restriction::Equal(choice));
-        let all_keys = |values: &[Expr]| values.iter().all(|value| self.is_key(column, value));
+        let all_keys = |values: &[Expr]| values.iter().all(|it| self.is_equality_key(column, it));
         match (&condition.op, condition.as_call()) {
             (Op::InList(list), _) if condition.args.len() == 1 && all_keys(&list.items) => {
                 out.push(equal(Choice::List(list.items.clone())));
@@ -251,17 +278,24 @@ impl Matcher<'_> {
             }
             (_, Some(("isnull", _))) => out.push(equal(Choice::NullSafe(Expr::null()))),
             // The three operands are compared in one common type, so both must fit the index.
-            (_, Some(("between", [operand, low, high]))) if all_keys(&condition.args[1..]) => {
+            (_, Some(("between", [operand, low, high])))
+                if self.is_key(column, low) && self.is_key(column, high) =>
+            {
                 self.compare(operand, Comparison::GreaterOrEqual, low, out);
                 self.compare(operand, Comparison::LessOrEqual, high, out);
             }
-            (_, Some(("like", [operand, pattern])))
+            (_, Some(("like", [operand, pattern, escape @ ..])))
                 if operand.ty.is_string()
                     && operand.ty.labels.is_none()
                     && self.is_key(column, pattern)
                     && !starts_with_wildcard(pattern) =>
             {
-                out.push((column, Restriction::Bound(Bound::Pattern(pattern.clone()))));
+                let escape = match escape.first().map(|it| it.as_constant()?.as_bytes()) {
+                    None => None,
+                    Some(Some(text)) if text.is_ascii() => text.first().copied(),
+                    Some(_) => return,
+                };
+                out.push((column, Restriction::Bound(Bound::Pattern(pattern.clone(), escape))));
             }
             _ => {}
         }
@@ -292,7 +326,7 @@ impl Matcher<'_> {
     /// Reads `a = 1 OR a = 2` as a list.
     fn listed(&self, any: &Expr) -> Option<(usize, Restriction)> {
         let (mut column, mut values) = (None, Vec::new());
-        for operand in &any.args {
+        for operand in possible(any) {
             let mut own = Vec::new();
             self.restrict(operand, &mut own);
             match &mut own[..] {
@@ -307,14 +341,22 @@ impl Matcher<'_> {
         Some((column?, Restriction::Equal(Choice::List(values))))
     }
 
-    fn negated(&self, test: &Expr) -> Option<(usize, Restriction)> {
+    /// Adds restrictions that every row passes for which `test` is false.
+    fn restrict_negated(&self, test: &Expr, out: &mut Restrictions) {
+        report(CONDITION_WORK);
         match (&test.op, test.as_call()) {
+            (Op::Or, _) => test.args.iter().for_each(|it| self.restrict_negated(it, out)),
             (Op::InList(list), _) if test.args.len() == 1 => {
-                self.except(&test.args[0], &list.items)
+                out.extend(self.except(&test.args[0], &list.items));
             }
-            (_, Some(("in", [left, values @ ..]))) => self.except(left, values),
-            (_, Some(("isnull", [operand]))) => self.not_null(operand),
-            _ => None,
+            (_, Some(("in", [left, values @ ..]))) => out.extend(self.except(left, values)),
+            (_, Some(("isnull", [operand]))) => out.extend(self.not_null(operand)),
+            (_, Some(("not", [condition]))) => self.restrict(condition, out),
+            (_, Some((name, [a, b]))) if let Some(comparison) = Comparison::named(name) => {
+                self.compare(a, comparison.negated(), b, out);
+                self.compare(b, comparison.negated().mirrored(), a, out);
+            }
+            _ => {}
         }
     }
 
@@ -331,9 +373,11 @@ impl Matcher<'_> {
     }
 
     fn compare(&self, left: &Expr, comparison: Comparison, value: &Expr, out: &mut Restrictions) {
-        let Some(column) = self.column(left).filter(|&column| self.is_key(column, value)) else {
-            return;
+        let is_key = |column: &usize| match comparison {
+            Comparison::Equal => self.is_equality_key(*column, value),
+            _ => self.is_key(*column, value),
         };
+        let Some(column) = self.column(left).filter(is_key) else { return };
         let (value, inclusive) = (value.clone(), comparison.holds(std::cmp::Ordering::Equal));
         let restriction = match comparison {
             Comparison::Equal => Restriction::Equal(Choice::List(vec![value])),
@@ -360,10 +404,36 @@ pub(super) fn value_count(choice: &Choice) -> usize {
     }
 }
 
-/// Returns false for the first half of an optional filter, `? IS NULL OR a = ?`, if a value is given.
-/// A plan serves only parameters of its own types, and NULL has a type of its own.
+/// Returns the operands of an OR that may hold, or all if none may.
+fn possible(any: &Expr) -> Vec<&Expr> {
+    let operands = Vec::from_iter(any.args.iter().filter(|it| may_hold(it)));
+    if operands.is_empty() { any.args.iter().collect() } else { operands }
+}
+
+/// Returns whether a condition is false or NULL by its text, like the `1 = 0` that stands for an
+/// empty list.
+pub(crate) fn is_false(condition: &Expr) -> bool {
+    let are_plain = |args: &[Expr]| {
+        args.iter().all(|it| it.ty.is_integer()) || args.iter().all(|it| it.ty.is_text())
+    };
+    let value = match &condition.op {
+        Op::And => return condition.args.iter().any(is_false),
+        Op::Call(name, function)
+            if Comparison::named(name).is_some() && are_plain(&condition.args) =>
+        {
+            let values = condition.args.iter().map(|it| it.as_constant().cloned());
+            let values = values.collect::<Option<Vec<_>>>();
+            values.and_then(|values| function.call(&values, &Context::default()).ok())
+        }
+        _ => condition.as_constant().cloned(),
+    };
+    matches!(value, Some(Value::Null | Value::Int(0)))
+}
+
+/// Also returns false for the first half of an optional filter, `? IS NULL OR a = ?`, if a value is
+/// given. A plan serves only parameters of its own types, and NULL has a type of its own.
 fn may_hold(condition: &Expr) -> bool {
-    let Some(("isnull", [operand])) = condition.as_call() else { return true };
+    let Some(("isnull", [operand])) = condition.as_call() else { return !is_false(condition) };
     match &operand.op {
         // A zero date counts as NULL in some places.
         _ if operand.ty.is_temporal() => true,
@@ -387,7 +457,7 @@ impl Probe {
             Choice::Subquery(..) | Choice::Every => &[],
         });
         equal.chain(self.bounds.iter().flat_map(|bound| match bound {
-            Bound::Lower { value, .. } | Bound::Upper { value, .. } | Bound::Pattern(value) => {
+            Bound::Lower { value, .. } | Bound::Upper { value, .. } | Bound::Pattern(value, _) => {
                 std::slice::from_ref(value)
             }
             Bound::Except(values) => &values[..],

@@ -1,10 +1,10 @@
 //! `sql_safe_updates`, which refuses an UPDATE or DELETE that neither a key nor a LIMIT restricts.
 
-use sql_types::{Error, Result, Value};
+use sql_types::{Error, Result};
 
 use super::change::ChangePlan;
 use crate::expr::{Comparison, Expr, Op};
-use crate::plan::{Bound, Choice, Node, Operator, Probe, Scan};
+use crate::plan::{Bound, Choice, Node, Operator, Probe, Scan, is_false};
 
 pub(super) fn check(plan: &ChangePlan) -> Result<()> {
     if reads_whole_target(plan, &plan.node, true) {
@@ -35,18 +35,6 @@ fn reads_whole_target(plan: &ChangePlan, node: &Node, leads: bool) -> bool {
         Operator::Lookup(lookup) => reads_whole_target(plan, &lookup.input, false),
         Operator::Sort(sort) => reads_whole_target(plan, &sort.input, leads),
         _ => false,
-    }
-}
-
-/// Whether a condition is false by its text, like the `1 = 0` that stands for an empty list.
-fn is_false(condition: &Expr) -> bool {
-    match (&condition.op, condition.as_call()) {
-        (Op::And, _) => condition.args.iter().any(is_false),
-        (_, Some((name, [a, b]))) if Comparison::named(name) == Some(Comparison::Equal) => {
-            let constants = a.as_constant().zip(b.as_constant());
-            matches!(constants, Some((Value::Int(a), Value::Int(b))) if a != b)
-        }
-        _ => matches!(condition.as_constant(), Some(Value::Null | Value::Int(0))),
     }
 }
 

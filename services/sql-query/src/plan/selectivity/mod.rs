@@ -322,7 +322,7 @@ impl<'a> Estimator<'a> {
             if let Bound::Lower { value, inclusive } | Bound::Upper { value, inclusive } = bound {
                 let is_lower = matches!(bound, Bound::Lower { .. });
                 self.limit(column, value, (is_lower, *inclusive), &mut interval);
-            } else if let Bound::Pattern(pattern) = bound {
+            } else if let Bound::Pattern(pattern, _) = bound {
                 self.pattern(column, pattern, &mut interval);
             }
         }
