@@ -61,9 +61,10 @@ OPERATORS = {
         "WITH c AS (SELECT DISTINCT note FROM t) SELECT MIN(note) FROM c "
         "UNION ALL SELECT MAX(note) FROM c"
     ),
+    # One round must fit into memory, so the larger table gets more rounds and not larger ones.
     "recursive CTE": (
-        "WITH RECURSIVE c AS (SELECT id FROM t WHERE id <= {rows} DIV 10 UNION ALL "
-        "SELECT id + {rows} DIV 10 FROM c WHERE id < {rows}) SELECT COUNT(*) FROM c"
+        "WITH RECURSIVE c AS (SELECT id FROM t WHERE id < 1000 UNION ALL "
+        "SELECT id + 1000 FROM c WHERE id < {rows}) SELECT COUNT(*) FROM c"
     ),
     "ranking": WINDOW.format("RANK() OVER (PARTITION BY few ORDER BY u)"),
     "running sum": WINDOW.format("SUM(u) OVER (ORDER BY id)"),
