@@ -1,5 +1,6 @@
 """Points of a cluster that is in an unusual state."""
 
+import re
 import shutil
 import socket
 import struct
@@ -235,16 +236,22 @@ def test_a_point_says_that_it_is_not_one_cut_or_lacks_something(tmp_path):
 def test_points_are_made_while_the_first_endpoint_is_cut_off(tmp_path):
     archive = tmp_path / "archive"
     with Cluster(tmp_path, nodes=3) as cluster:
-        # With another secret, the node and its peers refuse each other.
-        cluster.processes[0].kill()
-        (cluster.folder / "0" / "underpin.secret").write_text("another secret: 0123456789abcdef012\n")
-        cluster.start(0)
-        until("the node to listen", lambda: listens(cluster.port("resp")))
-        run = ["archive", "run", archive, "--every=200ms", "--timeout=3s", *cluster.flags]
+        # With another secret, the first node's peers refuse it.
+        for node in (1, 2):
+            cluster.processes[node].kill()
+            (cluster.folder / str(node) / "underpin.secret").write_text("another secret " * 3)
+        for node in (1, 2):
+            cluster.start(node)
+        for node in (1, 2):
+            until(f"node {node + 1}", lambda node=node: cluster.is_ready(node))
+        until("the node to be cut off", lambda: is_cut_off(cluster), pause=0.2)
+        run = ["archive", "run", archive, "--every=200ms", "--timeout=30s", *cluster.flags]
         with Background(tmp_path / "log", *run) as archiver:
             archiver.wait_for("point 1 ")
 
 
-def listens(port):
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
+def is_cut_off(cluster):
+    try:
+        return re.search(rb"^underpin_cut_off\S* 1$", cluster.http("GET", "/metrics")[2], re.M)
+    except OSError:
+        return False

@@ -255,6 +255,10 @@ impl Node {
         if self.cluster.map.apply_level < level && self.is_young() {
             return self.intake.early.push(request);
         }
+        if self.cluster.map.apply_level < level && self.is_cut_off() {
+            // It cannot learn the level, so the client should ask another node.
+            return self.core.reply(origin, Err(Failure::NotDone(NotDone::NoQuorum)));
+        }
         if self.cluster.map.apply_level < level {
             // Some node was not heard of yet, or is of a version that could not read this.
             return self.core.reply(origin, Err(BUSY));
