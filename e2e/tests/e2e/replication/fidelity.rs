@@ -28,7 +28,7 @@ const ANY_SOURCE: &[Case] = &[
         Stop("the new definition of the column e"),
     ),
     (
-        "SET sql_mode = '';\nCREATE TABLE stub (a CHAR(3), g VARCHAR(2) AS (a) STORED);
+        "SET sql_mode = '';\nCREATE TABLE stub (a VARCHAR(3), g VARCHAR(2) AS (a) STORED);
         INSERT INTO stub (a) VALUES ('abc');\nALTER TABLE stub MODIFY g VARCHAR(9) AS (a) STORED",
         Stop("the new definition of the column g"),
     ),
@@ -427,6 +427,13 @@ const ANY_SOURCE: &[Case] = &[
 ];
 
 const MARIADB: &[Case] = &[
+    (
+        "SET sql_mode = '';\nCREATE TABLE texts (id INT PRIMARY KEY, a TEXT DEFAULT '', text INT DEFAULT 1);
+        INSERT INTO texts (id) VALUES (1);
+        ALTER TABLE texts ADD COLUMN b JSON DEFAULT '[]' NOT NULL, ADD c BLOB DEFAULT 'x'",
+        Same("SELECT a, b, c, text FROM texts"),
+    ),
+    ("ALTER TABLE texts ALTER c SET DEFAULT ''", Stop("with the default in parentheses")),
     (
         "CREATE TABLE unset (a INT DEFAULT 0, b INT, c INT DEFAULT 5);
         INSERT INTO unset VALUES (NULL, NULL, NULL);\nSET sql_mode = '';

@@ -20,6 +20,7 @@ mod decimal;
 pub mod event;
 mod json;
 pub mod json_edit;
+mod json_text;
 pub mod metadata;
 pub mod query;
 pub mod shape;

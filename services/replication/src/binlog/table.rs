@@ -8,11 +8,11 @@ use super::json_edit::JsonEdit;
 use super::metadata::{self, Fields, Mismatch, Mismatches, has_sign};
 use super::shape::Shape;
 use super::value::{self, BLOB, Format, JSON};
-use super::{Decoded, ReadExt, WriteExt, text};
+use super::{Decoded, ReadExt, WriteExt, json_text, text};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use sql_query::schema::{Column, Index, IndexPart, IndexState, Table, TableName};
-use sql_types::{Error, Json, Kind, Result, Type, Value};
+use sql_types::{Error, Kind, Result, Type, Value};
 use std::collections::BTreeMap;
 
 const STATEMENT_END: u16 = 1;
@@ -342,7 +342,7 @@ impl ImageReader<'_> {
             }
             let mut mismatches = mismatches.iter().filter_map(|all| all.get(&index));
             row[at] = match is_json_as_text(column, format) {
-                true => Json::parse(&text(&input.bytes().map_err(damaged)?))?.into(),
+                true => json_text::read(&text(&input.bytes().map_err(damaged)?), &column.name)?,
                 false => value::read(input, &column.ty).map_err(|error| {
                     mismatches.next().map_or_else(|| damaged(error), |it| it.error(column))
                 })?,

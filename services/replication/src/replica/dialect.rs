@@ -77,6 +77,22 @@ pub fn with_foreign_keys(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
     Ok(words.with(additions))
 }
 
+/// Puts the literal default of each TEXT, BLOB or JSON column into parentheses, which MariaDB does
+/// not need. MySQL would refuse the default, or drop an empty one.
+pub fn with_text_defaults(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
+    let (words, mut additions) = (Words::new(text, mode)?, Vec::new());
+    for at in (1..words.places.len()).filter(|at| words.is(*at, "DEFAULT")) {
+        let last = at + 1 + usize::from(words.get(at + 1).starts_with(b"_"));
+        let is_literal = matches!(words.get(last), [b'\'' | b'"' | b'0'..=b'9', ..]);
+        let ty = words.get(words.column_type(at)).to_ascii_uppercase();
+        if is_literal && (ty.ends_with(b"TEXT") || ty.ends_with(b"BLOB") || ty == b"JSON") {
+            additions.push((words.places[at + 1].start, "(".into()));
+            additions.push((words.places[last].end, ")".into()));
+        }
+    }
+    Ok(words.with(additions))
+}
+
 impl<'a> Words<'a> {
     fn new(text: &'a [u8], mode: SqlMode) -> Result<Words<'a>> {
         let (places, mut open) = (Vec::from_iter(tokenize(text, mode)?.iter().map(byte_range)), 0);
@@ -109,6 +125,16 @@ impl<'a> Words<'a> {
             |at: &usize| self.depths[*at] < depth || self.depths[*at] == depth && self.is(*at, ",");
         let start = (0..inner).rfind(is_border).map_or(0, |at| at + 1);
         start..(inner..self.places.len()).find(is_border).unwrap_or(self.places.len())
+    }
+
+    /// Where the type is in the definition of a column that has the token `inner`.
+    fn column_type(&self, inner: usize) -> usize {
+        let is_any = |at: usize, words: &[&str]| words.iter().any(|word| self.is(at, word));
+        let start = self.clause(inner).start;
+        let verb = (start..inner).find(|at| is_any(*at, &["ADD", "MODIFY", "CHANGE"]));
+        let Some(verb) = verb else { return start + 1 };
+        let name = (verb + 1..inner).find(|at| !is_any(*at, &["COLUMN", "IF", "NOT", "EXISTS"]));
+        name.unwrap_or(inner) + 1 + usize::from(self.is(verb, "CHANGE"))
     }
 
     /// The text with additions, whose offsets ascend.

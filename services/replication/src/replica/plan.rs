@@ -213,11 +213,17 @@ pub async fn definitions(
     Ok(all)
 }
 
-/// A server that shows utf8mb4 without a collation means the default before MySQL 8.
+/// Gives a definition that the source has shown the same meaning here. A server that shows utf8mb4
+/// without a collation means the default before MySQL 8.
 pub fn spell_out(connection: &Connection, definition: &str) -> Result<Vec<u8>> {
     let is_old = matches!(connection.flavor, Flavor::MariaDb | Flavor::MySql5);
     let default = if is_old { Collation::Utf8mb4GeneralCi } else { Collation::DEFAULT };
-    dialect::with_collations(definition.as_bytes(), SqlMode::default(), default.id())
+    let text = dialect::with_collations(definition.as_bytes(), SqlMode::default(), default.id())?;
+    if connection.is_mariadb() {
+        dialect::with_text_defaults(&text, SqlMode::default())
+    } else {
+        Ok(text)
+    }
 }
 
 /// A depth-first walk. It leaves a cycle of foreign keys in any order.

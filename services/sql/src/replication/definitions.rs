@@ -42,6 +42,7 @@ pub fn translate(query: &Query, text: &[u8]) -> Result<Vec<u8>> {
         return Ok(text);
     }
     let text = dialect::with_constraint_names(&text, query.mode)?;
+    let text = dialect::with_text_defaults(&text, query.mode)?;
     with_json_as_text(dialect::with_foreign_keys(&text, query.mode)?, query.mode)
 }
 
@@ -92,6 +93,7 @@ pub async fn check(
             engines::check_conversion(session, query, &old, changes).await?;
             if query.is_mariadb {
                 check_on_update(&old.table, changes)?;
+                check_text_defaults(&new.table, changes)?;
                 Box::pin(filled::check(session, &old.table, &new.table)).await?;
                 let is_fractional = |it: &Column| it.ty.is_temporal() && it.ty.scale > 0;
                 check_default_times(query, tokens, new.table.columns.iter().any(is_fractional))?;
@@ -238,6 +240,22 @@ fn check_on_update(old: &Table, changes: &[Change]) -> Result<()> {
                 "changing the default of the column {name}, since MariaDB may remove its ON UPDATE \
                  too; define the column here with MODIFY as the source shows it, and skip the \
                  statement"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Outside of strict mode, MySQL's rules would drop an empty default of a TEXT column.
+fn check_text_defaults(new: &Table, changes: &[Change]) -> Result<()> {
+    for change in changes {
+        if let Change::SetDefault(name, Some(DefaultSpec::Literal(value, _))) = change
+            && new.column_named(name).is_some_and(|at| new.columns[at].ty.is_blob())
+            && !value.is_null()
+        {
+            return Err(Error::unsupported(format!(
+                "MariaDB's SET DEFAULT for the TEXT or BLOB column {name}; run the statement here \
+                 with the default in parentheses, and skip it"
             )));
         }
     }

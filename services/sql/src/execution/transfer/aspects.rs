@@ -67,13 +67,19 @@ pub fn of_table(text: &[u8], cx: &Context) -> Result<BTreeSet<String>> {
     Ok(rules)
 }
 
-/// An expression without the parentheses and the character sets that servers add.
+/// An expression without the parentheses and the character sets that servers add, and with one name
+/// for each clock.
 fn essence(sql: &str) -> Result<String> {
     let tokens = tokenize(sql.as_bytes(), SqlMode::default())?;
     let words = tokens.iter().filter_map(|it| match &it.token {
         Token::LParen | Token::RParen => None,
         Token::Word(word) if word.quote_style.is_none() && word.value.starts_with('_') => None,
-        Token::Word(word) => Some(word.value.to_lowercase()),
+        Token::Word(word) => Some(match (&*word.value.to_lowercase(), word.quote_style) {
+            ("current_timestamp" | "localtime" | "localtimestamp", None) => "now".into(),
+            ("current_date", None) => "curdate".into(),
+            ("current_time", None) => "curtime".into(),
+            (name, _) => name.into(),
+        }),
         _ => Some(String::from_utf8_lossy(&sql.as_bytes()[byte_range(it)]).into_owned()),
     });
     Ok(Vec::from_iter(words).join(" "))
