@@ -160,7 +160,7 @@ impl Session {
         Ok(session)
     }
 
-    /// A new session of the same connection, user and database.
+    /// A new session of the same connection, user, active roles and database.
     pub async fn successor(&self) -> Result<Session> {
         let (caller, user) = (self.access.caller().cloned(), self.access.login_name().to_owned());
         let mut next = Session::open(
@@ -171,6 +171,7 @@ impl Session {
             self.memory.client().clone(),
         )
         .await?;
+        next.access.set_roles(self.access.roles().clone());
         next.database.clone_from(&self.database);
         next.variables.settings.found_rows = self.variables.settings.found_rows;
         Ok(next)
