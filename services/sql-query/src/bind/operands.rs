@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use sql_types::{Coercibility, Context, Kind, Result, Type, Value};
+use sql_types::{Coercibility, Comparator, Context, Kind, Result, Type, Value};
 
 use super::Binder;
 use super::branches::deliver;
@@ -73,9 +73,12 @@ impl Binder<'_> {
     }
 
     fn adapted_comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
+        // The expressions of a table keep the rules by which their stored values were computed.
+        if self.session.is_some() {
+            share_collation(name, &mut operands)?;
+        }
         let first = operands[0].clone();
         let is_list = name == "in" && operands.len() > 2;
-        // The expressions of a table keep the rules by which their stored values were computed.
         if is_list && self.session.is_some() {
             self.adapt_list(&mut operands)?;
         }
@@ -237,6 +240,22 @@ pub(super) fn adapts(value: &Expr, column: &Expr, cx: &Context) -> bool {
             Type { kind: Kind::Year, .. } => is_constant(),
             ty => ty.is_fixed_float() && value.is_fixed() && !value.waits && !reads_local(value),
         }
+}
+
+/// IN and BETWEEN compare all their strings in one collation, even if only one of them asks for it.
+fn share_collation(name: &str, operands: &mut [Expr]) -> Result<()> {
+    let types = || operands.iter().map(|it| &it.ty).filter(|ty| ty.kind != Kind::Null);
+    let mut comparators = types().skip(1).map(|ty| Comparator::new(&operands[0].ty, ty).ok());
+    let first = comparators.next();
+    if !types().all(Type::is_string) || comparators.all(|it| Some(it) == first) {
+        return Ok(());
+    }
+    let collation = Type::unify(&Vec::from_iter(types().cloned()), name)?.collation;
+    for operand in operands.iter_mut().filter(|it| it.ty.is_string()) {
+        let ty = Type { collation, coercibility: Coercibility::Explicit, ..operand.ty.clone() };
+        *operand = Expr::new(Op::Retype, vec![operand.clone()], ty);
+    }
+    Ok(())
 }
 
 /// Returns whether it is a program's variable that may stand for a time, as `'2:00'` and 20000 do.

@@ -140,7 +140,8 @@ impl<'a> Binder<'a> {
         let outputs = Vec::from_iter(outputs.iter().map(Vec::as_slice));
         let mut types = common_types(outputs.iter().copied(), "UNION")?;
         // As with a table's column, a quoted number is compared with these exactly.
-        let exact = types.iter_mut().filter(|ty| ty.is_integer() || ty.kind == Kind::Decimal);
+        let is_exact = |ty: &Type| ty.is_integer() || matches!(ty.kind, Kind::Decimal | Kind::Year);
+        let exact = types.iter_mut().filter(|ty| is_exact(ty));
         exact.for_each(|ty| ty.coercibility = Coercibility::Implicit);
         let names = branches[0].block.items.iter().map(|item| item.name.clone());
         let (first, items) = self.new_columns(names, types);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_types::{Coercibility, Error, Kind, Result, Type};
+use sql_types::{Coercibility, Error, Result, Type};
 
 use super::scope::Field;
 use super::{Binder, Dependencies};
@@ -194,10 +194,10 @@ impl<'a> Binder<'a> {
     }
 }
 
-/// The type of a column of a materialized table. A constant beside it is read as its date, time or
-/// year, even if its values were computed.
+/// The type of a column of a materialized table. A constant beside it is read as its date or time,
+/// even if its values were computed.
 pub(super) fn as_column(ty: Type) -> Type {
-    match ty.is_temporal() || ty.kind == Kind::Year {
+    match ty.is_temporal() {
         true => Type { coercibility: Coercibility::Implicit, ..ty },
         false => ty,
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use resources::memory::Charge;
 use sql_store::{Direction, Isolation, KeyRange, View};
 use sql_types::work::{self, spend};
-use sql_types::{Kind, Result, Type, Value, key};
+use sql_types::{Comparator, Kind, Result, Type, Value, key};
 
 use super::Run;
 use super::key_sets::{beside_limit, first_values, outside};
@@ -413,7 +413,9 @@ fn exact_key(value: &Value, source: &Expr, column: &Type, run: &Run<'_>) -> Opti
         Value::UInt(integer) => integer >= 1 << f64::MANTISSA_DIGITS,
         _ => false,
     };
-    if !large && column.kind != Kind::Decimal || key::is_usable(column, &source.ty) {
+    let is_number = column.is_integer() || column.kind == Kind::Decimal;
+    let is_plain = !is_number || !large && matches!(value, Value::Int(_));
+    if is_plain || Comparator::new(column, &source.ty) == Ok(Comparator::of(column)) {
         return Some(exact);
     }
     // They are compared as doubles, and a large integer then equals its neighbours.

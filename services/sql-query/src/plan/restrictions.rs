@@ -418,6 +418,7 @@ pub(crate) fn is_false(condition: &Expr) -> bool {
     };
     let value = match &condition.op {
         Op::And => return condition.args.iter().any(is_false),
+        Op::Or => return condition.args.iter().all(is_false),
         Op::Call(name, function)
             if Comparison::named(name).is_some() && are_plain(&condition.args) =>
         {
