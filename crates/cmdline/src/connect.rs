@@ -15,7 +15,7 @@ pub struct Connect {
     /// [default: UNDERPIN_ENDPOINT, or 127.0.0.1:6379]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     endpoint: Vec<String>,
-    /// Who asks [default: UNDERPIN_USER, or `default`]
+    /// The user to log in as [default: UNDERPIN_USER, or `default`]
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     /// A file that holds the password [default: the password in UNDERPIN_PASSWORD]

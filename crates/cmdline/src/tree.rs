@@ -14,7 +14,7 @@ pub struct Connect {
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     zookeeper: Vec<String>,
     /// Authenticate: digest:USER:PASSWORD
-    #[arg(long, value_name = "PROOF")]
+    #[arg(long, value_name = "LOGIN")]
     pub auth: Vec<String>,
     /// How long to wait for the answer
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = duration)]

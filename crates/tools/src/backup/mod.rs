@@ -68,7 +68,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// so only its owner may read it.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Where to write; - is stdout
+    /// The backup file to write, or - for stdout
     file: PathBuf,
     #[command(flatten)]
     connect: ConnectArgs,
@@ -80,13 +80,14 @@ pub struct Args {
 /// command continues it.
 #[derive(Debug, clap::Args)]
 pub struct Restore {
-    /// The backup; - is stdin
+    /// The backup file to read, or - for stdin
     file: PathBuf,
-    /// Only read it over, and say what is in it; no cluster is needed
+    /// Verify the backup and list its contents, without restoring it. This needs no cluster
     #[arg(long)]
     check: bool,
-    /// Restore into a cluster that has data: what is in the backup replaces what has the same name,
-    /// and the rest stays. It is refused if both have SQL data, both have schemas, or both have jobs
+    /// Restore into a cluster that has data. Items in the backup replace those with the same name,
+    /// and all others are kept. The restore is refused if both the backup and the cluster have SQL
+    /// data, schemas or jobs
     #[arg(long, conflicts_with = "only")]
     merge: bool,
     #[command(flatten)]
@@ -106,14 +107,14 @@ pub(crate) struct ConnectArgs {
     pub without_users: bool,
     #[command(flatten)]
     connect: Connect,
-    /// A node's address for ZooKeeper's clients; several may be split by commas [default:
+    /// A node's address for ZooKeeper clients. Use commas for several nodes [default:
     /// UNDERPIN_ZOOKEEPER, or the HTTP port, or else the port that the endpoint reports]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     zookeeper: Vec<String>,
-    /// Prove to the tree to be somebody who may read and write it all: digest:super:PASSWORD
-    #[arg(long, value_name = "PROOF")]
+    /// A ZooKeeper login that may read and write every znode, such as digest:super:PASSWORD
+    #[arg(long, value_name = "LOGIN")]
     auth: Vec<String>,
-    /// A file with such a proof on each line, which keeps the password off the command line
+    /// A file with one login for --auth on each line, which keeps passwords off the command line
     #[arg(long, value_name = "FILE")]
     auth_file: Option<PathBuf>,
 }

@@ -40,10 +40,10 @@ pub struct Only {
     /// files:BUCKET[/PREFIX], keys:BUCKET[/PREFIX], tree:/PATH or schema:SUBJECT
     #[arg(long, value_name = "KIND:NAME")]
     only: Option<String>,
-    /// Give it this name, written like the name in --only [default: the same name]
+    /// Restore the item of --only under this name, such as shop.orders_old for sql:shop.orders [default: the same name]
     #[arg(long = "as", value_name = "NAME", requires = "only")]
     new_name: Option<String>,
-    /// Replace what has that name
+    /// With --only, replace an existing item of the same name
     #[arg(long, requires = "only")]
     overwrite: bool,
 }

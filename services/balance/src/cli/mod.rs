@@ -84,8 +84,8 @@ struct Run {
     /// For --path: nodes' addresses for ZooKeeper's clients [default: UNDERPIN_ZOOKEEPER, or 127.0.0.1:2181]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', requires = "path")]
     zookeeper: Vec<String>,
-    /// For --path: prove to be somebody, digest:USER:PASSWORD
-    #[arg(long, value_name = "PROOF", requires = "path")]
+    /// For --path: a ZooKeeper login, as digest:USER:PASSWORD
+    #[arg(long, value_name = "LOGIN", requires = "path")]
     auth: Vec<String>,
     /// Check the configuration and the files that it names, then exit
     #[arg(long)]
