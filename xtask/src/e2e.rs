@@ -48,6 +48,7 @@ const CLIENTS: &[&str] = &[
     "boto3==1.45.8",
     "awscli==1.46.3",
     "pytest==9.2.0",
+    "PyYAML==6.0.5",
     "websockets==17.4",
     "Flask==3.1.3",
     "Flask-Session==0.8.0",

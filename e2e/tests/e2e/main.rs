@@ -17,6 +17,7 @@ mod coordinator;
 mod copies;
 mod credentials;
 mod damage;
+mod deployment;
 mod dev;
 mod failover;
 mod files;
