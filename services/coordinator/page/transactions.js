@@ -4,6 +4,7 @@ import { button, quoted } from "./action.js";
 import { ask } from "./api.js";
 import { h, line, table } from "./dom.js";
 import { lookAgain, view } from "./view.js";
+import { tabs } from "./widgets.js";
 
 const FILTERS = { "": "All", unfinished: "Unfinished", stuck: "Stuck", failed: "Failed" };
 const TONES = { succeed: "good", succeeded: "good", failed: "bad", refused: "bad", retrying: "poor" };
@@ -30,8 +31,6 @@ async function call(target, body) {
 async function list(query, again) {
   const [status, position] = [query.get("status") ?? "", query.get("position") ?? ""];
   const page = await call(`/v1/transactions?${new URLSearchParams({ status, position })}`);
-  const filters = Object.entries(FILTERS).map(([value, name]) =>
-    h("a", { href: address({ status: value }), "aria-current": value === status && "page" }, name));
   const rows = page.transactions.map((txn) => [
     h("a", { href: address({ gid: txn.gid }), class: "data" }, line(txn.gid)),
     txn.type,
@@ -47,7 +46,7 @@ async function list(query, again) {
   return [
     h("h1", {}, "Transactions"),
     h("div", { class: "row" },
-      h("nav", { "aria-label": "Status" }, filters),
+      tabs("Status", FILTERS, status, (status) => address({ status }), "switch"),
       h("form", { onsubmit: find, class: "txn-find" }, field, h("button", {}, "Show")),
       lookAgain(again)),
     rows.length > 0
