@@ -119,13 +119,13 @@ def search(browser):
 
 
 def long_lists(browser):
-    """The list of topics makes and measures only a page of rows, however many there are."""
+    """The lists of topics make and measure only a page of rows, however many there are."""
     visit(browser, "locks")
     browser.js("""
         const topic = (_, at) => ({ name: `t${at}`, partitions: 1, type: "normal", config: {} });
         const [topics, real] = [Array.from({ length: 10000 }, topic), fetch];
-        window.fetch = (path, how) =>
-            path === "/v1/topics" ? Response.json({ topics }) : real(path, how);
+        const lists = { "/v1/topics": { topics }, "/v1/messages": topics };
+        window.fetch = (path, how) => path in lists ? Response.json(lists[path]) : real(path, how);
     """)
     visit(browser, "topics?page=200")
     browser.sees("10,000 topics, page 200 of 200")
@@ -133,6 +133,8 @@ def long_lists(browser):
     browser.find("main input[type=search]").write("t999")
     browser.sees("11 topics")
     assert browser.js("return location.hash") == "#/topics?filter=t999"
+    visit(browser, "messages")
+    browser.sees("10,000 topics, page 1 of 200")
     browser.ask("POST", "/refresh", {})
 
 

@@ -4,6 +4,7 @@ import { button, quoted } from "./action.js";
 import { ask } from "./api.js";
 import { h, line, table } from "./dom.js";
 import { lookAgain, view } from "./view.js";
+import { listing as longList } from "./widgets.js";
 
 const STATES = { transaction: ["parked", "half"], delay: ["delayed"] };
 const TIMES = { parked: "parked at", half: "next check", delayed: "due" };
@@ -34,11 +35,11 @@ async function call(target, request) {
 
 async function topicList(place, again) {
   const topics = await call("/v1/messages");
-  const rows = topics.map((it) => [link({ topic: it.name }, it.name), it.type]);
+  const row = (it) => [link({ topic: it.name }, it.name), it.type];
   return [
     h("h1", {}, "Messages"),
     h("div", { class: "row" }, lookAgain(again)),
-    rows.length > 0 ? table(["topic", "type"], rows) : none("There are no topics."),
+    longList(["topic", "type"], topics, { noun: "topic", text: (it) => it.name, row }),
   ];
 }
 
