@@ -40,7 +40,7 @@ export default function console_() {
     answers.scrollTop = answers.scrollHeight;
   });
   return h("div", {}, h("h1", {}, "Redis console"), answers, form,
-    h("p", { class: "faint" }, "Words in quotes may have spaces; \"\\xff\" is a byte. What needs a connection that stays, such as SUBSCRIBE, needs a Redis client."));
+    h("p", { class: "faint" }, "Put an argument with spaces in quotes, and write a byte as \"\\xff\". Commands that need a persistent connection, such as SUBSCRIBE, work only in a Redis client."));
 }
 
 /** Words as redis-cli reads them. */

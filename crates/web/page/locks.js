@@ -3,6 +3,7 @@
 import { button, redis as plan } from "./action.js";
 import * as api from "./api.js";
 import { h, line, table } from "./dom.js";
+import { counted } from "./format.js";
 
 /** Locks that are looked at in one go. */
 const PAGE = 200;
@@ -20,7 +21,7 @@ export default function locks() {
       rows.push(...names.flatMap((name, at) => (Array.isArray(shown[at]) ? [row(name, api.named(shown[at]), again)] : [])));
       list.replaceChildren(rows.length ? table(["lock", "held by", "until", "fence", "waiting", ""], rows) : "");
       more.hidden = cursor === "0";
-      said.textContent = rows.length ? `${rows.length} locks` : "No lock is held.";
+      said.textContent = rows.length ? counted(rows.length, "lock") : "No lock is held.";
     } catch (error) {
       said.textContent = error.message;
     }

@@ -20,14 +20,14 @@ export default function services(at) {
     event.preventDefault();
     location.hash = link(name.value);
   };
-  const page = h("div", {}, h("h1", {}, "Services"),
+  const page = h("div", {}, h("h1", {}, "Balanced services"),
     h("form", { onsubmit: choose }, label("Share  ( / )", name), h("button", { class: "main" }, "Show")));
   const all = async () => {
     const keys = chosen ? [SHARE + chosen] : await walk(page, (cursor) => ["SCAN", cursor, "MATCH", `${SHARE}*`, "TYPE", "hash"]);
-    return keys.length ? keys.map(share) : h("p", {}, "No balancer has shared a server. They do with ", h("code", {}, 'share = "NAME"'), " in their configuration.");
+    return keys.length ? keys.map(share) : h("p", {}, "No balancer shares its servers. To share them, set ", h("code", {}, 'share = "NAME"'), " in the balancer's configuration.");
   };
   page.append(view(all), view(() => addresses(page)),
-    h("p", { class: "faint" }, "Servers in a balancer's file, and what its checks find, are told by ", h("code", {}, "underpin service list"), "."));
+    h("p", { class: "faint" }, "To see the servers in a balancer's configuration file and the results of its health checks, run ", h("code", {}, "underpin service list"), "."));
   return page;
 }
 

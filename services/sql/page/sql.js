@@ -219,6 +219,6 @@ async function slow() {
   ]);
   return [
     note(`The newest statements on node ${node} that took longer than long_query_time.`),
-    rows.length > 0 && table(["started", "ms", "rows examined", "user", "database", "statement"], rows),
+    rows.length > 0 ? table(["started", "ms", "rows examined", "user", "database", "statement"], rows) : note("There are none."),
   ];
 }

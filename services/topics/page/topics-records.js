@@ -182,7 +182,7 @@ function recordTable(shown) {
 export function producer({ name, partitions }) {
   const [key, value] = [h("input", { placeholder: "none" }), h("textarea", { rows: 4, spellcheck: "false" })];
   const headers = h("textarea", { rows: 4, spellcheck: "false", placeholder: "name=value, one on each line" });
-  const partition = h("input", { type: "number", min: 0, max: partitions - 1, placeholder: "by the key" });
+  const partition = h("input", { type: "number", min: 0, max: partitions - 1, placeholder: "auto" });
   const said = h("p", { role: "status" });
   const plan = () => {
     const lines = headers.value.split("\n").filter(Boolean);
