@@ -10,7 +10,7 @@ use super::hooks::Hooks;
 use super::mirror::Mirror;
 use super::snapshot_read::SnapshotRead;
 use super::{buckets, functions, ids, now_ms, users};
-use client::{Client, Options};
+use client::{Client, Command, Options};
 use cmdline::remote::Remote;
 use kit::backup::{Backup, Producer, Row, Saver, Snapshot};
 use kit::cli::report::{Failed, say};
@@ -58,6 +58,13 @@ impl Cut {
         tree.as_deref_mut().map(Mirror::prepare).transpose()?;
         let (mut client, cluster) =
             (Client::new(options.clone()), Remote::with_options(options.clone()));
+        // A node that is cut off would try to open the snapshot until the time is over. It refuses
+        // a read at once, and the client then moves to another node.
+        if let Err(error @ client::Error::NotDone { .. }) =
+            client.call(&Command::read(["EXISTS", ""]))
+        {
+            return Err(Failed::call(error));
+        }
         let begin = |backup: &'static Backup| Ok((backup, (backup.begin)(&cluster)?));
         let savers: Vec<_> = hooks.wanted().map(begin).collect::<Result<_, Failed>>()?;
         let (began_ms, logs) = (now_ms(), savers.iter().any(|(_, saver)| saver.reads_logs()));
