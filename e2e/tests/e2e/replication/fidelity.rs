@@ -428,12 +428,12 @@ const ANY_SOURCE: &[Case] = &[
 
 const MARIADB: &[Case] = &[
     (
-        "SET sql_mode = '';\nCREATE TABLE texts (id INT PRIMARY KEY, a TEXT DEFAULT '', text INT DEFAULT 1);
-        INSERT INTO texts (id) VALUES (1);
-        ALTER TABLE texts ADD COLUMN b JSON DEFAULT '[]' NOT NULL, ADD c BLOB DEFAULT 'x'",
-        Same("SELECT a, b, c, text FROM texts"),
+        "SET sql_mode = '';\nCREATE TABLE wordy (id INT PRIMARY KEY, a TEXT DEFAULT '', text INT DEFAULT 1);
+        INSERT INTO wordy (id) VALUES (1);
+        ALTER TABLE wordy ADD COLUMN b JSON DEFAULT '[]' NOT NULL, ADD c BLOB DEFAULT 'x'",
+        Same("SELECT a, b, c, text FROM wordy"),
     ),
-    ("ALTER TABLE texts ALTER c SET DEFAULT ''", Stop("with the default in parentheses")),
+    ("ALTER TABLE wordy ALTER c SET DEFAULT ''", Stop("with the default in parentheses")),
     (
         "CREATE TABLE unset (a INT DEFAULT 0, b INT, c INT DEFAULT 5);
         INSERT INTO unset VALUES (NULL, NULL, NULL);\nSET sql_mode = '';

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_types::{Coercibility, Error, Result, Type};
+use sql_types::{Coercibility, Error, Kind, Result, Type};
 
 use super::scope::Field;
 use super::{Binder, Dependencies};
@@ -178,7 +178,7 @@ impl<'a> Binder<'a> {
             let slots = self.bindings.slots.allocate(block.items.len());
             let key = result_key(&block).map(|key| key.iter().map(|at| slots.start + at).collect());
             let items = slots.clone().zip(&block.items).map(|(slot, item)| Item {
-                expr: Expr::slot(slot, as_column(item.expr.ty.clone())),
+                expr: Expr::slot(slot, materialized_type(&block, &item.expr)),
                 ..item.clone()
             });
             let (items, keys) = (items.collect(), key.into_iter().collect());
@@ -200,6 +200,18 @@ pub(super) fn as_column(ty: Type) -> Type {
     match ty.is_temporal() {
         true => Type { coercibility: Coercibility::Implicit, ..ty },
         false => ty,
+    }
+}
+
+/// A computed year becomes a plain number, except for the MIN or MAX of a YEAR column.
+fn materialized_type(block: &Block, item: &Expr) -> Type {
+    let is_year =
+        |it: &Expr| it.ty.kind == Kind::Year && it.ty.coercibility == Coercibility::Implicit;
+    let mut calls = block.grouping.iter().flat_map(|grouping| &grouping.calls);
+    let call = calls.find(|call| Some(call.slot) == item.as_slot());
+    match item.ty.kind == Kind::Year && call.is_some_and(|call| call.exprs().all(is_year)) {
+        true => Type { coercibility: Coercibility::Implicit, ..item.ty.clone() },
+        false => as_column(item.ty.clone()),
     }
 }
 
