@@ -28,11 +28,6 @@ const ANY_SOURCE: &[Case] = &[
         Stop("the new definition of the column e"),
     ),
     (
-        "SET sql_mode = '';\nCREATE TABLE stub (a VARCHAR(3), g VARCHAR(2) AS (a) STORED);
-        INSERT INTO stub (a) VALUES ('abc');\nALTER TABLE stub MODIFY g VARCHAR(9) AS (a) STORED",
-        Stop("the new definition of the column g"),
-    ),
-    (
         "CREATE TABLE options (a CHAR(1), b CHAR(1)) COLLATE latin1_bin, CHARSET latin1;
         ALTER TABLE options MODIFY b CHAR(1) CHARSET utf8mb4, COLLATE utf8mb4_bin;
         INSERT INTO options VALUES ('a', 'ß')",
@@ -428,12 +423,17 @@ const ANY_SOURCE: &[Case] = &[
 
 const MARIADB: &[Case] = &[
     (
+        "SET sql_mode = '';\nCREATE TABLE stub (a VARCHAR(3), g VARCHAR(2) AS (a) STORED);
+        INSERT INTO stub (a) VALUES ('abc');\nALTER TABLE stub MODIFY g VARCHAR(9) AS (a) STORED",
+        Same("SELECT g FROM stub"),
+    ),
+    (
         "SET sql_mode = '';\nCREATE TABLE wordy (id INT PRIMARY KEY, a TEXT DEFAULT '', text INT DEFAULT 1);
         INSERT INTO wordy (id) VALUES (1);
         ALTER TABLE wordy ADD COLUMN b JSON DEFAULT '[]' NOT NULL, ADD c BLOB DEFAULT 'x'",
         Same("SELECT a, b, c, text FROM wordy"),
     ),
-    ("ALTER TABLE wordy ALTER c SET DEFAULT ''", Stop("with the default in parentheses")),
+    ("SET sql_mode = '';\nALTER TABLE wordy ALTER c SET DEFAULT ''", Stop("with the default in parentheses")),
     (
         "CREATE TABLE unset (a INT DEFAULT 0, b INT, c INT DEFAULT 5);
         INSERT INTO unset VALUES (NULL, NULL, NULL);\nSET sql_mode = '';
@@ -803,6 +803,11 @@ const MARIADB: &[Case] = &[
 ];
 
 const MYSQL: &[Case] = &[
+    (
+        "SET sql_mode = '';\nCREATE TABLE stub (a VARCHAR(3), g VARCHAR(2) AS (a) STORED);
+        INSERT INTO stub (a) VALUES ('abc');\nALTER TABLE stub MODIFY g VARCHAR(9) AS (a) STORED",
+        Stop("the new definition of the column g"),
+    ),
     (
         "SET sql_mode = '';\nCREATE TABLE cut (a CHAR(3), g VARCHAR(2) AS (a) STORED) CHARSET utf8mb4;
         INSERT INTO cut (a) VALUES ('abc');\nALTER TABLE cut MODIFY g VARCHAR(99) AS (a) STORED",

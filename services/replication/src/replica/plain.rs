@@ -36,6 +36,7 @@ pub fn other_expressions(table: &Table) -> Vec<String> {
         let generated = column.generated.as_ref().map(|it| &it.expression);
         if let Some(sql) = generated.or(computed_default(column))
             && !(column.ty.is_integer() && is_plain(sql))
+            && !(column.ty.is_blob() && is_ascii_literal(sql))
         {
             found.push(format!("the expression of {}", column.name));
         }
@@ -78,6 +79,13 @@ fn computed_default(column: &Column) -> Option<&String> {
         Some(ColumnDefault::Expression(sql)) => Some(sql),
         _ => None,
     }
+}
+
+/// MariaDB's literal default of a TEXT or a BLOB is such an expression here.
+fn is_ascii_literal(sql: &str) -> bool {
+    let tokens = tokenize(sql.as_bytes(), SqlMode::default()).unwrap_or_default();
+    sql.is_ascii()
+        && matches!(&tokens[..], [it] if matches!(it.token, Token::SingleQuotedString(_)))
 }
 
 /// MariaDB's type JSON has this check, which changes no value.
