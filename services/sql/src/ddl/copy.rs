@@ -9,7 +9,7 @@ use crate::schema::columns::garbled;
 use sql_query::schema::{Column, ColumnDefault, ColumnId, IndexId, Table};
 use sql_query::{OnDuplicate, StoredRow, TableWriter, layout, store_error};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Charset, Error, Kind, Result, SqlMode, Type, Value, alter};
+use sql_types::{Charset, Error, Kind, Result, SqlMode, Type, Value, alter, store};
 use std::sync::Arc;
 
 /// Turns rows of one definition into values for another.
@@ -110,9 +110,14 @@ impl Converter {
             return false;
         }
         let mut row = Vec::from_iter(self.new.columns.iter().map(|it| it.absent_value.clone()));
-        let kept = to.iter().zip(from.iter().map(|at| &before[*at]));
-        for (at, value) in self.targets.iter().zip(converted).chain(kept) {
-            row[*at] = value.clone();
+        let quiet = op.cx.quiet();
+        for (&at, value) in self.targets.iter().zip(converted) {
+            let Column { ty, name, .. } = &self.new.columns[at];
+            let Ok(stored) = store(value.clone(), ty, name, 1, &quiet) else { return true };
+            row[at] = stored;
+        }
+        for (&from, &to) in from.iter().zip(to) {
+            row[to] = before[from].clone();
         }
         self.writer.first_stale(op.environment(txn), &row, to).is_some()
     }
