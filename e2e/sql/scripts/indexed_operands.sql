@@ -59,3 +59,7 @@ SELECT COUNT(*) FROM (TABLE z UNION ALL TABLE z) q WHERE tm = '25:00' AND y = 20
 SELECT tm = '25:00' a, y = 20 b, d = 200102 c FROM (SELECT MAX(tm) tm, MAX(y) y, MAX(d) d FROM z) q;
 WITH c AS (SELECT DISTINCT ADDTIME(tm, 0) tm FROM z) SELECT COUNT(*) FROM c, c other WHERE c.tm = '25:00';
 SELECT COUNT(*) FROM (SELECT YEAR(d) y FROM z GROUP BY 1) q WHERE y > 20;
+# BETWEEN takes a latin1 text beside bytes as its own bytes.
+CREATE TABLE l (s VARCHAR(9) CHARSET latin1);
+INSERT INTO l VALUES (_latin1 X'E9');
+SELECT COUNT(*) FROM l WHERE s BETWEEN 0xe9 AND BINARY 0xe9;

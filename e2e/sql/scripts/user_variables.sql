@@ -90,3 +90,14 @@ PREPARE running FROM 'SELECT @s:=@s+amount AS total FROM p';
 SET @s=0;
 EXECUTE running;
 EXECUTE running;
+# A variable that was never set does not make other strings binary.
+SELECT JSON_OBJECT('by', COALESCE(@never, 'system')) a, 'Ann' = IFNULL(@never, 'ann') b, UPPER(CONCAT_WS(' ', @never, 'x')) c;
+SELECT JSON_OBJECT('id', IFNULL(@never, 0)) a, IFNULL(@never, 0) + 0.1 + 0.2 b, COALESCE(@never, 9007199254740992) + 1 c;
+SELECT JSON_ARRAY(IF(0, @never, 1), CASE WHEN 0 THEN @never ELSE 2.5 END, IF(0, @never, 'x'), COALESCE(@never, @neither, 'y'), NULLIF('z', @never), COALESCE(@never, 1e0)) a;
+SELECT JSON_ARRAY(v) a FROM (SELECT @never v UNION ALL SELECT 'x') q;
+SELECT COLLATION(@never) a, COLLATION(COALESCE(@never, _latin1'x')) b, COLLATION(IFNULL(@never, x'00')) c;
+CREATE TABLE names (id INT PRIMARY KEY, name VARCHAR(9));
+INSERT INTO names VALUES (1, 'ann'), (2, 'Ann'), (3, 'bob');
+SELECT id, @last = name same, @last := name FROM names ORDER BY id;
+SELECT UPPER(@all := CONCAT_WS(',', @all, name)) a, JSON_ARRAY(@rank := IFNULL(@rank, 0) + 1) b FROM names ORDER BY id;
+SELECT @total := IFNULL(@total, 0) + amount a FROM p;

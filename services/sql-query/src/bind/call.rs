@@ -102,8 +102,9 @@ impl<'a> Binder<'a> {
     }
 
     /// Binds a call of a function or operator of `sql_types`.
-    pub(super) fn function(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+    pub(super) fn function(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
         sql_types::work::spend(100 * args.len())?;
+        self.infer_unset_arguments(name, &mut args);
         self.record(name, &args);
         // The expressions of a table keep the rule by which their stored values were computed.
         let is_field = name == "field" && self.session.is_some();

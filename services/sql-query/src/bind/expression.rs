@@ -184,9 +184,10 @@ fn once(expr: Expr) -> (Expr, Expr) {
 
 impl Binder<'_> {
     /// Makes a CASE from pairs of a condition and a result, followed by the ELSE.
-    pub(super) fn conditional(&mut self, args: Vec<Expr>, name: &str) -> Result<Expr> {
+    pub(super) fn conditional(&mut self, mut args: Vec<Expr>, name: &str) -> Result<Expr> {
         let last = args.len() - 1;
         let is_result = |at: usize| at % 2 == 1 || at == last;
+        self.infer_unset(args.iter_mut().enumerate().filter(|it| is_result(it.0)).map(|it| it.1));
         let results = args.iter().enumerate().filter(|(at, _)| is_result(*at));
         self.record("case", results.clone().map(|(_, result)| result));
         let types: Vec<Type> = results.map(|(_, result)| result.ty.clone()).collect();
@@ -209,7 +210,8 @@ impl Binder<'_> {
         Ok(Expr::new(Op::Case, args.collect::<Result<_>>()?, ty))
     }
 
-    pub(super) fn coalesce(&mut self, args: Vec<Expr>, name: &str) -> Result<Expr> {
+    pub(super) fn coalesce(&mut self, mut args: Vec<Expr>, name: &str) -> Result<Expr> {
+        self.infer_unset(&mut args);
         self.record("case", &args);
         let types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
         let ty = Type::unify(&types, name)?.with_nullable(types.iter().all(|ty| ty.nullable));

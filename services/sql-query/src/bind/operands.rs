@@ -6,7 +6,7 @@ use sql_types::{Coercibility, Comparator, Context, Kind, Result, Type, Value};
 
 use super::Binder;
 use super::branches::deliver;
-use super::charsets::prefer_first;
+use super::charsets::{prefer_first, unmix};
 use super::expression::without_json;
 use super::late::{is_column, is_correlated, is_late, unconverted, unconverted_if_late};
 use super::readings::Reading;
@@ -15,7 +15,8 @@ use crate::expr::{Comparison, Expr, Op};
 
 impl Binder<'_> {
     /// Binds a comparison of the first operand with each of the others.
-    pub(super) fn comparison(&mut self, name: &str, operands: Vec<Expr>) -> Result<Expr> {
+    pub(super) fn comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
+        self.infer_unset(&mut operands);
         let mut operands = self.exact_operands(operands)?;
         let scope = self.scopes.last().filter(|it| matches!(it.clause, Clause::Where | Clause::On));
         let Some(is_wanted) = scope.and_then(|scope| scope.position.own) else {
@@ -75,6 +76,9 @@ impl Binder<'_> {
     fn adapted_comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
         // The expressions of a table keep the rules by which their stored values were computed.
         if self.session.is_some() {
+            if name == "between" {
+                operands = unmix(name, operands)?;
+            }
             share_collation(name, &mut operands)?;
         }
         let first = operands[0].clone();
@@ -250,7 +254,12 @@ fn share_collation(name: &str, operands: &mut [Expr]) -> Result<()> {
     if !types().all(Type::is_string) || comparators.all(|it| Some(it) == first) {
         return Ok(());
     }
-    let collation = Type::unify(&Vec::from_iter(types().cloned()), name)?.collation;
+    let Type { collation, coercibility, .. } =
+        Type::unify(&Vec::from_iter(types().cloned()), name)?;
+    // The comparison itself refuses an illegal mix.
+    if coercibility == Coercibility::None {
+        return Ok(());
+    }
     for operand in operands.iter_mut().filter(|it| it.ty.is_string()) {
         let ty = Type { collation, coercibility: Coercibility::Explicit, ..operand.ty.clone() };
         *operand = Expr::new(Op::Retype, vec![operand.clone()], ty);

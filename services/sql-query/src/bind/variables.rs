@@ -3,7 +3,8 @@
 //! As in MySQL, a variable has the type that it had when the statement was planned, although the
 //! statement may assign it a value of another type. Each operation reads the current value in the
 //! type in which it computes. So after `SET @s = 0`, the sum in `@s := @s + amount` keeps its
-//! cents, while a bare `@s` is an integer.
+//! cents, while a bare `@s` is an integer. A variable that was never set takes its type from the
+//! operands beside it, and is a binary string only where it stands alone.
 
 use sql_types::{Coercibility, Collation, Context, Kind, Result, Type, Value, convert};
 
@@ -83,6 +84,43 @@ impl Binder<'_> {
         self.bindings.assigned.insert(name.clone(), ty.clone());
         self.bindings.volatile_count += 1;
         Ok(Expr::new(Op::Assign(name), vec![value], ty))
+    }
+
+    /// Gives the variables that were never set the type of the first other operand that has one.
+    pub(super) fn infer_unset<'e>(&self, operands: impl IntoIterator<Item = &'e mut Expr>) {
+        let (unset, others): (Vec<_>, Vec<_>) =
+            operands.into_iter().partition(|it| self.is_unset(it));
+        let ty = match others.iter().map(|it| &it.ty).find(|ty| ty.kind != Kind::Null) {
+            _ if unset.is_empty() => return,
+            Some(other) if other.is_numeric() => variable_type(other),
+            other => {
+                let string = other.filter(|ty| ty.is_string());
+                let collation = string.map_or(self.cx.collation, |ty| ty.collation);
+                let coercibility = Coercibility::Literal;
+                Type { collation, coercibility, ..Type::new(Kind::MediumText) }
+            }
+        };
+        unset.into_iter().for_each(|variable| *variable = variable.typed(&ty));
+    }
+
+    /// Does the same for the arguments of a call, most of which take such a variable as a string.
+    pub(super) fn infer_unset_arguments(&self, name: &str, args: &mut [Expr]) {
+        match name {
+            _ if !args.iter().any(|it| self.is_unset(it)) => {}
+            "charset" | "collation" | "coercibility" => {}
+            "greatest" | "least" | "nullif" => self.infer_unset(args),
+            _ => self.infer_unset(args.iter_mut().filter(|it| it.ty.is_string())),
+        }
+    }
+
+    fn is_unset(&self, expr: &Expr) -> bool {
+        let (Op::UserVariable(name), Some(session)) = (&expr.op, &self.session) else {
+            return false;
+        };
+        let is_binary = |ty: &Type| ty.is_string() && !ty.is_text();
+        is_binary(&expr.ty)
+            && !self.bindings.assigned.get(name).is_some_and(is_binary)
+            && session.user_variable(name).is_none()
     }
 }
 
