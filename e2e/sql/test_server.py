@@ -9,7 +9,7 @@ from unittest import mock
 import pymysql
 import pytest
 from conftest import PORTS, connect, error_of, rows, until
-from pymysql.constants import CLIENT, COMMAND
+from pymysql.constants import CLIENT, COMMAND, FIELD_TYPE
 from transcript import transcript
 
 SCRIPTS = Path(__file__).parent / "scripts"
@@ -19,6 +19,21 @@ SCRIPTS = Path(__file__).parent / "scripts"
 def test_a_script_is_answered_as_by_mysql(name):
     printed = "".join(f"{line}\n" for line in transcript(PORTS[0], SCRIPTS / f"{name}.sql"))
     assert printed == (SCRIPTS / f"{name}.out").read_text()
+
+
+@pytest.mark.parametrize(
+    ("query", "code"),
+    [
+        ("SELECT YEAR(d) FROM t", FIELD_TYPE.YEAR),
+        ("SELECT YEAR(d), COUNT(*) FROM t GROUP BY 1", FIELD_TYPE.LONG),
+        ("SELECT DISTINCT YEAR(d) FROM t", FIELD_TYPE.LONG),
+    ],
+)
+def test_a_computed_year_has_the_type_that_mysql_announces(db, query, code):
+    rows(db, "CREATE TABLE t AS SELECT DATE '2020-01-02' d")
+    with db.cursor() as cursor:
+        cursor.execute(query)
+        assert (cursor.description[0][1], cursor.fetchone()[0]) == (code, 2020)
 
 
 @pytest.mark.parametrize(

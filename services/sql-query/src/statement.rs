@@ -287,7 +287,7 @@ impl Statement {
                     return Err(Error::new(1222, message));
                 }
                 let counted = query.body.counts_found_rows().then(|| block.limit.take());
-                let retyped = |it: &Item| result_type(&it.expr, self.2 == Role::Definition);
+                let retyped = |it: &Item| result_type(&block, &it.expr, self.2 == Role::Definition);
                 let types = Vec::from_iter(block.items.iter().map(retyped));
                 let mut rows = plan_block(block, false, &mut bindings.slots);
                 for (column, ty) in rows.columns.iter_mut().zip(types) {

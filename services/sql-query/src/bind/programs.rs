@@ -8,6 +8,7 @@ use sql_types::{Coercibility, Error, Function, Kind, Level, Result, Type};
 use super::Binder;
 use super::write::stored_form;
 use crate::expr::{Expr, Op};
+use crate::plan::logical::Block;
 use crate::programs::StoredCall;
 use crate::schema::TableName;
 use crate::session::Privilege;
@@ -99,9 +100,14 @@ pub(crate) fn returned_form(value: Expr) -> Expr {
 
 /// Returns the type that MySQL gives a query's item, if that is not the type of its expression.
 /// `is_column` says that a table or a view gets a column for it, and no client its value.
-pub(crate) fn result_type(item: &Expr, is_column: bool) -> Option<Type> {
+pub(crate) fn result_type(block: &Block, item: &Expr, is_column: bool) -> Option<Type> {
     let ty = &item.ty;
-    match item.op {
+    let is_grouped = block.grouping.as_ref().is_some_and(|it| !it.keys.is_empty());
+    let has_temporary_table = is_grouped || block.distinct || !block.windows.is_empty();
+    match &item.op {
+        Op::Call(name, _) if name == "year" && has_temporary_table && !is_column => {
+            Some(Type { kind: Kind::Int, zerofill: false, ..ty.clone() })
+        }
         Op::Stored(_) | Op::Local(_)
             if is_column && matches!(ty.kind, Kind::Char | Kind::Enum | Kind::Set) =>
         {
