@@ -430,8 +430,9 @@ const MARIADB: &[Case] = &[
     (
         "SET sql_mode = '';\nCREATE TABLE wordy (id INT PRIMARY KEY, a TEXT DEFAULT '', text INT DEFAULT 1);
         INSERT INTO wordy (id) VALUES (1);
-        ALTER TABLE wordy ADD COLUMN b JSON DEFAULT '[]' NOT NULL, ADD c BLOB DEFAULT 'x'",
-        Same("SELECT a, b, c, text FROM wordy"),
+        ALTER TABLE wordy ADD COLUMN b JSON DEFAULT '[]' NOT NULL, ADD c BLOB DEFAULT 'x';
+        ALTER TABLE wordy ADD d BLOB DEFAULT x'', ADD e LONG DEFAULT '', ADD f TEXT DEFAULT N''",
+        Same("SELECT a, b, c, d, e, f, text FROM wordy"),
     ),
     ("SET sql_mode = '';\nALTER TABLE wordy ALTER c SET DEFAULT ''", Stop("with the default in parentheses")),
     (

@@ -342,7 +342,7 @@ impl ImageReader<'_> {
             }
             let mut mismatches = mismatches.iter().filter_map(|all| all.get(&index));
             row[at] = match is_json_as_text(column, format) {
-                true => json_text::read(&text(&input.bytes().map_err(damaged)?), &column.name)?,
+                true => json_text::read(&input.bytes().map_err(damaged)?, &column.name)?,
                 false => value::read(input, &column.ty).map_err(|error| {
                     mismatches.next().map_or_else(|| damaged(error), |it| it.error(column))
                 })?,

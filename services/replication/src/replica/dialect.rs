@@ -77,15 +77,21 @@ pub fn with_foreign_keys(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
     Ok(words.with(additions))
 }
 
-/// Puts the literal default of each TEXT, BLOB or JSON column into parentheses, which MariaDB does
-/// not need. MySQL would refuse the default, or drop an empty one.
+/// Puts the ASCII literal default of each TEXT, BLOB or JSON column into parentheses, which MariaDB
+/// does not need. MySQL would refuse the default, or drop an empty one.
 pub fn with_text_defaults(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
     let (words, mut additions) = (Words::new(text, mode)?, Vec::new());
     for at in (1..words.places.len()).filter(|at| words.is(*at, "DEFAULT")) {
-        let last = at + 1 + usize::from(words.get(at + 1).starts_with(b"_"));
-        let is_literal = matches!(words.get(last), [b'\'' | b'"' | b'0'..=b'9', ..]);
+        let is_introduced = words.get(at + 1).starts_with(b"_") || words.is(at + 1, "N");
+        let last = at + 1 + usize::from(is_introduced);
+        let literal = words.get(last);
+        // An expression of other characters would not be stored in the table's character set.
+        let is_literal = matches!(literal, [b'\'' | b'"' | b'0'..=b'9', ..] | [_, b'\'', b'\''])
+            && literal.is_ascii()
+            && !(mode.has(SqlMode::NO_BACKSLASH_ESCAPES) && literal.contains(&b'\\'));
         let ty = words.get(words.column_type(at)).to_ascii_uppercase();
-        if is_literal && (ty.ends_with(b"TEXT") || ty.ends_with(b"BLOB") || ty == b"JSON") {
+        if is_literal && [&b"TEXT"[..], b"BLOB", b"JSON", b"LONG"].iter().any(|it| ty.ends_with(it))
+        {
             additions.push((words.places[at + 1].start, "(".into()));
             additions.push((words.places[last].end, ")".into()));
         }

@@ -249,13 +249,13 @@ fn check_on_update(old: &Table, changes: &[Change]) -> Result<()> {
 /// Outside of strict mode, MySQL's rules would drop an empty default of a TEXT column.
 fn check_text_defaults(new: &Table, changes: &[Change]) -> Result<()> {
     for change in changes {
-        if let Change::SetDefault(name, Some(DefaultSpec::Literal(value, _))) = change
+        if let Some((name, DefaultSpec::Literal(value, _))) = change.new_default()
             && new.column_named(name).is_some_and(|at| new.columns[at].ty.is_blob())
             && !value.is_null()
         {
             return Err(Error::unsupported(format!(
-                "MariaDB's SET DEFAULT for the TEXT or BLOB column {name}; run the statement here \
-                 with the default in parentheses, and skip it"
+                "MariaDB's default for the TEXT or BLOB column {name}; define the column here \
+                 with the default in parentheses, and skip the statement"
             )));
         }
     }

@@ -49,6 +49,10 @@ pub fn normalize(source: &[u8], table: &Table, cx: &Context) -> Result<String> {
             Token::Word(word) if matches!(word.quote_style, Some('`' | '"')) => {
                 (quote_name(column_name(table, &word.value).unwrap_or(&word.value)), true)
             }
+            // The N of a national string is read as an introducer.
+            Token::Word(word) if word.value.starts_with('_') && is_string(next) => {
+                (word.value.to_lowercase(), false)
+            }
             Token::Word(_) => {
                 let may_be_column = !(after_operand
                     || is_call

@@ -50,6 +50,19 @@ pub enum Change {
     Partitions(PartitionChange),
 }
 
+impl Change {
+    /// The column that gets a default, and that default.
+    pub fn new_default(&self) -> Option<(&str, &DefaultSpec)> {
+        match self {
+            Change::AddColumn(spec, _) | Change::ReplaceColumn(_, spec, _) => {
+                Some((&spec.name, spec.default.as_ref()?))
+            }
+            Change::SetDefault(name, default) => Some((name, default.as_ref()?)),
+            _ => None,
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Requirement {
     Instant,
