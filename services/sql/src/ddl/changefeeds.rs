@@ -6,6 +6,7 @@
 use super::copy::Batches;
 use super::operation::Operation;
 use crate::binlog;
+use crate::schema::expression;
 use replication::source::{Notice, Recorder};
 use sql_query::schema::{Column, Table, TableName, same_name};
 use sql_types::{Kind, Result, Type, Value};
@@ -57,8 +58,17 @@ pub fn changes_values(old: &Table, new: &Table, has_warned: bool) -> bool {
                 || to.generated.is_some() && expression(from) != expression(to)
                 || from.ty != to.ty && (has_warned || !keeps_values(&from.ty, &to.ty))
                 || from.ty != to.ty && rewrites_key(new, &from.ty, to)
+                || pads_otherwise(new, &from.ty, to)
         })
     })
+}
+
+/// Whether a generated column reads a number that gets other leading zeros, which needs no copy.
+fn pads_otherwise(table: &Table, from: &Type, to: &Column) -> bool {
+    let width = |ty: &Type| ty.zerofill.then_some(ty.length);
+    let mut generated = table.columns.iter().filter_map(|it| it.generated.as_ref());
+    width(from) != width(&to.ty)
+        && generated.any(|it| expression::mentions(&it.expression, &to.name))
 }
 
 /// Whether equal values in a column's new type give records other keys.
