@@ -160,6 +160,9 @@ def test_definitions_that_would_stop_a_mysql_replica_are_refused(db):
     rows(db, "ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID()) UNIQUE")
     rows(db, "ALTER TABLE p MODIFY b BLOB, CONVERT TO CHARSET latin1")
     assert rows(db, "SHOW COLUMNS FROM p")[1][1] == "tinyblob"
+    for default in ["NULL", "('x')", "((x'41'))"]:
+        assert error_of(rows, db, f"ALTER TABLE p ALTER b SET DEFAULT {default}") == 1101
+    rows(db, "ALTER TABLE p ALTER b SET DEFAULT (CONCAT('x'))")
     rows(db, "SET sql_log_bin = 0")
     rows(db, "ALTER TABLE t ADD g INT AS (a + 1) STORED")
     rows(db, "CREATE USER restorer")

@@ -12,8 +12,10 @@ use crate::restore::STAGED;
 use crate::schema::expression;
 use crate::syntax::change::Change;
 use crate::syntax::column::{DefaultSpec, conflicting_charsets};
+use crate::syntax::cursor::Cursor;
 use sql_query::expression_calls;
 use sql_query::schema::{Column, ColumnDefault, ForeignKey, ReferentialAction, Table};
+use sql_query::syntax::{Token, tokenize};
 use sql_types::{Charset, Error, Kind, Result, SqlMode, Value};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -35,6 +37,7 @@ pub fn check(op: &Operation, old: &Table, new: &Table, changes: &[Change]) -> Re
     if !is_logged(op, new) {
         return Ok(());
     }
+    changes.iter().try_for_each(|it| check_altered_default(new, it, op.cx.mode))?;
     // A table of an earlier version may have such a key already, and must remain alterable.
     let was_wrong = |key: &ForeignKey| {
         old.foreign_keys.iter().any(|it| it.name == key.name && key_conflict(old, it).is_some())
@@ -212,14 +215,9 @@ fn check_charsets(changes: &[Change]) -> Result<()> {
 /// Other servers convert a default to the connection's character set, and MySQL takes a number for
 /// an ENUM only if a label has its digits.
 fn check_default(op: &Operation, table: &Table, change: &Change) -> Result<()> {
-    let (name, default) = match change {
-        Change::AddColumn(spec, _) | Change::ReplaceColumn(_, spec, _) => {
-            (&spec.name, &spec.default)
-        }
-        Change::SetDefault(name, default) => (name, default),
-        _ => return Ok(()),
+    let Some((name, DefaultSpec::Literal(value, None))) = change.new_default() else {
+        return Ok(());
     };
-    let Some(DefaultSpec::Literal(value, None)) = default else { return Ok(()) };
     let charset = op.cx.collation.charset();
     let is_lost = matches!(value, Value::Text(_))
         && charset != Charset::Binary
@@ -239,6 +237,29 @@ fn check_default(op: &Operation, table: &Table, change: &Change) -> Result<()> {
         return Err(Error::new(1067, format!("Invalid default value for '{name}'")));
     }
     Ok(())
+}
+
+/// MySQL's ALTER COLUMN gives a TEXT, BLOB, JSON or spatial column no literal default, not even NULL
+/// or one in parentheses.
+fn check_altered_default(table: &Table, change: &Change, mode: SqlMode) -> Result<()> {
+    let Change::SetDefault(name, Some(default)) = change else { return Ok(()) };
+    let ty = table.column_named(name).map(|at| &table.columns[at].ty);
+    if !ty.is_some_and(|ty| ty.is_blob() || ty.is_spatial() || ty.kind == Kind::Json) {
+        return Ok(());
+    }
+    if let DefaultSpec::Expression(text) = default {
+        let mut tokens = tokenize(text, mode)?;
+        tokens.retain(|it| !matches!(it.token, Token::LParen | Token::RParen));
+        let mut cursor = Cursor::new(text, &tokens);
+        if cursor.peek() == &Token::Minus || cursor.literal().is_err() || !cursor.is_done() {
+            return Ok(());
+        }
+    }
+    let message = format!(
+        "BLOB, TEXT, GEOMETRY or JSON column '{name}' can't have a default value from ALTER \
+         COLUMN; use MODIFY COLUMN, or DROP DEFAULT"
+    );
+    Err(Error::new(1101, message))
 }
 
 /// MySQL binds a generated column's casts with the settings of the session that defines it.
