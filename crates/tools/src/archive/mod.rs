@@ -14,7 +14,7 @@
 //! | `layers`, `series` | a shard's keys, and a service's blocks, from one point to the next |
 //! | `tracker`, `shards` | which keys have changed, and copying those |
 //! | `archiver` | making one point |
-//! | `metrics`, `run` | `archive run` |
+//! | `metrics`, `status`, `run` | `archive run` |
 //! | `restore`, `inspect` | `archive restore`; `list` and `verify` |
 //! | `transactions` | listing transactions, and restoring to just before one |
 
@@ -32,6 +32,7 @@ mod run;
 mod s3;
 mod series;
 mod shards;
+mod status;
 mod store;
 #[cfg(test)]
 mod tests;

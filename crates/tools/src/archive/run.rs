@@ -8,6 +8,7 @@ use super::frames::{Secret, is_damage};
 use super::locked;
 use super::metrics::{self, Metrics};
 use super::point::Point;
+use super::status::Status;
 use super::store::{Archive, State};
 use super::{Run, show_time};
 use crate::backup::lease::Lease;
@@ -45,6 +46,7 @@ struct Runner<'a> {
     /// The key of the number of the last point that was taken of the cluster.
     last_key: String,
     metrics: Arc<Mutex<Metrics>>,
+    status: Status,
     signals: Receiver<()>,
     /// With the term in which it is known to have the last point.
     archiver: Option<(Archiver<'a>, Option<u64>)>,
@@ -82,6 +84,7 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
     signals::watch(sender, Hangups::AsInherited, move || flag.store(true, Ordering::Relaxed))?;
     let lease = Lease::start(buckets::open_own(&options)?, &id, LEASE)?;
     let (client, last_key) = (buckets::open_own(&options)?, format!("last/{id}"));
+    let status = Status::new(&id, &lease.owner, &archive.name, args.every);
     let (with_users, keep) = (!args.connect.without_users, args.keep);
     let (archive, is_stopped) = (&archive, &*is_stopped);
     let settings = &Settings { archive, options, hooks, cluster, with_users, keep, is_stopped };
@@ -94,6 +97,7 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
         client,
         last_key,
         metrics,
+        status,
         signals,
         archiver,
         wants_new_base,
@@ -140,7 +144,8 @@ impl Runner<'_> {
         let until = Instant::now() + 2 * LEASE;
         while Instant::now() < until && !self.is_stopped() {
             if let Some(term) = self.lease.term() {
-                return self.step(term);
+                self.store_status();
+                return self.attempt(term);
             }
             self.wait(Instant::now() + TICK);
         }
@@ -160,8 +165,9 @@ impl Runner<'_> {
                         "standing by: another archiver is active, or the cluster is down".into()
                     }
                 });
+                self.store_status();
             }
-            let next = match term.map(|term| self.step(term)) {
+            let next = match term.map(|term| self.attempt(term)) {
                 None => began + TICK,
                 Some(Ok(())) => {
                     (has_begun, last_failure) = (true, None);
@@ -204,6 +210,24 @@ impl Runner<'_> {
         {
             let tree = self.archiver.as_mut().and_then(|(archiver, _)| archiver.tree.as_mut());
             tree.into_iter().for_each(Mirror::keep);
+        }
+    }
+
+    /// Takes a step, and tells the cluster how it went.
+    fn attempt(&mut self, term: u64) -> Done {
+        let done = self.step(term);
+        // A step that a signal has interrupted is no failure.
+        if done.is_ok() || !self.is_stopped() {
+            self.status.set_failure(done.as_ref().err().map(|failed| &*failed.what));
+            self.store_status();
+        }
+        done
+    }
+
+    /// A standby must not replace the status of the active archiver.
+    fn store_status(&mut self) {
+        if self.lease.term().is_some() {
+            self.status.store(&mut self.client);
         }
     }
 
@@ -253,6 +277,8 @@ impl Runner<'_> {
         } else if self.args.once {
             put(&format!("point {} is up to date", archiver.head.point.number))?;
         }
+        let newest = &archiver.head.point;
+        self.status.advance(newest.number, newest.ended_ms, prepared.began_ms);
         let mut metrics = locked(&self.metrics);
         (metrics.current_ms, metrics.oldest_ms) = (prepared.began_ms, prepared.oldest_ms);
         metrics.pause_ms_max = metrics.pause_ms_max.max(prepared.pause_ms);

@@ -13,6 +13,8 @@ pub const RENEW_AFTER: Duration = Duration::from_secs(1);
 
 /// It asks for the lease and renews it until it is dropped.
 pub struct Lease {
+    /// The value of the key while this process holds the lease.
+    pub owner: String,
     held: Arc<Mutex<Held>>,
     renewer: Option<(Sender<()>, JoinHandle<()>)>,
 }
@@ -39,7 +41,8 @@ impl Lease {
     pub fn start(client: Client, name: &str, ttl: Duration) -> Result<Lease, Failed> {
         let (key, owner) = (format!("lease/{name}"), uuid::Uuid::new_v4().to_string());
         let held = Arc::<Mutex<Held>>::default();
-        let mut renewer = Renewer { client, key, owner, ttl, held: Arc::clone(&held) };
+        let mut renewer =
+            Renewer { client, key, owner: owner.clone(), ttl, held: Arc::clone(&held) };
         renewer.renew()?;
         let (stop, stopped) = mpsc::channel();
         // A lease that cannot be renewed or released expires.
@@ -49,7 +52,7 @@ impl Lease {
             }
             drop(renewer.release());
         });
-        Ok(Lease { held, renewer: Some((stop, thread)) })
+        Ok(Lease { owner, held, renewer: Some((stop, thread)) })
     }
 
     /// While it is held, a number that changes if another may have held it in between.
