@@ -53,7 +53,8 @@ export async function call(path, body, method) {
 /** Whether an error says that the user lacks a permission. */
 export const isForbidden = (error) => error.status === 403 || error.message.startsWith("NOPERM");
 
-export const status = (after) => ask(`/v1/status?after=${after}`);
+/** The nodes, the system shards and the problems. The charts have their own source, so this asks for no history. */
+export const status = () => ask(`/v1/status?brief&after=${Number.MAX_SAFE_INTEGER}`);
 
 /** Not every user may SELECT, and database 0 needs none. */
 const door = (db) => (`${db}` === "0" ? "/v1/redis" : `/v1/redis?${new URLSearchParams({ db })}`);

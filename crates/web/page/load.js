@@ -11,6 +11,8 @@ import { address, badge, facts } from "./widgets.js";
 const POINTS_AGAIN = 3;
 /** The lists of buckets and shards change seldom, and can be long. */
 const NAMES_EVERY_MS = 30_000;
+/** A longer list is fetched less often: that of 10,000 shards every five minutes. */
+const PAUSE_PER_ITEM_MS = 30;
 const HEALTH_EVERY_MS = 6000;
 const BARS_MAX = 8;
 const HEALTH_TONES = { up: "good", degraded: "poor", down: "bad" };
@@ -33,7 +35,7 @@ function cached(everyMs, fetch) {
   return () => {
     if (Date.now() >= due) {
       due = Infinity;
-      fetch().catch(() => null).then((found) => ([value, due] = [found, Date.now() + everyMs]));
+      fetch().catch(() => null).then((found) => ([value, due] = [found, Date.now() + Math.max(everyMs, PAUSE_PER_ITEM_MS * (found?.length ?? 0))]));
     }
     return value;
   };

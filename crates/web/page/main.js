@@ -100,8 +100,7 @@ function admit() {
 }
 
 async function look() {
-  // The charts have their own source, so this asks for no history.
-  const status = await api.status(Number.MAX_SAFE_INTEGER);
+  const status = await api.status();
   known = status;
   const own = status.nodes.find((node) => node.status)?.status;
   const here = own?.nodes.find((node) => node.node === own.node);

@@ -12,6 +12,9 @@ const RANGES = {
   day: { title: "24 hours", stepMs: 300_000, spanMs: 86_400_000 },
 };
 
+/** Each of thousands of shards can have a problem. The worst come first. */
+const PROBLEMS_MAX = 10;
+
 const titles = (table, title) => Object.fromEntries(Object.entries(table).map(([name, it]) => [name, title(it)]));
 
 export default function overview(query) {
@@ -41,9 +44,11 @@ export default function overview(query) {
     h("h2", {}, "Nodes"), nodes, facts, h("h2", {}, "System shards"), shards,
     note("Buckets and services have ", h("a", { href: "#/shards" }, "shards of their own"), "."));
   page.onstatus = (status) => {
-    problems.replaceChildren(...status.problems.map((problem) =>
+    const others = status.problems.length - PROBLEMS_MAX;
+    problems.replaceChildren(...status.problems.slice(0, PROBLEMS_MAX).map((problem) =>
       h("div", { class: problem.bad ? "problem is-bad" : "problem" },
-        h("p", {}, h("strong", {}, problem.what)), h("p", {}, problem.do))));
+        h("p", {}, h("strong", {}, problem.what)), h("p", {}, problem.do))),
+    others > 0 ? note(`And ${counted(others, "other problem")}.`) : "");
     const seen = status.nodes.map((node) => node.status).filter((status) => status);
     if (seen.length === 0) return;
     const own = seen[0];
@@ -56,16 +61,11 @@ export default function overview(query) {
   return page;
 }
 
-/** There may be thousands of these; they have a page of their own. */
-const ofBucket = (shard) => shard.shard >= 65_536;
-
 function nodesOf(status, reports) {
   const report = (node) => reports.find((it) => it.node === node.node) ?? {};
   const leads = (node) => {
-    const led = status.shards.filter((shard) => shard.leader === node.node);
-    const kinds = led.filter((shard) => !ofBucket(shard)).map((shard) => shard.kind);
-    // This node does not know the leaders of shards of which it has no replica.
-    const more = (report(node).leads ?? led.length) - kinds.length;
+    const kinds = status.shards.filter((shard) => shard.leader === node.node).map((shard) => shard.kind);
+    const more = (report(node).leads ?? 0) - kinds.length;
     return [...kinds, ...(more > 0 ? [counted(more, "other shard")] : [])];
   };
   const free = ({ disk, disk_full }) => (disk_full ? badge("full", "bad") : size(disk?.free_bytes));
@@ -87,7 +87,7 @@ function nodesOf(status, reports) {
 /** Each shard as its leader sees it, if that is here: only the leader knows how far the others are. */
 function shardsOf(seen) {
   const best = new Map();
-  for (const shard of seen.flatMap((status) => status.shards).filter((shard) => !ofBucket(shard))) {
+  for (const shard of seen.flatMap((status) => status.shards)) {
     if (!best.has(shard.shard) || shard.role === "leader") best.set(shard.shard, shard);
   }
   return table(["shard", "what", "leader", "term", "entries", "replicas"], [...best.values()].map((shard) => [

@@ -11,6 +11,9 @@
 //! what was counted since the start, every two seconds for the last ten minutes ([`history`]);
 //! `?after=AT_MS` leaves out what the asker has. Who may ask is what [`redis`] says.
 //!
+//! Each partition of a topic is a shard, so `status` can have megabytes. With `?brief` it has only
+//! what the web page shows, which asks every two seconds: the nodes and the system shards.
+//!
 //! [`history`]: crate::history
 //! [`redis`]: crate::redis
 
@@ -18,11 +21,13 @@ use crate::health::ANSWER_MAX;
 use crate::password::{Login, admit, permit};
 use crate::redis::{ask, json_response, words};
 use crate::{Client, Site, problems};
+use api::{NodeStatus, ShardStatus, Status};
 use axum::extract::{Extension, Query, State};
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use runtime::Cluster;
 use serde_json::{Value, json};
+use state::meta::GIVEN_FIRST;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -54,6 +59,7 @@ pub(crate) async fn status(
             })
             .collect();
         let told = match status {
+            Some(status) if query.contains_key("brief") => brief(&status),
             Some(_) => told(&site, cluster, client, &login).await,
             None => Value::Null,
         };
@@ -73,6 +79,43 @@ async fn told(site: &Site, node: &Cluster, client: Client, login: &Login) -> Val
     let answers = ask(site, node, client, login, &[words(["UNDERPIN.STATUS", "JSON"])]).await;
     let text = answers.ok().and_then(|answers| answers[0].text().map(str::to_owned));
     text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
+}
+
+/// A part of what [`told`] returns, under the same names.
+fn brief(status: &Status) -> Value {
+    let node = |node: &NodeStatus| {
+        json!({
+            "node": node.node.0,
+            "client_address": node.client_address,
+            "live": node.live,
+            "draining": node.draining,
+            "clock_offset_ms": node.clock_offset_ms,
+            "zone": node.zone,
+        })
+    };
+    let shard = |shard: &ShardStatus| {
+        let replicas = shard.replicas.iter().map(
+            |(_, node, part, matched)| json!({"node": node.0, "part": part, "matched": matched.0}),
+        );
+        json!({
+            "shard": shard.shard.0,
+            "kind": shard.kind,
+            "role": shard.role,
+            "leader": shard.leader.map(|leader| leader.0),
+            "term": shard.term.0,
+            "commit": shard.commit.0,
+            "replicas": Vec::from_iter(replicas),
+        })
+    };
+    let system = status.shards.iter().filter(|shard| shard.shard.0 < GIVEN_FIRST);
+    json!({
+        "node": status.node.0,
+        "version": status.version,
+        "uptime_ms": status.uptime_ms,
+        "memory_bytes": status.memory_bytes,
+        "nodes": Vec::from_iter(status.nodes.iter().map(node)),
+        "shards": Vec::from_iter(system.map(shard)),
+    })
 }
 
 pub(crate) fn now_ms() -> u64 {
