@@ -51,7 +51,8 @@ function accounts() {
     h("h2", {}, "Create or change a user"),
     form("Save", [label("Name", name), label("New password", password), label("Rules", rules, "wide")], save, { then: saved }),
     h("p", { class: "faint" }, "Rules are added to those that the user has: ~app:* for keys, %L~jobs* for locks, %I~ for IDs, " +
-      "%T~/app* for the tree, &news for channels, +@read or -del for commands. resetkeys and -@all take them away."),
+      "%T~/app* for the tree, %S~topics:read:orders for a service, &news for channels, +@read or -del for commands. " +
+      "resetkeys and -@all take them away."),
     h("h2", {}, "Refused by this node"), view(refusals));
 }
 

@@ -4,7 +4,7 @@ import { button, quoted } from "./action.js";
 import { ask } from "./api.js";
 import { h, line, table } from "./dom.js";
 import { lookAgain, view } from "./view.js";
-import { tabs } from "./widgets.js";
+import { heading, note, tabs } from "./widgets.js";
 
 const FILTERS = { "": "All", unfinished: "Unfinished", stuck: "Stuck", failed: "Failed" };
 const TONES = { succeed: "good", succeeded: "good", failed: "bad", refused: "bad", retrying: "poor" };
@@ -44,11 +44,10 @@ async function list(query, again) {
     location.hash = address({ gid: field.value });
   };
   return [
-    h("h1", {}, "Transactions"),
+    heading("Transactions", lookAgain(again)),
     h("div", { class: "row" },
       tabs("Status", FILTERS, status, (status) => address({ status }), "switch"),
-      h("form", { onsubmit: find, class: "txn-find" }, field, h("button", {}, "Show")),
-      lookAgain(again)),
+      h("form", { onsubmit: find, class: "txn-find" }, field, h("button", {}, "Show"))),
     rows.length > 0
       ? table(["gid", "type", "status", "created", "note"], rows)
       : h("p", { class: "faint" }, "No transactions were found. Clients start them at /api/dtmsvr."),
@@ -78,7 +77,8 @@ async function detail(gid, again) {
     h("p", {}, statusOf(txn), txn.rollback_reason && `: ${line(txn.rollback_reason)}`),
     h("div", { class: "row" }, lookAgain(again), txn.finished_ms === null && actions(txn, again)),
     h("h2", {}, "Steps"),
-    table(["step", "state", "calls", `0 to ${duration(end - txn.created_ms)}`, "address", "last error"], steps),
+    steps.length > 0 ? table(["step", "state", "calls", `0 to ${duration(end - txn.created_ms)}`, "address", "last error"], steps)
+      : note("This transaction has no steps."),
     h("h2", {}, "History"),
     table(["time", "event", "user", "reason"], history),
   ];

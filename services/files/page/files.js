@@ -90,7 +90,7 @@ async function folder(bucket, prefix, find, after, again) {
     "list-type": 2, "encoding-type": "url", "max-keys": PAGE_KEYS, "continuation-token": after, delimiter: "/", prefix: prefix + find,
   });
   const folders = all(page, "CommonPrefixes").map((entry) => decoded(entry, "Prefix"))
-    .map((inner) => [link({ bucket, prefix: inner }, line(inner.slice(prefix.length))), null, null, null]);
+    .map((inner) => [link({ bucket, prefix: inner }, line(inner.slice(prefix.length))), "", "", ""]);
   const rows = [...folders, ...all(page, "Contents").map((entry) => object(bucket, prefix, entry, again))];
   const next = text(page, "NextContinuationToken");
   return [

@@ -4,6 +4,7 @@ import { button } from "./action.js";
 import { ask } from "./api.js";
 import { h, line, paged, table } from "./dom.js";
 import { lookAgain, view } from "./view.js";
+import { heading } from "./widgets.js";
 
 const TONES = {
   succeeded: "good", done: "good", failed: "bad", lost: "poor", cancelled: "poor",
@@ -42,8 +43,7 @@ async function list(before, again) {
     took(job),
   ]);
   return [
-    h("h1", {}, "Jobs"),
-    h("div", { class: "row" }, lookAgain(again)),
+    heading("Jobs", lookAgain(again)),
     rows.length > 0
       ? table(["job", "state", "name", "output", "user", "submitted", "took"], rows)
       : h("p", { class: "faint" }, "No jobs were found. Start one with underpin job run."),
@@ -64,10 +64,10 @@ async function detail(id, again) {
     notes(attempt),
   ]);
   const counters = Object.entries(job.counters).map(([name, value]) => [{ data: name }, value]);
-  const heading = h("h1", {}, `Job ${job.id}: ${line(job.submission.name)}`);
+  const title = h("h1", {}, `Job ${job.id}: ${line(job.submission.name)}`);
   // A reader who has the focus in the view is not interrupted.
   const refresh = () => {
-    if (heading.isConnected && !heading.parentNode.contains(document.activeElement)) again();
+    if (title.isConnected && !title.parentNode.contains(document.activeElement)) again();
   };
   if (job.state === "running") setTimeout(refresh, REFRESH_MS);
   const cancel = () => ({
@@ -76,7 +76,7 @@ async function detail(id, again) {
   });
   return [
     h("p", {}, h("a", { href: "#/jobs" }, "All jobs")),
-    heading,
+    title,
     h("p", {}, stateOf(job), `, ${took(job)}. Output: ${line(output(job))}`),
     h("p", {}, `${job.maps_done} of ${job.shape.maps} map tasks and `,
       `${job.reducers_done} of ${job.shape.reducers} reduce tasks are done.`),

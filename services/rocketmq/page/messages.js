@@ -4,7 +4,7 @@ import { button, quoted } from "./action.js";
 import { ask } from "./api.js";
 import { h, line, table } from "./dom.js";
 import { lookAgain, view } from "./view.js";
-import { listing as longList } from "./widgets.js";
+import { heading, listing as longList } from "./widgets.js";
 
 const STATES = { transaction: ["parked", "half"], delay: ["delayed"] };
 const TIMES = { parked: "parked at", half: "next check", delayed: "due" };
@@ -37,22 +37,20 @@ async function topicList(place, again) {
   const topics = await call("/v1/messages");
   const row = (it) => [link({ topic: it.name }, it.name), it.type];
   return [
-    h("h1", {}, "Messages"),
-    h("div", { class: "row" }, lookAgain(again)),
+    heading("Messages", lookAgain(again)),
     longList(["topic", "type"], topics, { noun: "topic", text: (it) => it.name, row }),
   ];
 }
 
 async function topicView(place, again) {
   const { topic } = place;
-  const [all, groups] = await Promise.all([call("/v1/messages"), call(`${path(topic)}/groups`)]);
-  const states = STATES[all.find((it) => it.name === topic)?.type] ?? [];
+  const [{ type }, groups] = await Promise.all([call(`/v1/topics/${encodeURIComponent(topic)}`), call(`${path(topic)}/groups`)]);
+  const states = STATES[type] ?? [];
   const rows = groups.map((it) =>
     [link({ topic, group: it.group }, it.group), it.backlog, it.unacknowledged, it.dead]);
   return [
     h("p", {}, h("a", { href: "#/messages" }, "All topics")),
-    h("h1", {}, line(topic)),
-    h("div", { class: "row" }, lookAgain(again)),
+    heading(line(topic), lookAgain(again)),
     ...(await Promise.all(states.map((state) => held(place, state, again)))).flat(),
     h("h2", {}, "Groups"),
     rows.length > 0
@@ -98,8 +96,7 @@ async function deadLetters({ topic, group, after = "" }, again) {
   ]);
   return [
     h("p", {}, link({ topic }, topic)),
-    h("h1", {}, `Dead letters of ${line(group)}`),
-    h("div", { class: "row" }, lookAgain(again)),
+    heading(`Dead letters of ${line(group)}`, lookAgain(again)),
     listing(["id", "key", "body", "attempts", "given up", "actions"], rows),
     page.next && h("p", {}, link({ topic, group, after: page.next }, "Next page")),
   ];

@@ -3,6 +3,7 @@
 import { ask } from "./api.js";
 import { h, line, table } from "./dom.js";
 import { lookAgain, view } from "./view.js";
+import { heading } from "./widgets.js";
 
 const PAGE = 200;
 const TONES = { "+": "good", "-": "bad" };
@@ -38,8 +39,7 @@ async function list(query, again) {
     it.id,
   ]);
   return [
-    h("h1", {}, "Schemas"),
-    h("div", { class: "row" }, lookAgain(again)),
+    heading("Schemas", lookAgain(again)),
     rows.length > 0
       ? table(["subject", "versions", "latest version", "id"], rows)
       : h("p", { class: "faint" }, "There are no schemas. See underpin schema register."),
@@ -62,9 +62,8 @@ async function detail(query, again) {
   const same = diff.from === diff.to;
   return [
     h("p", {}, h("a", { href: "#/schemas" }, "All subjects")),
-    h("h1", {}, line(subject)),
+    heading(line(subject), lookAgain(again)),
     h("p", {}, `${diff.schemaType}, compatibility ${diff.compatibility}, mode ${diff.mode}`),
-    h("div", { class: "row" }, lookAgain(again)),
     h("h2", {}, same ? `Version ${diff.to}` : `From version ${diff.from} to ${diff.to}`),
     !same && verdict(diff.backward, diff.to, diff.from),
     !same && verdict(diff.forward, diff.from, diff.to),
