@@ -11,7 +11,7 @@ use sql_types::work::spend;
 use sql_types::{Context, Error, Kind, Level, Result, SqlMode, Type, Value};
 
 use crate::bind::{
-    Binder, Bindings, BoundCall, parameter_type, result_type, returned_form, with_stack,
+    Binder, Bindings, BoundCall, parameter_type, result_type, returned_form, sent_type, with_stack,
 };
 use crate::exec::{Cursor, Run};
 use crate::expr::Expr;
@@ -287,7 +287,11 @@ impl Statement {
                     return Err(Error::new(1222, message));
                 }
                 let counted = query.body.counts_found_rows().then(|| block.limit.take());
-                let retyped = |it: &Item| result_type(&block, &it.expr, self.2 == Role::Definition);
+                let is_sent = self.2 == Role::Whole && into.is_empty();
+                let retyped = |Item { expr, .. }: &Item| {
+                    let sent = sent_type(expr).filter(|_| is_sent);
+                    sent.or_else(|| result_type(&block, expr, self.2 == Role::Definition))
+                };
                 let types = Vec::from_iter(block.items.iter().map(retyped));
                 let mut rows = plan_block(block, false, &mut bindings.slots);
                 for (column, ty) in rows.columns.iter_mut().zip(types) {

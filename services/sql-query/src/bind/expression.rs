@@ -6,6 +6,7 @@ use sql_types::work::spend;
 use sql_types::{Collation, Error, Kind, Result, Type};
 
 use super::branches::{as_text, for_condition};
+use super::variables::is_changing_number;
 use super::{Binder, with_stack};
 use crate::expr::{CacheId, Expr, Op, Subquery};
 use crate::syntax::tree::{self as ast, Factor, QueryBody};
@@ -195,8 +196,8 @@ impl Binder<'_> {
         let args = args.into_iter().enumerate();
         let convert = |arg: Expr| {
             // As in MySQL, a decimal result keeps the scale of the chosen branch.
-            if ty.kind == Kind::Decimal && arg.varies_in_scale() {
-                return arg;
+            if ty.kind == Kind::Decimal && (arg.varies_in_scale() || is_changing_number(&arg)) {
+                return arg.read_as(&ty);
             }
             let scale = if ty.kind == Kind::Decimal { arg.ty.scale } else { ty.scale };
             shown(arg, &ty).converted(&Type { scale: scale.min(ty.scale), ..ty.clone() })

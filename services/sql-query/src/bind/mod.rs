@@ -60,7 +60,7 @@ pub use programs::native_name;
 pub(crate) use programs::{result_type, returned_form};
 pub(crate) use scope::Clause;
 pub use variables::variable_content;
-pub(crate) use variables::without_padding;
+pub(crate) use variables::{sent_type, without_padding};
 pub use view::{expand_stored_view, expand_view, restate_view};
 pub(crate) use write::{bulk_rows, copied_form};
 

@@ -135,9 +135,6 @@ impl<'a> Binder<'a> {
     ) -> Result<(SetOperation, Slot, Vec<Item>)> {
         let branches = operands.iter().map(|operand| self.branch(operand, locks));
         let mut branches = branches.collect::<Result<Vec<Branch>>>()?;
-        for item in branches.iter_mut().flat_map(|it| &mut it.block.items) {
-            self.infer_unset([&mut item.expr]);
-        }
         let exprs = |it: &Branch| Vec::from_iter(it.block.items.iter().map(|it| it.expr.clone()));
         let outputs = Vec::from_iter(branches.iter().map(exprs));
         let outputs = Vec::from_iter(outputs.iter().map(Vec::as_slice));

@@ -4,7 +4,7 @@
 //! statement may assign it a value of another type. Each operation reads the current value in the
 //! type in which it computes. So after `SET @s = 0`, the sum in `@s := @s + amount` keeps its
 //! cents, while a bare `@s` is an integer. A variable that was never set takes its type from the
-//! operands beside it, and is a binary string only where it stands alone.
+//! operands beside it, and is a binary string only as a column of a result.
 
 use sql_types::{Coercibility, Collation, Context, Kind, Result, Type, Value, convert};
 
@@ -61,9 +61,14 @@ impl Binder<'_> {
     pub(super) fn user_variable(&mut self, name: &str) -> Result<Expr> {
         let name = name.to_lowercase();
         let stored = self.session("a variable")?.user_variable(&name).map(|(_, ty)| ty);
-        let assigned = self.bindings.assigned.get(&name).filter(|ty| ty.kind != Kind::Null);
-        let ty = variable_type(stored.as_ref().or(assigned).unwrap_or(&Type::null()));
-        let ty = self.as_of_connection(ty);
+        let text = Type { collation: self.cx.collation, ..Type::new(Kind::MediumText) };
+        let ty = match (&stored, self.bindings.assigned.get(&name)) {
+            // MySQL creates the variable as a string, which also holds the fractions that follow.
+            (None, Some(assigned)) if assigned.is_integer() => text,
+            (Some(ty), _) | (None, Some(ty)) => variable_type(ty),
+            (None, None) => Type { coercibility: Coercibility::Null, ..text },
+        };
+        let ty = if ty.coercibility == Coercibility::Null { ty } else { self.as_of_connection(ty) };
         self.bindings.reads_variables = true;
         let volatile = self.bindings.assigns;
         self.bindings.volatile_count += usize::from(volatile);
@@ -88,8 +93,7 @@ impl Binder<'_> {
 
     /// Gives the variables that were never set the type of the first other operand that has one.
     pub(super) fn infer_unset<'e>(&self, operands: impl IntoIterator<Item = &'e mut Expr>) {
-        let (unset, others): (Vec<_>, Vec<_>) =
-            operands.into_iter().partition(|it| self.is_unset(it));
+        let (unset, others): (Vec<_>, Vec<_>) = operands.into_iter().partition(|it| is_unset(it));
         let ty = match others.iter().map(|it| &it.ty).find(|ty| ty.kind != Kind::Null) {
             _ if unset.is_empty() => return,
             Some(other) if other.is_numeric() => variable_type(other),
@@ -106,22 +110,23 @@ impl Binder<'_> {
     /// Does the same for the arguments of a call, most of which take such a variable as a string.
     pub(super) fn infer_unset_arguments(&self, name: &str, args: &mut [Expr]) {
         match name {
-            _ if !args.iter().any(|it| self.is_unset(it)) => {}
-            "charset" | "collation" | "coercibility" => {}
+            _ if !args.iter().any(is_unset) => {}
+            "charset" | "collation" | "coercibility" => {
+                args[0] = args[0].typed(&variable_type(&Type::null()));
+            }
             "greatest" | "least" | "nullif" => self.infer_unset(args),
             _ => self.infer_unset(args.iter_mut().filter(|it| it.ty.is_string())),
         }
     }
+}
 
-    fn is_unset(&self, expr: &Expr) -> bool {
-        let (Op::UserVariable(name), Some(session)) = (&expr.op, &self.session) else {
-            return false;
-        };
-        let is_binary = |ty: &Type| ty.is_string() && !ty.is_text();
-        is_binary(&expr.ty)
-            && !self.bindings.assigned.get(name).is_some_and(is_binary)
-            && session.user_variable(name).is_none()
-    }
+fn is_unset(expr: &Expr) -> bool {
+    matches!(expr.op, Op::UserVariable(_)) && expr.ty.coercibility == Coercibility::Null
+}
+
+/// The type that a client gets for a variable that was never set.
+pub(crate) fn sent_type(item: &Expr) -> Option<Type> {
+    is_unset(item).then(|| variable_type(&Type::null()))
 }
 
 /// Makes the variables among the arguments of a call deliver what the call computes with.
@@ -148,9 +153,29 @@ pub(super) fn read_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<E
     args.into_iter().map(|arg| arg.read_as(&domain)).collect()
 }
 
-/// Returns whether `expr` is a numeric variable that may change while the statement runs.
-fn is_changing_number(expr: &Expr) -> bool {
-    matches!(expr.op, Op::UserVariable(_)) && expr.volatile && expr.ty.is_numeric()
+/// Returns whether `expr` is a numeric variable that may change while the statement runs, or an IF
+/// or CASE of integers that may choose one.
+pub(super) fn is_changing_number(expr: &Expr) -> bool {
+    match &expr.op {
+        _ if !expr.volatile => false,
+        Op::UserVariable(_) => expr.ty.is_numeric(),
+        Op::Case if expr.ty.is_integer() => {
+            let mut args = expr.args.iter().enumerate();
+            args.any(|(at, arg)| is_result(expr, at) && is_changing_number(unconverted(arg)))
+        }
+        _ => false,
+    }
+}
+
+fn is_result(case: &Expr, at: usize) -> bool {
+    at % 2 == 1 || at + 1 == case.args.len()
+}
+
+fn unconverted(result: &Expr) -> &Expr {
+    match (&result.op, &result.args[..]) {
+        (Op::Convert, [own]) => own,
+        _ => result,
+    }
 }
 
 impl Expr {
@@ -177,6 +202,15 @@ impl Expr {
     }
 
     fn typed(&self, ty: &Type) -> Expr {
+        if let Op::Case = self.op {
+            let retyped = |(at, arg): (usize, &Expr)| match unconverted(arg) {
+                _ if !is_result(self, at) => arg.clone(),
+                own if is_changing_number(own) => own.typed(ty),
+                _ => arg.clone().converted(ty),
+            };
+            let args = self.args.iter().enumerate().map(retyped).collect();
+            return Expr::new(Op::Case, args, ty.clone());
+        }
         Expr::with_volatility(self.op.clone(), Vec::new(), ty.clone(), self.volatile)
     }
 }

@@ -9,6 +9,7 @@ use crate::results::{Done, ResultSink};
 use crate::session::{Prepared, Session};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::definition::Definition;
+use crate::syntax::varying::is_user_variable;
 use crate::syntax::{self, Statement};
 use kit::resources::memory;
 use sql_query::ResultColumn;
@@ -91,8 +92,12 @@ pub(super) fn substitute(
     let (mut result, mut copied) = (Vec::new(), 0);
     let is_recoded = cx.collation.charset().is_recoded();
     let keys = if places.is_empty() { Vec::new() } else { sort_keys(text, cx.mode) };
+    let assigned =
+        if values.contains(&Value::Null) { variable_values(text, cx.mode) } else { Vec::new() };
     for (at, (place, value)) in places.iter().zip(values).enumerate() {
         let literal = match value.as_str() {
+            // The literal NULL would make the variable a binary string.
+            None if value.is_null() && assigned.contains(place) => "CAST(NULL AS CHAR)".into(),
             // A bare integer would name a column of the result.
             None if matches!(value, Value::Int(_) | Value::UInt(_))
                 && keys.get(at) == Some(&true) =>
@@ -135,6 +140,17 @@ fn sort_keys(text: &[u8], mode: SqlMode) -> Vec<bool> {
         cursor.advance();
     }
     keys
+}
+
+/// The placeholders that are assigned to a user variable.
+fn variable_values(text: &[u8], mode: SqlMode) -> Vec<Range<usize>> {
+    let tokens = tokenize(text, mode).unwrap_or_default();
+    let assignments = tokens.windows(3).filter(|it| {
+        is_user_variable(&it[0])
+            && matches!(it[1].token, Token::Eq | Token::Assignment)
+            && matches!(it[2].token, Token::Placeholder(_))
+    });
+    assignments.map(|it| byte_range(&it[2])).collect()
 }
 
 fn not_preparable() -> Error {
