@@ -35,3 +35,7 @@ SELECT TRIM(X'FF' FROM u) FROM c;
 SELECT id, u = b AS a, HEX(WEIGHT_STRING(b)) AS b, HEX(WEIGHT_STRING(l)) AS c FROM c ORDER BY id;
 # An escape character that is NULL is the backslash.
 SELECT 'a_' LIKE 'a\\_' ESCAPE NULL AS a, 'ab' LIKE 'a\\_' ESCAPE NULL AS b, 'a' NOT LIKE 'b' ESCAPE @unset AS c;
+# Of two shortest texts for a double, the one with the even last digit is taken.
+CREATE TABLE ties (f FLOAT, d DOUBLE, j JSON);
+INSERT INTO ties VALUES (622.44, -1232075387934157.25, '[0.89856719970703125]'), (0.89856719970703125, 1232075387934157.75, '[0.5]');
+SELECT CONCAT(f + 0e0) a, CONCAT(d) b, CONCAT(j) c, CONCAT(CAST(f AS DECIMAL(40,20))) e, ST_AsText(POINT(f, d)) h FROM ties;

@@ -63,7 +63,7 @@ fn outdated_indexes_give_right_results_and_are_repaired_when_all_nodes_are_up() 
         ("SELECT COUNT(*) FROM words WHERE ss = 5", "SELECT id FROM codes WHERE code = 15");
     assert_eq!(query(&nodes, &format!("{words}; {codes}")), "400\n1");
     assert_eq!(index_of(&nodes, words), "NULL");
-    assert_eq!(index_of(&nodes, "SELECT * FROM users WHERE city = 'Oslo'"), "city");
+    assert_eq!(index_of(&nodes, "SELECT * FROM users WHERE city = 'Oslo'"), "NULL");
     let by_email = "SELECT * FROM users WHERE LOWER(email) = 'ann@example.com'";
     assert_eq!(index_of(&nodes, by_email), "NULL");
     assert_duplicate(&nodes, "INSERT INTO users (id, email) VALUES (3, 'ANN@example.com')");

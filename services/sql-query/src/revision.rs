@@ -12,11 +12,11 @@ use crate::syntax::{Token, tokenize};
 
 /// The revision of this evaluator. Raise it in a release that changes the result of an expression,
 /// and check [`STABLE_WORDS`].
-pub const REVISION: u32 = 9;
+pub const REVISION: u32 = 10;
 
-/// The functions and keywords that give the same results for text and JSON in every revision.
-const STABLE_WORDS: &[&str] =
-    &["as", "cast", "char", "charset", "collate", "json_extract", "json_unquote"];
+/// The functions and keywords that give the same results for text in every revision. Those of JSON
+/// do not, because the last digit of some doubles has changed.
+const STABLE_WORDS: &[&str] = &["as", "cast", "char", "charset", "collate"];
 
 /// Returns whether the index may have entries that another evaluator has computed.
 pub fn is_outdated(table: &Table, index: &Index) -> bool {
@@ -36,8 +36,7 @@ fn virtual_columns<'a>(table: &'a Table, index: &'a Index) -> impl Iterator<Item
 /// Returns whether every revision computes the same values for a virtual column.
 fn is_stable(table: &Table, column: &Column) -> bool {
     let is_text = |ty: &Type| ty.is_text() && !matches!(ty.kind, Kind::Enum | Kind::Set);
-    let is_stable_input =
-        |input: &Column| !input.is_virtual() && (is_text(&input.ty) || input.ty.kind == Kind::Json);
+    let is_stable_input = |input: &Column| !input.is_virtual() && is_text(&input.ty);
     let is_stable_token = |token: &Token| match token {
         Token::Word(word) if word.quote_style.is_some() => {
             table.column_named(&word.value).is_some_and(|at| is_stable_input(&table.columns[at]))
@@ -47,7 +46,7 @@ fn is_stable(table: &Table, column: &Column) -> bool {
                 || word.value.trim_start_matches('_').starts_with("utf8mb4")
         }
         Token::SingleQuotedString(_) | Token::Number(..) => true,
-        Token::LParen | Token::RParen | Token::Comma | Token::Arrow | Token::LongArrow => true,
+        Token::LParen | Token::RParen | Token::Comma => true,
         _ => false,
     };
     let Some(generated) = &column.generated else { return true };

@@ -198,7 +198,7 @@ impl Decimal {
 
     /// The shortest decimal that reads back as `double`, limited to the range of DECIMAL.
     pub(crate) fn from_f64(double: f64) -> Decimal {
-        number::scan(format!("{double:e}").as_bytes()).to_decimal()
+        number::scan(number::scientific_text(double).as_bytes()).to_decimal()
     }
 
     /// The largest value of `DECIMAL(precision, scale)`.

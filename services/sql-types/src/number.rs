@@ -102,14 +102,39 @@ fn sign(text: &[u8]) -> (bool, &[u8]) {
     }
 }
 
+/// The fewest digits that read back as `double`, with an exponent. If two such numbers are equally
+/// near, as for many a widened FLOAT, MySQL takes the even one and Rust the larger one.
+pub(crate) fn scientific_text(double: f64) -> String {
+    let shortest = format!("{double:e}");
+    let mantissa = shortest.split_once('e').map_or("", |it| it.0);
+    let digits = mantissa.bytes().filter(u8::is_ascii_digit).count();
+    // With fewer digits, only one number reads back.
+    if digits < 16 || !mantissa.ends_with(['1', '3', '5', '7', '9']) {
+        return shortest;
+    }
+    let nearest = format!("{double:.*e}", digits - 1);
+    if nearest.parse() == Ok(double) { nearest } else { shortest }
+}
+
+/// The same digits without an exponent.
+fn plain_text(double: f64) -> String {
+    let mut plain = double.to_string();
+    if plain.len() > 16 && plain.contains('.') {
+        let scientific = scientific_text(double);
+        plain.pop();
+        plain.extend(scientific.split('e').next().and_then(|it| it.chars().last()));
+    }
+    plain
+}
+
 /// The shortest text that reads back as `double`.
 pub(crate) fn double_text(double: f64) -> String {
-    let scientific = format!("{double:e}");
+    let scientific = scientific_text(double);
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
     let exponent: i32 = exponent.parse().unwrap_or(0);
     let digits = mantissa.bytes().filter(u8::is_ascii_digit).count() as i32;
     if exponent >= -15 && (exponent < 15 || digits > exponent + 1) {
-        return double.to_string();
+        return plain_text(double);
     }
     scientific
 }
@@ -140,16 +165,16 @@ pub(crate) fn fitted_text(double: f64, width: usize) -> (String, bool) {
     let reread = |text: String| text.parse().unwrap_or(double);
     if !is_plain {
         let kept = digits.min(room - suffix - i32::from(digits > 1));
-        return (format!("{:e}", reread(rounded(kept))), kept > 0);
+        return (scientific_text(reread(rounded(kept))), kept > 0);
     } else if plain_width <= room {
-        return (reread(rounded(digits)).to_string(), true);
+        return (plain_text(reread(rounded(digits))), true);
     }
     let decimals = room - 1 - (exponent + 1).max(1);
     match reread(format!("{double:.*}", decimals.max(0) as usize)) {
         // Not even `0.` has room.
         _ if decimals < 0 && exponent < 0 => ("0".to_owned(), false),
         0.0 => ("0".to_owned(), true),
-        short => (short.to_string(), true),
+        short => (plain_text(short), true),
     }
 }
 
@@ -173,7 +198,7 @@ pub(crate) fn float_text(float: f32) -> String {
 
 /// A double with `scale` digits after the point. Digits beyond its precision are zeros.
 pub(crate) fn fixed_text(double: f64, scale: usize) -> String {
-    let shortest = double.to_string();
+    let shortest = plain_text(double);
     match shortest.split_once('.').unwrap_or((&shortest, "")) {
         (whole, fraction) if fraction.len() < scale => format!("{whole}.{fraction:0<scale$}"),
         (_, fraction) if fraction.len() == scale => shortest,

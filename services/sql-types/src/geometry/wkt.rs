@@ -2,7 +2,7 @@
 
 use super::wkb::{self, Part};
 use super::{Fault, Geometry, Read, check_depth, require};
-use crate::number::double_text;
+use crate::number::{double_text, scientific_text};
 use crate::work::{Meter, spend};
 
 const ITEM_WORK: usize = 200;
@@ -35,7 +35,7 @@ pub fn write(part: Part, out: &mut String) {
 
 fn coordinate_text(coordinate: f64) -> String {
     let text = double_text(coordinate);
-    if text.len() <= COORDINATE_WIDTH { text } else { format!("{coordinate:e}") }
+    if text.len() <= COORDINATE_WIDTH { text } else { scientific_text(coordinate) }
 }
 
 struct Parser<'a> {

@@ -223,7 +223,7 @@ impl Json {
             Json::UInt(integer) => key::put_decimal(&(*integer).into(), out),
             Json::Decimal(decimal) => key::put_decimal(decimal, out),
             Json::Double(double) => {
-                let text = format!("{:e}", double.abs()).replace('.', "");
+                let text = crate::number::scientific_text(double.abs()).replace('.', "");
                 let (digits, exponent) = text.split_once('e').unwrap_or_default();
                 key::put_digits(*double < 0.0, digits, exponent.parse().unwrap_or(0) + 1, out);
             }
