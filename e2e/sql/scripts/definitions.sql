@@ -93,3 +93,11 @@ drop table w;
 drop table if exists u, missing;
 drop table t, p;
 show tables;
+# The index that a foreign key has made takes the name of the next key on its columns.
+CREATE TABLE renamed_parent (id INT PRIMARY KEY);
+CREATE TABLE renamed_child (id INT PRIMARY KEY, p INT, CONSTRAINT fk_first FOREIGN KEY (p) REFERENCES renamed_parent (id));
+ALTER TABLE renamed_child DROP FOREIGN KEY fk_first;
+ALTER TABLE renamed_child ADD CONSTRAINT fk_second FOREIGN KEY (p) REFERENCES renamed_parent (id);
+ALTER TABLE renamed_child DROP FOREIGN KEY fk_second;
+ALTER TABLE renamed_child DROP INDEX fk_first;
+ALTER TABLE renamed_child DROP INDEX fk_second;

@@ -4,7 +4,7 @@ use super::draft::{Draft, cannot_drop};
 use super::{expression, indexes};
 use crate::syntax::change::{Change, ForeignKeySpec, IndexKind, IndexSpec, PartSource, PartSpec};
 use sql_query::describe_expression;
-use sql_query::schema::{Check, ForeignKey, ReferentialAction, Table, TableName, same_name};
+use sql_query::schema::{Check, ForeignKey, Index, ReferentialAction, Table, TableName, same_name};
 use sql_types::{Error, Result};
 
 /// The table that a foreign key of `child` refers to.
@@ -107,7 +107,14 @@ fn add_foreign_key(draft: &mut Draft, spec: &ForeignKeySpec, name: String) -> Re
         None => Err(Error::new(1072, format!("Key column '{name}' doesn't exist in table"))),
     };
     let columns = spec.columns.iter().map(id_of).collect::<Result<Vec<_>>>()?;
-    if !table.indexes.iter().any(|index| indexes::replaces_implicit(index, &columns)) {
+    let covering = table.indexes.iter().position(|it| indexes::replaces_implicit(it, &columns));
+    let is_own = |at: &usize| {
+        let index = &table.indexes[*at];
+        draft.implicit_indexes.contains(&index.id) && index.parts.len() == columns.len()
+    };
+    if covering.as_ref().is_none_or(is_own) {
+        // As in MySQL, the index of an earlier key on these columns gets this key's name.
+        let earlier = covering.map(|at| draft.table.indexes.remove(at));
         let part = |name: &String| PartSpec {
             source: PartSource::Column(name.clone(), None),
             descending: false,
@@ -118,7 +125,10 @@ fn add_foreign_key(draft: &mut Draft, spec: &ForeignKeySpec, name: String) -> Re
             ..IndexSpec::on("", IndexKind::Plain)
         };
         let id = indexes::add(draft, &index)?;
-        draft.implicit_indexes.push(id);
+        match (earlier, draft.table.indexes.last_mut()) {
+            (Some(earlier), Some(added)) => *added = Index { name: added.name.clone(), ..earlier },
+            _ => draft.implicit_indexes.push(id),
+        }
     }
     draft.table.foreign_keys.push(ForeignKey {
         name,
