@@ -88,6 +88,7 @@ pub fn with_text_defaults(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
         // An expression of other characters would not be stored in the table's character set.
         let is_literal = matches!(literal, [b'\'' | b'"' | b'0'..=b'9', ..] | [_, b'\'', b'\''])
             && literal.is_ascii()
+            && !(is_introduced && literal.starts_with(b"0"))
             && !(mode.has(SqlMode::NO_BACKSLASH_ESCAPES) && literal.contains(&b'\\'));
         let ty = words.get(words.column_type(at)).to_ascii_uppercase();
         if is_literal && [&b"TEXT"[..], b"BLOB", b"JSON", b"LONG"].iter().any(|it| ty.ends_with(it))

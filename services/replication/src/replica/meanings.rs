@@ -156,10 +156,12 @@ pub fn refuse(doubts: &[Doubt], statement: &str) -> Result<()> {
         true => format!("{name}: {why}"),
         false => format!("These settings differ: {}", settings.join(", ")),
     };
+    let compare =
+        if statement == "SWITCHOVER" { " or COMPARE WITH REPLICATION SOURCE" } else { "" };
     let message = format!(
         "Nothing was changed, because {} definitions or settings may give other results here. \
-         CHECK REPLICATION SOURCE lists them. Set the settings, test the rest, and run {statement} \
-         ACCEPT UNCERTAIN or add --accept-uncertain. {example:.250}",
+         CHECK REPLICATION SOURCE{compare} lists them. Set the settings, test the rest, and run \
+         {statement} ACCEPT UNCERTAIN or add --accept-uncertain. {example:.250}",
         doubts.len()
     );
     Err(Error::new(1235, message))
