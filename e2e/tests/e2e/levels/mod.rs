@@ -86,6 +86,19 @@ fn work(cluster: &mut Servers, lasts: Duration, round: u64) -> Vec<Vec<Story>> {
     })
 }
 
+#[test]
+fn a_transaction_in_a_leaderless_bucket_runs_none_of_its_commands() {
+    let cluster = Servers::start(1);
+    cluster.tell(0, &["bucket", "create", "carts", "--copies", "1"]);
+    let mut conn = Conn::open(cluster.addresses()[0], wait::READY).unwrap();
+    conn.repeated(&["SELECT", "carts"]);
+    conn.repeated(&["SET", "k", "before"]);
+    conn.call(&["MULTI"]).unwrap();
+    conn.call(&["SET", "k", "after"]).unwrap();
+    assert!(conn.call(&["EXEC"]).unwrap().text().contains("EXECABORT"));
+    assert_eq!(conn.repeated(&["GET", "k"]).text(), "before");
+}
+
 /// Stops one node after the other for a while, and kills some.
 fn hurt(cluster: &mut Servers, until: Instant) {
     let nodes = cluster.addresses().len();

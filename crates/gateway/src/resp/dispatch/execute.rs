@@ -8,7 +8,7 @@ use crate::resp::commands::filtered_scan::{self, ScanStep};
 use crate::resp::commands::pause::{self, Unblock};
 use crate::resp::commands::{buckets, pubsub, system_buckets, transaction};
 use crate::resp::conn::Conn;
-use crate::resp::reply::errors::CommandError;
+use crate::resp::reply::errors::{CommandError, exec_abort};
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::pubsub::ChannelFormat;
 use crate::resp::reply::scan::write_page;
@@ -18,7 +18,7 @@ use crate::resp::table::{self, Context, FlowCommand as F, Run, Spec};
 use api::leaderless::Ask;
 use api::{Call, FromConn, channel};
 use base::{Bytes, Time};
-use state::keyspace::spec::{Group, PUBSUB, READ, WRITE};
+use state::keyspace::spec::{Group, PUBSUB, READ, WRITE, is};
 use state::kv::Op;
 use state::leaderless::is_leaderless;
 use state::redis::Shape;
@@ -237,6 +237,12 @@ fn plan_for_bucket(
                 call => (call, format),
             };
             return Some(handlers::call(command, conn, server, context, args).map(walk));
+        }
+        // If MULTI were refused, the commands that follow it in a pipeline would run one by one.
+        Run::Flow(F::Multi | F::Discard) => return None,
+        Run::Flow(_) if conn.multi.is_some() && args.last().is_some_and(|it| is(it, "exec")) => {
+            conn.multi = None;
+            return Some(Err(exec_abort(&refused(spec))));
         }
         _ if needs_leader(spec) => return Some(Err(refused(spec))),
         _ => return None,
