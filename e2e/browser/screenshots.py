@@ -9,7 +9,7 @@ from pathlib import Path
 import shop
 from browser import Browser
 from page import visit
-from tour import resize
+from views import resize
 
 PICTURE = Path(__file__).parents[2] / "docs/guide/console.png"
 

@@ -76,8 +76,12 @@ def fill():
     redis("HSET", "cart:7", "tea", 2)
     redis("LOCK.ACQUIRE", "invoices", "worker-1", 3_600_000)
     redis("UNDERPIN.BUCKET", "CREATE", "order-cache", "SHARDS", 2)
+    redis("ACL", "SETUSER", "reporter", "maxconnections:20")
+    redis("HSET", "balance:edge", json.dumps({"Mark": ["web", "cart-1"]}), "{}")
+    api("/v1/tree", {"create": "/checkout"})
     fill_tables()
     fill_topics()
+    fill_messages()
     fill_files()
     api("/subjects/orders-value/versions", {"schema": '"string"'})
     api("/api/dtmsvr/prepare", {"gid": "order-1", "trans_type": "tcc", "timeout_to_fail": 3600})
@@ -89,6 +93,7 @@ def fill_tables():
     sql.execute("CREATE DATABASE shop")
     sql.execute("CREATE DATABASE payroll")
     sql.execute("CREATE TABLE payroll.order_bonuses (id INT PRIMARY KEY)")
+    sql.execute("CREATE CHANGEFEED 'bonuses' FOR payroll.order_bonuses")
     sql.execute("CREATE TABLE shop.orders (id INT PRIMARY KEY, item TEXT, total INT)")
     sql.executemany(
         "INSERT INTO shop.orders VALUES (%s, %s, %s)", [(at, "tea", at) for at in range(200)]
@@ -113,6 +118,15 @@ def fill_topics():
     for topic in ["orders", "order-audit"]:
         api("/v1/consumer-groups/billing/offsets", {"topic": topic, "to": "earliest"})
     api("/v1/topics/order-audit/records", {"records": [{"value": "secret"}] * 7})
+
+
+def fill_messages():
+    """A half message, and a dead letter."""
+    underpin("topic", "create", "payments", "--type=transaction")
+    underpin("message", "send", "payments", HOSTILE[0])
+    underpin("topic", "create", "refunds")
+    underpin("message", "send", "refunds", HOSTILE[0])
+    underpin("message", "receive", "refunds", "mailer", "--reject")
 
 
 def fill_files():

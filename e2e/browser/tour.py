@@ -9,53 +9,19 @@ of each view at both widths.
 
 import base64
 import json
-import os
-import re
-import subprocess
 import sys
-import tempfile
+import time
 import urllib.request
+from urllib.parse import unquote
 
 import shop
 import tour_services
+import views
 from browser import KEYS, Browser
 from comfort import CONTRAST
 from page import BASE, clean, count, fill, redis, visit
-
-# Views that the sidebar does not link to.
-INNER = [
-    *(f"?service={it}" for it in ["sql", "topics", "files", "messages", "rpc", "transactions"]),
-    *(f"sql?part={it}" for it in ["console", "statements", "slow", "sessions", "locks"]),
-    *(f"topics?topic=orders&part={it}" for it in ["", "produce", "partitions", "groups"]),
-    *(f"files?bucket=order-scans&part={it}" for it in ["", "versions", "uploads"]),
-    "sql?part=replication",
-    "sql?database=shop&table=orders",
-    "topics?group=billing",
-    "files?bucket=media",
-    "users?part=keys",
-    "users?part=quotas",
-]
-OVERFLOWS = """
-    const boxes = [...document.querySelectorAll("body, #scroll")];
-    return boxes.map((it) => it.scrollWidth - it.clientWidth);
-"""
-LINKS = "return [...document.querySelectorAll(arguments[0])].map((it) => it.hash.slice(2))"
-
-
-def resize(browser, width, height):
-    browser.emulate(
-        "setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False
-    )
-
-
-def picture(browser, name):
-    if folder := os.environ.get("UNDERPIN_SCREENSHOTS"):
-        browser.screenshot(f"{folder}/{re.sub(r'[^a-z0-9]+', '-', name)}.png")
-
-
-def views(browser):
-    visit(browser, "locks")
-    return browser.js(LINKS, "#sidebar a") + INNER
+from tour_archive import archive
+from views import VIEWS, check_widths, picture, resize
 
 
 def data(_):
@@ -78,18 +44,21 @@ def overview(browser):
         assert any(point["services"][service]["latency_p99_ms"] for point in points), service
 
 
+def every_view(browser):
+    """Every view opens by its address, and shows its data."""
+    views.check_complete(browser)
+    for part in VIEWS:
+        views.show(browser, part)
+    views.check_log(browser)
+
+
 def layout(browser):
-    """Every view opens by its address, without an error and without scrolling sideways."""
-    for part in views(browser):
-        visit(browser, part)
-        assert count(browser, "main .problem.is-bad") == 0, browser.find("main").text
-        if part[:1] in "?":
-            browser.sees("cover all nodes", "#coverage")
-        for width, height in [(390, 844), (1366, 768)]:
-            resize(browser, width, height)
-            assert browser.js(OVERFLOWS) == [0, 0], (part, width)
-            picture(browser, f"{width} {part}")
+    """Every view fits both widths, and its text has enough contrast."""
+    for part in VIEWS:
+        views.show(browser, part)
+        check_widths(browser, part)
         assert part == "lab" or browser.js(CONTRAST)[0] >= 4.5, part
+    views.check_log(browser)
     resize(browser, 390, 844)
     browser.button("Menu", "//header").click()
     picture(browser, "390 menu")
@@ -112,45 +81,10 @@ def found(browser, text):
 def search(browser):
     names = {"orders", "order-audit", "order-scans", "order-cache", "orders-value"}
     assert found(browser, "ORDER") == names | {"shop.orders", "payroll.order_bonuses"}
-    picture(browser, "1366 search")
+    check_widths(browser, "search")
     browser.find("shop.orders", "link text").click()
     browser.sees("CREATE TABLE `orders`")
     assert found(browser, "'%\\") == set()
-
-
-def long_lists(browser):
-    """The lists of topics make and measure only a page of rows, however many there are."""
-    visit(browser, "locks")
-    browser.js("""
-        const topic = (_, at) => ({ name: `t${at}`, partitions: 1, type: "normal", config: {} });
-        const [topics, real] = [Array.from({ length: 10000 }, topic), fetch];
-        const lists = { "/v1/topics": { topics }, "/v1/messages": topics };
-        window.fetch = (path, how) => path in lists ? Response.json(lists[path]) : real(path, how);
-    """)
-    visit(browser, "topics?page=200")
-    browser.sees("10,000 topics, page 200 of 200")
-    assert count(browser, "td[data-head=topic]") == 50
-    browser.find("main input[type=search]").write("t999")
-    browser.sees("11 topics")
-    assert browser.js("return location.hash") == "#/topics?filter=t999"
-    visit(browser, "messages")
-    browser.sees("10,000 topics, page 1 of 200")
-    browser.ask("POST", "/refresh", {})
-
-
-def archive(browser):
-    visit(browser, "archive")
-    browser.sees("This cluster has no archive.")
-    with tempfile.TemporaryDirectory() as folder:
-        run = shop.command("archive", "run", f"{folder}/archive", "--every=1h")
-        with subprocess.Popen(**run, stdout=subprocess.PIPE) as archiver:
-            try:
-                assert archiver.stdout.readline().startswith(b"point 1 ")
-                browser.button("Refresh").click()
-                browser.sees("\trunning\t1", "main table")
-            finally:
-                archiver.terminate()
-    tour_services.refresh_until(browser, "not running")
 
 
 def restricted(browser):
@@ -175,13 +109,23 @@ def restricted(browser):
         "orders-value",
         shop.KEY[0],
         "onerror",
+        "order-scans",
+        "payments",
+        "refunds",
+        "reporter",
+        "cart:7",
+        "cart-1",
+        "worker-1",
     ]
-    for part in views(browser):
+    for part in VIEWS:
         visit(browser, part)
         text = browser.find("main").text
-        assert text and not [name for name in hidden if name in text], (part, text)
-    visit(browser, "topics")
-    picture(browser, "1366 restricted")
+        # A refusal may repeat a name that the address has.
+        shown = [name for name in hidden if name in text and name not in unquote(part)]
+        assert text and not shown, (part, text)
+        picture(browser, f"restricted {part}")
+    for part in ["topics", "sql?database=shop&table=orders", "files?bucket=media"]:
+        views.show(browser, part)
     login = {"Authorization": "Basic " + base64.b64encode(b"clerk:sesame").decode()}
 
     def get(path):
@@ -189,9 +133,10 @@ def restricted(browser):
 
     sizes = get("/v1/topic-sizes?names=orders,order-audit,missing")["topics"]
     assert [it["name"] for it in sizes] == ["orders"]
-    assert get("/v1/consumer-groups/billing/lag")["series"][0]["lag"] == shop.ORDERS
+    lags = browser.until("a lag", lambda: get("/v1/consumer-groups/billing/lag")["series"], 120)
+    assert lags[0]["lag"] == shop.ORDERS
     browser.button("Log out clerk", "//header").click()
-    assert [it for it in browser.complaints() if "status of 403" not in it] == []
+    views.check_log(browser, "status of 403")
 
 
 def without_n3(browser):
@@ -199,11 +144,11 @@ def without_n3(browser):
     browser.sees("n3 is down", "#problems")
     browser.sees("all nodes except n3", "#coverage")
     browser.until("SQL", lambda: shop.api("/v1/sql", {"sql": "TABLE shop.orders"})["results"], 120)
-    picture(browser, "1366 down")
-    for part in views(browser):
-        visit(browser, part)
-        if part[:1] not in "?":
-            assert count(browser, "main .problem.is-bad") == 0, browser.find("main").text
+    check_widths(browser, "down")
+    for part in VIEWS:
+        views.show(browser, part)
+        picture(browser, f"down {part}")
+    views.check_log(browser)
     visit(browser, "topics?topic=orders")
     tour_services.shows_keys(browser, range(599, 549, -1))
     visit(browser, "files")
@@ -212,14 +157,15 @@ def without_n3(browser):
     browser.sees("Warning", "main")
 
 
-ALL = [data, overview, layout, search, long_lists, *tour_services.ALL, archive, restricted]
+ALL = [data, overview, layout, search, *tour_services.ALL, archive, restricted]
 
 if __name__ == "__main__":
-    by_name = {step.__name__: step for step in [*ALL, without_n3]}
+    by_name = {step.__name__: step for step in [*ALL, every_view, without_n3]}
     with Browser() as chromium:
         resize(chromium, 1366, 768)
         chromium.go(BASE)
         for step in ALL if sys.argv[2] == "all" else [by_name[name] for name in sys.argv[2:]]:
+            began = time.monotonic()
             step(chromium)
             clean(chromium)
-            print(step.__name__, "done", flush=True)
+            print(f"{step.__name__} took {time.monotonic() - began:.0f} s", flush=True)

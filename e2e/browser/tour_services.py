@@ -110,6 +110,9 @@ def versions(browser):
     confirm(browser, "Abort")
     browser.sees("no incomplete uploads")
     assert "Uploads" not in client.list_multipart_uploads(Bucket="order-scans")
+    # Later steps expect a hidden object and an incomplete upload again.
+    client.delete_object(**place)
+    client.create_multipart_upload(**place)
 
 
 def bucket_settings(browser):

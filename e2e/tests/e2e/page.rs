@@ -27,9 +27,27 @@ fn users_log_in_by_name_and_see_what_is_theirs() {
 }
 
 #[test]
+fn every_view_shows_its_data() {
+    use_page(&with_every_listener(3).servers, "tour.py", &["data", "every_view", "archive"]);
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_the_page_drives_every_service_also_with_a_node_down_and_as_a_restricted_user() {
-    let next = Cell::new(place::ports(6));
+    let mut nodes = with_every_listener(3);
+    use_page(&nodes.servers, "tour.py", &["all"]);
+    nodes.servers.kill(2);
+    use_page(&nodes.servers, "tour.py", &["without_n3"]);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_lists_and_the_search_stay_small_with_10_000_topics_tables_and_objects() {
+    use_page(&with_every_listener(1).servers, "long_lists.py", &[]);
+}
+
+fn with_every_listener(count: u16) -> FileServers {
+    let next = Cell::new(place::ports(2 * count));
     let listen = |home: &Path| {
         let (path, port) = (home.join("underpin.toml"), next.replace(next.get() + 2));
         let listeners = format!("kafka = \"127.0.0.1:{port}\"\nmysql = \"127.0.0.1:{}\"", port + 1);
@@ -37,10 +55,7 @@ fn deep_the_page_drives_every_service_also_with_a_node_down_and_as_a_restricted_
         let config = config.replace("[listen]", &format!("[listen]\n{listeners}"));
         std::fs::write(path, config).expect("a node's configuration");
     };
-    let mut nodes = FileServers::start_prepared(3, "", &listen);
-    use_page(&nodes.servers, "tour.py", &["all"]);
-    nodes.servers.kill(2);
-    use_page(&nodes.servers, "tour.py", &["without_n3"]);
+    FileServers::start_prepared(count, "", &listen)
 }
 
 fn use_page(servers: &Servers, script: &str, words: &[&str]) {
