@@ -6,7 +6,7 @@ use crate::report::{Failed, put, say};
 use crate::table::Table;
 use client::{Client, Command, Value};
 
-/// Create, list and delete buckets: key spaces in addition to the sixteen databases
+/// Create, list and delete key buckets: key spaces in addition to the sixteen databases
 ///
 /// With --shards or --ordered, a bucket is sharded and strongly consistent. Without them it is
 /// leaderless, and accepts writes even without a quorum. A client selects a bucket by its number or

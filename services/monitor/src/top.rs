@@ -15,9 +15,9 @@ pub const TOP: cli::Command =
 
 /// Show the running requests of all nodes, or end one
 ///
-/// The list has SQL statements and the requests of Kafka, S3, HTTP, gRPC and Thrift clients. Those
-/// that have computed longest come first. Without the permissions monitor:top and monitor:kill, you
-/// see and end only your own. For Redis clients, use CLIENT LIST and CLIENT KILL.
+/// The list has SQL statements and the requests of the other protocols' clients. Those that have
+/// computed longest come first. Without the permissions monitor:top and monitor:kill, you see and
+/// end only your own.
 #[derive(Args)]
 struct Top {
     /// End the request with this id

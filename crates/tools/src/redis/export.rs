@@ -21,14 +21,14 @@ use wire::resp::write_request;
 
 /// Write the keys of databases 0 to 15 to a file that a Redis loads
 ///
-/// `--rdb`: start a Redis 7 with it (redis-server --dbfilename FILE). `--resp`: commands for a running one
-/// (redis-cli -h HOST -p PORT --pipe < FILE).
+/// Start a Redis 7 on the file of --rdb with `redis-server --dbfilename FILE`. Load the file of
+/// --resp into a running Redis with `redis-cli -h HOST -p PORT --pipe < FILE`.
 #[derive(Debug, clap::Args)]
 pub struct Export {
-    /// As a file of Redis
+    /// Write an RDB file
     #[arg(long, value_name = "FILE", required_unless_present = "resp", conflicts_with = "resp")]
     rdb: Option<PathBuf>,
-    /// As commands; - is stdout
+    /// Write Redis commands; - is stdout
     #[arg(long, value_name = "FILE")]
     resp: Option<PathBuf>,
     #[command(flatten)]

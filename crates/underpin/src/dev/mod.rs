@@ -51,7 +51,7 @@ pub struct Args {
     http_port: u16,
     #[command(flatten)]
     service_ports: ports::ServicePorts,
-    /// What clients must say [default: nothing]
+    /// The password that clients must log in with [default: none]
     #[arg(long)]
     password: Option<String>,
     /// Print one JSON object once it is ready, for programs

@@ -5,7 +5,7 @@ mod layout;
 mod settings;
 
 use crate::cli::Done;
-use crate::report::{Exit, Failed, put, shell_word};
+use crate::report::{Exit, Failed, put, say, shell_word};
 use crate::tls::create::{DAYS, issue};
 use clap::builder::PossibleValuesParser;
 use layout::Node;
@@ -121,6 +121,9 @@ pub fn run(args: &Args) -> Done {
         write(&args.dir.join(name), 0o600, &settings::file(node, &nodes, args, &cluster))?;
     }
     list_files(&args.dir, &files, secrets.contains(&PASSWORD), &hosts)?;
+    if nodes.len() == 2 {
+        say("warning: a cluster of two nodes stops if either fails; three survive one failure");
+    }
     next_steps(args, &files, &nodes)
 }
 

@@ -11,7 +11,7 @@ use world::World;
 
 /// Replay the classic examples of consistency: stale reads, quorums, concurrent writes, a network partition
 ///
-/// The nodes are those that `underpin server` runs, on wires and clocks of their own within this process.
+/// The nodes run the code of `underpin server`, with a simulated network and simulated clocks.
 /// Nothing is sent anywhere, and each run is the same.
 #[derive(Debug, clap::Args)]
 pub struct Args {}

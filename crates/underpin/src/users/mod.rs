@@ -35,31 +35,32 @@ pub fn salt_key(cluster_secret: &str) -> hmac::Key {
 /// Manage users and their permissions, for all protocols
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
-    /// Everybody with their rules
+    /// List the users with their rules
     List(List),
-    /// One user's rules
+    /// Show a user's rules
     Show(Show),
-    /// Make a user, or change what it may do
+    /// Create a user, or change its permissions
     ///
-    /// Rules are those of Redis' ACL: `~app:*` keys, `+@read` categories, `+set` commands, `&news` channels.
-    /// Each changes what was said before; `reset` forgets all of it.
+    /// The rules are those of Redis' ACL: `~app:*` for keys, `+@read` for categories, `+set` for
+    /// commands and `&news` for channels. They add to the user's rules, and `reset` removes all.
     ///
-    /// `%L~jobs*` allows locks, `%I~orders` namespaces of ids, `%T~/app*` paths of the tree and `%V~/app*` only
-    /// reading there; `~*` allows all of these. Requests of the tree count as the command `underpin.tree`, of
-    /// `@read` or `@write`.
+    /// `%L~jobs*` allows locks, `%I~orders` namespaces of IDs, `%T~/app*` paths of the tree, and
+    /// `%V~/app*` only reading those paths. `~*` allows all of these. Requests of the tree count as
+    /// the command `underpin.tree`, in the category `@read` or `@write`.
     ///
-    /// `%B~orders` has the rules about keys hold only in such buckets, `%B~3` in that database, `allbuckets`
-    /// everywhere again. Rules in brackets stand by themselves: `(%B~logs %R~* +@read)`.
+    /// `%B~orders` limits the rules about keys to that key bucket, and `%B~3` to that database.
+    /// `allbuckets` removes the limit. Rules in parentheses are a separate set of permissions, such
+    /// as `(%B~logs %R~* +@read)`.
     ///
     /// `%S~SERVICE:ACTION:RESOURCE` allows actions in a service, for example `%S~schemas:read:*`.
     /// `resetservices` removes these rules. A user with `+@all ~*` may use every service.
     ///
-    /// Whoever may see only some keys walks over these: `SCAN 0 MATCH app:*`.
+    /// A user who may see only some keys can list them with a pattern: `SCAN 0 MATCH app:*`.
     Set(Set),
-    /// Draw a token for HTTP's `Authorization: Bearer`, and show it this once
+    /// Create a token for HTTP's `Authorization: Bearer`, and show it this once
     ///
     /// It is `NAME:SECRET`, where the secret is one more password of that user.
-    /// `underpin user set NAME '<SECRET'` takes it back.
+    /// `underpin user set NAME '<SECRET'` revokes it.
     Token(Show),
     #[command(subcommand)]
     Key(access_keys::Verb),
@@ -78,7 +79,7 @@ pub struct List {
 /// `underpin user show` and `token`
 #[derive(Debug, clap::Args)]
 pub struct Show {
-    /// Its name
+    /// The user's name
     name: String,
     #[command(flatten)]
     connect: Connect,
@@ -87,15 +88,15 @@ pub struct Show {
 /// `underpin user set`
 #[derive(Debug, clap::Args)]
 pub struct Set {
-    /// Its name
+    /// The user's name
     name: String,
-    /// What changes, in order
+    /// The rules to apply, in order
     #[arg(allow_hyphen_values = true, value_name = "RULE")]
     rules: Vec<String>,
-    /// Its new password is the first line of this file; others that it has go
+    /// Replace the user's passwords with the first line of this file
     #[arg(long, value_name = "FILE", conflicts_with = "generate")]
     new_password_file: Option<PathBuf>,
-    /// Draw a new password, and show it this once; others that it has go
+    /// Replace the user's passwords with a random one, and show it this once
     #[arg(long)]
     generate: bool,
     #[command(flatten)]
@@ -105,7 +106,7 @@ pub struct Set {
 /// `underpin user delete`
 #[derive(Debug, clap::Args)]
 pub struct Delete {
-    /// Their names
+    /// The users' names
     #[arg(required = true)]
     names: Vec<String>,
     #[command(flatten)]

@@ -58,7 +58,7 @@ struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// Show what each algorithm does: who gets how much, who moves when a server leaves
+    /// Compare the algorithms: how they share requests, and how many clients move when a server leaves
     Spread(spread::Spread),
     /// On a server: take packets for a balancer's address (direct routing), until it is stopped
     Accept(Accept),

@@ -13,15 +13,15 @@ use std::time::Duration;
 #[derive(Debug, clap::Parser)]
 #[command(name = "service")]
 pub enum Verb {
-    /// Print all servers and how they are
+    /// List the servers with their health
     List(List),
     /// Add a server to a service, or renew it
     Add(Add),
     /// Remove a server; its requests in progress continue
     Remove(One),
-    /// Give a server nothing new
+    /// Stop sending new requests to a server
     Drain(One),
-    /// Give a drained server its share again
+    /// Send requests to a drained server again
     Undrain(One),
 }
 
@@ -29,7 +29,7 @@ pub enum Verb {
 pub struct List {
     /// Only this service
     service: Option<String>,
-    /// A table for people, or the balancer's whole answer for programs
+    /// The output format: a table, or the balancer's complete answer as JSON
     #[arg(short, long, value_enum, default_value = "table")]
     output: Output,
     #[command(flatten)]
@@ -61,16 +61,16 @@ pub struct Add {
     /// Its id [default: its address]
     #[arg(long)]
     id: Option<String>,
-    /// Its share beside the others'
+    /// Its weight, relative to the other servers
     #[arg(long, default_value_t = 1)]
     weight: u32,
-    /// Words by which DNS and Consul's clients find it
+    /// Tags by which DNS and Consul's clients find it
     #[arg(long, value_delimiter = ',')]
     tags: Vec<String>,
-    /// Where it is
+    /// Its zone
     #[arg(long)]
     zone: Option<String>,
-    /// Forget it unless it is added again within this time
+    /// Remove it unless it is added again within this time
     #[arg(long, value_name = "TIME", value_parser = duration)]
     lease: Option<Duration>,
     #[command(flatten)]

@@ -26,7 +26,7 @@ pub struct Spread {
     /// How many clients they come from
     #[arg(long, default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     clients: u64,
-    /// Where chance begins
+    /// The seed for random choices
     #[arg(long, default_value_t = 1)]
     seed: u64,
 }

@@ -15,7 +15,7 @@ use std::io::{BufRead, Write};
 /// The command's declaration.
 pub const FS: Command = Command { grammar: Fs::command, connects: true, run };
 
-/// List, copy and delete files
+/// List, copy and delete files in S3 buckets
 #[derive(Debug, Parser)]
 #[command(name = "fs")]
 struct Fs {

@@ -45,7 +45,7 @@ pub const MOUNT: Command = Command { grammar: Mount::command, connects: true, ru
 /// The name under which the system lists these mounts.
 const FILE_SYSTEM: &str = "underpin";
 
-/// Show a bucket as a directory, until Ctrl-C or until it is unmounted
+/// Show an S3 bucket as a directory, until Ctrl-C or until it is unmounted
 #[derive(Debug, Parser)]
 #[command(name = "mount")]
 struct Mount {
