@@ -130,8 +130,10 @@ impl Edit {
 
 /// The error for something that cannot be stored yet. `what` is the feature, in the plural.
 pub fn needs_upgrade(what: &str) -> Error {
-    let message =
-        format!("{what} can be used once all nodes are up and upgraded; finish the upgrade");
+    let message = format!(
+        "{what} can be used once all nodes are up and upgraded; start those that are down, and \
+         finish any upgrade"
+    );
     Error::new(1235, message)
 }
 
