@@ -1,9 +1,9 @@
 //! What is fuzzed, as plain functions of arbitrary bytes.
 //!
-//! Every byte parser that faces clients, peers or disks has a body here: it takes bytes, feeds them
-//! to the parser in some arrangement that the bytes themselves choose, and panics if something is
-//! wrong. libFuzzer calls the bodies by the million (`../fuzz_targets`, `cargo xtask fuzz`); the
-//! inputs worth keeping lie in `../corpus`, and a plain test replays them on every change.
+//! Each body takes bytes, feeds them to a parser that faces clients, peers or disks in some
+//! arrangement that the bytes themselves choose, and panics if something is wrong. libFuzzer calls
+//! the bodies by the million (`../fuzz_targets`, `cargo xtask fuzz`); the inputs worth keeping
+//! lie in `../corpus`, and a plain test replays them on every change.
 //!
 //! What a body checks besides the absence of panics:
 //!
