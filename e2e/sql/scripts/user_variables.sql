@@ -119,3 +119,11 @@ SELECT ROUND(@sum2 := IF(@shop2 = shop, @sum2, 0) + price, 2) a, @shop2 := shop 
 SELECT @sum3 := IF(@shop3 = shop, @sum3, 0) + price a, @shop3 := shop b FROM sales, (SELECT @sum3 := 0, @shop3 := 0) q ORDER BY id;
 SELECT @sum4 := IFNULL(@sum4, 0) + price a FROM sales, (SELECT @sum4 := NULL) q ORDER BY id;
 SELECT @before a, @before := price b FROM sales, (SELECT @before := 0) q ORDER BY id;
+# The query around a derived table sees the last value that it has assigned.
+SET @place = -1;
+SELECT AVG(price) a FROM (SELECT @place := @place + 1 place, price FROM sales ORDER BY price) q WHERE place IN (FLOOR(@place / 2), CEIL(@place / 2));
+SELECT id, place / @count a FROM (SELECT @count := @count + 1 place, id FROM sales, (SELECT @count := 0) i ORDER BY id DESC) q;
+SET @place = 0;
+SELECT id FROM (SELECT @place := @place + 1 place, id FROM sales) q LIMIT 1;
+SELECT @place;
+SELECT s.id, q.place FROM sales s JOIN (SELECT @place := @place + 1 place, id FROM sales ORDER BY id) q USING (id) ORDER BY s.id;

@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use sql_types::Value;
 
+use super::initializers;
 use super::keyed::{self, Equality};
 use super::logical::{Block, Joined, Member, Source, SourceKind};
 use super::plain::{only_tests, restated, tested, unwidened};
@@ -83,8 +84,10 @@ fn plan_source(
             let top = top.filter(|_| block.from.sources().iter().any(is_set));
             push(conditions.into_iter(), top, &own, &mut block);
             let copies = keyed::plan_copies(&block, own.start, equalities, slots);
+            let assigns = block.items.iter().any(|item| initializers::assigns(&item.expr));
             let rows = with_stack(|| plan_block(*block, !source.outer.is_empty(), slots));
             let node = rows.node.project(own.zip(rows.outputs).collect());
+            let node = if assigns { initializers::completed(node, source, slots) } else { node };
             SourceKind::Planned { keyed: keyed::worthwhile(copies, &node), node, stable: true }
         }
         SourceKind::Set(mut set) => {

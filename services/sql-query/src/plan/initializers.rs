@@ -1,14 +1,15 @@
 //! Computes derived tables such as `(SELECT @rank := 0)` before the other tables of their query.
 //!
 //! MySQL reads a table of one row first, and programs rely on that to set a variable for the rest of
-//! the query. The other tables then see its columns as they would those of an enclosing query.
+//! the query. The other tables then see its columns as they would those of an enclosing query. A larger table
+//! that assigns a variable is computed whole before its first row is read.
 
 use sql_types::Value;
 
 use super::logical::{Joined, Member, Source, SourceKind};
 use super::restrictions::value_count;
 use super::{Lookup, Node, Operator, Slots};
-use crate::expr::CacheId;
+use crate::expr::{CacheId, Expr, Op};
 
 /// Takes such tables out of a join that has others too. Each is computed once in the statement.
 pub(super) fn take(joined: &mut Joined, slots: &Slots) -> Vec<Node> {
@@ -35,6 +36,29 @@ pub(super) fn put_before(initializers: Vec<Node>, rest: Node) -> Node {
         right.wrap(|right| Operator::Join { left: Box::new(left), right, batch: None })
     };
     initializers.into_iter().rev().fold(rest, join)
+}
+
+pub(super) fn assigns(expr: &Expr) -> bool {
+    expr.volatile && (matches!(expr.op, Op::Assign(_)) || expr.args.iter().any(assigns))
+}
+
+/// Stores the rows of a derived table, so that its query sees the variables' final values.
+pub(super) fn completed(input: Node, source: &Source, slots: &Slots) -> Node {
+    if has_one_volatile_row(&input) {
+        return input;
+    }
+    let (saved, outer) = (slots.used_in(source.slots.clone()).collect(), source.outer.clone());
+    input.wrap(|input| {
+        let (id, input) = (CacheId::new(), *input);
+        Operator::Lookup(Box::new(Lookup {
+            id,
+            input,
+            keys: Vec::new(),
+            saved,
+            outer,
+            keyed: None,
+        }))
+    })
 }
 
 fn is_initializer(member: &Member) -> bool {
