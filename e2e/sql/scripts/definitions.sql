@@ -101,3 +101,7 @@ ALTER TABLE renamed_child ADD CONSTRAINT fk_second FOREIGN KEY (p) REFERENCES re
 ALTER TABLE renamed_child DROP FOREIGN KEY fk_second;
 ALTER TABLE renamed_child DROP INDEX fk_first;
 ALTER TABLE renamed_child DROP INDEX fk_second;
+ALTER TABLE renamed_child ADD CONSTRAINT fk_third FOREIGN KEY (p) REFERENCES renamed_parent (id);
+ALTER TABLE renamed_child RENAME INDEX fk_third TO mine;
+ALTER TABLE renamed_child ADD CONSTRAINT fk_fourth FOREIGN KEY (p) REFERENCES renamed_parent (id);
+ALTER TABLE renamed_child RENAME INDEX mine TO still_mine;

@@ -126,7 +126,9 @@ fn add_foreign_key(draft: &mut Draft, spec: &ForeignKeySpec, name: String) -> Re
         };
         let id = indexes::add(draft, &index)?;
         match (earlier, draft.table.indexes.last_mut()) {
-            (Some(earlier), Some(added)) => *added = Index { name: added.name.clone(), ..earlier },
+            (Some(earlier), Some(added)) => {
+                *added = Index { name: added.name.clone(), invisible: false, ..earlier }
+            }
             _ => draft.implicit_indexes.push(id),
         }
     }

@@ -65,7 +65,9 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
         }
     }
     for (position, name) in renames {
-        draft.table.indexes[position].name.clone_from(name);
+        let index = &mut draft.table.indexes[position];
+        index.name.clone_from(name);
+        draft.implicit_indexes.retain(|id| *id != index.id);
     }
     for change in changes {
         if let Change::AddIndex(spec) = change {
