@@ -805,6 +805,16 @@ const MARIADB: &[Case] = &[
 
 const MYSQL: &[Case] = &[
     (
+        "CREATE TABLE tiny (id INT PRIMARY KEY, x DOUBLE);\nINSERT INTO tiny VALUES (1, 1 / 3e6);
+        ALTER TABLE tiny MODIFY x VARCHAR(40)",
+        Stop("may convert otherwise"),
+    ),
+    (
+        "CREATE TABLE minute (id INT PRIMARY KEY, x DOUBLE);\nINSERT INTO minute VALUES (1, 1 / 3e6);
+        ALTER TABLE minute ADD g VARCHAR(60) AS (CONCAT(x)) STORED",
+        Stop("how a FLOAT or DOUBLE is written"),
+    ),
+    (
         "SET sql_mode = '';\nCREATE TABLE stub (a VARCHAR(3), g VARCHAR(2) AS (a) STORED);
         INSERT INTO stub (a) VALUES ('abc');\nALTER TABLE stub MODIFY g VARCHAR(9) AS (a) STORED",
         Stop("the new definition of the column g"),

@@ -29,12 +29,19 @@ pub enum Zones {
 
 /// Whether the values of a new column need the checks of this module.
 pub fn concern(table: &Table, column: &Column) -> bool {
+    stores_text_of_real(table, column)
+        || column
+            .generated
+            .as_ref()
+            .is_some_and(|it| it.stored && it.expression.contains("convert_tz"))
+}
+
+/// Whether a stored generated column of strings reads a FLOAT or a DOUBLE.
+pub fn stores_text_of_real(table: &Table, column: &Column) -> bool {
     column.generated.as_ref().is_some_and(|it| {
         let reads =
             |real: &Column| is_real(real) && expression::mentions(&it.expression, &real.name);
-        it.stored
-            && (it.expression.contains("convert_tz")
-                || column.ty.is_string() && table.columns.iter().any(reads))
+        it.stored && column.ty.is_string() && table.columns.iter().any(reads)
     })
 }
 

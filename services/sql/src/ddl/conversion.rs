@@ -45,6 +45,15 @@ pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a 
             {
                 format!("LENGTH({name}) < {}", to.length)
             }
+            // MySQL gives a longer text an exponent.
+            _ if matches!(from.kind, Kind::Float | Kind::Double)
+                && from.scale == FLOATING
+                && to.is_string()
+                && !is_mariadb =>
+            {
+                let width = if from.kind == Kind::Float { 12 } else { 22 };
+                format!("CHAR_LENGTH({name}) > {width}")
+            }
             _ if !is_mariadb => return None,
             // What `utf8` and a time as a date mean depends on `old_mode`, which no event has.
             _ if from.collation.charset() == Charset::Utf8mb4

@@ -3,7 +3,7 @@
 use super::{
     cascades, collations, computed, determinism, engines, filled, partitions, renames, settings,
 };
-use crate::binlog::generated;
+use crate::binlog::{doubts, generated};
 use crate::catalog::StoredTable;
 use crate::ddl::{alter, conversion, numbering, repeat};
 use crate::results::Collected;
@@ -314,8 +314,10 @@ async fn check_computed(
         let retyped = conversion::retyped_input(old, new, column)
             .or_else(|| conversion::retyped_generated(old, new, column))
             .or_else(|| computed::redefined_input(old, new, column).filter(|_| query.is_mariadb));
+        let prints = !query.is_mariadb && doubts::stores_text_of_real(new, column);
         let reason = settings::statement_dependency(query, new, column, &cx)?
-            .or_else(|| retyped.map(|it| format!("the new definition of the column {}", it.name)));
+            .or_else(|| retyped.map(|it| format!("the new definition of the column {}", it.name)))
+            .or_else(|| prints.then(|| "how a FLOAT or DOUBLE is written".into()));
         if let Some(reason) = reason
             && count_to_two(session, old, "TRUE").await? > 0
             && let Err(error) = computed::confirm(session, &name, new, at).await
