@@ -9,7 +9,7 @@ use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use kit::{Action, Caller, Context};
+use kit::{Action, Caller, Context, Denied};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -63,10 +63,18 @@ impl Session {
     /// The job, if the caller owns it or may take the action on it.
     async fn job(&self, id: u64, action: &Action) -> Result<Job> {
         let job = self.store.job(id).await?;
-        if !self.owns(&job) {
-            self.context.authorize(&self.caller, action, &resource(&job.submission))?;
+        if self.owns(&job) {
+            return Ok(job);
         }
-        Ok(job)
+        match self.context.authorize(&self.caller, action, &resource(&job.submission)) {
+            Ok(()) => Ok(job),
+            // The permission would tell where the job writes.
+            Err(Denied::Permission { user, .. }) if !self.may(&READ, &job.submission) => {
+                let permission = format!("jobs:{}:*", action.name);
+                Err(Denied::Permission { user, permission }.into())
+            }
+            Err(denied) => Err(denied.into()),
+        }
     }
 
     /// The nearness of a job's map tasks to this node, through which the caller also reads.

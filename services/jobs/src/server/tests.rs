@@ -90,7 +90,8 @@ async fn a_submitter_has_rights_only_on_its_own_jobs() {
         ("/1/heartbeats", json!([])),
         ("/1/attempts/0", json!({})),
     ] {
-        assert_eq!(node.ask("bob", path, body).await.0, 403, "{path}");
+        let (status, answer) = node.ask("bob", path, body).await;
+        assert_eq!((status, answer.to_string().contains("alice")), (403, false), "{path}");
     }
     assert_eq!(node.ask("bob", "", Value::Null).await.1["jobs"], json!([]));
     assert_eq!(node.lease("bob", Some(1), 0).await.0, 403);
