@@ -34,6 +34,21 @@ def empty(browser):
         browser.sees(text, "main")
 
 
+def edit_a_list_that_moves(browser):
+    redis("RPUSH", "moving", "first", "second")
+    for pops, shown in [(1, "the list has changed"), (0, "edited")]:
+        browser.go(key_at("moving"))
+        browser.ask("POST", "/refresh", {})
+        browser.find("button[aria-label='Edit 0']").click()
+        redis("LPOP", "moving", pops)
+        browser.find("td form textarea").write("edited")
+        browser.find("td form button").click()
+        browser.sees(shown)
+        expected = ["second" if pops else "edited"]
+        browser.until("the list", lambda it=expected: redis("LRANGE", "moving", 0, -1) == it)
+    redis("DEL", "moving")
+
+
 def values(browser):
     """Each type is made, changed and removed, and the cluster has it so."""
     browser.go(f"{BASE}/#/keys?new=")
@@ -51,6 +66,7 @@ def values(browser):
     redis("SADD", "tags", "red")
     redis("ZADD", "ranks", "1.5", "ann")
     redis("XADD", "events", "1-1", "what", "login")
+    edit_a_list_that_moves(browser)
     browser.go(key_at("user:7"))
     browser.field("field").write("city")
     browser.field("value").write("London")

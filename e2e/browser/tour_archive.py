@@ -2,6 +2,8 @@
 
 import contextlib
 import json
+import os
+import signal
 import subprocess
 import tempfile
 from pathlib import Path
@@ -23,9 +25,19 @@ def archiver(location, every):
     run = shop.command("archive", "run", location, f"--every={every}")
     with subprocess.Popen(**run, stdout=subprocess.DEVNULL) as process:
         try:
-            yield
+            yield process
         finally:
             process.terminate()
+
+
+@contextlib.contextmanager
+def paused(process):
+    process.send_signal(signal.SIGSTOP)
+    os.waitpid(process.pid, os.WUNTRACED)
+    try:
+        yield
+    finally:
+        process.send_signal(signal.SIGCONT)
 
 
 def archive(browser):
@@ -33,28 +45,30 @@ def archive(browser):
     browser.sees("This cluster has no archive.")
     with tempfile.TemporaryDirectory() as folder:
         location = Path(folder, HOSTILE[0])
-        with archiver(location, "1s"):
+        with archiver(location, "1s") as process:
             refresh_until(browser, " ago")
             browser.sees(str(location), "main h2")
             refresh_until(browser, "Archiver\nrunning")
             assert count(browser, "main .problem") == 0
             check_widths(browser, "archive running")
-            failure(browser, location)
+            failure(browser, location, process)
     refresh_until(browser, "No archiver is running.")
     stale(browser)
     older_archiver(browser)
 
 
-def failure(browser, location):
+def failure(browser, location, process):
     """The page warns for as long as the location cannot be written."""
-    moved = location.rename(location.with_name("moved"))
-    location.touch()
+    with paused(process):
+        moved = location.rename(location.with_name("moved"))
+        location.touch()
     redis("INCR", "visits")
     refresh_until(browser, "The archiver has been failing since")
     browser.sees("Archiver\nfailing", "main")
     check_widths(browser, "archive failing")
-    location.unlink()
-    moved.rename(location)
+    with paused(process):
+        location.unlink()
+        moved.rename(location)
     refresh_until(browser, "Archiver\nrunning")
     assert count(browser, "main .problem") == 0
 

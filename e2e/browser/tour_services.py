@@ -37,7 +37,7 @@ def rates(browser):
     assert shop.status_of(f"{BASE}/v1/topics/orders/rates?span_ms=0") == 400
     assert shop.status_of(f"{BASE}/v1/topic-sizes?names={'a,' * 100}") == 400
     visit(browser, "topics?filter=ORDERS")
-    browser.until("the size", lambda: column(browser, "records") == [str(shop.ORDERS)])
+    browser.until("the size", lambda: column(browser, "records, at most") == [str(shop.ORDERS)])
 
 
 def records(browser):
@@ -57,9 +57,17 @@ def records(browser):
     browser.ask("POST", "/refresh", {})
     browser.sees(HOSTILE[0], "main table")
 
+    subject = shop.api("/subjects/wide-value/versions", {"schema": '"long"'})
+    kafka = shop.producer()
+    header = b"\0" + subject["id"].to_bytes(4, "big")
+    # This is Avro's encoding of 2**60 + 1.
+    kafka.produce("clicks", header + b"\x82" + 7 * b"\x80" + b"\x20")
+    kafka.flush(30)
+    visit(browser, f"topics?topic=clicks&filter={2**60 + 1}")
+    browser.sees(f"{2**60 + 1} (schema", "main table")
+
     visit(browser, "topics?topic=clicks&filter=needle")
     browser.find("label.check input").click()
-    kafka = shop.producer()
     kafka.produce("clicks", b"a needle")
     kafka.flush(30)
     browser.sees("a needle", "main table")
@@ -95,6 +103,10 @@ def groups(browser):
 
 def versions(browser):
     client, place = shop.s3(), {"Bucket": "order-scans", "Key": shop.ODD_KEY}
+    visit(browser, "files")
+    browser.field("Name").write("media/logs")
+    browser.button("Create bucket").click()
+    browser.sees("is not the name of a bucket")
     visit(browser, "files?bucket=order-scans")
     browser.sees("Incomplete uploads are still stored")
     browser.find("Show the versions", "link text").click()

@@ -26,7 +26,7 @@ export function loginHeaders() {
 }
 
 /** Only what a user has `ordered` can appear in the slow log. */
-export async function ask(path, body, method = body === undefined ? "GET" : "POST", ordered = false) {
+export async function ask(path, body, method = body === undefined ? "GET" : "POST", ordered = false, reviver = undefined) {
   const headers = loginHeaders();
   if (!ordered) headers["Underpin-Background"] = "1";
   if (body !== undefined) headers["Content-Type"] = "application/json";
@@ -37,13 +37,13 @@ export async function ask(path, body, method = body === undefined ? "GET" : "POS
     throw new Refused(0, "This node does not answer. Try another node, or read its log.");
   }
   if (!answer.ok) throw new Refused(answer.status, (await answer.text()).trim());
-  return answer.json();
+  return JSON.parse(await answer.text(), reviver);
 }
 
 /** Like `ask`, for the routes of services, whose errors are JSON with a `message`. */
-export async function call(path, body, method) {
+export async function call(path, body, method, reviver) {
   try {
-    return await ask(path, body, method);
+    return await ask(path, body, method, false, reviver);
   } catch (error) {
     if (error.message.startsWith("{")) error.message = JSON.parse(error.message).message;
     throw error;

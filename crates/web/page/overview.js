@@ -52,8 +52,7 @@ export default function overview(query) {
     const seen = status.nodes.map((node) => node.status).filter((status) => status);
     if (seen.length === 0) return;
     const own = seen[0];
-    facts.textContent = `This page is served by n${own.node}, which runs version ${own.version}, has been up for ${duration(own.uptime_ms)} ` +
-      `and uses ${size(own.memory_bytes)} of memory.`;
+    facts.textContent = `This page is served by n${own.node}, which runs version ${own.version} and has been up for ${duration(own.uptime_ms)}.`;
     nodes.replaceChildren(nodesOf(own, reports));
     if (!refreshing && !document.hidden) refresh(own);
     shards.replaceChildren(shardsOf(seen));

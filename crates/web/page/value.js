@@ -11,6 +11,10 @@ const PAGE = 100;
 /** A longer text is shown in part, and not edited here. */
 const TEXT_BYTES = 256 * 1024;
 
+/** Another item may have moved to a list's place since it was shown. */
+const SET_IF_SEEN = 'if redis.call("LINDEX", KEYS[1], ARGV[1]) == ARGV[2] then return redis.call("LSET", KEYS[1], ARGV[1], ARGV[3]) end ' +
+  'return redis.error_reply("ERR the list has changed since it was shown; reload the page")';
+
 const { pairs } = api;
 
 /** A page by a cursor of SCAN's kind. */
@@ -40,7 +44,7 @@ const KINDS = {
     heads: ["place", "value"], count: "LLEN",
     page: ranged((key, from, to) => ["LRANGE", key, from, to], (items, start) => items.map((it, at) => [start + at, it])),
     adds: ["value"], make: (key, [text]) => ["RPUSH", key, text],
-    edits: 1, edit: (key, [place], text) => ["LSET", key, place, text],
+    edits: 1, edit: (key, [place, seen], text) => ["EVAL", SET_IF_SEEN, 1, key, place, seen, text],
     more: (key) => [["Remove the first", ["LPOP", key]], ["Remove the last", ["RPOP", key]]],
   },
   set: {

@@ -112,7 +112,6 @@ fn brief(status: &Status) -> Value {
         "node": status.node.0,
         "version": status.version,
         "uptime_ms": status.uptime_ms,
-        "memory_bytes": status.memory_bytes,
         "nodes": Vec::from_iter(status.nodes.iter().map(node)),
         "shards": Vec::from_iter(system.map(shard)),
     })

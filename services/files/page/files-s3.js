@@ -23,6 +23,8 @@ export const s3api = (verb, flags) =>
 /** Sends an S3 request. Slashes in the key are encoded, so that the browser keeps `a/../b`. */
 export async function s3(method, bucket, { key = "", query = {}, headers = {}, body } = {}) {
   if (key === "." || key === "..") throw new Error("a browser cannot address this key");
+  // The server would take the rest of such a name for a key.
+  if (bucket?.includes("/")) throw new Error(`"${bucket}" is not the name of a bucket; expected one without a slash.`);
   const path = [bucket, key].filter(Boolean).map(encodeURIComponent).join("/");
   const target = `/v1/files/s3/${path}?${new URLSearchParams(query)}`;
   const answer = await fetch(target, { method, body, headers: { ...headers, ...loginHeaders() } });

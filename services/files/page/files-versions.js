@@ -20,14 +20,16 @@ export async function versions(bucket, prefix, query, again) {
     isMarker: entry.localName === "DeleteMarker", bytes: text(entry, "Size"), modified: text(entry, "LastModified"),
   })).sort((one, other) => (one.key < other.key ? -1 : Number(one.key > other.key)) || other.isLatest - one.isLatest
     || other.modified.localeCompare(one.modified));
+  const keepsAll = await read(bucket, { versioning: "" }).then((it) => text(it, "Status") === "Enabled", () => false);
+  const row = (entry) => versionRow(bucket, entry, keepsAll, again);
   return [
-    entries.length > 0 ? table(["key", "version", "state", "size", "modified", "actions"], entries.map((it) => versionRow(bucket, it, again)))
+    entries.length > 0 ? table(["key", "version", "state", "size", "modified", "actions"], entries.map(row))
       : note("There are no versions here."),
     nextPage(page, { after: decoded(page, "NextKeyMarker"), "after-id": text(page, "NextVersionIdMarker") }),
   ];
 }
 
-function versionRow(bucket, { key, id, isLatest, isMarker, bytes, modified }, then) {
+function versionRow(bucket, { key, id, isLatest, isMarker, bytes, modified }, keepsAll, then) {
   const remove = () => ({
     cli: s3api("delete-object", { bucket, key, "version-id": id }),
     run: () => s3("DELETE", bucket, { key, query: { versionId: id } }),
@@ -38,13 +40,14 @@ function versionRow(bucket, { key, id, isLatest, isMarker, bytes, modified }, th
   });
   const question = isMarker ? `Remove this delete marker of ${line(key)}?${isLatest ? " The version before it becomes the current one." : ""}`
     : `Delete this version of ${line(key)} permanently?`;
+  const loss = keepsAll ? "" : ' Unless versioning is enabled, that permanently replaces its version "null".';
   return [
     { data: line(key) }, { data: id },
     isMarker ? badge("delete marker", isLatest ? "poor" : "faint") : isLatest ? badge("current", "good") : badge("older", "faint"),
     isMarker ? null : size(bytes), utc(modified),
     h("div", { class: "row" },
       !isMarker && download(bucket, key, id),
-      !isMarker && !isLatest && button("Restore", restore, { confirm: `Make a copy of this version the current ${line(key)}?`, then }),
+      !isMarker && !isLatest && button("Restore", restore, { confirm: `Make a copy of this version the current ${line(key)}?${loss}`, then }),
       button(isMarker ? "Remove" : "Delete", remove, { confirm: question, then })),
   ];
 }

@@ -147,7 +147,8 @@ class Reader {
 
   async #fetch(cursor) {
     const from = cursor.next === null ? `time_ms=${timeOf(this.time)}` : `offset=${cursor.next}`;
-    const page = await call(`${this.path}/partitions/${cursor.partition}/records?${from}&limit=${this.filter ? REQUEST_MAX : PAGE}`);
+    const path = `${this.path}/partitions/${cursor.partition}/records?${from}&limit=${this.filter ? REQUEST_MAX : PAGE}`;
+    const page = await call(path, undefined, "GET", withAllDigits);
     // A read that makes no progress has reached the end, whatever the bounds said.
     if (page.next === cursor.next) cursor.stable = cursor.next;
     cursor.next = page.next;
@@ -158,6 +159,12 @@ class Reader {
 }
 
 const isOpen = (cursor) => cursor.next === null || cursor.next < cursor.stable;
+
+/** Keeps a large integer as it was sent, since JavaScript would round it. An older browser cannot, and marks it. */
+function withAllDigits(_, value, context) {
+  if (!Number.isInteger(value) || Number.isSafeInteger(value)) return value;
+  return context ? JSON.rawJSON(context.source) : `about ${value}`;
+}
 
 function abridged(record) {
   const cut = (text) => (text.length > SHOWN_CHARACTERS ? `${text.slice(0, SHOWN_CHARACTERS)}…` : text);

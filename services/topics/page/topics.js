@@ -62,7 +62,7 @@ function topicList(topics) {
     clearTimeout(timer);
     if (page.length > 0) timer = setTimeout(measure, timer ? MEASURE_AFTER_MS : 0, page.map((one) => one.name));
   };
-  return listing(["topic", "partitions", "records", "size", "last minute", "type", "configuration"], topics,
+  return listing(["topic", "partitions", "records, at most", "size", "last minute", "type", "configuration"], topics,
     { noun: "topic", text: (one) => one.name, row, shown });
 }
 
@@ -78,7 +78,7 @@ async function topic(query, again) {
   return [
     heading(title(name), ranges, lookAgain(again), button("Delete", remove, { confirm: `Delete ${name} with all its records?`, then: leave })),
     facts([
-      ["Records", total((log) => log.end - log.start).toLocaleString("en")],
+      ["Records, at most", total((log) => log.end - log.start).toLocaleString("en")],
       ["Size of one replica", size(total((log) => log.bytes))],
       ["Partitions", found.partitions],
       ["Quota", found.quota ? `${size(found.quota.used_bytes)} of ${size(found.quota.bytes)}` : "none"],
