@@ -36,7 +36,7 @@ def empty(browser):
 
 def edit_a_list_that_moves(browser):
     redis("RPUSH", "moving", "first", "second")
-    for pops, shown in [(1, "the list has changed"), (0, "edited")]:
+    for pops, shown in [(1, "it has changed"), (0, "edited")]:
         browser.go(key_at("moving"))
         browser.ask("POST", "/refresh", {})
         browser.find("button[aria-label='Edit 0']").click()
@@ -72,6 +72,9 @@ def values(browser):
     browser.field("value").write("London")
     browser.button("Add").click()
     browser.sees("London", "main table")
+    browser.field("field").write("name")
+    browser.button("Add").click()
+    browser.sees("that exists already")
     browser.find("button[aria-label='Edit visits']").click()
     browser.find("td form textarea").write("13")
     browser.find("td form button").click()
@@ -91,6 +94,19 @@ def values(browser):
             browser.field(name).write(text)
         browser.button("Add").click()
         browser.until(f"{key} to grow", lambda: redis(*read) == expected)
+    browser.go(key_at("ranks"))
+    browser.find("button[aria-label='Edit ann']").click()
+    browser.find("td form textarea").write("2.5")
+    browser.find("td form button").click()
+    browser.until("the score", lambda: redis("ZSCORE", "ranks", "ann") == "2.5")
+    browser.go(key_at("queue"))
+    browser.button("Remove the first").click()
+    redis("LPOP", "queue")
+    browser.button("Yes", "//dialog").click()
+    browser.sees("it has changed")
+    browser.button("Remove the last").click()
+    browser.button("Yes", "//dialog").click()
+    browser.until("the item's end", lambda: redis("LRANGE", "queue", 0, -1) == ["second"])
     browser.go(key_at("tags"))
     browser.find("summary").click()
     browser.button("Delete the key").click()

@@ -45,6 +45,13 @@ export function tree(what, words) {
   return { cli: `underpin tree ${words.map(quoted).join(" ")}${at}`, run: () => api.tree(what) };
 }
 
+/** A plan that fails with `why`, unless `holds` is true just before it runs. */
+export function checked({ cli, run }, holds, why) {
+  return { cli, run: async () => ((await holds()) ? run() : Promise.reject(new Error(why))) };
+}
+
+export const CHANGED = "it has changed since it was shown; reload the page";
+
 /** Shows a command line. */
 export function show(cli, result = "", bad = false) {
   part("command").hidden = false;

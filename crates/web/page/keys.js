@@ -1,6 +1,6 @@
 // Databases and buckets: finding keys, a page at a time, and one of them whole.
 
-import { form, redis as plan } from "./action.js";
+import { checked, form, redis as plan } from "./action.js";
 import * as api from "./api.js";
 import { chooser } from "./buckets.js";
 import { field, h, label, line } from "./dom.js";
@@ -156,7 +156,8 @@ function maker(db, here) {
   };
   kind.addEventListener("change", choose);
   choose();
-  const make = () => plan(kindsOf(db)[kind.value].make(name.word, fields.map((it) => it.word)), db);
+  const make = () => checked(plan(kindsOf(db)[kind.value].make(name.word, fields.map((it) => it.word)), db),
+    async () => (await api.redis(["EXISTS", name.word], db)) === 0, "there is a key of that name");
   return h("div", {}, h("h2", {}, "New key"),
     form("Create", [label("Name", name.nodes, "wide"), label("Type", kind), parts], make, {
       then: (answer) => {

@@ -1,6 +1,6 @@
 // The coordination tree: a node, its children a page at a time, its data.
 
-import { button, form, tree as plan } from "./action.js";
+import { CHANGED, button, checked, form, tree as plan } from "./action.js";
 import * as api from "./api.js";
 import { field, h, label, line } from "./dom.js";
 
@@ -61,16 +61,18 @@ function about(path, { data, stat }, load) {
   const [name, fresh] = [h("input", { required: true }), field("")];
   const owner = stat.ephemeralOwner === "0" ? "" : `; it lasts as long as session 0x${BigInt.asUintN(64, BigInt(stat.ephemeralOwner)).toString(16)}`;
   const parent = path.slice(0, path.lastIndexOf("/")) || "/";
+  // A node that was created again has the version 0 again.
+  const ifSame = (change) => checked(change, async () => (await api.tree({ get: path })).stat.czxid === stat.czxid, CHANGED);
   return [
     h("p", { class: "faint" }, `version ${stat.version}${stat.mtime ? `, changed ${new Date(stat.mtime).toLocaleString()}` : ""}${owner}`),
     form("Save", label("Data", edited.nodes, "wide"), () =>
-      plan({ set: path, data: edited.word, version: stat.version }, ["set", path, edited.word, "--version", stat.version]), { then: load }),
+      ifSame(plan({ set: path, data: edited.word, version: stat.version }, ["set", path, edited.word, "--version", stat.version])), { then: load }),
     form("Create a child", [label("Name", name), label("Data", fresh.nodes, "wide")], () => {
       const child = below(path, name.value);
       return plan({ create: child, data: fresh.word }, ["create", child, fresh.word]);
     }, { then: load }),
     path !== "/" && h("div", { class: "row" },
-      button("Delete this node", () => plan({ delete: path, version: stat.version }, ["rm", path, "--version", stat.version]), {
+      button("Delete this node", () => ifSame(plan({ delete: path, version: stat.version }, ["rm", path, "--version", stat.version])), {
         confirm: `Delete ${line(path)}?`,
         then: () => (location.hash = link(parent)),
       })),

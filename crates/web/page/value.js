@@ -1,6 +1,6 @@
 // A key's value, of any type: read a page at a time, and changed.
 
-import { button, form, redis as plan } from "./action.js";
+import { CHANGED, button, checked, form, redis as plan } from "./action.js";
 import * as api from "./api.js";
 import { field, h, label, line, shown, table } from "./dom.js";
 import { forget } from "./keys.js";
@@ -11,9 +11,9 @@ const PAGE = 100;
 /** A longer text is shown in part, and not edited here. */
 const TEXT_BYTES = 256 * 1024;
 
-/** Another item may have moved to a list's place since it was shown. */
-const SET_IF_SEEN = 'if redis.call("LINDEX", KEYS[1], ARGV[1]) == ARGV[2] then return redis.call("LSET", KEYS[1], ARGV[1], ARGV[3]) end ' +
-  'return redis.error_reply("ERR the list has changed since it was shown; reload the page")';
+/** Runs the command from ARGV[5] on if the read in ARGV[1] and ARGV[2] gives ARGV[4], or nothing if ARGV[3] is 0. */
+const IF_STILL = 'if redis.call(ARGV[1], KEYS[1], ARGV[2]) ~= (ARGV[3] == "1" and ARGV[4]) then return false end ' +
+  "return redis.call(ARGV[5], KEYS[1], unpack(ARGV, 6))";
 
 const { pairs } = api;
 
@@ -31,21 +31,22 @@ const ranged = (words, rows) => async (key, from, db) => {
 
 /**
  * What a type needs: how many there are, a page of them, the fields of a new one, the command that adds or
- * makes it, and those that change (column `edits`) and remove a row.
+ * makes it, and those that change (column `edits`) and remove a row. `read` gets that column of a row again.
  */
 const KINDS = {
   string: { adds: ["value"], make: (key, [text]) => ["SET", key, text, "NX"] },
   hash: {
     heads: ["field", "value"], count: "HLEN", page: scanned("HSCAN", pairs),
     adds: ["field", "value"], make: (key, [name, text]) => ["HSET", key, name, text],
+    read: ([name]) => ["HGET", name],
     edits: 1, edit: (key, [name], text) => ["HSET", key, name, text], remove: (key, [name]) => ["HDEL", key, name],
   },
   list: {
     heads: ["place", "value"], count: "LLEN",
     page: ranged((key, from, to) => ["LRANGE", key, from, to], (items, start) => items.map((it, at) => [start + at, it])),
     adds: ["value"], make: (key, [text]) => ["RPUSH", key, text],
-    edits: 1, edit: (key, [place, seen], text) => ["EVAL", SET_IF_SEEN, 1, key, place, seen, text],
-    more: (key) => [["Remove the first", ["LPOP", key]], ["Remove the last", ["RPOP", key]]],
+    read: ([place]) => ["LINDEX", place], hasPlaces: true,
+    edits: 1, edit: (key, [place], text) => ["LSET", key, place, text],
   },
   set: {
     heads: ["member"], count: "SCARD", page: scanned("SSCAN", (items) => items.map((it) => [it])),
@@ -55,6 +56,7 @@ const KINDS = {
     heads: ["score", "member"], count: "ZCARD",
     page: ranged((key, from, to) => ["ZRANGE", key, from, to, "WITHSCORES"], (flat) => pairs(flat).map(([it, score]) => [score, it])),
     adds: ["score", "member"], make: (key, [score, member]) => ["ZADD", key, score, member],
+    read: ([, member]) => ["ZSCORE", member],
     edits: 0, edit: (key, [, member], score) => ["ZADD", key, score, member], remove: (key, [, member]) => ["ZREM", key, member],
   },
   stream: {
@@ -85,6 +87,19 @@ const LEADERLESS = {
 
 /** The types that a database or bucket has. `service/copies/mod.rs` gives those without a leader these numbers. */
 export const kindsOf = (db) => (db >= 1000 && db < 2000 ? LEADERLESS : KINDS);
+
+/** A plan that writes only if a read still gives `seen`. Where no script can run, the two are separate requests. */
+function ifStill(db, [name, argument], seen, [verb, key, ...rest], why = CHANGED) {
+  const holds = async () => JSON.stringify(await api.redis([name, key, argument], db)) === JSON.stringify(seen);
+  const separate = checked(plan([verb, key, ...rest], db), holds, why);
+  if (kindsOf(db) === LEADERLESS) return separate;
+  const script = plan(["EVAL", IF_STILL, 1, key, name, argument, Number(seen !== null), seen ?? "", verb, ...rest], db);
+  const run = async () => {
+    const answer = await script.run().catch((error) => (api.isForbidden(error) ? separate.run() : Promise.reject(error)));
+    return answer ?? Promise.reject(new Error(why));
+  };
+  return { cli: separate.cli, run };
+}
 
 /** All about a key. */
 export function value(db, key, here) {
@@ -145,19 +160,29 @@ async function items(db, key, kind, load) {
   };
   await show(null);
   const fields = kind.adds.map(() => field(""));
-  const more = kind.more?.(key) ?? [];
+  const add = () => {
+    const row = fields.map((it) => it.word);
+    if (!kind.read || kind.hasPlaces) return plan(kind.make(key, row), db);
+    return ifStill(db, kind.read(row), null, kind.make(key, row), "that exists already; use Edit to change it");
+  };
   return h("div", {}, node,
-    form("Add", kind.adds.map((name, at) => label(name, fields[at].nodes, "wide")),
-      () => plan(kind.make(key, fields.map((it) => it.word)), db), { then: load }),
-    more.length > 0 && h("div", { class: "row" }, more.map(([name, words]) =>
-      button(name, () => plan(words, db), { confirm: `${name}?`, then: load }))));
+    form("Add", kind.adds.map((name, at) => label(name, fields[at].nodes, "wide")), add, { then: load }),
+    kind.hasPlaces && h("div", { class: "row" }, await pop(db, key, "first", 0, "LPOP", load), await pop(db, key, "last", -1, "RPOP", load)));
+}
+
+/** A button that removes the item which is now at one end of a list. */
+async function pop(db, key, end, place, verb, then) {
+  const item = await api.redis(["LINDEX", key, place], db);
+  return item !== null && button(`Remove the ${end}`, () => ifStill(db, ["LINDEX", place], item, [verb, key]),
+    { confirm: `Remove the ${end} item, ${line(item).slice(0, 200)}?`, then });
 }
 
 function acts(db, key, kind, row, load) {
   const name = line(row[kind.edits === 0 ? 1 : 0]);
   const edit = () => {
     const edited = field(row[kind.edits]);
-    const save = form("Save", edited.nodes, () => plan(kind.edit(key, row, edited.word), db), { then: load });
+    const change = () => ifStill(db, kind.read(row), row[kind.edits], kind.edit(key, row, edited.word));
+    const save = form("Save", edited.nodes, change, { then: load });
     cell.replaceChildren(save);
     edited.text.focus();
   };
@@ -177,7 +202,8 @@ function about(db, key, ttl, here, load) {
     location.hash = here({ key: null });
   };
   return h("details", {}, h("summary", {}, "Expire, rename or delete"),
-    form("Set the TTL", label("Seconds from now", seconds), () => plan(["EXPIRE", key, seconds.value], db), { then: load }),
+    form("Set the TTL", label("Seconds from now", seconds), () => plan(["EXPIRE", key, seconds.value], db),
+      { confirm: `Delete ${line(key)} after that time?`, then: load }),
     ttl > 0 && h("div", { class: "row" }, button("Never expire", () => plan(["PERSIST", key], db), { then: load })),
     form("Rename", label("Name", name.nodes, "wide"), () => plan(["RENAMENX", key, name.word], db), {
       then: (done) => {

@@ -1,6 +1,6 @@
 // What a bucket stores besides its current objects: older versions, delete markers and incomplete uploads.
 
-import { button } from "./action.js";
+import { CHANGED, button, checked } from "./action.js";
 import { h, line, table } from "./dom.js";
 import { size, utc } from "./format.js";
 import { PAGE_KEYS, all, copy, decoded, download, link, read, s3, s3api, text } from "./files-s3.js";
@@ -30,10 +30,10 @@ export async function versions(bucket, prefix, query, again) {
 }
 
 function versionRow(bucket, { key, id, isLatest, isMarker, bytes, modified }, keepsAll, then) {
-  const remove = () => ({
+  const remove = () => checked({
     cli: s3api("delete-object", { bucket, key, "version-id": id }),
     run: () => s3("DELETE", bucket, { key, query: { versionId: id } }),
-  });
+  }, async () => id !== "null" || !(await isReplaced(bucket, key, isMarker, modified)), CHANGED);
   const restore = () => ({
     cli: s3api("copy-object", { bucket, key, "copy-source": `${bucket}/${key}?versionId=${id}` }),
     run: () => copy(bucket, key, `${bucket}/${encodeURIComponent(key)}?versionId=${encodeURIComponent(id)}`),
@@ -50,6 +50,13 @@ function versionRow(bucket, { key, id, isLatest, isMarker, bytes, modified }, ke
       !isMarker && !isLatest && button("Restore", restore, { confirm: `Make a copy of this version the current ${line(key)}?${loss}`, then }),
       button(isMarker ? "Remove" : "Delete", remove, { confirm: question, then })),
   ];
+}
+
+/** Whether a later write has taken the ID "null", which each one does while versioning is suspended. It is then among the newest. */
+async function isReplaced(bucket, key, isMarker, modified) {
+  const page = await read(bucket, { versions: "", prefix: key, "encoding-type": "url" });
+  const now = [...all(page, "Version"), ...all(page, "DeleteMarker")].find((it) => decoded(it, "Key") === key && text(it, "VersionId") === "null");
+  return now !== undefined && ((now.localName === "DeleteMarker") !== isMarker || text(now, "LastModified") !== modified);
 }
 
 /** The multipart uploads with a prefix that were neither completed nor aborted. */
