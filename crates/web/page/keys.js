@@ -157,7 +157,7 @@ function maker(db, here) {
   kind.addEventListener("change", choose);
   choose();
   const make = () => checked(plan(kindsOf(db)[kind.value].make(name.word, fields.map((it) => it.word)), db),
-    async () => (await api.redis(["EXISTS", name.word], db)) === 0, "there is a key of that name");
+    async () => (await api.redis(["TYPE", name.word], db)) === "none", "there is a key of that name");
   return h("div", {}, h("h2", {}, "New key"),
     form("Create", [label("Name", name.nodes, "wide"), label("Type", kind), parts], make, {
       then: (answer) => {

@@ -172,8 +172,8 @@ async function items(db, key, kind, load) {
 
 /** A button that removes the item which is now at one end of a list. */
 async function pop(db, key, end, place, verb, then) {
-  const item = await api.redis(["LINDEX", key, place], db);
-  return item !== null && button(`Remove the ${end}`, () => ifStill(db, ["LINDEX", place], item, [verb, key]),
+  const [item] = await api.redis(["LRANGE", key, place, place], db);
+  return item !== undefined && button(`Remove the ${end}`, () => ifStill(db, ["LINDEX", place], item, [verb, key]),
     { confirm: `Remove the ${end} item, ${line(item).slice(0, 200)}?`, then });
 }
 

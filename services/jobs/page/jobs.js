@@ -108,7 +108,7 @@ function bar(attempt, start, end) {
 }
 
 function stateOf(job) {
-  const text = job.state === "running" ? `running (${job.phase})` : job.state;
+  const text = job.state === "running" ? `${job.outcome === "cancelled" ? "cancelled" : "running"} (${job.phase})` : job.state;
   return h("span", { class: TONES[job.state] }, text);
 }
 
