@@ -182,6 +182,17 @@ fn the_binlog_has_full_definitions_innodb_and_time_zones() {
 }
 
 #[test]
+fn a_statement_about_a_database_is_logged_with_that_database() {
+    let underpin = Underpin::start(1);
+    let script = "CREATE DATABASE used;\nUSE used;\nCREATE DATABASE other;\nDROP DATABASE other";
+    underpin.client(0).run(script);
+    let events = query_events(underpin.addresses[0]).concat();
+    for expected in ["other\0CREATE DATABASE other", "other\0DROP DATABASE other"] {
+        assert!(events.windows(expected.len()).any(|it| it == expected.as_bytes()), "{expected}");
+    }
+}
+
+#[test]
 fn a_cluster_keeps_the_hidden_table_and_stops_at_rows_that_it_has_numbered_otherwise() {
     let clusters = [1, 1].map(Underpin::start);
     let (_source, mut replica) = (run_all(&clusters[0]), clusters[1].client(0));

@@ -197,8 +197,23 @@ impl Query {
             out.u8(0);
             out.raw(&self.text);
         });
-        let flags = if is_control { SUPPRESS_USE } else { 0 };
+        let flags = if is_control || self.adds_or_drops_database() { SUPPRESS_USE } else { 0 };
         Event { time: (self.now_micros / 1_000_000) as u32, flags, ..event }
+    }
+
+    /// The database that a client must select before it runs the statement.
+    pub fn used_database(&self) -> Option<&str> {
+        self.database.as_deref().filter(|_| !self.adds_or_drops_database())
+    }
+
+    /// Such a statement is logged with its own database, which may not exist.
+    fn adds_or_drops_database(&self) -> bool {
+        let tokens = tokenize(&self.text, self.mode).unwrap_or_default();
+        let is_any = |at: usize, words: [&str; 2]| {
+            let word = tokens.get(at).map_or(&[][..], |it| &self.text[byte_range(it)]);
+            words.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
+        };
+        is_any(0, ["CREATE", "DROP"]) && is_any(1, ["DATABASE", "SCHEMA"])
     }
 
     /// The statement of an event, and the error that it had on the source, or 0.

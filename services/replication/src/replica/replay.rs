@@ -90,7 +90,7 @@ pub fn summarize(entry: &FeedEntry) -> Result<(Option<String>, Vec<String>)> {
         } else if event.kind == event::QUERY {
             let (query, _) = Query::from_event(&event, false).map_err(damaged)?;
             if query.text != "BEGIN" && !query.text.starts_with(b"SAVEPOINT ") {
-                let database = query.database.map(|name| format!("USE {name}; "));
+                let database = query.used_database().map(|name| format!("USE {name}; "));
                 definition = Some(database.unwrap_or_default() + &text(&query.text));
             }
         }

@@ -90,7 +90,8 @@ fn describe(event: &Event) -> Decoded<(&'static str, String)> {
         }
         event::QUERY => {
             let (query, _) = Query::from_event(event, false)?;
-            let database = query.database.map(|it| format!("use `{}`; ", it.replace('`', "``")));
+            let database =
+                query.used_database().map(|it| format!("use `{}`; ", it.replace('`', "``")));
             ("Query", database.unwrap_or_default() + &text(&query.text))
         }
         event::TABLE_MAP => {

@@ -48,8 +48,8 @@ pub async fn database(
     op.session.access.require_database(&access::ALTER, &name)?;
     let mut edit = op.edit().await?;
     let collation = collation.unwrap_or(edit.catalog().collation_of(&name)?).name().to_owned();
-    edit.put(Record::Database { name, collation })?;
-    op.publish(edit).await.map(|()| 1)
+    edit.put(Record::Database { name: name.clone(), collation })?;
+    op.publish_database(edit, &name).await.map(|()| 1)
 }
 
 pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> Result<Outcome> {

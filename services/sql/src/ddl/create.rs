@@ -33,7 +33,7 @@ pub async fn database(
     }
     let collation = collation.unwrap_or(op.session.variables.server_collation());
     edit.put(Record::Database { name: name.to_owned(), collation: collation.name().to_owned() })?;
-    op.publish(edit).await.map(|()| 1)
+    op.publish_database(edit, name).await.map(|()| 1)
 }
 
 pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Outcome> {

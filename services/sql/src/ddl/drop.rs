@@ -27,7 +27,7 @@ pub async fn database(op: &mut Operation<'_>, name: &str, if_exists: bool) -> Re
     dropped.iter().try_for_each(|table| changefeeds::emptied(op, &table.name))?;
     programs::drop_all(&mut edit, name)?;
     edit.remove(Key::Database(name.to_owned()))?;
-    op.publish(edit).await?;
+    op.publish_database(edit, name).await?;
     scratch::forget_counters(&op.session.store, &dropped).await;
     op.session.database.take_if(|current| current == name);
     Ok(names.len() as u64)

@@ -133,6 +133,12 @@ impl<'a> Operation<'a> {
         self.publish_as(edit, self.session.database.clone(), text).await
     }
 
+    /// The same for a statement about a database, by whose name a replica's filters judge it.
+    pub async fn publish_database(&mut self, edit: Edit, name: &str) -> Result<()> {
+        self.session.locks.fence(edit.transaction());
+        self.publish_as(edit, Some(name.to_owned()), self.text).await
+    }
+
     /// The same, with the default database too.
     pub async fn publish_as(
         &mut self,
