@@ -810,6 +810,13 @@ const MYSQL: &[Case] = &[
         Stop("may convert otherwise"),
     ),
     (
+        "CREATE TABLE parsed (id INT PRIMARY KEY, a TEXT, b TEXT);
+        INSERT INTO parsed VALUES (1, '{\"id\": 1790000000000000005, \"x\": [1.25, \"3e4\"]}', '[94.95886283158103]');
+        ALTER TABLE parsed MODIFY a JSON",
+        Same("SELECT a FROM parsed"),
+    ),
+    ("ALTER TABLE parsed MODIFY b JSON", Stop("may convert otherwise")),
+    (
         "CREATE TABLE minute (id INT PRIMARY KEY, x DOUBLE);\nINSERT INTO minute VALUES (1, 1 / 3e6);
         ALTER TABLE minute ADD g VARCHAR(60) AS (CONCAT(x)) STORED",
         Stop("how a FLOAT or DOUBLE is written"),

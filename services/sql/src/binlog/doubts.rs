@@ -1,8 +1,9 @@
 //! Makes a MySQL replica stop at a row whose stored generated columns it may compute otherwise,
 //! although it has the right time zone and mode.
 
+use crate::ddl::conversion::inputs;
 use crate::schema::expression;
-use sql_query::schema::{Column, Table};
+use sql_query::schema::{Column, ColumnDefault, Table};
 use sql_query::{describe_expression, expression_calls};
 use sql_types::{Context, Kind, Result, Value};
 use std::ops::Range;
@@ -36,13 +37,14 @@ pub fn concern(table: &Table, column: &Column) -> bool {
             .is_some_and(|it| it.stored && it.expression.contains("convert_tz"))
 }
 
-/// Whether a stored generated column of strings reads a FLOAT or a DOUBLE.
+/// Whether a string or a document is filled by an expression that reads a FLOAT or a DOUBLE.
 pub fn stores_text_of_real(table: &Table, column: &Column) -> bool {
-    column.generated.as_ref().is_some_and(|it| {
-        let reads =
-            |real: &Column| is_real(real) && expression::mentions(&it.expression, &real.name);
-        it.stored && column.ty.is_string() && table.columns.iter().any(reads)
-    })
+    let sql = match (&column.generated, &column.default) {
+        (Some(generated), _) if generated.stored => &generated.expression,
+        (None, Some(ColumnDefault::Expression(sql))) => sql,
+        _ => return false,
+    };
+    (column.ty.is_string() || column.ty.kind == Kind::Json) && inputs(table, sql).any(is_real)
 }
 
 pub fn zones(table: &Arc<Table>) -> Result<Zones> {

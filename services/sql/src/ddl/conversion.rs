@@ -10,6 +10,10 @@ use sql_query::schema::{Column, Table};
 use sql_types::{Charset, Error, FLOATING, Kind, Result, SqlMode, Type};
 use std::collections::BTreeSet;
 
+/// Finds in JSON at least those numbers that have an exponent, or are doubles of over 15 digits.
+const LONG_NUMBER: &str =
+    "(^|[^0-9A-Za-z.\"])-?([0-9]{8,}[.]|[0-9]+[.][0-9]{9}|[0-9]{20}|[0-9.]+[eE])";
+
 /// The columns of `old` that the other server may convert to other values than this one does, each
 /// with a condition that holds for the rows in question.
 pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a Column, String)> {
@@ -44,6 +48,10 @@ pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a 
                 if from.kind == Kind::Char && from.is_text() && !to.is_text() && !is_mariadb =>
             {
                 format!("LENGTH({name}) < {}", to.length)
+            }
+            // MySQL's parser of JSON can miss the nearest double.
+            Kind::Json if (from.kind == Kind::Double || is_plain) && !is_mariadb => {
+                format!("CONVERT({name} USING latin1) REGEXP '{LONG_NUMBER}'")
             }
             // MySQL gives a longer text an exponent.
             _ if matches!(from.kind, Kind::Float | Kind::Double)

@@ -5,7 +5,7 @@
 
 use super::alter::has_rows;
 use super::operation::Operation;
-use super::{defaults, numbering, switch};
+use super::{conversion, defaults, numbering, switch};
 use crate::binlog::doubts::{self, Zones};
 use crate::binlog::known;
 use crate::restore::STAGED;
@@ -94,8 +94,12 @@ pub fn check_filled(op: &Operation, table: &Table) -> Result<()> {
     Err(Error::new(3978, message))
 }
 
-/// Whether a replica may give the existing rows other values for a new column.
+/// Whether a replica may give the existing rows other values for a new or a recomputed column.
 pub fn has_uncertain_default(op: &Operation, old: &Table, new: &Table) -> Result<bool> {
+    let mut affected = new.columns.iter().filter(|it| conversion::is_affected(old, new, it));
+    if affected.any(|it| doubts::stores_text_of_real(new, it)) {
+        return Ok(true);
+    }
     for column in new.columns.iter().filter(|it| is_added(old, it)) {
         if doubts::concern(new, column) {
             return Ok(true);
