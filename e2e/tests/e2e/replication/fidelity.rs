@@ -811,7 +811,7 @@ const MYSQL: &[Case] = &[
     ),
     (
         "CREATE TABLE parsed (id INT PRIMARY KEY, a TEXT, b TEXT);
-        INSERT INTO parsed VALUES (1, '{\"id\": 1790000000000000005, \"x\": [1.25, \"3e4\"]}', '[94.95886283158103]');
+        INSERT INTO parsed VALUES (1, '{\"id\": 1790000000000000005, \"x\": [1.25, \"3e4\", \"a1-4e12-b\"]}', '[94.95886283158103]');
         ALTER TABLE parsed MODIFY a JSON",
         Same("SELECT a FROM parsed"),
     ),

@@ -1,8 +1,8 @@
 //! Computes derived tables such as `(SELECT @rank := 0)` before the other tables of their query.
 //!
 //! MySQL reads a table of one row first, and programs rely on that to set a variable for the rest of
-//! the query. The other tables then see its columns as they would those of an enclosing query. A larger table
-//! that assigns a variable is computed whole before its first row is read.
+//! the query. The other tables then see its columns as they would those of an enclosing query.
+//! A larger table that assigns a variable is computed whole before its first row is read.
 
 use sql_types::Value;
 

@@ -11,8 +11,11 @@ use sql_types::{Charset, Error, FLOATING, Kind, Result, SqlMode, Type};
 use std::collections::BTreeSet;
 
 /// Finds in JSON at least those numbers that have an exponent, or are doubles of over 15 digits.
-const LONG_NUMBER: &str =
-    "(^|[^0-9A-Za-z.\"])-?([0-9]{8,}[.]|[0-9]+[.][0-9]{9}|[0-9]{20}|[0-9.]+[eE])";
+const LONG_NUMBER: &str = concat!(
+    r#"(^|[^-0-9A-Za-z."])-?"#,
+    "([0-9]{8,}[.][0-9]+|[0-9]+[.][0-9]{9,}|[0-9]{20,}|[0-9.]+[eE][-+]?[0-9]+)",
+    r#"([^-+0-9A-Za-z"]|$)"#
+);
 
 /// The columns of `old` that the other server may convert to other values than this one does, each
 /// with a condition that holds for the rows in question.
@@ -50,7 +53,7 @@ pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a 
                 format!("LENGTH({name}) < {}", to.length)
             }
             // MySQL's parser of JSON can miss the nearest double.
-            Kind::Json if (from.kind == Kind::Double || is_plain) && !is_mariadb => {
+            Kind::Json if (from.is_numeric() && !from.is_integer() || is_plain) && !is_mariadb => {
                 format!("CONVERT({name} USING latin1) REGEXP '{LONG_NUMBER}'")
             }
             // MySQL gives a longer text an exponent.
