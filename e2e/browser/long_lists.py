@@ -117,7 +117,8 @@ def objects(browser):
     turn = browser.find("Next page", "link text").click
     measure(browser, "  Next page", turn, "item_00399", **page)
     types(browser, "item_0099" + KEYS["enter"], "item_00999", requests=1, kib=8, rows=10)
-    opens(browser, "files?bucket=media&part=versions", "item_00199", **page)
+    # The second request asks whether versioning is enabled.
+    opens(browser, "files?bucket=media&part=versions", "item_00199", **page | {"requests": 2})
 
 
 def search(browser):
