@@ -1,7 +1,6 @@
 //! Makes a MySQL replica stop at a row whose stored generated columns it may compute otherwise,
 //! although it has the right time zone and mode.
 
-use crate::ddl::conversion::inputs;
 use crate::schema::expression;
 use sql_query::schema::{Column, ColumnDefault, Table};
 use sql_query::{describe_expression, expression_calls};
@@ -44,7 +43,8 @@ pub fn stores_text_of_real(table: &Table, column: &Column) -> bool {
         (None, Some(ColumnDefault::Expression(sql))) => sql,
         _ => return false,
     };
-    (column.ty.is_string() || column.ty.kind == Kind::Json) && inputs(table, sql).any(is_real)
+    (column.ty.is_string() || column.ty.kind == Kind::Json)
+        && expression::inputs(table, sql).any(is_real)
 }
 
 pub fn zones(table: &Arc<Table>) -> Result<Zones> {

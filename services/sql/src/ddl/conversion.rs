@@ -4,11 +4,10 @@
 
 use super::alter::{has_rows, holds_the_same};
 use super::operation::Operation;
-use crate::schema::expression;
+use crate::schema::expression::inputs;
 use crate::text::quote_name;
 use sql_query::schema::{Column, Table};
 use sql_types::{Charset, Error, FLOATING, Kind, Result, SqlMode, Type};
-use std::collections::BTreeSet;
 
 /// Finds in JSON at least those numbers that have an exponent, or are doubles of over 15 digits.
 const LONG_NUMBER: &str = concat!(
@@ -152,19 +151,6 @@ pub(super) fn is_affected(old: &Table, new: &Table, column: &Column) -> bool {
 fn is_retyped(old: &Table, Column { id, ty, .. }: &Column) -> bool {
     let before = old.columns.iter().find(|it| it.id == *id);
     before.is_some_and(|it| !holds_the_same(&it.ty, ty) || !holds_the_same(ty, &it.ty))
-}
-
-/// The columns that an expression reads, directly or through generated columns.
-pub fn inputs<'a>(table: &'a Table, sql: &str) -> impl Iterator<Item = &'a Column> + use<'a> {
-    let (mut pending, mut found) = (vec![sql], BTreeSet::new());
-    while let Some(sql) = pending.pop() {
-        for at in expression::columns(sql).iter().filter_map(|name| table.column_named(name)) {
-            if found.insert(at) {
-                pending.extend(table.columns[at].generated.as_ref().map(|it| &*it.expression));
-            }
-        }
-    }
-    found.into_iter().map(move |at| &table.columns[at])
 }
 
 /// Refuses to fill a new column with empty geometries, or with zero dates if the mode forbids them.

@@ -6,7 +6,6 @@
 
 use super::settings;
 use crate::binlog::generated;
-use crate::ddl::conversion;
 use crate::schema::expression;
 use crate::session::Session;
 use bytes::Bytes;
@@ -56,7 +55,7 @@ pub fn check_fractions(table: &Table, cx: &Context) -> Result<()> {
 pub fn redefined_input<'a>(old: &Table, new: &'a Table, column: &Column) -> Option<&'a Column> {
     let generated = column.generated.as_ref().filter(|it| it.stored)?;
     let sql = |it: &Column| it.generated.as_ref().map(|it| it.expression.clone());
-    conversion::inputs(new, &generated.expression).filter(|it| it.is_virtual()).find(|now| {
+    expression::inputs(new, &generated.expression).filter(|it| it.is_virtual()).find(|now| {
         let before = old.columns.iter().find(|it| it.id == now.id);
         before.is_some_and(|it| it.ty != now.ty || sql(it) != sql(now))
     })

@@ -7,12 +7,13 @@
 
 use crate::syntax::cursor::{bare_word, is_string};
 use crate::text::{quote_name, quote_string};
-use sql_query::schema::{ColumnDefault, Table, TableName, same_name};
+use sql_query::schema::{Column, ColumnDefault, Table, TableName, same_name};
 use sql_query::syntax::{
     Token, TokenWithSpan, byte_range, is_reserved, portable, string_bytes, tokenize,
 };
 use sql_query::{BoundCall, expression_calls};
 use sql_types::{Argument, Charset, Context, Error, Kind, Result, SqlMode, Value};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The `div_precision_increment` with which all definitions divide, so that every session computes
@@ -121,6 +122,19 @@ fn divides(text: &str, table: &Table, cx: &Context) -> bool {
     text.contains('/')
         && expression_calls(text, &Arc::new(table.clone()), cx)
             .map_or(true, |calls| calls.iter().any(is_division))
+}
+
+/// The columns that an expression reads, directly or through generated columns.
+pub fn inputs<'a>(table: &'a Table, sql: &str) -> impl Iterator<Item = &'a Column> + use<'a> {
+    let (mut pending, mut found) = (vec![sql], BTreeSet::new());
+    while let Some(sql) = pending.pop() {
+        for at in columns(sql).iter().filter_map(|name| table.column_named(name)) {
+            if found.insert(at) {
+                pending.extend(table.columns[at].generated.as_ref().map(|it| &*it.expression));
+            }
+        }
+    }
+    found.into_iter().map(move |at| &table.columns[at])
 }
 
 /// Whether a stored expression names a column.
