@@ -127,3 +127,6 @@ SET @place = 0;
 SELECT id FROM (SELECT @place := @place + 1 place, id FROM sales) q LIMIT 1;
 SELECT @place;
 SELECT s.id, q.place FROM sales s JOIN (SELECT @place := @place + 1 place, id FROM sales ORDER BY id) q USING (id) ORDER BY s.id;
+SET @place = 0;
+SELECT n, @place a FROM (SELECT @place := @place + 1 n FROM sales WHERE id < 3 UNION ALL SELECT @place := @place + 1) q;
+SELECT id, @place a FROM (SELECT id FROM sales WHERE (@place := @place + 1) > 0) q;

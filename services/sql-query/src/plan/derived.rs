@@ -84,7 +84,7 @@ fn plan_source(
             let top = top.filter(|_| block.from.sources().iter().any(is_set));
             push(conditions.into_iter(), top, &own, &mut block);
             let copies = keyed::plan_copies(&block, own.start, equalities, slots);
-            let assigns = block.items.iter().any(|item| initializers::assigns(&item.expr));
+            let assigns = initializers::assigns(&block);
             let rows = with_stack(|| plan_block(*block, !source.outer.is_empty(), slots));
             let node = rows.node.project(own.zip(rows.outputs).collect());
             let node = if assigns { initializers::completed(node, source, slots) } else { node };
@@ -103,7 +103,9 @@ fn plan_source(
                 let safe = safe.iter().map(|it| it.filter(|it| !joins || only_tests(it)));
                 push(safe, top, &own, &mut branch.block);
             }
+            let assigns = set.branches.iter().any(|it| initializers::assigns(&it.block));
             let node = plan_set(*set, own.start, slots);
+            let node = if assigns { initializers::completed(node, source, slots) } else { node };
             SourceKind::Planned { node, stable: false, keyed: Vec::new() }
         }
         other => other,

@@ -6,7 +6,7 @@
 
 use sql_types::Value;
 
-use super::logical::{Joined, Member, Source, SourceKind};
+use super::logical::{Block, Joined, Member, Source, SourceKind};
 use super::restrictions::value_count;
 use super::{Lookup, Node, Operator, Slots};
 use crate::expr::{CacheId, Expr, Op};
@@ -38,8 +38,13 @@ pub(super) fn put_before(initializers: Vec<Node>, rest: Node) -> Node {
     initializers.into_iter().rev().fold(rest, join)
 }
 
-pub(super) fn assigns(expr: &Expr) -> bool {
-    expr.volatile && (matches!(expr.op, Op::Assign(_)) || expr.args.iter().any(assigns))
+/// Whether a query assigns a variable in its items or its conditions.
+pub(super) fn assigns(block: &Block) -> bool {
+    block.items.iter().map(|item| &item.expr).chain(&block.from.conditions).any(has_assignment)
+}
+
+fn has_assignment(expr: &Expr) -> bool {
+    expr.volatile && (matches!(expr.op, Op::Assign(_)) || expr.args.iter().any(has_assignment))
 }
 
 /// Stores the rows of a derived table, so that its query sees the variables' final values.
