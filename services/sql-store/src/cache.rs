@@ -4,6 +4,9 @@
 //! the node last asked. A value that was read at one snapshot is also the value at another if its
 //! slot was not written between the two, so the cache never returns a stale value.
 
+use crate::layout::{Decoded, Field, fields};
+use crate::message::Newest;
+use base::codec::{Reader, Writer};
 use bytes::Bytes;
 use quick_cache::{Weighter, unsync};
 use std::collections::VecDeque;
@@ -17,6 +20,24 @@ const PREFIX_BYTES: usize = 64;
 const PREFIXES_MAX: usize = 1_024;
 /// What an entry needs besides its key and its value.
 const ENTRY_BYTES: usize = 128;
+
+/// The manager remembers the last write of one key for so many bytes of a node's cache.
+const BYTES_FOR_KEY: usize = 128;
+
+/// What the manager learns about a written key.
+#[derive(Clone, Debug)]
+pub struct Written {
+    pub hash: u64,
+    prefix: Bytes,
+}
+
+/// When keys were last written, by their hashes. The [nodes' versions](crate::rows) are checked
+/// against it. Keys that share a hash only hide each other's versions.
+pub struct LastWrites {
+    timestamps: unsync::Cache<u64, u64>,
+    /// It may lack the writes up to this timestamp.
+    complete_after: u64,
+}
 
 /// The latest writes, as the manager knows them.
 pub struct RecentWrites {
@@ -44,20 +65,63 @@ pub struct Cache {
 #[derive(Clone)]
 struct BySize;
 
+fields!(Written: hash, prefix);
+
+impl Written {
+    pub fn of(key: &Bytes) -> Written {
+        Written { hash: hash(key), prefix: key.slice(..key.len().min(PREFIX_BYTES)) }
+    }
+}
+
+impl LastWrites {
+    pub fn new(cache_bytes: usize) -> LastWrites {
+        LastWrites {
+            timestamps: unsync::Cache::new(cache_bytes / BYTES_FOR_KEY),
+            complete_after: 0,
+        }
+    }
+
+    pub fn get(&self, key: &[u8]) -> Newest {
+        self.by_hash(hash(key))
+    }
+
+    /// Notes a write before it happens, and returns what was known before.
+    pub fn replace(&mut self, hash: u64, timestamp: u64) -> Newest {
+        let before = self.by_hash(hash);
+        self.timestamps.insert(hash, timestamp);
+        before
+    }
+
+    /// Call this before the locks of a transaction are released whose keys were not noted.
+    pub fn miss(&mut self, timestamp: u64) {
+        self.complete_after = timestamp;
+    }
+
+    fn by_hash(&self, hash: u64) -> Newest {
+        let known = self.timestamps.get(&hash).filter(|it| **it > self.complete_after);
+        known.map_or(Newest::Unknown, |timestamp| Newest::WrittenAt(*timestamp))
+    }
+}
+
 impl RecentWrites {
     pub fn after(timestamp: u64) -> RecentWrites {
         RecentWrites { writes: VecDeque::new(), complete_after: timestamp }
     }
 
     /// Call this before the timestamp is given out as a snapshot.
-    pub fn add(&mut self, key: &[u8], timestamp: u64) {
+    pub fn add(&mut self, key: &Written, timestamp: u64) {
         if self.writes.len() == WRITES_REMEMBERED
             && let Some(forgotten) = self.writes.pop_front()
         {
             self.complete_after = self.complete_after.max(forgotten.timestamp);
         }
-        let prefix = Bytes::copy_from_slice(&key[..key.len().min(PREFIX_BYTES)]);
-        self.writes.push_back(Write { timestamp, slot: slot(key) as u64, prefix });
+        let (slot, prefix) = (key.hash % SLOTS as u64, Bytes::copy_from_slice(&key.prefix));
+        self.writes.push_back(Write { timestamp, slot, prefix });
+    }
+
+    /// The same for a timestamp whose keys are not known.
+    pub fn miss(&mut self, timestamp: u64) {
+        self.complete_after = self.complete_after.max(timestamp);
     }
 
     /// The slots that were written after `since` and up to `until`, if they are all known.
@@ -134,7 +198,11 @@ impl Weighter<Bytes, (Option<Bytes>, u64)> for BySize {
 }
 
 fn slot(key: &[u8]) -> usize {
-    xxhash_rust::xxh3::xxh3_64(key) as usize % SLOTS
+    hash(key) as usize % SLOTS
+}
+
+fn hash(key: &[u8]) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(key)
 }
 
 #[cfg(test)]
@@ -144,11 +212,11 @@ mod tests {
     #[test]
     fn a_value_serves_the_snapshots_that_no_write_separates_from_it() {
         let (mut writes, mut cache) = (RecentWrites::after(0), Cache::new(1 << 20));
-        writes.add(b"a", 1);
+        writes.add(&Written::of(&"a".into()), 1);
         cache.learn(1, writes.between(0, 1));
         cache.insert(b"a", Some(b"one"), 1);
         cache.insert(b"b", None, 1);
-        writes.add(b"b", 2);
+        writes.add(&Written::of(&"b".into()), 2);
         cache.learn(2, writes.between(1, 2));
         assert_eq!(cache.get(b"a", 2), Some(Some("one".into())));
         assert_eq!(cache.get(b"a", 0), None);
@@ -160,8 +228,8 @@ mod tests {
         let (mut writes, mut cache) = (RecentWrites::after(0), Cache::new(1 << 20));
         cache.learn(0, writes.between(0, 0));
         cache.insert(b"a", None, 0);
-        writes.add(b"a", 1);
-        (0..WRITES_REMEMBERED).for_each(|_| writes.add(b"b", 2));
+        writes.add(&Written::of(&"a".into()), 1);
+        (0..WRITES_REMEMBERED).for_each(|_| writes.add(&Written::of(&"b".into()), 2));
         assert_eq!(writes.between(0, 2), None);
         cache.learn(2, None);
         assert_eq!(cache.get(b"a", 2), None);

@@ -4,13 +4,16 @@
 //! ends whatever is no longer listed. So dropping a value needs no call of its own, and no lost or
 //! late message can leak a lock.
 
+use crate::batcher::Batcher;
 use crate::fragments::Fragments;
 use crate::holding::{Holding, Phase};
 use crate::layout::{self, HolderId, TENURE, Tenure};
-use crate::message::{Claim, Heartbeat, Reply, Request};
+use crate::message::{Claim, Heartbeat, Newest, Reply, Request};
 use crate::nodes::Report;
 use crate::route::Route;
+use crate::rows::Rows;
 use crate::snapshots::{Snapshots, Taken};
+use crate::steps::Steps;
 use crate::{Error, Options, Result, Snapshot, locked};
 use bytes::Bytes;
 use handle::db::Database;
@@ -37,6 +40,9 @@ pub struct Client {
     pub route: Arc<Route>,
     pub snapshots: Snapshots,
     pub fragments: Fragments,
+    pub batcher: Batcher,
+    pub steps: Steps,
+    pub rows: Mutex<Rows>,
     state: Mutex<State>,
     /// The newest epoch that it has reported to. Earlier managers' grants are not in that report.
     epoch: AtomicU64,
@@ -84,6 +90,9 @@ impl Client {
             id: db.random().max(1),
             snapshots: Snapshots::new(db.clone(), Arc::clone(&route), &options, metrics),
             fragments: Fragments::new(metrics),
+            batcher: Batcher::new(metrics),
+            steps: Steps::default(),
+            rows: Mutex::new(Rows::new(options.cache_bytes)),
             db,
             options,
             peers,
@@ -97,10 +106,24 @@ impl Client {
 
     pub async fn call(&self, request: Request) -> Result<Reply> {
         let reply = self.route.call(request).await?;
-        if let Reply::Lock { applied, .. } | Reply::Heartbeat { applied, .. } = &reply {
-            self.note_applied(applied.timestamp);
+        match &reply {
+            Reply::Lock { applied, .. } | Reply::Heartbeat { applied, .. } => {
+                self.note_applied(applied.timestamp);
+            }
+            Reply::Writer { timestamp, .. } => self.note_applied(*timestamp),
+            _ => {}
         }
         Ok(reply)
+    }
+
+    /// The newest versions of keys of the bucket, as far as they follow from what the manager has told.
+    pub fn newest_versions<'a>(
+        &self,
+        keys: impl Iterator<Item = &'a Bytes>,
+        told: Vec<Newest>,
+    ) -> Vec<Option<Bytes>> {
+        let rows = locked(&self.rows);
+        keys.zip(told).map(|(key, told)| rows.newest(key, told)).collect()
     }
 
     /// The newest timestamp that the manager is known to have published.

@@ -1,11 +1,12 @@
-//! Sends a commit to the manager, and finds out what became of it if no answer comes.
+//! Has a commit written, and finds out what became of it if no answer comes.
 
+use crate::batcher::{self, Attempt};
 use crate::client::Client;
 use crate::feed::CHUNK_BYTES;
 use crate::holder::Holder;
 use crate::holding::Phase;
-use crate::layout::{self, BUCKET, Field, HolderId, KeyWrite, Staged};
-use crate::message::{CommitRequest, Reply, Request};
+use crate::layout::{self, BUCKET, Field, HolderId, KeyWrite, Reserved, Staged};
+use crate::message::{Body, CommitRequest, Reply, Request};
 use crate::{Committed, Error, Options, Result, buffer};
 use bytes::{Bytes, BytesMut};
 use handle::db::Database;
@@ -19,10 +20,10 @@ pub async fn send(
     holder: &Holder,
     request: CommitRequest,
 ) -> Result<Committed> {
-    let pin = client.pin_outcomes();
+    let (pin, request) = (client.pin_outcomes(), Arc::new(request));
     let since = pin.snapshot.timestamp;
     holder.enter(Phase::Committing { since });
-    match client.call(Request::Commit(request.clone())).await? {
+    match deliver(client, &request).await? {
         Reply::Committed(committed) => return Ok(committed),
         Reply::Interrupted => {}
         other => return Err(other.into_error()),
@@ -32,14 +33,53 @@ pub async fn send(
         if Box::pin(holder.check()).await.is_err() {
             break;
         }
-        if let Ok(Reply::Committed(committed)) = client.call(Request::Commit(request.clone())).await
-        {
+        if let Ok(Reply::Committed(committed)) = Box::pin(deliver(client, &request)).await {
             return Ok(committed);
         }
     }
     // The question releases its locks.
     holder.enter(Phase::Unreclaimable);
     Box::pin(resolve(client, holder.id, since)).await
+}
+
+/// An error means that this call has not made the commit happen.
+async fn deliver(client: &Arc<Client>, request: &Arc<CommitRequest>) -> Result<Reply> {
+    if let Body::Staged(_) = request.body {
+        return Box::pin(deliver_large(client, request)).await;
+    }
+    let (db, mut failures) = (&client.db, 0);
+    let deadline = db.now() + client.options.call_timeout;
+    loop {
+        match batcher::attempt(client, Arc::clone(request), failures).await? {
+            Attempt::Answered(reply) => return Ok(reply),
+            Attempt::Postponed => db.sleep(client.options.tick() / 100).await,
+            Attempt::Fenced(why) if db.now() >= deadline || db.is_cut_off() => {
+                return Err(Error::Unavailable(why));
+            }
+            Attempt::Fenced(_) => failures += 1,
+            Attempt::Declined => return client.call(Request::Commit((**request).clone())).await,
+        }
+    }
+}
+
+async fn deliver_large(client: &Client, request: &CommitRequest) -> Result<Reply> {
+    match client.call(Request::Reserve(request.clone())).await? {
+        Reply::Reserved(reserved) => Ok(write_reserved(client, reserved).await),
+        reply if reply.is_not_understood() => client.call(Request::Commit(request.clone())).await,
+        reply => Ok(reply),
+    }
+}
+
+async fn write_reserved(client: &Client, reserved: Reserved) -> Reply {
+    // The manager writes whatever an error leaves.
+    client.route.stop.or(client.steps.write(&client.db, &client.options, reserved)).await;
+    loop {
+        match client.call(Request::Publish(reserved.timestamp)).await {
+            Ok(Reply::Waiting) => {}
+            Ok(committed @ Reply::Committed(_)) => return committed,
+            _ => return Reply::Interrupted,
+        }
+    }
 }
 
 async fn resolve(client: &Client, holder: HolderId, since: u64) -> Result<Committed> {

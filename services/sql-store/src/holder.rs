@@ -30,7 +30,7 @@ pub struct Granted {
     /// The indexes of the targets that were left out, in ascending order.
     pub skipped: Vec<usize>,
     pub applied: Snapshot,
-    /// If it was asked for, the newest version of each target that the manager had in memory.
+    /// If it was asked for, the newest version of each target that is known without a read.
     pub versions: Vec<Option<Bytes>>,
 }
 
@@ -172,7 +172,9 @@ impl Holder {
                 (LockOutcome::Granted { skipped }, _) => Ok(Granted {
                     skipped: skipped.iter().map(|it| *it as usize).collect(),
                     applied,
-                    versions,
+                    versions: self
+                        .client
+                        .newest_versions(targets.iter().map(Target::start), versions),
                 }),
                 (LockOutcome::Refused, Wait::For(_)) => Err(Error::LockTimeout),
                 (LockOutcome::Refused, _) => Err(Error::WouldWait),

@@ -6,9 +6,10 @@
 //! | `b` timestamp, index | a piece of the events of a large transaction |
 //! | `d` key | the newest [`Version`] of a key |
 //! | `e` | the manager's [`Tenure`] |
-//! | `f` sequence, index | a [`FeedChunk`] |
+//! | `f` sequence, index | a [`FeedChunk`], of the entries from before the lanes were opened |
 //! | `g` timestamp, serial or step | a [`BatchRecord`] |
 //! | `h` | the [`Head`] |
+//! | `i` sequence | the [run](crate::feed::runs) of the feed that ends with this entry |
 //! | `m` length, queue, position | a message of a [queue](crate::queue) |
 //! | `n` name | the last id of a counter |
 //! | `o` queue | the cursor of its reader |
@@ -16,6 +17,9 @@
 //! | `s` holder, index | a chunk of a large transaction that is not applied yet, or its [`Progress`] |
 //! | `t` | the first sequence number of the feed |
 //! | `u` length, key, timestamp | the [`Version`] that the commit at this timestamp replaced |
+//! | `w` lane, `e`, timestamp | the events of a batch |
+//! | `w` lane, `g`, timestamp | its [`Traces`](crate::lanes::Traces) |
+//! | `w` lane, `h` | the last batch of the [`Lane`](crate::lanes::Lane) |
 //! | `x` timestamp, index | a range to destroy |
 
 use crate::{Committed, Snapshot};
@@ -34,12 +38,16 @@ pub const MESSAGES: u8 = b'm';
 pub const CURSORS: u8 = b'o';
 pub const EVENTS: u8 = b'b';
 pub const FEED: u8 = b'f';
+pub const RUNS: u8 = b'i';
+pub const LANE: u8 = b'w';
 pub const BATCHES: u8 = b'g';
 pub const STAGED: u8 = b's';
 pub const DESTROYED: u8 = b'x';
-/// Every reserved timestamp is a multiple of this, so no other version can be provisional.
+/// Every reserved timestamp is a multiple of this, by which earlier versions know a provisional one.
 pub const RESERVED_STRIDE: u64 = 64;
 const FORMAT: u8 = 1;
+/// The most keys in one request.
+const KEYS_IN_READ: usize = 1_000;
 
 pub type Decoded<T> = Result<T, DecodeError>;
 /// A key with its new value, or `None` to delete it.
@@ -93,7 +101,8 @@ fn peek_varint(input: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// How far commits are applied. Every write of the manager replaces it, which fences that write.
+/// How far commits are applied, apart from those in the lanes. The manager's writes are conditional
+/// on its epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Head {
     pub epoch: u64,
@@ -104,6 +113,9 @@ pub struct Head {
     /// In the order of their timestamps. While there are any, earlier versions cannot decode the
     /// head, and so cannot run the manager.
     pub reserved: Vec<Reserved>,
+    /// Present once the lanes are open, and then earlier versions cannot decode the head either. It
+    /// is the last timestamp that had been given to a batch when the head was written.
+    pub issued: Option<u64>,
 }
 
 /// A large transaction that has committed, and whose versions are provisional.
@@ -152,12 +164,14 @@ pub struct Tenure {
     pub horizon: u64,
 }
 
-/// What one write of the manager committed, and what garbage it left.
+/// What one write of the head or one step committed, and what garbage it left.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct BatchRecord {
     pub outcomes: Vec<(HolderId, Committed)>,
     /// The keys whose version it replaced, and whether by a tombstone.
     pub replaced: Vec<(Bytes, bool)>,
+    /// The timestamps of the batches that it passed, whose garbage is listed in their lanes.
+    pub lanes: Vec<u64>,
 }
 
 /// A piece of a feed entry.
@@ -273,17 +287,34 @@ pub(crate) use fields;
 
 fields!(HolderId: client, number);
 fields!(Version: timestamp, has_previous, value);
-fields!(Head: epoch, serial, applied, pending; reserved: Vec<Reserved>);
 fields!(Reserved: holder, timestamp, staged, changes_catalog, time_ms);
 fields!(Progress: chunk, row);
 fields!(Pending: holder, staged, next_chunk, time_ms, target);
 fields!(Staged: write_chunks, event_chunks, event_bytes);
 fields!(Tenure: epoch, horizon);
-fields!(BatchRecord: outcomes, replaced);
+fields!(BatchRecord: outcomes, replaced; lanes: Vec<u64>);
 fields!(FeedChunk: offset, time_ms, chunks, events; stored_at: Option<u64>);
 fields!(Snapshot: timestamp, catalog_version, feed_sequence, feed_bytes);
 fields!(Committed: timestamp, feed_sequence);
 fields!(KeyRange: start, end);
+
+/// The last two fields were added later, and are left out while they are empty.
+impl Field for Head {
+    fn put(&self, out: &mut Writer) {
+        ((self.epoch, self.serial), self.applied).put(out);
+        self.pending.put(out);
+        if !self.reserved.is_empty() || self.issued.is_some() {
+            self.reserved.put(out);
+        }
+        self.issued.iter().for_each(|issued| issued.put(out));
+    }
+    fn take(input: &mut Reader) -> Decoded<Self> {
+        let (((epoch, serial), applied), pending) = Field::take(input)?;
+        let reserved = if input.left() > 0 { Field::take(input)? } else { Vec::new() };
+        let issued = (input.left() > 0).then(|| u64::take(input)).transpose()?;
+        Ok(Head { epoch, serial, applied, pending, reserved, issued })
+    }
+}
 
 impl Field for u64 {
     fn put(&self, out: &mut Writer) {
@@ -359,6 +390,23 @@ pub async fn read<T: Field>(
     Ok(found.map(|found| T::decode(found.value)).transpose()?)
 }
 
+/// Reads any number of keys, in as many requests as their values need.
+pub async fn read_many(
+    db: &handle::db::Database,
+    keys: &[Bytes],
+) -> crate::Result<Vec<Option<Bytes>>> {
+    let (mut values, mut count) = (Vec::with_capacity(keys.len()), KEYS_IN_READ);
+    while values.len() < keys.len() {
+        let piece = &keys[values.len()..keys.len().min(values.len() + count)];
+        match db.get_many(&BUCKET, piece.iter().cloned()).await {
+            // The values are too large for one reply.
+            Err(handle::db::Error::Refused(_)) if piece.len() > 1 => count = piece.len() / 2,
+            found => values.extend(found?.into_iter().map(|it| Some(it?.value))),
+        }
+    }
+    Ok(values)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -371,8 +419,11 @@ mod tests {
         assert_eq!(Version::peek(&Version { value: None, ..version }.encode()), Some((300, None)));
         let applied =
             Snapshot { timestamp: 3, catalog_version: 4, feed_sequence: 5, feed_bytes: 6 };
-        let head = Head { epoch: 1, serial: 2, applied, pending: None, reserved: Vec::new() };
+        let mut head = Head { epoch: 1, serial: 2, applied, ..Head::default() };
         assert_eq!(head.encode(), [1, 1, 2, 3, 4, 5, 6, 0][..]);
+        assert_eq!(Head::decode(head.encode()), Ok(head.clone()));
+        head.issued = Some(7);
+        assert_eq!(head.encode(), [1, 1, 2, 3, 4, 5, 6, 0, 0, 7][..]);
         assert_eq!(Head::decode(head.encode()), Ok(head));
         let mut chunk =
             FeedChunk { offset: 2, time_ms: 3, chunks: 4, events: "e".into(), stored_at: None };

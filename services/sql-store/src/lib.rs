@@ -1,8 +1,8 @@
 //! The transactions of SQL: snapshots, row locks and the change feed, over ordered byte keys.
 //!
 //! Rows and their older versions lie in one system bucket, which every node reads directly. One
-//! elected instance, the manager, hands out snapshots, keeps the locks in memory and writes all
-//! commits in batches. `docs/design/sql-transactions.md` has the rules and their reasons.
+//! elected instance, the manager, hands out snapshots and timestamps and keeps the locks in memory.
+//! Each node writes its own commits. `docs/design/sql-transactions.md` has the rules and their reasons.
 //!
 //! ```
 //! use bytes::Bytes;
@@ -39,15 +39,20 @@
 //! | `listing` | the lock table, as operators see it |
 //! | `nodes` | the calls that every node answers |
 //! | `writers` | finding and awaiting the uncommitted writes of others |
-//! | `commit` | sending a commit, and finding out what became of it |
+//! | `commit` | having a commit written, and finding out what became of it |
+//! | `batcher`, `batch`, `lanes` | writing this node's commits in batches, and recording their order |
+//! | `steps` | writing the rows of a large transaction |
+//! | `rows` | the versions that this node has written |
 //! | `client` | what this node has open, and the heartbeats that keep it alive |
 //! | `route` | the election of the manager, and the way to it |
 //! | `message`, `layout` | the formats of calls and of stored records |
 //! | `feed` | reading and trimming the change feed |
 //! | `queue` | messages that commit with a transaction, in the order of the commits |
 //! | `restore` | how a restore replaces the manager |
-//! | `manager` | the lock table, group commit, large transactions, and the collection of old versions |
+//! | `manager` | the lock table, the order of commits, the head, and the collection of old versions |
 
+mod batch;
+mod batcher;
 mod branch;
 mod buffer;
 mod cache;
@@ -58,6 +63,7 @@ mod fragments;
 mod held;
 mod holder;
 mod holding;
+mod lanes;
 mod layout;
 mod listing;
 mod manager;
@@ -70,10 +76,12 @@ mod range_set;
 mod read_ahead;
 pub mod restore;
 mod route;
+mod rows;
 mod scan;
 mod session;
 mod signal;
 mod snapshots;
+mod steps;
 mod store;
 mod timeouts;
 mod transaction;

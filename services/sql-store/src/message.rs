@@ -1,6 +1,8 @@
 //! The calls to the manager. A call on the manager's own node is never encoded.
 
-use crate::layout::{Decoded, Field, HolderId, KeyWrite, Staged, fields};
+use crate::cache::Written;
+use crate::lanes::Summary;
+use crate::layout::{Decoded, Field, HolderId, KeyWrite, Reserved, Staged, fields};
 use crate::listing::Listed;
 use crate::range_set::ends_after;
 use crate::{Committed, Mode, Snapshot};
@@ -11,6 +13,8 @@ use kit::restore::UNFINISHED_MESSAGE;
 
 /// How the targets that are names begin.
 const NAMES: &[u8] = b"n";
+/// How every version's answer to a request that it does not know begins.
+const NOT_UNDERSTOOD: &str = "the manager cannot decode the call";
 
 /// Encodes an enum as a tag and the fields of the variant.
 macro_rules! variants {
@@ -127,6 +131,66 @@ pub struct CommitRequest {
     pub branch: Option<BranchStep>,
 }
 
+/// A commit without its rows and events.
+#[derive(Clone, Debug)]
+pub struct Intent {
+    pub claim: Claim,
+    pub requires: Vec<Claim>,
+    pub event_bytes: u64,
+    pub changes_catalog: bool,
+    pub branch: Option<BranchStep>,
+}
+
+/// Asks for a timestamp for commits that their node writes. Sending it again gets the same one.
+#[derive(Clone, Debug)]
+pub struct BatchRequest {
+    /// The number of the client, and that of its batch.
+    pub sender: (u64, u64),
+    /// How often one of its commits has been fenced before.
+    pub failures: u64,
+    pub commits: Vec<Intent>,
+    /// The rows of all commits, in order.
+    pub written: Vec<Written>,
+    /// The queues that get messages.
+    pub queues: Vec<Bytes>,
+}
+
+/// Whether a commit may be part of a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Admission {
+    Admitted,
+    /// A commit of its session is under way, which may be an earlier attempt of its own.
+    Postponed,
+    /// A lock that it requires is lost.
+    Lost,
+    /// Its holder is gone, so it has lost its locks or has committed before.
+    Unknown,
+}
+
+/// The permission to write one batch.
+#[derive(Clone, Debug)]
+pub struct Grant {
+    pub epoch: u64,
+    pub timestamp: u64,
+    /// The version that the key of its lane must have.
+    pub version: u64,
+    pub time_ms: u64,
+    /// What it must record in its lane.
+    pub counters: Vec<(Bytes, u64)>,
+    /// For each written row, or for none.
+    pub newest: Vec<Newest>,
+}
+
+/// What the manager knows about the newest version of a key.
+#[derive(Clone, Debug)]
+pub enum Newest {
+    Unknown,
+    /// Only managers of earlier versions keep rows.
+    Version(Bytes),
+    /// No later version exists.
+    WrittenAt(u64),
+}
+
 /// What a commit does to the prepared branch of a name.
 #[derive(Clone, Debug)]
 pub enum BranchStep {
@@ -162,7 +226,7 @@ pub enum Request {
         wait_ms: u64,
     },
     Lock(LockRequest),
-    /// The newest versions that the manager has in memory, of keys that the caller has locked.
+    /// What the manager knows about the newest versions of keys that the caller has locked.
     Versions(Vec<Bytes>),
     /// Answered with `Done` if the holder existed until now.
     Release(Claim),
@@ -173,6 +237,7 @@ pub enum Request {
         name: Bytes,
         change: CounterChange,
     },
+    /// A commit that the manager writes.
     Commit(CommitRequest),
     /// Makes sure that a commit can no longer happen, and tells whether it has. It was sent after
     /// the timestamp `since` was applied.
@@ -192,6 +257,19 @@ pub enum Request {
     SnapshotWithKeys {
         since: u64,
     },
+    /// Answered with `Failed` while the lanes are not open.
+    BeginBatch(BatchRequest),
+    /// Answered with `Lost` if this manager does not have the batch, or has it no longer.
+    FinishBatch {
+        epoch: u64,
+        timestamp: u64,
+        /// The version of its lane, if it is known to have been written.
+        version: Option<u64>,
+    },
+    /// The same as `Commit`, but it may be answered with `Reserved`.
+    Reserve(CommitRequest),
+    /// The node has ended its steps for the transaction with this reserved timestamp.
+    Publish(u64),
 }
 
 #[derive(Clone, Debug)]
@@ -216,10 +294,10 @@ pub enum Reply {
         ticket: Ticket,
         applied: Snapshot,
         outcome: LockOutcome,
-        /// If the request reads and is granted, the targets' versions that the manager knows.
-        versions: Vec<Option<Bytes>>,
+        /// One for each target, if the request reads and is granted.
+        versions: Vec<Newest>,
     },
-    Versions(Vec<Option<Bytes>>),
+    Versions(Vec<Newest>),
     Number(Option<u64>),
     Counter {
         ticket: Ticket,
@@ -244,6 +322,17 @@ pub enum Reply {
         written: Option<Vec<u64>>,
         prefixes: Option<Vec<Bytes>>,
     },
+    /// There is no grant if no commit is admitted.
+    Batch {
+        admissions: Vec<Admission>,
+        grant: Option<Grant>,
+    },
+    /// The outcomes of a batch's commits.
+    Published(Vec<Committed>),
+    /// The batch will never be written. Its commits keep their locks.
+    Fenced,
+    /// The transaction has committed, and its node is to write its rows.
+    Reserved(Reserved),
 }
 
 fields!(Ticket: epoch, serial);
@@ -251,6 +340,11 @@ fields!(Claim: holder, session, label, ticket);
 fields!(LockRequest: claim, number, targets, mode, on_conflict, reads);
 fields!(CommitRequest: claim, requires, body, changes_catalog, destroys, branch);
 fields!(Heartbeat: client, sequence, oldest_snapshot, next_number, holders, cancelled);
+fields!(Intent: claim, requires, event_bytes, changes_catalog, branch);
+fields!(BatchRequest: sender, failures, commits, written, queues);
+fields!(Grant: epoch, timestamp, version, time_ms, counters, newest);
+variants!(Admission: 0 Admitted, 1 Postponed, 2 Lost, 3 Unknown);
+variants!(Newest: 0 Unknown, 1 Version(version), 2 WrittenAt(timestamp));
 variants!(BranchStep: 0 Prepare(name), 1 Finish(name));
 variants!(Mode: 0 Shared, 1 Exclusive);
 variants!(Target: 0 Point(key), 1 Range(range));
@@ -262,13 +356,42 @@ variants!(Request:
     0 Snapshot { since }, 1 AwaitFeed { sequence, wait_ms }, 2 Lock(request), 3 Release(claim),
     4 NameHolder(name), 5 ReadCounter(name), 6 ChangeCounter { claim, name, change },
     7 Commit(request), 8 Resolve { holder, since }, 9 Heartbeat(heartbeat), 10 Versions(keys),
-    11 FindWriter { session, ranges, backward }, 12 ListLocks, 13 SnapshotWithKeys { since });
+    11 FindWriter { session, ranges, backward }, 12 ListLocks, 13 SnapshotWithKeys { since },
+    14 BeginBatch(request), 15 FinishBatch { epoch, timestamp, version }, 16 Reserve(request),
+    17 Publish(timestamp));
 variants!(Reply:
     0 NotManager, 1 Interrupted, 2 Lost, 3 Done, 4 Waiting, 5 Forgotten, 6 Snapshot(snapshot),
     7 Lock { ticket, applied, outcome, versions }, 8 Number(number), 9 Counter { ticket, before },
     10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why),
     13 Changes { applied, written }, 14 Versions(versions), 15 Writer { timestamp, first },
-    16 Locks(listed), 17 ChangesWithKeys { applied, written, prefixes });
+    16 Locks(listed), 17 ChangesWithKeys { applied, written, prefixes },
+    18 Batch { admissions, grant }, 19 Published(outcomes), 20 Fenced, 21 Reserved(reserved));
+
+impl Request {
+    /// Whether it must not be sent again after it may have arrived.
+    pub fn is_commit(&self) -> bool {
+        matches!(self, Request::Commit(_) | Request::Reserve(_))
+    }
+}
+
+impl CommitRequest {
+    pub fn summary(&self, event_bytes: u64) -> Summary {
+        Summary { holder: self.claim.holder, event_bytes, changes_catalog: self.changes_catalog }
+    }
+}
+
+impl Intent {
+    pub fn of(request: &CommitRequest, event_bytes: u64) -> Intent {
+        let CommitRequest { claim, changes_catalog, .. } = *request;
+        let (requires, branch) = (request.requires.clone(), request.branch.clone());
+        Intent { claim, requires, event_bytes, changes_catalog, branch }
+    }
+
+    pub fn summary(&self) -> Summary {
+        let Intent { claim, event_bytes, changes_catalog, .. } = *self;
+        Summary { holder: claim.holder, event_bytes, changes_catalog }
+    }
+}
 
 impl CounterChange {
     pub fn apply(self, last: u64) -> u64 {
@@ -338,6 +461,14 @@ pub fn name_point(name: &[u8]) -> Bytes {
 impl Reply {
     pub fn failed(why: impl ToString) -> Reply {
         Reply::Failed(why.to_string().into())
+    }
+
+    pub fn not_understood(error: &base::codec::DecodeError) -> Reply {
+        Reply::failed(format!("{NOT_UNDERSTOOD}: {error}"))
+    }
+
+    pub fn is_not_understood(&self) -> bool {
+        matches!(self, Reply::Failed(why) if why.starts_with(NOT_UNDERSTOOD.as_bytes()))
     }
 
     /// How [`crate::Error::Restoring`] is sent. Nodes of earlier versions recognize it by its text.

@@ -22,6 +22,8 @@ pub enum NodeRequest {
     Identify,
     /// The manager of this epoch takes over. Answered with a [`Report`].
     Report { epoch: u64 },
+    /// The same as `Identify`, but only nodes that know the lanes answer it.
+    KnowsLanes,
 }
 
 /// What a node holds.
@@ -40,7 +42,7 @@ pub struct Reported {
     pub commit_since: Option<u64>,
 }
 
-variants!(NodeRequest: 0 Identify, 1 Report { epoch });
+variants!(NodeRequest: 0 Identify, 1 Report { epoch }, 2 KnowsLanes);
 fields!(Report: client, holders);
 fields!(Reported: claim, age, locks, counters, commit_since);
 
@@ -50,7 +52,9 @@ pub fn serve(client: &Arc<Client>) {
         let client = client.upgrade().filter(|client| !client.route.stop.is_set());
         async move {
             match (client, NodeRequest::decode(request)) {
-                (Some(client), Ok(NodeRequest::Identify)) => client.id.encode(),
+                (Some(client), Ok(NodeRequest::Identify | NodeRequest::KnowsLanes)) => {
+                    client.id.encode()
+                }
                 (Some(client), Ok(NodeRequest::Report { epoch })) => client.report(epoch).encode(),
                 _ => Bytes::new(),
             }
@@ -71,6 +75,11 @@ pub async fn ask_all<T: Field>(
     let answers = join_all(Vec::from_iter(calls)).await.into_iter();
     let answers = answers.map(|answer| T::decode(answer.ok()?).ok());
     nodes.iter().map(|node| node.id).zip(answers).collect()
+}
+
+/// Whether every node answers a request for its number.
+pub async fn all_answer(peers: &Peers, request: NodeRequest, timeout: Duration) -> bool {
+    ask_all::<u64>(peers, request, timeout).await.iter().all(|(_, answer)| answer.is_some())
 }
 
 /// The nodes that answer, by the numbers of their clients.

@@ -24,8 +24,8 @@ pub struct Options {
     pub timestamps_ahead: u64,
     /// How long entries stay in the change feed. Default 7 days.
     pub feed_retention: Duration,
-    /// The memory for values that snapshots have read, and on the manager's node as much again for
-    /// those that it has written. Default 64 MiB.
+    /// The memory for values that snapshots have read, and as much again for those that the node
+    /// has written. Default 64 MiB.
     pub cache_bytes: usize,
     /// The memory for ranges that snapshots have read. Default 64 MiB.
     pub range_cache_bytes: usize,

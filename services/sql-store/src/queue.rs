@@ -1,7 +1,7 @@
 //! Queues: messages that commit with a transaction, and are read in the order of the commits.
 //!
 //! Until its commit, a message is a write under a reserved key. So savepoints, prepared branches
-//! and large transactions treat it like any other write. It takes no lock. The manager does not
+//! and large transactions treat it like any other write. It takes no lock. The commit does not
 //! store it as a version of that key, but under its queue and its [`Position`], which begins with
 //! the commit's timestamp. Nothing is added at or before a timestamp that has been published, so
 //! up to there a queue changes only by the removals of its reader.
@@ -217,6 +217,11 @@ pub(crate) fn uncommitted_key(queue: &[u8], index: u64) -> Bytes {
 
 pub(crate) fn is_message(key: &[u8]) -> bool {
     key.starts_with(PREFIX)
+}
+
+/// The queue of a transaction's write, if that is a message.
+pub(crate) fn name_in(key: &[u8]) -> Option<&[u8]> {
+    Some(key.strip_prefix(PREFIX)?.split_last_chunk::<8>()?.0)
 }
 
 /// The queue and the stored key of a transaction's write, if that is a message.

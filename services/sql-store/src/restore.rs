@@ -2,9 +2,11 @@
 //!
 //! Such a store may have a manager, and the nodes may have cached that keys do not exist. The
 //! restore therefore gives the head a new epoch, which replaces the manager, and a timestamp that
-//! no node has seen, which empties the caches.
+//! no node has seen, which empties the caches. It also advances the head over the batches that are
+//! committed in the backup's lanes, so that the restored feed ends at a known place.
 
 use crate::Options;
+use crate::lanes::{self, Lane, Recovered};
 use crate::layout::{
     self, BATCHES, Decoded, FEED_START, Field, HEAD, Head, TENURE, Tenure, Version,
 };
@@ -27,6 +29,7 @@ pub const FENCE: Fence = Fence {
 pub fn is_bookkeeping(row: &[u8], own: &[u8]) -> bool {
     [HEAD, TENURE, FEED_START].iter().any(|key| key.as_bytes() == row)
         || row == layout::data_key(own)
+        || lanes::is_key(row)
         || row.starts_with(&layout::numbered(BATCHES, &[1]))
 }
 
@@ -39,7 +42,8 @@ pub fn rewrite(
 ) -> Decoded<Option<Row>> {
     let key = layout::data_key(own);
     let Some(row) = backup.iter().find(|row| row.0 == key) else { return Ok(None) };
-    let head: Head = find(backup, HEAD)?.unwrap_or_default();
+    let mut head: Head = find(backup, HEAD)?.unwrap_or_default();
+    recover(&mut head, backup)?;
     let last = head.pending.map_or(head.applied, |pending| pending.target).feed_sequence;
     let version = Version::decode(row.1.clone())?;
     let value = version.value.as_ref().and_then(|value| change(value, last));
@@ -60,22 +64,45 @@ pub fn skip_feed(rows: &mut [Row], skip: fn(u64) -> u64) -> Decoded<()> {
 
 /// The newest timestamp that has been published in a backup's snapshot.
 pub fn published(snapshot: &mut dyn Snapshot) -> Result<u64, Failed> {
+    let unreadable = |why| Failed::new(Exit::No, format!("SQL's head record: {why}"));
     let head = find::<Head>(&snapshot.scan(&BUCKET, HEAD.as_bytes(), 1)?, HEAD);
-    let head = head.map_err(|why| Failed::new(Exit::No, format!("SQL's head record: {why}")))?;
-    Ok(head.unwrap_or_default().applied.timestamp)
+    let Head { applied, issued, .. } = head.map_err(unreadable)?.unwrap_or_default();
+    let mut last = applied.timestamp;
+    while issued.is_some()
+        && let Some((_, lane)) = snapshot.scan(&BUCKET, &lanes::key(last + 1), 1)?.pop()
+        && Lane::decode(lane).map_err(unreadable)?.timestamp == last + 1
+    {
+        last += 1;
+    }
+    Ok(last)
 }
 
 fn raise(cluster: &[Row], backup: &[Row]) -> Decoded<Vec<Row>> {
     let own: Head = find(cluster, HEAD)?.unwrap_or_default();
-    let mut head = find(backup, HEAD)?.unwrap_or_else(|| own.clone());
-    // A large transaction advances the timestamp before the next manager serves.
-    if !backup.is_empty() && head.pending.is_none() && head.reserved.is_empty() {
+    let saved = find(backup, HEAD)?;
+    let mut head = saved.clone().unwrap_or_else(|| own.clone());
+    let Recovered { batch, abandoned } =
+        if saved.is_some() { recover(&mut head, backup)? } else { Recovered::default() };
+    // A large transaction advances the timestamp before the next manager serves, and batches must
+    // stay behind their gap until it has rolled them back.
+    let is_finished = head.pending.is_none() && head.reserved.is_empty() && abandoned.is_empty();
+    if !backup.is_empty() && is_finished {
         head.applied.timestamp = head.applied.timestamp.max(own.applied.timestamp + 1);
     }
     head.epoch = head.epoch.max(own.epoch) + 1;
     let tenure: Tenure = find(backup, TENURE)?.or(find(cluster, TENURE)?).unwrap_or_default();
     let tenure = Tenure { epoch: head.epoch, ..tenure };
-    Ok(vec![(HEAD.into(), head.encode()), (TENURE.into(), tenure.encode())])
+    let records = batch.writes.into_iter().filter_map(|(key, value)| Some((key, value?)));
+    Ok([(HEAD.into(), head.encode()), (TENURE.into(), tenure.encode())]
+        .into_iter()
+        .chain(records)
+        .collect())
+}
+
+fn recover(head: &mut Head, backup: &[Row]) -> Decoded<Recovered> {
+    let stored = backup.iter().filter(|row| lanes::is_key(&row.0));
+    let stored = stored.map(|row| Lane::decode(row.1.clone())).collect::<Decoded<_>>()?;
+    Ok(lanes::recover(head, stored))
 }
 
 fn find<T: Field>(rows: &[Row], key: &str) -> Decoded<Option<T>> {

@@ -83,7 +83,7 @@ impl Route {
                 Err(Error::Restoring) => Reply::restoring(),
                 result => result.unwrap_or(Reply::NotManager),
             },
-            Err(error) => Reply::failed(format!("the manager cannot decode the call: {error}")),
+            Err(error) => Reply::not_understood(&error),
         };
         reply.encode()
     }
@@ -121,7 +121,7 @@ impl Route {
         let mut pause = tick / 200;
         loop {
             let error = match self.attempt(&request).await {
-                Ok(Reply::Interrupted) if matches!(request, Request::Commit(_)) => {
+                Ok(Reply::Interrupted) if request.is_commit() => {
                     return Ok(Reply::Interrupted);
                 }
                 Ok(Reply::NotManager | Reply::Interrupted) => {
@@ -180,8 +180,7 @@ impl Route {
                 self.db.within(self.options.tick(), changed).await;
             }
         }
-        let _counted =
-            matches!(request, Request::Commit(_)).then(|| Committing::new(&self.commits));
+        let _counted = request.is_commit().then(|| Committing::new(&self.commits));
         if let Some(manager) = self.manager() {
             return Ok(manager.handle(request).await);
         }

@@ -269,6 +269,7 @@ impl Scan {
     async fn request(&self, mut keys: KeyRange, count: usize) -> Result<Page> {
         let range = layout::stored_range(&keys).limit(count);
         let range = if self.direction == Direction::Backward { range.reverse() } else { range };
+        let published = self.client().applied();
         let stored = self.txn.database().range(&BUCKET, &range).await?;
         if let Some((last, _)) = stored.last().filter(|_| stored.len() >= count) {
             keys = up_to(keys, &last[1..], self.direction);
@@ -276,19 +277,19 @@ impl Scan {
         let read = Amount::of(&stored);
         let rows = match self.pin().filter(|pin| are_visible(&stored, pin)) {
             Some(pin) => pin.check().await.map(|()| unwrapped(stored))?,
-            None => self.resolve(stored).await?,
+            None => self.resolve(stored, published).await?,
         };
         Ok(Page { rows, keys, read })
     }
 
-    async fn resolve(&self, stored: Vec<(Bytes, Bytes)>) -> Result<Vec<Row>> {
+    async fn resolve(&self, stored: Vec<(Bytes, Bytes)>, published: u64) -> Result<Vec<Row>> {
         let (mut keys, mut newest) = (Vec::new(), Vec::new());
         for (mut key, stored) in stored {
             key.advance(1);
             keys.push(key);
             newest.push(Some(Version::decode(stored)?));
         }
-        let values = self.txn.resolve(&keys, newest, self.pin()).await?;
+        let values = self.txn.resolve(&keys, newest, published, self.pin()).await?;
         Ok(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect())
     }
 }

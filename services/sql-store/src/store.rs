@@ -186,7 +186,7 @@ impl Store {
     /// The sequence number and the offset of the first entry that begins at or after an offset. If
     /// there is none, they are those of the next entry to be written.
     pub async fn seek_feed(&self, offset: u64) -> Result<(u64, u64)> {
-        let (first, newest) = (self.feed_start().await?, self.newest().await?);
+        let (first, newest) = (self.feed_start().await?, self.indexed().await?);
         let found =
             feed::search(self.database(), first, newest.feed_sequence, |it| it.offset >= offset);
         Ok(found.await?.unwrap_or((newest.feed_sequence + 1, newest.feed_bytes)))
@@ -194,7 +194,20 @@ impl Store {
 
     /// Deletes the entries of the feed before a sequence number.
     pub async fn trim_feed(&self, before: u64) -> Result<()> {
-        feed::trim(self.database(), before.min(self.newest().await?.feed_sequence + 1)).await
+        feed::trim(self.database(), before.min(self.indexed().await?.feed_sequence + 1)).await
+    }
+
+    /// The same as [`Store::newest`], once the index of the feed has all its entries.
+    async fn indexed(&self) -> Result<Snapshot> {
+        let newest = self.newest().await?;
+        if newest.feed_sequence == 0 {
+            return Ok(newest);
+        }
+        let request = Request::AwaitFeed { sequence: newest.feed_sequence, wait_ms: 0 };
+        match self.client.call(request).await? {
+            Reply::Snapshot(_) => Ok(newest),
+            other => Err(other.into_error()),
+        }
     }
 
     async fn is_used(&self) -> Result<bool> {

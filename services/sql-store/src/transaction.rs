@@ -22,6 +22,8 @@ use std::time::Duration;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(50);
 /// The most keys whose versions are asked for in one call to the manager.
 const KEYS_IN_CALL: usize = 2_000;
+/// A read of more keys belongs to a large transaction, whose steps do not use the node's versions.
+const KEYS_KEPT_MAX: usize = 64;
 
 /// Turns the events of a transaction into those that are stored.
 pub type EventEncoder = fn(&[Bytes]) -> Vec<Bytes>;
@@ -213,10 +215,13 @@ impl Transaction {
         keys.sort_unstable();
         keys.dedup();
         self.lock(&keys, Mode::Exclusive, self.lock_wait()).await?;
+        let client = &self.0.session.client;
         for piece in keys.chunks(KEYS_IN_CALL) {
-            let request = Request::Versions(piece.iter().map(|it| layout::data_key(it)).collect());
-            // Whatever the manager does not tell is read from the bucket.
-            if let Ok(Reply::Versions(versions)) = self.0.session.client.call(request).await {
+            let stored = Vec::from_iter(piece.iter().map(|it| layout::data_key(it)));
+            // Whatever does not follow from the manager's answer is read from the bucket.
+            if let Ok(Reply::Versions(told)) = client.call(Request::Versions(stored.clone())).await
+            {
+                let versions = client.newest_versions(stored.iter(), told);
                 let mut state = self.open()?;
                 for (key, version) in piece.iter().zip(versions) {
                     let Some(version) = version else { continue };
@@ -226,8 +231,7 @@ impl Transaction {
             }
         }
         keys.retain(|key| !self.state().prefetched.contains_key(key));
-        let newest = self.note(versions::newest(self.database(), &keys).await)?;
-        let values = self.note(self.resolve(&keys, newest, None).await)?;
+        let values = self.note(self.fetch(&keys, None).await)?;
         self.open()?.prefetched.extend(keys.into_iter().zip(values));
         Ok(())
     }
@@ -452,15 +456,18 @@ impl Transaction {
         self.pin().await.map(Some)
     }
 
-    /// The values of keys at a snapshot, or their newest values, given their newest versions.
+    /// The values of keys at a snapshot, or their newest values, given their newest versions. Those
+    /// were read after the timestamp `published` was.
     pub(crate) async fn resolve(
         &self,
         keys: &[Bytes],
         mut newest: Vec<Option<layout::Version>>,
+        published: u64,
         at: Option<&Pin>,
     ) -> Result<Vec<Option<Bytes>>> {
         if at.is_none() {
-            versions::hide_provisional(&self.0.session.client, keys, &mut newest).await?;
+            versions::hide_unpublished(&self.0.session.client, keys, &mut newest, published)
+                .await?;
             let mut state = self.state();
             let timestamps = newest.iter().flatten().map(|version| version.timestamp);
             state.newest_read = timestamps.fold(state.newest_read, u64::max);
@@ -479,7 +486,19 @@ impl Transaction {
     }
 
     async fn fetch(&self, keys: &[Bytes], at: Option<&Pin>) -> Result<Vec<Option<Bytes>>> {
-        let values = self.resolve(keys, versions::newest(self.database(), keys).await?, at).await?;
+        let client = &self.0.session.client;
+        let published = client.applied();
+        let newest = versions::newest(&client.db, keys).await?;
+        if at.is_none() && keys.len() <= KEYS_KEPT_MAX {
+            // The commit will probably replace them.
+            let mut rows = locked(&client.rows);
+            for (key, version) in keys.iter().zip(&newest) {
+                if let Some(version) = version.as_ref().filter(|it| it.timestamp <= published) {
+                    rows.keep(&layout::data_key(key), &version.encode());
+                }
+            }
+        }
+        let values = self.resolve(keys, newest, published, at).await?;
         at.inspect(|pin| pin.cache(keys, &values));
         Ok(values)
     }
@@ -542,7 +561,7 @@ impl Transaction {
         Ok(Arc::clone(state.pin.get_or_insert(Arc::new(pin))))
     }
 
-    /// If it `reads`, the targets are keys, and the manager sends the values that it knows.
+    /// If it `reads`, the targets are keys, and the values that are known come with the grants.
     async fn lock_targets(
         &self,
         all: Vec<Target>,
@@ -627,7 +646,7 @@ impl State {
         (self.is_confirmed, self.confirmed_catalog_version) = (true, applied.catalog_version);
     }
 
-    /// The value in a newest version that the manager has sent.
+    /// The value in the newest version of a key.
     fn value_of(&mut self, version: Bytes) -> Result<Option<Bytes>> {
         let version = layout::Version::decode(version)?;
         self.newest_read = self.newest_read.max(version.timestamp);

@@ -4,14 +4,15 @@
 //! snapshot. It was moved aside in the same write that replaced it, so the reads need not be atomic.
 
 use crate::client::{Client, Pin, snapshot_lost};
-use crate::layout::{self, BUCKET, Field, RESERVED_STRIDE, Version};
+use crate::layout::{self, BUCKET, Field, Version};
 use crate::{KEY_BYTES_MAX, Result};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use handle::db::{Database, Error, Range};
+use handle::db::{Database, Range};
+use std::sync::Arc;
 
-/// The most keys in one request.
-const KEYS_IN_READ: usize = 1_000;
+/// How often a key is read again because the version that was found has been rolled back.
+const ROLLBACKS_MET_MAX: usize = 2;
 /// How many searches for an older version run at once.
 const SEARCHES_AT_ONCE: usize = 16;
 
@@ -22,33 +23,30 @@ pub async fn newest(db: &Database, keys: &[Bytes]) -> Result<Vec<Option<Version>
     fetch(db, keys.iter().map(data_key).collect()).await
 }
 
-/// Replaces the provisional versions of large transactions by the versions before them. Only a read
-/// without a lock meets any.
-pub async fn hide_provisional(
-    client: &Client,
+/// Replaces the versions that may not be published by those of a new snapshot. They were read after
+/// the timestamp `published` was. Only a read without a lock meets any.
+pub async fn hide_unpublished(
+    client: &Arc<Client>,
     keys: &[Bytes],
     versions: &mut [Option<Version>],
+    published: u64,
 ) -> Result<()> {
-    let may_be_provisional = |it: &Version| {
-        it.timestamp.is_multiple_of(RESERVED_STRIDE) && it.timestamp > client.applied()
-    };
-    if !versions.iter().flatten().any(may_be_provisional) {
+    let is_late =
+        |index: &usize| versions[*index].as_ref().is_some_and(|it| it.timestamp > published);
+    let late = Vec::from_iter((0..keys.len()).filter(is_late));
+    if late.is_empty() {
         return Ok(());
     }
-    client.note_applied(Box::pin(client.snapshots.take()).await?.snapshot.timestamp);
-    let (mut indexes, mut undo_keys) = (Vec::new(), Vec::new());
-    for (index, slot) in versions.iter_mut().enumerate() {
-        if let Some(version) = slot.take_if(|it| may_be_provisional(it))
-            && version.has_previous
-        {
-            indexes.push(index);
-            undo_keys.push(layout::undo_key(&keys[index], version.timestamp));
-        }
-    }
-    for (index, previous) in indexes.into_iter().zip(Box::pin(fetch(&client.db, undo_keys)).await?)
-    {
-        versions[index] = Some(previous.ok_or_else(snapshot_lost)?);
-    }
+    let keys = Vec::from_iter(late.iter().map(|index| keys[*index].clone()));
+    // They are read again, since a rollback may have freed their timestamps for other batches.
+    let read_again = Box::pin(async {
+        let pin = client.take_snapshot().await?;
+        client.note_applied(pin.snapshot.timestamp);
+        let mut found = newest(&client.db, &keys).await?;
+        go_back(&client.db, &keys, &mut found, pin.snapshot.timestamp).await?;
+        pin.check().await.map(|()| found)
+    });
+    late.into_iter().zip(read_again.await?).for_each(|(index, found)| versions[index] = found);
     Ok(())
 }
 
@@ -76,10 +74,23 @@ async fn go_back(
     timestamp: u64,
 ) -> Result<()> {
     // Most keys were replaced only once, and one request fetches all of those.
-    let late = too_new(versions, timestamp);
-    let undo_keys = late.iter().map(|(index, at)| layout::undo_key(&keys[*index], *at)).collect();
-    for ((index, _), previous) in late.iter().zip(fetch(db, undo_keys).await?) {
-        versions[*index] = Some(previous.ok_or_else(snapshot_lost)?);
+    for _ in 0..=ROLLBACKS_MET_MAX {
+        let (late, mut rolled_back) = (too_new(versions, timestamp), Vec::new());
+        let undo_keys =
+            late.iter().map(|(index, at)| layout::undo_key(&keys[*index], *at)).collect();
+        for ((index, _), previous) in late.into_iter().zip(fetch(db, undo_keys).await?) {
+            match previous {
+                Some(previous) => versions[index] = Some(previous),
+                None => rolled_back.push(index),
+            }
+        }
+        if rolled_back.is_empty() {
+            break;
+        }
+        let keys = Vec::from_iter(rolled_back.iter().map(|index| keys[*index].clone()));
+        for (index, version) in rolled_back.into_iter().zip(newest(db, &keys).await?) {
+            versions[index] = version;
+        }
     }
     for late in too_new(versions, timestamp).chunks(SEARCHES_AT_ONCE) {
         let searches = late.iter().map(|(index, _)| search(db, &keys[*index], timestamp));
@@ -112,18 +123,6 @@ async fn search(db: &Database, key: &[u8], timestamp: u64) -> Result<Version> {
 }
 
 async fn fetch(db: &Database, keys: Vec<Bytes>) -> Result<Vec<Option<Version>>> {
-    let (mut versions, mut count) = (Vec::with_capacity(keys.len()), KEYS_IN_READ);
-    while versions.len() < keys.len() {
-        let piece = &keys[versions.len()..keys.len().min(versions.len() + count)];
-        match db.get_many(&BUCKET, piece.iter().cloned()).await {
-            // The values are too large for one reply.
-            Err(Error::Refused(_)) if piece.len() > 1 => count = piece.len() / 2,
-            found => {
-                for stored in found? {
-                    versions.push(stored.map(|it| Version::decode(it.value)).transpose()?);
-                }
-            }
-        }
-    }
-    Ok(versions)
+    let stored = layout::read_many(db, &keys).await?.into_iter();
+    stored.map(|stored| Ok(stored.map(Version::decode).transpose()?)).collect()
 }

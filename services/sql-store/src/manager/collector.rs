@@ -8,6 +8,7 @@
 //! The horizon is stored before anything below it is deleted.
 
 use super::{Manager, replaced};
+use crate::lanes::{self, Traces};
 use crate::layout::{
     self, BATCHES, BUCKET, BatchRecord, DESTROYED, Field, HolderId, STAGED, TENURE, Tenure, Version,
 };
@@ -21,6 +22,8 @@ use std::time::Duration;
 
 /// The most keys that one write deletes.
 const KEYS_IN_WRITE: usize = 500;
+/// Garbage is deleted as soon as so many keys of it are known.
+const KEYS_IN_MEMORY: usize = 10 * KEYS_IN_WRITE;
 /// The feed and the staged chunks are looked at once in so many ticks.
 const TICKS_BETWEEN_SWEEPS: u64 = 60;
 
@@ -34,7 +37,7 @@ pub async fn run(manager: Arc<Manager>, awaits_nodes: bool) {
     let mut history: VecDeque<(Duration, u64)> = VecDeque::new();
     let (mut aged, mut collected) = (None, None);
     for tick in 1u64.. {
-        let timestamp = manager.state().applied.timestamp;
+        let timestamp = manager.state().stored.timestamp;
         history.push_back((manager.db.now(), timestamp));
         manager.db.sleep(manager.options.tick()).await;
         let now = manager.db.now();
@@ -51,7 +54,7 @@ pub async fn run(manager: Arc<Manager>, awaits_nodes: bool) {
             if tick % TICKS_BETWEEN_SWEEPS == 0 {
                 manager.confirm().await?;
                 delete_abandoned_chunks(&manager).await?;
-                let last = manager.state().applied.feed_sequence;
+                let last = manager.state().stored.feed_sequence;
                 feed::expire(&manager.db, last, manager.options.feed_retention).await?;
             }
             Ok(())
@@ -108,28 +111,61 @@ async fn collect(manager: &Manager, horizon: u64) -> Result<bool> {
 }
 
 async fn collect_batches(db: &Database, records: Vec<(Bytes, Bytes)>) -> Result<()> {
-    let (mut garbage, mut tombstones) = (Vec::new(), Vec::new());
+    let mut garbage = Garbage::default();
     for (record_key, record) in records {
-        let timestamp = layout::number_in(&record_key, 0)?;
-        for (key, is_tombstone) in BatchRecord::decode(record)?.replaced {
-            garbage.push(layout::undo_key(&key, timestamp));
-            tombstones.extend(is_tombstone.then(|| (layout::data_key(&key), timestamp)));
+        let BatchRecord { replaced, lanes, .. } = BatchRecord::decode(record)?;
+        let keys = Vec::from_iter(lanes.iter().map(|timestamp| lanes::traces_key(*timestamp)));
+        let traces = layout::read_many(db, &keys).await?;
+        for ((timestamp, key), traces) in lanes.into_iter().zip(keys).zip(traces) {
+            let Some(traces) = traces else { continue };
+            garbage.add(db, key, timestamp, Traces::decode(traces)?.replaced).await?;
         }
-        garbage.push(record_key);
+        let timestamp = layout::number_in(&record_key, 0)?;
+        garbage.add(db, record_key, timestamp, replaced).await?;
     }
-    for piece in tombstones.chunks(KEYS_IN_WRITE) {
-        if let Err(error) = delete_tombstones(db, piece).await {
-            let Error::Internal(_) = error else { return Err(error) };
-            // The keys have been written again, with values that are too large to read together.
-            for one in piece.chunks(1) {
-                delete_tombstones(db, one).await?;
+    garbage.delete(db).await
+}
+
+#[derive(Default)]
+struct Garbage {
+    /// A record comes after all that it lists.
+    keys: Vec<Bytes>,
+    tombstones: Vec<(Bytes, u64)>,
+}
+
+impl Garbage {
+    /// Adds a record, and the versions that it lists as replaced at a timestamp.
+    async fn add(
+        &mut self,
+        db: &Database,
+        record: Bytes,
+        timestamp: u64,
+        replaced: Vec<(Bytes, bool)>,
+    ) -> Result<()> {
+        for (key, is_tombstone) in replaced {
+            self.keys.push(layout::undo_key(&key, timestamp));
+            self.tombstones.extend(is_tombstone.then(|| (layout::data_key(&key), timestamp)));
+        }
+        self.keys.push(record);
+        if self.keys.len() >= KEYS_IN_MEMORY { self.delete(db).await } else { Ok(()) }
+    }
+
+    async fn delete(&mut self, db: &Database) -> Result<()> {
+        let Garbage { keys, tombstones } = std::mem::take(self);
+        for piece in tombstones.chunks(KEYS_IN_WRITE) {
+            if let Err(error) = delete_tombstones(db, piece).await {
+                let Error::Internal(_) = error else { return Err(error) };
+                // The keys have been written again, with values that are too large to read together.
+                for one in piece.chunks(1) {
+                    delete_tombstones(db, one).await?;
+                }
             }
         }
+        for piece in keys.chunks(KEYS_IN_WRITE) {
+            delete_keys(db, piece).await?;
+        }
+        Ok(())
     }
-    for piece in garbage.chunks(KEYS_IN_WRITE) {
-        delete_keys(db, piece).await?;
-    }
-    Ok(())
 }
 
 /// Deletes the keys that still have the tombstone of the given timestamp.

@@ -29,12 +29,18 @@ pub async fn run(manager: Arc<Manager>, peers: Option<Peers>, mut roster: Roster
             let long_ago = deadline.saturating_sub(options.resolve_timeout);
             manager.state().holders.forget_clients(deadline, long_ago);
         }
-        if let Some(peers) = peers.as_ref().filter(|_| !roster.is_upgraded) {
-            let answers = nodes::ask_all::<u64>(peers, NodeRequest::Identify, tick / 2).await;
-            if answers.iter().all(|(_, answer)| answer.is_some()) {
+        if let Some(peers) = &peers {
+            if !roster.is_upgraded
+                && nodes::all_answer(peers, NodeRequest::Identify, tick / 2).await
+            {
                 (roster.is_upgraded, manager.state().is_upgraded) = (true, true);
                 // If this fails, the next manager asks the nodes again.
                 let _ = roster.store(db).await;
+            }
+            if !manager.state().all_know_lanes
+                && nodes::all_answer(peers, NodeRequest::KnowsLanes, tick / 2).await
+            {
+                manager.state().all_know_lanes = true;
             }
         }
         while manager.state().holders.sweep() {

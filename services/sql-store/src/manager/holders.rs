@@ -5,7 +5,9 @@ use super::locks::LockTable;
 use crate::branch;
 use crate::layout::HolderId;
 use crate::listing::{Listed, Lock, LockHolder, LockWait};
-use crate::message::{BranchStep, Claim, Heartbeat, LockOutcome, LockRequest, SessionId, Ticket};
+use crate::message::{
+    Admission, BranchStep, Claim, Heartbeat, Intent, LockOutcome, LockRequest, SessionId, Ticket,
+};
 use crate::nodes::Reported;
 use base::KeyRange;
 use bytes::Bytes;
@@ -26,6 +28,8 @@ pub struct Holders {
     table: LockTable,
     holders: BTreeMap<HolderId, Holder>,
     clients: BTreeMap<u64, Client>,
+    /// The holders that are committing, each after its session.
+    committing: BTreeSet<(SessionId, u64)>,
     /// The owners of the locks of prepared branches. They belong to no node, and never expire.
     /// Each has the time at which this manager learned of it.
     branches: BTreeMap<Bytes, (Owner, Duration)>,
@@ -34,6 +38,7 @@ pub struct Holders {
 
 struct Holder {
     ticket: Ticket,
+    session: u64,
     label: u64,
     /// Names it in listings.
     serial: u64,
@@ -44,10 +49,10 @@ struct Holder {
     waiting: Option<oneshot::Sender<LockOutcome>>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Open,
-    /// Its commit is being written, and only the writer may drop it.
+    /// Its commit is being written, and only the end of that may drop it.
     Committing,
     /// Its commit has failed. It keeps its locks until its node knows that.
     Failed,
@@ -65,8 +70,8 @@ struct Client {
 
 impl Holders {
     pub fn new(epoch: u64, waiting: Gauge) -> Holders {
-        let (table, holders, clients, branches) = Default::default();
-        Holders { epoch, tickets_issued: 0, table, holders, clients, branches, waiting }
+        let (table, holders, clients, committing, branches) = Default::default();
+        Holders { epoch, tickets_issued: 0, table, holders, clients, committing, branches, waiting }
     }
 
     /// The ticket of the claim's holder, which is created if the claim has no ticket yet. Returns
@@ -155,28 +160,72 @@ impl Holders {
         (0..).zip(ranges).find_map(search)
     }
 
-    /// Marks a holder as committing. Returns false if it has begun a commit before.
-    pub fn begin_commit(&mut self, id: HolderId) -> bool {
-        self.table.cancel_any(id);
+    /// Marks a holder as committing, if it still has its locks and the ones that it requires.
+    pub fn begin_commit(&mut self, claim: &Claim, requires: &[Claim]) -> Admission {
+        // The holder is also gone if an earlier copy of this request has committed.
+        if !self.is_valid(claim) || self.holders[&claim.holder].phase != Phase::Open {
+            return Admission::Unknown;
+        }
+        self.table.cancel_any(claim.holder);
         self.wake();
-        let open = self.holders.get_mut(&id).filter(|holder| holder.phase == Phase::Open);
-        open.map(|holder| holder.phase = Phase::Committing).is_some()
+        if requires.iter().all(|claim| self.is_valid(claim)) {
+            self.change_phase(claim.holder, Phase::Open, Phase::Committing);
+            Admission::Admitted
+        } else {
+            self.change_phase(claim.holder, Phase::Open, Phase::Failed);
+            Admission::Lost
+        }
+    }
+
+    /// The same for a commit in a batch. Locks do not keep the commits of one session apart.
+    pub fn admit_commit(&mut self, Intent { claim, requires, .. }: &Intent) -> Admission {
+        let session = (claim.holder.client, claim.session);
+        match self.committing.range((session, 0)..=(session, u64::MAX)).next() {
+            Some(_) if self.is_valid(claim) => Admission::Postponed,
+            _ => self.begin_commit(claim, requires),
+        }
+    }
+
+    /// Whether a holder exists, and belongs to the session of a claim.
+    pub fn shares_session(&self, id: HolderId, claim: &Claim) -> bool {
+        let session = self.holders.get(&id).map(|holder| (id.client, holder.session));
+        session == Some((claim.holder.client, claim.session))
+    }
+
+    /// Its commit has not happened, and may be tried again.
+    pub fn reopen(&mut self, id: HolderId) {
+        self.change_phase(id, Phase::Committing, Phase::Open);
     }
 
     pub fn fail_commit(&mut self, id: HolderId) {
-        let holder = self.holders.get_mut(&id).expect("a committing holder is kept");
-        assert!(holder.phase == Phase::Committing, "{id:?} fails a commit that it has not begun");
-        holder.phase = Phase::Failed;
+        self.change_phase(id, Phase::Committing, Phase::Failed);
     }
 
-    pub fn end_commit(&mut self, id: HolderId) {
+    /// Releases the locks of a holder that has committed, or hands them to its prepared branch.
+    pub fn complete_commit(&mut self, id: HolderId, branch: Option<BranchStep>, now: Duration) {
+        self.change_phase(id, Phase::Committing, Phase::Open);
+        branch.into_iter().for_each(|step| self.step_branch(id, step, now));
+        self.remove(id);
+    }
+
+    fn change_phase(&mut self, id: HolderId, from: Phase, to: Phase) {
+        let holder = self.holders.get_mut(&id).expect("a committing holder is kept");
+        assert!(holder.phase == from, "{id:?} is {:?}, and not {from:?}", holder.phase);
+        holder.phase = to;
+        let entry = ((id.client, holder.session), id.number);
+        match to {
+            Phase::Committing => self.committing.insert(entry),
+            _ => self.committing.remove(&entry),
+        };
+    }
+
+    fn remove(&mut self, id: HolderId) {
         self.holders.remove(&id);
         self.table.release(id);
         self.wake();
     }
 
-    /// Call this between a holder's commit and its end.
-    pub fn step_branch(&mut self, id: HolderId, step: BranchStep, now: Duration) {
+    fn step_branch(&mut self, id: HolderId, step: BranchStep, now: Duration) {
         match step {
             BranchStep::Prepare(name) => {
                 let (kept, owner) = (branch::name_lock(&name), self.new_branch(name, now));
@@ -200,7 +249,7 @@ impl Holders {
         let committing =
             self.holders.get(&id).is_some_and(|holder| holder.phase == Phase::Committing);
         if !committing {
-            self.end_commit(id);
+            self.remove(id);
         }
         !committing
     }
@@ -322,6 +371,7 @@ impl Holders {
         self.tickets_issued += 1;
         Holder {
             ticket: claim.ticket.unwrap_or(next),
+            session: claim.session,
             label: claim.label,
             serial: next.serial,
             created_at,

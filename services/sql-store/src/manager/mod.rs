@@ -1,13 +1,14 @@
-//! The transaction manager. It hands out snapshots, locks and ids from memory, and it is the only
-//! writer of rows.
+//! The transaction manager. It hands out snapshots, locks, ids and timestamps from memory.
 //!
-//! A manager begins by raising the epoch in the bucket, after which no write of its predecessor can
-//! succeed. It then finishes the large transactions that were left half applied, takes over the locks
-//! that the nodes report, and waits until its predecessor's lease has ended.
+//! A manager begins by raising the epoch in the bucket and fencing the lanes, after which no write
+//! that its predecessor has begun or allowed can succeed. It then finishes the large transactions
+//! that were left half applied, takes over the locks that the nodes report, and waits until its
+//! predecessor's lease has ended.
 //! Safety rests on this, not on the election.
 
-mod batch;
+mod batches;
 pub mod collector;
+mod earlier;
 mod expiry;
 mod granted;
 mod holders;
@@ -16,19 +17,22 @@ mod large;
 mod locks;
 mod outcomes;
 mod reclaim;
+mod recovery;
 mod roster;
-mod rows;
+mod sequencer;
 mod succession;
 mod writer;
 
 use crate::cache::{RecentWrites, shortened};
 use crate::layout::{self, BUCKET, Field, HEAD, Head, HolderId, TENURE, Tenure};
 use crate::message::{
-    Claim, CommitRequest, CounterChange, LockOutcome, LockRequest, OnConflict, Reply, Request,
-    Target,
+    Admission, Claim, CommitRequest, CounterChange, LockOutcome, LockRequest, Newest, OnConflict,
+    Reply, Request, Target,
 };
+use crate::nodes::{self, NodeRequest};
 use crate::queue::Filled;
 use crate::signal::Stop;
+use crate::steps::Steps;
 use crate::{Error, Options, Result, Snapshot, locked};
 use bytes::Bytes;
 use handle::db::Database;
@@ -37,13 +41,15 @@ use holders::Holders;
 use kit::metrics::{Counter, Gauge, Registry};
 use kit::resources::tasks::contain;
 use kit::restore::UNFINISHED;
+use large::Large;
 use roster::Roster;
-use rows::Rows;
+use sequencer::Sequencer;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore, oneshot};
+use tokio::sync::{Notify, oneshot};
+use writer::Queued;
 
 pub struct Manager {
     db: Database,
@@ -53,10 +59,12 @@ pub struct Manager {
     state: Mutex<State>,
     /// Held while the lease is renewed, so that one read serves all waiting calls.
     renewing: tokio::sync::Mutex<()>,
-    /// Large transactions take turns, so a smaller one ends first.
-    large_steps: Semaphore,
-    /// Wakes the writer, also when a large transaction can be published.
-    commit_queued: Notify,
+    steps: Steps,
+    /// Wakes the writer.
+    head_due: Notify,
+    head_stored: Notify,
+    /// Wakes the watch of the batches.
+    batch_begun: Notify,
     commit_applied: Notify,
     /// Wakes the watch of the queues.
     pub queue_filled: Notify,
@@ -64,21 +72,33 @@ pub struct Manager {
 }
 
 struct State {
+    /// What is published.
     applied: Snapshot,
+    /// What the stored head has of that.
+    stored: Snapshot,
+    /// The time of the last commit.
+    time_ms: u64,
     recent_writes: RecentWrites,
-    rows: Rows,
+    /// Present once the lanes are open.
+    sequencer: Option<Sequencer>,
     /// No snapshot before this timestamp is promised any more. It is ahead of the stored one.
     horizon: u64,
     lease_until: Duration,
     holders: Holders,
     counters: BTreeMap<Bytes, u64>,
-    /// The counters that the next batch must store.
+    /// The counters that must be stored with the next head.
     changed_counters: BTreeSet<Bytes>,
-    commits: VecDeque<(CommitRequest, oneshot::Sender<Reply>)>,
-    /// The reserved timestamps whose versions are all written.
-    written: BTreeSet<u64>,
+    /// The commits that go through the writer.
+    commits: VecDeque<Queued>,
+    /// By their reserved timestamps.
+    large: BTreeMap<u64, Large>,
+    /// Whether a call waits for the head to catch up.
+    wants_head: bool,
+    /// Whether a node waits for the lanes to be opened.
+    wants_lanes: bool,
     /// Whether every node knows provisional versions.
     is_upgraded: bool,
+    all_know_lanes: bool,
     filled: Filled,
 }
 
@@ -86,6 +106,7 @@ struct State {
 pub struct Metrics {
     commits: Counter,
     batches: Counter,
+    fenced: Counter,
     lock_waits: Counter,
     waiting: Gauge,
     deadlocks: Counter,
@@ -97,8 +118,15 @@ impl Metrics {
     pub fn new(registry: &Registry) -> Metrics {
         let counter = |name, help| registry.counter(name, help, &[]);
         Metrics {
-            commits: counter("underpin_sql_commits_total", "Transactions that this node committed"),
+            commits: counter(
+                "underpin_sql_commits_total",
+                "Transactions that this node published as the transaction manager",
+            ),
             batches: counter("underpin_sql_commit_batches_total", "Batches of those commits"),
+            fenced: counter(
+                "underpin_sql_fenced_batches_total",
+                "Batches that failed or were late, and whose commits were tried again",
+            ),
             lock_waits: counter("underpin_sql_lock_waits_total", "Times a lock was waited for"),
             waiting: registry.gauge(
                 "underpin_sql_lock_waiters",
@@ -129,23 +157,36 @@ impl Manager {
         metrics: Metrics,
         stop: Stop,
     ) -> Result<Arc<Manager>> {
-        let (head, tenure, mut roster) = raise_epoch(&db).await?;
+        let (mut head, tenure, mut roster) = raise_epoch(&db).await?;
         let predecessor_ends = succession::predecessor_ends(&db, &options, head.epoch).await;
         metrics.takeovers.add(1);
+        let mut sequencer = None;
+        if head.issued.is_some() {
+            head = recovery::recover(&db, head.epoch).await?;
+            let versions = recovery::versions(&db, head.epoch).await?;
+            let mut new = Sequencer::new(head.applied.timestamp, versions, options.cache_bytes);
+            head.reserved.iter().for_each(|reserved| new.reserve(reserved.timestamp));
+            sequencer = Some(new);
+        }
         let state = State {
             applied: head.applied,
+            stored: head.applied,
+            time_ms: 0,
             // The predecessor may have written a part of a large transaction.
             recent_writes: RecentWrites::after(
                 head.applied.timestamp + u64::from(head.pending.is_some()),
             ),
-            rows: Rows::new(options.cache_bytes),
+            all_know_lanes: sequencer.is_some() || peers.is_none(),
+            sequencer,
             horizon: tenure.horizon,
             lease_until: Duration::ZERO,
             holders: Holders::new(head.epoch, metrics.waiting.clone()),
             counters: BTreeMap::new(),
             changed_counters: BTreeSet::new(),
             commits: VecDeque::new(),
-            written: BTreeSet::new(),
+            large: BTreeMap::new(),
+            wants_head: false,
+            wants_lanes: false,
             is_upgraded: false,
             filled: Filled::default(),
         };
@@ -156,8 +197,10 @@ impl Manager {
             epoch: head.epoch,
             state: Mutex::new(state),
             renewing: tokio::sync::Mutex::default(),
-            large_steps: Semaphore::new(large::STEPS_AT_ONCE),
-            commit_queued: Notify::new(),
+            steps: Steps::default(),
+            head_due: Notify::new(),
+            head_stored: Notify::new(),
+            batch_begun: Notify::new(),
             commit_applied: Notify::new(),
             queue_filled: Notify::new(),
             stop,
@@ -166,6 +209,13 @@ impl Manager {
         let (reports, all_reported) = reclaim::gather(&manager, peers.as_ref()).await;
         roster.is_upgraded |= all_reported;
         manager.state().is_upgraded = roster.is_upgraded;
+        if let Some(peers) =
+            peers.as_ref().filter(|_| all_reported && !manager.state().all_know_lanes)
+        {
+            let timeout = manager.options.tick() / 2;
+            let all_answer = nodes::all_answer(peers, NodeRequest::KnowsLanes, timeout).await;
+            manager.state().all_know_lanes = all_answer;
+        }
         writer.finish_inherited().await.map_err(|_| replaced())?;
         if manager.epoch == 1 {
             roster.store(&db).await?;
@@ -178,6 +228,7 @@ impl Manager {
         }
         manager.announce_lease();
         manager.spawn("sql-writer", writer.run());
+        manager.spawn("sql-batches", batches::watch(Arc::clone(&manager)));
         let awaits_nodes = manager.epoch > 1 && !all_reported;
         manager.spawn("sql-collector", collector::run(Arc::clone(&manager), awaits_nodes));
         manager.spawn("sql-expiry", expiry::run(Arc::clone(&manager), peers, roster));
@@ -212,7 +263,7 @@ impl Manager {
             Request::SnapshotWithKeys { since } => self.changes_with_keys(since),
             Request::AwaitFeed { sequence, wait_ms } => self.await_feed(sequence, wait_ms).await,
             Request::Lock(request) => self.lock(request).await,
-            Request::Versions(keys) => Reply::Versions(self.state().rows.for_reply(keys.iter())),
+            Request::Versions(keys) => Reply::Versions(self.state().newest(keys.iter())),
             Request::Release(claim) => {
                 let holders = &mut self.state().holders;
                 let was_valid = holders.is_valid(&claim);
@@ -233,7 +284,13 @@ impl Manager {
                 self.load_counter(&name).await?;
                 self.change_counter(&claim, name, change)
             }
-            Request::Commit(request) => self.commit(request).await,
+            Request::Commit(request) => self.commit(request, false).await,
+            Request::Reserve(request) => self.commit(request, true).await,
+            Request::Publish(timestamp) => large::publish(self, timestamp).await,
+            Request::BeginBatch(request) => batches::begin(self, request).await,
+            Request::FinishBatch { epoch, timestamp, version } => {
+                batches::finish(self, epoch, timestamp, version).await
+            }
             Request::Resolve { holder, since } => self.resolve(holder, since).await?,
             Request::Heartbeat(heartbeat) => {
                 let mut state = self.state();
@@ -287,7 +344,36 @@ impl Manager {
         if self.state().applied.feed_sequence < sequence {
             self.db.within(Duration::from_millis(wait_ms).min(self.options.tick()), applied).await;
         }
-        Reply::Snapshot(self.state().applied)
+        // Readers find the entries through the index, which is stored with the head.
+        let State { applied, stored, .. } = *self.state();
+        let is_ahead = (stored.feed_sequence + 1..=applied.feed_sequence).contains(&sequence);
+        if is_ahead && !self.store_head(applied.timestamp).await {
+            return Reply::Interrupted;
+        }
+        Reply::Snapshot(self.state().stored)
+    }
+
+    /// Waits for a tick at most until the head has a timestamp that is published.
+    async fn store_head(&self, timestamp: u64) -> bool {
+        let wait = async {
+            loop {
+                let stored = self.head_stored.notified();
+                if self.state().stored.timestamp >= timestamp {
+                    return;
+                }
+                self.state().wants_head = true;
+                self.head_due.notify_one();
+                stored.await;
+            }
+        };
+        self.db.within(self.options.tick(), wait).await.is_some()
+    }
+
+    async fn read_time(&self) -> u64 {
+        let time = self.db.time().await.map_or(0, |time| time.as_millis() as u64);
+        let time_ms = &mut self.state().time_ms;
+        *time_ms = time.max(*time_ms);
+        *time_ms
     }
 
     async fn lock(&self, request: LockRequest) -> Reply {
@@ -313,12 +399,12 @@ impl Manager {
         if outcome == LockOutcome::Deadlock {
             self.metrics.deadlocks.add(1);
         }
-        let State { applied, rows, .. } = &*self.state();
+        let state = self.state();
         let versions = match outcome {
-            LockOutcome::Granted { .. } => rows.for_reply(to_read.iter().filter_map(Target::point)),
+            LockOutcome::Granted { .. } => state.newest(to_read.iter().map(Target::start)),
             _ => Vec::new(),
         };
-        Reply::Lock { ticket, applied: *applied, outcome, versions }
+        Reply::Lock { ticket, applied: state.applied, outcome, versions }
     }
 
     async fn load_counter(&self, name: &Bytes) -> Result<u64> {
@@ -339,31 +425,33 @@ impl Manager {
         let mut state = self.state();
         let (applied, now) = (state.applied.timestamp, self.db.now());
         let Some(ticket) = state.holders.admit(claim, applied, now) else { return Reply::Lost };
-        let last = state.counters.get_mut(&name).expect("the counter has been loaded");
-        let before = *last;
-        *last = change.apply(before);
-        if *last != before {
-            state.changed_counters.insert(name);
+        let before = state.counters[&name];
+        if change.apply(before) != before {
+            state.set_counter(name, change.apply(before));
         }
         Reply::Counter { ticket, before }
     }
 
-    async fn commit(&self, request: CommitRequest) -> Reply {
-        let (sender, receiver) = oneshot::channel();
+    async fn commit(&self, request: CommitRequest, node_writes: bool) -> Reply {
+        // Locks do not keep the commits of one session apart.
+        loop {
+            let published = self.commit_applied.notified();
+            if !self.state().has_batch_of_session(&request.claim) {
+                break;
+            }
+            published.await;
+        }
+        let (caller, receiver) = oneshot::channel();
         {
             let mut state = self.state();
-            // The holder is also gone if an earlier copy of this request has committed.
-            let holders = &mut state.holders;
-            if !holders.is_valid(&request.claim) || !holders.begin_commit(request.claim.holder) {
-                return Reply::Interrupted;
+            match state.holders.begin_commit(&request.claim, &request.requires) {
+                Admission::Admitted => {}
+                Admission::Lost => return Reply::Lost,
+                Admission::Postponed | Admission::Unknown => return Reply::Interrupted,
             }
-            if !request.requires.iter().all(|claim| state.holders.is_valid(claim)) {
-                state.holders.fail_commit(request.claim.holder);
-                return Reply::Lost;
-            }
-            state.commits.push_back((request, sender));
+            state.commits.push_back(Queued { request, node_writes, caller });
         }
-        self.commit_queued.notify_one();
+        self.head_due.notify_one();
         // A large transaction takes long. Its caller then asks again.
         match self.db.within(self.options.tick(), receiver).await {
             Some(Ok(reply)) => reply,
@@ -377,7 +465,10 @@ impl Manager {
             self.db.within(self.options.tick(), applied).await;
             return Ok(Reply::Waiting);
         }
-        let until = self.state().applied.timestamp;
+        if !self.store_head(self.published()).await {
+            return Ok(Reply::Waiting);
+        }
+        let until = self.state().stored.timestamp;
         let found = outcomes::find(&self.db, since, until, |it| it == holder).await?;
         if let Some(committed) = found.get(&holder) {
             return Ok(Reply::Committed(*committed));
@@ -403,6 +494,36 @@ impl Manager {
 
     fn state(&self) -> MutexGuard<'_, State> {
         locked(&self.state)
+    }
+}
+
+impl State {
+    /// What is known about the newest versions of keys of the bucket.
+    fn newest<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) -> Vec<Newest> {
+        let of = |key: &Bytes| Some(self.sequencer.as_ref()?.last_writes.get(key.get(1..)?));
+        keys.map(|key| of(key).unwrap_or(Newest::Unknown)).collect()
+    }
+
+    fn set_counter(&mut self, name: Bytes, last: u64) {
+        self.sequencer.iter_mut().for_each(|it| _ = it.changed_counters.insert(name.clone()));
+        self.changed_counters.insert(name.clone());
+        self.counters.insert(name, last);
+    }
+
+    /// The first commit of a store is written without them. It may be all that a reader leaves, and
+    /// a [restore](crate::restore) must still be able to fence such a store by its head.
+    fn can_open_lanes(&self) -> bool {
+        self.all_know_lanes
+            && self.is_upgraded
+            && self.applied.timestamp > 0
+            && self.large.is_empty()
+    }
+
+    fn has_batch_of_session(&self, claim: &Claim) -> bool {
+        let batches = self.sequencer.iter().flat_map(Sequencer::issued);
+        batches
+            .flat_map(|it| &it.lane.commits)
+            .any(|it| self.holders.shares_session(it.holder, claim))
     }
 }
 

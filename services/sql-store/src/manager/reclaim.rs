@@ -56,9 +56,7 @@ pub async fn restore(
         for (name, seen) in holders.iter().flat_map(|holder| &holder.counters) {
             // The predecessor stored a counter only with the next commit.
             if manager.load_counter(name).await? < *seen {
-                let mut state = manager.state();
-                state.counters.insert(name.clone(), *seen);
-                state.changed_counters.insert(name.clone());
+                manager.state().set_counter(name.clone(), *seen);
             }
         }
         manager.metrics.reclaimed.add(holders.len() as u64);

@@ -1,25 +1,25 @@
-//! Writes commits into the bucket, one batch at a time.
+//! Writes the head, one write at a time.
 //!
-//! All commits that queued up during one write form the next batch. They share a timestamp, since
-//! their locks keep their keys apart. A batch is one transaction of the handle: the new versions,
-//! the replaced ones, the feed entries, the counters and the head.
+//! Once the [lanes](crate::lanes) are open, the head follows the published batches, and a large
+//! transaction is the only commit that passes through here. It commits by a write that names its
+//! staged chunks in the head. Its rows are written [in steps](crate::steps), and a further write of
+//! the head publishes them. If that is interrupted, by a crash or by a backup, the next manager
+//! continues it.
 //!
-//! A large transaction commits by a write that names its staged chunks in the head. Its rows are
-//! written [beside the batches](super::large), and a further write of the head publishes them.
-//! While some node is of an earlier version, the writer applies the chunks itself before any other
-//! commit. If either is interrupted, by a crash or by a backup, the next manager continues it.
+//! While some node is of an earlier version, the writer also writes the [rows](super::earlier).
 
-use super::batch::{Batch, STEPS_REPLACED};
-use super::{Manager, large};
-use crate::cache::RecentWrites;
+use super::large::{self, Large};
+use super::sequencer::Sequencer;
+use super::{Manager, batches, earlier, recovery};
+use crate::Error;
+use crate::batch::Batch;
 use crate::commit::stage;
-use crate::feed::CHUNK_BYTES;
+use crate::feed::runs::{Part, Run};
+use crate::lanes::{self, Lane, Summary};
 use crate::layout::{
-    self, BATCHES, BUCKET, FEED, FeedChunk, Field, HEAD, Head, KeyWrite, Pending, Progress,
-    Reserved, Staged,
+    self, BATCHES, BUCKET, FEED, FeedChunk, Field, HEAD, Head, Progress, Reserved, Staged,
 };
 use crate::message::{Body, CommitRequest, Reply};
-use crate::{Committed, Error, Snapshot};
 use bytes::Bytes;
 use kit::resources::tasks::contain;
 use std::collections::BTreeMap;
@@ -30,21 +30,26 @@ use tokio::sync::oneshot;
 /// A batch takes further commits until it has this many times `step_bytes`.
 const STEPS_IN_BATCH: usize = 2;
 
-type Queued = (CommitRequest, oneshot::Sender<Reply>);
+/// A commit that waits for the writer.
+pub struct Queued {
+    pub request: CommitRequest,
+    /// Whether its node wants to write the rows of a reserved timestamp.
+    pub node_writes: bool,
+    pub caller: oneshot::Sender<Reply>,
+}
 
 pub struct Writer {
-    manager: Arc<Manager>,
+    pub(super) manager: Arc<Manager>,
     /// As it is stored.
-    head: Head,
-    time_ms: u64,
-    /// The callers of the reserved transactions, by timestamp. Each has the later commits of its
-    /// session, which its locks do not keep off its rows.
-    large: BTreeMap<u64, (Queued, Vec<Queued>)>,
+    pub(super) head: Head,
+    /// The reserved transactions, by timestamp. Each has the later commits of its session, which its
+    /// locks do not keep off its rows.
+    large: BTreeMap<u64, (CommitRequest, Vec<Queued>)>,
 }
 
 pub struct Replaced;
 
-enum Failure {
+pub(super) enum Failure {
     Replaced,
     /// Nothing was written, and the same write would fail again.
     Refused(String),
@@ -52,32 +57,17 @@ enum Failure {
 
 impl Writer {
     pub fn new(manager: Arc<Manager>, head: Head) -> Writer {
-        Writer { manager, head, time_ms: 0, large: BTreeMap::new() }
+        Writer { manager, head, large: BTreeMap::new() }
     }
 
     /// Runs until the manager has been replaced.
     pub async fn run(mut self) {
-        loop {
-            let first = self.head.reserved.first().map(|it| it.timestamp);
-            let result = if first.is_some_and(|it| self.manager.state().written.remove(&it)) {
-                self.publish().await
-            } else if let batch = self.take_batch()
-                && !batch.is_empty()
-            {
-                self.commit(batch).await
-            } else {
-                self.manager.commit_queued.notified().await;
-                Ok(())
-            };
-            if result.is_err() {
-                return;
-            }
-        }
+        while self.take_turn().await.is_ok() {}
     }
 
     /// Finishes the large transactions of earlier managers, whose locks are gone.
     pub async fn finish_inherited(&mut self) -> Result<(), Replaced> {
-        self.finish_pending().await?;
+        earlier::finish_pending(self).await?;
         while let Some(reserved) = self.head.reserved.first() {
             large::write_all(&self.manager, *reserved).await?;
             self.publish().await?;
@@ -85,16 +75,68 @@ impl Writer {
         Ok(())
     }
 
+    async fn take_turn(&mut self) -> Result<(), Replaced> {
+        let manager = Arc::clone(&self.manager);
+        let (opens_lanes, can_publish) = {
+            let mut state = manager.state();
+            let is_wanted = std::mem::take(&mut state.wants_lanes) && state.sequencer.is_none();
+            let can_publish = state.large.values().next().is_some_and(|first| first.is_written);
+            (is_wanted && state.can_open_lanes(), can_publish)
+        };
+        if opens_lanes {
+            return self.open_lanes().await;
+        } else if can_publish {
+            return self.publish().await;
+        }
+        let batch = self.take_batch();
+        if !batch.is_empty() {
+            return self.commit(batch).await;
+        }
+        let (is_behind, is_due) = {
+            let state = manager.state();
+            let is_due = state.sequencer.as_ref().is_some_and(Sequencer::is_head_due);
+            (state.stored != state.applied, is_due || state.wants_head)
+        };
+        let woken = manager.head_due.notified();
+        if !is_behind {
+            woken.await;
+        } else if is_due || manager.db.within(manager.options.tick(), woken).await.is_none() {
+            let (batch, head) = self.next_head();
+            // If even this write is refused, the next manager tries it again.
+            self.write(batch, head).await.map_err(|_| Replaced)?;
+        }
+        Ok(())
+    }
+
+    /// From here on, earlier versions can neither run the manager nor read the feed.
+    async fn open_lanes(&mut self) -> Result<(), Replaced> {
+        let (mut batch, mut head) = self.next_head();
+        let timestamp = head.applied.timestamp;
+        head.issued = Some(timestamp);
+        lanes::keys().for_each(|key| batch.set(key, &Lane::default()));
+        self.write(batch, head).await.map_err(|_| Replaced)?;
+        let Manager { db, options, epoch, .. } = &*self.manager;
+        let versions = recovery::versions(db, *epoch).await.map_err(|_| Replaced)?;
+        let (mut sequencer, mut state) =
+            (Sequencer::new(timestamp, versions, options.cache_bytes), self.manager.state());
+        sequencer.changed_counters.clone_from(&state.changed_counters);
+        state.sequencer = Some(sequencer);
+        self.manager.head_stored.notify_waiters();
+        Ok(())
+    }
+
     /// Inline commits from the front of the queue, or a single staged one.
     fn take_batch(&mut self) -> Vec<Queued> {
         let next = self.head.applied.timestamp + 1;
-        if self.head.reserved.first().is_some_and(|first| first.timestamp == next) {
+        if self.head.issued.is_none()
+            && self.head.reserved.first().is_some_and(|it| it.timestamp == next)
+        {
             return Vec::new();
         }
         let manager = Arc::clone(&self.manager);
         let (commits, mut batch) = (&mut manager.state().commits, Vec::new());
         let mut bytes = 0;
-        while let Some((request, _)) = commits.front() {
+        while let Some(Queued { request, .. }) = commits.front() {
             if let Some(later) = self.behind_own_session(request) {
                 later.extend(commits.pop_front());
                 continue;
@@ -116,23 +158,22 @@ impl Writer {
     fn behind_own_session(&mut self, request: &CommitRequest) -> Option<&mut Vec<Queued>> {
         let session = |it: &CommitRequest| (it.claim.holder.client, it.claim.session);
         let mut large = self.large.values_mut();
-        large.find(|((first, _), _)| session(first) == session(request)).map(|(_, later)| later)
-    }
-
-    async fn read_time(&mut self) {
-        if let Ok(time) = self.manager.db.time().await {
-            self.time_ms = self.time_ms.max(time.as_millis() as u64);
-        }
+        large.find(|(first, _)| session(first) == session(request)).map(|(_, later)| later)
     }
 
     async fn commit(&mut self, batch: Vec<Queued>) -> Result<(), Replaced> {
-        self.read_time().await;
-        let requests: Vec<&CommitRequest> = batch.iter().map(|(request, _)| request).collect();
-        if let Body::Inline { .. } = requests[0].body {
-            match self.commit_inline(&requests).await {
+        let time_ms = self.manager.read_time().await;
+        let requests = Vec::from_iter(batch.iter().map(|queued| &queued.request));
+        if let (Body::Inline { .. }, None) = (&requests[0].body, self.head.issued) {
+            match earlier::commit_inline(self, &requests, time_ms).await {
                 Ok(outcomes) => {
-                    let replies = outcomes.into_iter().map(Reply::Committed);
-                    batch.into_iter().zip(replies).for_each(|(it, reply)| self.answer(it, reply));
+                    for (queued, committed) in batch.into_iter().zip(outcomes) {
+                        self.answer(
+                            queued.request,
+                            Some(queued.caller),
+                            Reply::Committed(committed),
+                        );
+                    }
                     return Ok(());
                 }
                 Err(Failure::Replaced) => return Err(Replaced),
@@ -141,92 +182,161 @@ impl Writer {
             }
         }
         for queued in batch {
-            if let Some(later) = self.behind_own_session(&queued.0) {
+            if let Some(later) = self.behind_own_session(&queued.request) {
                 later.push(queued);
                 continue;
             }
-            let is_upgraded = self.manager.state().is_upgraded;
+            let is_upgraded = self.head.issued.is_some() || self.manager.state().is_upgraded;
             let result = match is_upgraded {
-                true => match self.reserve(&queued.0).await {
-                    Ok(timestamp) => {
-                        self.large.insert(timestamp, (queued, Vec::new()));
+                true => match self.reserve(&queued.request, time_ms).await {
+                    Ok(reserved) => {
+                        self.have_written(reserved, queued);
                         continue;
                     }
                     Err(failure) => Err(failure),
                 },
-                false => self.commit_alone(&queued.0).await,
+                false => earlier::commit_alone(self, &queued.request, time_ms).await,
             };
             let reply = match result {
                 Ok(committed) => Reply::Committed(committed),
                 Err(Failure::Replaced) => return Err(Replaced),
                 Err(Failure::Refused(why)) => Reply::failed(why),
             };
-            self.answer(queued, reply);
+            self.answer(queued.request, Some(queued.caller), reply);
         }
         Ok(())
     }
 
-    /// Commits a large transaction at a later timestamp, and has its rows written.
-    async fn reserve(&mut self, request: &CommitRequest) -> Result<u64, Failure> {
-        let (manager, staged) = (Arc::clone(&self.manager), self.staged(request).await?);
-        let timestamp = large::choose_timestamp(&self.head, staged, &manager.options);
+    /// Commits a large transaction at a later timestamp.
+    async fn reserve(
+        &mut self,
+        request: &CommitRequest,
+        time_ms: u64,
+    ) -> Result<Reserved, Failure> {
+        let staged = self.staged(request).await?;
+        let timestamp = {
+            let mut state = self.manager.state();
+            let last =
+                state.sequencer.as_ref().map_or(state.applied.timestamp, Sequencer::last_issued);
+            let timestamp =
+                large::choose_timestamp(&self.head, last, staged, &self.manager.options);
+            state.sequencer.iter_mut().for_each(|it| it.reserve(timestamp));
+            timestamp
+        };
         let (holder, changes_catalog) = (request.claim.holder, request.changes_catalog);
-        let reserved =
-            Reserved { holder, timestamp, staged, changes_catalog, time_ms: self.time_ms };
-        let (mut batch, mut head) = (Batch::default(), self.head.clone());
+        let reserved = Reserved { holder, timestamp, staged, changes_catalog, time_ms };
+        let (mut batch, mut head) = self.next_head();
         batch.add_destroys(&request.destroys, timestamp);
         batch.set(layout::progress_key(holder), &Progress::default());
         head.reserved.push(reserved);
         head.reserved.sort_by_key(|it| it.timestamp);
-        self.write_commits(batch, head).await?;
+        let result = self.write(batch, head).await;
+        match result {
+            Ok(()) => self.manager.metrics.batches.add(1),
+            // After any other failure, it may have been written.
+            Err(Failure::Refused(_)) => {
+                self.manager.state().sequencer.iter_mut().for_each(|it| it.cancel(timestamp));
+            }
+            Err(Failure::Replaced) => {}
+        }
+        result.map(|()| reserved)
+    }
+
+    /// Has the rows of a reserved transaction written, by its node if that wants to.
+    fn have_written(
+        &mut self,
+        reserved: Reserved,
+        Queued { request, node_writes, caller }: Queued,
+    ) {
+        let (manager, mut large) = (Arc::clone(&self.manager), Large::default());
+        let (timestamp, node_is_done) = (reserved.timestamp, Arc::clone(&large.node_is_done));
+        let mut node = Some(caller);
+        large.caller = node.take_if(|_| !node_writes);
+        manager.state().large.insert(timestamp, large);
+        self.large.insert(timestamp, (request, Vec::new()));
+        let is_told = node.is_some_and(|node| node.send(Reply::Reserved(reserved)).is_ok());
         self.manager.db.spawn(async move {
-            let write = pin!(large::write_all(&manager, reserved));
+            let write = pin!(async {
+                if is_told {
+                    large::await_node(&manager, reserved, &node_is_done).await;
+                }
+                large::write_all(&manager, reserved).await
+            });
             match manager.stop.or(contain("sql-large-commit", write)).await {
-                Some(Some(Ok(()))) => _ = manager.state().written.insert(timestamp),
+                Some(Some(Ok(()))) => {
+                    manager.state().large.entry(timestamp).and_modify(|it| it.is_written = true);
+                }
                 _ => manager.stop.set(),
             }
-            manager.commit_queued.notify_one();
+            manager.head_due.notify_one();
         });
-        Ok(timestamp)
     }
 
     /// Shows the first reserved transaction, all of whose versions are written, and numbers its events.
     async fn publish(&mut self) -> Result<(), Replaced> {
-        let (mut batch, mut head) = (Batch::default(), self.head.clone());
+        let manager = Arc::clone(&self.manager);
         let Reserved { holder, timestamp, staged, changes_catalog, time_ms } =
-            head.reserved.remove(0);
-        self.read_time().await;
-        self.time_ms = self.time_ms.max(time_ms);
-        let offset = head.applied.feed_bytes;
+            self.head.reserved[0];
+        let time_ms = manager.read_time().await.max(time_ms);
+        let time_ms = {
+            let mut state = manager.state();
+            state.sequencer.iter_mut().for_each(|it| it.pass(timestamp));
+            state.time_ms = state.time_ms.max(time_ms);
+            state.time_ms
+        };
+        loop {
+            let published = manager.commit_applied.notified();
+            if !manager.state().sequencer.as_ref().is_some_and(|it| it.has_issued_before(timestamp))
+            {
+                break;
+            }
+            published.await;
+        }
+        let (mut batch, mut head) = self.next_head();
+        let (mut run, chunks) = (Run::after(&head.applied), staged.event_chunks);
+        head.reserved.remove(0);
         head.applied.timestamp = timestamp;
-        let committed =
-            batch.add_outcome(holder, changes_catalog, staged.event_bytes, &mut head.applied);
-        if let Some(sequence) = committed.feed_sequence {
-            let (time_ms, chunks, events) = (self.time_ms, staged.event_chunks, Bytes::new());
-            let pointer = FeedChunk { offset, time_ms, chunks, events, stored_at: Some(timestamp) };
-            batch.set(layout::numbered(FEED, &[sequence, 0]), &pointer);
+        let commit = Summary { holder, event_bytes: staged.event_bytes, changes_catalog };
+        let committed = batch.add_outcome(&commit, &mut head.applied);
+        match (committed.feed_sequence, head.issued) {
+            (None, _) => {}
+            (Some(_), Some(_)) => {
+                run.parts.push(Part::Large { timestamp, time_ms, chunks });
+                run.add_to(&mut batch);
+            }
+            (Some(sequence), None) => {
+                let (offset, events, stored_at) = (run.offset, Bytes::new(), Some(timestamp));
+                let pointer = FeedChunk { offset, time_ms, chunks, events, stored_at };
+                batch.set(layout::numbered(FEED, &[sequence, 0]), &pointer);
+            }
         }
         batch.writes.push((layout::progress_key(holder), None));
-        // Nobody has noted which keys it wrote, so the nodes must distrust their whole caches.
-        self.manager.state().recent_writes = RecentWrites::after(timestamp);
+        {
+            // Nobody has noted which keys it wrote, so the nodes must distrust their whole caches.
+            let mut state = manager.state();
+            state.recent_writes.miss(timestamp);
+            state.sequencer.iter_mut().for_each(|it| it.last_writes.miss(timestamp));
+        }
         // If even this write is refused, the next manager tries it again.
         self.write(batch, head).await.map_err(|_| Replaced)?;
         self.note_unknown_queues();
-        if let Some((queued, later)) = self.large.remove(&timestamp) {
-            self.answer(queued, Reply::Committed(committed));
-            let commits = &mut self.manager.state().commits;
+        let caller = manager.state().large.remove(&timestamp).and_then(|large| large.caller);
+        if let Some((request, later)) = self.large.remove(&timestamp) {
+            self.answer(request, caller, Reply::Committed(committed));
+            let commits = &mut manager.state().commits;
             later.into_iter().rev().for_each(|queued| commits.push_front(queued));
         }
+        batches::publish(&manager, &mut manager.state());
         Ok(())
     }
 
     /// A large transaction has been published, and may have had messages.
-    fn note_unknown_queues(&self) {
+    pub(super) fn note_unknown_queues(&self) {
         self.manager.state().filled.is_incomplete = true;
         self.manager.queue_filled.notify_one();
     }
 
-    async fn staged(&self, request: &CommitRequest) -> crate::Result<Staged> {
+    pub(super) async fn staged(&self, request: &CommitRequest) -> crate::Result<Staged> {
         let Manager { db, options, .. } = &*self.manager;
         match &request.body {
             Body::Staged(staged) => Ok(*staged),
@@ -236,153 +346,51 @@ impl Writer {
         }
     }
 
-    fn answer(&self, (request, caller): Queued, reply: Reply) {
+    fn answer(&self, request: CommitRequest, caller: Option<oneshot::Sender<Reply>>, reply: Reply) {
         let (holder, now) = (request.claim.holder, self.manager.db.now());
         match reply {
             Reply::Committed(_) => {
-                let holders = &mut self.manager.state().holders;
-                request.branch.into_iter().for_each(|step| holders.step_branch(holder, step, now));
-                holders.end_commit(holder);
+                self.manager.state().holders.complete_commit(holder, request.branch, now)
             }
             _ => self.manager.state().holders.fail_commit(holder),
         }
         self.manager.commit_applied.notify_waiters();
         self.manager.metrics.commits.add(u64::from(matches!(reply, Reply::Committed(_))));
         // A caller that is gone finds the outcome in the batch record.
-        let _ = caller.send(reply);
+        let _ = caller.map(|caller| caller.send(reply));
     }
 
-    async fn commit_inline(
-        &mut self,
-        requests: &[&CommitRequest],
-    ) -> Result<Vec<Committed>, Failure> {
-        let mut applied = self.head.applied;
-        applied.timestamp += 1;
-        let (mut batch, mut rows, mut outcomes) = (Batch::default(), BTreeMap::new(), Vec::new());
-        for (place, request) in (0..).zip(requests) {
-            let Body::Inline { writes, events } = &request.body else { unreachable!("not staged") };
-            let is_row = |write: &&KeyWrite| !batch.add_message(write, applied.timestamp, place);
-            rows.extend(writes.iter().filter(is_row).cloned());
-            let (offset, chunks) = (applied.feed_bytes, events.len().div_ceil(CHUNK_BYTES) as u64);
-            outcomes.push(add_commit(&mut batch, request, events.len() as u64, &mut applied));
-            for (index, events) in
-                events.chunks(CHUNK_BYTES).map(|it| events.slice_ref(it)).enumerate()
-            {
-                let chunk =
-                    FeedChunk { offset, time_ms: self.time_ms, chunks, events, stored_at: None };
-                batch.set(layout::numbered(FEED, &[applied.feed_sequence, index as u64]), &chunk);
+    /// The head after all that is published, with the records that go with it.
+    pub(super) fn next_head(&self) -> (Batch, Head) {
+        let (mut head, mut state) = (self.head.clone(), self.manager.state());
+        state.wants_head = false;
+        let batch =
+            lanes::fold(&mut head, state.sequencer.as_ref().map_or(&[], Sequencer::unstored));
+        assert_eq!(head.applied, state.applied, "the head differs from what is published");
+        (batch, head)
+    }
+
+    /// Writes a head with its batch, and with the counters that have changed.
+    pub(super) async fn write(&mut self, mut batch: Batch, mut head: Head) -> Result<(), Failure> {
+        let names = {
+            let mut state = self.manager.state();
+            head.issued = state.sequencer.as_ref().map(Sequencer::last_issued).or(head.issued);
+            for name in &state.changed_counters {
+                let last = state.counters[name];
+                batch.writes.push((layout::counter_key(name), (last > 0).then(|| last.encode())));
             }
-        }
-        self.add_rows(&mut batch, &Vec::from_iter(rows)).await?;
-        self.write_commits(batch, Head { applied, ..self.head.clone() }).await?;
-        Ok(outcomes)
-    }
-
-    async fn commit_alone(&mut self, request: &CommitRequest) -> Result<Committed, Failure> {
-        assert!(self.head.reserved.is_empty(), "a cluster is never downgraded");
-        let (holder, staged) = (request.claim.holder, self.staged(request).await?);
-        let mut target = self.head.applied;
-        target.timestamp += 1;
-        let mut batch = Batch::default();
-        let committed = add_commit(&mut batch, request, staged.event_bytes, &mut target);
-        let pending = Pending { holder, staged, next_chunk: 0, time_ms: self.time_ms, target };
-        self.write_commits(batch, Head { pending: Some(pending), ..self.head.clone() }).await?;
-        self.finish_pending().await.map_err(|Replaced| Failure::Replaced)?;
-        Ok(committed)
-    }
-
-    /// Applies the rest of a large transaction. It has committed, so there is no giving up.
-    async fn finish_pending(&mut self) -> Result<(), Replaced> {
-        while let Some(pending) = self.head.pending.clone() {
-            match self.apply_chunk(pending).await {
-                Ok(()) => {}
-                Err(Failure::Replaced) => return Err(Replaced),
-                Err(Failure::Refused(why)) => {
-                    tracing::error!("a committed SQL transaction cannot be applied yet: {why}");
-                    self.manager.db.sleep(self.manager.options.client_timeout).await;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    async fn apply_chunk(&mut self, pending: Pending) -> Result<(), Failure> {
-        let Pending { holder, staged, next_chunk, time_ms, target } = pending;
-        let Staged { write_chunks, event_chunks, .. } = staged;
-        let mut batch = Batch::default();
-        if next_chunk == write_chunks + event_chunks {
-            let head = Head { applied: target, pending: None, ..self.head.clone() };
-            return self.write(batch, head).await.map(|()| self.note_unknown_queues());
-        }
-        let key = layout::staged_key(holder, next_chunk);
-        let Some(chunk) = self.get(vec![key.clone()]).await?.pop().flatten() else {
-            self.manager.confirm().await.map_err(|_| Failure::Replaced)?;
-            return Err(Failure::Refused(format!("its chunk {next_chunk} is missing")));
+            std::mem::take(&mut state.changed_counters)
         };
-        if let Some(index) = next_chunk.checked_sub(write_chunks) {
-            let (offset, events) = (self.head.applied.feed_bytes, Bytes::decode(chunk)?);
-            let chunk =
-                FeedChunk { offset, time_ms, chunks: event_chunks, events, stored_at: None };
-            batch.set(layout::numbered(FEED, &[target.feed_sequence, index]), &chunk);
-        } else {
-            batch = self.apply_all_but_last_piece(&Vec::decode(chunk)?).await?;
+        let result = self.write_once(batch, head).await;
+        if result.is_err() {
+            self.manager.state().changed_counters.extend(names);
         }
-        batch.writes.push((key, None));
-        let pending = Some(Pending { next_chunk: next_chunk + 1, ..pending });
-        self.write(batch, Head { pending, ..self.head.clone() }).await
-    }
-
-    /// Splits rows into pieces whose replaced versions fit a write. Usually that is one piece.
-    async fn apply_all_but_last_piece(&mut self, mut rows: &[KeyWrite]) -> Result<Batch, Failure> {
-        let mut count = rows.len();
-        loop {
-            let (mut batch, (piece, rest)) =
-                (Batch::default(), rows.split_at(count.min(rows.len())));
-            match self.add_rows(&mut batch, piece).await {
-                Err(Failure::Refused(_)) if count > 1 => count /= 2,
-                Err(failure) => return Err(failure),
-                Ok(()) if rest.is_empty() => return Ok(batch),
-                Ok(()) => {
-                    self.write(batch, self.head.clone()).await?;
-                    rows = rest;
-                }
-            }
-        }
-    }
-
-    /// Adds new versions at the next timestamp, and moves those that they replace aside.
-    async fn add_rows(&self, batch: &mut Batch, rows: &[KeyWrite]) -> Result<(), Failure> {
-        let timestamp = self.head.applied.timestamp + 1;
-        let keys: Vec<Bytes> = rows.iter().map(|(key, _)| layout::data_key(key)).collect();
-        let stored = self.newest(&keys).await?;
-        let bytes: usize = stored.iter().flatten().map(Bytes::len).sum();
-        if rows.len() > 1 && bytes > STEPS_REPLACED * self.manager.options.step_bytes {
-            return Err(Failure::Refused("the replaced versions are too large".into()));
-        }
-        {
-            let recent_writes = &mut self.manager.state().recent_writes;
-            rows.iter().for_each(|(key, _)| recent_writes.add(key, timestamp));
-        }
-        Ok(batch.add_rows(rows, stored, timestamp)?)
-    }
-
-    /// Writes a batch that commits transactions, and with it the counters that they have used.
-    async fn write_commits(&mut self, mut batch: Batch, head: Head) -> Result<(), Failure> {
-        let names = std::mem::take(&mut self.manager.state().changed_counters);
-        for name in &names {
-            let last = self.manager.state().counters[name];
-            batch.writes.push((layout::counter_key(name), (last > 0).then(|| last.encode())));
-        }
-        let result = self.write(batch, head).await;
-        match result {
-            Ok(()) => self.manager.metrics.batches.add(1),
-            Err(_) => self.manager.state().changed_counters.extend(names),
-        }
+        self.manager.head_stored.notify_waiters();
         result
     }
 
-    /// Writes a batch exactly once, if this is still the manager.
-    async fn write(&mut self, mut batch: Batch, mut head: Head) -> Result<(), Failure> {
+    /// Writes exactly once, if this is still the manager.
+    async fn write_once(&mut self, mut batch: Batch, mut head: Head) -> Result<(), Failure> {
         head.serial += 1;
         let (before, after) = (self.head.applied.timestamp, head.applied.timestamp);
         assert!(before <= after, "the timestamp moves back from {before} to {after}");
@@ -414,8 +422,11 @@ impl Writer {
             db.sleep(self.manager.options.tick() / 10).await;
         }
         let mut state = self.manager.state();
-        batch.rows.iter().for_each(|(key, version)| state.rows.written(key, version));
-        state.applied = head.applied;
+        state.stored = head.applied;
+        if state.applied.timestamp <= after {
+            state.applied = head.applied;
+        }
+        state.sequencer.iter_mut().for_each(|sequencer| sequencer.note_stored(after));
         if !batch.queues.is_empty() {
             state.filled.names.extend(batch.queues);
             self.manager.queue_filled.notify_one();
@@ -423,41 +434,6 @@ impl Writer {
         self.head = head;
         Ok(())
     }
-
-    /// The stored versions of rows, from memory if they are there.
-    async fn newest(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, Failure> {
-        let known: Vec<_> = {
-            let rows = &self.manager.state().rows;
-            keys.iter().map(|key| rows.get(key)).collect()
-        };
-        let missing = keys.iter().zip(&known).filter(|(_, known)| known.is_none());
-        let missing: Vec<Bytes> = missing.map(|(key, _)| key.clone()).collect();
-        let read = if missing.is_empty() { Vec::new() } else { self.get(missing).await? };
-        let mut read = read.into_iter();
-        Ok(known.into_iter().map(|known| known.or_else(|| read.next().flatten())).collect())
-    }
-
-    /// Reads keys, for as long as it takes.
-    async fn get(&self, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, Failure> {
-        loop {
-            match self.manager.db.get_many(&BUCKET, keys.clone()).await {
-                Ok(found) => return Ok(found.into_iter().map(|it| Some(it?.value)).collect()),
-                Err(handle::db::Error::Refused(why)) => return Err(Failure::Refused(why)),
-                Err(_) => self.manager.db.sleep(self.manager.options.tick() / 10).await,
-            }
-        }
-    }
-}
-
-/// Adds all of a commit but its rows and events, and moves `applied` past it.
-fn add_commit(
-    batch: &mut Batch,
-    request: &CommitRequest,
-    event_bytes: u64,
-    applied: &mut Snapshot,
-) -> Committed {
-    batch.add_destroys(&request.destroys, applied.timestamp);
-    batch.add_outcome(request.claim.holder, request.changes_catalog, event_bytes, applied)
 }
 
 impl<E: Into<Error>> From<E> for Failure {

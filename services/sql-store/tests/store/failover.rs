@@ -143,6 +143,7 @@ fn a_node_that_was_cut_off_for_a_minute_and_a_half_learns_what_became_of_its_com
     for (arrives, manager_dies) in [(true, false), (false, false), (true, true), (false, true)] {
         run(async move {
             let (network, [one, two, three], [_, paused, _]) = processes(Options::default()).await;
+            set(&one, "first", None).await;
             let txn = writer(&two, "k").await;
             network.set_faults(SECOND / 10, if arrives { 0 } else { 100 });
             let commit = two.database().spawn(async move { txn.commit().await });
@@ -162,10 +163,9 @@ fn a_node_that_was_cut_off_for_a_minute_and_a_half_learns_what_became_of_its_com
             }
             connect(&network, 2, true);
             let result = commit.await;
-            assert!(
-                if arrives { result.is_ok() } else { is_aborted(result.clone()) },
-                "{result:?}"
-            );
+            let is_known = !matches!(result, Err(Error::Unknown(_)));
+            assert!(is_known && (result.is_ok() || !arrives), "{result:?}");
+            assert_eq!(get(&three.begin(RepeatableRead), "k").await.is_some(), result.is_ok());
         });
     }
 }

@@ -155,11 +155,13 @@ impl Run {
         self.network.update(node as u64 + 1, |node| node.alive = true);
     }
 
-    /// Cuts through the rows, and parts them from the feed, the head and the old versions.
+    /// Cuts through the rows, and parts them from the feed, the head, the lanes and the old versions.
     async fn change_shards(self: Arc<Self>, operator: Operator) {
         let rows = (1..LISTS).step_by(3).map(list_key).chain([account_key(ACCOUNTS / 2)]);
         let mut keys: Vec<Bytes> = rows.map(|key| [b"d", &key[..]].concat().into()).collect();
-        keys.extend(["e", "f", "g", "h", "n", "s", "u"].map(Bytes::from));
+        keys.extend(
+            ["e", "f", "g", "h", "i", "n", "s", "u", "w", "w\x10", "w\x20g"].map(Bytes::from),
+        );
         while self.world.now() < END {
             self.sleep(20 + self.draw(200)).await;
             let shards = operator.shards().await;

@@ -1,5 +1,6 @@
 //! The store's transactions: beside a map, and in simulated clusters.
 
+mod batches;
 mod checker;
 mod clock;
 mod failover;

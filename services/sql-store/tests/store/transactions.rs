@@ -343,7 +343,7 @@ fn every_instant_of_a_large_commit_restores_to_whole_transactions() {
             *seen.entry(rows[0].1.clone()).or_insert(0) += 1;
             sleep(2 * MINUTE).await;
             restored.trim_feed(u64::MAX).await.unwrap();
-            assert_eq!(stored(restored.database(), "bfgsu").await, 0);
+            assert_eq!(stored(restored.database(), "bfgisu").await, 0);
             restored.stop();
         }
         assert!(seen[&b("old")] > 5 && seen[&b("new")] > 5, "{seen:?}");

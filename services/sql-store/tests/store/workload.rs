@@ -214,6 +214,12 @@ impl Client {
 
     async fn read(&self, txn: &Transaction) -> Result<Read, Error> {
         txn.begin_statement();
+        if txn.isolation() == ReadCommitted && self.draw(3) == 0 {
+            // Even without a lock, the newest state has nothing that is not committed.
+            let list = self.draw(LISTS);
+            let value = number(txn.get(&list_key(list), View::Newest).await?.as_ref());
+            return Ok(Read { lists: [(list, value)].into(), feed_sequence: None });
+        }
         let lists = [(); 3].map(|()| self.draw(LISTS));
         let values = txn.get_many(&lists.map(list_key), View::Snapshot).await?;
         let lists = lists.into_iter().zip(values.iter().map(|it| number(it.as_ref()))).collect();

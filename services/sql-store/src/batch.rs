@@ -1,8 +1,7 @@
-//! One write of the manager in the making: versions, the ones that they replace, and records.
+//! One write of the bucket in the making: versions, the ones that they replace, and records.
 
-use crate::layout::{
-    self, BUCKET, BatchRecord, DESTROYED, Decoded, Field, HolderId, KeyWrite, Version,
-};
+use crate::lanes::Summary;
+use crate::layout::{self, BUCKET, BatchRecord, DESTROYED, Decoded, Field, KeyWrite, Version};
 use crate::{Committed, KeyRange, Snapshot, queue};
 use bytes::Bytes;
 use handle::db::Transaction;
@@ -17,6 +16,8 @@ pub struct Batch {
     /// The new versions of rows, which are among the writes.
     pub rows: Vec<(Bytes, Bytes)>,
     pub record: BatchRecord,
+    /// The keys of new rows, messages and destroyed ranges.
+    pub created: Vec<Bytes>,
     /// The queues that get messages.
     pub queues: BTreeSet<Bytes>,
     destroyed: u64,
@@ -32,6 +33,7 @@ impl Batch {
     pub fn add_message(&mut self, (key, value): &KeyWrite, timestamp: u64, commit: u64) -> bool {
         let Some((queue, key)) = queue::place(key, timestamp, commit) else { return false };
         self.queues.insert(queue);
+        self.created.push(key.clone());
         self.writes.push((key, value.clone()));
         true
     }
@@ -57,6 +59,7 @@ impl Batch {
             let (data_key, has_previous) = (layout::data_key(key), stored.is_some());
             let version = Version { timestamp, has_previous, value: value.clone() }.encode();
             self.rows.push((data_key.clone(), version.clone()));
+            self.created.extend((!has_previous).then(|| data_key.clone()));
             self.writes.push((data_key, Some(version)));
             if has_previous {
                 self.writes.push((layout::undo_key(key, timestamp), stored));
@@ -69,27 +72,16 @@ impl Batch {
     pub fn add_destroys(&mut self, ranges: &[KeyRange], timestamp: u64) {
         for range in ranges {
             self.destroyed += 1;
-            self.set(layout::numbered(DESTROYED, &[timestamp, self.destroyed]), range);
+            let key = layout::numbered(DESTROYED, &[timestamp, self.destroyed]);
+            self.created.push(key.clone());
+            self.set(key, range);
         }
     }
 
     /// Records a commit at the timestamp of `applied`, and moves the rest of `applied` past it.
-    pub fn add_outcome(
-        &mut self,
-        holder: HolderId,
-        changes_catalog: bool,
-        event_bytes: u64,
-        applied: &mut Snapshot,
-    ) -> Committed {
-        let timestamp = applied.timestamp;
-        if changes_catalog {
-            applied.catalog_version = timestamp;
-        }
-        applied.feed_sequence += u64::from(event_bytes > 0);
-        applied.feed_bytes += event_bytes;
-        let feed_sequence = (event_bytes > 0).then_some(applied.feed_sequence);
-        let committed = Committed { timestamp, feed_sequence };
-        self.record.outcomes.push((holder, committed));
+    pub fn add_outcome(&mut self, commit: &Summary, applied: &mut Snapshot) -> Committed {
+        let committed = commit.apply(applied);
+        self.record.outcomes.push((commit.holder, committed));
         committed
     }
 

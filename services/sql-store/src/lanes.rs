@@ -1,0 +1,184 @@
+//! The lanes, in which the nodes record their batches until the head has caught up with them.
+//!
+//! The batch with a timestamp is written on the condition that the key of its lane still has the
+//! version that the manager named. The lanes form a ring, and the manager gives one out again only
+//! when the head is past its last batch. A batch that is late is *fenced*: the manager writes an
+//! empty one in its place, on the same condition.
+//!
+//! **The committed state is that of the head, and of the batches that follow it without a gap.**
+//! The numbers of their events follow from their order, so a successor and a restore compute the
+//! same numbers as the manager that acknowledged them. A batch behind a gap has been shown to nobody,
+//! and the next manager rolls it back.
+
+use crate::batch::Batch;
+use crate::feed::runs::{Part, Run};
+use crate::layout::{self, BATCHES, Decoded, Field, Head, HolderId, LANE, fields};
+use crate::{Committed, Snapshot};
+use base::codec::{Reader, Writer};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// The most batches that can be ahead of the head.
+pub const LANES: u64 = 64;
+/// The most commits in one batch.
+pub const COMMITS_IN_BATCH: usize = 512;
+
+const EVENTS: u8 = b'e';
+const TRACES: u8 = b'g';
+const LAST: u8 = b'h';
+
+/// The last batch of a lane. Its timestamp is 0 if there is none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lane {
+    pub timestamp: u64,
+    pub time_ms: u64,
+    /// Empty if the batch has been fenced.
+    pub commits: Vec<Summary>,
+    /// The counters that have changed since the batch before it, each with its last id.
+    pub counters: Vec<(Bytes, u64)>,
+}
+
+/// What the order of commits needs to know about one of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Summary {
+    pub holder: HolderId,
+    pub event_bytes: u64,
+    pub changes_catalog: bool,
+}
+
+/// What a batch has changed, for the collector and for a rollback.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Traces {
+    /// The rows whose version it replaced, and whether by a tombstone.
+    pub replaced: Vec<(Bytes, bool)>,
+    /// The keys of the bucket that did not exist before it.
+    pub created: Vec<Bytes>,
+}
+
+/// What the lanes hold beyond a head.
+#[derive(Default)]
+pub struct Recovered {
+    /// The records that go with the advanced head.
+    pub batch: Batch,
+    /// The batches behind a gap.
+    pub abandoned: Vec<Lane>,
+}
+
+fields!(Lane: timestamp, time_ms, commits, counters);
+fields!(Summary: holder, event_bytes, changes_catalog);
+fields!(Traces: replaced, created);
+
+impl Summary {
+    /// Moves `applied`, which has the commit's timestamp, past the commit.
+    pub fn apply(&self, applied: &mut Snapshot) -> Committed {
+        if self.changes_catalog {
+            applied.catalog_version = applied.timestamp;
+        }
+        applied.feed_sequence += u64::from(self.event_bytes > 0);
+        applied.feed_bytes += self.event_bytes;
+        let feed_sequence = (self.event_bytes > 0).then_some(applied.feed_sequence);
+        Committed { timestamp: applied.timestamp, feed_sequence }
+    }
+}
+
+/// The number of the lane that a timestamp uses.
+pub fn of(timestamp: u64) -> usize {
+    (timestamp % LANES) as usize
+}
+
+/// The key of the [`Lane`] that a timestamp uses.
+pub fn key(timestamp: u64) -> Bytes {
+    vec![LANE, of(timestamp) as u8, LAST].into()
+}
+
+/// The keys of all lanes, by their numbers.
+pub fn keys() -> impl Iterator<Item = Bytes> {
+    (0..LANES).map(key)
+}
+
+pub fn is_key(row: &[u8]) -> bool {
+    matches!(row, [LANE, _, LAST])
+}
+
+/// The key of a batch's events, which are concatenated in the order of its commits.
+pub fn events_key(timestamp: u64) -> Bytes {
+    [&[LANE, of(timestamp) as u8, EVENTS][..], &timestamp.to_be_bytes()].concat().into()
+}
+
+/// The key of a batch's [`Traces`].
+pub fn traces_key(timestamp: u64) -> Bytes {
+    [&[LANE, of(timestamp) as u8, TRACES][..], &timestamp.to_be_bytes()].concat().into()
+}
+
+/// Advances a head over the batches that follow it. The result has their outcomes and their part of
+/// the feed's index.
+pub fn fold(head: &mut Head, lanes: &[Lane]) -> Batch {
+    let (mut batch, mut run) = (Batch::default(), Run::after(&head.applied));
+    for Lane { timestamp, time_ms, commits, .. } in lanes {
+        assert_eq!(*timestamp, head.applied.timestamp + 1, "the head skips a batch");
+        head.applied.timestamp = *timestamp;
+        commits.iter().for_each(|commit| _ = batch.add_outcome(commit, &mut head.applied));
+        batch.record.lanes.extend((!commits.is_empty()).then_some(*timestamp));
+        let lengths = Vec::from_iter(commits.iter().map(|it| it.event_bytes).filter(|it| *it > 0));
+        if !lengths.is_empty() {
+            run.parts.push(Part::Batch { timestamp: *timestamp, time_ms: *time_ms, lengths });
+        }
+    }
+    run.add_to(&mut batch);
+    batch
+}
+
+/// Advances a head over all that is committed in the stored lanes. No batch may be written any more.
+pub fn recover(head: &mut Head, mut lanes: Vec<Lane>) -> Recovered {
+    let Some(issued) = head.issued else { return Recovered::default() };
+    lanes.retain(|lane| lane.timestamp > head.applied.timestamp);
+    lanes.sort_by_key(|lane| lane.timestamp);
+    let expected = lanes.iter().zip(head.applied.timestamp + 1..);
+    let committed = expected.take_while(|(lane, timestamp)| lane.timestamp == *timestamp).count();
+    let abandoned = lanes.split_off(committed);
+    let mut batch = fold(head, &lanes);
+    // The head was stored with newer values than those of the batches that had begun by then.
+    let later = lanes.into_iter().filter(|lane| lane.timestamp > issued);
+    for (name, last) in BTreeMap::from_iter(later.flat_map(|lane| lane.counters)) {
+        batch.set(layout::counter_key(&name), &last);
+    }
+    (head.serial, head.issued) = (head.serial + 1, Some(head.applied.timestamp));
+    batch.seal(layout::numbered(BATCHES, &[head.applied.timestamp, head.serial]));
+    Recovered { batch, abandoned }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lane(timestamp: u64, event_bytes: u64, last_id: u64) -> Lane {
+        let holder = HolderId { client: 1, number: timestamp };
+        let commits = vec![Summary { holder, event_bytes, changes_catalog: false }];
+        Lane { timestamp, time_ms: 9, commits, counters: vec![("c".into(), last_id)] }
+    }
+
+    #[test]
+    fn stored_records_keep_their_bytes() {
+        assert_eq!(lane(2, 3, 4).encode(), b"\x01\x02\x09\x01\x01\x02\x03\x00\x01\x01c\x04"[..]);
+        let traces = Traces { replaced: vec![("r".into(), true)], created: vec!["dc".into()] };
+        assert_eq!(traces.encode(), b"\x01\x01\x01r\x01\x01\x02dc"[..]);
+        assert_eq!(key(65), b"w\x01h"[..]);
+        assert_eq!(events_key(65), b"w\x01e\0\0\0\0\0\0\0\x41"[..]);
+        assert_eq!(traces_key(65), b"w\x01g\0\0\0\0\0\0\0\x41"[..]);
+    }
+
+    #[test]
+    fn recovery_ends_at_the_first_gap_and_keeps_newer_counters() {
+        let counter = |issued| {
+            let applied = Snapshot { timestamp: 5, ..Snapshot::default() };
+            let mut head = Head { applied, issued: Some(issued), ..Head::default() };
+            let lanes = vec![lane(9, 1, 90), lane(7, 20, 70), lane(5, 1, 50), lane(6, 10, 60)];
+            let Recovered { batch, abandoned } = recover(&mut head, lanes);
+            let Snapshot { timestamp, feed_sequence, feed_bytes, .. } = head.applied;
+            assert_eq!((timestamp, feed_sequence, feed_bytes), (7, 2, 30));
+            assert_eq!(abandoned, [lane(9, 1, 90)]);
+            batch.writes.into_iter().find(|(key, _)| *key == layout::counter_key(b"c"))?.1
+        };
+        assert_eq!([counter(5), counter(7)], [Some(70.encode()), None]);
+    }
+}

@@ -1,0 +1,76 @@
+//! Takes over the [lanes](crate::lanes) of earlier managers.
+//!
+//! Writing every lane again fences the batches that are still under way. The same write advances
+//! the head over those that are committed. The others are rolled back one by one.
+
+use super::replaced;
+use crate::lanes::{self, Lane, Recovered, Traces};
+use crate::layout::{self, BUCKET, Field, HEAD, Head, TENURE, Tenure};
+use crate::{Error, Result};
+use bytes::Bytes;
+use handle::db::{Database, Transaction, Version};
+
+/// Returns the head after all committed batches. Call it after raising the epoch.
+pub async fn recover(db: &Database, epoch: u64) -> Result<Head> {
+    let (head, abandoned) = db.transact(|txn| fence_all(txn, epoch)).await?;
+    for Lane { timestamp, .. } in abandoned {
+        db.transact(|txn| roll_back(db, txn, epoch, timestamp)).await?;
+    }
+    Ok(head)
+}
+
+/// The versions of the lanes' keys. They are read together with the epoch, since one that a
+/// successor has left would not be fenced.
+pub async fn versions(db: &Database, epoch: u64) -> Result<Vec<Version>> {
+    let mut found = db.get_many(&BUCKET, lanes::keys().chain([TENURE.into()])).await?;
+    check_epoch(found.pop().flatten().map(|it| it.value), epoch)?;
+    found.into_iter().map(|lane| lane.map(|it| it.version).ok_or_else(|| missing("lane"))).collect()
+}
+
+async fn fence_all(txn: Transaction, epoch: u64) -> Result<(Head, Vec<Lane>)> {
+    let mut found = txn.get_many(&BUCKET, lanes::keys().chain([HEAD.into()]).collect()).await?;
+    let head = found.pop().flatten().map(Head::decode).transpose()?;
+    let mut head = head.filter(|head| head.epoch == epoch).ok_or_else(replaced)?;
+    let mut stored = Vec::new();
+    for (key, lane) in lanes::keys().zip(found) {
+        let lane = lane.ok_or_else(|| missing("lane"))?;
+        txn.set(&BUCKET, key, &lane);
+        stored.push(Lane::decode(lane)?);
+    }
+    let Recovered { batch, abandoned } = lanes::recover(&mut head, stored);
+    batch.write_into(&txn);
+    txn.set(&BUCKET, HEAD, head.encode());
+    Ok((head, abandoned))
+}
+
+/// Nobody else has written its rows, because its locks were never released.
+async fn roll_back(db: &Database, txn: Transaction, epoch: u64, timestamp: u64) -> Result<()> {
+    let keys = vec![TENURE.into(), lanes::traces_key(timestamp), lanes::key(timestamp)];
+    let mut found = txn.get_many(&BUCKET, keys).await?.into_iter();
+    check_epoch(found.next().flatten(), epoch)?;
+    // A fenced batch has none.
+    let traces = found.next().flatten().map(Traces::decode).transpose()?.unwrap_or_default();
+    let undo_keys = traces.replaced.iter().map(|(key, _)| layout::undo_key(key, timestamp));
+    let undo_keys = Vec::from_iter(undo_keys);
+    let previous = layout::read_many(db, &undo_keys).await?;
+    for ((key, _), version) in traces.replaced.iter().zip(previous) {
+        txn.set(
+            &BUCKET,
+            layout::data_key(key),
+            version.ok_or_else(|| missing("replaced version"))?,
+        );
+    }
+    undo_keys.iter().chain(&traces.created).for_each(|key| txn.delete(&BUCKET, key));
+    txn.delete(&BUCKET, lanes::traces_key(timestamp));
+    txn.set(&BUCKET, lanes::key(timestamp), Lane::default().encode());
+    Ok(())
+}
+
+fn check_epoch(tenure: Option<Bytes>, epoch: u64) -> Result<()> {
+    let tenure = tenure.map(Tenure::decode).transpose()?;
+    tenure.filter(|tenure| tenure.epoch == epoch).map(drop).ok_or_else(replaced)
+}
+
+fn missing(what: &str) -> Error {
+    Error::Internal(format!("a {what} is missing from the bucket `_sql`"))
+}
