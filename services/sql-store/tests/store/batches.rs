@@ -206,6 +206,30 @@ fn a_batch_behind_a_gap_is_hidden_and_then_rolled_back_and_its_commit_goes_on() 
     assert!(rollbacks > 0);
 }
 
+#[test]
+fn a_batch_that_an_earlier_manager_has_allowed_is_not_written_after_the_takeover() {
+    for moment in 0..24 {
+        run_seed(moment.into(), async move {
+            let cluster = Cluster::start().await;
+            let [one, two, three] = &cluster.stores;
+            let txn = two.begin(RepeatableRead);
+            txn.put(b("late"), b("1")).unwrap();
+            txn.append_event(b("late=1")).unwrap();
+            let late = two.database().spawn(async move { txn.commit().await });
+            sleep(moment * MILLISECOND / 2).await;
+            cluster.processes[1].pause(Duration::from_secs(20));
+            one.stop();
+            three.begin(RepeatableRead).snapshot().await.unwrap();
+            let is_committed = late.await.is_ok();
+            write(three, "other".into()).await;
+            let entries = feed(three).await;
+            assert_eq!(entries.len(), 1 + usize::from(is_committed), "moment {moment}");
+            assert_eq!(all(&three.begin(RepeatableRead)).await, replayed(&entries));
+            assert_eq!(entries.last().unwrap().events, "other=1");
+        });
+    }
+}
+
 /// A backup has every acknowledged commit, and numbers its commits as the original cluster does.
 #[test]
 fn every_instant_of_concurrent_batches_restores_to_a_prefix_of_the_feed() {
