@@ -5,7 +5,7 @@ use super::{Decoded, ReadExt, WriteExt, text};
 use base::codec::{Reader, Writer};
 use bytes::Bytes;
 use sql_query::schema::TableName;
-use sql_query::syntax::{byte_range, tokenize};
+use sql_query::syntax::{byte_range, tokenize, tokens};
 use sql_types::{Collation, SqlMode};
 
 const AUTO_IS_NULL: u32 = 1 << 14;
@@ -208,9 +208,9 @@ impl Query {
 
     /// Such a statement is logged with its own database, which may not exist.
     fn adds_or_drops_database(&self) -> bool {
-        let tokens = tokenize(&self.text, self.mode).unwrap_or_default();
+        let first = Vec::from_iter(tokens(&self.text, self.mode).take(2).flatten());
         let is_any = |at: usize, words: [&str; 2]| {
-            let word = tokens.get(at).map_or(&[][..], |it| &self.text[byte_range(it)]);
+            let word = first.get(at).map_or(&[][..], |it| &self.text[byte_range(it)]);
             words.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
         };
         is_any(0, ["CREATE", "DROP"]) && is_any(1, ["DATABASE", "SCHEMA"])

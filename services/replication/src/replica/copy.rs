@@ -246,7 +246,7 @@ impl<'a> Copier<'a> {
             }
             if !self.accepts_uncertain {
                 let doubts = meanings::of_plan(&mut self.connection, target, &plan).await?;
-                meanings::refuse(&doubts, "COPY FROM REPLICATION SOURCE")?;
+                meanings::refuse(&doubts, meanings::Step::Copy)?;
             }
             import.databases.extend(plan.databases.iter().map(|it| it.0.clone()));
             import

@@ -147,8 +147,15 @@ pub fn is_compared(variable: &str) -> bool {
     VARIABLES.iter().any(|it| it.0 == variable)
 }
 
-/// Fails if there is any doubt. `statement` is the one that would go on.
-pub fn refuse(doubts: &[Doubt], statement: &str) -> Result<()> {
+/// A statement that doubts hold up.
+#[derive(Clone, Copy)]
+pub enum Step {
+    Copy,
+    Switchover,
+}
+
+/// Fails if there is any doubt.
+pub fn refuse(doubts: &[Doubt], step: Step) -> Result<()> {
     // The flag would pass over a setting that one statement can put right.
     let settings = Vec::from_iter(doubts.iter().filter_map(|it| it.name.strip_prefix(SETTING)));
     let Some(Doubt { name, why }) = doubts.first() else { return Ok(()) };
@@ -156,8 +163,10 @@ pub fn refuse(doubts: &[Doubt], statement: &str) -> Result<()> {
         true => format!("{name}: {why}"),
         false => format!("These settings differ: {}", settings.join(", ")),
     };
-    let compare =
-        if statement == "SWITCHOVER" { " or COMPARE WITH REPLICATION SOURCE" } else { "" };
+    let (statement, compare) = match step {
+        Step::Copy => ("COPY FROM REPLICATION SOURCE", ""),
+        Step::Switchover => ("SWITCHOVER", " or COMPARE WITH REPLICATION SOURCE"),
+    };
     let message = format!(
         "Nothing was changed, because {} definitions or settings may give other results here. \
          CHECK REPLICATION SOURCE{compare} lists them. Set the settings, test the rest, and run \

@@ -52,7 +52,7 @@ impl Copier<'_> {
         of_clients.retain(|new| !uncertain.iter().any(|it| it.name == new.name));
         uncertain.append(&mut of_clients);
         if !self.accepts_uncertain {
-            meanings::refuse(&uncertain, "SWITCHOVER")?;
+            meanings::refuse(&uncertain, meanings::Step::Switchover)?;
         }
         target.report("making the source read-only".into());
         let was_writable = self.connection.first_row("SELECT @@global.read_only").await? == ["0"];
@@ -126,7 +126,7 @@ impl Copier<'_> {
                 if !self.accepts_uncertain && target.catalog_generation().await? != generation {
                     let (connection, filter) = (&mut self.connection, &self.source.filter);
                     let doubts = meanings::of_source(connection, target, filter).await?;
-                    meanings::refuse(&doubts, "SWITCHOVER")?;
+                    meanings::refuse(&doubts, meanings::Step::Switchover)?;
                 }
                 return self.drain_at(last).await;
             }
