@@ -41,12 +41,19 @@ pub fn select<'a>(
     table: &TableName,
     columns: impl Iterator<Item = &'a Column> + Clone,
 ) -> String {
+    // MariaDB shows minus zero as 0, but its binlog has the sign. The sum is 0 on every server.
+    let item = |it: &Column| match connection.flavor {
+        Flavor::MariaDb if it.ty.starts_with("float") || it.ty.starts_with("double") => {
+            format!("{} + 0", it.exact())
+        }
+        _ => it.exact(),
+    };
     let has_json_table = !matches!(connection.flavor, Flavor::MariaDb | Flavor::MySql5);
     let types = columns.clone().filter(|it| it.ty == "json").map(|it| match has_json_table {
         true => documents::types_of(&quote(&it.name)),
         false => documents::UNKNOWN_TYPES.to_owned(),
     });
-    let items = Vec::from_iter(columns.map(Column::exact).chain(types));
+    let items = Vec::from_iter(columns.map(item).chain(types));
     format!("SELECT {} FROM {} t", items.join(", "), path(table))
 }
 

@@ -7,6 +7,7 @@ use super::filter::Filter;
 use super::hold::Hold;
 use super::inventory::{self, Object, SETTINGS, answered, path, quote};
 use super::meanings::{self, Doubt};
+use super::state::Config;
 use super::{columns, coverage, definitions, is_transient, plan, snapshot};
 use sql_query::schema::{TableName, same_name};
 use sql_types::Result;
@@ -66,7 +67,8 @@ impl Copier<'_> {
     pub async fn compare(&mut self, target: &mut dyn Target) -> Result<Vec<Comparison>> {
         let (replica, connection) = (self.replica, &mut self.connection);
         target.execute(SETTINGS.as_bytes()).await?;
-        if replica.config().await?.is_some_and(|config| config.is_running()) {
+        let config = replica.config().await?;
+        if config.as_ref().is_some_and(Config::is_running) {
             target.report("waiting for the replica to catch up".into());
             let (hold, _) = Hold::at_snapshot(replica, connection, false).await?;
             begin_snapshot(target).await?;
@@ -80,9 +82,20 @@ impl Copier<'_> {
         let unseen = unseen_databases(connection, target, filter, &databases).await?;
         let found =
             Sides { connection, target, other: "source" }.compare(filter, &databases).await?;
-        let doubts = meanings::of_source(connection, target, filter).await?;
+        let mut doubts = meanings::of_source(connection, target, filter).await?;
+        doubts.extend(config.as_ref().and_then(failed_applier));
         Ok(with_doubts(found.into_iter().chain(unseen).collect(), doubts))
     }
+}
+
+/// Rows may differ only because the replica has not applied them.
+fn failed_applier(config: &Config) -> Option<Doubt> {
+    let fault = config.applier.fault.as_ref().filter(|_| config.applier.run.is_none())?;
+    let why = format!(
+        "the applier has stopped, so later changes of the source are missing here; error {}: {:.200}",
+        fault.code, fault.message
+    );
+    Some(Doubt { name: "REPLICA".into(), why })
 }
 
 /// Adds each doubt to the row of what it is about.
