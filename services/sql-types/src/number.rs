@@ -4,6 +4,13 @@ use crate::Decimal;
 use crate::decimal::{DIGITS_MAX, PRECISION_MAX};
 use num_bigint::BigInt;
 
+/// The most characters of the string that MySQL makes of a FLOAT.
+const FLOAT_WIDTH: usize = 12;
+/// The same for a computed DOUBLE, which can lose its last digits.
+const DOUBLE_WIDTH: usize = 22;
+/// The same for a column of that type, whose digits always fit.
+const DOUBLE_COLUMN_WIDTH: usize = 24;
+
 /// The number at the start of a string.
 pub(crate) struct Scanned<'a> {
     pub negative: bool,
@@ -193,7 +200,21 @@ fn significant(double: f64, most: i32) -> (i32, i32) {
 
 /// A FLOAT shows six significant digits.
 pub(crate) fn float_text(float: f32) -> String {
-    double_text(format!("{float:.5e}").parse().unwrap_or_default())
+    double_text(six_digits(float))
+}
+
+fn six_digits(float: f32) -> f64 {
+    format!("{float:.5e}").parse().unwrap_or_default()
+}
+
+/// The string that SQL makes of a FLOAT.
+pub(crate) fn float_string(float: f32) -> String {
+    fitted_text(six_digits(float), FLOAT_WIDTH).0
+}
+
+/// The string that SQL makes of a DOUBLE.
+pub(crate) fn double_string(double: f64, is_column: bool) -> String {
+    fitted_text(double, if is_column { DOUBLE_COLUMN_WIDTH } else { DOUBLE_WIDTH }).0
 }
 
 /// A double with `scale` digits after the point. Digits beyond its precision are zeros.

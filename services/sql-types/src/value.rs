@@ -1,7 +1,7 @@
 //! Values and their text forms.
 
 use crate::decimal::PRECISION_MAX;
-use crate::{Context, DateTime, Decimal, Error, Json, Result, Time, Type, number};
+use crate::{Coercibility, Context, DateTime, Decimal, Error, Json, Result, Time, Type, number};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -159,9 +159,31 @@ impl Value {
         Some(format!("{text:0>width$}").into())
     }
 
+    /// The string that SQL makes of a value of type `ty`. Unlike the text protocol, it gives a FLOAT
+    /// or a DOUBLE an exponent to keep it short. NULL gives the empty string.
+    pub fn to_string_of(&self, ty: &Type, cx: &Context) -> Bytes {
+        self.real_string(ty).map(Bytes::from).or_else(|| self.display(ty, cx)).unwrap_or_default()
+    }
+
     /// The same as a value of text, or NULL.
     pub fn displayed(&self, ty: &Type, cx: &Context) -> Value {
-        self.display(ty, cx).map(Value::string).into()
+        if self.is_null() { Value::Null } else { Value::string(self.to_string_of(ty, cx)) }
+    }
+
+    /// That string, if the value is a FLOAT or a DOUBLE.
+    pub(crate) fn real_string(&self, ty: &Type) -> Option<String> {
+        let (scale, fixed) = (usize::from(ty.scale), ty.is_fixed_float());
+        let text = match *self {
+            Value::Float(float) if fixed => number::fixed_text(float.into(), scale),
+            Value::Double(double) if fixed => number::fixed_text(double, scale),
+            Value::Float(float) => number::float_string(float),
+            Value::Double(double) => {
+                number::double_string(double, ty.coercibility == Coercibility::Implicit)
+            }
+            _ => return None,
+        };
+        let width = if ty.zerofill { ty.characters() as usize } else { 0 };
+        Some(format!("{text:0>width$}"))
     }
 
     /// The value as a SQL literal.

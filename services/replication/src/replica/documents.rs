@@ -20,20 +20,15 @@ pub fn types_of(column: &str) -> String {
     format!("CONCAT(JSON_TYPE(t.{column}), ';', {items}, ';', {members})")
 }
 
-/// Returns the document, unless parsing its text gives the same.
+/// Returns the document, unless SQL gives the same for its text.
 pub fn restore(text: &[u8], types: Option<&[u8]>) -> Result<Option<Json>> {
     let (text, types) = (String::from_utf8_lossy(text), types.map(String::from_utf8_lossy));
     let mut json = Json::parse(&text)?;
     let mut lists = types.as_deref().unwrap_or_default().split(';');
     let mut list = || lists.next().unwrap_or_default().split_terminator(',').collect::<Vec<_>>();
     let (whole, items, members) = (list(), list(), list());
-    let mut walk = Walk {
-        text: &text,
-        items: &items,
-        members: &members,
-        has_types: types.is_some(),
-        has_changed: false,
-    };
+    let mut walk =
+        Walk { text: &text, items: &items, members: &members, has_types: types.is_some() };
     let is_complete = walk.value(&mut json, whole.first().copied()).is_some()
         && walk.items.is_empty()
         && walk.members.is_empty();
@@ -41,7 +36,8 @@ pub fn restore(text: &[u8], types: Option<&[u8]>) -> Result<Option<Json>> {
         let message = format!("the JSON document '{text:.100}' does not have the types reported");
         return Err(Error::new(3140, message));
     }
-    Ok(walk.has_changed.then_some(json))
+    let is_described = Json::parse_as_sql(&text).is_ok_and(|it| it == json);
+    Ok((!is_described).then_some(json))
 }
 
 /// What is left of the text and of the lists of types.
@@ -50,7 +46,6 @@ struct Walk<'a> {
     items: &'a [&'a str],
     members: &'a [&'a str],
     has_types: bool,
-    has_changed: bool,
 }
 
 impl<'a> Walk<'a> {
@@ -70,9 +65,7 @@ impl<'a> Walk<'a> {
                 })
             }
             _ => {
-                let typed = scalar(json, self.token()?, ty)?;
-                self.has_changed |= typed != *json;
-                *json = typed;
+                *json = scalar(json, self.token()?, ty)?;
                 Some(())
             }
         }
@@ -169,6 +162,12 @@ mod tests {
         ] {
             assert_eq!(restored(text, types).unwrap().unwrap().to_string(), text);
         }
+    }
+
+    #[test]
+    fn a_double_that_sql_would_misread_is_kept() {
+        let text = "[94.95886283158103]";
+        assert_eq!(restored(text, "ARRAY;DOUBLE;").unwrap().unwrap().to_string(), text);
     }
 
     #[test]

@@ -87,6 +87,10 @@ fn unconverted(branch: &Expr, reading: Reading) -> Expr {
         _ => branch,
     };
     match reading {
+        // The string of a column may be longer than that of the conditional's type.
+        Reading::Text if own.ty.is_real() && own.ty.coercibility == Coercibility::Implicit => {
+            written(own.clone())
+        }
         Reading::Text if !matches!(own.op, Op::Convert) => as_text(own.clone()),
         _ => deliver(if own.is_padded() { own.args[0].clone() } else { own.clone() }, reading),
     }
@@ -95,8 +99,13 @@ fn unconverted(branch: &Expr, reading: Reading) -> Expr {
 /// Prepares a value that becomes text. A number keeps the digits that its column shows.
 pub(super) fn as_text(value: Expr) -> Expr {
     let value = deliver(value, Reading::Text);
-    let cast = || Function::cast(&value.ty, Cast::Char(None, None), &Context::default()).ok();
-    let Some(function) = value.ty.pads_numbers().then(cast).flatten() else { return value };
+    if value.ty.pads_numbers() { written(value) } else { value }
+}
+
+/// A number as the text that its own type gives it.
+fn written(value: Expr) -> Expr {
+    let cast = Function::cast(&value.ty, Cast::Char(None, None), &Context::default());
+    let Ok(function) = cast else { return value };
     let ty = function.ty.clone();
     Expr::new(Op::Call(PADDED.into(), function), vec![value], ty)
 }

@@ -84,7 +84,7 @@ fn fallback(clause: &Fallback) -> Result<Option<Value>> {
         Fallback::Null => Some(Value::Null),
         Fallback::Default(text) => {
             let text = literal_value(text)?;
-            Some(sql_types::Json::parse(text.as_str().unwrap_or_default())?.into())
+            Some(sql_types::Json::parse_as_sql(text.as_str().unwrap_or_default())?.into())
         }
         Fallback::Error => None,
     })

@@ -50,7 +50,9 @@ fn variable_type(ty: &Type) -> Type {
         _ if ty.is_integer() => Type::bigint().with_unsigned(ty.unsigned),
         Kind::Year | Kind::Bit => Type::unsigned_bigint(),
         Kind::Decimal => Type { coercibility: Coercibility::Numeric, ..Type::decimal(65, SCALE) },
-        Kind::Float | Kind::Double => Type::double(),
+        Kind::Float | Kind::Double => {
+            Type { coercibility: Coercibility::Numeric, ..Type::double() }
+        }
         Kind::Null => text(Collation::Binary),
         _ if ty.is_string() => text(ty.collation),
         _ => text(Collation::DEFAULT),

@@ -419,6 +419,7 @@ fn is_blob_field(expr: &Expr) -> bool {
 /// Converts a value, and keeps the bytes of a string. Bytes that are not UTF-8 stay a binary
 /// string, which is refused if it is stored as text.
 fn convert_keeping_bytes(value: Value, from: &Type, to: &Type, cx: &Context) -> Result<Value> {
+    let value = if from.is_real() && to.is_string() { value.displayed(from, cx) } else { value };
     match recode(value, from, to) {
         Value::Binary(bytes) | Value::Bits(bytes) if to.is_text() => Ok(Value::string(bytes)),
         value => convert(value, to, cx),

@@ -70,7 +70,7 @@ impl TableWriter {
                 let (here, there) = (&found[*at], &before[*at]);
                 columns[*at].generated.is_none()
                     && differ(here, there, run.cx)
-                    && reloaded(there, run.cx).is_none_or(|there| differ(here, &there, run.cx))
+                    && reloaded(there, run.cx).iter().all(|there| differ(here, there, run.cx))
             };
             if let Some(at) = (0..columns.len()).find(differs) {
                 let name = &columns[at].name;
@@ -384,12 +384,16 @@ fn differ(a: &Value, b: &Value, cx: &Context) -> bool {
     }
 }
 
-/// What a value becomes when it is dumped and loaded, if that may change it. A dump has six digits
-/// of a FLOAT, and the decimals of a JSON document are loaded as doubles.
-fn reloaded(value: &Value, cx: &Context) -> Option<Value> {
+/// What a value may become when it is dumped and loaded. A dump has six digits of a FLOAT, and the
+/// decimals of a JSON document are loaded as doubles. Earlier versions have loaded the nearest ones.
+fn reloaded(value: &Value, cx: &Context) -> Vec<Value> {
+    let text = value.to_text(cx);
     match value {
-        Value::Float(_) => value.to_text(cx).parse().ok().map(|it: f64| Value::Float(it as f32)),
-        Value::Json(_) => Json::parse(&value.to_text(cx)).ok().map(|it| Value::Json(it.into())),
-        _ => None,
+        Value::Float(_) => Vec::from_iter(text.parse().map(|it: f64| Value::Float(it as f32))),
+        Value::Json(_) => {
+            let documents = [Json::parse_as_sql(&text), Json::parse(&text)];
+            documents.into_iter().flatten().map(Value::from).collect()
+        }
+        _ => Vec::new(),
     }
 }

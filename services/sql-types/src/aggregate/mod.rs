@@ -244,7 +244,7 @@ impl Accumulator {
                     text.extend_from_slice(&charset.restrict(&last.to_bytes(cx)));
                 }
                 for (part, ty) in others.iter().zip(types.iter()) {
-                    text.extend_from_slice(&part.display(ty, cx).unwrap_or_default());
+                    text.extend_from_slice(&part.to_string_of(ty, cx));
                 }
                 let (added, room) = (&text[start..], cx.group_concat_max_len - *length);
                 *length += charset.length(added);

@@ -217,7 +217,14 @@ impl Charset {
 /// Prepares a value of type `from` to be stored in or converted to the type `to`. Between text and
 /// binary strings, the bytes in the text's own character set are kept. That takes a conversion only
 /// for [some character sets](Charset::is_recoded), because text is held in UTF-8.
+///
+/// A FLOAT or a DOUBLE becomes a string on its way to a TEXT or a BLOB, whose digits depend on `from`.
 pub fn recode(value: Value, from: &Type, to: &Type) -> Value {
+    if to.is_blob()
+        && let Some(text) = value.real_string(from)
+    {
+        return text.into();
+    }
     let takes_bytes = to.is_string() || to.kind == Kind::Bit;
     // What is invalid in its character set has kept its bytes.
     let is_bytes = from.charset().hides_ascii() && matches!(value, Value::Binary(_));

@@ -203,7 +203,10 @@ pub(crate) fn combine_bytes(a: &[u8], b: &[u8], combine: fn(u64, u64) -> u64) ->
 
 /// The 64 bits of a value as an integer, in two's complement if it is negative.
 pub(crate) fn bit_pattern(value: &Value, cx: &Context) -> Result<u64> {
-    let is_signed = matches!(value, Value::Float(_) | Value::Double(_) | Value::Decimal(_));
+    let is_signed = match value {
+        Value::Json(json) => matches!(**json, crate::Json::Double(_)),
+        _ => matches!(value, Value::Float(_) | Value::Double(_) | Value::Decimal(_)),
+    };
     let high = if is_signed { i64::MAX.into() } else { u64::MAX.into() };
     let integer = value.to_i128(cx)?;
     let limited = integer.clamp(i64::MIN.into(), high);

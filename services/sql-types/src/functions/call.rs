@@ -106,14 +106,14 @@ impl Call<'_> {
         match self.site.collation {
             Collation::Binary => self.encoded(at),
             _ if matches!(self[at], Value::Binary(_) | Value::Bits(_)) => self.text(at).into(),
-            _ => self[at].display(&self.site.types[at], self.cx).unwrap_or_default(),
+            _ => self[at].to_string_of(&self.site.types[at], self.cx),
         }
     }
 
     /// An argument's bytes in its own character set.
     pub fn encoded(&self, at: usize) -> Bytes {
         let ty = &self.site.types[at];
-        let bytes = self[at].display(ty, self.cx).unwrap_or_default();
+        let bytes = self[at].to_string_of(ty, self.cx);
         match ty.charset() {
             own if own.hides_ascii() && matches!(self[at], Value::Binary(_)) => bytes,
             own if own.is_recoded() => own.encode(&bytes).into_owned().into(),
@@ -124,7 +124,7 @@ impl Call<'_> {
     pub fn text(&self, at: usize) -> String {
         match &self.site.types[at] {
             ty if ty.pads_numbers() => self[at].displayed(ty, self.cx).to_text(self.cx),
-            _ => self[at].to_text(self.cx),
+            ty => self[at].real_string(ty).unwrap_or_else(|| self[at].to_text(self.cx)),
         }
     }
 

@@ -156,7 +156,7 @@ fn padded_binary(c: &Call) -> Result<Value> {
 
 fn text(c: &Call) -> Result<Value> {
     let charset = c.ty.charset();
-    let bytes = c[0].display(&c.site.types[0], c.cx).unwrap_or_default();
+    let bytes = c[0].to_string_of(&c.site.types[0], c.cx);
     if !matches!(c[0], Value::Binary(_) | Value::Bits(_)) {
         let mut text = Vec::with_capacity(bytes.len());
         each_piece(&bytes, 4, |piece| text.extend_from_slice(&charset.restrict(piece)))?;

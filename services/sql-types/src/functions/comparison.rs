@@ -155,7 +155,7 @@ fn extreme(c: &Call, wanted: Ordering) -> Result<Value> {
         }
     }
     let argument = |at: usize| match &c.site.types[at] {
-        ty if c.ty.is_string() && ty.pads_numbers() => c[at].displayed(ty, c.cx),
+        ty if c.ty.is_string() && (ty.pads_numbers() || ty.is_real()) => c[at].displayed(ty, c.cx),
         _ => c[at].clone(),
     };
     let mut best = argument(0);

@@ -45,8 +45,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         1 => unary(c, f64::atan),
         _ => c.checked_double(c.double(0)?.atan2(c.double(1)?)),
     }),
-    define("degrees", (1, 1), nullable_double, |c| unary(c, |x| x * (180.0 / PI))),
-    define("radians", (1, 1), nullable_double, |c| unary(c, |x| x * (PI / 180.0))),
+    // As in MySQL, minus zero becomes zero.
+    define("degrees", (1, 1), nullable_double, |c| unary(c, |x| x * (180.0 / PI) + 0.0)),
+    define("radians", (1, 1), nullable_double, |c| unary(c, |x| x * (PI / 180.0) + 0.0)),
     define("rand", (0, 1), rand_type, rand).taking_null().volatile(),
     define("conv", (3, 3), |b| b.text(65), |c| Ok(rebase(c, c.integer(1)?, c.integer(2)?))),
     define("bin", (1, 1), |b| b.text(65), |c| Ok(rebase(c, 10, 2))),

@@ -1,5 +1,6 @@
 //! JSON documents in MySQL's normal form, and their order.
 
+mod number;
 mod parse;
 mod path;
 mod text;

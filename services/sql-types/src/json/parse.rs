@@ -1,21 +1,35 @@
-//! Reading JSON text. Strings are left to `serde_json`. Numbers are not, because by default it does
-//! not find the nearest double.
+//! Reading JSON text. Strings are left to `serde_json`. Numbers are not, because they must be
+//! read either exactly or [as MySQL does](super::number).
 
 use super::{DEPTH_MAX, Json, too_deep};
-use crate::number::digits;
+use crate::number::{digits, scan};
 use crate::work::Meter;
 use crate::{Error, Result};
 
 impl Json {
-    /// Parses a document.
+    /// Parses a document that a server has printed. Its doubles are those that were printed.
     pub fn parse(text: &str) -> Result<Json> {
+        Json::parse_with(nearest_double, text.as_bytes(), 3140, "", "")
+    }
+
+    /// Parses a document as SQL does, which may change the last digit of a double.
+    pub fn parse_as_sql(text: &str) -> Result<Json> {
         Json::parse_in(text.as_bytes(), 3140, "", "")
     }
 
-    /// Parses a document. An error has the number `code`, and names its place `before` or `after`
-    /// the reason.
+    /// The same. An error has the number `code`, and names its place `before` or `after` the reason.
     pub(crate) fn parse_in(text: &[u8], code: u16, before: &str, after: &str) -> Result<Json> {
-        let mut parser = Parser { rest: text, meter: Meter::default() };
+        Json::parse_with(super::number::read, text, code, before, after)
+    }
+
+    fn parse_with(
+        read_double: ReadDouble,
+        text: &[u8],
+        code: u16,
+        before: &str,
+        after: &str,
+    ) -> Result<Json> {
+        let mut parser = Parser { rest: text, read_double, meter: Meter::default() };
         parser.document().map_err(|failure| match failure {
             Failure::TooDeep => too_deep(),
             Failure::Interrupted(error) => *error,
@@ -26,6 +40,13 @@ impl Json {
             }
         })
     }
+}
+
+/// Gives `None` for a number that is too big.
+type ReadDouble = fn(&[u8]) -> Option<f64>;
+
+fn nearest_double(text: &[u8]) -> Option<f64> {
+    Some(scan(text).to_f64()).filter(|double| double.is_finite())
 }
 
 enum Failure {
@@ -44,6 +65,7 @@ const INVALID: Failure = Failure::Invalid("Invalid value.");
 
 struct Parser<'a> {
     rest: &'a [u8],
+    read_double: ReadDouble,
     meter: Meter,
 }
 
@@ -129,10 +151,13 @@ impl Parser<'_> {
             self.digits()?;
         }
         let text = String::from_utf8_lossy(&start[..start.len() - self.rest.len()]);
-        let double = || text.parse().ok().filter(|double: &f64| double.is_finite());
+        let double = || (self.read_double)(text.as_bytes());
         let integer = text.parse().map(Json::Int).or_else(|_| text.parse().map(Json::UInt));
         let number = integer.ok().or_else(|| double().map(Json::Double));
-        number.ok_or(Failure::Invalid("Number too big to be stored in double."))
+        number.ok_or_else(|| {
+            self.rest = start;
+            Failure::Invalid("Number too big to be stored in double.")
+        })
     }
 
     fn digits(&mut self) -> Result<(), Failure> {

@@ -269,7 +269,12 @@ impl Type {
 
     /// FLOAT(M,D), DOUBLE(M,D), or what is computed from them.
     pub fn is_fixed_float(&self) -> bool {
-        matches!(self.kind, Kind::Float | Kind::Double) && self.scale < FLOATING
+        self.is_real() && self.scale < FLOATING
+    }
+
+    /// FLOAT or DOUBLE.
+    pub fn is_real(&self) -> bool {
+        matches!(self.kind, Kind::Float | Kind::Double)
     }
 
     /// Whether the text of a number has leading or trailing zeros that only its type knows of.

@@ -78,8 +78,8 @@ pub fn alter(cursor: &mut Cursor, mode: SqlMode) -> Result<Definition> {
         return Ok(Definition::AlterTable(cursor.name()?, table::alter(cursor, mode)?));
     }
     if cursor.take_any(&["DATABASE", "SCHEMA"]).is_some() {
-        let named = cursor.sees_identifier() && !cursor.sees("CHARSET");
-        let name = named.then(|| cursor.identifier()).transpose()?;
+        // As in MySQL, CHARSET is taken for a name here.
+        let name = cursor.sees_identifier().then(|| cursor.identifier()).transpose()?;
         return Ok(Definition::AlterDatabase { name, collation: database_options(cursor)? });
     }
     view(cursor, ExistingView::Required)

@@ -1,5 +1,5 @@
 //! A JSON document as SQL that keeps the types of its values. Its text alone does not tell a date
-//! from a string, or a decimal from a double.
+//! from a string, or a decimal from a double, and SQL may read a double in it inexactly.
 
 use crate::text::{hex, quote_string};
 use kit::cli::report::say;
@@ -42,6 +42,11 @@ fn typed(json: &Json) -> Option<String> {
     Some(match json {
         Json::Decimal(_) if json.to_string().contains('.') => json.to_string(),
         Json::Decimal(_) => cast("DECIMAL(65, 0)"),
+        Json::Double(double)
+            if Json::parse_as_sql(&json.to_string()).ok().as_ref() != Some(json) =>
+        {
+            format!("{double:e}")
+        }
         Json::UInt(_) => cast("UNSIGNED"),
         Json::Date(_) => cast("DATE"),
         Json::DateTime(_) => cast("DATETIME(6)"),
