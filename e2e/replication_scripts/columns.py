@@ -30,8 +30,14 @@ TYPES = {
 VALUES = {
     "integer": ["0", "1", "2", "7", "100", "127", "-1", "40000", "2.5", "'12'"],
     "decimal": ["0", "1.5", "-12.345", "99999.995", "0.000000000001", "1e3", "7"],
-    "real": ["0", "0.1", "-2.5", "1e20", "48.858372", "1e-7", "16777217", "622.44", "1/3e6"],
-    "text": ["''", "'a'", "'A'", "'é'", "'Straße '", "'12'", "'it''s'", r"'a\\b'", "'中'", "'😀'"],
+    "real": [
+        *["0", "0.1", "-2.5", "1e20", "48.858372", "7.6712252712e-13", "1/3e6"],
+        *["1e-7", "16777217", "622.44", "-1.2345678901234567e-4", "6.27267e-31"],
+    ],
+    "text": [
+        *["''", "'a'", "'A'", "'é'", "'Straße '", "'12'", """'{"n":94.95886283158103}'"""],
+        *["'it''s'", r"'a\\b'", "'中'", "'😀'", "'-121.19284421724745'"],
+    ],
     "bytes": ["''", "x'00'", "x'ff00'", "'a '", "'é'", "x'0102030405060708'"],
     "date": [
         "'2024-02-29 23:59:59.9996'",
@@ -49,7 +55,7 @@ VALUES = {
     "enum": ["'a'", "'b'", "'é'", "2", "'new'"],
     "set": ["''", "'a'", "'a,é'", "'b,a'", "3"],
     "json": [
-        """'{"a": [1, 2.50, "é"], "b c": {"d": null}, "e": "a text of some length"}'""",
+        """'{"a": [1, 2.50, "é"], "b c": {"d": null}, "e": "a longer text", "n": 1.1e-31}'""",
         """'{"a": [true, 1e30, 18446744073709551615, [3]], "b c": {}, "e": "😀 and more"}'""",
         "JSON_OBJECT('a', JSON_ARRAY(1.50, DATE '2024-01-02'), 'e', REPEAT('x', 80))",
         "'[]'",
@@ -63,6 +69,24 @@ EXPRESSIONS = {
     "text": ["CONCAT({}, 'é')", "UPPER({})", "LEFT({}, 2)", "TRIM({})", "HEX({})"],
     "bytes": ["REVERSE({})", "LEFT({}, 3)"],
     "date": ["{} + INTERVAL 1 MONTH", "DATE({})", "{} - INTERVAL 90 MINUTE"],
+}
+# Generated columns of another family than their input, in which the last digit of a number shows.
+CONVERSIONS = {
+    "decimal": ["JSON AS (CAST(CONCAT({}) AS JSON))", "VARCHAR(60) AS (CONCAT({} * 1e-9))"],
+    "real": [
+        "VARCHAR(60) AS (CONCAT({}))",
+        "VARCHAR(60) AS ({})",
+        "TEXT AS ({} * 3)",
+        "CHAR(32) AS (MD5({}))",
+        "BIGINT AS (CRC32({} + 1e-9))",
+        "INT AS (LENGTH({}))",
+        "JSON AS (JSON_EXTRACT(CONCAT('[', {}, ']'), '$[0]'))",
+    ],
+    "text": [
+        "DOUBLE AS (IF(JSON_VALID({0}), JSON_EXTRACT({0}, '$.n'), NULL))",
+        "JSON AS (IF(JSON_VALID({0}), CAST({0} AS JSON), NULL))",
+    ],
+    "json": ["DOUBLE AS ({}->>'$.n')", "TEXT AS ({}->>'$.a')", "CHAR(32) AS (MD5({}))"],
 }
 JSON_CHANGES = [
     "JSON_SET({}, '$.a[0]', 9)",

@@ -102,7 +102,7 @@ class Script:
         return f"{prefix}{self.names}"
 
     def new_column(self) -> str:
-        family = self.random.choice([*columns.TYPES, "text", "date", "json"])
+        family = self.random.choice([*columns.TYPES, "text", "date", "json", "real"])
         return f"{self.new_name('c')} {columns.definition(self.random, family)}"
 
     def table(self) -> str:
@@ -200,6 +200,9 @@ class Script:
             case 7:
                 prefix = "(3)" if family in ("text", "bytes") else ""
                 return f"ADD {random.choice(['KEY', 'UNIQUE'])} ({name}{prefix})"
+            case 9 if family in columns.CONVERSIONS:
+                column = random.choice(columns.CONVERSIONS[family]).format(name)
+                return f"ADD {self.new_name('g')} {column} {random.choice(['STORED', 'VIRTUAL'])}"
             case 8 | 9 if family in columns.EXPRESSIONS:
                 expression = random.choice(columns.EXPRESSIONS[family]).format(name)
                 kind = random.choice(["STORED", "VIRTUAL"])

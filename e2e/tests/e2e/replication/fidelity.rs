@@ -423,6 +423,13 @@ const ANY_SOURCE: &[Case] = &[
 
 const MARIADB: &[Case] = &[
     (
+        "CREATE TABLE tiny (id INT PRIMARY KEY, x DOUBLE, y DOUBLE);
+        INSERT INTO tiny VALUES (1, 1.25e-7, 7.6712252712e-13);
+        ALTER TABLE tiny MODIFY x VARCHAR(40)",
+        Same("SELECT x FROM tiny"),
+    ),
+    ("ALTER TABLE tiny MODIFY y VARCHAR(40)", Stop("may convert otherwise")),
+    (
         "SET sql_mode = '';\nCREATE TABLE stub (a VARCHAR(3), g VARCHAR(2) AS (a) STORED);
         INSERT INTO stub (a) VALUES ('abc');\nALTER TABLE stub MODIFY g VARCHAR(9) AS (a) STORED",
         Same("SELECT g FROM stub"),
@@ -807,7 +814,7 @@ const MYSQL: &[Case] = &[
     (
         "CREATE TABLE tiny (id INT PRIMARY KEY, x DOUBLE);\nINSERT INTO tiny VALUES (1, 1 / 3e6);
         ALTER TABLE tiny MODIFY x VARCHAR(40)",
-        Stop("may convert otherwise"),
+        Same("SELECT x FROM tiny"),
     ),
     (
         "CREATE TABLE parsed (id INT PRIMARY KEY, a TEXT, b TEXT);
@@ -815,11 +822,24 @@ const MYSQL: &[Case] = &[
         ALTER TABLE parsed MODIFY a JSON",
         Same("SELECT a FROM parsed"),
     ),
-    ("ALTER TABLE parsed MODIFY b JSON", Stop("may convert otherwise")),
+    ("ALTER TABLE parsed MODIFY b JSON", Same("SELECT b FROM parsed")),
+    (
+        "CREATE TABLE lost (id INT PRIMARY KEY, at DATETIME, flag TINYINT(1));
+        INSERT INTO lost VALUES (1, NULL, 0), (2, '2024-01-01', 1);
+        ALTER TABLE lost MODIFY at TIMESTAMP(6) NOT NULL, MODIFY flag ENUM('no', 'yes')",
+        Same("SELECT UNIX_TIMESTAMP(at), flag, flag + 0 FROM lost ORDER BY id"),
+    ),
     (
         "CREATE TABLE minute (id INT PRIMARY KEY, x DOUBLE);\nINSERT INTO minute VALUES (1, 1 / 3e6);
-        ALTER TABLE minute ADD g VARCHAR(60) AS (CONCAT(x)) STORED",
-        Stop("how a FLOAT or DOUBLE is written"),
+        ALTER TABLE minute ADD g VARCHAR(60) AS (CONCAT(x)) STORED, ADD v TEXT AS (x * 7) VIRTUAL,
+            ADD h CHAR(32) AS (MD5(v)) STORED, ADD c BIGINT AS (CRC32(x)) STORED",
+        Same("SELECT g, v, h, c FROM minute"),
+    ),
+    (
+        "CREATE TABLE chosen (id INT PRIMARY KEY, x FLOAT);\nINSERT INTO chosen VALUES (1, 0.1);
+        ALTER TABLE chosen ADD v TEXT AS (CONCAT(GREATEST(x, x))) VIRTUAL,
+            ADD g CHAR(32) AS (MD5(v)) STORED",
+        Stop("the server's own CONCAT() for (FLOAT) in the column v"),
     ),
     (
         "SET sql_mode = '';\nCREATE TABLE stub (a VARCHAR(3), g VARCHAR(2) AS (a) STORED);
@@ -1250,7 +1270,8 @@ fn deep_an_import_keeps_generated_values_and_decimals_and_the_comparison_covers_
         INSERT INTO t (id, at, j) VALUES (1, '2024-01-01 01:00:00', JSON_OBJECT('k''"\\', JSON_ARRAY(
             1.50, -12345678901234567890.123456789, 2.5e0, 1e30, 7, TRUE, NULL, '1.50 ]', JSON_OBJECT()))),
             (2, NULL, CAST(0.10 AS JSON)),
-            (3, NULL, JSON_ARRAY(1.5, 1.5e0, DATE '2024-01-02', '2024-01-02', REPEAT(x'ff', 60)));
+            (3, NULL, JSON_ARRAY(1.5, 1.5e0, DATE '2024-01-02', '2024-01-02', REPEAT(x'ff', 60))),
+            (4, NULL, JSON_ARRAY(94.95886283158103e0, 6.27267e-31));
         SET time_zone = '+00:00'"#,
     );
     import(&underpin, mysql.address);

@@ -21,6 +21,18 @@ fn run(underpin: &Underpin, ends: [SocketAddr; 2], scripts: u64, stops_percent_m
     assert!(command.status().unwrap().success());
 }
 
+/// The calls with which a replica trusts the other server to compute the same values.
+#[test]
+#[ignore = "deep tier"]
+fn deep_each_known_call_has_the_result_that_mysql_gives() {
+    let (mysql, underpin) = (MySql::start(1), Underpin::start(1));
+    let ports = [mysql.address, underpin.addresses[0]].map(|it| it.port().to_string());
+    let mut command = underpin.nodes.client(place::python());
+    command.arg("../replication_scripts/known_calls.py").args(ports);
+    command.arg(format!("--seed={}", place::number("UNDERPIN_SEED", 1)));
+    assert!(command.status().unwrap().success());
+}
+
 fn many() -> u64 {
     place::number("UNDERPIN_SCRIPTS", 2000)
 }

@@ -231,9 +231,14 @@ const DOUBTS: &[(&str, Option<&str>)] = &[
     (
         "CREATE TABLE printed (f FLOAT, g VARCHAR(99) AS (CONCAT(f * 3)) STORED);
         INSERT INTO printed (f) VALUES (1e-7)",
+        None,
+    ),
+    ("ALTER TABLE tiny ADD h VARCHAR(99) AS (CONCAT(IFNULL(f, 0))) STORED", Some(NO_ZONE)),
+    (
+        "CREATE TABLE waves (f DOUBLE, g DOUBLE AS (SIN(f)) VIRTUAL);
+        INSERT INTO waves (f) VALUES (1)",
         Some(NO_ZONE),
     ),
-    ("ALTER TABLE tiny ADD h VARCHAR(99) AS (CONCAT(f * 3)) STORED", Some(NO_ZONE)),
     (
         r"CREATE TABLE matched (s CHAR(3), g INT AS (s LIKE 'a\\_') STORED);
         SET sql_mode = 'NO_BACKSLASH_ESCAPES';

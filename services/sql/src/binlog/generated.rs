@@ -39,15 +39,21 @@ pub fn settings_to_log(
     let is_given = is_import || session.variables.keeps_generated;
     let defined = is_given.then(|| session.catalog.table(&table.name)).flatten();
     let table = defined.map(|it| &it.table).filter(|it| it.id == table.id).unwrap_or(table);
-    let (columns, has_dates) = (stored_columns(table), stores_dates(table));
-    if columns.is_empty() {
+    if table.columns.iter().all(|it| it.generated.is_none()) {
         return Ok(None);
     }
+    let (columns, has_dates) = (stored_columns(table), stores_dates(table));
     let (table, row) = (Arc::clone(table), after.or(before).unwrap_or_default());
-    let (zones, stop) = (doubts::zones(&table)?, after.map(|_| (NO_ZONE.into(), SqlMode(0))));
+    let stop = after.map(|_| (NO_ZONE.into(), SqlMode(0)));
+    if after.is_some() && has_unlisted_call(session, &table)? {
+        return Ok(stop);
+    } else if columns.is_empty() {
+        return Ok(None);
+    }
+    let zones = doubts::zones(&table)?;
     let uses_system =
         zones == Zones::System || zones == Zones::Names && doubts::has_system_zone(&table, row);
-    if after.is_some() && (uses_system || doubts::prints_extreme(&table, row)?) {
+    if after.is_some() && uses_system {
         return Ok(stop);
     }
     let may_differ = session.replication.copies_rows
@@ -63,6 +69,21 @@ pub fn settings_to_log(
         Some(settings) => has_dates.then_some(settings),
         None => stop,
     })
+}
+
+/// The answer is kept, because it takes binding each expression of the table.
+fn has_unlisted_call(session: &mut Session, table: &Arc<Table>) -> Result<bool> {
+    let judged = &mut session.replication.unlisted_calls;
+    if let Some((_, answer)) = judged.iter().find(|it| Arc::ptr_eq(&it.0, table)) {
+        return Ok(*answer);
+    }
+    let mut answer = false;
+    for column in &table.columns {
+        answer = answer || doubts::unlisted_call(table, column)?.is_some();
+    }
+    judged.truncate(TABLES_KEPT - 1);
+    judged.insert(0, (Arc::clone(table), answer));
+    Ok(answer)
 }
 
 /// A time zone and a mode under which some generated columns get the values that a row has.

@@ -1,34 +1,39 @@
-//! The functions with which a MySQL server computes the same default or generated column as this
-//! one. The values of a column with any other are checked, or are logged.
+//! Which defaults and generated columns a MySQL server computes as this one does.
+//!
+//! Nothing is trusted unless `known.txt` lists it with the types of its arguments. The values of any
+//! other column are checked against the source's, or make a MySQL replica stop.
 
 use super::repeatable;
-use sql_query::BoundCall;
-use sql_types::Kind;
+use crate::schema::expression;
+use sql_query::schema::{Column, Table};
+use sql_query::{BoundCall, describe_expression, expression_calls};
+use sql_types::{Argument, Coercibility, Context, Kind, Result, Type, Value};
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
 
-/// By the names of their bound calls. Logarithms, powers and trigonometric functions are missing,
-/// because their last digit depends on the server's C library.
-const FUNCTIONS: &str = "+,-,*,/,div,%,mod,&,|,^,~,<<,>>,bit_count,\
-    =,<>,!=,<,<=,>,>=,<=>,between,in,not,xor,isnull,istrue,isfalse,like,strcmp,nullif,greatest,\
-    least,field,interval,case,cast,store,distinct,order,as operand,is utf8,\
-    count,min,max,sum,avg,bit_and,bit_or,bit_xor,database,schema,last_insert_id,\
-    abs,sign,floor,ceil,ceiling,round,truncate,pi,sqrt,degrees,radians,conv,bin,oct,format,\
-    now,current_timestamp,localtime,localtimestamp,utc_timestamp,curdate,current_date,utc_date,\
-    curtime,current_time,utc_time,unix_timestamp,from_unixtime,date,time,year,quarter,month,day,\
-    dayofmonth,dayofyear,dayofweek,weekday,weekofyear,week,yearweek,to_days,to_seconds,hour,minute,\
-    second,microsecond,time_to_sec,extract,dayname,monthname,last_day,from_days,makedate,maketime,\
-    sec_to_time,date_format,time_format,str_to_date,get_format,date_add,date_sub,timestampadd,\
-    addtime,subtime,timestamp,datediff,timediff,timestampdiff,convert_tz,period_add,period_diff,\
-    length,octet_length,bit_length,char_length,character_length,ascii,ord,concat,concat_ws,upper,\
-    ucase,lower,lcase,reverse,left,right,substring,substr,mid,substring_index,trim,ltrim,rtrim,\
-    lpad,rpad,repeat,space,replace,insert,locate,position,instr,find_in_set,elt,make_set,\
-    export_set,char,quote,soundex,regexp,rlike,regexp_like,regexp_instr,regexp_substr,\
-    regexp_replace,hex,unhex,to_base64,from_base64,crc32,md5,sha,sha1,sha2,is_uuid,uuid_to_bin,\
-    bin_to_uuid,inet_aton,inet_ntoa,inet6_aton,inet6_ntoa,is_ipv4,is_ipv6,is_ipv4_compat,\
-    is_ipv4_mapped,json_array,json_object,json_extract,->,->>,json_value,json_value as text,\
-    json_value as json,json_unquote,json_quote,json_pretty,json_valid,json_type,json_depth,\
-    json_length,json_keys,json_contains,json_contains_path,json_overlaps,member of,json_search,\
-    json_set,json_insert,json_replace,json_remove,json_array_append,json_array_insert,\
-    json_merge_preserve,json_merge,json_merge_patch,point";
+/// The signatures of each call, separated by ` | `.
+static SIGNATURES: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
+    let lines = include_str!("known.txt").lines().filter(|it| !it.starts_with('#'));
+    let entries = lines.filter_map(|it| it.split_once(": "));
+    entries.flat_map(|(names, all)| names.split(',').map(move |name| (name, all))).collect()
+});
+/// The binder adds these to the operands of a call, whose own entry covers them.
+const ADAPTERS: [&str; 3] = ["as operand", "as exact", "is utf8"];
+/// In MySQL, the text of a FLOAT or DOUBLE that these return depends on the argument it comes from.
+const CONDITIONALS: [&str; 4] = ["case", "nullif", "greatest", "least"];
+
+/// MySQL computes a week for the zero date too.
+const WEEKS: [&str; 7] = ["WEEK", "%U", "%u", "%V", "%v", "%X", "%x"];
+
+/// The calls that make a column's default or generated value. The last is the `store` of the result.
+pub fn calls(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<Vec<BoundCall>> {
+    let Some(sql) = expression::of_column(column) else { return Ok(Vec::new()) };
+    let mut calls = expression_calls(sql, table, cx)?;
+    let result = describe_expression(sql, table, cx)?.ty;
+    let arguments = vec![result.into(), column.ty.clone().into()];
+    calls.push(BoundCall { name: "store".into(), arguments });
+    Ok(calls)
+}
 
 /// What may give the calls of a column's expression another result on a MySQL server.
 pub fn dependency(calls: &[BoundCall]) -> Option<String> {
@@ -43,11 +48,95 @@ pub fn dependency(calls: &[BoundCall]) -> Option<String> {
         ("cast", [_, to]) if to.ty.kind == Kind::Double => Some("REAL_AS_FLOAT"),
         _ => None,
     };
-    calls.iter().find_map(setting).map(String::from).or_else(|| other_call(calls))
+    let setting = calls.iter().find_map(setting).map(String::from);
+    setting.or_else(|| calls.iter().find_map(repeatable::dependency)).or_else(|| unlisted(calls))
 }
 
-fn other_call(calls: &[BoundCall]) -> Option<String> {
-    let other = calls.iter().find(|call| !FUNCTIONS.split(',').any(|it| it == call.name));
-    let other = other.map(|call| format!("the server's own {}()", call.name.to_uppercase()));
-    other.or_else(|| calls.iter().find_map(repeatable::dependency))
+/// Describes the first call that the list lacks.
+pub fn unlisted(calls: &[BoundCall]) -> Option<String> {
+    let chooses = |is_such: fn(&Type) -> bool| {
+        let conditionals = calls.iter().filter(|call| CONDITIONALS.contains(&&*call.name));
+        conditionals.flat_map(|call| &call.arguments).any(|it| is_such(&it.ty))
+    };
+    let (chooses_real, chooses_float) =
+        (chooses(Type::is_real), chooses(|it| it.kind == Kind::Float));
+    let scales = calls.iter().any(|call| matches!(&*call.name, "*" | "/"));
+    let is_in = |class, argument: &Argument| match class {
+        'r' => is_in('f', argument) && !(chooses_real && is_computed(&argument.ty)),
+        'W' => is_in(class, argument) && !chooses_float,
+        'p' => is_in('d', argument) && !scales,
+        _ => is_in(class, argument),
+    };
+    let is_listed = |call: &BoundCall| {
+        let mut signatures = SIGNATURES.get(&*call.name).into_iter().flat_map(|it| it.split(" | "));
+        ADAPTERS.contains(&&*call.name) || signatures.any(|it| fits(call, it, is_in))
+    };
+    let call = calls.iter().find(|call| !is_listed(call))?;
+    Some(format!("the server's own {}", describe(call)))
+}
+
+/// Whether each argument is in one of the classes of its word in a signature.
+pub fn fits(call: &BoundCall, signature: &str, is_in: impl Fn(char, &Argument) -> bool) -> bool {
+    let words = signature.split(' ').chain(signature.rsplit(' ').take(1).cycle());
+    call.arguments.iter().zip(words).all(|(it, word)| word.chars().any(|class| is_in(class, it)))
+}
+
+/// A call with the types of its arguments.
+pub fn describe(BoundCall { name, arguments }: &BoundCall) -> String {
+    let kinds = Vec::from_iter(arguments.iter().map(|it| format!("{:?}", it.ty.kind))).join(", ");
+    format!("{}() for ({})", name.to_uppercase(), kinds.to_uppercase())
+}
+
+/// Whether a text is a date, which a time may follow.
+pub fn is_date(text: &str) -> bool {
+    text.len() >= 10 && begins(text, "0000-00-00 00:00:00.000000")
+}
+
+/// Whether a text is a time of day.
+pub fn is_time(text: &str) -> bool {
+    text.len() >= 5 && begins(text, "00:00:00.000000")
+}
+
+/// Whether a text is the beginning of a form, in which 0 stands for any digit.
+pub fn begins(text: &str, form: &str) -> bool {
+    let fits = |(byte, wanted): (u8, u8)| byte == wanted || wanted == b'0' && byte.is_ascii_digit();
+    text.len() <= form.len() && text.bytes().zip(form.bytes()).all(fits)
+}
+
+fn is_computed(ty: &Type) -> bool {
+    ty.coercibility != Coercibility::Implicit
+}
+
+/// What a class of `known.txt` asks of the argument itself.
+fn is_in(class: char, Argument { ty, constant }: &Argument) -> bool {
+    let text = constant.as_ref().filter(|_| ty.is_text()).and_then(Value::as_str);
+    let has_labels = matches!(ty.kind, Kind::Enum | Kind::Set);
+    match class {
+        '-' => false,
+        _ if ty.kind == Kind::Null => true,
+        _ if ty.zerofill && ty.is_numeric() => class == 'z',
+        'i' => ty.is_integer(),
+        'I' => ty.is_integer() && !(ty.kind == Kind::BigInt && ty.unsigned),
+        'F' => ty.is_real() && !ty.is_fixed_float(),
+        'W' => ty.kind == Kind::Double,
+        'x' => ty.is_real() && is_computed(ty),
+        'd' => ty.kind == Kind::Decimal,
+        'f' => ty.is_real(),
+        't' => ty.is_text() && !has_labels,
+        'e' => has_labels,
+        'b' => ty.is_string() && !ty.is_text() && !has_labels && !ty.is_spatial(),
+        'D' => ty.has_date(),
+        'T' => ty.kind == Kind::Time,
+        'y' => ty.kind == Kind::Year,
+        'B' => ty.kind == Kind::Bit,
+        'j' => ty.kind == Kind::Json,
+        'g' => ty.is_spatial(),
+        'n' => matches!(constant, Some(Value::Int(0..=0x7FFF_FFFF))),
+        '2' => matches!(constant, Some(Value::Int(2))),
+        'c' => text.is_some(),
+        'w' => text.is_some_and(|text| !WEEKS.iter().any(|it| text.contains(it))),
+        'S' => text.is_some_and(is_date),
+        'C' => text.is_some_and(is_time),
+        _ => false,
+    }
 }

@@ -9,13 +9,6 @@ use crate::text::quote_name;
 use sql_query::schema::{Column, Table};
 use sql_types::{Charset, Error, FLOATING, Kind, Result, SqlMode, Type};
 
-/// Finds in JSON at least those numbers that have an exponent, or are doubles of over 15 digits.
-const LONG_NUMBER: &str = concat!(
-    r#"(^|[^-0-9A-Za-z."])-?"#,
-    "([0-9]{8,}[.][0-9]+|[0-9]+[.][0-9]{9,}|[0-9]{20,}|[0-9.]+[eE][-+]?[0-9]+)",
-    r#"([^-+0-9A-Za-z"]|$)"#
-);
-
 /// The columns of `old` that the other server may convert to other values than this one does, each
 /// with a condition that holds for the rows in question.
 pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a Column, String)> {
@@ -51,19 +44,6 @@ pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a 
             {
                 format!("LENGTH({name}) < {}", to.length)
             }
-            // MySQL's parser of JSON can miss the nearest double.
-            Kind::Json if (from.is_numeric() && !from.is_integer() || is_plain) && !is_mariadb => {
-                format!("CONVERT({name} USING latin1) REGEXP '{LONG_NUMBER}'")
-            }
-            // MySQL gives a longer text an exponent.
-            _ if matches!(from.kind, Kind::Float | Kind::Double)
-                && from.scale == FLOATING
-                && to.is_string()
-                && !is_mariadb =>
-            {
-                let width = if from.kind == Kind::Float { 12 } else { 22 };
-                format!("CHAR_LENGTH({name}) > {width}")
-            }
             _ if !is_mariadb => return None,
             // What `utf8` and a time as a date mean depends on `old_mode`, which no event has.
             _ if from.collation.charset() == Charset::Utf8mb4
@@ -79,6 +59,10 @@ pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a 
             }
             kind if kind == from.kind => return None,
             _ if has_labels && (from.is_temporal() || is_number) => format!("{name} IS NOT NULL"),
+            // MariaDB writes these without an exponent, however long they get.
+            _ if from.is_real() && to.is_string() => {
+                format!("CONCAT({name}) LIKE '%e%' AND ABS({name}) BETWEEN 1e-16 AND 1e16")
+            }
             Kind::Set if is_plain => format!("NOT ({is_no_integer})"),
             Kind::Year if from.is_temporal() => format!("{name} IS NOT NULL"),
             Kind::Bit if is_plain && from.is_text() => is_no_integer,
@@ -142,7 +126,7 @@ pub fn retypes_generated(old: &Table, new: &Table) -> bool {
 }
 
 /// Whether a column is generated, and a new type of its own or of an input may change its values.
-pub(super) fn is_affected(old: &Table, new: &Table, column: &Column) -> bool {
+pub fn is_affected(old: &Table, new: &Table, column: &Column) -> bool {
     column.generated.as_ref().is_some_and(|generated| {
         is_retyped(old, column) || inputs(new, &generated.expression).any(|it| is_retyped(old, it))
     })

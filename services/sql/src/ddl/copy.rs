@@ -73,7 +73,7 @@ impl Converter {
         first_row: u64,
     ) -> Result<bool> {
         op.cx.strict = op.cx.mode.is_strict();
-        let mut has_other_values = false;
+        let (is_replicated, mut has_other_values) = (op.session.replication.copies_rows, false);
         for (number, row) in (first_row..).zip(rows) {
             let cx = &*op.cx;
             let value = |(&from, &to): (&usize, &usize)| {
@@ -85,6 +85,12 @@ impl Converter {
                     // The text of a SET does not show whether an empty member is among them.
                     Value::Enum(mask, _) if keeps_members(&self.old.columns[from].ty, &to.ty) => {
                         Ok(Value::UInt(mask))
+                    }
+                    // The source has taken these without a warning.
+                    _ if is_replicated && is_lost_quietly(&value, &to.ty) => {
+                        let (from, cx) = (&self.old.columns[from].ty, &cx.quiet());
+                        let value = alter(value, from, &to.ty, &to.name, number, cx)?;
+                        store(value, &to.ty, &to.name, number, cx)
                     }
                     _ => alter(value, &self.old.columns[from].ty, &to.ty, &to.name, number, cx),
                 }
@@ -235,5 +241,15 @@ impl Batches {
         (self.after, self.size) = (Some(last.key.clone()), next_batch(&rows));
         self.count += rows.len() as u64;
         Ok(Some((txn, rows)))
+    }
+}
+
+/// Whether MySQL replaces a value even in strict mode: NULL with the current time, and 0 with the
+/// empty label.
+fn is_lost_quietly(value: &Value, to: &Type) -> bool {
+    match value {
+        Value::Null => to.kind == Kind::Timestamp && !to.nullable,
+        Value::Int(0) | Value::UInt(0) => to.kind == Kind::Enum,
+        _ => false,
     }
 }

@@ -96,16 +96,21 @@ pub fn check_filled(op: &Operation, table: &Table) -> Result<()> {
 
 /// Whether a replica may give the existing rows other values for a new or a recomputed column.
 pub fn has_uncertain_default(op: &Operation, old: &Table, new: &Table) -> Result<bool> {
-    let mut affected = new.columns.iter().filter(|it| conversion::is_affected(old, new, it));
-    if affected.any(|it| doubts::stores_text_of_real(new, it)) {
-        return Ok(true);
-    }
-    for column in new.columns.iter().filter(|it| is_added(old, it)) {
-        if doubts::concern(new, column) {
-            return Ok(true);
-        } else if let Some(ColumnDefault::Expression(sql)) = &column.default
-            && known::dependency(&expression_calls(sql, &Arc::new(new.clone()), op.cx)?).is_some()
-        {
+    let new = &Arc::new(new.clone());
+    for column in &new.columns {
+        let is_new = is_added(old, column);
+        let before = old.columns.iter().find(|it| it.id == column.id);
+        let is_redefined =
+            before.is_none_or(|it| expression::of_column(it) != expression::of_column(column));
+        let is_uncertain = match column.generated {
+            None => is_new && known::dependency(&known::calls(new, column, op.cx)?).is_some(),
+            Some(_) if is_redefined => doubts::concern(new, column)?,
+            Some(_) => {
+                conversion::is_affected(old, new, column)
+                    && doubts::unlisted_call(new, column)?.is_some()
+            }
+        };
+        if is_uncertain {
             return Ok(true);
         }
     }

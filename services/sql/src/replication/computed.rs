@@ -11,9 +11,9 @@ use crate::session::Session;
 use bytes::Bytes;
 use replication::replica::{Changes, Probe};
 use sql_query::describe_expression;
-use sql_query::schema::{Column, ColumnDefault, Generated, Table, TableName};
+use sql_query::schema::{Column, Generated, Table, TableName};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Error, Kind, Result, SqlMode, Value};
+use sql_types::{Context, Error, Json, Kind, Result, SqlMode, Value};
 use std::sync::Arc;
 
 /// The positions of the virtual columns that the source may compute otherwise, with the reasons.
@@ -88,15 +88,11 @@ pub async fn confirm(
     table: &Table,
     at: usize,
 ) -> Result<()> {
-    let sql = match (&table.columns[at].generated, &table.columns[at].default) {
-        (Some(generated), _) => &generated.expression,
-        (_, Some(ColumnDefault::Expression(sql))) => sql,
-        _ => return Ok(()),
-    };
+    let Some(sql) = expression::of_column(&table.columns[at]) else { return Ok(()) };
     // In this definition, the column is the only one that is computed.
     let mut alone = table.clone();
     alone.columns.iter_mut().for_each(|column| column.generated = None);
-    alone.columns[at].generated = Some(Generated { expression: sql.clone(), stored: true });
+    alone.columns[at].generated = Some(Generated { expression: sql.into(), stored: true });
     let inputs = expression::columns(sql).into_iter().filter_map(|it| table.column_named(&it));
     let (alone, positions) = (Arc::new(alone), Vec::from_iter(inputs.chain([at])));
     let columns = Vec::from_iter(positions.iter().map(|at| &table.columns[*at]));
@@ -122,6 +118,9 @@ pub async fn confirm(
 }
 
 fn read_value(text: Bytes, column: &Column, cx: &Context) -> Result<Value> {
+    if column.ty.kind == Kind::Json {
+        return Json::parse(&String::from_utf8_lossy(&text)).map(Value::from);
+    }
     let is_binary = column.ty.kind == Kind::Bit || column.ty.is_string() && !column.ty.is_text();
     let value = if is_binary { Value::Binary(text) } else { Value::string(text.to_vec()) };
     sql_types::store(value, &column.ty, &column.name, 1, &cx.quiet())

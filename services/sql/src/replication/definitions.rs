@@ -3,11 +3,12 @@
 use super::{
     cascades, collations, computed, determinism, engines, filled, partitions, renames, settings,
 };
-use crate::binlog::{doubts, generated};
+use crate::binlog::generated;
 use crate::catalog::StoredTable;
 use crate::ddl::{alter, conversion, numbering, repeat};
 use crate::results::Collected;
 use crate::schema::draft::names_other_engine;
+use crate::schema::expression;
 use crate::session::Session;
 use crate::syntax::change::Change;
 use crate::syntax::column::{ColumnSpec, DefaultSpec};
@@ -22,6 +23,7 @@ use sql_query::OnDuplicate;
 use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Table};
 use sql_query::syntax::{Token, TokenWithSpan, byte_range, tokenize};
 use sql_types::{Error, Kind, Result, SqlMode, Type, Value};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// What the type JSON is another name for on MariaDB.
@@ -295,29 +297,32 @@ async fn check_computed(
         _ => None,
     });
     let name = renamed.transpose()?.unwrap_or_else(|| old.name.clone());
-    for (at, column) in new.columns.iter().enumerate() {
-        let is_computed = match &column.generated {
-            Some(generated) if generated.stored => {
-                copies || has_setting && alter::mysql_may_copy(old, new, changes)
-            }
-            Some(generated) => {
-                let before = old.columns.iter().find(|it| it.id == column.id);
-                let before = before.and_then(|it| it.generated.as_ref());
-                !schema::columns::is_hidden(column)
-                    && before.is_none_or(|it| it.expression != generated.expression)
-            }
-            None => copies && is_added(old, column),
-        };
-        if !is_computed {
-            continue;
+    let is_computed = |column: &&Column| match &column.generated {
+        Some(generated) if generated.stored => {
+            copies || has_setting && alter::mysql_may_copy(old, new, changes)
         }
+        Some(generated) => {
+            let before = old.columns.iter().find(|it| it.id == column.id);
+            let before = before.and_then(|it| it.generated.as_ref());
+            !schema::columns::is_hidden(column)
+                && (before.is_none_or(|it| it.expression != generated.expression)
+                    || conversion::is_affected(old, new, column))
+        }
+        None => copies && is_added(old, column),
+    };
+    // A confirmation takes a column's inputs from the source, so virtual ones need their own.
+    let inputs = |column| {
+        let inputs = expression::of_column(column).map(|sql| expression::inputs(new, sql));
+        inputs.into_iter().flatten().filter(|it| it.is_virtual()).chain([column])
+    };
+    let computed = new.columns.iter().filter(is_computed).flat_map(inputs);
+    for at in BTreeSet::from_iter(computed.map(|it| new.position(it.id))) {
+        let column = &new.columns[at];
         let retyped = conversion::retyped_input(old, new, column)
             .or_else(|| conversion::retyped_generated(old, new, column))
             .or_else(|| computed::redefined_input(old, new, column).filter(|_| query.is_mariadb));
-        let prints = !query.is_mariadb && doubts::stores_text_of_real(new, column);
         let reason = settings::statement_dependency(query, new, column, &cx)?
-            .or_else(|| retyped.map(|it| format!("the new definition of the column {}", it.name)))
-            .or_else(|| prints.then(|| "how a FLOAT or DOUBLE is written".into()));
+            .or_else(|| retyped.map(|it| format!("the new definition of the column {}", it.name)));
         if let Some(reason) = reason
             && count_to_two(session, old, "TRUE").await? > 0
             && let Err(error) = computed::confirm(session, &name, new, at).await

@@ -5,6 +5,7 @@
 //! signature has one word for each argument, and its last word also holds for further arguments.
 //! An argument must belong to one of the classes whose letters its word has: see [`is_in`].
 
+use crate::binlog::known::{self, begins};
 use sql_query::BoundCall;
 use sql_types::{Argument, Kind, Value};
 
@@ -67,21 +68,17 @@ pub fn differing_call(calls: &[BoundCall]) -> Option<String> {
         RESCALING.contains(&&*call.name)
             && call.arguments.iter().any(|it| it.ty.kind == Kind::Decimal)
     });
-    let is_same = |BoundCall { name, arguments }: &BoundCall| {
-        let fits = |signature: &&str| {
-            let last = signature.rsplit(' ').take(1).cycle();
-            let mut pairs = arguments.iter().zip(signature.split(' ').chain(last));
-            pairs.all(|(argument, word)| word.chars().any(|it| is_in(it, argument, rescales)))
-        };
+    let is_same = |call: &BoundCall| {
+        let BoundCall { name, arguments } = call;
+        let fits = |it: &&str| known::fits(call, it, |class, it| is_in(class, it, rescales));
         let entry = SAME.iter().find(|(names, _)| names.split(',').any(|it| it == name));
         entry.is_some_and(|(names, signatures)| {
             signatures.iter().any(fits)
                 && !(*names == COMPARISONS && (rounds_time(arguments) || rounds_text(arguments)))
         })
     };
-    let BoundCall { name, arguments } = calls.iter().find(|call| !is_same(call))?;
-    let kinds = Vec::from_iter(arguments.iter().map(|it| format!("{:?}", it.ty.kind))).join(", ");
-    Some(format!("MariaDB's own {}() for ({})", name.to_uppercase(), kinds.to_uppercase()))
+    let call = calls.iter().find(|call| !is_same(call))?;
+    Some(format!("MariaDB's own {}", known::describe(call)))
 }
 
 /// MySQL rounds a constant to the digits of the TIME that it is compared with. MariaDB does not.
@@ -144,8 +141,8 @@ fn is_in(class: char, Argument { ty, constant }: &Argument, rescales: bool) -> b
         'v' => matches!(constant, Some(Value::Binary(it)) if str::from_utf8(it).is_ok()),
         'n' => is_small,
         'z' => number.is_some_and(|it| it == 0 || (10_000_101..=99_991_231).contains(&it)),
-        'S' => text.is_some_and(|it| it.len() >= 10 && begins(it, "0000-00-00 00:00:00.000000")),
-        'C' => text.is_some_and(|it| it.len() >= 5 && begins(it, "00:00:00.000000")),
+        'S' => text.is_some_and(known::is_date),
+        'C' => text.is_some_and(known::is_time),
         // A time that may be negative or longer than a day.
         'H' => text.map(|it| it.strip_prefix('-').unwrap_or(it)).is_some_and(|it| {
             it.len() >= 8 && (begins(it, "00:00:00.000000") || begins(it, "000:00:00.000000"))
@@ -158,10 +155,4 @@ fn is_in(class: char, Argument { ty, constant }: &Argument, rescales: bool) -> b
         },
         _ => false,
     }
-}
-
-/// Whether a text is the beginning of a form, in which 0 stands for any digit.
-fn begins(text: &str, form: &str) -> bool {
-    let fits = |(byte, wanted): (u8, u8)| byte == wanted || wanted == b'0' && byte.is_ascii_digit();
-    text.len() <= form.len() && text.bytes().zip(form.bytes()).all(fits)
 }

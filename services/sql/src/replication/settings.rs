@@ -8,9 +8,9 @@ use crate::binlog::{comments, known};
 use crate::schema::expression;
 use crate::syntax::cursor::is_string;
 use replication::{Query, Setting};
+use sql_query::BoundCall;
 use sql_query::schema::{Column, ColumnDefault, Table};
 use sql_query::syntax::{TokenWithSpan, string_bytes};
-use sql_query::{BoundCall, expression_calls};
 use sql_types::{Collation, Context, Error, Kind, Result, Type, Value};
 use std::sync::Arc;
 
@@ -88,7 +88,7 @@ pub fn column_dependency(
     column: &Column,
     cx: &Context,
 ) -> Result<Option<String>> {
-    let calls = column_calls(table, column, cx)?;
+    let calls = known::calls(table, column, cx)?;
     let reason = known::dependency(&calls).or_else(|| {
         let differing = mariadb::differing_call(&calls);
         differing.or_else(|| collations::default_comparison(&calls)).filter(|_| is_mariadb)
@@ -104,7 +104,7 @@ pub fn statement_dependency(
     cx: &Context,
 ) -> Result<Option<String>> {
     if query.settings.contains(&Setting::Locale)
-        && column_calls(table, column, cx)?.iter().any(writes_names)
+        && known::calls(table, column, cx)?.iter().any(writes_names)
     {
         return Ok(Some(format!("lc_time_names in the column {}", column.name)));
     }
@@ -121,15 +121,6 @@ pub fn statement_dependency(
 
 pub fn has_empty_string(tokens: &[TokenWithSpan]) -> bool {
     tokens.iter().any(|it| string_bytes(&it.token).is_some_and(|bytes| bytes.is_empty()))
-}
-
-/// The calls in a column's default or generated value.
-fn column_calls(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<Vec<BoundCall>> {
-    match (&column.generated, &column.default) {
-        (Some(generated), _) => expression_calls(&generated.expression, table, cx),
-        (_, Some(ColumnDefault::Expression(sql))) => expression_calls(sql, table, cx),
-        _ => Ok(Vec::new()),
-    }
 }
 
 /// Whether a call may write the name of a day or a month.

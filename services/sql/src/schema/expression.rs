@@ -137,6 +137,15 @@ pub fn inputs<'a>(table: &'a Table, sql: &str) -> impl Iterator<Item = &'a Colum
     found.into_iter().map(move |at| &table.columns[at])
 }
 
+/// The expression of a generated column, or else of a column's default.
+pub fn of_column(column: &Column) -> Option<&str> {
+    match (&column.generated, &column.default) {
+        (Some(generated), _) => Some(&generated.expression),
+        (None, Some(sql_query::schema::ColumnDefault::Expression(sql))) => Some(sql),
+        _ => None,
+    }
+}
+
 /// Whether a stored expression names a column.
 pub fn mentions(expression: &str, column: &str) -> bool {
     columns(expression).iter().any(|name| same_name(name, column))

@@ -38,6 +38,8 @@ pub struct ReplicationState {
     pub copies_rows: bool,
     /// For the tables whose generated columns were checked last.
     pub generators: Vec<Generator>,
+    /// For the tables that were written last, whether MySQL may compute a generated column otherwise.
+    pub unlisted_calls: Vec<(Arc<Table>, bool)>,
 }
 
 /// What computes the generated columns of one table.
