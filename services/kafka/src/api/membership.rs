@@ -119,11 +119,7 @@ pub async fn leave(call: &Call, request: LeaveGroupRequest) -> LeaveGroupRespons
         let leave = |one: LeavingMember| {
             let result = match &mut *group {
                 Group::Classic(group) => group.leave(now, &one, effects),
-                Group::Consumer(group) => group.leave(
-                    &group.id_of(&one.instance).unwrap_or(one.member.clone()),
-                    false,
-                    effects,
-                ),
+                Group::Consumer(group) => group.remove(&one, effects),
             };
             LeftMember { member: one.member, instance: one.instance, error: Code::of(result) }
         };

@@ -40,7 +40,7 @@ pub fn assign(assignor: &str, members: &mut [Subscriber]) {
     }
     let wanted: usize = readers.values().map(|(partitions, _)| *partitions.max(&0) as usize).sum();
     let given: usize = members.iter().map(|member| member.target.0.len()).sum();
-    assert!(given >= wanted, "{assignor} has assigned only {given} of {wanted} partitions");
+    assert_eq!(given, wanted, "{assignor} has not assigned each partition once");
 }
 
 /// Members that read the same topics get the same indexes of each, which joins rely on.
@@ -60,9 +60,10 @@ fn uniform(readers: &Readers, members: &mut [Subscriber]) {
     for (position, member) in members.iter_mut().enumerate() {
         member.target.0.retain(|(topic, index)| {
             let reads = |(count, positions): &(i32, Vec<usize>)| {
-                index < count && positions.binary_search(&position).is_ok()
+                (0..*count).contains(index) && positions.binary_search(&position).is_ok()
             };
-            readers.get(topic).is_some_and(reads)
+            // After a migration, the last target is whatever a classic leader has assigned.
+            readers.get(topic).is_some_and(reads) && !owners.contains_key(&(*topic, *index))
         });
         owners.extend(member.target.0.iter().map(|partition| (*partition, position)));
     }

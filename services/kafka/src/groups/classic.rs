@@ -84,6 +84,10 @@ pub struct Join {
 }
 
 impl ClassicGroup {
+    pub fn empty(generation: i32) -> ClassicGroup {
+        ClassicGroup { generation, ..default() }
+    }
+
     /// The group as a new coordinator finds it. Every member gets a whole session to find that
     /// node.
     pub fn restore(stored: StoredGroup, now: Duration) -> ClassicGroup {
@@ -130,8 +134,16 @@ impl ClassicGroup {
         &self.protocol_type
     }
 
+    pub fn generation(&self) -> i32 {
+        self.generation
+    }
+
     pub fn member_count(&self) -> usize {
         self.members.len()
+    }
+
+    pub fn waiting_count(&self) -> usize {
+        self.members.values().filter(|member| member.waiting.is_some()).count()
     }
 
     /// Whether a member may be reading this topic.
@@ -409,7 +421,10 @@ impl ClassicGroup {
         if matches!(self.phase, Phase::Preparing { .. }) {
             return;
         }
-        for ticket in self.members.values_mut().filter_map(|member| member.waiting.take()) {
+        for member in self.members.values_mut() {
+            let Some(ticket) = member.waiting.take() else { continue };
+            // It could send no heartbeat while it waited for the leader.
+            member.renew(now);
             effects.reply(ticket, Reply::Refused(Code::REBALANCE_IN_PROGRESS));
         }
         let timeout = self.rebalance_timeout();

@@ -80,6 +80,10 @@ pub struct Heartbeat<'a> {
 }
 
 impl ConsumerGroup {
+    pub fn empty(epoch: i32) -> ConsumerGroup {
+        ConsumerGroup { epoch, ..default() }
+    }
+
     /// The group as a new coordinator finds it. Every member gets a whole session to find that
     /// node.
     pub fn restore(stored: StoredGroup, now: Duration, session_timeout: Duration) -> ConsumerGroup {
@@ -106,6 +110,10 @@ impl ConsumerGroup {
             _ if self.members().all(is_settled) => "Stable",
             _ => "Reconciling",
         }
+    }
+
+    pub fn epoch(&self) -> i32 {
+        self.epoch
     }
 
     pub fn member_count(&self) -> usize {
@@ -146,7 +154,8 @@ impl ConsumerGroup {
         let before = before.map(|old| old.stored);
         let is_same =
             |old: &StoredMember| old.topics == next.topics && old.assignor == next.assignor;
-        let needs_target = !before.as_ref().is_some_and(is_same);
+        // A member that takes another's instance id leaves its own target behind.
+        let needs_target = !before.as_ref().is_some_and(is_same) || self.members.contains_key(id);
         let expires = now + session_timeout;
         self.members.insert(
             id.clone(),
@@ -222,8 +231,17 @@ impl ConsumerGroup {
         }
     }
 
+    /// Handles LeaveGroup. An administrator may name a static member by its instance alone.
+    pub fn remove(&mut self, leaving: &LeavingMember, effects: &mut Effects) -> Result<(), Code> {
+        let id = self.id_of(&leaving.instance).unwrap_or_else(|| leaving.member.clone());
+        if !leaving.member.is_empty() && leaving.member != id {
+            return Err(Code::FENCED_INSTANCE_ID);
+        }
+        self.leave(&id, false, effects)
+    }
+
     /// Removes a member, or keeps the place of a static one that will return.
-    pub fn leave(&mut self, id: &str, pausing: bool, effects: &mut Effects) -> Result<(), Code> {
+    fn leave(&mut self, id: &str, pausing: bool, effects: &mut Effects) -> Result<(), Code> {
         let member = &mut self.members.get_mut(id).ok_or(Code::UNKNOWN_MEMBER_ID)?.stored;
         if pausing && member.instance.is_some() {
             (member.paused, member.revoking) = (true, Partitions::default());
@@ -236,7 +254,7 @@ impl ConsumerGroup {
     }
 
     /// The id of a static member.
-    pub fn id_of(&self, instance: &Option<String>) -> Option<String> {
+    fn id_of(&self, instance: &Option<String>) -> Option<String> {
         instance.as_ref()?;
         Some(self.members().find(|member| member.instance == *instance)?.id.clone())
     }
@@ -311,23 +329,24 @@ impl ConsumerGroup {
     fn reconcile(&mut self, now: Duration, id: &str, owned: Option<&Partitions>) {
         let mut member = self.members.remove(id).expect("the member exists");
         let own = &mut member.stored;
-        let has_revoked = !own.revoking.0.is_empty()
-            && owned.is_some_and(|owned| owned.0.is_disjoint(&own.revoking.0));
-        if has_revoked {
-            own.revoking.0.clear();
-            own.commits_from_epoch = own.epoch + 1;
-        }
+        own.finish_revoking(owned);
         if own.revoking.0.is_empty() {
             own.revoking.0 = &own.assigned.0 - &own.target.0;
             own.assigned.0.retain(|partition| own.target.0.contains(partition));
             member.revoke_by = now + millis(own.rebalance_timeout_ms);
+            // A member that never heard of these partitions would see no change, and report none.
+            own.finish_revoking(owned);
         }
+        // After a migration, a member may have been revoking in the group's own epoch.
+        self.epoch = self.epoch.max(own.commits_from_epoch);
         // A member that must revoke more than before still leaves the epoch of its first loss.
         let epoch = if own.revoking.0.is_empty() {
             self.epoch
         } else {
             own.epoch.max(own.commits_from_epoch)
         };
+        assert!(own.epoch <= epoch, "the epoch of {id} went back from {} to {epoch}", own.epoch);
+        assert!(own.commits_from_epoch <= epoch, "{id} could not commit in its epoch {epoch}");
         if own.epoch != epoch {
             (own.previous_epoch, own.epoch) = (own.epoch, epoch);
         }
@@ -355,6 +374,15 @@ impl Member {
 }
 
 impl StoredMember {
+    /// Releases the partitions that it is revoking, if it reports owning none of them.
+    fn finish_revoking(&mut self, owned: Option<&Partitions>) {
+        let revoking = &mut self.revoking.0;
+        if !revoking.is_empty() && owned.is_some_and(|owned| owned.0.is_disjoint(revoking)) {
+            revoking.clear();
+            self.commits_from_epoch = self.epoch + 1;
+        }
+    }
+
     /// A heartbeat leaves out what has not changed.
     fn update(&mut self, request: &ConsumerGroupHeartbeatRequest) {
         if request.rebalance_timeout_ms >= 0 {

@@ -5,6 +5,7 @@
 //! commits depend on that version too. So if two nodes both believe that they coordinate a group,
 //! only one of them can start a generation, and the other can no longer commit for an older one.
 //! A node that loses a compare-and-set drops the group, and its members look for the coordinator.
+//! It also checks the version before it tells a member that it is fenced, which may be fatal to it.
 //!
 //! The row names its *owner*. A node writes its own name there before it first writes an offset,
 //! which changes the version and so fences the commits that its predecessor has under way.
@@ -34,6 +35,16 @@ use topics::{Owner, Topics};
 /// How often a group's timer checks that this node still coordinates it, and that its row is ours.
 const RECHECK: Duration = Duration::from_secs(2);
 
+/// The errors after which a member gives up its partitions or a commit, or stops.
+const FENCING: [Code; 6] = [
+    Code::UNKNOWN_MEMBER_ID,
+    Code::ILLEGAL_GENERATION,
+    Code::FENCED_MEMBER_EPOCH,
+    Code::STALE_MEMBER_EPOCH,
+    Code::FENCED_INSTANCE_ID,
+    Code::UNRELEASED_INSTANCE_ID,
+];
+
 /// The groups that this node coordinates. It is cheap to clone.
 #[derive(Clone)]
 pub struct Coordinator {
@@ -56,6 +67,8 @@ struct Slot {
 struct Loaded {
     group: Group,
     version: Version,
+    /// The generation in that version of the row.
+    generation: i32,
     owner: Option<Owner>,
     waiting: BTreeMap<Ticket, oneshot::Sender<Reply>>,
     tickets: u64,
@@ -99,7 +112,7 @@ impl Coordinator {
         self.run(name, |loaded, now, effects| {
             work(Step { group: &mut loaded.group, now, effects, version: loaded.version })
         })
-        .await?
+        .await
     }
 
     /// Like [`step`](Coordinator::step), for a request whose answer may depend on other members.
@@ -116,7 +129,7 @@ impl Coordinator {
             loaded.waiting.insert(ticket, sender);
             Ok(())
         });
-        match begun.await.flatten() {
+        match begun.await {
             Ok(()) => receiver.await.unwrap_or(Reply::Refused(Code::NOT_COORDINATOR)),
             Err(error) => Reply::Refused(error),
         }
@@ -133,7 +146,10 @@ impl Coordinator {
         let mut loaded = self.take(name, &mut place).await?;
         let result = match check(&loaded.group, loaded.version) {
             Ok(checked) => Ok((checked, self.own(name, &mut loaded).await?)),
-            Err(error) => Err(error),
+            Err(error) => {
+                self.confirm(name, &loaded, [error]).await?;
+                Err(error)
+            }
         };
         *place = Some(loaded).filter(|own| own.group.deadline(self.db().now()).is_some());
         result
@@ -145,8 +161,7 @@ impl Coordinator {
         let Some(own) = slot.group.lock().await.as_ref().map(|loaded| loaded.version) else {
             return Ok(());
         };
-        let stored = self.topics.groups().get(name).await?;
-        if stored.map_or(Version::ABSENT, |(_, version)| version) != own {
+        if self.stored_version(name).await? != own {
             // If the version has moved on meanwhile, that write was ours.
             slot.group.lock().await.take_if(|loaded| loaded.version == own);
         }
@@ -156,7 +171,7 @@ impl Coordinator {
     async fn run<T>(
         &self,
         name: &str,
-        work: impl FnOnce(&mut Loaded, Duration, &mut Effects) -> T,
+        work: impl FnOnce(&mut Loaded, Duration, &mut Effects) -> Result<T, Code>,
     ) -> Result<T, Code> {
         let slot = self.enter(name).await?;
         let mut place = slot.group.lock().await;
@@ -164,6 +179,9 @@ impl Coordinator {
         let (now, mut effects) = (self.db().now(), Effects::default());
         let due_before = loaded.group.deadline(now);
         let result = work(&mut loaded, now, &mut effects);
+        let replies = effects.replies.iter().map(|(_, reply)| reply.error());
+        let errors = Vec::from_iter(replies.chain(result.as_ref().err().copied()));
+        self.confirm(name, &loaded, errors).await?;
         self.settle(name, &mut loaded, effects).await?;
         if let Some(due) = loaded.group.deadline(now) {
             *place = Some(loaded);
@@ -171,7 +189,23 @@ impl Coordinator {
                 slot.changed.notify_one();
             }
         }
-        Ok(result)
+        result
+    }
+
+    /// Fails if one of these errors would fence a member, and another node has written the row.
+    async fn confirm(
+        &self,
+        name: &str,
+        loaded: &Loaded,
+        errors: impl IntoIterator<Item = Code>,
+    ) -> Result<(), Code> {
+        let fences = errors.into_iter().any(|error| FENCING.contains(&error));
+        let is_outdated = fences && self.stored_version(name).await? != loaded.version;
+        if is_outdated { Err(Code::NOT_COORDINATOR) } else { Ok(()) }
+    }
+
+    async fn stored_version(&self, name: &str) -> Result<Version, Code> {
+        Ok(self.topics.groups().get(name).await?.map_or(Version::ABSENT, |(_, version)| version))
     }
 
     /// The slot of a group that this node coordinates.
@@ -187,7 +221,8 @@ impl Coordinator {
         }
         let (row, version) = self.topics.groups().get(name).await?.unwrap_or_default();
         let group = Group::restore(&row, self.db().now(), self.session_timeout)?;
-        Ok(Loaded { group, version, owner: row.owner, waiting: BTreeMap::new(), tickets: 0 })
+        let (generation, waiting) = (group.generation(), BTreeMap::new());
+        Ok(Loaded { group, version, generation, owner: row.owner, waiting, tickets: 0 })
     }
 
     /// Writes this node into the group's row unless it is there, and changes nothing else.
@@ -239,11 +274,15 @@ impl Coordinator {
         mut effects: Effects,
     ) -> Result<(), Code> {
         loaded.group.settle(self.db().now(), &mut effects);
+        let (from, to) = (loaded.generation, loaded.group.generation());
+        assert!(from <= to, "the generation of {name:?} went back from {from} to {to}");
+        assert!(from == to || effects.store, "generation {to} of {name:?} would not be stored");
         if effects.store {
             let owner = Some(self.successor(name, loaded.owner).await?);
             let changed_ms = self.topics.now_ms().await?;
             let row = topics::Group { changed_ms, owner, ..loaded.group.row() };
             self.store(name, loaded, row).await?;
+            loaded.generation = to;
         }
         for (ticket, reply) in effects.replies {
             if let Some(sender) = loaded.waiting.remove(&ticket) {
@@ -251,6 +290,8 @@ impl Coordinator {
                 drop(sender.send(reply));
             }
         }
+        let known = loaded.group.waiting_count();
+        assert_eq!(loaded.waiting.len(), known, "{name:?} would never answer a waiting request");
         Ok(())
     }
 

@@ -34,7 +34,8 @@ const MEMBERS_MAX: usize = 2_000;
 const GROUP_BYTES_MAX: usize = 2 << 20;
 
 /// A group of either protocol. It changes the protocol while it is empty, or by a
-/// [migration](consumer::migration).
+/// [migration](consumer::migration). Its generation counts on either way, since a member of the
+/// consumer protocol keeps its id, and a late commit of its own must not match again.
 #[derive(Debug)]
 pub enum Group {
     Classic(ClassicGroup),
@@ -76,6 +77,16 @@ pub struct Committer {
     /// The generation or the member's epoch. It is negative for a consumer outside the group.
     pub generation: i32,
     pub transactional: bool,
+}
+
+impl Reply {
+    fn error(&self) -> Code {
+        match self {
+            Reply::Join(response) => response.error,
+            Reply::Sync(response) => response.error,
+            Reply::Refused(error) => *error,
+        }
+    }
 }
 
 impl Effects {
@@ -128,6 +139,14 @@ impl Group {
         }
     }
 
+    /// Its generation or its epoch.
+    pub fn generation(&self) -> i32 {
+        match self {
+            Group::Classic(group) => group.generation(),
+            Group::Consumer(group) => group.epoch(),
+        }
+    }
+
     pub fn member_count(&self) -> usize {
         match self {
             Group::Classic(group) => group.member_count(),
@@ -138,7 +157,7 @@ impl Group {
     /// The group for a member of the classic protocol, unless it has members of the other one.
     pub fn classic(&mut self) -> Option<&mut ClassicGroup> {
         if self.member_count() == 0 && !matches!(self, Group::Classic(_)) {
-            *self = Group::Classic(ClassicGroup::default());
+            *self = Group::Classic(ClassicGroup::empty(self.generation()));
         }
         if let Group::Classic(group) = self { Some(group) } else { None }
     }
@@ -151,7 +170,7 @@ impl Group {
     ) -> Result<&mut ConsumerGroup, Code> {
         if let Group::Classic(group) = self {
             *self = Group::Consumer(match joining {
-                _ if group.member_count() == 0 => ConsumerGroup::default(),
+                _ if group.member_count() == 0 => ConsumerGroup::empty(group.generation()),
                 Some(upgrade) => upgrade.convert(group, effects)?,
                 None => return Err(Code::UNKNOWN_MEMBER_ID),
             });
@@ -197,6 +216,11 @@ impl Group {
             *self = Group::Classic(classic);
             effects.store = true;
         }
+    }
+
+    /// How many requests wait for other members.
+    fn waiting_count(&self) -> usize {
+        if let Group::Classic(group) = self { group.waiting_count() } else { 0 }
     }
 
     fn tick(&mut self, now: Duration, effects: &mut Effects) {

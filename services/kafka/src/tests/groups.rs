@@ -103,6 +103,38 @@ async fn a_rebalance_waits_for_known_members_and_a_silent_one_expires() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_member_that_waited_for_a_dead_leader_has_a_whole_session_to_join_again() {
+    let brokers = Brokers::start().await;
+    let (mut a, mut b) = (brokers.at_coordinator().await, brokers.at_coordinator().await);
+    let alone = a.enter("", None).await;
+    let rejoin = async {
+        pass(1).await;
+        a.join(&alone.member, None).await
+    };
+    let (_, follower) = tokio::join!(rejoin, b.join("", None));
+    assert_eq!(b.sync(&follower).await.error, Code::REBALANCE_IN_PROGRESS);
+    pass(9).await;
+    assert_eq!(b.join(&follower.member, None).await.error, Code::NONE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_generation_counts_on_when_an_empty_group_changes_its_protocol() {
+    let brokers = Brokers::start().await;
+    let (mut client, mut generations) = (brokers.at_coordinator().await, Vec::new());
+    let leave = |member| LeaveGroupRequest { group: GROUP.into(), member, ..default() };
+    for _ in 0..2 {
+        let joined = client.enter("", None).await;
+        client.call::<LeaveGroupResponse>(Api::LeaveGroup, 1, leave(joined.member)).await;
+        let beat: GroupHeartbeatResponse =
+            client.call(Api::ConsumerGroupHeartbeat, 1, first_heartbeat("m")).await;
+        assert_eq!(client.commit("m", beat.epoch, 1).await, Code::NONE);
+        client.call::<LeaveGroupResponse>(Api::LeaveGroup, 1, leave("m".into())).await;
+        generations.extend([joined.generation, beat.epoch]);
+    }
+    assert_eq!(generations, [1, 3, 5, 7]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_static_member_returns_without_a_rebalance_and_fences_its_old_self() {
     let brokers = Brokers::start().await;
     let mut client = brokers.at_coordinator().await;
@@ -111,6 +143,8 @@ async fn a_static_member_returns_without_a_rebalance_and_fences_its_old_self() {
     assert_eq!((new.generation, new.skip_assignment), (old.generation, true));
     assert_eq!(client.sync(&new).await.assignment, old.member);
     assert_eq!(client.beat(&old, Some("i")).await, Code::FENCED_INSTANCE_ID);
+    brokers.cluster.stop(brokers.coordinator().await);
+    assert_eq!(brokers.at_coordinator().await.beat(&new, Some("i")).await, Code::NONE);
 }
 
 #[tokio::test(start_paused = true)]
@@ -146,6 +180,24 @@ async fn of_two_coordinators_the_outdated_one_can_neither_commit_nor_start_a_gen
     // Both now have the group in memory. The first to store a generation wins.
     assert_eq!(new.join(&owner.member, None).await.generation, owner.generation + 1);
     assert_eq!(old.join(&owner.member, None).await.error, Code::COORDINATOR_NOT_AVAILABLE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outdated_coordinator_does_not_fence_a_member_that_has_joined_elsewhere() {
+    for api in [Api::Heartbeat, Api::JoinGroup, Api::OffsetCommit] {
+        let brokers = Brokers::start().await;
+        let (node, mut old) = (brokers.coordinator().await, brokers.at_coordinator().await);
+        old.enter("", Some("i")).await;
+        brokers.cluster.network().update(node, |node| node.alive = false);
+        let joined = brokers.at_coordinator().await.enter("", Some("i")).await;
+        let error = match api {
+            Api::Heartbeat => old.beat(&joined, Some("i")).await,
+            Api::JoinGroup => old.join(&joined.member, Some("i")).await.error,
+            _ => old.commit(&joined.member, joined.generation, 1).await,
+        };
+        assert_eq!(error, Code::NOT_COORDINATOR, "{api:?}");
+        assert_eq!(old.beat(&joined, Some("i")).await, Code::NONE, "{api:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -149,7 +149,7 @@ impl ConsumerGroup {
             },
             topics: Some(names),
             pattern: Some(String::new()),
-            owned: Some(owned.clone()),
+            owned: Some(owned),
             ..default()
         };
         let session_timeout_ms = request.session_timeout_ms;
@@ -159,8 +159,6 @@ impl ConsumerGroup {
             Heartbeat { request: beat, client, session_timeout, resolve },
             effects,
         )?;
-        // An eager member has already given up what it has just been told to.
-        self.reconcile(now, &id, Some(&Partitions::from_topics(&owned)));
         // The copy lets go of the buffer of the whole request.
         let own =
             |one: Protocol| Protocol { metadata: Bytes::copy_from_slice(&one.metadata), ..one };
