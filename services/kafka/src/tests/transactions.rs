@@ -163,6 +163,49 @@ async fn late_offsets_from_an_old_connection_do_not_replace_newer_ones() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn offsets_that_an_aborted_transaction_gave_up_on_do_not_enter_the_next_one() {
+    for (has_staged_before, times_out) in [(false, false), (true, false), (true, true)] {
+        let brokers = Brokers::start().await;
+        let mut writer = Writer::init(&brokers).await;
+        if has_staged_before {
+            writer.add_group().await;
+            assert_eq!(writer.stage(100).await, OK);
+        }
+        writer.add_group().await;
+        pass(if times_out { 25 } else { 0 }).await;
+        assert_eq!(writer.end(false).await, OK);
+
+        writer.add_group().await;
+        assert_eq!(writer.stage(200).await, None, "this is the late request");
+        writer.group_link = brokers.at_coordinator().await;
+        assert_eq!((writer.stage(7).await, writer.end(true).await), (OK, OK));
+        assert_eq!(writer.link.offset().await, Ok(7));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_producer_with_one_connection_keeps_it_after_giving_offsets_up() {
+    let brokers = Brokers::start().await;
+    let mut writer = Writer::init(&brokers).await;
+    writer.link = brokers.at_coordinator().await;
+    writer.add_group().await;
+    assert_eq!(writer.end(false).await, OK);
+    writer.add_group().await;
+    let request = writer.offset_request(7);
+    assert_eq!(stage(&mut writer.link, request).await, OK);
+}
+
+#[test]
+fn this_version_and_the_last_read_each_others_timeouts() {
+    let state = State { number: 3, timed_out: true, ..default() };
+    let earlier = crate::stored::encode_extended(state.clone(), true);
+    assert_eq!(State::decode(earlier).unwrap(), state);
+    let state = State { awaited: vec![GROUP.into()], ..state };
+    assert_eq!(State::decode(state.encode()).unwrap(), state);
+    assert!(crate::stored::decode_extended::<State, bool>(state.encode()).unwrap().1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_transaction_with_only_offsets_commits_them_and_they_are_pending_until_then() {
     let brokers = Brokers::start().await;
     let mut writer = Writer::init(&brokers).await;

@@ -12,6 +12,9 @@
 //! value was opened after the challenge, so it carries no old request, and it becomes the accepted
 //! one. A live client thus loses one reconnect when it changes nodes, and a late request is
 //! dropped.
+//!
+//! A client may also give a TxnOffsetCommit up without repeating it, and abort. The request would then
+//! be on the accepted connection, so ending such a transaction challenges the group's channel.
 
 use crate::stored::KAFKA;
 use crate::wire::codec::message;
@@ -59,11 +62,7 @@ impl Origin {
         let entered =
             Channel { group: group.map(Into::into), connection: self.id, ..Channel::default() };
         let Some(channel) = channels.iter_mut().find(|one| one.group == entered.group) else {
-            if channels.len() == CHANNELS_MAX {
-                let oldest_group = channels.iter().position(|one| one.group.is_some());
-                channels.remove(oldest_group.unwrap_or(0));
-            }
-            channels.push(entered);
+            add(channels, entered);
             return true;
         };
         let is_accepted = channel.connection == self.id || self.challenges >= channel.challenge;
@@ -71,6 +70,19 @@ impl Origin {
             *channel = entered;
         }
         is_accepted
+    }
+
+    /// Leaves a group's channel to this connection and to those that are opened from now on.
+    pub async fn take_over(
+        self,
+        db: &Database,
+        channels: &mut Vec<Channel>,
+        group: String,
+    ) -> Result<(), Error> {
+        let (group, challenge) = (Some(group), next_fence(db).await?);
+        channels.retain(|channel| channel.group != group);
+        add(channels, Channel { group, connection: self.id, challenge });
+        Ok(())
     }
 }
 
@@ -101,4 +113,12 @@ pub async fn challenge(
         channel.challenge = channel.challenge.min(value);
     }
     Ok(())
+}
+
+fn add(channels: &mut Vec<Channel>, channel: Channel) {
+    if channels.len() == CHANNELS_MAX {
+        let oldest_group = channels.iter().position(|one| one.group.is_some());
+        channels.remove(oldest_group.unwrap_or(0));
+    }
+    channels.push(channel);
 }

@@ -91,7 +91,7 @@ impl Transactions {
             let mut state = State { timeout_ms, ..before.clone() };
             let is_repeat = was.id >= 0 && *was == state.predecessor;
             if is_repeat && state.timed_out {
-                (state.timed_out, state.channels) = (false, Vec::new());
+                state.forget_predecessor();
                 self.write(&txn, id, &before, &state).await?;
             }
             if state.phase.is_decided() || is_repeat && !state.needs_id() {
@@ -155,7 +155,7 @@ impl Transactions {
                 Err(topics::Error::Failed(db::Error::Conflict)) => return Ok(Ok(false)),
                 result => result?,
             }
-            let Some((before, state)) = self.enter(&txn, by, Some(group)).await? else {
+            let Some((before, mut state)) = self.enter(&txn, by, Some(group)).await? else {
                 return Ok(Err(Failure::Challenged));
             };
             if state.timed_out {
@@ -163,6 +163,7 @@ impl Transactions {
             } else if state.phase != Phase::Ongoing || !state.has_group(group) {
                 return Err(Code::INVALID_TXN_STATE);
             }
+            state.awaited.retain(|name| name != group);
             staged::add(&txn, group, state.producer.id, offsets).await?;
             self.write(&txn, by.transactional_id, &before, &state).await?;
             Ok(Ok(true))
@@ -247,6 +248,9 @@ impl Transactions {
                 return Ok(None);
             };
             change(&mut state)?;
+            for group in state.take_abandoned() {
+                by.origin.take_over(self.db(), &mut state.channels, group).await?;
+            }
             self.write(&txn, by.transactional_id, &before, &state).await?;
             Ok::<_, Code>(Some((before, state)))
         };

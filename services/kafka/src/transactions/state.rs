@@ -7,6 +7,7 @@ use crate::wire::codec::{Codec, Field, Malformed, message};
 use bytes::Bytes;
 use handle::db::log::{LogId, Marker};
 use std::collections::BTreeSet;
+use std::mem::take;
 
 /// The most partitions and groups in one transaction.
 const PARTICIPANTS_MAX: usize = 20_000;
@@ -39,13 +40,22 @@ message! {
         partitions: Vec<Participant>,
         groups: Vec<String>,
         channels: Vec<Channel>,
-        // The predecessor's transaction has timed out, and it has not noticed yet. This is stored as
-        // an addition to the row.
+        // The predecessor's transaction has timed out, and it has not noticed yet. This field and
+        // the next are stored as additions to the row.
         timed_out: bool [2..],
+        // The groups that were added to the transaction, and whose offsets have not come since.
+        awaited: Vec<String> [2..],
     }
     /// A producer in one epoch. The default is nobody.
     Identity { id: i64 = -1, epoch: i16 = -1 }
     Participant { topic: u128, index: i32 }
+}
+
+/// The fields that follow a row, in the order in which they were added to it.
+#[derive(Default, PartialEq)]
+struct Additions {
+    timed_out: bool,
+    awaited: Vec<String>,
 }
 
 impl Phase {
@@ -69,6 +79,14 @@ impl Field for Phase {
     }
 }
 
+impl Field for Additions {
+    fn code(&mut self, codec: &mut Codec) -> Result<(), Malformed> {
+        self.timed_out.code(codec)?;
+        // The row of an earlier version ends here.
+        self.awaited.code(codec).or(Ok(()))
+    }
+}
+
 impl Participant {
     pub fn log(&self) -> LogId {
         LogId { set: self.topic, partition: self.index as u32 }
@@ -77,12 +95,13 @@ impl Participant {
 
 impl State {
     pub fn encode(&self) -> Bytes {
-        stored::encode_extended(self.clone(), self.timed_out)
+        let additions = Additions { timed_out: self.timed_out, awaited: self.awaited.clone() };
+        stored::encode_extended(self.clone(), additions)
     }
 
     pub fn decode(row: Bytes) -> topics::Result<State> {
-        let (state, timed_out) = stored::decode_extended(row)?;
-        Ok(State { timed_out, ..state })
+        let (state, Additions { timed_out, awaited }) = stored::decode_extended(row)?;
+        Ok(State { timed_out, awaited, ..state })
     }
 
     /// Whether a request comes from the current producer.
@@ -102,17 +121,21 @@ impl State {
     pub fn raise_epoch(&mut self, predecessor: Identity) {
         self.producer.epoch = self.producer.epoch.saturating_add(1);
         self.predecessor = predecessor;
-        self.channels.clear();
-        self.timed_out = false;
+        self.forget_predecessor();
         self.phase = if self.phase == Phase::Ongoing { Phase::PrepareAbort } else { Phase::Empty };
+    }
+
+    /// Drops what only serves a producer that may get its epoch back.
+    pub fn forget_predecessor(&mut self) {
+        (self.timed_out, self.channels, self.awaited) = Default::default();
     }
 
     /// Aborts the transaction at its timeout. Its producer is fenced until it aborts too, or asks for
     /// the next epoch. Its channels stay, since a late abort must not be taken for that.
     pub fn time_out(&mut self) {
-        let channels = std::mem::take(&mut self.channels);
+        let (channels, awaited) = (take(&mut self.channels), take(&mut self.awaited));
         self.raise_epoch(self.producer.clone());
-        (self.channels, self.timed_out) = (channels, true);
+        (self.channels, self.awaited, self.timed_out) = (channels, awaited, true);
     }
 
     /// Whether this producer is fenced only because its transaction has timed out.
@@ -123,7 +146,7 @@ impl State {
     /// Gives that producer its epoch back. The partitions have never seen a higher one.
     pub fn forgive(&mut self) {
         assert!(self.timed_out, "a producer that another has fenced would get its epoch back");
-        (self.producer, self.timed_out) = (std::mem::take(&mut self.predecessor), false);
+        (self.producer, self.timed_out) = (take(&mut self.predecessor), false);
     }
 
     /// Adds partitions and a group to the transaction, which begins if there is none.
@@ -140,6 +163,9 @@ impl State {
         self.partitions = all.into_iter().map(participant).collect();
         if let Some(group) = group.filter(|group| !self.has_group(group)) {
             self.groups.push(group.into());
+        }
+        if let Some(group) = group.filter(|group| !self.awaited.iter().any(|name| name == group)) {
+            self.awaited.push(group.into());
         }
         let is_small = self.partitions.len() + self.groups.len() <= PARTICIPANTS_MAX;
         if is_small { Ok(()) } else { Err(Code::INVALID_REQUEST) }
@@ -159,6 +185,12 @@ impl State {
             _ => return Err(Code::INVALID_TXN_STATE),
         };
         Ok(())
+    }
+
+    /// Once the producer has ended its transaction, the groups whose offsets may still be under way.
+    pub fn take_abandoned(&mut self) -> Vec<String> {
+        let has_ended = self.phase != Phase::Ongoing && !self.timed_out;
+        if has_ended { take(&mut self.awaited) } else { Vec::new() }
     }
 
     /// What the partitions of a decided transaction must get.
@@ -181,12 +213,18 @@ impl State {
         self.groups.clear();
     }
 
-    /// Asserts that this may be stored in place of `before`: no decision is ever reversed.
+    /// Asserts that this may be stored in place of `before`: each transaction is decided, no decision
+    /// is reversed, and no fenced producer returns.
     pub fn assert_follows(&self, before: &State) {
         use Phase::*;
+        let is_kept = self.number == before.number && self.producer.id == before.producer.id;
+        let is_kept = is_kept && (self.phase == Ongoing || self.phase.is_decided());
+        assert!(before.phase != Ongoing || is_kept, "an open transaction would get no markers");
         if self.producer.id != before.producer.id {
             return;
         }
+        let (from, to) = (before.producer.epoch, self.producer.epoch);
+        assert!(from <= to || before.timed_out, "the epoch went back from {from} to {to}");
         let (from, to) = (before.number, self.number);
         assert!(from <= to, "the transaction's number went back from {from} to {to}");
         let is_reversed = matches!(
