@@ -129,6 +129,10 @@ impl Held {
 
     /// Replaces the release row if it is unchanged. If the new one is empty, the messages are done.
     async fn replace(&self, to: &Partition, old: &Release, new: &Release) -> Result<()> {
+        let is_whole = new.batch.is_empty() || new.batch == old.batch;
+        assert!(is_whole, "{old:?} would change its messages after they may have been appended");
+        let is_later = new.producer != old.producer || new.sequence > old.sequence;
+        assert!(is_later, "the log would take the batch after {old:?} for a repeat");
         let replace = |txn: Transaction| async move {
             if txn.get(&BUCKET, key(to)).await? == Some(old.encode()) {
                 txn.set(&BUCKET, key(to), new.encode());

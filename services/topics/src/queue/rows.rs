@@ -149,6 +149,8 @@ impl Keys {
     pub fn write(&self, txn: &Transaction, old: Option<&Entry>, new: &Entry) {
         let is_same = old.is_none_or(|old| old.position == new.position);
         assert!(is_same, "{new:?} would remove the timer of {old:?}");
+        let is_later = old.is_none_or(|old| old.attempts <= new.attempts && old.order == new.order);
+        assert!(is_later, "{new:?} would forget the deliveries or the key of {old:?}");
         txn.set(&BUCKET, self.entry(new.position), new.encode());
         let (before, after) = (old.and_then(|old| self.timer(old)), self.timer(new));
         if before != after {
