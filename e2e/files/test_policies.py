@@ -281,3 +281,31 @@ def test_the_null_version_of_a_plain_bucket_does_not_pass_a_deny(s3, bucket):
     for call in [s3.get_object, s3.delete_object]:
         assert refusal(call, Bucket=bucket, Key="k", VersionId="null") == DENIED
     s3.delete_bucket_policy(Bucket=bucket)
+
+
+@pytest.mark.parametrize("action", ["s3:GetObject", "s3:GetObjectAttributes"])
+def test_the_attributes_of_the_null_version_do_not_pass_a_deny(s3, bucket, action):
+    s3.put_object(Bucket=bucket, Key="k", Body=b"four")
+    asked = {"Bucket": bucket, "Key": "k", "VersionId": "null", "ObjectAttributes": ["ObjectSize"]}
+    assert s3.get_object_attributes(**asked)["ObjectSize"] == 4
+    put_policy(s3, bucket, statement("Deny", action, f"{bucket}/*"))
+    assert refusal(s3.get_object_attributes, **asked) == DENIED
+
+
+def test_a_rename_shows_nothing_of_a_key_that_its_user_may_not_move(s3, bucket):
+    def rename(source):
+        return {"Bucket": bucket, "Key": "to", "RenameSource": f"{bucket}/{source}"}
+
+    # With this condition, the node looks at the source before it renames it.
+    secret = {"StringEquals": {"s3:ExistingObjectTag/class": "secret"}}
+    put_policy(s3, bucket, statement("Deny", "s3:GetObject", f"{bucket}/*", Condition=secret))
+    s3.put_object(Bucket=bucket, Key="secret", Tagging="class=secret")
+    assert refusal(s3.rename_object, **rename("secret")) == DENIED
+
+    for key in ["present", "moved"]:
+        s3.put_object(Bucket=bucket, Key=key)
+    for _ in range(2):
+        s3.rename_object(**rename("moved"), ClientToken="1")
+    _, _, reader = new_user(f"files:read:{bucket}/*")
+    for source in ["present", "missing", "moved"]:
+        assert refusal(reader.rename_object, **rename(source), ClientToken="1") == DENIED
