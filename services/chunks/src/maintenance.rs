@@ -225,6 +225,7 @@ async fn sweep(store: &Store, volumes: &Volumes, blobs: &[BlobId]) -> Result<(),
         tracing::warn!("the cluster has no record of this node's volume files, so all are kept");
         return Ok(());
     };
+    assert_eq!(rows.len(), blobs.len(), "a blob would be swept by the row of another");
     let node = store.0.cluster.node();
     let has_moved = rows.iter().flatten().any(|row| row.slot_of(node).is_none());
     let slots = rows.into_iter().map(|row| row?.slot_of(node));

@@ -126,7 +126,9 @@ impl Written {
 
     /// Gives the blob its first reference, in the transaction that stores the manifest.
     pub async fn publish(&self, txn: &Transaction) -> Result<(), Error> {
-        let Target { id, row, .. } = &*self.target;
+        let Target { id, row, quorum, .. } = &*self.target;
+        let placed = row.nodes.iter().flatten().count();
+        assert!(placed >= *quorum, "blob {id} is published on {placed} nodes, not {quorum}");
         let unreferenced = catalog::key(catalog::UNREFERENCED, *id);
         if txn.get(&CHUNKS, &unreferenced).await? != Some(row.encode()) {
             let why = "the upload was collected while its node was unreachable; send it again";

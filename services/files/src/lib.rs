@@ -85,7 +85,7 @@ fn start(context: &Context) -> Result<Started, String> {
         db: context.database().clone(),
         chunks: peers::start_store(context, settings::store_options(settings))?,
         redundancy: settings.choice("redundancy").parse()?,
-        events: namespace::events::Events::new(context),
+        events: namespace::events::Events::new(context.database(), context.metrics()),
     };
     let metrics = metrics::Metrics::start(context, &namespace.chunks);
     health::register(context, &namespace);

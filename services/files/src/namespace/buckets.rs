@@ -1,10 +1,18 @@
 //! Creates, changes and deletes buckets.
+//!
+//! Writes do not read the bucket's row in their transaction, because all writes to the bucket would
+//! then lock that one row. So a write can commit after its bucket was deleted. The writer looks
+//! afterwards, and undoes it. In case it fails before that, the deletion leaves a tombstone, by
+//! which a background task and the next creation of the bucket find such objects.
 
 use super::quota::{self, Tally};
 use super::rows::Row;
-use super::{Bucket, FILES, Namespace, Versioning, Versions, bucket_key, head_key};
+use super::{Bucket, FILES, Namespace, Versioning, Versions, bucket_key, head_key, tombstone_key};
 use crate::error::{Code, Error, Result, ensure};
 use handle::db::{self, Range, Transaction, Version, Write};
+
+/// How long a tombstone stays at least, which is far longer than a transaction may take.
+const TOMBSTONE_MS: u64 = 3_600_000;
 
 impl Namespace {
     pub async fn bucket(&self, name: &str) -> Result<Option<Bucket>> {
@@ -19,6 +27,7 @@ impl Namespace {
     }
 
     pub async fn create_bucket(&self, bucket: Bucket) -> Result<()> {
+        self.clear_deleted_bucket(&bucket.name).await?;
         let (key, created_ms) = (bucket_key(&bucket.name), self.now_ms().await?);
         let row = Write::set(Bucket { created_ms, ..bucket }.encode());
         match self.db.compare_and_set(&FILES, key, Version::ABSENT, row).await {
@@ -68,6 +77,7 @@ impl Namespace {
             let uploads = Range::prefix(format!("u{name}\0")).limit(1);
             let Some((key, value)) = txn.range(&FILES, &uploads).await?.pop() else {
                 txn.delete(&FILES, bucket_key(name));
+                txn.set(&FILES, tombstone_key(name), self.now_ms().await?.to_string());
                 if has_quota {
                     quota::forget(&txn, name);
                 }
@@ -80,14 +90,49 @@ impl Namespace {
         Ok(())
     }
 
+    /// Removes the objects that failed writes have left in deleted buckets, and old tombstones.
+    pub async fn clear_deleted_buckets(&self) -> Result<()> {
+        for (key, value) in self.db.range(&FILES, &Range::prefix(tombstone_key(""))).await? {
+            let deleted_ms = str::from_utf8(&value).ok().and_then(|text| text.parse().ok());
+            let age_ms = self.now_ms().await?.saturating_sub(deleted_ms.unwrap_or(0));
+            self.clear_deleted_bucket(&String::from_utf8_lossy(&key[1..])).await?;
+            let (key, value) = (&key, &value);
+            let expire = |txn: Transaction| async move {
+                if txn.get(&FILES, key).await?.as_ref() == Some(value) {
+                    txn.delete(&FILES, key);
+                }
+                Ok::<_, Error>(())
+            };
+            if age_ms >= TOMBSTONE_MS {
+                self.db.transact(expire).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Does nothing unless the bucket has a tombstone and does not exist.
+    async fn clear_deleted_bucket(&self, name: &str) -> Result<()> {
+        let bucket = &Bucket { name: name.to_owned(), ..Bucket::default() };
+        let heads = &head_key(name, "");
+        let undo_one = |txn: Transaction| async move {
+            let rows = txn.get_many(&FILES, vec![bucket_key(name), tombstone_key(name)]).await?;
+            let [None, Some(_)] = rows[..] else { return Ok(false) };
+            let first = txn.range(&FILES, &Range::prefix(heads).limit(1)).await?.pop();
+            let Some((row, _)) = first else { return Ok(false) };
+            let Ok(key) = str::from_utf8(&row[heads.len()..]) else { return Ok(false) };
+            Versions::load(self, &txn, bucket, key).await?.undo().await.map(|()| true)
+        };
+        while self.db.transact(undo_one).await? {}
+        Ok(())
+    }
+
     /// Call this after a write that may have created `key`. It undoes the write if the bucket was
-    /// deleted meanwhile.
-    ///
-    /// Writes do not read the bucket's row in their transaction, because all writes to the bucket
-    /// would then lock that one row. Either the deletion sees the key, or this sees the deletion.
+    /// deleted meanwhile. Either the deletion sees the key, or this sees the deletion.
     pub(super) async fn confirm_bucket(&self, bucket: &Bucket, key: &str) -> Result<()> {
-        if self.db.get(&FILES, bucket_key(&bucket.name)).await?.is_some() {
-            return Ok(());
+        if let Some(now) = self.bucket(&bucket.name).await? {
+            // The write is in the new bucket, unless it was undone before that was created.
+            let why = "The bucket was deleted and created again during the request. Repeat it.";
+            return ensure(now.created_ms == bucket.created_ms, Code::ServiceUnavailable, why);
         }
         let undo = |txn: Transaction| async move {
             if txn.get(&FILES, bucket_key(&bucket.name)).await?.is_none() {

@@ -4,9 +4,8 @@ use super::{Bucket, Object, Versioning};
 use crate::error::{Code, Error, Result};
 use crate::s3::{OWNER, REGION, time};
 use axum::http::StatusCode;
-use handle::db::Transaction;
-use kit::Context;
-use kit::metrics::Counter;
+use handle::db::{Database, Transaction};
+use kit::metrics::{Counter, Registry};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::sync::Arc;
@@ -94,12 +93,12 @@ pub struct Event<'a> {
 }
 
 impl Events {
-    pub fn new(context: &Context) -> Events {
+    pub fn new(db: &Database, metrics: &Registry) -> Events {
         let help = "Events of bucket notifications. One that its topic refuses fails its write.";
         let [committed, refused] = ["committed", "refused"].map(|outcome| {
-            context.metrics().counter("underpin_files_events_total", help, &[("outcome", outcome)])
+            metrics.counter("underpin_files_events_total", help, &[("outcome", outcome)])
         });
-        let outbox = Outbox::new(&Topics::new(context.database()));
+        let outbox = Outbox::new(&Topics::new(db));
         Events { outbox, origin: None, committed, refused }
     }
 

@@ -75,22 +75,51 @@ impl Namespace {
             let head = Head::decode(value)?;
             // If the null version has been deleted, its place is unknown and the key is repeated.
             let after = after.filter(|_| key == query.marker).and_then(|it| head.sequence_of(it));
-            let (after, newest) = (after.unwrap_or(u64::MAX), head.latest.sequence);
-            if newest < after {
-                page.add(key.clone(), (head.latest, true));
-            }
-            if head.older > 0 {
-                let room = query.limit + 1 - page.len();
-                for older in self.history(query.bucket, &key, after.min(newest), room).await? {
-                    page.add(key.clone(), (older, false));
-                }
+            let (before, room) = (after.unwrap_or(u64::MAX), query.limit + 1 - page.len());
+            for version in self.versions_before(query.bucket, &key, head, before, room).await? {
+                page.add(key.clone(), version);
             }
         }
         Ok(page)
     }
 
+    /// The versions of a key that are older than the sequence `before`, newest first. They begin
+    /// with that in `head` if it is one of them, and up to `limit` others follow.
+    ///
+    /// Deleting the latest version moves the next one from the history into the head. If that has
+    /// happened since `head` was read, neither shows it, so both are read again.
+    async fn versions_before(
+        &self,
+        bucket: &str,
+        key: &str,
+        mut head: Head,
+        before: u64,
+        limit: usize,
+    ) -> Result<Vec<Listed>> {
+        loop {
+            let newest = head.latest.sequence;
+            let older = match head.older {
+                0 => Vec::new(),
+                _ => self.history(bucket, key, before.min(newest), limit).await?,
+            };
+            if (older.len() as u64) < head.older {
+                let rows = [head_key(bucket, key), version_key(bucket, key, newest)];
+                let mut rows = self.db.get_many(&FILES, rows).await?;
+                let is_superseded = rows.pop().flatten().is_some();
+                let Some(now) = rows.pop().flatten() else { return Ok(Vec::new()) };
+                let now = Head::decode(now.value)?;
+                if !is_superseded && now.latest.sequence != newest {
+                    head = now;
+                    continue;
+                }
+            }
+            let latest = (newest < before).then_some((head.latest, true));
+            return Ok(latest.into_iter().chain(older.into_iter().map(|it| (it, false))).collect());
+        }
+    }
+
     /// Up to `limit` versions of a key that are older than the sequence `before`, newest first.
-    pub async fn history(
+    async fn history(
         &self,
         bucket: &str,
         key: &str,

@@ -3,6 +3,7 @@
 //! | key | value |
 //! | --- | --- |
 //! | `b` bucket | a [`Bucket`] |
+//! | `d` bucket | the tombstone of a bucket: the time of its deletion, in decimal milliseconds |
 //! | `o` bucket 0 key | a [`Head`]: the latest version of a key, which may be a delete marker |
 //! | `v` bucket 0 key 0 sequence | an older [`Object`]; the sequence is inverted, so newest first |
 //! | `u` bucket 0 key 0 upload | an [`Upload`] |
@@ -62,6 +63,10 @@ impl Namespace {
 
 fn bucket_key(bucket: &str) -> Bytes {
     format!("b{bucket}").into()
+}
+
+fn tombstone_key(bucket: &str) -> Bytes {
+    format!("d{bucket}").into()
 }
 
 pub fn head_key(bucket: &str, key: &str) -> Bytes {

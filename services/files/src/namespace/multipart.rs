@@ -59,6 +59,11 @@ impl Namespace {
 
     /// Adds a part, or replaces the one with its number.
     pub async fn put_part(&self, name: UploadName<'_>, part: &Part, blob: &Written) -> Result<()> {
+        assert_eq!(
+            part.extent,
+            blob.extent(),
+            "a part must name the blob that is published for it"
+        );
         let put = |txn: Transaction, tally: Tally| async move {
             let key = part_key(name.id, part.number);
             let mut found = txn.get_many(&FILES, vec![name.row(), key.clone()]).await?;

@@ -207,6 +207,8 @@ impl Namespace {
         condition: &Condition,
         judge: Judge<'_>,
     ) -> Result<Object> {
+        let (last, written) = (object.extents().last().copied(), blob.map(Written::extent));
+        assert_eq!(last, written, "an object must end with the blob that is published for it");
         let put = |txn: Transaction, tally: Tally| async move {
             let mut versions = Versions::load(self, &txn, bucket, key).await?.counted_by(&tally);
             let object = condition.admit(versions.current(), key, object.clone(), judge)?;

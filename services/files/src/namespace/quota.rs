@@ -48,11 +48,13 @@ const PAUSE_MIN: Duration = Duration::from_secs(600);
 const COUNTER_TIMEOUT: Duration = Duration::from_secs(2);
 const PAGE_ROWS: usize = 500;
 
-/// A restored bucket is counted again, because a merge adds objects that its counter lacks.
+/// A restored bucket is counted again, because a merge adds objects that its counter lacks. The
+/// tombstone of a bucket concerns only the cluster that has deleted it.
 pub const RESTORE: Rule = Rule::Mixed(Mixed {
     bucket: FILES,
     role: |key| match key {
         _ if key.starts_with(MARK.as_bytes()) || key == upgrade::MARK.as_bytes() => Role::Local,
+        [b'd', ..] => Role::Local,
         [b'n', ..] => Role::Auxiliary,
         _ => Role::Data,
     },
@@ -191,6 +193,8 @@ impl Namespace {
             };
             let (growth, churn) = (growth.load(Relaxed), churn.load(Relaxed));
             Box::pin(self.reserve(&bucket.name, quota, (growth, churn), reserved)).await?;
+            let room = reserved.load(Relaxed);
+            assert!(growth <= room, "a write of {growth} bytes would commit with {room} reserved");
             Ok::<_, Error>((value, growth, events))
         };
         let result = self.db.transact(run).await;

@@ -120,6 +120,10 @@ impl Namespace {
             Restored::Version { bucket, .. } => Some(&bucket.name),
             Restored::Bucket(_) | Restored::Part { .. } => None,
         }));
+        // A bucket's row may come after its objects, which must not be cleared away until then.
+        for name in &buckets {
+            self.db.delete(&FILES, super::tombstone_key(name)).await?;
+        }
         while !rows.is_empty() {
             let mut weight = 0;
             let fitting = rows.iter().take_while(|row| {

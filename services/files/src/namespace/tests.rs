@@ -10,6 +10,7 @@ use crate::rules::lifecycle;
 use base::Random;
 use chunks::testing::MemoryCluster;
 use chunks::{BlobInfo, Extent};
+use futures_util::FutureExt;
 use std::time::Duration;
 
 fn deletion(target: Source) -> Deletion {
@@ -19,7 +20,7 @@ fn deletion(target: Source) -> Deletion {
 async fn start(versioning: Versioning) -> (Namespace, Bucket, MemoryCluster) {
     let db = kit::testing::database();
     let cluster = MemoryCluster::new(&db, 1, chunks::Options::default());
-    let events = events::Events::new(&kit::testing::context(&crate::SERVICE, db.clone()));
+    let events = events::Events::new(&db, &Default::default());
     let namespace =
         Namespace { db, events, chunks: cluster.store(1), redundancy: "1".parse().unwrap() };
     namespace.create_bucket(Bucket { name: "b".into(), ..Bucket::default() }).await.unwrap();
@@ -353,4 +354,147 @@ fn only_a_row_with_an_extension_has_the_second_format() {
     object.attributes.lock.legal_hold = Some(true);
     assert_eq!(object.encode()[0], 2);
     assert_eq!(Object::decode(object.encode()).unwrap().attributes.lock, object.attributes.lock);
+}
+
+/// Lets `work` take some steps, and runs `other` to its end before the rest of them. Returns `None`
+/// if `work` has no more steps than that.
+async fn interrupted<T>(
+    steps: usize,
+    work: impl Future<Output = T>,
+    other: impl Future,
+) -> Option<T> {
+    let mut work = Box::pin(work);
+    for _ in 0..steps {
+        if work.as_mut().now_or_never().is_some() {
+            return None;
+        }
+        tokio::time::advance(Duration::from_millis(1)).await;
+    }
+    other.await;
+    Some(work.await)
+}
+
+async fn etags(namespace: &Namespace) -> String {
+    Vec::from_iter(versions(namespace).await.into_iter().map(|it| it.1.etag)).join(",")
+}
+
+/// A bucket whose key `k` has the versions 1, 2 and 3, and the ID of the last.
+async fn with_three_versions() -> (Namespace, Bucket, Option<VersionId>) {
+    let (namespace, bucket, _) = start(Versioning::Enabled).await;
+    put(&namespace, &bucket, "k", "1").await.unwrap();
+    put(&namespace, &bucket, "k", "2").await.unwrap();
+    let latest = put(&namespace, &bucket, "k", "3").await.unwrap();
+    (namespace, bucket, Some(latest.version()))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_listing_has_the_version_that_becomes_the_latest_while_it_runs() {
+    for steps in 0.. {
+        let (namespace, bucket, version) = with_three_versions().await;
+        let latest = [deletion(Source { bucket: &bucket, key: "k", version })];
+        let delete = namespace.delete(&bucket, &latest);
+        let Some(listed) = interrupted(steps, etags(&namespace), delete).await else {
+            return assert!(steps > 2);
+        };
+        assert!(listed.ends_with("2,1"), "{listed} after {steps} steps");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lifecycle_rules_keep_a_version_that_has_become_the_newest_noncurrent_one() {
+    let rule = "<LifecycleConfiguration><Rule><Status>Enabled</Status>\
+        <NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays>\
+        <NewerNoncurrentVersions>1</NewerNoncurrentVersions></NoncurrentVersionExpiration>\
+        </Rule></LifecycleConfiguration>";
+    for steps in 0.. {
+        let (namespace, _, version) = with_three_versions().await;
+        let bucket = configure(&namespace, &|bucket| bucket.lifecycle = Some(rule.into())).await;
+        let later_ms = namespace.now_ms().await.unwrap() + 9 * DAY_MS;
+        let (latest, mut left) =
+            ([deletion(Source { bucket: &bucket, key: "k", version })], String::new());
+        let delete = async {
+            namespace.delete(&bucket, &latest).await.unwrap();
+            left = etags(&namespace).await;
+        };
+        let apply = lifecycle::apply(&namespace, &bucket, later_ms, u64::MAX);
+        let Some(result) = interrupted(steps, apply, delete).await else {
+            return assert!(steps > 4);
+        };
+        result.unwrap();
+        assert_eq!(etags(&namespace).await, left, "after {steps} steps");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lifecycle_rules_go_on_after_an_upload_that_its_client_has_ended() {
+    for steps in 0.. {
+        let (namespace, bucket, _) = start(Versioning::NeverEnabled).await;
+        let upload = Upload {
+            id: "0".repeat(32),
+            started_ms: 0,
+            redundancy: namespace.redundancy,
+            algorithm: None,
+            full_object: false,
+            attributes: Default::default(),
+        };
+        namespace.create_upload(&bucket, "k", &upload).await.unwrap();
+        let name = multipart::UploadName { bucket: &bucket, key: "k", id: &upload.id };
+        let apply = lifecycle::apply(&namespace, &bucket, DAY_MS, 1);
+        let Some(result) = interrupted(steps, apply, namespace.abort_upload(name)).await else {
+            return assert!(steps > 2);
+        };
+        result.unwrap();
+    }
+}
+
+async fn create_again(namespace: &Namespace) {
+    namespace.db.sleep(Duration::from_secs(1)).await;
+    namespace.create_bucket(Bucket { name: "b".into(), ..Bucket::default() }).await.unwrap();
+}
+
+/// A deleted bucket with an object whose writer has died right after its commit.
+async fn with_an_object_left_behind() -> Namespace {
+    let (namespace, bucket, _) = start(Versioning::Enabled).await;
+    namespace.delete_bucket("b").await.unwrap();
+    let mut write = Box::pin(put(&namespace, &bucket, "k", "late"));
+    while versions(&namespace).await.is_empty() {
+        assert!(write.as_mut().now_or_never().is_none());
+    }
+    drop(write);
+    namespace
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_object_that_was_left_in_a_deleted_bucket_is_removed() {
+    let namespace = with_an_object_left_behind().await;
+    create_again(&namespace).await;
+    assert_eq!(etags(&namespace).await, "");
+
+    let namespace = with_an_object_left_behind().await;
+    namespace.db.sleep(Duration::from_secs(3_601)).await;
+    namespace.clear_deleted_buckets().await.unwrap();
+    assert!(namespace.db.range(&FILES, &db::Range::prefix("")).await.unwrap().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn restored_objects_stay_while_their_deleted_bucket_has_yet_to_come() {
+    let (original, ..) = with_three_versions().await;
+    let (namespace, ..) = start(Versioning::Enabled).await;
+    namespace.delete_bucket("b").await.unwrap();
+    Backup::of(&original).await.restore(&namespace).await;
+    namespace.clear_deleted_buckets().await.unwrap();
+    assert_eq!(etags(&namespace).await, "3,2,1");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_was_undone_is_not_acknowledged_in_a_new_bucket_of_the_same_name() {
+    for steps in 0.. {
+        let (namespace, bucket, _) = start(Versioning::Enabled).await;
+        namespace.delete_bucket("b").await.unwrap();
+        let write = put(&namespace, &bucket, "k", "late");
+        let Some(result) = interrupted(steps, write, create_again(&namespace)).await else {
+            return assert!(steps > 2);
+        };
+        assert!(result.is_err() || etags(&namespace).await == "late", "after {steps} steps");
+    }
 }

@@ -58,6 +58,14 @@ impl<'a> Versions<'a> {
         self.head.as_ref().is_some_and(|head| head.older > 0)
     }
 
+    /// Whether at least `count` noncurrent versions are newer than `object`.
+    pub async fn has_newer_noncurrent(&self, object: &Object, count: usize) -> Result<bool> {
+        let (bucket, key) = (&self.bucket.name, self.key);
+        let newer = Range::prefix(history_prefix(bucket, key));
+        let newer = newer.before(version_key(bucket, key, object.sequence)).limit(count);
+        Ok(self.txn.range(&FILES, &newer).await?.len() == count)
+    }
+
     /// A version, or the latest one.
     pub async fn get(&self, version: Option<VersionId>) -> Result<Option<Object>> {
         let Some(head) = &self.head else { return Ok(None) };
@@ -80,6 +88,8 @@ impl<'a> Versions<'a> {
             *retention = retention.or(lock.default_retention(now.as_millis() as u64));
         }
         object.is_null = self.bucket.versioning != Versioning::Enabled;
+        let is_newest = self.latest().is_none_or(|latest| latest.sequence < object.sequence);
+        assert!(is_newest, "a new version would be listed behind the one that it supersedes");
         let replaces_latest = object.is_null && self.latest().is_some_and(|latest| latest.is_null);
         if let Some(latest) = self.latest().filter(|_| !replaces_latest) {
             // Clients order versions by their times, and a renamed object brings an old one.
@@ -187,6 +197,8 @@ impl<'a> Versions<'a> {
     /// Stores a version that [`Versions::get`] returned, with changed attributes.
     pub async fn replace(&mut self, object: Object, bypass: Bypass) -> Result<()> {
         if let Some(old) = self.get(Some(object.version())).await? {
+            let is_same = old.extents() == object.extents() && old.size() == object.size();
+            assert!(is_same, "a change of attributes would bypass the references and the quota");
             let (new, now_ms) = (object.attributes.lock.retention, self.namespace.now_ms().await?);
             old.attributes.lock.check_change(new, now_ms, bypass)?;
         }

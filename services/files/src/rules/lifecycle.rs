@@ -10,7 +10,7 @@ use crate::namespace::lock::{Bypass, DAY_MS};
 use crate::namespace::multipart::UploadName;
 use crate::namespace::quota::Tally;
 use crate::namespace::rows::Pairs;
-use crate::namespace::{Bucket, Namespace, Object, Upload, Versions};
+use crate::namespace::{Bucket, Namespace, Object, Upload, VersionId, Versions};
 use crate::s3::time;
 use handle::db::Transaction;
 use kit::Context;
@@ -83,6 +83,9 @@ async fn run(context: Context, namespace: Namespace) {
         if first != Some(context.node()) {
             continue;
         }
+        if let Err(Error(error)) = namespace.clear_deleted_buckets().await {
+            tracing::debug!(%error, "the clearing of deleted buckets was interrupted");
+        }
         for bucket in namespace.buckets().await.unwrap_or_default() {
             let applied =
                 async { apply(&namespace, &bucket, namespace.now_ms().await?, abandoned_ms).await };
@@ -129,7 +132,11 @@ async fn abort_uploads(
         let page = namespace.list_uploads(query, after.as_deref()).await?;
         for (key, upload) in &page.entries {
             if is_abandoned(key, upload) {
-                namespace.abort_upload(UploadName { bucket, key, id: &upload.id }).await?;
+                match namespace.abort_upload(UploadName { bucket, key, id: &upload.id }).await {
+                    // Its client has completed or aborted it since the listing.
+                    Err(Error(error)) if *error.code() == Code::NoSuchUpload => {}
+                    result => result?,
+                }
             }
         }
         let Some((key, last)) = page.next() else { return Ok(()) };
@@ -154,21 +161,13 @@ async fn expire_versions(
             // A locked version can get a delete marker, and stays until its lock has ended.
             let stays = rank.is_some() && object.attributes.lock.protects(now_ms);
             if !stays && rule.expires(object, rank, now_ms) {
-                expire(
-                    namespace,
-                    bucket,
-                    key,
-                    object,
-                    &|now| rule.expires(now, rank, now_ms),
-                    rank,
-                )
-                .await?;
+                expire(namespace, bucket, key, object, rule, rank, now_ms).await?;
             }
         }
         // A long run must not go on with rules that have been changed.
         let is_current = namespace.bucket(&bucket.name).await?.as_ref() == Some(bucket);
         let Some((key, last)) = page.next().filter(|_| is_current) else { return Ok(()) };
-        (marker, after) = (key.to_owned(), last.map(|(object, _)| object.version()));
+        (marker, after) = (key.to_owned(), last.map(|it| VersionId::Sequence(it.0.sequence)));
     }
 }
 
@@ -177,9 +176,12 @@ async fn expire(
     bucket: &Bucket,
     key: &str,
     listed: &Object,
-    is_expired: &(dyn Fn(&Object) -> bool + Sync),
+    rule: &Rule,
     noncurrent_rank: Option<i32>,
+    now_ms: u64,
 ) -> Result<()> {
+    let is_expired = |object: &Object| rule.expires(object, noncurrent_rank, now_ms);
+    let kept = rule.noncurrent_kept.max(0) as usize;
     let expire = |txn: Transaction, tally: Tally| async move {
         let mut versions = Versions::load(namespace, &txn, bucket, key).await?.counted_by(&tally);
         let now = versions.get(Some(listed.version())).await?;
@@ -191,6 +193,8 @@ async fn expire(
         match (is_latest, listed.is_delete_marker()) {
             (true, false) => versions.delete().await,
             (true, true) if versions.has_history() => Ok(None),
+            // Newer versions may have been deleted since the listing.
+            (false, _) if !versions.has_newer_noncurrent(&now, kept).await? => Ok(None),
             _ if versions.is_locked(&now).await? => Ok(None),
             _ => versions.remove(listed.version(), Bypass::Nothing).await,
         }
