@@ -1,11 +1,12 @@
 //! A cluster of stores in memory, with disks that lose, tear and corrupt writes.
 
+use crate::catalog::{self, CHUNKS, Row};
 use crate::disk::{Appender, Disk};
-use crate::{Cluster, DiskOptions, LABEL_FILE, Member, Options, Store, locked};
+use crate::{BlobId, Cluster, DiskOptions, Error, LABEL_FILE, Member, Options, Store, locked};
 use base::Random;
 use bytes::Bytes;
 use handle::Later;
-use handle::db::Database;
+use handle::db::{Database, Range};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::Ordering::SeqCst;
@@ -14,6 +15,21 @@ use std::time::Duration;
 
 /// The size of every disk, unless a test changes it.
 const DISK_BYTES: u64 = 1 << 40;
+
+/// The references of each blob, or `None` while the collector has work left.
+pub async fn references(db: &Database) -> Result<Option<BTreeMap<BlobId, u64>>, Error> {
+    // In the order in which the collector empties them.
+    for kind in [catalog::RELEASED, catalog::UNREFERENCED] {
+        if !db.range(&CHUNKS, &Range::prefix(&[kind]).limit(1)).await?.is_empty() {
+            return Ok(None);
+        }
+    }
+    let mut counts = BTreeMap::new();
+    for (key, value) in db.range(&CHUNKS, &Range::prefix(&[catalog::REFERENCED])).await? {
+        counts.insert(catalog::blob_of(&key)?, Row::decode(value)?.references);
+    }
+    Ok(Some(counts))
+}
 
 /// A disk in memory.
 #[derive(Clone, Default)]
@@ -205,6 +221,11 @@ impl MemoryCluster {
     pub fn kill(&self, node: u64) {
         self.store(node).0.stopped.store(true, SeqCst);
         locked(&self.nodes).entry(node).and_modify(|node| node.member.alive = false);
+    }
+
+    /// Says whether the others take a node for alive. The node itself goes on.
+    pub fn set_alive(&self, node: u64, is_alive: bool) {
+        locked(&self.nodes).entry(node).and_modify(|node| node.member.alive = is_alive);
     }
 
     /// Marks a node as draining.

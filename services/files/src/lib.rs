@@ -37,6 +37,8 @@ mod routes;
 mod rules;
 mod s3;
 mod settings;
+#[cfg(test)]
+mod simulation;
 mod upgrade;
 
 use kit::{Context, Listener, Service, Started, Tab};

@@ -47,7 +47,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("kafka", &["base", "handle", "kit", "topics", "sim"]),
     ("rocketmq", &["base", "handle", "kit", "topics", "sim"]),
     ("chunks", &["base", "handle", "resources", "sim"]),
-    ("files", &["base", "handle", "kit", "chunks", "topics"]),
+    ("files", &["base", "handle", "kit", "chunks", "topics", "sim"]),
     ("fs", &["base", "kit"]),
     ("jobs", &["base", "handle", "kit", "fs", "sim"]),
     ("sql-types", &["base", "resources"]),
