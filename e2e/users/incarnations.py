@@ -105,9 +105,8 @@ assert resp("PING") == "PONG" and sql_error(sql, "SELECT * FROM shop.t") is None
 assert rpc_error(rpc) is None, "a change of the user keeps its logins"
 
 admin.must("MULTI", "ACL DELUSER app", definition("app", "~* +@all"), "EXEC")
-# The node reads a transaction's change of users after it has answered. Then it closes these.
-assert is_closed(resp) and is_closed(tree)
 admin.must("SET k secret")
+assert is_closed(resp) and is_closed(tree)
 assert sql_error(sql, "SELECT * FROM shop.t") == 1142
 assert end_of(stream) == 1227
 assert not kafka.ask(3, 0, bytes(4)) and not logging_in.finish()

@@ -95,7 +95,7 @@ pub struct Completed {
     pub order: Order,
     /// When it went to the node, and its arguments, if it is timed.
     pub timed: Option<(Mono, Vec<Bytes>)>,
-    /// It was ACL SETUSER or ACL DELUSER.
+    /// It was ACL SETUSER or ACL DELUSER, or a transaction with one of them.
     pub changed_users: bool,
     /// The error for the stalled request that waited for this one, which has failed.
     pub stalled_error: Option<CommandError>,
@@ -176,10 +176,7 @@ impl Conn {
             }
             _ => None,
         };
-        // The command itself, not a delay before it.
-        let changed_users = slot.spec.has(ADMIN)
-            && matches!(slot.spec.name, "acl|setuser" | "acl|deluser")
-            && matches!(slot.body, Body::Waiting(Format::Kv(_)));
+        let changed_users = changes_users(slot);
         let has_unread = self.pipeline.answered_bytes + self.pipeline.unsent_bytes() > 0;
         let slot = &mut self.pipeline.slots[at];
         let before = slot.weight();
@@ -376,6 +373,17 @@ impl Conn {
 
     pub fn partial_bytes(&self) -> usize {
         self.parser.held()
+    }
+}
+
+/// Whether the answer that a slot waits for may tell of a change of users.
+fn changes_users(slot: &Slot) -> bool {
+    let is_change =
+        |spec: &Spec| spec.has(ADMIN) && matches!(spec.name, "acl|setuser" | "acl|deluser");
+    match &slot.body {
+        Body::Waiting(Format::Kv(_) | Format::Fenced(_)) => is_change(slot.spec),
+        Body::Waiting(Format::Exec(exec)) => exec.commands().any(is_change),
+        _ => false, // Such as a delay before the command.
     }
 }
 

@@ -18,7 +18,7 @@ use crate::resp::table::{self, Context, FlowCommand as F, Run, Spec};
 use api::leaderless::Ask;
 use api::{Call, FromConn, channel};
 use base::{Bytes, Time};
-use state::keyspace::spec::{Group, PUBSUB, READ, WRITE, is};
+use state::keyspace::spec::{Group, PUBSUB, READ, WRITE};
 use state::kv::Op;
 use state::leaderless::is_leaderless;
 use state::redis::Shape;
@@ -240,7 +240,7 @@ fn plan_for_bucket(
         }
         // If MULTI were refused, the commands that follow it in a pipeline would run one by one.
         Run::Flow(F::Multi | F::Discard) => return None,
-        Run::Flow(_) if conn.multi.is_some() && args.last().is_some_and(|it| is(it, "exec")) => {
+        Run::Flow(_) if conn.multi.is_some() && wrappers::is_exec(spec, args) => {
             conn.multi = None;
             return Some(Err(exec_abort(&refused(spec))));
         }

@@ -17,7 +17,7 @@ use crate::resp::reply::errors::CommandError;
 use crate::resp::reply::format::Format;
 use crate::resp::server::access;
 use crate::resp::server::shared::Server;
-use crate::resp::table::{self, Context, Run, Spec};
+use crate::resp::table::{self, Context, FlowCommand, Run, Spec};
 use api::{Call, FromConn};
 use base::Bytes;
 use state::keyspace::lock;
@@ -27,6 +27,17 @@ use state::redis::args::natural;
 
 /// The position of the inner command among a wrapper's arguments.
 const INNER: usize = 3;
+
+/// Whether a request is EXEC, alone or inside a wrapper.
+pub fn is_exec(spec: &Spec, args: &[Bytes]) -> bool {
+    let is_bare = |spec: &Spec| matches!(spec.run, Run::Flow(FlowCommand::Exec));
+    match spec.run {
+        Run::Flow(FlowCommand::Once | FlowCommand::Fenced) => {
+            table::find(&args[INNER..]).is_ok_and(is_bare)
+        }
+        _ => is_bare(spec),
+    }
+}
 
 /// UNDERPIN.ONCE session number command [argument ...]
 pub fn once(

@@ -20,6 +20,14 @@ pub struct Exec {
 }
 
 impl Exec {
+    /// The commands that are in its batch.
+    pub fn commands(&self) -> impl Iterator<Item = &Spec> {
+        self.parts.iter().filter_map(|(_, part)| match part {
+            Part::Answer(spec, _) => Some(*spec),
+            Part::Written(_) => None,
+        })
+    }
+
     /// Writes the transaction's replies.
     pub fn write(self, outcome: Outcome, out: &mut Out) {
         let Outcome::Answers(answers) = outcome else { return out.null_array() };
