@@ -18,6 +18,11 @@ impl From<Refusal> for CommandError {
 
 /// The arguments can't be read.
 pub const SYNTAX: CommandError = CommandError::of("ERR syntax error");
+/// FLUSHALL was sent with a bucket selected.
+pub const FLUSHALL_IN_BUCKET: CommandError = CommandError::of(
+    "ERR FLUSHALL empties only the databases 0 to 15, and a bucket is selected; select a database \
+     first, or use FLUSHDB to empty a sharded bucket",
+);
 /// A number is no integer.
 pub const NOT_AN_INTEGER: CommandError =
     CommandError::of("ERR value is not an integer or out of range");

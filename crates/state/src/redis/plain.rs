@@ -4,7 +4,7 @@
 //! with two mistakes gets the same error from both. What the operations do, `kv` says.
 
 use super::args::{Unit, integer, is, natural};
-use super::errors::{NO_FREQUENCY, SYNTAX, arity, refusal};
+use super::errors::{FLUSHALL_IN_BUCKET, NO_FREQUENCY, SYNTAX, arity, refusal};
 use super::shape::Shape;
 use super::{Call, CommandResult, Context, Plan};
 use crate::executor::CommandError;
@@ -302,7 +302,12 @@ pub(super) fn flush(context: &Context, args: &[Bytes]) -> Plan {
         [how] if is(how, "async") || is(how, "sync") => {}
         _ => return Err(SYNTAX),
     }
-    plain(if context.name == "flushall" { Op::FlushAll } else { Op::Flush })
+    match context.name {
+        "flushall" if context.db.is_database() => plain(Op::FlushAll),
+        // It would leave the bucket that the user looks at, and empty the databases instead.
+        "flushall" => Err(FLUSHALL_IN_BUCKET),
+        _ => plain(Op::Flush),
+    }
 }
 
 /// UNDERPIN.GET key: version and value.

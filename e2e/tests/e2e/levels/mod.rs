@@ -97,6 +97,36 @@ fn a_transaction_in_a_leaderless_bucket_runs_none_of_its_commands() {
     conn.call(&["SET", "k", "after"]).unwrap();
     assert!(conn.call(&["EXEC"]).unwrap().text().contains("EXECABORT"));
     assert_eq!(conn.repeated(&["GET", "k"]).text(), "before");
+    // A key with the name of the command does not end the transaction, but a wrapped EXEC does.
+    conn.call(&["MULTI"]).unwrap();
+    assert!(!conn.call(&["WATCH", "exec"]).unwrap().text().contains("EXECABORT"));
+    assert_eq!(conn.call(&["SET", "k", "after"]).unwrap().text(), "QUEUED");
+    assert!(conn.call(&["LOCK.FENCED", "l", "1", "EXEC"]).unwrap().text().contains("EXECABORT"));
+    assert_eq!(conn.repeated(&["GET", "k"]).text(), "before");
+}
+
+#[test]
+fn flushall_is_refused_while_a_bucket_is_selected() {
+    let cluster = Servers::start(1);
+    cluster.tell(0, &["bucket", "create", "carts", "--copies", "1"]);
+    cluster.tell(0, &["bucket", "create", "orders", "--shards", "2"]);
+    let mut conn = Conn::open(cluster.addresses()[0], wait::READY).unwrap();
+    let is_refused = |conn: &mut Conn, words: &[&str]| {
+        format!("{:?}", conn.call(words).unwrap()).contains("a bucket is selected")
+    };
+    for name in ["0", "carts", "orders"] {
+        conn.repeated(&["SELECT", name]);
+        conn.repeated(&["SET", "k", name]);
+        assert!(name == "0" || is_refused(&mut conn, &["FLUSHALL"]), "{name}");
+    }
+    assert!(is_refused(&mut conn, &["EVAL", "return redis.call('FLUSHALL')", "1", "k"]));
+    conn.call(&["MULTI"]).unwrap();
+    conn.call(&["FLUSHALL"]).unwrap();
+    assert!(is_refused(&mut conn, &["EXEC"]));
+    for name in ["0", "carts", "orders"] {
+        conn.repeated(&["SELECT", name]);
+        assert_eq!(conn.repeated(&["GET", "k"]).text(), name);
+    }
 }
 
 /// Stops one node after the other for a while, and kills some.
