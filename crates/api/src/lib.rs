@@ -313,6 +313,8 @@ pub struct Status {
     pub nodes: Vec<NodeStatus>,
     /// The shards with a replica here.
     pub shards: Vec<ShardStatus>,
+    /// The node has restarted, and cannot serve its replicas of leaderless buckets yet.
+    pub leaderless_loading: bool,
     /// How many replicas topics and new buckets have by default.
     pub default_replicas: u8,
     /// The disk has no room: writes are refused until some is free.

@@ -55,6 +55,8 @@ pub(crate) enum Command {
     Span(Span),
     /// How are you?
     Status(oneshot::Sender<Status>),
+    /// The same without the shards of buckets and topics.
+    Summary(oneshot::Sender<Status>),
     /// Asks for the requests that clients of the gateways wait for.
     Unanswered(oneshot::Sender<Vec<Unanswered>>),
     /// Closes a client's connection.
@@ -171,8 +173,21 @@ impl Cluster {
 
     /// How the node is; `None` if it does not say so in time.
     pub async fn status(&self, within: Duration) -> Option<Status> {
+        self.ask_status(Command::Status, within).await
+    }
+
+    /// The same without the shards of buckets and topics, of which there may be thousands.
+    pub async fn summary(&self, within: Duration) -> Option<Status> {
+        self.ask_status(Command::Summary, within).await
+    }
+
+    async fn ask_status(
+        &self,
+        command: fn(oneshot::Sender<Status>) -> Command,
+        within: Duration,
+    ) -> Option<Status> {
         let (reply, answer) = oneshot::channel();
-        self.commands.try_send(Command::Status(reply)).ok()?;
+        self.commands.try_send(command(reply)).ok()?;
         tokio::time::timeout(within, answer).await.ok()?.ok()
     }
 

@@ -308,8 +308,17 @@ impl Server {
     /// How the node is; `None` if it has ended or is too busy to say. Not for async code, which
     /// asks [`Server::cluster`].
     pub fn status(&self) -> Option<Status> {
+        self.ask_status(Command::Status)
+    }
+
+    /// The same without the shards of buckets and topics, of which there may be thousands.
+    pub fn summary(&self) -> Option<Status> {
+        self.ask_status(Command::Summary)
+    }
+
+    fn ask_status(&self, command: fn(oneshot::Sender<Status>) -> Command) -> Option<Status> {
         let (reply, mut answer) = oneshot::channel();
-        self.cluster.commands.try_send(Command::Status(reply)).ok()?;
+        self.cluster.commands.try_send(command(reply)).ok()?;
         for _ in 0..2_000 {
             match answer.try_recv() {
                 Ok(status) => return Some(status),

@@ -2,9 +2,10 @@
 //!
 //! Alive means that the node's thread answers; nothing else is worth a restart. Ready means that
 //! requests get done: every shard with a replica here has a leader that this node knows, and the
-//! replica has caught up with that leader, so that another node may be stopped. What only
-//! makes the node poorer (a full disk, a peer that is away) is told by `?verbose` and in the
-//! metrics, and does not take the node out of rotation: its neighbours would get no better.
+//! replica has caught up with that leader, so that another node may be stopped. The node's
+//! replicas of leaderless buckets must be loaded too. What only makes the node poorer (a full disk,
+//! a peer that is away) is told by `?verbose` and in the metrics, and does not take the node out of
+//! rotation: its neighbours would get no better.
 
 use crate::Site;
 use api::Status;
@@ -37,7 +38,7 @@ enum Check {
 pub(crate) async fn live(State(site): State<Arc<Site>>, uri: Uri) -> Response {
     let mut checks = Vec::new();
     for cluster in &site.nodes {
-        checks.push(answers(cluster.node(), cluster.status(ANSWER_MAX).await.is_some()));
+        checks.push(answers(cluster.node(), cluster.summary(ANSWER_MAX).await.is_some()));
     }
     respond("livez", &checks, &uri)
 }
@@ -65,7 +66,7 @@ pub(crate) async fn started(State(site): State<Arc<Site>>, uri: Uri) -> Response
 /// Until every founder has started once, the services have no data and cannot check it either.
 pub(crate) async fn awaits_a_founder(site: &Site) -> bool {
     let Some(cluster) = site.nodes.first() else { return false };
-    let status = cluster.status(ANSWER_MAX).await;
+    let status = cluster.summary(ANSWER_MAX).await;
     status.is_some_and(|status| status.nodes.iter().any(|node| node.incarnation.0 == 0))
 }
 
@@ -123,6 +124,9 @@ fn checks_of(status: &Status, links: &[LinkStatus]) -> Vec<Check> {
             }
         })
         .collect();
+    if status.leaderless_loading {
+        checks.push(Check::Bad(format!("{node} leaderless buckets: the replicas are loading")));
+    }
     checks.push(match status.disk_full {
         true => Check::Poor(format!("{node} disk: full, so writes are refused")),
         false => Check::Good(format!("{node} disk: has room")),
@@ -211,6 +215,11 @@ mod tests {
         status.shards[0].has_caught_up = true;
         status.shards[0].leader_commit = Index(5_412);
         assert_eq!(bad(&checks_of(&status, &[])), 1);
+    }
+
+    #[test]
+    fn a_node_that_still_loads_its_leaderless_buckets_is_not_ready() {
+        assert_eq!(bad(&checks_of(&Status { leaderless_loading: true, ..status() }, &[])), 1);
     }
 
     #[test]

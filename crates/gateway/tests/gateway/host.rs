@@ -386,6 +386,7 @@ impl Host {
             uptime_ms: 90_061_000,
             nodes: (1..=3).map(node).collect(),
             shards: vec![shard],
+            leaderless_loading: false,
             default_replicas: 3,
             disk_full: false,
             damaged_segments: 0,

@@ -7,7 +7,7 @@
 use super::Cluster;
 use base::{Bytes, KeyRange, Mono, NodeId, ShardId};
 use state::kv::Bucket;
-use state::meta::{ClusterMap, Entry, SpanRecord};
+use state::meta::{ClusterMap, Delta, Entry, FormerSpans, SpanRecord};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -64,6 +64,7 @@ impl Cluster {
     /// as it was.
     pub fn follow_root(&mut self, root: ClusterMap, me: NodeId) -> ClusterMap {
         self.cache.root = root.has_meta_shards().then(|| root.clone());
+        self.places.clear();
         let before = std::mem::replace(&mut self.map, root);
         let order = std::mem::take(&mut self.cache.order);
         let has_missed_changes = before.index.version < self.map.index.flushed;
@@ -74,6 +75,14 @@ impl Cluster {
             }
         }
         before
+    }
+
+    /// Takes the records in which a newer map of Root differs. All cached entries stay.
+    pub fn follow_delta(&mut self, root: &ClusterMap, delta: &Delta) -> FormerSpans {
+        if let Some(known) = &mut self.cache.root {
+            known.follow(root, delta);
+        }
+        self.map.follow(root, delta)
     }
 
     /// Adds an entry that is true in this map's version. Returns whether it was missing.

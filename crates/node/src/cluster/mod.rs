@@ -33,6 +33,7 @@ use crate::replica::Store;
 use base::{Index, NodeId, ShardId};
 use cache::RangeCache;
 use leaders::Leaders;
+use planning::Places;
 use rings::Rings;
 use state::kv::Bucket;
 use state::meta::ClusterMap;
@@ -44,6 +45,8 @@ pub(crate) struct Cluster {
     pub map: ClusterMap,
     /// The index of the `meta` shard's log that the map reflects.
     pub map_at: Index,
+    /// Whether Root's map is that of the own replica, as it was when its delta was last taken.
+    pub follows_replica: bool,
     pub cache: RangeCache,
     pub start_index: StartIndex,
     pub leaders: Leaders,
@@ -60,6 +63,7 @@ pub(crate) struct Cluster {
     /// The nodes that have asked for a replica of the databases or of the tree.
     pub replica_requests: BTreeSet<(ShardId, NodeId)>,
     rings: Rings,
+    places: Places,
 }
 
 /// An index that the `meta` shard's log reached after this process began. A map that is older may

@@ -1,7 +1,9 @@
 //! Shows the cluster to [`protocols::placement`], which decides where replicas and leaders go.
 
-use super::View;
+use super::{Cluster, View};
+use crate::core::Core;
 use crate::core::peer::Size;
+use crate::replica::Store;
 use base::{Incarnation, Mono, NodeId, ShardId};
 use protocols::placement::load::FULL_SHARE;
 use protocols::placement::{self, Machine, Move, Planned, Planner, ShardInfo};
@@ -13,7 +15,15 @@ use std::time::Duration;
 /// The size that all disks are taken to have until some node has reported its own.
 const CAPACITY: u64 = 1 << 40;
 
-/// What the planner is planner_input.
+/// Choosing places visits all shards. So for every so many of them, one more place is chosen ahead.
+const SHARDS_PER_PLACE_AHEAD: usize = 32;
+/// How long those places are used.
+const PLACES_LAST: Duration = Duration::from_secs(1);
+
+/// For each number of replicas: until when places may be used, and the nodes of the next new shards.
+pub(super) type Places = BTreeMap<u8, (Mono, Vec<Vec<NodeId>>)>;
+
+/// What the planner is shown.
 pub(crate) struct Input {
     machines: BTreeMap<NodeId, Machine>,
     pieces: BTreeMap<ShardId, ShardInfo>,
@@ -29,9 +39,9 @@ impl Input {
     }
 }
 
-impl View<'_> {
+impl Cluster {
     /// Fills in where new shards are to be.
-    pub fn place_new(&self, command: &mut meta::Command) {
+    pub fn place_new(&mut self, core: &mut Core, store: &Store, command: &mut meta::Command) {
         let (copies, nodes) = match command {
             meta::Command::CreateSharded { name, copies, nodes, .. } => {
                 (self.map.replicas_of_new(name, *copies), &mut nodes[..])
@@ -53,17 +63,43 @@ impl View<'_> {
             _ => return,
         };
         let open: Vec<&mut Vec<NodeId>> = nodes.iter_mut().filter(|it| it.is_empty()).collect();
-        let placed = placement::place(&self.planner_input(copies).view(), open.len());
+        let placed = self.take_places(core, store, copies, open.len());
         // Rather a copy on a node that is silent just now than too few votes: of two copies only one has one.
         let known = self.map.active().filter(|record| record.incarnation.0 != 0);
         let mut spare: Vec<NodeId> = known.map(|record| record.node).collect();
-        spare.sort_by_key(|node| self.core.roster.silent_since(*node).map(Reverse));
+        spare.sort_by_key(|node| core.roster.silent_since(*node).map(Reverse));
         for (nodes, placed) in open.into_iter().zip(placed) {
             let more = spare.iter().filter(|node| !placed.contains(node));
             *nodes = placed.iter().chain(more).take(copies.into()).copied().collect();
         }
     }
 
+    fn take_places(
+        &mut self,
+        core: &mut Core,
+        store: &Store,
+        copies: u8,
+        count: usize,
+    ) -> Vec<Vec<NodeId>> {
+        if count == 0 {
+            return Vec::new();
+        }
+        let (now, shards) = (core.now.mono, self.map.spans.len());
+        let (mut until, mut places) = self.places.remove(&copies).unwrap_or_default();
+        let is_silent = |node: &NodeId| core.roster.silent_since(*node).is_some();
+        if until <= now || places.len() < count || places[..count].iter().flatten().any(is_silent) {
+            let input = self.view(core, store).planner_input(copies);
+            places = placement::place(&input.view(), count + shards / SHARDS_PER_PLACE_AHEAD);
+            until = now + PLACES_LAST;
+            core.work.shards += shards;
+        }
+        let taken = places.drain(..count).collect();
+        self.places.insert(copies, (until, places));
+        taken
+    }
+}
+
+impl View<'_> {
     pub fn planner_input(&self, copies: u8) -> Input {
         let now = self.core.now.mono;
         let patience = Duration::from_nanos(self.core.options.lost_ns * 3);

@@ -11,8 +11,7 @@ use crate::core::shard_ids::is_dynamic;
 use crate::tasks::Context;
 use base::{Membership, ReplicaId, ShardId};
 use state::ShardKind;
-use state::meta::{GIVEN_FIRST, SpanRecord};
-use std::collections::BTreeMap;
+use state::meta::{FormerSpans, SpanRecord};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -22,22 +21,31 @@ pub(crate) struct Hosting {
 }
 
 impl Hosting {
-    /// Creates the first replicas of new shards, and drops the replicas that are no longer needed.
+    /// Checks all shards that are in the map or have a replica here.
     pub fn check(&mut self, cx: &mut Context) {
+        let unlisted = cx.store.replicas.keys().filter(|id| !cx.cluster.has_shard(**id));
+        let all: Vec<ShardId> = cx.cluster.map.spans.keys().chain(unlisted).copied().collect();
+        self.needs_check = false;
+        self.check_shards(cx, &all);
+    }
+
+    /// Creates the first replicas of these shards, and drops the replicas that are no longer needed.
+    pub fn check_shards(&mut self, cx: &mut Context, shards: &[ShardId]) {
         if cx.cluster.map.given == 0 || cx.core.stopping {
             return;
         }
+        cx.core.work.shards += shards.len();
         let me = cx.core.home();
-        let founds = |span: &&SpanRecord| {
-            !cx.store.replicas.contains_key(&span.shard) && span.founder_at(me).is_some()
-        };
+        let (here, absent): (Vec<ShardId>, Vec<ShardId>) =
+            shards.iter().partition(|id| cx.store.replicas.contains_key(id));
+        let spans = absent.iter().filter_map(|id| cx.cluster.map.spans.get(id));
         let wanted: Vec<SpanRecord> =
-            cx.cluster.map.spans.values().filter(founds).cloned().collect();
-        let leaving = self.leaving(cx);
-        let here = cx.store.replicas.keys().copied();
-        let unknown: Vec<ShardId> = here.filter(|id| cx.cluster.lacks_entry(*id)).collect();
+            spans.filter(|span| span.founder_at(me).is_some()).cloned().collect();
+        let leaving: Vec<ShardId> = here.iter().copied().filter(|id| leaves(cx, *id)).collect();
+        let unknown: Vec<ShardId> =
+            here.into_iter().filter(|id| cx.cluster.lacks_entry(*id)).collect();
         let has_changes = !wanted.is_empty() || !leaving.is_empty();
-        self.needs_check = has_changes || !unknown.is_empty();
+        self.needs_check |= has_changes || !unknown.is_empty();
         cx.cluster.cache.wanted_shards.extend(unknown);
         if has_changes && cx.knows_map() {
             wanted.iter().for_each(|span| self.create(cx, span));
@@ -61,37 +69,29 @@ impl Hosting {
             membership,
         );
     }
+}
 
-    /// The replicas whose shard is gone, or has removed them.
-    fn leaving(&self, cx: &Context) -> Vec<ShardId> {
-        let given = ShardId(GIVEN_FIRST)..=ShardId(cx.cluster.map.given);
-        let here =
-            cx.store.replicas.range(given).map(|(id, shard)| (*id, shard.data.descriptor.replica));
-        let leaves = |(id, replica): &(ShardId, ReplicaId)| match cx.cluster.map.spans.get(id) {
-            None => cx.cluster.was_dropped(*id),
-            Some(span) => {
-                let term = cx.store.replicas[id].member.raft.term();
-                span.home_of(*replica).is_none()
-                    && cx.cluster.leaders.has_removed(*id, term, *replica)
-            }
-        };
-        here.filter(leaves).map(|(id, _)| id).collect()
-    }
+/// Whether the shard of a replica is gone, or has removed it.
+fn leaves(cx: &Context, id: ShardId) -> bool {
+    let Some(span) = cx.cluster.map.spans.get(&id) else { return cx.cluster.was_dropped(id) };
+    let shard = &cx.store.replicas[&id];
+    let replica = shard.data.descriptor.replica;
+    span.home_of(replica).is_none()
+        && cx.cluster.leaders.has_removed(id, shard.member.raft.term(), replica)
 }
 
 /// Tells replicas and requests what has changed in the records of their shards.
-pub(crate) fn follow_spans(cx: &mut Context, before: &BTreeMap<ShardId, SpanRecord>) {
-    for (id, span) in cx.cluster.map.spans.iter().filter(|(id, span)| before.get(id) != Some(span))
-    {
-        if before.get(id).is_none_or(|before| before.from != span.from) {
+pub(crate) fn follow_spans(cx: &mut Context, former: &FormerSpans) {
+    for (id, before) in former {
+        let span = cx.cluster.map.spans.get(id);
+        if before.as_ref().map(|it| it.from) != span.map(|it| it.from) {
             cx.router.clients.keys_moved();
         }
-        if let Some(shard) = cx.store.replicas.get_mut(id) {
+        if let Some(span) = span
+            && let Some(shard) = cx.store.replicas.get_mut(id)
+        {
             shard.data.begins_empty.get_or_insert(span.from.is_some());
         }
-    }
-    if before.keys().any(|id| !cx.cluster.has_shard(*id)) {
-        cx.router.clients.keys_moved();
     }
 }
 

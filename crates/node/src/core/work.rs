@@ -20,6 +20,9 @@ pub struct Work {
     pub applied: usize,
     /// Rows that scans visited.
     pub rows: usize,
+    /// Shards that were visited: replicas that ran, and records of the map that were copied, checked
+    /// or weighed for a placement.
+    pub shards: usize,
     /// Bytes of log that were dropped from memory.
     pub dropped: usize,
     /// Memtables that were put aside to be written out.
@@ -40,6 +43,7 @@ impl fmt::Display for Work {
             ("entries", self.entries),
             ("applied", self.applied),
             ("rows", self.rows),
+            ("shards", self.shards),
             ("dropped bytes", self.dropped),
             ("frozen", self.frozen),
             ("answers", self.answers),

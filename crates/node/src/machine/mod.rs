@@ -16,7 +16,8 @@ pub(crate) use proposal::{Attempts, Proposal, WaitState};
 
 use crate::core::{Core, Followup, Origin};
 use base::{Mono, Stamp};
-use state::{Machine, Reply, ShardKind};
+use state::meta::Delta;
+use state::{Change, Machine, Reply, ShardKind};
 use storage::segments::Owner;
 
 /// What a driver sees of its replica.
@@ -31,7 +32,8 @@ pub(crate) struct Context<'a> {
 /// The part of a replica that depends on the kind of its shard.
 #[derive(Debug)]
 pub(crate) enum Driver {
-    Meta,
+    /// With what has changed in the map since the node last took it, if that is known.
+    Meta(Option<Delta>),
     Kv,
     Tree(Box<tree::Host>),
     Log(log::Polls),
@@ -40,10 +42,26 @@ pub(crate) enum Driver {
 impl Driver {
     pub fn new(kind: ShardKind) -> Driver {
         match kind {
-            ShardKind::Meta => Driver::Meta,
+            ShardKind::Meta => Driver::Meta(None),
             ShardKind::Kv => Driver::Kv,
             ShardKind::Tree => Driver::Tree(Box::default()),
             ShardKind::Log => Driver::Log(log::Polls::default()),
+        }
+    }
+
+    /// A command has changed these rows.
+    pub fn rows_changed(&mut self, changes: &[Change]) {
+        match self {
+            Driver::Meta(delta) => *delta = delta.take().and_then(|delta| delta.with(changes)),
+            Driver::Kv | Driver::Tree(_) | Driver::Log(_) => {}
+        }
+    }
+
+    /// What has changed in the cluster's map since this was last asked, if that is known.
+    pub fn take_delta(&mut self) -> Option<Delta> {
+        match self {
+            Driver::Meta(delta) => delta.replace(Delta::default()),
+            Driver::Kv | Driver::Tree(_) | Driver::Log(_) => None,
         }
     }
 
@@ -56,7 +74,7 @@ impl Driver {
         mut reply: Reply,
     ) -> Option<Reply> {
         match self {
-            Driver::Meta | Driver::Kv => Some(reply),
+            Driver::Meta(_) | Driver::Kv => Some(reply),
             Driver::Tree(host) => tree::command_applied(host, cx, origin, stamp, reply),
             Driver::Log(_) => {
                 log::write_files(cx, &mut reply);
@@ -68,7 +86,7 @@ impl Driver {
     /// A whole entry was applied, with or without commands.
     pub fn entry_applied(&mut self, cx: &mut Context, stamp: Stamp) {
         match self {
-            Driver::Meta => cx.core.followups.push(Followup::Map),
+            Driver::Meta(_) => cx.core.followups.push(Followup::Map),
             Driver::Tree(host) => tree::entry_applied(host, cx, stamp),
             Driver::Kv | Driver::Log(_) => {}
         }
@@ -78,7 +96,7 @@ impl Driver {
     pub fn leadership_changed(&mut self, cx: &mut Context) {
         match self {
             Driver::Tree(host) => tree::leadership_changed(host, cx),
-            Driver::Meta | Driver::Kv | Driver::Log(_) => {}
+            Driver::Meta(_) | Driver::Kv | Driver::Log(_) => {}
         }
     }
 
@@ -86,7 +104,8 @@ impl Driver {
     pub fn rows_replaced(&mut self, cx: &mut Context, stamp: Stamp) {
         match self {
             Driver::Tree(host) => host.replaced(stamp, &mut cx.core.tree_actions),
-            Driver::Meta | Driver::Kv | Driver::Log(_) => {}
+            Driver::Meta(delta) => *delta = None,
+            Driver::Kv | Driver::Log(_) => {}
         }
     }
 
@@ -96,7 +115,7 @@ impl Driver {
         self.leadership_changed(cx);
         match self {
             Driver::Log(_) => log::remove_unused_segments(cx),
-            Driver::Meta | Driver::Kv | Driver::Tree(_) => {}
+            Driver::Meta(_) | Driver::Kv | Driver::Tree(_) => {}
         }
     }
 
@@ -104,7 +123,7 @@ impl Driver {
     pub fn query(&mut self, cx: &mut Context, query: log::LogQuery) {
         match self {
             Driver::Log(polls) => polls.query(cx, query),
-            Driver::Meta | Driver::Kv | Driver::Tree(_) => log::query_existence(cx, query),
+            Driver::Meta(_) | Driver::Kv | Driver::Tree(_) => log::query_existence(cx, query),
         }
     }
 
@@ -112,7 +131,7 @@ impl Driver {
     pub fn end_turn(&mut self, cx: &mut Context) {
         match self {
             Driver::Log(polls) => polls.answer_due(cx),
-            Driver::Meta | Driver::Kv | Driver::Tree(_) => {}
+            Driver::Meta(_) | Driver::Kv | Driver::Tree(_) => {}
         }
     }
 
@@ -120,7 +139,7 @@ impl Driver {
     pub fn abandon(&mut self, core: &mut Core) {
         match self {
             Driver::Log(polls) => polls.abandon(core),
-            Driver::Meta | Driver::Kv | Driver::Tree(_) => {}
+            Driver::Meta(_) | Driver::Kv | Driver::Tree(_) => {}
         }
     }
 
@@ -128,7 +147,7 @@ impl Driver {
     pub fn deadline(&self) -> Option<Mono> {
         match self {
             Driver::Log(polls) => polls.deadline(),
-            Driver::Meta | Driver::Kv | Driver::Tree(_) => None,
+            Driver::Meta(_) | Driver::Kv | Driver::Tree(_) => None,
         }
     }
 }

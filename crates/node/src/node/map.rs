@@ -18,8 +18,12 @@
 //! that it was the state at. A higher index wins, whether it comes from the own replica or from a peer:
 //! an older map never takes a newer one's place, and a life that is dead in one is dead in all that
 //! follow it. What was learned from a peer is not kept on disk. Whoever starts again asks again.
+//!
+//! The map may list thousands of shards. While it follows the own replica, a command about shards or
+//! buckets costs only the records that it changes (see [`state::meta::Delta`]).
 
 use super::Node;
+use crate::cluster::Cluster;
 use crate::control::hosting;
 use crate::core::effect::Effect;
 use crate::core::peer::{Message, Size};
@@ -28,7 +32,7 @@ use crate::tasks::index::{self, peers};
 use base::{Incarnation, Index, NodeId, ShardId};
 use protocols::liveness;
 use state::Machine;
-use state::meta::ClusterMap;
+use state::meta::{ClusterMap, FormerSpans};
 use std::collections::BTreeMap;
 
 /// So many entries beyond its capacity may stay in the cache until the next housekeeping.
@@ -37,26 +41,51 @@ const CACHE_SLACK: usize = 1_024;
 impl Node {
     /// The own replica of the meta shard has applied something, or was loaded.
     pub(super) fn map_changed(&mut self) {
-        let Some(meta) = self.store.replicas.get(&META).filter(|meta| meta.data.loading.is_none())
-        else {
+        let meta = self.store.replicas.get_mut(&META);
+        let Some(meta) = meta.filter(|meta| meta.data.loading.is_none()) else { return };
+        let delta = meta.with_driver(&mut self.core, |driver, _| driver.take_delta());
+        let delta = delta.filter(|_| self.cluster.follows_replica);
+        self.cluster.follows_replica = false;
+        let meta = &self.store.replicas[&META];
+        let (index, Machine::Meta(map)) = (meta.applied(), &meta.data.machine) else { return };
+        if self.is_outdated(index, map) {
             return;
-        };
-        if let Machine::Meta(map) = &meta.data.machine {
-            self.learn_map(meta.applied(), map.clone());
+        }
+        match delta {
+            Some(delta) if delta.is_empty() => self.cluster.map_at = index,
+            Some(delta) => {
+                self.cluster.map_at = index;
+                let former = self.cluster.follow_delta(map, &delta);
+                self.spans_changed(&former);
+                let changed: Vec<ShardId> = former.into_keys().collect();
+                self.with_control(|control, cx| control.hosting.check_shards(cx, &changed));
+            }
+            None => self.take_map(index, map.clone()),
+        }
+        self.cluster.follows_replica = true;
+        self.with_tasks(|tasks, cx| tasks.catalog.retry(cx));
+    }
+
+    /// A peer knows the map as of `index`.
+    pub(super) fn learn_map(&mut self, index: Index, map: ClusterMap) {
+        if !self.is_outdated(index, &map) {
+            self.cluster.follows_replica = false;
+            self.take_map(index, map);
+            self.with_tasks(|tasks, cx| tasks.catalog.retry(cx));
         }
     }
 
-    /// Somebody knows the map as of `index`.
-    pub(super) fn learn_map(&mut self, index: Index, map: ClusterMap) {
+    fn is_outdated(&self, index: Index, map: &ClusterMap) -> bool {
         // A new node replays the cluster's history, in which others have lives that are over by now.
-        if index < self.cluster.map_at
-            || map.is_before(self.core.me, self.core.identity.incarnation)
-        {
-            return;
-        }
+        index < self.cluster.map_at || map.is_before(self.core.me, self.core.identity.incarnation)
+    }
+
+    /// Replaces the whole map, which visits every shard.
+    fn take_map(&mut self, index: Index, map: ClusterMap) {
         self.cluster.map_at = index;
+        self.core.work.shards += map.spans.len();
         if map == *self.cluster.root() {
-            return self.with_tasks(|tasks, cx| tasks.catalog.retry(cx));
+            return;
         }
         let before = self.cluster.follow_root(map, self.core.me);
         let (nodes, dead) = (&self.cluster.map.nodes, &self.cluster.map.dead);
@@ -69,29 +98,16 @@ impl Node {
             }
         }
         self.tell_peers();
-        let (tasks, control, mut cx) = self.parts();
         // Until its leader reports again, a merged shard counts with the bytes of both.
-        for (from, into) in
-            before.merges.iter().filter(|(from, _)| !cx.cluster.map.spans.contains_key(from))
-        {
-            let bytes = cx.cluster.sizes.remove(from).map_or(0, |size| size.bytes);
-            cx.cluster
-                .sizes
-                .entry(*into)
-                .or_insert(Size { shard: *into, ..Size::default() })
-                .bytes += bytes;
+        let Cluster { map, sizes, .. } = &mut self.cluster;
+        for (from, into) in before.merges.iter().filter(|(from, _)| !map.spans.contains_key(from)) {
+            let bytes = sizes.remove(from).map_or(0, |size| size.bytes);
+            sizes.entry(*into).or_insert(Size { shard: *into, ..Size::default() }).bytes += bytes;
         }
-        hosting::follow_spans(&mut cx, &before.spans);
-        if cx.cluster.map.has_meta_shards() {
-            let is_new = |id: &ShardId| !before.spans.contains_key(id);
-            let added: Vec<ShardId> = cx.cluster.map.spans.keys().copied().filter(is_new).collect();
-            peers::ask_for_leaders(&mut cx, &added);
-            cx.cluster.shards_left.retain(|node, _| cx.cluster.map.draining.contains(node));
-            cx.router.parked.stir();
-        }
-        control.hosting.check(&mut cx);
-        tasks.leaderless.map_changed(&mut cx);
-        tasks.catalog.retry(&mut cx);
+        let former = self.cluster.map.spans_changed_since(before.spans);
+        self.spans_changed(&former);
+        self.with_control(|control, cx| control.hosting.check(cx));
+        self.with_tasks(|tasks, cx| tasks.leaderless.map_changed(cx));
         if self.cluster.map.is_removed(self.core.me) {
             tracing::warn!(node = %self.core.me, "removed from the cluster: stopping permanently");
             return self.with_control(|control, cx| control.shutdown.begin(cx));
@@ -101,6 +117,20 @@ impl Node {
             let links: Vec<NodeId> = self.core.roster.linked().collect();
             links.into_iter().for_each(|node| self.tell_map(node));
         }
+    }
+
+    /// Tells replicas and requests of the shards whose records have changed.
+    fn spans_changed(&mut self, former: &FormerSpans) {
+        self.with_control(|_, cx| {
+            hosting::follow_spans(cx, former);
+            if cx.cluster.map.has_meta_shards() {
+                let is_new = |id: &ShardId| former[id].is_none() && cx.cluster.has_shard(*id);
+                let added: Vec<ShardId> = former.keys().copied().filter(is_new).collect();
+                peers::ask_for_leaders(cx, &added);
+                cx.cluster.shards_left.retain(|node, _| cx.cluster.map.draining.contains(node));
+                cx.router.parked.stir();
+            }
+        });
     }
 
     /// Entries were added to the map, or shards were found to be gone.

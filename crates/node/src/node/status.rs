@@ -1,8 +1,9 @@
 //! How the node is, for those who ask.
 
 use super::Node;
+use crate::core::shard_ids::{FOUNDING, local_shard};
 use crate::replica::disk_space::RoomCounts;
-use crate::replica::{Observed, status};
+use crate::replica::{Observed, Replica, status};
 use api::{NodeStatus, Status};
 use base::{NodeId, Time};
 use state::meta::ClusterMap;
@@ -10,6 +11,16 @@ use state::meta::ClusterMap;
 impl Node {
     /// How this node and its shards are.
     pub fn status(&self, now: Time) -> Status {
+        self.status_with(now, self.store.shared())
+    }
+
+    /// The same without the shards of buckets and topics, of which there may be thousands.
+    pub fn summary(&self, now: Time) -> Status {
+        self.status_with(now, FOUNDING.iter().filter_map(|(id, _)| self.store.replicas.get(id)))
+    }
+
+    fn status_with<'a>(&self, now: Time, shards: impl Iterator<Item = &'a Replica>) -> Status {
+        let local = self.store.replicas.get(&local_shard(self.core.me));
         Status {
             cluster: self.core.identity.cluster,
             node: self.core.me,
@@ -17,7 +28,8 @@ impl Node {
             version: self.core.boot.version.clone(),
             uptime_ms: now.mono.since(self.core.boot.started) / base::time::MILLISECOND,
             nodes: self.node_statuses(now),
-            shards: self.store.shared().map(|shard| status::status(shard, self.core.me)).collect(),
+            shards: shards.map(|shard| status::status(shard, self.core.me)).collect(),
+            leaderless_loading: local.is_some_and(status::is_recovering),
             default_replicas: self.cluster.map.default_replicas(),
             disk_full: self.core.disk_full(),
             damaged_segments: self.damaged_segments(),

@@ -155,6 +155,10 @@ impl History {
         }
     }
 
+    pub fn has_watchers(&self) -> bool {
+        !self.watchers.all.is_empty()
+    }
+
     /// When the next watcher's time is up.
     pub fn watches_until(&self) -> Option<Mono> {
         self.watchers.by_time.first().map(|(at, _)| *at)

@@ -204,6 +204,11 @@ impl Replica {
         self.writer.queue.forget(gone);
     }
 
+    /// Whether [`Replica::forget`] may find anything to drop.
+    pub fn has_waiters(&self) -> bool {
+        self.data.history.has_watchers() || self.writer.queue.has_waiters()
+    }
+
     /// Whether any command is blocked here.
     pub fn has_blocked(&self) -> bool {
         !self.writer.queue.blocked.is_empty()

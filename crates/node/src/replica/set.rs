@@ -29,6 +29,8 @@ pub(crate) struct Replicas {
     walking: BTreeSet<ShardId>,
     /// Those that rest and take part in transactions.
     transacting: BTreeSet<ShardId>,
+    /// Those that rest while requests wait at them.
+    waited_at: BTreeSet<ShardId>,
     /// Those without a leader that is known here.
     headless: BTreeSet<ShardId>,
     /// Those that were woken since the last round.
@@ -70,7 +72,10 @@ impl Replicas {
     pub fn remove(&mut self, id: &ShardId) -> Option<Replica> {
         let shard = self.all.remove(id)?;
         self.awake.retain(|awake| awake != id);
-        self.due.retain(|(_, due)| due != id);
+        if let Some(at) = shard.wakes_at {
+            self.due.remove(&(at, *id));
+        }
+        self.waited_at.remove(id);
         self.walking.remove(id);
         self.transacting.remove(id);
         self.woken.remove(id);
@@ -81,6 +86,16 @@ impl Replicas {
     /// All of them, for what concerns none of their deadlines.
     pub fn values_quietly(&mut self) -> impl Iterator<Item = &mut Replica> {
         self.all.values_mut()
+    }
+
+    /// Calls `each` with those at which requests may wait, for what concerns none of their deadlines.
+    pub fn each_waited_at(&mut self, mut each: impl FnMut(&mut Replica)) {
+        self.each_awake(&mut each);
+        for id in &self.waited_at {
+            if let Some(shard) = self.all.get_mut(id).filter(|shard| !shard.awake) {
+                each(shard);
+            }
+        }
     }
 
     /// Wakes all.
@@ -148,7 +163,7 @@ impl Replicas {
 
     /// Those that have nothing more to do rest.
     pub fn rest(&mut self, core: &Core) {
-        let Replicas { all, awake, due, walking, transacting, headless, .. } = self;
+        let Replicas { all, awake, due, walking, transacting, waited_at, headless, .. } = self;
         awake.retain(|id| {
             let Some(shard) = all.get_mut(id) else { return false };
             match shard.member.leader {
@@ -172,6 +187,10 @@ impl Replicas {
             match shard.has_transactions() {
                 true => drop(transacting.insert(*id)),
                 false => drop(transacting.remove(id)),
+            }
+            match shard.has_waiters() {
+                true => drop(waited_at.insert(*id)),
+                false => drop(waited_at.remove(id)),
             }
             shard.awake = false;
             false

@@ -79,6 +79,13 @@ pub(crate) fn status(replica: &Replica, core_me: NodeId) -> ShardStatus {
     }
 }
 
+/// Whether a local shard cannot serve yet what it stored before the node started. A new one, whose log
+/// has at most its first entry, does not count: all nodes create theirs at the same time.
+pub(crate) fn is_recovering(replica: &Replica) -> bool {
+    let serves = replica.leads() && replica.is_settled() && replica.data.loading.is_none();
+    !serves && replica.member.raft.last_index() > Index(1)
+}
+
 fn role_name(status: &raft::Status) -> &'static str {
     match status.role {
         raft::Role::Follower if !status.membership.votes(status.id) => "learner",

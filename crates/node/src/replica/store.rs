@@ -82,13 +82,14 @@ impl Store {
 
     /// Forgets the blocked requests and watchers whose callers are gone.
     pub fn forget_waiters(&mut self, is_gone: impl Fn(Origin) -> bool) {
-        self.replicas.values_quietly().for_each(|replica| replica.forget(&is_gone));
+        self.replicas.each_waited_at(|replica| replica.forget(&is_gone));
     }
 
     /// Times out the blocked commands of these requests.
     pub fn time_out(&mut self, core: &Core, which: impl Fn(Origin) -> bool) {
-        let ids = self.replicas.values().filter(|it| it.has_blocked()).map(|it| it.id);
-        for id in ids.collect::<Vec<_>>() {
+        let mut ids = BTreeSet::new();
+        self.replicas.each_waited_at(|it| ids.extend(it.has_blocked().then_some(it.id)));
+        for id in ids {
             self.replicas.get_mut(&id).expect("just listed").time_out(core, &which);
         }
     }
@@ -158,7 +159,10 @@ impl Store {
     pub fn run_replicas(&mut self, core: &mut Core) {
         let budget = core.share_of(core.options.turn_commands);
         let scans = &mut self.scans;
-        self.replicas.each_awake(|replica| replica.run(core, scans, budget));
+        self.replicas.each_awake(|replica| {
+            core.work.shards += 1;
+            replica.run(core, scans, budget);
+        });
     }
 
     /// Runs a slice of the scans. What they have found is to be passed to [`Store::deliver`].

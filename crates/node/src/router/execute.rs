@@ -71,7 +71,7 @@ pub(crate) fn execute(
     }
     let mut call = call;
     if let Call::Members(command) = &mut call {
-        cx.view().place_new(command);
+        cx.cluster.place_new(cx.core, cx.store, command);
         match cx.cluster.map.with_entries((**command).clone()) {
             Some(complete) => **command = complete,
             None => return cx.core.reply(origin, Err(TRY_AGAIN)),

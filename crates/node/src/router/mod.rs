@@ -53,7 +53,7 @@ use streams::Streams;
 pub(crate) struct Context<'a> {
     pub core: &'a mut Core,
     pub store: &'a mut Store,
-    pub cluster: &'a Cluster,
+    pub cluster: &'a mut Cluster,
 }
 
 impl Context<'_> {

@@ -79,6 +79,27 @@ fn a_node_that_is_behind_lists_what_was_made_and_one_that_is_cut_off_what_it_kno
     assert_eq!(listed(&mut cluster, follower), 2);
 }
 
+#[test]
+fn a_restarted_node_says_that_it_is_loading_until_its_replicas_serve() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    cluster.keep_logs();
+    cluster.set(1, "ready", "yes");
+    let is_loading = |cluster: &Cluster| cluster.status(NodeId(1)).leaderless_loading;
+    let bucket = create(&mut cluster, "carts", false);
+    ask(&mut cluster, 1, bucket, put("v", "k")).unwrap();
+    cluster.run_until(cluster.now + SECOND);
+    assert!(!is_loading(&cluster));
+
+    // A local shard serves only once the first entry of its new term is durable.
+    cluster.logs_from = cluster.now + 2 * SECOND;
+    cluster.lose_power(&Options::default(), &mut Random::new(1));
+    cluster.run_until(cluster.now + SECOND);
+    assert!(is_loading(&cluster));
+    cluster.run_until(cluster.now + 5 * SECOND);
+    assert!(!is_loading(&cluster));
+    assert_eq!(ask(&mut cluster, 1, bucket, Op::Get(text("k"))), bytes("v"));
+}
+
 fn ask(cluster: &mut Cluster, node: u64, bucket: Bucket, op: Op) -> Result<kv::Answer, Failure> {
     let ask = Ask::Do { bucket, op, quorum: Quorum::default() };
     match cluster.call(node, Call::Leaderless(Box::new(ask)))? {

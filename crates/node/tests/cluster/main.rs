@@ -15,6 +15,7 @@ mod index;
 mod large;
 mod leaderless;
 mod levels;
+mod many_shards;
 mod members;
 mod merges;
 mod moves;

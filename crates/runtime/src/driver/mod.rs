@@ -526,6 +526,9 @@ impl Shared {
                 // Nobody waiting any more is fine.
                 let _ = reply.send(self.core.borrow().node.status(self.now()));
             }
+            Command::Summary(reply) => {
+                let _ = reply.send(self.core.borrow().node.summary(self.now()));
+            }
         }
     }
 

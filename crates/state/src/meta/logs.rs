@@ -55,7 +55,9 @@ impl ClusterMap {
         }
         let known = self.logs(Some(set)).count();
         let Some(new) = nodes.get(known..).filter(|new| !new.is_empty()) else { return Ok(()) };
-        if self.logs(None).count() + new.len() > LOGS_MAX {
+        // Counting visits every log, so it is left out while all shards together are too few.
+        let is_full = |count: usize| count + new.len() > LOGS_MAX;
+        if is_full(self.spans.len()) && is_full(self.logs(None).count()) {
             return Err(Answer::Invalid(
                 "partitions: a cluster has at most 16384 in all its topics",
             ));

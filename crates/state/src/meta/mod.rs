@@ -18,6 +18,7 @@
 //! elsewhere, in the second level of the [`Index`].
 
 mod buckets;
+mod delta;
 mod gaps;
 mod index;
 mod logs;
@@ -30,6 +31,7 @@ mod replicas;
 mod sharded;
 
 pub use buckets::{BucketRecord, Members, REPLICAS_MAX};
+pub use delta::{Delta, FormerSpans};
 pub use gaps::GAP;
 pub use index::{
     Boundary, Entry, Flush, FlushedBucket, INDEX_LEVEL, Index, META_BUCKET, META_NAME,

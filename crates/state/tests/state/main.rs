@@ -4,6 +4,7 @@ mod bytes;
 mod cluster;
 mod common;
 mod data;
+mod delta;
 mod field_expiry;
 mod large;
 mod model;

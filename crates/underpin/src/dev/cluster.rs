@@ -171,7 +171,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until every shard has a leader.
+    /// Waits until `meta`, the databases and the tree have leaders.
     pub fn await_ready(&mut self) -> Result<(), Failed> {
         let started = Instant::now();
         while started.elapsed() < READY_MAX {
@@ -335,7 +335,7 @@ impl Cluster {
 
     fn statuses(&self) -> Vec<Status> {
         let locals = self.members.values().filter_map(|member| member.local.as_ref());
-        locals.filter_map(|local| local.server.status()).collect()
+        locals.filter_map(|local| local.server.summary()).collect()
     }
 }
 

@@ -25,7 +25,7 @@ pub async fn assign(nodes: Vec<Cluster>) {
     let own: Vec<NodeId> = nodes.iter().map(Cluster::node).collect();
     // They take turns, since one of them may have been removed from the cluster.
     for cluster in nodes.iter().cycle() {
-        let Some(status) = cluster.status(ANSWER_MAX).await.filter(has_current_map) else {
+        let Some(status) = cluster.summary(ANSWER_MAX).await.filter(has_current_map) else {
             tokio::time::sleep(SHORT_PAUSE).await;
             continue;
         };

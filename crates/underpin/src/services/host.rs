@@ -292,7 +292,7 @@ impl kit::Host for NodeHost {
         let node = self.node.clone();
         Box::pin(async move {
             let nodes =
-                node.status(STATUS_MAX).await.map(|status| status.nodes).unwrap_or_default();
+                node.summary(STATUS_MAX).await.map(|status| status.nodes).unwrap_or_default();
             let addresses = nodes.into_iter().flat_map(|node| [node.address, node.client_address]);
             addresses.filter(|address| !address.is_empty()).collect()
         })

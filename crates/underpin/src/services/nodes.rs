@@ -126,7 +126,7 @@ impl Nodes {
     async fn refresh(&self) -> Arc<[Node]> {
         let previous = self.cached(Duration::MAX).unwrap_or_default();
         // A node that is starting, stopping or very busy has no status to give.
-        let status = self.0.node.status(ANSWER_MAX).await;
+        let status = self.0.node.summary(ANSWER_MAX).await;
         let Some(mut members) = status.map(|it| it.nodes).filter(|it| !it.is_empty()) else {
             let alone = || [Node { id: self.node(), alive: true, ..Node::default() }].into();
             return if previous.is_empty() { alone() } else { previous };

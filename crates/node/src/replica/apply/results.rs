@@ -33,6 +33,7 @@ pub(super) fn store(
         }
         publish(cx.core, changes, ours);
     }
+    cx.driver.rows_changed(changes);
     cx.data.write(cx.core, changes);
 }
 

@@ -216,6 +216,14 @@ impl Queue {
         self.participant.locks.take_aside_if(|next| gone(next.origin) && waits(next));
     }
 
+    /// Whether any command is queued, blocked or set aside.
+    pub fn has_waiters(&self) -> bool {
+        !(self.blocked.is_empty()
+            && self.ready.is_empty()
+            && self.deferred.is_empty()
+            && self.participant.locks.are_none())
+    }
+
     /// Sends the blocked commands to the next leader.
     pub fn redirect_blocked(&mut self, core: &mut Core, shard: ShardId) {
         for BlockedCommand { origin, command, .. } in self.blocked.leave() {
