@@ -26,7 +26,10 @@ fn run(underpin: &Underpin, ends: [SocketAddr; 2], scripts: u64, stops_percent_m
 #[ignore = "deep tier"]
 fn deep_each_known_call_has_the_result_that_mysql_gives() {
     let (mysql, underpin) = (MySql::start(1), Underpin::start(1));
-    let ports = [mysql.address, underpin.addresses[0]].map(|it| it.port().to_string());
+    let servers = [mysql.address, underpin.addresses[0]];
+    // This waits until both accept clients.
+    drop(servers.map(Client::connect));
+    let ports = servers.map(|it| it.port().to_string());
     let mut command = underpin.nodes.client(place::python());
     command.arg("../replication_scripts/known_calls.py").args(ports);
     command.arg(format!("--seed={}", place::number("UNDERPIN_SEED", 1)));
