@@ -268,13 +268,18 @@ async fn finish(client: &Client, Sent { grant, commits, batch, result }: Sent) {
             }
             return;
         }
-        Ok(Reply::Fenced) => match result {
+        // The manager forgets a fenced batch, often before its node has noticed.
+        reply => match (result, reply) {
             // Small writes can replace large values. In steps, they fit.
-            Err(handle::db::Error::Refused(_)) => Attempt::Declined,
-            Err(handle::db::Error::NotDone(why)) => Attempt::Fenced(why),
-            _ => Attempt::Fenced("the shards did not store the commit in time".into()),
+            (Err(handle::db::Error::Refused(_)), Ok(Reply::Fenced)) => Attempt::Declined,
+            (Err(handle::db::Error::NotDone(why) | handle::db::Error::Refused(why)), _) => {
+                Attempt::Fenced(why)
+            }
+            (Err(handle::db::Error::Conflict), _) | (_, Ok(Reply::Fenced)) => {
+                Attempt::Fenced("the shards did not store the commit in time".into())
+            }
+            _ => Attempt::Answered(Reply::Interrupted),
         },
-        _ => Attempt::Answered(Reply::Interrupted),
     };
     commits.into_iter().for_each(|commit| commit.answer(Ok(attempt.clone())));
 }

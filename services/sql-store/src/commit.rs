@@ -13,7 +13,7 @@ use handle::db::Database;
 use std::sync::Arc;
 
 /// How often a commit without an answer is sent again.
-const RESENDS: usize = 2;
+const RESENDS: u64 = 2;
 
 pub async fn send(
     client: &Arc<Client>,
@@ -23,17 +23,18 @@ pub async fn send(
     let (pin, request) = (client.pin_outcomes(), Arc::new(request));
     let since = pin.snapshot.timestamp;
     holder.enter(Phase::Committing { since });
-    match deliver(client, &request).await? {
+    match deliver(client, &request, 0).await? {
         Reply::Committed(committed) => return Ok(committed),
         Reply::Interrupted => {}
         other => return Err(other.into_error()),
     }
     // A holder that still exists has not committed, and a manager takes only one of its commits.
-    for _ in 0..RESENDS {
+    for failures in 1..=RESENDS {
         if Box::pin(holder.check()).await.is_err() {
             break;
         }
-        if let Ok(Reply::Committed(committed)) = Box::pin(deliver(client, &request)).await {
+        if let Ok(Reply::Committed(committed)) = Box::pin(deliver(client, &request, failures)).await
+        {
             return Ok(committed);
         }
     }
@@ -43,11 +44,15 @@ pub async fn send(
 }
 
 /// An error means that this call has not made the commit happen.
-async fn deliver(client: &Arc<Client>, request: &Arc<CommitRequest>) -> Result<Reply> {
+async fn deliver(
+    client: &Arc<Client>,
+    request: &Arc<CommitRequest>,
+    mut failures: u64,
+) -> Result<Reply> {
     if let Body::Staged(_) = request.body {
         return Box::pin(deliver_large(client, request)).await;
     }
-    let (db, mut failures) = (&client.db, 0);
+    let db = &client.db;
     let deadline = db.now() + client.options.call_timeout;
     loop {
         match batcher::attempt(client, Arc::clone(request), failures).await? {

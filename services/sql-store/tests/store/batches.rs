@@ -4,6 +4,7 @@ use crate::clock::{database, run, run_seed, sleep, slow_world, world};
 use crate::process::Process;
 use crate::transactions::{LONG, MINUTE, all, b, get, set, stored};
 use bytes::Bytes;
+use futures_util::FutureExt;
 use handle::Task;
 use handle::db::{Bucket, Database, Memory, Range};
 use handle::peers::{Network, Node, Peers};
@@ -173,6 +174,24 @@ fn a_writer_that_pauses_at_any_moment_delays_others_briefly_and_commits_once() {
         });
     }
     assert!(fenced > 0);
+}
+
+#[test]
+fn a_writer_that_is_always_slow_commits_beside_a_fast_one() {
+    run(async {
+        let cluster = Cluster::start().await;
+        let [one, two, three] = &cluster.stores;
+        let (mut slow, mut count) = (write(two, "slow".into()), 1);
+        while (&mut slow).now_or_never().is_none() {
+            cluster.processes[1].pause(1_200 * MILLISECOND);
+            let pause = database().spawn(sleep(1_200 * MILLISECOND + MILLISECOND / 10));
+            write(three, "fast".into()).await;
+            pause.await;
+            count += 1;
+        }
+        assert_eq!(feed(one).await.len(), count);
+        assert!(cluster.count(0, "underpin_sql_fenced_batches_total") >= 3);
+    });
 }
 
 #[test]
