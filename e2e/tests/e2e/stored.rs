@@ -131,6 +131,14 @@
 //! POINT; the user dumper with RELOAD
 //! ```
 //!
+//! `sql-lanes`, whose SQL commits were written by the nodes, has only this:
+//!
+//! ```text
+//! shop.items (id INT AUTO_INCREMENT PRIMARY KEY, note MEDIUMTEXT), and in one INSERT each: 40 times
+//! `early`, 600,000 x and twice `late`; the DELETE of the last row; kill -9 before the head had
+//! caught up with the lanes
+//! ```
+//!
 //! `messages` has only this:
 //!
 //! ```text
@@ -192,6 +200,23 @@ fn spatial_columns_and_narrow_privileges_open_whole() {
         ("SHOW CREATE FUNCTION shop.origin", "RETURNS point"),
         ("SHOW GRANTS FOR dumper", "GRANT RELOAD ON"),
         ("SELECT CONCAT(COUNT(*), ' message') FROM underpin_topics.orders", "1 message"),
+    ] {
+        let found = output_of(&dev, &["sql", query]);
+        assert!(found.contains(stored), "{query}: {found}");
+    }
+}
+
+#[test]
+fn commits_in_the_lanes_open_with_their_binlog_and_ids() {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/stored/sql-lanes.tar.gz");
+    let dev = Dev::start_with(&stored);
+    let rows = "SELECT CONCAT_WS('/', COUNT(*), MAX(id), SUM(LENGTH(note))) FROM shop.items";
+    for (query, stored) in [
+        (rows, "42/42/600204"),
+        ("SELECT @@gtid_executed", "6aff7187-1e6f-4191-816a-90e003d8769f:1-46"),
+        ("SHOW CREATE TABLE shop.items", "AUTO_INCREMENT=44"),
+        ("SHOW BINLOG EVENTS", "xid=43"),
+        ("SHOW BINLOG EVENTS", "xid=46"),
     ] {
         let found = output_of(&dev, &["sql", query]);
         assert!(found.contains(stored), "{query}: {found}");
