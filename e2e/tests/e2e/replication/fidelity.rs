@@ -739,6 +739,11 @@ const MARIADB: &[Case] = &[
         Stop("that the source may convert otherwise"),
     ),
     (
+        "CREATE TABLE ends (d DATETIME(6));\nINSERT INTO ends VALUES ('2024-02-29 23:59:59.9');
+        SET sql_mode = 'TIME_ROUND_FRACTIONAL';\nALTER TABLE ends MODIFY d DATE;\nSET sql_mode = ''",
+        Stop("TIME_ROUND_FRACTIONAL"),
+    ),
+    (
         "CREATE TABLE labels (a INT);\nINSERT INTO labels VALUES (2);
         ALTER TABLE labels MODIFY a ENUM('2', '1')",
         Stop("that the source may convert otherwise"),

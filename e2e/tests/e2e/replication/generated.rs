@@ -68,3 +68,21 @@ fn deep_generated_scripts_to_mysql() {
     let (underpin, mysql) = (Underpin::start(1), MySql::start_in_zone(1, "Asia/Tokyo"));
     run(&underpin, [underpin.addresses[0], mysql.address], many(), 2);
 }
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_import_reports_the_generated_columns_that_prevent_a_way_back() {
+    let (mysql, underpin) = (MySql::start(1), Underpin::start(1));
+    Client::connect(mysql.address).run(
+        "CREATE DATABASE d;\nCREATE TABLE d.t (id INT PRIMARY KEY, f DOUBLE, deleted DATETIME, \
+         wave DOUBLE AS (SIN(f)), live CHAR(19) AS (COALESCE(deleted, '')))",
+    );
+    let (mut replica, port) = (Client::connect(underpin.addresses[0]), mysql.address.port());
+    replica.run(&format!(
+        "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {port}, \
+         SOURCE_USER = 'root'"
+    ));
+    let rows = replica.rows("CHECK REPLICATION SOURCE").into_iter();
+    let names = rows.filter_map(|row| String::from_utf8(row[1].clone()?).ok());
+    assert_eq!(Vec::from_iter(names.filter(|name| name.starts_with("d.t"))), ["d.t.wave"]);
+}

@@ -240,6 +240,11 @@ const DOUBTS: &[(&str, Option<&str>)] = &[
         Some(NO_ZONE),
     ),
     (
+        "CREATE TABLE due (a DECIMAL(9,2), b DECIMAL(9,2), g VARCHAR(20) AS (a - b) STORED);
+        INSERT INTO due (a, b) VALUES (19.99, 19.99)",
+        Some(NO_ZONE),
+    ),
+    (
         r"CREATE TABLE matched (s CHAR(3), g INT AS (s LIKE 'a\\_') STORED);
         SET sql_mode = 'NO_BACKSLASH_ESCAPES';
         INSERT INTO matched (s) VALUES ('a_')",

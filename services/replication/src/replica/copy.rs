@@ -64,6 +64,9 @@ pub trait Target: Send {
     fn inspect(&mut self, database: &str, definition: &[u8]) -> Result<Vec<TableName>>;
     /// The table that a definition would create.
     fn inspect_table(&mut self, definition: &[u8]) -> Result<Arc<Table>>;
+    /// The generated columns of a definition that would stop a MySQL replica of this cluster at each
+    /// row, with the reasons.
+    fn inspect_generated(&mut self, definition: &[u8]) -> Result<Vec<(String, String)>>;
     /// A number that rises with each change of a definition or a global variable here.
     fn catalog_generation(&mut self) -> BoxFuture<'_, Result<u64>>;
     /// The defaults and the checks in a table's definition, in a form that all servers share.

@@ -23,12 +23,18 @@ pub fn types_of(column: &str) -> String {
 /// Returns the document, unless SQL gives the same for its text.
 pub fn restore(text: &[u8], types: Option<&[u8]>) -> Result<Option<Json>> {
     let (text, types) = (String::from_utf8_lossy(text), types.map(String::from_utf8_lossy));
-    let mut json = Json::parse(&text)?;
-    let mut lists = types.as_deref().unwrap_or_default().split(';');
+    let json = parse(&text, types.as_deref())?;
+    let is_described = Json::parse_as_sql(&text).is_ok_and(|it| it == json);
+    Ok((!is_described).then_some(json))
+}
+
+/// Parses what a server has printed. Even without the types, each number keeps its digits.
+pub fn parse(text: &str, types: Option<&str>) -> Result<Json> {
+    let mut json = Json::parse(text)?;
+    let mut lists = types.unwrap_or_default().split(';');
     let mut list = || lists.next().unwrap_or_default().split_terminator(',').collect::<Vec<_>>();
     let (whole, items, members) = (list(), list(), list());
-    let mut walk =
-        Walk { text: &text, items: &items, members: &members, has_types: types.is_some() };
+    let mut walk = Walk { text, items: &items, members: &members, has_types: types.is_some() };
     let is_complete = walk.value(&mut json, whole.first().copied()).is_some()
         && walk.items.is_empty()
         && walk.members.is_empty();
@@ -36,8 +42,7 @@ pub fn restore(text: &[u8], types: Option<&[u8]>) -> Result<Option<Json>> {
         let message = format!("the JSON document '{text:.100}' does not have the types reported");
         return Err(Error::new(3140, message));
     }
-    let is_described = Json::parse_as_sql(&text).is_ok_and(|it| it == json);
-    Ok((!is_described).then_some(json))
+    Ok(json)
 }
 
 /// What is left of the text and of the lists of types.
@@ -168,6 +173,12 @@ mod tests {
     fn a_double_that_sql_would_misread_is_kept() {
         let text = "[94.95886283158103]";
         assert_eq!(restored(text, "ARRAY;DOUBLE;").unwrap().unwrap().to_string(), text);
+    }
+
+    #[test]
+    fn decimals_keep_their_digits_without_the_types() {
+        let text = r#"{"big": 12345678901234567.89, "price": 19.90}"#;
+        assert_eq!(parse(text, None).unwrap().to_string(), text);
     }
 
     #[test]

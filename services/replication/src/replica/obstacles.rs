@@ -97,6 +97,9 @@ impl Copier<'_> {
                           no way back until you turn that on";
             report.add("WAY BACK", "gtid_mode", effect);
         }
+        if !connection.is_mariadb() {
+            report.add_generated(&plan, target);
+        }
         Ok(report.0)
     }
 }
@@ -150,6 +153,20 @@ impl Report {
                     );
                     self.add("COLUMN", &name, effect);
                 }
+            }
+        }
+    }
+
+    fn add_generated(&mut self, plan: &Plan, target: &mut dyn Target) {
+        for item in plan.items.iter().filter(|it| !it.object.is_view && it.problem.is_none()) {
+            // Such an error also keeps the table from being created, and the copy reports it.
+            for (column, call) in target.inspect_generated(&item.definition).unwrap_or_default() {
+                let name = format!("{}.{column}", dotted(&item.object.name));
+                let effect = format!(
+                    "after a switchover, the source would stop at each insert and update of this \
+                     table, because {name} depends on {call}; compute it in a trigger instead"
+                );
+                self.add("WAY BACK", &name, effect);
             }
         }
     }

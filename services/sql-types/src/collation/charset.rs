@@ -220,10 +220,11 @@ impl Charset {
 ///
 /// A FLOAT or a DOUBLE becomes a string on its way to a TEXT or a BLOB, whose digits depend on `from`.
 pub fn recode(value: Value, from: &Type, to: &Type) -> Value {
-    if to.is_blob()
-        && let Some(text) = value.real_string(from)
-    {
-        return text.into();
+    if to.is_blob() && from.is_real() {
+        // Only a column keeps the zeros of its (M, D).
+        let is_column = from.coercibility == crate::Coercibility::Implicit;
+        let scale = if is_column { from.scale } else { crate::FLOATING };
+        return value.real_string(&Type { scale, ..from.clone() }).map_or(value, Value::from);
     }
     let takes_bytes = to.is_string() || to.kind == Kind::Bit;
     // What is invalid in its character set has kept its bytes.

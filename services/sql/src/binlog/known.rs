@@ -60,7 +60,10 @@ pub fn unlisted(calls: &[BoundCall]) -> Option<String> {
     };
     let (chooses_real, chooses_float) =
         (chooses(Type::is_real), chooses(|it| it.kind == Kind::Float));
-    let scales = calls.iter().any(|call| matches!(&*call.name, "*" | "/"));
+    let scales = calls.iter().any(|call| match &*call.name {
+        "+" | "-" | "%" | "mod" => call.arguments.iter().any(|it| it.ty.kind == Kind::Decimal),
+        name => matches!(name, "*" | "/"),
+    });
     let is_in = |class, argument: &Argument| match class {
         'r' => is_in('f', argument) && !(chooses_real && is_computed(&argument.ty)),
         'W' => is_in(class, argument) && !chooses_float,

@@ -6,6 +6,7 @@ mod aspects;
 mod views;
 
 use super::Request;
+use crate::binlog::doubts;
 use crate::listing::{Listing, row};
 use crate::process::Process;
 use crate::results::{Collected, Done, Presentation, ResultSink};
@@ -172,6 +173,15 @@ impl Target for Worker {
 
     fn inspect_table(&mut self, definition: &[u8]) -> Result<Arc<Table>> {
         aspects::table(definition, &self.session.new_context())
+    }
+
+    fn inspect_generated(&mut self, definition: &[u8]) -> Result<Vec<(String, String)>> {
+        let (table, mut found) = (self.inspect_table(definition)?, Vec::new());
+        for column in &table.columns {
+            found
+                .extend(doubts::unlisted_call(&table, column)?.map(|it| (column.name.clone(), it)));
+        }
+        Ok(found)
     }
 
     fn catalog_generation(&mut self) -> BoxFuture<'_, Result<u64>> {

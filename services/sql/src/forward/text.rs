@@ -7,6 +7,7 @@ use crate::syntax::cursor::bare_word;
 use crate::syntax::varying::is_word;
 use crate::text::{quote_name, quote_string};
 use bytes::Bytes;
+use replication::replica::documents;
 use sql_query::ResultColumn;
 use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_store::Isolation;
@@ -236,7 +237,7 @@ fn value(bytes: Bytes, ty: &Type, cx: &Context) -> Value {
         Kind::Bit => Ok(Value::Bits(bytes)),
         Kind::Float => text.to_f64(cx).map(|number| Value::Float(number as f32)),
         Kind::Double => text.to_f64(cx).map(Value::Double),
-        Kind::Json => sql_types::Json::parse(&text.to_text(cx)).map(Value::from),
+        Kind::Json => documents::parse(&text.to_text(cx), None).map(Value::from),
         Kind::Enum | Kind::Set => sql_types::store(text.clone(), ty, "", 1, cx),
         _ if ty.is_temporal() => sql_types::store(text.clone(), ty, "", 1, cx),
         _ if ty.is_numeric() || ty.kind == Kind::Year => Value::number(&text.to_text(cx)),

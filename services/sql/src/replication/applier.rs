@@ -334,6 +334,7 @@ impl Applier {
         let written = Vec::from_iter(written.map(|(table, _)| &**table));
         let tokens = sql_query::syntax::tokenize(text, cx.mode)?;
         settings::check_change(&statement.query, &tokens, plan.tables())?;
+        settings::check_rounding(&statement.query, written.iter().flat_map(|it| &it.columns))?;
         determinism::check_triggers(&tokens, &written, triggers)?;
         let shape = determinism::shape(&self.session, (&parsed, &plan), &statement.variables, &cx)?;
         self.check_source_tables(&statement.query, &tokens, &plan, &written).await?;

@@ -9,11 +9,12 @@ use crate::binlog::generated;
 use crate::schema::expression;
 use crate::session::Session;
 use bytes::Bytes;
+use replication::replica::documents;
 use replication::replica::{Changes, Probe};
 use sql_query::describe_expression;
 use sql_query::schema::{Column, Generated, Table, TableName};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Error, Json, Kind, Result, SqlMode, Value};
+use sql_types::{Context, Error, Kind, Result, SqlMode, Value};
 use std::sync::Arc;
 
 /// The positions of the virtual columns that the source may compute otherwise, with the reasons.
@@ -119,7 +120,7 @@ pub async fn confirm(
 
 fn read_value(text: Bytes, column: &Column, cx: &Context) -> Result<Value> {
     if column.ty.kind == Kind::Json {
-        return Json::parse(&String::from_utf8_lossy(&text)).map(Value::from);
+        return documents::parse(&String::from_utf8_lossy(&text), None).map(Value::from);
     }
     let is_binary = column.ty.kind == Kind::Bit || column.ty.is_string() && !column.ty.is_text();
     let value = if is_binary { Value::Binary(text) } else { Value::string(text.to_vec()) };

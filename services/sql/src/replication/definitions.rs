@@ -56,6 +56,7 @@ pub async fn check(
     tokens: &[TokenWithSpan],
 ) -> Result<()> {
     check_settings(query, definition, tokens)?;
+    settings::check_rounding(query, [])?;
     collations::check_options(query, changes(definition))?;
     let is_fractional =
         |it: &ColumnSpec| Type::new(it.ty.kind).is_temporal() && it.ty.length > Some(0);
@@ -94,6 +95,14 @@ pub async fn check(
             cascades::check_change(&session.catalog, query, (&old, &new.table), changes)?;
             engines::check_conversion(session, query, &old, changes).await?;
             if query.is_mariadb {
+                let is_filled = |it: &Column| {
+                    let before = old.table.columns.iter().find(|old| old.id == it.id);
+                    it.generated.is_some() || before.is_none_or(|old| old.ty.kind != Kind::Date)
+                };
+                settings::check_rounding(
+                    query,
+                    new.table.columns.iter().filter(|it| is_filled(it)),
+                )?;
                 check_on_update(&old.table, changes)?;
                 check_text_defaults(&new.table, changes)?;
                 Box::pin(filled::check(session, &old.table, &new.table)).await?;
