@@ -100,6 +100,8 @@ SAMPLES = {
     "f": [*REALS, "IFNULL(f4, 0)", "IF(id % 3, f4, h8)"],
     "r": [*REALS, "(- m8)"],
     "t": ["tv", "tb", "tl", "tn", "td", "tj", "ta", "js->>'$.a'", "'a'"],
+    "k": ["tv", "tb", "tl", "tn", "td", "tj", "ta"],
+    "m": ["d2", "d14"],
     "e": ["en", "st"],
     "b": ["bv", "UNHEX(MD5(id))"],
     "D": ["dd", "dt", "ts", "(dt + INTERVAL 1 DAY)"],

@@ -126,6 +126,8 @@ fn is_in(class: char, Argument { ty, constant }: &Argument) -> bool {
         'd' => ty.kind == Kind::Decimal,
         'f' => ty.is_real(),
         't' => ty.is_text() && !has_labels,
+        'k' => ty.is_text() && !has_labels && !is_computed(ty),
+        'm' => ty.kind == Kind::Decimal && !is_computed(ty),
         'e' => has_labels,
         'b' => ty.is_string() && !ty.is_text() && !has_labels && !ty.is_spatial(),
         'D' => ty.has_date(),
