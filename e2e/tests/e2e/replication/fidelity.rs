@@ -817,6 +817,11 @@ const MARIADB: &[Case] = &[
 
 const MYSQL: &[Case] = &[
     (
+        "CREATE TABLE due (a DECIMAL(9, 2), b DECIMAL(9, 2), g JSON AS (JSON_ARRAY(a - b)) VIRTUAL);
+        INSERT INTO due (a, b) VALUES (19.99, 19.99)",
+        Stop("the server's own JSON_ARRAY()"),
+    ),
+    (
         "CREATE TABLE tiny (id INT PRIMARY KEY, x DOUBLE);\nINSERT INTO tiny VALUES (1, 1 / 3e6);
         ALTER TABLE tiny MODIFY x VARCHAR(40)",
         Same("SELECT x FROM tiny"),

@@ -111,7 +111,12 @@ impl TableWriter {
     ) -> Option<usize> {
         let (run, mut computed) = (&mut Run::new(environment, &[], 0), row.to_vec());
         let failed = run.regenerate(&mut computed, &self.own().generated).is_err();
-        columns.iter().copied().find(|&at| failed || differ(&computed[at], &row[at], run.cx))
+        let is_stale = |&at: &usize| match (&computed[at], &row[at]) {
+            // Equal decimals in a document can have other digits, such as 0 and 0.00.
+            (Value::Json(here), Value::Json(there)) => here.to_string() != there.to_string(),
+            (here, there) => differ(here, there, run.cx),
+        };
+        columns.iter().copied().find(|at| failed || is_stale(at))
     }
 
     /// Adds the keys that [`TableWriter::apply_row`] is likely to read for a row image.
