@@ -90,7 +90,13 @@ impl Branch {
         take_pieces(&txn, LOCKS, &name).await?;
         let body = take_pieces(&txn, WRITES, &name).await?;
         if commit {
-            let (writes, events) = <(Vec<KeyWrite>, Vec<Bytes>)>::decode(body)?;
+            let decoded = <(Vec<KeyWrite>, Vec<Bytes>)>::decode(body);
+            if decoded.is_err() {
+                // If the lock has been lost, another session may have deleted the pieces meanwhile.
+                txn.begin_statement();
+                txn.check_locks().await?;
+            }
+            let (writes, events) = decoded?;
             for (key, value) in writes {
                 match value {
                     Some(value) => txn.put(key, value)?,
