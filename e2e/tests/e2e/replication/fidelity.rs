@@ -744,6 +744,16 @@ const MARIADB: &[Case] = &[
         Stop("TIME_ROUND_FRACTIONAL"),
     ),
     (
+        "CREATE TABLE numbers (t TIME(6));\nINSERT INTO numbers VALUES ('23:59:59.9');
+        SET sql_mode = 'TIME_ROUND_FRACTIONAL';\nALTER TABLE numbers MODIFY t INT;\nSET sql_mode = ''",
+        Stop("TIME_ROUND_FRACTIONAL"),
+    ),
+    (
+        "CREATE TABLE plain_days (id INT);\nINSERT INTO plain_days VALUES (1);\nSET sql_mode = 'TIME_ROUND_FRACTIONAL';
+        ALTER TABLE plain_days ADD day DATE DEFAULT '2024-01-01' NOT NULL;\nSET sql_mode = ''",
+        Same("SELECT day FROM plain_days"),
+    ),
+    (
         "CREATE TABLE labels (a INT);\nINSERT INTO labels VALUES (2);
         ALTER TABLE labels MODIFY a ENUM('2', '1')",
         Stop("that the source may convert otherwise"),

@@ -3,7 +3,7 @@
 use super::bulk::EmptyTable;
 use super::{
     cascades, computed, definitions, determinism, engines, gaps, labels, local_times, programs,
-    settings,
+    rounding, settings,
 };
 use crate::catalog::metadata_lock;
 use crate::engine::Engine;
@@ -334,7 +334,7 @@ impl Applier {
         let written = Vec::from_iter(written.map(|(table, _)| &**table));
         let tokens = sql_query::syntax::tokenize(text, cx.mode)?;
         settings::check_change(&statement.query, &tokens, plan.tables())?;
-        settings::check_rounding(&statement.query, written.iter().flat_map(|it| &it.columns))?;
+        rounding::check_change(&statement.query)?;
         determinism::check_triggers(&tokens, &written, triggers)?;
         let shape = determinism::shape(&self.session, (&parsed, &plan), &statement.variables, &cx)?;
         self.check_source_tables(&statement.query, &tokens, &plan, &written).await?;

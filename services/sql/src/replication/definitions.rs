@@ -1,7 +1,8 @@
 //! Makes a replicated definition give the source's table and rows, or refuses it.
 
 use super::{
-    cascades, collations, computed, determinism, engines, filled, partitions, renames, settings,
+    cascades, collations, computed, determinism, engines, filled, partitions, renames, rounding,
+    settings,
 };
 use crate::binlog::generated;
 use crate::catalog::StoredTable;
@@ -56,7 +57,7 @@ pub async fn check(
     tokens: &[TokenWithSpan],
 ) -> Result<()> {
     check_settings(query, definition, tokens)?;
-    settings::check_rounding(query, [])?;
+    rounding::check_constants(query)?;
     collations::check_options(query, changes(definition))?;
     let is_fractional =
         |it: &ColumnSpec| Type::new(it.ty.kind).is_temporal() && it.ty.length > Some(0);
@@ -95,14 +96,7 @@ pub async fn check(
             cascades::check_change(&session.catalog, query, (&old, &new.table), changes)?;
             engines::check_conversion(session, query, &old, changes).await?;
             if query.is_mariadb {
-                let is_filled = |it: &Column| {
-                    let before = old.table.columns.iter().find(|old| old.id == it.id);
-                    it.generated.is_some() || before.is_none_or(|old| old.ty.kind != Kind::Date)
-                };
-                settings::check_rounding(
-                    query,
-                    new.table.columns.iter().filter(|it| is_filled(it)),
-                )?;
+                Box::pin(rounding::check_alter(session, query, &old.table, &new.table)).await?;
                 check_on_update(&old.table, changes)?;
                 check_text_defaults(&new.table, changes)?;
                 Box::pin(filled::check(session, &old.table, &new.table)).await?;

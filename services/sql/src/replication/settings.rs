@@ -11,7 +11,7 @@ use replication::{Query, Setting};
 use sql_query::BoundCall;
 use sql_query::schema::{Column, ColumnDefault, Table};
 use sql_query::syntax::{TokenWithSpan, string_bytes};
-use sql_types::{Collation, Context, Error, Kind, Result, SqlMode, Type, Value};
+use sql_types::{Collation, Context, Error, Kind, Result, Type, Value};
 use std::sync::Arc;
 
 /// Checks that the text of any statement is read here as it was on the source.
@@ -138,24 +138,4 @@ fn writes_names(call: &BoundCall) -> bool {
 /// Whether a number is that of one of MySQL's or MariaDB's collations of utf8mb3 and utf8mb4.
 fn is_utf8(collation: u16) -> bool {
     matches!(collation, 76 | 192..=215 | 223..=247 | 255..=323 | 576..=610 | 2048..=2559)
-}
-
-/// Even where MariaDB rounds fractions of a second, it cuts them off for a DATE. Here the end of a day
-/// would become the next one. `filled` are the columns that the statement gives values.
-pub fn check_rounding<'a>(
-    query: &Query,
-    filled: impl IntoIterator<Item = &'a Column>,
-) -> Result<()> {
-    const END_OF_DAY: &[u8] = b"23:59:59.";
-    let rounds = query.is_mariadb && !query.mode.has(SqlMode::TIME_TRUNCATE_FRACTIONAL);
-    if rounds
-        && (filled.into_iter().any(|it| it.ty.kind == Kind::Date)
-            || query.text.windows(END_OF_DAY.len()).any(|it| it == END_OF_DAY))
-    {
-        return Err(Error::unsupported(
-            "statements that may round a time into a DATE under TIME_ROUND_FRACTIONAL; run them \
-             without that mode on the source",
-        ));
-    }
-    Ok(())
 }
