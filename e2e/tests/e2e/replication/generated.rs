@@ -59,7 +59,7 @@ fn deep_generated_scripts_from_mysql() {
 fn deep_generated_scripts_from_mariadb() {
     let compressed = ["--log-bin-compress", "--log-bin-compress-min-len=200"];
     let (maria, underpin) = (MySql::start_mariadb_with(1, &compressed), Underpin::start(1));
-    run(&underpin, [maria.address, underpin.addresses[0]], many(), 52);
+    run(&underpin, [maria.address, underpin.addresses[0]], many(), 56);
 }
 
 #[test]
