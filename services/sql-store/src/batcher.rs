@@ -87,6 +87,9 @@ pub async fn attempt(
     request: Arc<CommitRequest>,
     failures: u64,
 ) -> Result<Attempt> {
+    if client.route.stop.is_set() {
+        return Err(Error::Unavailable("this node is stopping".into()));
+    }
     let (writes, events) = body_of(&request);
     let bytes = events.len() + writes.iter().map(buffer::size).sum::<usize>();
     let ((caller, mut answer), queued_at) = (oneshot::channel(), client.db.now());

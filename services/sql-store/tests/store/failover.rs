@@ -190,6 +190,17 @@ fn a_silent_node_loses_its_locks_and_in_the_end_its_snapshot() {
 }
 
 #[test]
+fn a_commit_on_a_stopped_store_is_known_not_to_have_happened() {
+    run(async {
+        let (_network, [one, two, _]) = cluster(Options::default()).await;
+        let txn = writer(&two, "k").await;
+        two.stop();
+        one.stop();
+        assert!(matches!(txn.commit().await, Err(Error::Unavailable(_))));
+    });
+}
+
+#[test]
 fn a_node_that_stops_releases_its_locks_at_once_and_takes_no_more() {
     run(async {
         let (_network, [one, two, _]) = cluster(Options::default()).await;
