@@ -20,7 +20,9 @@ pub fn check_change(query: &Query) -> Result<()> {
 /// Checks a definition for a time whose fraction is not zero.
 pub fn check_constants(query: &Query) -> Result<()> {
     let begins_fraction = |text: &[u8]| match text {
-        [b':', b'0'..=b'9', b'0'..=b'9', b'.', fraction @ ..] => {
+        // The last second of a day may also be written without colons.
+        [b':', b'0'..=b'9', b'0'..=b'9', b'.', fraction @ ..]
+        | [b'5', b'9', b'.', fraction @ ..] => {
             fraction.iter().take_while(|it| it.is_ascii_digit()).any(|it| *it != b'0')
         }
         _ => false,
