@@ -749,6 +749,26 @@ const MARIADB: &[Case] = &[
         Stop("TIME_ROUND_FRACTIONAL"),
     ),
     (
+        "CREATE TABLE number_days (id INT);\nINSERT INTO number_days VALUES (1);\nSET sql_mode = 'TIME_ROUND_FRACTIONAL';
+        ALTER TABLE number_days ADD day DATE DEFAULT 20240229235959.9;\nSET sql_mode = ''",
+        Stop("TIME_ROUND_FRACTIONAL"),
+    ),
+    (
+        "CREATE TABLE digit_days (id INT);\nINSERT INTO digit_days VALUES (1);\nSET sql_mode = 'TIME_ROUND_FRACTIONAL';
+        ALTER TABLE digit_days ADD day DATE DEFAULT '20240229235959.9';\nSET sql_mode = ''",
+        Stop("TIME_ROUND_FRACTIONAL"),
+    ),
+    (
+        "CREATE TABLE dotted_days (id INT);\nINSERT INTO dotted_days VALUES (1);\nSET sql_mode = 'TIME_ROUND_FRACTIONAL';
+        ALTER TABLE dotted_days ADD day DATE DEFAULT '2024-02-29 23.59.59.9';\nSET sql_mode = ''",
+        Stop("TIME_ROUND_FRACTIONAL"),
+    ),
+    (
+        "CREATE TABLE scaled_days (id INT);\nINSERT INTO scaled_days VALUES (1);\nSET sql_mode = 'TIME_ROUND_FRACTIONAL';
+        ALTER TABLE scaled_days ADD day DATE DEFAULT 202402292359599e-1;\nSET sql_mode = ''",
+        Stop("TIME_ROUND_FRACTIONAL"),
+    ),
+    (
         "CREATE TABLE plain_days (id INT);\nINSERT INTO plain_days VALUES (1);\nSET sql_mode = 'TIME_ROUND_FRACTIONAL';
         ALTER TABLE plain_days ADD day DATE DEFAULT '2024-01-01' NOT NULL;\nSET sql_mode = ''",
         Same("SELECT day FROM plain_days"),

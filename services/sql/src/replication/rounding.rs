@@ -17,12 +17,11 @@ pub fn check_change(query: &Query) -> Result<()> {
     refuse(rounds(query).then(|| "TIME_ROUND_FRACTIONAL".into()))
 }
 
-/// Checks a definition for a time whose fraction is not zero.
+/// Checks a definition for a fraction that is not zero. Any number or string may be read as a time.
 pub fn check_constants(query: &Query) -> Result<()> {
     let begins_fraction = |text: &[u8]| match text {
-        // The last second of a day may also be written without colons.
-        [b':', b'0'..=b'9', b'0'..=b'9', b'.', fraction @ ..]
-        | [b'5', b'9', b'.', fraction @ ..] => {
+        [b'0'..=b'9' | b'.', b'e' | b'E', b'-', b'0'..=b'9', ..] => true,
+        [b'.', fraction @ ..] => {
             fraction.iter().take_while(|it| it.is_ascii_digit()).any(|it| *it != b'0')
         }
         _ => false,

@@ -10,12 +10,19 @@ use sql_store::Isolation;
 use sql_types::{Collation, Result, SqlMode};
 use std::sync::Arc;
 
+/// Applies a statement in the mode that the decoder gives MariaDB's default, which cuts fractions of
+/// a second off.
 async fn apply(engine: &Arc<Engine>, text: &str) -> Result<()> {
+    let mode = SqlMode(SqlMode::default().0 | SqlMode::TIME_TRUNCATE_FRACTIONAL.0);
+    apply_in(engine, mode, text).await
+}
+
+async fn apply_in(engine: &Arc<Engine>, mode: SqlMode, text: &str) -> Result<()> {
     let collation = Collation::Utf8mb4GeneralCi.id();
     let query = Query {
         text: text.to_owned().into(),
         database: Some("d".into()),
-        mode: SqlMode::default(),
+        mode,
         foreign_key_checks: true,
         client_collation: collation,
         connection_collation: collation,
@@ -85,5 +92,7 @@ async fn only_statements_of_narrow_shapes_are_applied() {
         let message = apply(engine, statement).await.expect_err(reason).message;
         assert!(message.contains(reason) && message.contains("binlog_format=ROW"), "{message}");
     }
+    let message = apply_in(engine, SqlMode::default(), "DELETE FROM t").await.unwrap_err().message;
+    assert!(message.contains("TIME_ROUND_FRACTIONAL"), "{message}");
     assert_eq!(run(client, "SELECT d, s, u.n FROM t, u").await.unwrap(), "-3.20 a1 1");
 }
