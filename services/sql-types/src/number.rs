@@ -18,7 +18,7 @@ pub(crate) struct Scanned<'a> {
     pub fraction: &'a [u8],
     pub exponent: i64,
     /// The number as it was written.
-    text: &'a [u8],
+    pub text: &'a [u8],
     /// Whether anything but spaces follows the number.
     pub has_garbage: bool,
 }

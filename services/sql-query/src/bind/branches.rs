@@ -4,6 +4,8 @@
 //! needed: `+ 0` gets 20200331, and not the 2020 that its text begins with. In the same way, an ENUM
 //! gives its index, a BIT or `0x41` its number, and the DECIMAL 2.5 the integer 3. LEAST, GREATEST
 //! and NULLIF pass on a date. The consumer must already be bound, and accept values of any type.
+//!
+//! COALESCE does convert its value. But its text becomes a number without a warning.
 
 use sql_types::{Cast, Coercibility, Context, Function, Kind, Type};
 
@@ -20,19 +22,19 @@ pub(super) fn branches_for_call(name: &str, result: &Type, args: Vec<Expr>) -> V
 }
 
 pub(super) fn for_condition(operand: Expr) -> Expr {
-    deliver(operand, Reading::Operand)
+    deliver(operand, Reading::Number)
 }
 
 fn has_branches(operand: &Expr) -> bool {
     operand.chooses()
-        || matches!(operand.op, Op::ValidText)
+        || matches!(operand.op, Op::ValidText | Op::Coalesce)
         || matches!(operand.as_call(), Some(("greatest" | "least" | "nullif", _)))
 }
 
 pub(super) fn deliver(operand: Expr, reading: Reading) -> Expr {
     let is_affected = match reading {
         Reading::Converted => false,
-        Reading::Double | Reading::Operand => operand.ty.is_string(),
+        Reading::Double | Reading::Operand | Reading::Number => operand.ty.is_string(),
         Reading::Integer | Reading::Decimal | Reading::Date => may_differ(&operand.ty),
         Reading::Text => may_differ(&operand.ty) && !operand.ty.is_string(),
     };
@@ -50,6 +52,9 @@ pub(super) fn deliver(operand: Expr, reading: Reading) -> Expr {
         Op::Case => {
             Expr::new(Op::Case, branches(&|at| at % 2 == 1 || at == last), operand.ty.clone())
         }
+        Op::Coalesce if (is_number || reading == Reading::Number) && operand.ty.is_text() => {
+            number_part(operand, reading)
+        }
         // The count of LPAD, for example, never becomes text.
         Op::ValidText if reading == Reading::Integer => deliver(operand.args[0].clone(), reading),
         // For a decimal or a date, ELT parses its text.
@@ -62,6 +67,15 @@ pub(super) fn deliver(operand: Expr, reading: Reading) -> Expr {
         _ if is_number && operand.ty.is_text() => as_date(operand),
         _ => operand,
     }
+}
+
+/// Cuts off what follows the number in a text.
+fn number_part(text: Expr, reading: Reading) -> Expr {
+    let name = if reading == Reading::Integer { "integer part" } else { "number part" };
+    let function = Function::resolve(name, &[text.ty.clone().into()], &Context::default());
+    let Ok(function) = function else { return text };
+    let ty = text.ty.clone();
+    Expr::new(Op::Call(name.into(), function), vec![text], ty)
 }
 
 /// Whether converting a branch to this type can change what is read from it.
@@ -83,7 +97,12 @@ fn unconverted(branch: &Expr, reading: Reading) -> Expr {
     };
     let own = match (&branch.op, &branch.args[..]) {
         (Op::Convert, [own]) if own.is_padded() => own,
-        (Op::Convert, [own]) if own.ty.kind != Kind::Json && is_unwrapped(own) => own,
+        (Op::Convert, [own]) if own.ty.kind == Kind::Json => match reading {
+            Reading::Converted | Reading::Date | Reading::Text => branch,
+            Reading::Number => return own.clone().converted(&Type::double()),
+            _ => own,
+        },
+        (Op::Convert, [own]) if is_unwrapped(own) => own,
         _ => branch,
     };
     match reading {

@@ -110,6 +110,7 @@ impl<'a> Binder<'a> {
         let is_field = name == "field" && self.session.is_some();
         let args = if is_field { field_operands(args, self.cx)? } else { args };
         let args = lenient_dates(name, self.convertible(name, unmix(name, args)?)?);
+        let args = self.inexact_operands(name, args);
         let arguments = args
             .iter()
             .map(|arg| Argument { ty: arg.ty.clone(), constant: known_value(name, arg, self.cx) });

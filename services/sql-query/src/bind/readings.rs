@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use sql_types::{Function, Kind, Type};
 
-use crate::expr::Expr;
+use crate::expr::{Expr, Op};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Reading {
@@ -15,8 +15,10 @@ pub(super) enum Reading {
     Converted,
     Double,
     Decimal,
-    /// What a comparison or a condition needs.
+    /// What a comparison needs that may also take it for a string.
     Operand,
+    /// A condition, or an item of a list in which a number is searched.
+    Number,
     Integer,
     /// A date or a time.
     Date,
@@ -49,16 +51,17 @@ pub(super) fn reading(name: &str, at: usize, result: &Type, args: &[Expr]) -> Re
         "date_format" | "time_format" if at == 1 => Reading::Text,
         // Its result is the text of this argument.
         "nullif" if at == 0 && has_padded_branch(&args[0]) => Reading::Converted,
-        "sign" | "interval" => Reading::Double,
+        "sign" | "interval" | "as exact" => Reading::Double,
         "format" if at == 0 => Reading::Double,
         "from_unixtime" if at == 0 => Reading::Decimal,
         "div" | "sec_to_time" | "maketime" => Reading::Decimal,
-        "not" | "xor" | "istrue" | "isfalse" => Reading::Operand,
+        "not" | "xor" | "istrue" | "isfalse" => Reading::Number,
         "date_add" | "date_sub" if at == 1 => interval_reading(&args[2]),
         "timestampadd" if at == 1 => interval_reading(&args[0]),
         "in" if args[1..].iter().all(|arg| arg.ty.is_numeric()) => Reading::Double,
         _ if compares && any(|ty| ty.kind == Kind::Json) => Reading::Converted,
         _ if COMPARING.contains(&name) && any(Type::is_numeric) => Reading::Double,
+        _ if compares && args[0].ty.is_numeric() => Reading::Number,
         _ if compares && any(Type::is_numeric) => Reading::Operand,
         _ if result.kind == Kind::Double => Reading::Double,
         _ if text_arguments(name).is_some_and(|texts| texts.contains(&at)) => Reading::Text,
@@ -76,6 +79,7 @@ pub(super) fn cast_reading(value: &Expr, to: &Type) -> Reading {
     match () {
         // It parses the text of a string itself.
         () if is_whole && value.ty.is_string() && value.chooses() => Reading::Converted,
+        () if is_whole && matches!(value.op, Op::Coalesce) => Reading::Converted,
         () if is_whole => Reading::Integer,
         () if to.kind == Kind::Decimal => Reading::Decimal,
         () if to.is_numeric() => Reading::Double,

@@ -7,7 +7,9 @@
 use sql_types::{Coercibility, Comparator, Kind, Result, Type};
 
 use super::Binder;
+use super::branches::deliver;
 use super::late::{is_column, is_late};
+use super::readings::{Reading, compares};
 use crate::expr::Expr;
 
 /// Every decimal number of this many digits has a double of its own.
@@ -28,6 +30,46 @@ impl Binder<'_> {
         }
         Ok(operands)
     }
+
+    /// Lets a column be compared with a computed string as it is with a column of strings. The type
+    /// of such a string, as that of `j->>'$.a'`, can be the same as a literal's.
+    pub(super) fn inexact_operands(&self, name: &str, mut operands: Vec<Expr>) -> Vec<Expr> {
+        let ([first, others @ ..], true) = (&mut operands[..], compares(name)) else {
+            return operands;
+        };
+        // No integer is lost in a comparison with a constant below 1, but that constant might be.
+        let is_fraction = |text: &Expr| {
+            let number = text.as_constant().and_then(|it| it.to_f64(&self.cx.quiet()).ok());
+            number.is_some_and(|it| it != 0.0 && it.abs() < 1.0)
+        };
+        let needs_double = |number: &Expr, text: &Expr| {
+            text.ty.is_text()
+                && (number.ty.is_integer() || number.ty.kind == Kind::Decimal)
+                && is_exact(number, text)
+                && if text.is_fixed() {
+                    number.ty.is_integer() && is_fraction(text)
+                } else {
+                    self.session.is_none() || !is_wide(number, false)
+                }
+        };
+        let double = |text: &Expr| {
+            let ty = Type::double().with_nullable(text.ty.nullable);
+            deliver(text.clone(), Reading::Double).converted(&ty)
+        };
+        for other in others.iter_mut().filter(|other| needs_double(first, other)) {
+            *other = double(other);
+        }
+        // The first argument of NULLIF is also its result.
+        if name != "nullif" && !others.is_empty() && others.iter().all(|it| needs_double(it, first))
+        {
+            *first = double(first);
+        }
+        operands
+    }
+}
+
+fn is_exact(number: &Expr, text: &Expr) -> bool {
+    Comparator::new(&number.ty, &text.ty).is_ok_and(|it| it == Comparator::of(&number.ty))
 }
 
 /// The comparator for `left` and the literals or parameters of a list, which have the type `item`.
@@ -47,7 +89,7 @@ fn needs_exact(number: &Expr, text: &Expr) -> bool {
     text.ty.is_string()
         && text.ty.labels.is_none()
         && is_wide(number, is_constant())
-        && Comparator::new(&number.ty, &text.ty).is_ok_and(|it| it != Comparator::of(&number.ty))
+        && !(text.is_fixed() && is_exact(number, text))
 }
 
 /// MySQL compares a constant string exactly with any decimal that is computed from a row.

@@ -49,15 +49,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     .taking_null(),
     define("greatest", (2, MANY), extreme_type, |c| extreme(c, Ordering::Greater)),
     define("least", (2, MANY), extreme_type, |c| extreme(c, Ordering::Less)),
-    define("field", (2, MANY), field_type, |c| {
-        for at in 1..c.count() {
-            if order(c, at)? == Some(Ordering::Equal) {
-                return Ok(Value::Int(at as i64));
-            }
-        }
-        Ok(Value::Int(0))
-    })
-    .taking_null(),
+    define("field", (2, MANY), field_type, field).taking_null(),
     define("interval", (2, MANY), integer, interval).taking_null(),
     define("any_value", (1, 1), |b| Ok(b.ty(0).clone()), |c| Ok(c[0].clone())),
 ];
@@ -84,8 +76,38 @@ fn between_type(b: &mut Binding) -> Result<Type> {
     Ok(ty)
 }
 
+/// Numbers are compared as doubles, unless all arguments are exact numbers. NULL is not one.
 fn field_type(b: &mut Binding) -> Result<Type> {
-    between_type(b).and(integer(b))
+    between_type(b)?;
+    let is_exact = |ty: &Type| is_whole(ty) || ty.kind == Kind::Decimal;
+    let types = &b.site.types;
+    if types.iter().any(|ty| is_exact(ty) || ty.is_real())
+        && !types.iter().all(is_exact)
+        && !types.iter().any(|ty| ty.is_temporal() || ty.kind == Kind::Json)
+    {
+        b.site.comparators.fill(Comparator(Domain::Double));
+    }
+    integer(b)
+}
+
+fn is_whole(ty: &Type) -> bool {
+    ty.is_integer() || matches!(ty.kind, Kind::Year | Kind::Bit)
+}
+
+/// Among integers, MySQL compares the 64 bits without their sign.
+fn field(c: &Call) -> Result<Value> {
+    let compares_bits = c.site.types.iter().all(is_whole);
+    let bits = |at: usize| c[at].to_i128(c.cx).map(|it| it as u64);
+    for at in 1..c.count() {
+        let is_equal = match compares_bits && !c[0].is_null() && !c[at].is_null() {
+            true => bits(0)? == bits(at)?,
+            false => order(c, at)? == Some(Ordering::Equal),
+        };
+        if is_equal {
+            return Ok(Value::Int(at as i64));
+        }
+    }
+    Ok(Value::Int(0))
 }
 
 fn between(c: &Call) -> Result<Value> {

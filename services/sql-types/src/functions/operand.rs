@@ -10,13 +10,30 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     // The second argument is any value of the column's type, and only that type matters.
     define("as operand", (2, 2), operand_type, operand),
     // The number in a string, with all its digits.
-    define(
-        "as exact",
-        (1, 1),
-        |_| Ok(Type::decimal(65, 30).not_null()),
-        |c| exact(&c[0], c.cx).map(Value::Decimal),
-    ),
+    define("as exact", (1, 1), |_| Ok(Type::decimal(65, 30).not_null()), exact_number),
+    // The part of a text that is read as a number, or as an integer.
+    define("number part", (1, 1), |b| Ok(b.ty(0).clone()), |c| Ok(number_part(c, b""))),
+    define("integer part", (1, 1), |b| Ok(b.ty(0).clone()), |c| Ok(number_part(c, b".eE"))),
 ];
+
+/// A number that is too small for a decimal stays on its side of zero.
+fn exact_number(c: &Call) -> Result<Value> {
+    let number = exact(&c[0], c.cx)?;
+    let double = if number.is_zero() { c[0].to_f64(&c.cx.quiet())? } else { 0.0 };
+    if double == 0.0 {
+        return Ok(Value::Decimal(number));
+    }
+    let tiny = crate::number::scan(b"1e-72").to_decimal();
+    Ok(Value::Decimal(if double < 0.0 { tiny.negated() } else { tiny }))
+}
+
+fn number_part(c: &Call, ends: &[u8]) -> Value {
+    let text = c[0].to_bytes(c.cx);
+    let number = crate::number::scan(&text).text;
+    let part = number.split(|byte| ends.contains(byte)).next().unwrap_or_default();
+    let part = if part.iter().any(u8::is_ascii_digit) { part } else { b"0" };
+    crate::convert::string(part.to_vec().into(), c.ty.collation)
+}
 
 fn operand_type(b: &mut Binding) -> Result<Type> {
     Ok(match b.ty(1) {

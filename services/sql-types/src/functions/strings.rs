@@ -78,24 +78,20 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     ),
     define("find_in_set", (2, 2), search_type, |c| {
         let (wanted, list) = (c.bytes(0), c.bytes(1));
-        let position = |items: &mut dyn Iterator<Item = &[u8]>| -> Result<Option<usize>> {
-            for (at, item) in items.enumerate() {
-                if c.site.collation.try_compare(item, &wanted)?.is_eq() {
-                    return Ok(Some(at));
-                }
-            }
-            Ok(None)
-        };
-        // For a literal and a SET column, MySQL gives the position in the column's definition.
-        if let (Value::Enum(mask, _), [needle, set]) = (&c[1], &c.site.types[..])
+        // For a SET column, MySQL gives the position in its definition, whatever the collation.
+        if let (Value::Enum(mask, _), [_, set]) = (&c[1], &c.site.types[..])
             && set.kind == Kind::Set
-            && needle.coercibility == Coercibility::Literal
         {
-            let found = position(&mut set.labels().iter().map(String::as_bytes))?;
+            let found =
+                set.labels().iter().position(|it| it.as_bytes().eq_ignore_ascii_case(&wanted));
             return count(found.filter(|at| mask >> at & 1 == 1).map_or(0, |at| at + 1));
         }
-        let found = position(&mut list.split(|&byte| byte == b','))?;
-        count(found.filter(|_| !list.is_empty()).map_or(0, |at| at + 1))
+        for (at, item) in list.split(|&byte| byte == b',').enumerate() {
+            if !list.is_empty() && c.site.collation.try_compare(item, &wanted)?.is_eq() {
+                return count(at + 1);
+            }
+        }
+        count(0)
     }),
     define("elt", (2, MANY), chosen_type, |c| match usize::try_from(c.integer(0)?) {
         Ok(at @ 1..) if at < c.count() && !c[at].is_null() => c.string(c.bytes(at)),
