@@ -57,6 +57,7 @@ pub trait Programs: Send {
 }
 
 /// A stored function as the binder sees it.
+#[derive(Clone)]
 pub struct StoredFunction {
     /// Its definition.
     pub program: Program,

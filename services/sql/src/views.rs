@@ -6,10 +6,11 @@ use crate::catalog::stored::Record;
 use crate::catalog::{Catalog, Edit, Object, StoredView};
 use crate::schema::{columns, draft, system_tables};
 use crate::session::Session;
+use crate::syntax::definition::CreateView;
 use crate::text::{quote_name, quote_names};
 use futures_util::future::BoxFuture;
-use sql_query::schema::{Table, TableName, View};
-use sql_query::{Privilege, Relation, Settings, VariableScope};
+use sql_query::schema::{Table, TableName, View, same_name};
+use sql_query::{Privilege, Relation, Settings, StoredFunction, VariableScope};
 use sql_store::Transaction;
 use sql_types::{Context, Error, Result, SqlMode, Type, Value};
 use std::sync::Arc;
@@ -21,7 +22,7 @@ pub fn describe_view(
     view: &View,
     cx: &Context,
 ) -> Result<Table> {
-    let mut planner = Planner { session, catalog, database: view.default_database.as_deref() };
+    let mut planner = Planner::of(session, catalog, view);
     let name = quote_names([&*view.name.database, &*view.name.name], ".");
     let query = sql_query::parse(format!("SELECT * FROM {name}").as_bytes(), SqlMode::default())?;
     let plan = query.for_description().plan(&mut planner, cx, &[]);
@@ -41,7 +42,7 @@ pub fn describe_view(
 
 /// Whether an UPDATE can change any column through a view.
 pub fn is_updatable(session: &Session, catalog: &Catalog, view: &View) -> bool {
-    let mut planner = Planner { session, catalog, database: view.default_database.as_deref() };
+    let mut planner = Planner::of(session, catalog, view);
     let (name, cx) =
         (quote_names([&*view.name.database, &*view.name.name], "."), session.new_context());
     view.columns.iter().any(|column| {
@@ -58,15 +59,50 @@ pub fn expanded_view(
     view: &View,
     expand: fn(&View, &mut dyn sql_query::Session) -> Result<String>,
 ) -> Result<Arc<View>> {
-    let mut planner = Planner { session, catalog, database: view.default_database.as_deref() };
+    let mut planner = Planner::of(session, catalog, view);
     Ok(Arc::new(View { query: expand(view, &mut planner)?, expanded: true, ..view.clone() }))
+}
+
+/// The view that a definition would create, if the catalog also had these functions.
+pub fn drafted_view(
+    session: &Session,
+    (catalog, functions): (&Catalog, &[(TableName, StoredFunction)]),
+    name: &TableName,
+    spec: &CreateView,
+    cx: &Context,
+) -> Result<Arc<View>> {
+    let mut planner = Planner { session, catalog, functions, database: Some(&name.database) };
+    let plan = sql_query::parse(&spec.query, cx.mode)?.plan(&mut planner, cx, &[])?;
+    let mut columns = spec.columns.clone();
+    if columns.is_empty() {
+        columns.extend(plan.columns().unwrap_or_default().iter().map(|it| it.name.clone()));
+    }
+    Ok(Arc::new(View {
+        name: name.clone(),
+        query: sql_query::syntax::portable(&spec.query, cx.mode)?,
+        default_database: Some(name.database.clone()),
+        columns,
+        definer: None,
+        materialized: spec.materialized,
+        checks_writes: spec.checks_writes,
+        collation: Some(cx.collation),
+        expanded: false,
+    }))
 }
 
 /// A session that can plan but not run anything.
 struct Planner<'a> {
     session: &'a Session,
     catalog: &'a Catalog,
+    /// Those that the catalog does not have yet.
+    functions: &'a [(TableName, StoredFunction)],
     database: Option<&'a str>,
+}
+
+impl<'a> Planner<'a> {
+    fn of(session: &'a Session, catalog: &'a Catalog, view: &'a View) -> Planner<'a> {
+        Planner { session, catalog, functions: &[], database: view.default_database.as_deref() }
+    }
 }
 
 fn not_run<'a, T: Send + 'a>() -> BoxFuture<'a, Result<T>> {
@@ -124,8 +160,11 @@ impl sql_query::Session for Planner<'_> {
         not_run()
     }
 
-    fn stored_function(&mut self, name: &TableName) -> Option<sql_query::StoredFunction> {
-        self.catalog.programs.function(name)
+    fn stored_function(&mut self, name: &TableName) -> Option<StoredFunction> {
+        let is_named =
+            |it: &TableName| it.database == name.database && same_name(&it.name, &name.name);
+        let drafted = self.functions.iter().find(|it| is_named(&it.0));
+        drafted.map(|it| it.1.clone()).or_else(|| self.catalog.programs.function(name))
     }
 
     fn snowflake_id(&mut self) -> BoxFuture<'_, Result<u64>> {

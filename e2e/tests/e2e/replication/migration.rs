@@ -124,8 +124,12 @@ fn moves_from(address: SocketAddr) {
             DROP TABLE logs, other.t;\nUPDATE moods SET e = '?' WHERE id = 1;
             SET sql_log_bin = 0;\nUPDATE moods SET s = '' WHERE id = 2;\nSET sql_log_bin = 1",
         );
-        let expected = "`shop`.`moods`: (id=2) differs in s; (id=4) only on the source";
-        assert_eq!(differences(&mut replica, compare), [expected]);
+        let expected = [
+            "`shop`.`moods`: (id=2) differs in s; (id=4) only on the source",
+            "`shop`.`hits`: it is only on the source, because the import has left it out",
+            "`shop`.`searched`: it is only on the source, because the import has left it out",
+        ];
+        assert_eq!(differences(&mut replica, compare), expected);
     });
     assert_eq!(replica.value("SELECT CONCAT(e, s) FROM shop.moods WHERE id = 3"), "👍😀");
 
@@ -349,6 +353,75 @@ fn a_former_source_that_comes_back_is_made_read_only_and_its_own_transactions_ar
     assert_eq!(replica.rows("SHOW FORMER SOURCE").len(), 1);
     replica.run("RESET REPLICA ALL");
     assert!(replica.rows("SHOW FORMER SOURCE").is_empty());
+}
+
+#[test]
+fn the_report_names_what_is_left_out_or_stops_the_replica_and_its_remedies_work() {
+    let maria = MySql::start_mariadb_with(1, &["--binlog-format=ROW"]);
+    let underpin = Underpin::start(1);
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(
+        "CREATE DATABASE own;\nUSE own;\nSET GLOBAL mysql56_temporal_format = OFF;
+        CREATE TABLE old (id INT, v DATETIME);\nSET GLOBAL mysql56_temporal_format = ON;
+        CREATE TABLE packed (id INT, v TEXT COMPRESSED);\nCREATE SEQUENCE ids;
+        CREATE TABLE history (id INT) WITH SYSTEM VERSIONING;
+        CREATE TABLE aria (id INT) ENGINE=Aria TRANSACTIONAL=1;\nCREATE TABLE uuids (id UUID);
+        CREATE TABLE spans (a DATE, b DATE, PERIOD FOR p (a, b));
+        CREATE TABLE counted (id INT DEFAULT NEXTVAL(ids));
+        CREATE FUNCTION twice(n INT) RETURNS INT DETERMINISTIC RETURN 2 * n;
+        CREATE VIEW good AS SELECT twice(id) n FROM old;\nCREATE VIEW better AS SELECT n FROM good;
+        CREATE VIEW recent AS SELECT id FROM history;\nCREATE VIEW newest AS SELECT id FROM recent;
+        CREATE VIEW odd AS SELECT twice(id) n, JSON_DETAILED(id) j FROM old",
+    );
+    replica.run(&format!("CHANGE REPLICATION SOURCE TO {}", source_options(maria.address)));
+    let expect = |replica: &mut Client, expected: &[(&str, &str)]| {
+        let rows = replica.rows("CHECK REPLICATION SOURCE").into_iter();
+        let rows = rows.filter(|row| matches!(&*text(&row[0]), "TABLE" | "STOP"));
+        let mut found = Vec::from_iter(rows.map(|row| (text(&row[1]), text(&row[2]))));
+        found.retain(|it| it.0.starts_with("own."));
+        found.sort();
+        assert_eq!(found.len(), expected.len(), "{found:#?}");
+        for ((name, effect), (wanted, words)) in found.iter().zip(expected) {
+            assert!(name[4..] == **wanted && effect.contains(words), "{name}: {effect}");
+        }
+    };
+    let lasting = [("ids", "is a sequence"), ("odd", "json_detailed")];
+    expect(
+        &mut replica,
+        &[
+            ("aria", "ENGINE=InnoDB"),
+            ("counted", "ALTER `id` DROP DEFAULT"),
+            ("history", "DROP SYSTEM VERSIONING"),
+            lasting[0],
+            ("newest", "own.recent"),
+            lasting[1],
+            ("old.v", "FORCE"),
+            ("packed.v", "is COMPRESSED"),
+            ("recent", "own.history"),
+            ("spans", "DROP PERIOD FOR `p`"),
+            ("uuids", "MODIFY `id` VARCHAR(45)"),
+        ],
+    );
+    source.run(
+        "ALTER TABLE aria ENGINE=InnoDB;\nALTER TABLE counted ALTER id DROP DEFAULT;
+        ALTER TABLE history DROP SYSTEM VERSIONING;\nALTER TABLE old FORCE;
+        ALTER TABLE packed MODIFY v TEXT;\nALTER TABLE spans DROP PERIOD FOR p;
+        ALTER TABLE uuids MODIFY id VARCHAR(45);\nCREATE TABLE late (v TEXT COMPRESSED)",
+    );
+    expect(&mut replica, &[lasting[0], ("late.v", "is COMPRESSED"), lasting[1]]);
+    replica.run("COPY FROM REPLICATION SOURCE ACCEPT UNCERTAIN;\nSTART REPLICA");
+    source.run("INSERT INTO old VALUES (1, NOW());\nINSERT INTO packed VALUES (1, 'a')");
+    replica.catch_up(&mut source);
+    assert_eq!(replica.value("SELECT CONCAT(n, v) FROM own.better, own.packed"), "2a");
+    let rows = replica.rows("COMPARE WITH REPLICATION SOURCE").into_iter();
+    let left_out = rows.filter(|row| text(&row[4]).contains("the import has left it out"));
+    let left_out = Vec::from_iter(left_out.map(|row| text(&row[0]) + " " + &text(&row[3])));
+    assert_eq!(left_out, ["`own`.`ids` uncertain", "VIEW `own`.`odd` uncertain"]);
+    source.run("INSERT INTO late VALUES ('a')");
+    wait::until("the stop", PATIENCE, || {
+        let status = replica.rows("SHOW REPLICA STATUS").concat();
+        status.iter().any(|it| text(it).contains("column 'v' is COMPRESSED")).then_some(())
+    });
 }
 
 /// Runs a copy as a user with these privileges, during which the source swaps two tables' names.

@@ -15,6 +15,12 @@ use sql_query::schema::{Column, Index, IndexPart, IndexState, Table, TableName};
 use sql_types::{Error, Kind, Result, Type, Value};
 use std::collections::BTreeMap;
 
+/// What is said of MariaDB's columns whose values cannot be read.
+pub(crate) const FOR_OLD_TIMES: &str = "has MariaDB's old format of times; on the source, set \
+    mysql56_temporal_format=ON and rebuild the table with ALTER TABLE … FORCE";
+pub(crate) const FOR_COMPRESSED: &str = "is COMPRESSED; on the source, define it without that \
+    word with ALTER TABLE … MODIFY";
+
 const STATEMENT_END: u16 = 1;
 const NO_FOREIGN_KEY_CHECKS: u16 = 2;
 const NO_UNIQUE_CHECKS: u16 = 4;
@@ -177,6 +183,15 @@ impl TableMap {
             if *format != Format::of(&column.ty) && !is_json_as_text(column, *format) {
                 let (name, ty, Format { code, parameters }) =
                     (&column.name, column.ty.sql(), format);
+                let advice = match code {
+                    7 | 11 | 12 if self.is_mariadb && column.ty.is_temporal() => FOR_OLD_TIMES,
+                    140 | 141 => FOR_COMPRESSED,
+                    _ => "",
+                };
+                if !advice.is_empty() {
+                    let message = format!("column '{name}' {advice}. Then import the table again");
+                    return Err(Error::new(1677, message));
+                }
                 return Err(Error::new(
                     1677,
                     format!(

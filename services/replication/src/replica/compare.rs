@@ -83,9 +83,23 @@ impl Copier<'_> {
         let found =
             Sides { connection, target, other: "source" }.compare(filter, &databases).await?;
         let mut doubts = meanings::of_source(connection, target, filter).await?;
+        doubts.extend(left_out(connection, filter).await?);
         doubts.extend(config.as_ref().and_then(failed_applier));
         Ok(with_doubts(found.into_iter().chain(unseen).collect(), doubts))
     }
+}
+
+/// The tables and views that the source still has, and that nobody has asked to leave out.
+async fn left_out(connection: &mut Connection, filter: &Filter) -> Result<Vec<Doubt>> {
+    if filter.left_out.is_empty() {
+        return Ok(Vec::new());
+    }
+    let all = inventory::objects(connection, &Filter::default()).await?;
+    let doubt = |it: &Object| Doubt {
+        name: format!("{}{}", if it.is_view { "VIEW " } else { "" }, path(&it.name)),
+        why: "it is only on the source, because the import has left it out".into(),
+    };
+    Ok(all.iter().filter(|it| filter.left_out.contains(&it.name)).map(doubt).collect())
 }
 
 /// Rows may differ only because the replica has not applied them.

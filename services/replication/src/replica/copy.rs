@@ -62,6 +62,10 @@ pub trait Target: Send {
     fn read<'a>(&'a mut self, query: &'a str, visit: RowVisitor<'a>) -> BoxFuture<'a, Result<()>>;
     /// Checks a definition without running it. Returns the parents of its foreign keys.
     fn inspect(&mut self, database: &str, definition: &[u8]) -> Result<Vec<TableName>>;
+    /// Plans the views among definitions of tables, views and functions as if all had been run.
+    /// Returns the errors of those that fail.
+    fn inspect_views(&mut self, all: &[(&TableName, &[u8], SqlMode)])
+    -> BTreeMap<TableName, Error>;
     /// The table that a definition would create.
     fn inspect_table(&mut self, definition: &[u8]) -> Result<Arc<Table>>;
     /// The generated columns of a definition that would stop a MySQL replica of this cluster at each
@@ -469,6 +473,7 @@ impl<'a> Copier<'a> {
             let table = path(&object.name);
             if let Some(problem) = problem {
                 copied.push(Copied { table, rows: Err(problem) });
+                source.filter.left_out.insert(object.name.clone());
                 source.filter.ignored_tables.insert(object.name);
             } else if let Some(rows) = finished.get(&object.name) {
                 copied.push(Copied { table, rows: Ok(*rows) });

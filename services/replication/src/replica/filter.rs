@@ -26,6 +26,8 @@ pub struct Filter {
     pub ignored_databases: BTreeSet<String>,
     /// Nor do these.
     pub ignored_tables: BTreeSet<TableName>,
+    /// Those of `ignored_tables` that an import has added, because it could not create them.
+    pub left_out: BTreeSet<TableName>,
 }
 
 impl Filter {
@@ -116,6 +118,7 @@ impl Filter {
             tables: self.tables.iter().map(lower_case).collect(),
             ignored_databases: self.ignored_databases.iter().map(|it| it.to_lowercase()).collect(),
             ignored_tables: self.ignored_tables.iter().map(lower_case).collect(),
+            left_out: BTreeSet::new(),
         };
         if facts.ignores_case && passes(&lower()) {
             return Err(Error::unsupported(format!(

@@ -61,6 +61,7 @@ mod downstream;
 mod exclusion;
 mod facts;
 mod failover;
+mod features;
 mod fence;
 mod filter;
 mod functions;

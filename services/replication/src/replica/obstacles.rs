@@ -9,7 +9,7 @@ use super::inventory::answered;
 use super::meanings::{self, Doubt};
 use super::plan::Plan;
 use super::progress::Import;
-use super::{fence, stale, triggers};
+use super::{features, fence, stale, triggers};
 use crate::{GtidSet, Identity};
 use sql_query::schema::TableName;
 use sql_types::Result;
@@ -37,8 +37,9 @@ impl Copier<'_> {
     /// Changes nothing on either side.
     pub async fn obstacles(&mut self, target: &mut dyn Target) -> Result<Vec<Obstacle>> {
         let filter = &self.source.filter.clone();
-        let (mut report, plan) =
+        let (mut report, mut plan) =
             (Report::default(), Plan::make(&mut self.connection, target, filter).await?);
+        plan.judge_views(target);
         let import = Import::read(&self.replica.db).await?.unwrap_or_default();
         for name in Copier::taken_databases(target, &plan, &import).await? {
             report.add("DATABASE", &name, format!("the database {name} exists here already"));
@@ -279,6 +280,15 @@ impl Report {
                 if triggers.known.iter().any(|it| it.table == *name) {
                     let name = dotted(name);
                     add(&name, &format!("at statements that fire a trigger of {name}; {advice}"));
+                }
+            }
+        }
+        for item in plan.tables() {
+            let table = dotted(&item.object.name);
+            for column in &item.columns {
+                if let Some(advice) = features::unreadable(column) {
+                    let name = format!("{table}.{}", column.name);
+                    add(&name, &format!("at the first write to {table}, because {name} {advice}"));
                 }
             }
         }

@@ -3,10 +3,10 @@
 use super::columns::{self, Column};
 use super::connection::{Connection, Flavor};
 use super::copy::Target;
-use super::dialect;
 use super::filter::Filter;
 use super::inventory::{self, Object, SETTINGS, answered, path, quote};
 use super::programs::{self, Program};
+use super::{dialect, features};
 use sql_query::schema::TableName;
 use sql_types::{Collation, Error, Result, SqlMode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,6 +87,21 @@ impl Plan {
             && now.iter().map(plain).eq(self.shown.iter().map(plain)))
     }
 
+    /// Finds the views that could not be created here. An import learns that by creating them.
+    pub fn judge_views(&mut self, target: &mut dyn Target) {
+        let objects = self.items.iter().filter(|item| item.problem.is_none());
+        let objects =
+            objects.map(|item| (&item.object.name, &*item.definition, SqlMode::default()));
+        let functions = self.copied_programs().filter_map(Program::as_function);
+        let mut failures = target.inspect_views(&Vec::from_iter(objects.chain(functions)));
+        for item in self.items.iter_mut().filter(|item| item.problem.is_none()) {
+            item.problem = failures.remove(&item.object.name).map(|error| match error.code {
+                1146 => format!("it reads a table or view that is not copied: {}", error.message),
+                _ => format!("{}; change it on the source, or do without it", error.message),
+            });
+        }
+    }
+
     /// The programs that are to be copied.
     pub fn copied_programs(&self) -> impl Iterator<Item = &Program> {
         let has_database =
@@ -153,8 +168,11 @@ impl Item {
             }
         }
         self.definition =
-            if self.object.is_view { text.into() } else { spell_out(connection, &text)? };
-        self.parents = target.inspect(&name.database, &self.definition)?;
+            if self.object.is_view { text.clone().into() } else { spell_out(connection, &text)? };
+        self.parents = target.inspect(&name.database, &self.definition).map_err(|error| {
+            let feature = features::missing(name, &text, &self.columns);
+            feature.filter(|_| connection.is_mariadb()).map_or(error, |it| Error::new(1235, it))
+        })?;
         Ok(())
     }
 }
@@ -218,6 +236,7 @@ pub async fn definitions(
 pub fn spell_out(connection: &Connection, definition: &str) -> Result<Vec<u8>> {
     let is_old = matches!(connection.flavor, Flavor::MariaDb | Flavor::MySql5);
     let default = if is_old { Collation::Utf8mb4GeneralCi } else { Collation::DEFAULT };
+    let definition = features::without_aria_options(definition);
     let text = dialect::with_collations(definition.as_bytes(), SqlMode::default(), default.id())?;
     if connection.is_mariadb() {
         dialect::with_text_defaults(&text, SqlMode::default())

@@ -149,6 +149,12 @@ impl Program {
         self.aspects(target).err()
     }
 
+    /// The name, the definition and the mode of a function.
+    pub fn as_function(&self) -> Option<(&TableName, &[u8], SqlMode)> {
+        let definition = self.definition.as_ref().ok().filter(|_| self.kind == "FUNCTION")?;
+        Some((&self.name, definition.text.as_bytes(), SqlMode::parse(&definition.mode).ok()?))
+    }
+
     /// What two servers must agree on, or why the definition cannot be read here.
     pub fn aspects(&self, target: &mut dyn Target) -> std::result::Result<Aspects, String> {
         let definition = self.definition.as_ref().map_err(String::clone)?;

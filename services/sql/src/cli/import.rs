@@ -152,7 +152,15 @@ impl Import<'_> {
             let what = row.get("Differences").filter(|it| !it.is_empty()).unwrap_or(&row["Result"]);
             failed.line("table", format!("{}: {what}", row["Table"]))
         });
-        Err(failed.help("drop the databases, reset the replica, and import them again"))
+        let lacks_snapshot =
+            |row: &&Row| row.get("Differences").is_some_and(|it| it.contains("has no snapshots"));
+        Err(failed.help(match different.iter().all(lacks_snapshot) {
+            true => {
+                "the cluster still follows; stop the writers of these tables, and run: underpin \
+                 sql \"COMPARE WITH REPLICATION SOURCE\""
+            }
+            false => "drop the databases, reset the replica, and import them again",
+        }))
     }
 
     /// Shows each new position until it is interrupted.

@@ -3,6 +3,7 @@
 //! The `replication` library reads the source. It writes and reads here through a session of its own.
 
 mod aspects;
+mod rehearsal;
 mod views;
 
 use super::Request;
@@ -16,7 +17,7 @@ use crate::statements::replication::set_options;
 use crate::syntax::definition::Definition;
 use crate::syntax::replication::Transfer;
 use crate::syntax::{self, Statement};
-use crate::{access, execution, schema};
+use crate::{access, execution};
 use futures_util::future::BoxFuture;
 use replication::replica::{
     Aspects, Comparison, Copied, Copier, RowVisitor, Source, Target, ViewFindings,
@@ -26,7 +27,7 @@ use sql_query::schema::{Table, TableName};
 use sql_query::{ResultColumn, RowSink};
 use sql_types::SqlMode;
 use sql_types::{Collation, Context, Error, Level, Result, Value};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 struct Worker {
@@ -165,10 +166,15 @@ impl Target for Worker {
         else {
             return Ok(Vec::new());
         };
-        let name = TableName { database: database.into(), name: table.name.name };
-        let empty = schema::draft::empty(name, Collation::DEFAULT, false, &cx);
-        let stored = schema::apply(&empty, &cx, &table.changes)?;
+        let stored = rehearsal::table(database, &table, &cx)?;
         Ok(stored.table.foreign_keys.iter().map(|key| key.parent.clone()).collect())
+    }
+
+    fn inspect_views(
+        &mut self,
+        all: &[(&TableName, &[u8], SqlMode)],
+    ) -> BTreeMap<TableName, Error> {
+        rehearsal::failing_views(&mut self.session, all)
     }
 
     fn inspect_table(&mut self, definition: &[u8]) -> Result<Arc<Table>> {

@@ -205,7 +205,10 @@ async fn change_filter(replica: &Replica, rules: &[Rule]) -> Result<()> {
             Rule::Databases(names) => source.filter.databases.clone_from(names),
             Rule::IgnoredDatabases(names) => source.filter.ignored_databases.clone_from(names),
             Rule::Tables(names) => source.filter.tables.clone_from(names),
-            Rule::IgnoredTables(names) => source.filter.ignored_tables.clone_from(names),
+            Rule::IgnoredTables(names) => {
+                source.filter.ignored_tables.clone_from(names);
+                source.filter.left_out.clear();
+            }
         }
     }
     replica.change_source(source, None, None).await

@@ -1,13 +1,13 @@
 //! The parts of a stored program's or a table's definition, in a form that is the same whichever
 //! server has printed it.
 
-use crate::schema::{self, programs::declared_type};
+use crate::schema::programs::declared_type;
 use crate::syntax::definition::Definition;
 use crate::syntax::program::event::{EventClauses, ScheduleSpec};
 use crate::syntax::program::{Action, RoutineSpec, event_name, timing_name};
 use crate::syntax::{self, Statement};
 use replication::replica::Aspects;
-use sql_query::schema::{ColumnDefault, Table, TableName};
+use sql_query::schema::{ColumnDefault, Table};
 use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_types::{Collation, Context, Error, Result, SqlMode};
 use std::collections::BTreeSet;
@@ -35,9 +35,7 @@ pub fn table(text: &[u8], cx: &Context) -> Result<Arc<Table>> {
     let Statement::Definition(Definition::CreateTable(spec)) = syntax::parse(text, cx.mode)? else {
         return Err(Error::syntax("the server has shown no definition of a table"));
     };
-    let name = TableName { database: String::new(), name: spec.name.name };
-    let empty = schema::draft::empty(name, Collation::DEFAULT, false, cx);
-    Ok(schema::apply(&empty, cx, &spec.changes)?.table)
+    Ok(super::rehearsal::table("", &spec, cx)?.table)
 }
 
 /// The defaults and the checks in what SHOW CREATE TABLE has printed.
