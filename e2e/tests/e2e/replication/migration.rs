@@ -360,6 +360,7 @@ fn the_report_names_what_is_left_out_or_stops_the_replica_and_its_remedies_work(
     let maria = MySql::start_mariadb_with(1, &["--binlog-format=ROW"]);
     let underpin = Underpin::start(1);
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(LEDGER);
     source.run(
         "CREATE DATABASE own;\nUSE own;\nSET GLOBAL mysql56_temporal_format = OFF;
         CREATE TABLE old (id INT, v DATETIME);\nSET GLOBAL mysql56_temporal_format = ON;
@@ -411,6 +412,7 @@ fn the_report_names_what_is_left_out_or_stops_the_replica_and_its_remedies_work(
     expect(&mut replica, &[lasting[0], ("late.v", "is COMPRESSED"), lasting[1]]);
     replica.run("COPY FROM REPLICATION SOURCE ACCEPT UNCERTAIN;\nSTART REPLICA");
     source.run("INSERT INTO old VALUES (1, NOW());\nINSERT INTO packed VALUES (1, 'a')");
+    source.book(1);
     replica.catch_up(&mut source);
     assert_eq!(replica.value("SELECT CONCAT(n, v) FROM own.better, own.packed"), "2a");
     let rows = replica.rows("COMPARE WITH REPLICATION SOURCE").into_iter();
