@@ -99,8 +99,16 @@ impl Process {
 
     /// It is given no descriptor from `most` on.
     pub fn limit_descriptors(&self, most: u64) {
-        let (id, limit) = (self.id().to_string(), format!("--nofile={most}:"));
-        let status = Command::new("prlimit").args(["--pid", &id, &limit]).status();
+        self.limit(&format!("--nofile={most}:"));
+    }
+
+    /// Caps its memory, including what it only reserves.
+    pub fn limit_data(&self, bytes: u64) {
+        self.limit(&format!("--data={bytes}"));
+    }
+
+    fn limit(&self, flag: &str) {
+        let status = Command::new("prlimit").args(["--pid", &self.id().to_string(), flag]).status();
         assert!(status.expect("prlimit, of util-linux").success(), "prlimit failed");
     }
 

@@ -62,7 +62,7 @@ fn the_memory_budget_ends_a_program_despite_its_handlers() {
     nodes.query(0, &format!("DELIMITER //\n{head} BEGIN {body} RETURN 1; END//"));
     nodes.query(0, "SET GLOBAL max_sp_recursion_depth = 255");
     nodes.query(0, "CALL d.holds(2); DO d.writes(1)");
-    for statement in ["CALL d.holds(100)", "DO d.writes(100)", "DO d.sets()"] {
+    for statement in ["CALL d.holds(100)", "XA START 'x'; DO d.writes(100)", "DO d.sets()"] {
         let error = nodes.try_query(0, statement).unwrap_err();
         assert!(error.contains("ERROR 1041") || error.contains("ERROR 4081"), "{error}");
     }

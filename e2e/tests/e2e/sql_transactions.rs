@@ -23,6 +23,12 @@ fn rows_that_are_written_in_batches_are_checked_one_by_one() {
 }
 
 #[test]
+fn a_transaction_may_be_larger_than_the_memory_for_requests_allows() {
+    let nodes = SqlServers::start_with(2, "[limits]\nrequest_memory_bytes = \"64 MiB\"\n");
+    succeed(&mut nodes.pytest("test_large.py"));
+}
+
+#[test]
 fn the_tables_about_locks_show_who_blocks_whom_across_nodes() {
     succeed(&mut SqlServers::start(2).pytest("test_lock_tables.py"));
 }
@@ -31,7 +37,7 @@ fn the_tables_about_locks_show_who_blocks_whom_across_nodes() {
 #[ignore = "deep tier"]
 fn deep_mysql_passes_the_tests_of_online_changes_locks_and_batches() {
     let (mysql, nodes) = (start_mysql(), SqlServers::start(1));
-    for tests in ["test_online_alter.py", "test_lock_tables.py", "test_bulk.py"] {
+    for tests in ["test_online_alter.py", "test_lock_tables.py", "test_bulk.py", "test_large.py"] {
         succeed(nodes.pytest(tests).env("UNDERPIN_MYSQL", mysql.address.port().to_string()));
     }
 }

@@ -26,6 +26,9 @@ pub fn store_error(error: sql_store::Error) -> Error {
             Error::new(1118, format!("Row size too large: {error}"))
         }
         Store::TooLarge { .. } => Error::new(1197, format!("Transaction too large: {error}")),
+        Store::TemporaryFile(why) => {
+            Error::new(3, format!("Error writing or reading a temporary file: {why}"))
+        }
         Store::Trimmed { .. } | Store::Internal(_) => Error::internal(error),
     }
 }

@@ -15,7 +15,6 @@
 //! | `l` length, name, index | a piece of the list of locks |
 //! | `w` length, name, index | a piece of the writes and events |
 
-use crate::buffer::Buffer;
 use crate::layout::{self, BUCKET, Field, KeyWrite, Version};
 use crate::message::{BranchStep, Target};
 use crate::{Direction, Error, Isolation, Mode, Result, Session, Store, Transaction, View, Wait};
@@ -39,8 +38,10 @@ pub struct Branch {
 }
 
 impl Branch {
-    /// Makes a transaction a branch. Returns `None` if the name is in use.
+    /// Makes a transaction a branch. Returns `None` if the name is in use. Its writes and locks
+    /// stay in memory, because the manager takes the locks over from its node.
     pub async fn begin(txn: &Transaction, name: Bytes) -> Result<Option<Branch>> {
+        txn.keep_in_memory()?;
         match txn.lock_name(&key(NOTE, &name), Mode::Exclusive, Wait::No).await {
             Err(Error::WouldWait) => return Ok(None),
             other => other?,
@@ -110,14 +111,13 @@ impl Branch {
 
     async fn write_record(&self, note: Bytes) -> Result<()> {
         let Branch { txn, name } = self;
-        let mut buffer: Buffer = txn.take_buffer()?;
-        let writes = buffer.take_writes();
+        let (writes, events) = txn.take_contents()?;
         let rows = writes.iter().filter(|(key, _)| !crate::queue::is_message(key));
         let keys: Vec<Bytes> = rows.map(|(key, _)| key.clone()).collect();
         txn.lock(&keys, Mode::Exclusive, txn.lock_wait()).await?;
         let (mut locks, own) = (txn.locks(), name_lock(name));
         locks.retain(|(target, _)| *target != own);
-        for (kind, bytes) in [(LOCKS, locks.encode()), (WRITES, (writes, buffer.events).encode())] {
+        for (kind, bytes) in [(LOCKS, locks.encode()), (WRITES, (writes, events).encode())] {
             for (index, piece) in (0_u32..).zip(bytes.chunks(PIECE_BYTES)) {
                 let key = [&pieces_prefix(kind, name)[..], &index.to_be_bytes()].concat();
                 txn.put(key.into(), bytes.slice_ref(piece))?;

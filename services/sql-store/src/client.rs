@@ -13,6 +13,8 @@ use crate::nodes::Report;
 use crate::route::Route;
 use crate::rows::Rows;
 use crate::snapshots::{Snapshots, Taken};
+use crate::spill::Directory;
+use crate::spill::locks::SpilledLocks;
 use crate::steps::Steps;
 use crate::{Error, Options, Result, Snapshot, locked};
 use bytes::Bytes;
@@ -43,6 +45,7 @@ pub struct Client {
     pub batcher: Batcher,
     pub steps: Steps,
     pub rows: Mutex<Rows>,
+    pub directory: Option<Arc<Directory>>,
     state: Mutex<State>,
     /// The newest epoch that it has reported to. Earlier managers' grants are not in that report.
     epoch: AtomicU64,
@@ -93,6 +96,7 @@ impl Client {
             batcher: Batcher::new(metrics),
             steps: Steps::default(),
             rows: Mutex::new(Rows::new(options.cache_bytes)),
+            directory: options.spill_directory.clone().map(|it| Directory::new(it, metrics).into()),
             db,
             options,
             peers,
@@ -189,6 +193,12 @@ impl Client {
         }
     }
 
+    /// `None` if this process has no such holder, or has it no longer.
+    pub fn spilled_locks(&self, holder: HolderId) -> Option<Arc<SpilledLocks>> {
+        let holding = Arc::clone(self.state().holders.get(&holder.number)?);
+        locked(&holding).spilled.clone().filter(|_| holder.client == self.id)
+    }
+
     pub fn epoch(&self) -> u64 {
         self.epoch.load(SeqCst)
     }
@@ -202,10 +212,13 @@ impl Client {
         self.keep_beating(state);
         holdings.sort_by_cached_key(|holding| locked(holding).held.len());
         let (mut holders, mut bytes_left, mut loses_all) = (Vec::new(), REPORT_BYTES_MAX, false);
+        let mut outlines = Vec::new();
         for holding in &holdings {
             let mut holding = locked(holding);
             let could_be_reclaimed = holding.can_be_reclaimed();
             holders.extend(holding.report(now, &mut bytes_left));
+            let number = holding.claim.holder.number;
+            outlines.extend(holding.spilled.as_ref().map(|it| (number, it.outline.clone())));
             let is_left_out = could_be_reclaimed && !holding.can_be_reclaimed();
             loses_all |= is_left_out && holding.may_outlast_transactions();
         }
@@ -213,7 +226,7 @@ impl Client {
             holders.clear();
             holdings.iter().for_each(|holding| locked(holding).enter(Phase::Unreclaimable));
         }
-        Report { client: self.id, holders }
+        Report { client: self.id, holders, outlines }
     }
 
     pub fn is_leaving(&self) -> bool {

@@ -2,14 +2,11 @@
 
 use crate::batcher::{self, Attempt};
 use crate::client::Client;
-use crate::feed::CHUNK_BYTES;
 use crate::holder::Holder;
 use crate::holding::Phase;
-use crate::layout::{self, BUCKET, Field, HolderId, KeyWrite, Reserved, Staged};
+use crate::layout::{HolderId, Reserved};
 use crate::message::{Body, CommitRequest, Reply, Request};
-use crate::{Committed, Error, Options, Result, buffer};
-use bytes::{Bytes, BytesMut};
-use handle::db::Database;
+use crate::{Committed, Error, Result};
 use std::sync::Arc;
 
 /// How often a commit without an answer is sent again.
@@ -112,54 +109,4 @@ async fn resolve(client: &Client, holder: HolderId, since: u64) -> Result<Commit
             other => other,
         };
     }
-}
-
-/// Writes a large transaction into the bucket in chunks. They have no effect until it commits.
-pub async fn stage(
-    db: &Database,
-    options: &Options,
-    holder: HolderId,
-    mut writes: &[KeyWrite],
-    events: &[Bytes],
-) -> Result<Staged> {
-    let mut staged = Staged::default();
-    while !writes.is_empty() {
-        let mut bytes = 0;
-        let fitting = writes.iter().take_while(|write| {
-            bytes += buffer::size(write);
-            bytes <= options.step_bytes / 4
-        });
-        let (chunk, rest) = writes.split_at(fitting.count().max(1));
-        put(db, layout::staged_key(holder, staged.write_chunks), chunk.to_vec().encode()).await?;
-        staged.write_chunks += 1;
-        writes = rest;
-    }
-    let pieces: Vec<&[u8]> = events.iter().flat_map(|event| event.chunks(CHUNK_BYTES)).collect();
-    let (mut filling, mut pieces) = (BytesMut::new(), pieces.into_iter());
-    loop {
-        while filling.len() < CHUNK_BYTES
-            && let Some(piece) = pieces.next()
-        {
-            filling.extend_from_slice(piece);
-        }
-        if filling.is_empty() {
-            return Ok(staged);
-        }
-        let chunk = filling.split_to(filling.len().min(CHUNK_BYTES)).freeze();
-        let key = layout::staged_key(holder, staged.write_chunks + staged.event_chunks);
-        put(db, key, chunk.encode()).await?;
-        staged.event_chunks += 1;
-        staged.event_bytes += chunk.len() as u64;
-    }
-}
-
-async fn put(db: &Database, key: Bytes, value: Bytes) -> Result<()> {
-    // Writing a chunk twice does no harm.
-    for _ in 0..3 {
-        match db.set(&BUCKET, &key, &value).await {
-            Err(handle::db::Error::Unknown(_)) => {}
-            result => return Ok(result?),
-        }
-    }
-    Ok(db.set(&BUCKET, key, value).await?)
 }

@@ -4,18 +4,23 @@
 //! from before the lanes were opened are stored in chunks below their numbers instead. Among those,
 //! the entry of a large transaction only points to its events.
 
+mod entry;
 pub mod runs;
 mod saved;
 
+pub use entry::FeedEntry;
+
 use crate::layout::{self, BUCKET, EVENTS, FEED, FEED_START, FeedChunk, Field, RUNS};
 use crate::manager::collector::delete_keys;
-use crate::{Error, FeedEntry, Result, lanes};
+use crate::{Error, Result, lanes};
 use bytes::Bytes;
+use entry::{Chunks, Home, PART_CHUNKS};
 use handle::db::Database;
 use runs::{Indexed, Place, Run};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// Each chunk of an entry but its last has exactly this size. Readers derive its length from that.
 pub const CHUNK_BYTES: usize = 256 << 10;
 /// The most chunks in one request.
 const PAGE_CHUNKS: usize = 128;
@@ -45,8 +50,8 @@ pub async fn read(db: &Database, first: u64, last: u64) -> Result<Vec<FeedEntry>
                     break 'runs;
                 }
                 Place::Large { chunks } if indexed.is_empty() => {
-                    let events = read_large(db, entry.timestamp, *chunks).await?;
-                    return Ok(vec![entry.with_events(events)]);
+                    let chunks = Chunks::all(Home::Timestamp(entry.timestamp), *chunks);
+                    return Ok(vec![entry.with_events(Bytes::new()).open(db, chunks).await?]);
                 }
                 Place::Large { .. } => break 'runs,
                 Place::Batch(range) => bytes += range.len(),
@@ -100,19 +105,17 @@ async fn read_chunks(db: &Database, first: u64, last: u64) -> Result<Vec<FeedEnt
             }
             let FeedChunk { offset, time_ms, chunks, events, stored_at } =
                 FeedChunk::decode(chunk)?;
-            if let Some(timestamp) = stored_at {
+            let entry = |events| FeedEntry::whole(sequence, offset, time_ms, events);
+            if stored_at.is_some() || chunks > PART_CHUNKS {
                 if entries.is_empty() {
-                    let events = read_large(db, timestamp, chunks).await?;
-                    let time = Duration::from_millis(time_ms);
-                    entries.push(FeedEntry { sequence, offset, time, events });
+                    let home = stored_at.map_or(Home::Sequence(sequence), Home::Timestamp);
+                    entries.push(entry(Bytes::new()).open(db, Chunks::all(home, chunks)).await?);
                 }
                 return Ok(entries);
             }
             pieces.push(events);
             if pieces.len() as u64 == chunks {
-                let events = std::mem::take(&mut pieces).concat().into();
-                let time = Duration::from_millis(time_ms);
-                entries.push(FeedEntry { sequence, offset, time, events });
+                entries.push(entry(std::mem::take(&mut pieces).concat().into()));
             }
         }
     }
@@ -210,21 +213,6 @@ async fn start_of(db: &Database, sequence: u64) -> Result<Option<Start>> {
 
 fn large_keys(timestamp: u64, chunks: u64) -> impl Iterator<Item = Bytes> {
     (0..chunks).map(move |index| layout::numbered(EVENTS, &[timestamp, index]))
-}
-
-async fn read_large(db: &Database, timestamp: u64, chunks: u64) -> Result<Bytes> {
-    let mut range = layout::numbered_range(EVENTS, timestamp, timestamp + 1).limit(PAGE_CHUNKS);
-    let (mut events, mut count) = (Vec::new(), 0);
-    while count < chunks {
-        let page = db.range(&BUCKET, &range).await?;
-        let Some((last_key, _)) = page.last() else { return Err(trimmed(db).await) };
-        range = range.after(last_key.clone());
-        for (_, piece) in page {
-            events.extend_from_slice(&Bytes::decode(piece)?);
-            count += 1;
-        }
-    }
-    Ok(events.into())
 }
 
 async fn trimmed(db: &Database) -> Error {

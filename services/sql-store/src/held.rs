@@ -2,7 +2,7 @@
 //! that it can release them.
 
 use crate::Mode;
-use crate::message::Target;
+use crate::message::{Target, name_point};
 use crate::range_set::RangeSet;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -14,6 +14,8 @@ pub struct Held {
     exclusive: RangeSet,
     /// Whether any is more than a shared lock on a name.
     pub guards_data: bool,
+    /// The size of the locks on single keys.
+    pub key_bytes: usize,
 }
 
 impl Held {
@@ -27,6 +29,8 @@ impl Held {
         Some(match target {
             Target::Point(ref point) => {
                 let weaker = self.points.insert(point.clone(), mode);
+                self.key_bytes +=
+                    if weaker.is_some() || target.is_name() { 0 } else { target.size() };
                 let replaced = Vec::from_iter(weaker.map(|weaker| (target.clone(), weaker)));
                 (target, replaced)
             }
@@ -60,7 +64,27 @@ impl Held {
 
     /// Whether it has locked single keys.
     pub fn has_keys(&self) -> bool {
-        self.points.range(..crate::message::name_point(b"")).next().is_some()
+        self.keys().next().is_some()
+    }
+
+    /// Its locks on single keys, in order.
+    pub fn keys(&self) -> impl Iterator<Item = (Bytes, Mode)> {
+        self.points.range(..name_point(b"")).map(|(point, mode)| (point.clone(), *mode))
+    }
+
+    /// Removes those, and returns them.
+    pub fn take_keys(&mut self) -> BTreeMap<Bytes, Mode> {
+        let names = self.points.split_off(&name_point(b""));
+        self.key_bytes = 0;
+        std::mem::replace(&mut self.points, names)
+    }
+
+    /// A lock on a single key or name that conflicts with a request.
+    pub fn conflicting_point(&self, target: &Target, wanted: Mode) -> Option<(Bytes, Mode)> {
+        let points = self.points.range::<Bytes, _>(target.start()..);
+        let mut within = points.take_while(|(point, _)| target.reaches(point));
+        let (point, mode) = within.find(|(_, mode)| wanted.max(**mode) == Mode::Exclusive)?;
+        Some((point.clone(), *mode))
     }
 
     pub fn ranges(&self, mode: Mode) -> &RangeSet {
@@ -71,7 +95,7 @@ impl Held {
     pub fn iter(&self) -> impl Iterator<Item = (Target, Mode)> {
         let point = |(point, mode): (&Bytes, &Mode)| (Target::Point(point.clone()), *mode);
         let ranges = |mode| self.ranges(mode).iter().map(move |it| (Target::Range(it), mode));
-        let first_name = crate::message::name_point(b"");
+        let first_name = name_point(b"");
         let names = self.points.range(first_name.clone()..).map(point);
         let keys = self.points.range(..first_name).map(point);
         names.chain(ranges(Mode::Exclusive)).chain(ranges(Mode::Shared)).chain(keys)

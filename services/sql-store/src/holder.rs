@@ -7,6 +7,7 @@ use crate::layout::HolderId;
 use crate::message::{
     Claim, CounterChange, LockOutcome, LockRequest, OnConflict, Reply, Request, Target,
 };
+use crate::spill::locks::SpilledLocks;
 use crate::{Error, Mode, Result, Snapshot, Wait, locked};
 use bytes::Bytes;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -24,6 +25,7 @@ pub struct Holder {
     requests: tokio::sync::Mutex<u64>,
     /// Whether the manager has dropped it already.
     ended: AtomicBool,
+    keeps_locks_in_memory: AtomicBool,
 }
 
 pub struct Granted {
@@ -40,8 +42,9 @@ struct CancelOnDrop<'a>(&'a Holder, u64);
 impl Holder {
     pub fn new(client: &Arc<Client>, session: u64, label: u64) -> Holder {
         let holding = client.open_holder(session, label);
-        let (id, (requests, ended)) = (locked(&holding).claim.holder, Default::default());
-        Holder { client: Arc::clone(client), id, holding, requests, ended }
+        let id = locked(&holding).claim.holder;
+        let (requests, ended, keeps_locks_in_memory) = Default::default();
+        Holder { client: Arc::clone(client), id, holding, requests, ended, keeps_locks_in_memory }
     }
 
     pub fn claim(&self) -> Claim {
@@ -50,6 +53,29 @@ impl Holder {
 
     pub fn with_held<T>(&self, read: impl FnOnce(&Held) -> T) -> T {
         read(&locked(&self.holding).held)
+    }
+
+    /// Spills no locks from now on. Returns whether it has spilled none so far.
+    pub fn keep_locks_in_memory(&self) -> bool {
+        self.keeps_locks_in_memory.store(true, Relaxed);
+        locked(&self.holding).spilled.is_none()
+    }
+
+    /// Those of some targets that it has not locked exclusively.
+    pub fn without_exclusive(&self, mut targets: Vec<Target>) -> Result<Vec<Target>> {
+        let spilled = {
+            let holding = locked(&self.holding);
+            targets.retain(|target| !holding.held.covers(target, Mode::Exclusive));
+            holding.spilled.clone()
+        };
+        let Some(spilled) = spilled else { return Ok(targets) };
+        let mut missing = Vec::new();
+        for target in targets {
+            if !target.point().map_or(Ok(false), |point| spilled.has_exclusive(point))? {
+                missing.push(target);
+            }
+        }
+        Ok(missing)
     }
 
     /// Call this before the request that the phase describes is sent.
@@ -79,6 +105,10 @@ impl Holder {
         let (mut skipped, mut versions, mut done) = (Vec::new(), Vec::new(), 0);
         loop {
             let piece = &targets[done..targets.len().min(done + TARGETS_IN_CALL)];
+            if self.with_held(|held| held.key_bytes > self.client.options.key_lock_bytes) {
+                *number += 1;
+                Box::pin(self.spill(*number)).await?;
+            }
             *number += 1;
             let granted = self.request(*number, piece, mode, wait, reads).await?;
             skipped.extend(granted.skipped.iter().map(|index| done + index));
@@ -128,6 +158,30 @@ impl Holder {
 
     pub fn mark_ended(&self) {
         self.ended.store(true, Relaxed);
+    }
+
+    /// Moves its locks on keys to temporary files. No other request may be under way.
+    async fn spill(&self, number: u64) -> Result<()> {
+        let Client { directory, peers, .. } = &*self.client;
+        let may_spill = !self.keeps_locks_in_memory.load(Relaxed);
+        let (Some(directory), Some(peers), true) = (directory, peers, may_spill) else {
+            return Ok(());
+        };
+        let (keys, earlier) = {
+            let holding = locked(&self.holding);
+            (Vec::from_iter(holding.held.keys()), holding.spilled.clone())
+        };
+        let mut spilled = earlier.map_or_else(SpilledLocks::default, Arc::unwrap_or_clone);
+        spilled.add(directory, &keys)?;
+        (spilled.outline.node, spilled.outline.number) = (peers.node(), number);
+        let request = Request::Spill { claim: self.claim(), outline: spilled.outline.clone() };
+        {
+            let mut holding = locked(&self.holding);
+            holding.spilled = Some(Arc::new(spilled));
+            holding.held.take_keys();
+        }
+        // A manager that does not know this request keeps the locks.
+        self.client.call(request).await.map(drop)
     }
 
     async fn request(

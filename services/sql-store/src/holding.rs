@@ -4,8 +4,10 @@ use crate::Mode;
 use crate::held::Held;
 use crate::message::Claim;
 use crate::nodes::Reported;
+use crate::spill::locks::SpilledLocks;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 pub struct Holding {
@@ -13,6 +15,7 @@ pub struct Holding {
     pub created_at: Duration,
     /// The manager may have dropped these locks since. Only its next answer shows that it has not.
     pub held: Held,
+    pub spilled: Option<Arc<SpilledLocks>>,
     /// The counters that it has changed, each with the value that it left.
     pub counters: BTreeMap<Bytes, u64>,
     phase: Phase,
@@ -33,8 +36,8 @@ pub enum Phase {
 
 impl Holding {
     pub fn new(claim: Claim, created_at: Duration) -> Holding {
-        let (held, counters) = Default::default();
-        Holding { claim, created_at, held, counters, phase: Phase::Open }
+        let (held, spilled, counters) = Default::default();
+        Holding { claim, created_at, held, spilled, counters, phase: Phase::Open }
     }
 
     pub fn enter(&mut self, phase: Phase) {
@@ -74,7 +77,9 @@ impl Holding {
     /// Whether it may hold the locks of LOCK TABLES, or a named lock. The loss of those is noticed
     /// through another holder, so they must be lost together.
     pub fn may_outlast_transactions(&self) -> bool {
-        self.held.ranges(Mode::Exclusive).len() == 0 && !self.held.has_keys()
+        self.held.ranges(Mode::Exclusive).len() == 0
+            && !self.held.has_keys()
+            && self.spilled.is_none()
     }
 
     pub fn can_be_reclaimed(&self) -> bool {

@@ -30,7 +30,8 @@
 //! | `store`, `session`, `transaction`, `scan` | the interface |
 //! | `fragments` | running a part of a query on the leaders of its shards |
 //! | `branch` | prepared transactions, for XA |
-//! | `buffer` | a transaction's own writes, with savepoints |
+//! | `buffer`, `events` | a transaction's own writes and events, with savepoints |
+//! | `spill` | the temporary files for those and for its locks |
 //! | `snapshots`, `cache`, `range_cache` | getting snapshots, and keeping what they have read |
 //! | `read_ahead` | caching many short ranges by one scan |
 //! | `versions` | reading a key as of a snapshot |
@@ -41,7 +42,7 @@
 //! | `writers` | finding and awaiting the uncommitted writes of others |
 //! | `commit` | having a commit written, and finding out what became of it |
 //! | `batcher`, `batch`, `lanes` | writing this node's commits in batches, and recording their order |
-//! | `steps` | writing the rows of a large transaction |
+//! | `staging`, `steps` | writing the rows of a large transaction |
 //! | `rows` | the versions that this node has written |
 //! | `client` | what this node has open, and the heartbeats that keep it alive |
 //! | `route` | the election of the manager, and the way to it |
@@ -58,6 +59,7 @@ mod buffer;
 mod cache;
 mod client;
 mod commit;
+mod events;
 mod feed;
 mod fragments;
 mod held;
@@ -81,6 +83,8 @@ mod scan;
 mod session;
 mod signal;
 mod snapshots;
+mod spill;
+mod staging;
 mod steps;
 mod store;
 mod timeouts;
@@ -92,6 +96,8 @@ mod writers;
 pub use base::KeyRange;
 pub use branch::Branch;
 pub use buffer::Savepoint;
+pub use events::{EncodedEvents, EventEncoder, Events};
+pub use feed::FeedEntry;
 pub use fragments::{Part, Pieces, STEP_TIME_MAX, Shard, Step};
 pub use listing::{Lock, LockHolder, LockList, LockObject, LockWait};
 pub use options::Options;
@@ -99,10 +105,10 @@ pub use queue::{Position, Queue, QueueWatch};
 pub use scan::Scan;
 pub use session::{NamedLock, Session};
 pub use store::Store;
-pub use transaction::{EventEncoder, Transaction};
+pub use transaction::Transaction;
 pub use types::{
-    Committed, Direction, Error, FeedEntry, Isolation, KEY_BYTES_MAX, Locked, Mode, Snapshot,
-    TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX, View, Wait,
+    Committed, Direction, EVENT_BYTES_MAX, Error, Isolation, KEPT_BYTES_MAX, KEY_BYTES_MAX, Locked,
+    Mode, Snapshot, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX, View, Wait,
 };
 pub use writers::Writers;
 

@@ -5,6 +5,7 @@ use crate::lanes::Summary;
 use crate::layout::{Decoded, Field, HolderId, KeyWrite, Reserved, Staged, fields};
 use crate::listing::Listed;
 use crate::range_set::ends_after;
+use crate::spill::locks::Outline;
 use crate::{Committed, Mode, Snapshot};
 use base::KeyRange;
 use base::codec::{Reader, Writer};
@@ -270,6 +271,11 @@ pub enum Request {
     Reserve(CommitRequest),
     /// The node has ended its steps for the transaction with this reserved timestamp.
     Publish(u64),
+    /// The holder's node has all its locks on keys in files, so the manager may drop them.
+    Spill {
+        claim: Claim,
+        outline: Outline,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -358,7 +364,7 @@ variants!(Request:
     7 Commit(request), 8 Resolve { holder, since }, 9 Heartbeat(heartbeat), 10 Versions(keys),
     11 FindWriter { session, ranges, backward }, 12 ListLocks, 13 SnapshotWithKeys { since },
     14 BeginBatch(request), 15 FinishBatch { epoch, timestamp, version }, 16 Reserve(request),
-    17 Publish(timestamp));
+    17 Publish(timestamp), 18 Spill { claim, outline });
 variants!(Reply:
     0 NotManager, 1 Interrupted, 2 Lost, 3 Done, 4 Waiting, 5 Forgotten, 6 Snapshot(snapshot),
     7 Lock { ticket, applied, outcome, versions }, 8 Number(number), 9 Counter { ticket, before },

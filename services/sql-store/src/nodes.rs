@@ -4,8 +4,10 @@
 
 use crate::branch::Locks;
 use crate::client::Client;
-use crate::layout::{Decoded, Field, fields};
-use crate::message::{Claim, variants};
+use crate::layout::{Decoded, Field, HolderId, fields};
+use crate::message::{Claim, Target, variants};
+use crate::spill::locks::Outline;
+use crate::{Direction, Mode};
 use base::codec::{Reader, Writer};
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -16,7 +18,7 @@ use std::time::Duration;
 
 const SERVICE: &str = "sql-store-node";
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub enum NodeRequest {
     /// Answered with the number of the node's [`Client`].
     Identify,
@@ -24,12 +26,17 @@ pub enum NodeRequest {
     Report { epoch: u64 },
     /// The same as `Identify`, but only nodes that know the lanes answer it.
     KnowsLanes,
+    /// Answered with a spilled lock of a holder for each target that conflicts with any.
+    Conflicts { holder: HolderId, targets: Vec<Target>, mode: Mode, backward: bool },
 }
 
 /// What a node holds.
 pub struct Report {
     pub client: u64,
     pub holders: Vec<Reported>,
+    /// By the numbers of those holders. A manager that does not know spilled locks cannot decode a
+    /// report that has any.
+    pub outlines: Vec<(u64, Outline)>,
 }
 
 pub struct Reported {
@@ -42,8 +49,9 @@ pub struct Reported {
     pub commit_since: Option<u64>,
 }
 
-variants!(NodeRequest: 0 Identify, 1 Report { epoch }, 2 KnowsLanes);
-fields!(Report: client, holders);
+variants!(NodeRequest: 0 Identify, 1 Report { epoch }, 2 KnowsLanes,
+    3 Conflicts { holder, targets, mode, backward });
+fields!(Report: client, holders; outlines: Vec<(u64, Outline)>);
 fields!(Reported: claim, age, locks, counters, commit_since);
 
 pub fn serve(client: &Arc<Client>) {
@@ -56,10 +64,37 @@ pub fn serve(client: &Arc<Client>) {
                     client.id.encode()
                 }
                 (Some(client), Ok(NodeRequest::Report { epoch })) => client.report(epoch).encode(),
+                (Some(client), Ok(NodeRequest::Conflicts { holder, targets, mode, backward })) => {
+                    let direction = if backward { Direction::Backward } else { Direction::Forward };
+                    let locks = conflicts(&client, holder, &targets, mode, direction);
+                    locks.map(|locks| locks.encode()).unwrap_or_default()
+                }
                 _ => Bytes::new(),
             }
         }
     });
+}
+
+fn conflicts(
+    client: &Client,
+    holder: HolderId,
+    targets: &[Target],
+    mode: Mode,
+    direction: Direction,
+) -> Option<Vec<(Bytes, Mode)>> {
+    let spilled = client.spilled_locks(holder)?;
+    let found = targets.iter().filter_map(|it| spilled.conflict(it, mode, direction).transpose());
+    found.collect::<crate::Result<_>>().ok()
+}
+
+/// The answer of one node.
+pub async fn ask<T: Field>(
+    peers: &Peers,
+    node: u64,
+    request: NodeRequest,
+    timeout: Duration,
+) -> Option<T> {
+    T::decode(peers.named(SERVICE).call(node, request.encode(), timeout).await.ok()?).ok()
 }
 
 /// The answer of each node. A node that seems to be dead gets a quarter of the time.

@@ -1,5 +1,6 @@
 //! The store's timeouts and sizes.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// How a store behaves. All nodes must have the same `lease` and `client_timeout`.
@@ -31,6 +32,13 @@ pub struct Options {
     pub range_cache_bytes: usize,
     /// The most rows that a scan reads at once. Default 4,096, which is one request to a shard.
     pub page_rows_max: usize,
+    /// Where large transactions keep their temporary files. By default they stay in memory.
+    pub spill_directory: Option<PathBuf>,
+    /// The memory for the writes and events of one transaction. Default 8 MiB.
+    pub buffer_bytes: usize,
+    /// The locks on keys that one transaction keeps in memory, here and at the manager, have at
+    /// most about this size. Default 512 KiB, which the manager drops in a few milliseconds.
+    pub key_lock_bytes: usize,
 }
 
 impl Default for Options {
@@ -46,6 +54,9 @@ impl Default for Options {
             cache_bytes: 64 << 20,
             range_cache_bytes: 64 << 20,
             page_rows_max: 4_096,
+            spill_directory: None,
+            buffer_bytes: 8 << 20,
+            key_lock_bytes: 512 << 10,
         }
     }
 }

@@ -148,12 +148,13 @@ impl Scan {
 
     /// Whether it would see a write of its transaction in a range that is not empty.
     pub(crate) fn has_writes_in(&self, keys: &KeyRange) -> Result<bool> {
-        self.txn.with_buffer(|it| !it.range(keys, self.direction, self.opened_at, 1).is_empty())
+        self.txn
+            .with_buffer(|it| Ok(!it.range(keys, self.direction, self.opened_at, 1)?.is_empty()))
     }
 
     /// Fails if versions of its snapshot may have been collected, or its transaction has ended.
     pub(crate) async fn check_snapshot(&self) -> Result<()> {
-        self.txn.with_buffer(|_| ())?;
+        self.txn.with_buffer(|_| Ok(()))?;
         let Some(pin) = self.pin() else { return Ok(()) };
         self.txn.note(pin.check().await)
     }

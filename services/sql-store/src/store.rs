@@ -159,7 +159,8 @@ impl Store {
         }
     }
 
-    /// Some entries of the feed from a sequence number on, or none if `wait` passes first.
+    /// Some entries of the feed from a sequence number on, or none if `wait` passes first. A large
+    /// entry comes with only its first part.
     pub async fn read_feed(&self, from: u64, wait: Duration) -> Result<Vec<FeedEntry>> {
         let (db, sequence) = (self.database(), from.max(1));
         let deadline = db.now().saturating_add(wait);

@@ -2,13 +2,15 @@
 
 use crate::buffer::{Buffer, fits, size};
 use crate::client::{Client, Pin};
+use crate::events::EventEncoder;
 use crate::holder::Holder;
-use crate::layout::{self, Field, HolderId};
-use crate::message::{Body, BranchStep, CommitRequest, CounterChange, Reply, Request, Target};
+use crate::layout::{self, Field, HolderId, KeyWrite};
+use crate::message::{BranchStep, CommitRequest, CounterChange, Reply, Request, Target};
+use crate::staging::Stager;
 use crate::timeouts::{self, WhileHeld};
 use crate::{
     Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, NamedLock, Result,
-    Savepoint, Scan, Session, Snapshot, View, Wait, commit, locked, versions,
+    Savepoint, Scan, Session, Snapshot, View, Wait, commit, locked, queue, versions,
 };
 use base::KeyRange;
 use bytes::Bytes;
@@ -24,9 +26,8 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(50);
 const KEYS_IN_CALL: usize = 2_000;
 /// A read of more keys belongs to a large transaction, whose steps do not use the node's versions.
 const KEYS_KEPT_MAX: usize = 64;
-
-/// Turns the events of a transaction into those that are stored.
-pub type EventEncoder = fn(&[Bytes]) -> Vec<Bytes>;
+/// A commit locks and stages its writes in parts of this many times `step_bytes`.
+const STEPS_LOCKED: usize = 4;
 
 /// Clones are the same transaction. Dropping the last one rolls it back.
 #[derive(Clone)]
@@ -62,6 +63,7 @@ struct State {
     branch: Option<BranchStep>,
     /// The newest values of keys that were read ahead under a lock.
     prefetched: BTreeMap<Bytes, Option<Bytes>>,
+    prefetched_bytes: usize,
     /// How far it has raised counters.
     raised: BTreeMap<Vec<u8>, u64>,
 }
@@ -77,7 +79,10 @@ enum Grant {
 
 impl Transaction {
     pub(crate) fn new(session: Session, isolation: Isolation) -> Transaction {
-        Transaction(Arc::new(Shared { session, isolation, state: Mutex::default() }))
+        let (mut state, client) = (State::default(), &session.client);
+        state.buffer.overflow =
+            client.directory.clone().map(|it| (it, client.options.buffer_bytes));
+        Transaction(Arc::new(Shared { session, isolation, state: Mutex::new(state) }))
     }
 
     /// A transaction that reads a snapshot which another node has pinned.
@@ -196,7 +201,8 @@ impl Transaction {
         let mut known: Vec<_> = {
             let State { buffer, prefetched, .. } = &*self.open()?;
             let fetched = |key| prefetched.get(key).filter(|_| view == View::Newest).cloned();
-            keys.iter().map(|key| buffer.get(key).or_else(|| fetched(key))).collect()
+            let known = keys.iter().map(|key| Ok(buffer.get(key)?.or_else(|| fetched(key))));
+            known.collect::<Result<_>>()?
         };
         if let Some(pin) = &pin {
             pin.fill_from_cache(keys, &mut known);
@@ -211,11 +217,18 @@ impl Transaction {
     }
 
     /// Locks keys exclusively and keeps their newest values, so that reading them costs no request.
+    /// It drops those of earlier calls if they have grown large.
     pub async fn prefetch(&self, mut keys: Vec<Bytes>) -> Result<()> {
         keys.sort_unstable();
         keys.dedup();
         self.lock(&keys, Mode::Exclusive, self.lock_wait()).await?;
         let client = &self.0.session.client;
+        {
+            let mut state = self.open()?;
+            if state.prefetched_bytes > client.options.buffer_bytes {
+                (state.prefetched, state.prefetched_bytes) = Default::default();
+            }
+        }
         for piece in keys.chunks(KEYS_IN_CALL) {
             let stored = Vec::from_iter(piece.iter().map(|it| layout::data_key(it)));
             // Whatever does not follow from the manager's answer is read from the bucket.
@@ -226,13 +239,14 @@ impl Transaction {
                 for (key, version) in piece.iter().zip(versions) {
                     let Some(version) = version else { continue };
                     let value = state.value_of(version)?;
-                    state.prefetched.insert(key.clone(), value);
+                    state.keep_prefetched((key.clone(), value));
                 }
             }
         }
         keys.retain(|key| !self.state().prefetched.contains_key(key));
         let values = self.note(self.fetch(&keys, None).await)?;
-        self.open()?.prefetched.extend(keys.into_iter().zip(values));
+        let mut state = self.open()?;
+        keys.into_iter().zip(values).for_each(|found| state.keep_prefetched(found));
         Ok(())
     }
 
@@ -268,11 +282,11 @@ impl Transaction {
         let mut values = self.get_many(&unread, View::Newest).await?.into_iter();
         let buffer = &self.open()?.buffer;
         let result = |(key, grant)| match grant {
-            Grant::Skipped => Locked::Skipped,
-            Grant::Locked => Locked::Value(values.next().flatten()),
-            Grant::Read(value) => Locked::Value(buffer.get(key).unwrap_or(value)),
+            Grant::Skipped => Ok(Locked::Skipped),
+            Grant::Locked => Ok(Locked::Value(values.next().flatten())),
+            Grant::Read(value) => Ok(Locked::Value(buffer.get(key)?.unwrap_or(value))),
         };
-        Ok(keys.iter().map(|key| &key[..]).zip(grants).map(result).collect())
+        keys.iter().map(|key| &key[..]).zip(grants).map(result).collect()
     }
 
     /// Locks all keys of a range, also those that do not exist.
@@ -339,14 +353,14 @@ impl Transaction {
         !self.state().buffer.is_empty()
     }
 
-    /// The size of what it has to commit.
-    pub fn written_bytes(&self) -> usize {
-        self.state().buffer.bytes()
+    /// The size of the writes and events that it keeps in memory. The rest is in temporary files.
+    pub fn kept_bytes(&self) -> usize {
+        self.state().buffer.kept_bytes()
     }
 
     /// Whether it has set or deleted a key.
-    pub fn has_written(&self, key: &[u8]) -> bool {
-        self.state().buffer.get(key).is_some()
+    pub fn has_written(&self, key: &[u8]) -> Result<bool> {
+        Ok(self.state().buffer.get(key)?.is_some())
     }
 
     /// Takes `count` consecutive ids and returns the first. A counter begins at 1 and stays at
@@ -417,14 +431,22 @@ impl Transaction {
         self.commit().await.map(drop)
     }
 
-    /// Takes its writes and events away, as the commit would store them.
-    pub(crate) fn take_buffer(&self) -> Result<Buffer> {
-        let mut state = self.open()?;
-        let mut buffer = std::mem::take(&mut state.buffer);
-        if let Some(encode) = state.encoder.take() {
-            buffer.events = encode(&buffer.events);
+    /// Makes it spill nothing.
+    pub(crate) fn keep_in_memory(&self) -> Result<()> {
+        let (holder, buffer) = (self.holder()?, &mut self.open()?.buffer);
+        if buffer.has_spilled() || !holder.keep_locks_in_memory() {
+            return Err(Error::Internal("a large transaction cannot become a branch".into()));
         }
-        Ok(buffer)
+        buffer.overflow = None;
+        Ok(())
+    }
+
+    /// Takes its writes and events away, as the commit would store them.
+    pub(crate) fn take_contents(&self) -> Result<(Vec<KeyWrite>, Vec<Bytes>)> {
+        let mut state = self.open()?;
+        let (writes, events) =
+            std::mem::take(&mut state.buffer).into_contents(state.encoder.take())?;
+        Ok((writes.collect::<Result<_>>()?, events.collect::<Result<_>>()?))
     }
 
     pub(crate) fn locks(&self) -> crate::branch::Locks {
@@ -444,8 +466,8 @@ impl Transaction {
         Wait::For(self.state().lock_timeout.unwrap_or(LOCK_TIMEOUT))
     }
 
-    pub(crate) fn with_buffer<T>(&self, read: impl FnOnce(&Buffer) -> T) -> Result<T> {
-        Ok(read(&self.open()?.buffer))
+    pub(crate) fn with_buffer<T>(&self, read: impl FnOnce(&Buffer) -> Result<T>) -> Result<T> {
+        read(&self.open()?.buffer)
     }
 
     /// The snapshot that a read uses, or `None` for the newest state.
@@ -510,35 +532,36 @@ impl Transaction {
         wait: Wait,
     ) -> Result<Committed> {
         let client = &self.0.session.client;
-        let writes = state.buffer.take_writes();
-        let rows = writes.iter().filter(|(key, _)| !crate::queue::is_message(key));
-        let mut targets: Vec<Target> = rows.map(|(key, _)| Target::key(key)).collect();
-        holder.with_held(|held| {
-            targets.retain(|it| state.branch.is_none() && !held.covers(it, Mode::Exclusive));
-        });
-        if !targets.is_empty() || holder.claim().ticket.is_none() {
-            let (request, other) =
-                ((&targets[..], Mode::Exclusive, false), state.while_held.clone());
-            timeouts::lock((&self.0.session, holder), request, wait, other.as_deref()).await?;
-        }
-        if let Some(encode) = state.encoder {
-            state.buffer.events = encode(&state.buffer.events);
-        }
-        let event_bytes: usize = state.buffer.events.iter().map(Bytes::len).sum();
-        let bytes = event_bytes + writes.iter().map(size).sum::<usize>();
-        let (db, options, events) = (&client.db, &client.options, &state.buffer.events);
-        let body = match bytes <= options.step_bytes {
-            true => Body::Inline { writes, events: events.concat().into() },
-            false => {
-                // The memory is freed before the long wait.
-                let writes = writes;
-                Body::Staged(commit::stage(db, options, holder.id, &writes, events).await?)
+        let destroys = std::mem::take(&mut state.buffer.destroys);
+        let State { buffer, encoder, while_held, requires, changes_catalog, branch, .. } = state;
+        let (mut writes, events) = buffer.into_contents(encoder)?;
+        let mut stager = Stager::new(&client.db, &client.options, holder.id);
+        loop {
+            let (mut some, mut bytes) = (Vec::new(), 0);
+            while bytes < STEPS_LOCKED * client.options.step_bytes
+                && let Some(write) = writes.next().transpose()?
+            {
+                bytes += size(&write);
+                some.push(write);
             }
-        };
-        state.buffer.events = Vec::new();
-        let State { requires, changes_catalog, branch, .. } = state;
+            let rows = some.iter().filter(|(key, _)| branch.is_none() && !queue::is_message(key));
+            let targets = holder.without_exclusive(rows.map(|it| Target::key(&it.0)).collect())?;
+            if !targets.is_empty() || holder.claim().ticket.is_none() {
+                let (session, request) = (&self.0.session, (&targets[..], Mode::Exclusive, false));
+                timeouts::lock((session, holder), request, wait, while_held.as_deref()).await?;
+            }
+            if some.is_empty() {
+                break;
+            }
+            stager.add_writes(some).await?;
+        }
+        drop(writes);
+        for event in events {
+            stager.add_event(&event?).await?;
+        }
+        let body = stager.into_body().await?;
         let requires = requires.values().filter_map(Weak::upgrade).map(|it| it.claim()).collect();
-        let (claim, destroys) = (holder.claim(), state.buffer.destroys);
+        let claim = holder.claim();
         let request = CommitRequest { claim, requires, body, changes_catalog, destroys, branch };
         let committed = commit::send(client, holder, request).await?;
         self.0.session.seen.fetch_max(committed.timestamp, Relaxed);
@@ -640,6 +663,11 @@ impl State {
             && !self.holder.as_ref().is_some_and(|it| it.with_held(|held| held.guards_data))
             && self.pin.as_ref().is_some_and(is_covered);
         !only_reads_snapshot && self.holder.as_ref().is_some_and(|it| it.claim().ticket.is_some())
+    }
+
+    fn keep_prefetched(&mut self, found: KeyWrite) {
+        self.prefetched_bytes += size(&found);
+        self.prefetched.insert(found.0, found.1);
     }
 
     fn confirm(&mut self, applied: Snapshot) {

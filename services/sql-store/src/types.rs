@@ -10,7 +10,11 @@ pub const KEY_BYTES_MAX: usize = 15 << 10;
 /// The longest value.
 pub const VALUE_BYTES_MAX: usize = (4 << 20) - (32 << 10);
 /// The most that one transaction may write: keys, values and events together.
-pub const TRANSACTION_BYTES_MAX: usize = 1 << 30;
+pub const TRANSACTION_BYTES_MAX: usize = 16 << 30;
+/// The most of that in events, so that a position in a binlog file fits 32 bits.
+pub const EVENT_BYTES_MAX: usize = (3 << 30) - (1 << 20);
+/// The most that a transaction may write if it must stay in memory, as a branch must.
+pub const KEPT_BYTES_MAX: usize = 1 << 30;
 
 /// What the plain reads of a transaction see.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -93,19 +97,6 @@ pub struct Committed {
     pub feed_sequence: Option<u64>,
 }
 
-/// The events of one committed transaction.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FeedEntry {
-    /// Its place in commit order: 1, 2, 3 and so on, without gaps.
-    pub sequence: u64,
-    /// The length of all events of all earlier entries.
-    pub offset: u64,
-    /// When it was committed, since the Unix epoch.
-    pub time: Duration,
-    /// Its events, concatenated in the order in which they were appended.
-    pub events: Bytes,
-}
-
 /// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
@@ -126,13 +117,15 @@ pub enum Error {
     Unknown(String),
     /// A key, a value or the transaction exceeds its limit. The call had no effect.
     TooLarge {
-        /// `"key"`, `"value"` or `"transaction"`.
+        /// `"key"`, `"value"`, or words for a transaction or a part of it.
         what: &'static str,
         /// Its size.
         bytes: usize,
         /// The limit.
         bytes_max: usize,
     },
+    /// A temporary file of a large transaction cannot be written or read. The call had no effect.
+    TemporaryFile(String),
     /// The feed no longer has the entry that was asked for.
     Trimmed {
         /// The oldest entry that it has.
@@ -162,6 +155,7 @@ impl fmt::Display for Error {
             Error::TooLarge { what, bytes, bytes_max } => {
                 write!(f, "a {what} has {bytes} bytes, and the limit is {bytes_max}")
             }
+            Error::TemporaryFile(why) => write!(f, "a temporary file has failed: {why}"),
             Error::Trimmed { first } => write!(f, "the change feed now begins at entry {first}"),
             Error::Internal(why) => f.write_str(why),
         }

@@ -192,6 +192,7 @@ fn start(context: &Context) -> Result<Started, String> {
         feed_retention,
         cache_bytes: context.settings().number("row_cache_bytes") as usize,
         range_cache_bytes: context.settings().number("range_cache_bytes") as usize,
+        spill_directory: Some(context.directory_path().join("spill")),
         ..Default::default()
     };
     let engine = Engine::start(context, Store::start_with(context, options), ddl::resume);

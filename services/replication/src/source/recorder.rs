@@ -15,9 +15,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::{Table, TableName};
 use sql_query::store_error;
-use sql_store::Transaction;
+use sql_store::{EncodedEvents, Events, Transaction};
 use sql_types::{Result, SqlMode, Value};
 use std::collections::BTreeSet;
+use std::iter::Peekable;
 use std::sync::Arc;
 
 /// The headings of pieces that are not rows. That of rows begins with the kind of their event, and
@@ -206,53 +207,93 @@ fn split_old_row<'a>(heading: &[u8], data: &'a [u8]) -> (&'a [u8], &'a [u8]) {
     }
 }
 
-fn assemble(pieces: &[Bytes]) -> Vec<Bytes> {
-    let (mut origin, mut events, mut has_rows) = (None, Vec::new(), false);
-    let mut definition = None;
-    let mut pairs = pieces.as_chunks::<2>().0.iter().peekable();
-    while let Some([heading, data]) = pairs.next() {
-        if *heading == ORIGIN {
-            origin = Some(data.clone());
-        } else if *heading == DEFINITION {
-            definition = Some(data.clone());
-        } else if *heading == NOTICE || *heading == STATEMENT {
-            events.push(data.clone());
-            has_rows |= *heading == STATEMENT;
+/// The headings of a transaction's changes, each with its data.
+#[derive(Clone)]
+struct Changes(Events);
+
+impl Iterator for Changes {
+    type Item = sql_store::Result<(Bytes, Bytes)>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let (heading, data) = (self.0.next()?, self.0.next()?);
+        Some(heading.and_then(|heading| Ok((heading, data?))))
+    }
+}
+
+/// The events before and after those of the changes.
+fn frame(changes: Changes) -> sql_store::Result<(Vec<Bytes>, Option<Bytes>)> {
+    let (mut origin, mut definition, mut has_rows, mut is_empty) = (None, None, false, true);
+    for change in changes {
+        let (heading, data) = change?;
+        is_empty &= heading == ORIGIN;
+        if heading == ORIGIN {
+            origin = Some(data);
+        } else if heading == DEFINITION {
+            definition = Some(data);
         } else {
-            let (mut input, is_wrapped) = (Reader::new(heading.slice(2..)), heading[1] == 1);
-            events.push(input.bytes().expect("a heading has a table map"));
-            let rows = Event::new(heading[0], |out| {
-                out.raw(&input.rest());
-                // MySQL finds an event's rows in one scan if their table has no key. It would
-                // miss the update of a row that an earlier update in the event has produced.
-                let (mut produced, mut current) = (BTreeSet::new(), Some(data));
-                while let Some(data) = current {
-                    let (old, rest) = split_old_row(heading, data);
-                    out.raw(old);
-                    out.raw(rest);
-                    produced.extend((!old.is_empty()).then_some(rest));
-                    let joins = |[next, data]: &&[Bytes; 2]| {
-                        next == heading
-                            && out.len() < ROWS_EVENT_BYTES
-                            && !produced.contains(&split_old_row(next, data).0)
-                    };
-                    current = pairs.next_if(joins).map(|[_, data]| data);
-                }
-            });
-            events.push(if is_wrapped { rows.wrap() } else { rows }.encode());
-            has_rows |= !is_wrapped;
+            has_rows |= heading == STATEMENT || heading != NOTICE && heading[1] != 1;
         }
     }
+    let origin =
+        (!is_empty).then(|| origin.unwrap_or_else(|| Origin::default().to_event().encode()));
+    let mut before = Vec::from_iter(origin);
     // A definition without rows ends its transaction.
-    if let Some(definition) = definition {
-        events.insert(if has_rows { 0 } else { events.len() }, definition);
+    if !has_rows {
+        return Ok((before, definition));
     }
-    if has_rows {
-        events.insert(0, Query::control("BEGIN").to_event().encode());
-        events.push(Event::xid(0).encode());
-    }
-    if !events.is_empty() {
-        events.insert(0, origin.unwrap_or_else(|| Origin::default().to_event().encode()));
-    }
-    events
+    before.push(Query::control("BEGIN").to_event().encode());
+    before.extend(definition);
+    Ok((before, Some(Event::xid(0).encode())))
+}
+
+/// The table map of some rows, and an event with them and with those that may join them.
+fn join_rows(heading: &Bytes, data: Bytes, later: &mut Peekable<Changes>) -> [Bytes; 2] {
+    let (mut input, is_wrapped) = (Reader::new(heading.slice(2..)), heading[1] == 1);
+    let map = input.bytes().expect("a heading has a table map");
+    let rows = Event::new(heading[0], |out| {
+        out.raw(&input.rest());
+        // MySQL finds an event's rows in one scan if their table has no key. It would miss the
+        // update of a row that an earlier update in the event has produced.
+        let (mut produced, mut current) = (BTreeSet::new(), Some(data));
+        while let Some(data) = current {
+            let (old, rest) = split_old_row(heading, &data);
+            out.raw(old);
+            out.raw(rest);
+            produced.extend((!old.is_empty()).then(|| data.slice_ref(rest)));
+            let joins = |(next, data): &(Bytes, Bytes)| {
+                next == heading
+                    && out.len() < ROWS_EVENT_BYTES
+                    && !produced.contains(split_old_row(next, data).0)
+            };
+            let next = later.next_if(|change| change.as_ref().is_ok_and(joins));
+            current = next.and_then(|change| Some(change.ok()?.1));
+        }
+    });
+    [map, if is_wrapped { rows.wrap() } else { rows }.encode()]
+}
+
+fn assemble(pieces: Events) -> EncodedEvents {
+    let (before, after) = match frame(Changes(pieces.clone())) {
+        Ok(frame) => frame,
+        Err(error) => return Box::new([Err(error)].into_iter()),
+    };
+    let (mut changes, mut rows) = (Changes(pieces).peekable(), None);
+    let between = std::iter::from_fn(move || {
+        while rows.is_none() {
+            match changes.next()? {
+                Err(error) => return Some(Err(error)),
+                Ok((heading, _)) if heading == ORIGIN || heading == DEFINITION => {}
+                Ok((heading, data)) if heading == NOTICE || heading == STATEMENT => {
+                    return Some(Ok(data));
+                }
+                Ok((heading, data)) => {
+                    let [map, event] = join_rows(&heading, data, &mut changes);
+                    rows = Some(event);
+                    return Some(Ok(map));
+                }
+            }
+        }
+        rows.take().map(Ok)
+    });
+    Box::new(before.into_iter().map(Ok).chain(between).chain(after.map(Ok)))
 }

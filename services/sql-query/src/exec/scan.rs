@@ -130,7 +130,8 @@ impl<'p> ScanCursor<'p> {
             .iter_mut()
             .filter(|span| self.reader.verifies && span.index != PRIMARY)
         {
-            span.point = span.point && !run.transaction.has_written(&span.range.start);
+            span.point = span.point
+                && !run.transaction.has_written(&span.range.start).map_err(store_error)?;
         }
         let rows_move = self.reader.locking.is_some_and(|locking| !locking.gaps);
         let walks = self.reader.locking.filter(|locking| rows_move && locking.wait != Wait::Skip);

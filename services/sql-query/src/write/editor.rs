@@ -22,6 +22,8 @@ use crate::schema::{IndexState, TableKind};
 
 /// What a write takes in a transaction beyond its key and value.
 const ENTRY_BYTES: usize = 160;
+/// A transaction takes at most so many times the size of the writes that it keeps in memory.
+const COPIES_KEPT: usize = 3;
 /// Fewer keys than this are not worth a request that may save reading them.
 const PROBED_KEYS_MIN: usize = 64;
 
@@ -459,7 +461,9 @@ impl<'w> Editor<'w> {
     fn set(&mut self, key: &Bytes, value: Option<Bytes>, run: &Run<'_>) -> Result<()> {
         let bytes = ENTRY_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len);
         sql_types::work::spend(bytes)?;
-        self.written.grow(bytes)?;
+        if self.written.bytes() < COPIES_KEPT * run.transaction.kept_bytes() + bytes {
+            self.written.grow(bytes)?;
+        }
         if let Some(known) = self.known.get_mut(key) {
             known.clone_from(&value);
         }

@@ -10,7 +10,6 @@ use crate::{FeedEntry, Snapshot, lanes};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use std::ops::Range;
-use std::time::Duration;
 
 /// The most entries of a run.
 pub const ENTRIES_IN_RUN: u64 = LANES * COMMITS_IN_BATCH as u64;
@@ -108,8 +107,7 @@ impl Run {
 
 impl Indexed {
     pub fn with_events(&self, events: Bytes) -> FeedEntry {
-        let time = Duration::from_millis(self.time_ms);
-        FeedEntry { sequence: self.sequence, offset: self.offset, time, events }
+        FeedEntry::whole(self.sequence, self.offset, self.time_ms, events)
     }
 }
 

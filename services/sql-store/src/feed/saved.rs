@@ -1,18 +1,20 @@
 //! Reads the change feed from the rows of a backup, without a cluster.
 
+use super::entry::{Chunks, Home};
 use super::runs::{self, ENTRIES_IN_RUN, Indexed, Place, Run};
 use crate::lanes::{self, LANES, Lane, Recovered};
-use crate::layout::{self, EVENTS, FEED, FeedChunk, Field, HEAD, Head, RUNS};
+use crate::layout::{self, FEED, FeedChunk, Field, HEAD, Head, RUNS};
 use crate::{FeedEntry, Snapshot};
 use base::codec::DecodeError;
 use bytes::Bytes;
 use kit::cli::report::{Exit, Failed};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
 /// The events of so many bytes of entries are read together, with one scan for each lane.
 const WINDOW_BYTES: usize = 32 << 20;
+/// An entry comes with at most so many chunks. Reading the others takes a second scan.
+const FIRST_CHUNKS: u64 = 32;
 
 type Done = Result<(), Failed>;
 /// Passes on the saved rows from one key to before another, in order.
@@ -30,7 +32,8 @@ impl Snapshot {
 }
 
 impl FeedEntry {
-    /// Passes on the entries with these sequence numbers, unless they had expired.
+    /// Passes on the entries with these sequence numbers, unless they had expired. A large one has
+    /// only its first part, and [`FeedEntry::each_saved_part`] reads all of it.
     pub fn each_saved(
         rows: Scan<'_>,
         sequences: Range<u64>,
@@ -50,6 +53,38 @@ impl FeedEntry {
         let unstored = recover(rows)?.1.batch.writes.into_iter().filter(|(key, _)| key[0] == RUNS);
         unstored.filter_map(|(_, run)| run).try_for_each(add)?;
         window.pass_on(take)
+    }
+
+    /// Passes on the events of a saved entry, in parts that may end within an event.
+    pub fn each_saved_part(&self, rows: Scan<'_>, take: &mut dyn FnMut(Bytes) -> Done) -> Done {
+        take(self.events.clone())?;
+        let Some(mut chunks) = self.unread else { return Ok(()) };
+        let incomplete = || unreadable(DecodeError::Invalid("transaction: it lacks some events"));
+        let [from, until] = [chunks.next, chunks.count].map(|index| chunks.key(index));
+        rows(&from, &until, &mut |key, stored| {
+            if key != chunks.key(chunks.next) {
+                return Err(incomplete());
+            }
+            chunks.next += 1;
+            take(chunks.events(stored).map_err(unreadable)?)
+        })?;
+        if chunks.next == chunks.count { Ok(()) } else { Err(incomplete()) }
+    }
+
+    /// Gives an entry the first part of its chunks, unless it was being deleted and lacks some.
+    fn open_saved(self, rows: Scan<'_>, chunks: Chunks) -> Result<Option<FeedEntry>, Failed> {
+        let (mut first, mut count, mut length) = (Vec::new(), 0, 0);
+        rows(&chunks.key(0), &chunks.key(chunks.count), &mut |_, stored| {
+            let events = chunks.events(stored).map_err(unreadable)?;
+            if count < FIRST_CHUNKS {
+                first.extend_from_slice(&events);
+            }
+            (count, length) = (count + 1, length + events.len() as u64);
+            Ok(())
+        })?;
+        let unread = (count > FIRST_CHUNKS).then_some(Chunks { next: FIRST_CHUNKS, ..chunks });
+        let entry = FeedEntry { length, events: first.into(), unread, ..self };
+        Ok((count == chunks.count).then_some(entry))
     }
 }
 
@@ -84,17 +119,18 @@ impl Window<'_> {
         }
         self.bytes = 0;
         for entry in std::mem::take(&mut self.entries) {
-            let events = match &entry.place {
+            let found = match &entry.place {
                 Place::Batch(bytes) => {
                     let stored = batches.get(&lanes::events_key(entry.timestamp));
-                    stored.map(|it| runs::events_in(it, bytes)).transpose().map_err(unreadable)?
+                    let events = stored.map(|it| runs::events_in(it, bytes)).transpose();
+                    events.map_err(unreadable)?.map(|events| entry.with_events(events))
                 }
                 Place::Large { chunks } => {
-                    let pieces = large_pieces(self.rows, entry.timestamp)?;
-                    (pieces.len() as u64 == *chunks).then(|| pieces.concat().into())
+                    let chunks = Chunks::all(Home::Timestamp(entry.timestamp), *chunks);
+                    entry.with_events(Bytes::new()).open_saved(self.rows, chunks)?
                 }
             };
-            events.map_or(Ok(()), |events| take(entry.with_events(events)))?;
+            found.map_or(Ok(()), &mut *take)?;
         }
         Ok(())
     }
@@ -125,35 +161,21 @@ fn each_in_chunks(
     take: &mut dyn FnMut(FeedEntry) -> Done,
 ) -> Done {
     let [from, until] = [sequences.start, sequences.end].map(|it| layout::numbered(FEED, &[it]));
-    let (mut current, mut pieces) = (0, Vec::new());
     rows(&from, &until, &mut |key, chunk| {
+        // An entry that was being deleted lacks its first chunks.
+        if layout::number_in(&key, 1).map_err(unreadable)? > 0 {
+            return Ok(());
+        }
         let sequence = layout::number_in(&key, 0).map_err(unreadable)?;
         let FeedChunk { offset, time_ms, chunks, events, stored_at } =
             FeedChunk::decode(chunk).map_err(unreadable)?;
-        if std::mem::replace(&mut current, sequence) != sequence {
-            pieces.clear();
+        let entry = FeedEntry::whole(sequence, offset, time_ms, events);
+        if stored_at.is_none() && chunks == 1 {
+            return take(entry);
         }
-        match stored_at {
-            Some(timestamp) => pieces = large_pieces(rows, timestamp)?,
-            None => pieces.push(events),
-        }
-        // An entry that was being deleted lacks its first pieces.
-        if pieces.len() as u64 != chunks {
-            return Ok(());
-        }
-        let events = std::mem::take(&mut pieces).concat().into();
-        take(FeedEntry { sequence, offset, time: Duration::from_millis(time_ms), events })
+        let home = stored_at.map_or(Home::Sequence(sequence), Home::Timestamp);
+        entry.open_saved(rows, Chunks::all(home, chunks))?.map_or(Ok(()), &mut *take)
     })
-}
-
-fn large_pieces(rows: Scan<'_>, timestamp: u64) -> Result<Vec<Bytes>, Failed> {
-    let [from, until] = [timestamp, timestamp + 1].map(|it| layout::numbered(EVENTS, &[it]));
-    let mut pieces = Vec::new();
-    rows(&from, &until, &mut |_, piece| {
-        pieces.push(<Bytes as Field>::decode(piece).map_err(unreadable)?);
-        Ok(())
-    })?;
-    Ok(pieces)
 }
 
 fn unreadable(why: DecodeError) -> Failed {

@@ -67,6 +67,14 @@ impl Granted {
         }
     }
 
+    /// Drops all locks that a holder has on single keys.
+    pub fn release_keys(&mut self, holder: HolderId) {
+        let Some((owner, held)) = self.holders.get_mut(&holder) else { return };
+        for (point, mode) in held.take_keys() {
+            self.indexes[mode as usize].remove(Target::Point(point), *owner);
+        }
+    }
+
     /// Takes some released locks out of the indexes, and returns whether any are left.
     pub fn sweep(&mut self) -> bool {
         if let Some(mut first) = self.released.first_entry() {

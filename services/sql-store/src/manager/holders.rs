@@ -2,13 +2,16 @@
 
 use super::granted::Owner;
 use super::locks::LockTable;
-use crate::branch;
+use super::spilled::Outlines;
 use crate::layout::HolderId;
 use crate::listing::{Listed, Lock, LockHolder, LockWait};
 use crate::message::{
-    Admission, BranchStep, Claim, Heartbeat, Intent, LockOutcome, LockRequest, SessionId, Ticket,
+    Admission, BranchStep, Claim, Heartbeat, Intent, LockOutcome, LockRequest, SessionId, Target,
+    Ticket,
 };
-use crate::nodes::Reported;
+use crate::nodes::{Report, Reported};
+use crate::spill::locks::Outline;
+use crate::{Mode, branch};
 use base::KeyRange;
 use bytes::Bytes;
 use kit::metrics::Gauge;
@@ -26,6 +29,7 @@ pub struct Holders {
     epoch: u64,
     tickets_issued: u64,
     table: LockTable,
+    pub outlines: Outlines,
     holders: BTreeMap<HolderId, Holder>,
     clients: BTreeMap<u64, Client>,
     /// The holders that are committing, each after its session.
@@ -45,6 +49,8 @@ struct Holder {
     created_at: Duration,
     /// The number of its last request, and when that first arrived.
     request: (u64, Duration),
+    /// The greatest number of a request or a spill that has arrived.
+    last_number: u64,
     phase: Phase,
     waiting: Option<oneshot::Sender<LockOutcome>>,
 }
@@ -70,8 +76,18 @@ struct Client {
 
 impl Holders {
     pub fn new(epoch: u64, waiting: Gauge) -> Holders {
-        let (table, holders, clients, committing, branches) = Default::default();
-        Holders { epoch, tickets_issued: 0, table, holders, clients, committing, branches, waiting }
+        let (table, outlines, holders, clients, committing, branches) = Default::default();
+        Holders {
+            epoch,
+            tickets_issued: 0,
+            table,
+            outlines,
+            holders,
+            clients,
+            committing,
+            branches,
+            waiting,
+        }
     }
 
     /// The ticket of the claim's holder, which is created if the claim has no ticket yet. Returns
@@ -90,7 +106,8 @@ impl Holders {
     }
 
     /// Takes over what a node held under earlier managers, with the same tickets.
-    pub fn reclaim(&mut self, client: u64, holders: Vec<Reported>, horizon: u64, now: Duration) {
+    pub fn reclaim(&mut self, report: Report, horizon: u64, now: Duration) {
+        let Report { client, holders, outlines } = report;
         self.note_open(client, horizon, now);
         for Reported { claim, age, locks, .. } in holders {
             let holder = self.new_holder(&claim, now.saturating_sub(age));
@@ -99,6 +116,33 @@ impl Holders {
             locks
                 .into_iter()
                 .for_each(|(target, mode)| self.table.granted.add(owner, target, mode));
+        }
+        for (number, outline) in outlines {
+            let id = HolderId { client, number };
+            if let Some(holder) = self.holders.get_mut(&id) {
+                holder.last_number = outline.number;
+                self.outlines.set(id, holder.session, outline);
+            }
+        }
+    }
+
+    /// Replaces a holder's locks on keys by their outline. A late spill is ignored, since the node
+    /// has locks by then that are not in its files.
+    pub fn spill(&mut self, claim: &Claim, outline: Outline) {
+        let is_valid = self.is_valid(claim);
+        let Some(holder) = self.holders.get_mut(&claim.holder) else { return };
+        if is_valid && holder.last_number < outline.number {
+            holder.last_number = outline.number;
+            self.outlines.set(claim.holder, claim.session, outline);
+            self.table.spill(Owner { holder: claim.holder, session: claim.session });
+        }
+    }
+
+    /// Puts spilled locks of a holder back into the table.
+    pub fn unspill(&mut self, id: HolderId, locks: Vec<(Bytes, Mode)>) {
+        let owner = Owner { holder: id, session: self.holders[&id].session };
+        for (point, mode) in locks {
+            self.table.granted.add(owner, Target::Point(point), mode);
         }
     }
 
@@ -125,9 +169,9 @@ impl Holders {
         let owner = Owner { holder: claim.holder, session: claim.session };
         let outcome = self.table.acquire(owner, number, targets, mode, on_conflict);
         let (sender, receiver) = oneshot::channel();
-        if let (LockOutcome::Waiting, Some(holder)) =
-            (&outcome, self.holders.get_mut(&claim.holder))
-        {
+        let holder = self.holders.get_mut(&claim.holder).expect("it is admitted");
+        holder.last_number = holder.last_number.max(number);
+        if outcome == LockOutcome::Waiting {
             holder.waiting = Some(sender);
             if holder.request.0 < number {
                 holder.request = (number, now);
@@ -221,6 +265,7 @@ impl Holders {
 
     fn remove(&mut self, id: HolderId) {
         self.holders.remove(&id);
+        self.outlines.remove(id);
         self.table.release(id);
         self.wake();
     }
@@ -346,7 +391,7 @@ impl Holders {
                 age: now.saturating_sub(created_at.unwrap_or(now)),
                 branch: branch.map(|(name, _)| (*name).clone()),
                 is_committing: holder.is_some_and(|it| it.phase == Phase::Committing),
-                lock_count: held.map_or(0, |it| it.len() as u64),
+                lock_count: held.map_or(0, |it| it.len() as u64) + self.outlines.count(*id),
                 locks: locks.map(|(target, mode)| Lock::new(target, mode)).collect(),
                 waiting,
             };
@@ -376,6 +421,7 @@ impl Holders {
             serial: next.serial,
             created_at,
             request: (0, created_at),
+            last_number: 0,
             phase: Phase::Open,
             waiting: None,
         }

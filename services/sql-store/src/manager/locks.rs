@@ -90,6 +90,20 @@ impl LockTable {
         self.serve_queue();
     }
 
+    /// Forgets the locks that a holder has on single keys, except one for each target of a queued
+    /// request that conflicts with any.
+    pub fn spill(&mut self, owner: Owner) {
+        let Some(held) = self.granted.of(owner.holder) else { return };
+        let mut awaited = Vec::new();
+        for Waiter { targets, mode, .. } in &self.queue {
+            awaited.extend(targets.iter().filter_map(|it| held.conflicting_point(it, *mode)));
+        }
+        self.granted.release_keys(owner.holder);
+        for (point, mode) in awaited {
+            self.granted.add(owner, Target::Point(point), mode);
+        }
+    }
+
     /// Gives `heir` each lock but `except` of a holder that is about to be released.
     pub fn share_with(&mut self, holder: HolderId, heir: Owner, except: &Target) {
         let locks: Vec<_> = self.granted.of(holder).into_iter().flat_map(|it| it.iter()).collect();

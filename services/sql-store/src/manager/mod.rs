@@ -20,6 +20,7 @@ mod reclaim;
 mod recovery;
 mod roster;
 mod sequencer;
+mod spilled;
 mod succession;
 mod writer;
 
@@ -27,13 +28,14 @@ use crate::cache::{RecentWrites, shortened};
 use crate::layout::{self, BUCKET, Field, HEAD, Head, HolderId, TENURE, Tenure};
 use crate::message::{
     Admission, Claim, CommitRequest, CounterChange, LockOutcome, LockRequest, Newest, OnConflict,
-    Reply, Request, Target,
+    Reply, Request, SessionId, Target,
 };
 use crate::nodes::{self, NodeRequest};
 use crate::queue::Filled;
 use crate::signal::Stop;
 use crate::steps::Steps;
-use crate::{Error, Options, Result, Snapshot, locked};
+use crate::{Error, Mode, Options, Result, Snapshot, locked};
+use base::KeyRange;
 use bytes::Bytes;
 use handle::db::Database;
 use handle::peers::Peers;
@@ -44,6 +46,7 @@ use kit::restore::UNFINISHED;
 use large::Large;
 use roster::Roster;
 use sequencer::Sequencer;
+use spilled::Wanted;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -53,6 +56,7 @@ use writer::Queued;
 
 pub struct Manager {
     db: Database,
+    peers: Option<Peers>,
     options: Options,
     metrics: Metrics,
     epoch: u64,
@@ -192,6 +196,7 @@ impl Manager {
         };
         let manager = Arc::new(Manager {
             db: db.clone(),
+            peers: peers.clone(),
             options,
             metrics,
             epoch: head.epoch,
@@ -271,9 +276,11 @@ impl Manager {
                 if was_valid { Reply::Done } else { Reply::Lost }
             }
             Request::FindWriter { session, ranges, backward } => {
-                let State { applied, holders, .. } = &*self.state();
-                let first = holders.find_writer(session, &ranges, backward);
-                Reply::Writer { timestamp: applied.timestamp, first }
+                self.find_writer(session, &ranges, backward).await
+            }
+            Request::Spill { claim, outline } => {
+                self.state().holders.spill(&claim, outline);
+                Reply::Done
             }
             Request::NameHolder(point) => {
                 Reply::Number(self.state().holders.label_of_holder(point))
@@ -376,15 +383,50 @@ impl Manager {
         *time_ms
     }
 
-    async fn lock(&self, request: LockRequest) -> Reply {
-        let LockRequest { claim, number, on_conflict, .. } = request;
-        let to_read = if request.reads { request.targets.clone() } else { Vec::new() };
-        let (ticket, (mut outcome, mut ended)) = {
-            let State { holders, applied, .. } = &mut *self.state();
-            let admitted = holders.admit(&claim, applied.timestamp, self.db.now());
-            let Some(ticket) = admitted else { return Reply::Lost };
-            (ticket, holders.lock(request, self.db.now()))
+    async fn find_writer(&self, session: SessionId, ranges: &[KeyRange], backward: bool) -> Reply {
+        let targets = &Vec::from_iter(ranges.iter().cloned().map(Target::Range));
+        let wanted = Wanted { session, targets, mode: Mode::Shared, backward };
+        let search = |State { applied, holders, .. }: &mut State| Reply::Writer {
+            timestamp: applied.timestamp,
+            first: holders.find_writer(session, ranges, backward),
         };
+        spilled::with_conflicts(self, wanted, search).await.unwrap_or_else(silent_holder)
+    }
+
+    async fn lock(&self, request: LockRequest) -> Reply {
+        let LockRequest { claim, number, on_conflict, mode, reads, .. } = request;
+        let (session, began) = ((claim.holder.client, claim.session), self.db.now());
+        let targets = request.targets.clone();
+        let admit = |State { holders, applied, .. }: &mut State| {
+            holders.admit(&claim, applied.timestamp, self.db.now())
+        };
+        let acquire =
+            |state: &mut State| Some((admit(state)?, state.holders.lock(request, self.db.now())));
+        let wanted = Wanted { session, targets: &targets, mode, backward: false };
+        let (ticket, (mut outcome, mut ended)) =
+            match spilled::with_conflicts(self, wanted, acquire).await {
+                Some(Some(acquired)) => acquired,
+                Some(None) => return Reply::Lost,
+                // Any of the targets may be locked.
+                None => {
+                    let outcome = match on_conflict {
+                        OnConflict::Skip => return silent_holder(),
+                        OnConflict::Queue { left_ms }
+                            if self.db.now() - began < Duration::from_millis(left_ms) =>
+                        {
+                            LockOutcome::Waiting
+                        }
+                        _ => LockOutcome::Refused,
+                    };
+                    let state = &mut *self.state();
+                    if outcome == LockOutcome::Refused {
+                        state.holders.cancel(claim.holder, number);
+                    }
+                    let Some(ticket) = admit(state) else { return Reply::Lost };
+                    let (applied, versions) = (state.applied, Vec::new());
+                    return Reply::Lock { ticket, applied, outcome, versions };
+                }
+            };
         if let (LockOutcome::Waiting, OnConflict::Queue { left_ms }) = (&outcome, on_conflict) {
             self.metrics.lock_waits.add(1);
             let (left, tick) = (Duration::from_millis(left_ms), self.options.tick());
@@ -401,7 +443,7 @@ impl Manager {
         }
         let state = self.state();
         let versions = match outcome {
-            LockOutcome::Granted { .. } => state.newest(to_read.iter().map(Target::start)),
+            LockOutcome::Granted { .. } if reads => state.newest(targets.iter().map(Target::start)),
             _ => Vec::new(),
         };
         Reply::Lock { ticket, applied: state.applied, outcome, versions }
@@ -544,6 +586,10 @@ async fn raise_epoch(db: &Database) -> Result<(Head, Tenure, Roster)> {
         Ok((head, tenure, roster))
     })
     .await
+}
+
+fn silent_holder() -> Reply {
+    Reply::failed("a node that has the locks of a large transaction does not answer")
 }
 
 fn replaced() -> Error {

@@ -32,7 +32,7 @@ pub async fn restore(
         let state = manager.state();
         (state.applied, state.horizon)
     };
-    for Report { client, holders } in &mut reports {
+    for Report { client, holders, .. } in &mut reports {
         holders.retain(|it| it.claim.ticket.is_some_and(|ticket| roster.is_valid(*client, ticket)));
         // Below the horizon, the record of a commit may be gone.
         holders.retain(|it| it.commit_since.is_none_or(|since| since >= horizon));
@@ -52,15 +52,15 @@ pub async fn restore(
     roster.keep_only(reports.iter().map(|report| report.client));
     roster.store(&manager.db).await?;
 
-    for Report { client, holders } in reports {
-        for (name, seen) in holders.iter().flat_map(|holder| &holder.counters) {
+    for report in reports {
+        for (name, seen) in report.holders.iter().flat_map(|holder| &holder.counters) {
             // The predecessor stored a counter only with the next commit.
             if manager.load_counter(name).await? < *seen {
                 manager.state().set_counter(name.clone(), *seen);
             }
         }
-        manager.metrics.reclaimed.add(holders.len() as u64);
-        manager.state().holders.reclaim(client, holders, horizon, manager.db.now());
+        manager.metrics.reclaimed.add(report.holders.len() as u64);
+        manager.state().holders.reclaim(report, horizon, manager.db.now());
     }
     Ok(())
 }

@@ -13,13 +13,13 @@ use super::sequencer::Sequencer;
 use super::{Manager, batches, earlier, recovery};
 use crate::Error;
 use crate::batch::Batch;
-use crate::commit::stage;
 use crate::feed::runs::{Part, Run};
 use crate::lanes::{self, Lane, Summary};
 use crate::layout::{
     self, BATCHES, BUCKET, FEED, FeedChunk, Field, HEAD, Head, Progress, Reserved, Staged,
 };
 use crate::message::{Body, CommitRequest, Reply};
+use crate::staging::Stager;
 use bytes::Bytes;
 use kit::resources::tasks::contain;
 use std::collections::BTreeMap;
@@ -341,7 +341,10 @@ impl Writer {
         match &request.body {
             Body::Staged(staged) => Ok(*staged),
             Body::Inline { writes, events } => {
-                stage(db, options, request.claim.holder, writes, std::slice::from_ref(events)).await
+                let mut stager = Stager::new(db, options, request.claim.holder);
+                stager.add_writes(writes.clone()).await?;
+                stager.add_event(events).await?;
+                stager.into_staged().await
             }
         }
     }

@@ -41,6 +41,10 @@ impl Run {
             resolve_timeout: Duration::from_secs([1, 3, 120][world.random() as usize % 3]),
             step_bytes: 300,
             timestamps_ahead: [0, 1, 256][world.random() as usize % 3],
+            // In half of the runs, nearly all writes and locks are spilled.
+            spill_directory: world.random().is_multiple_of(2).then(std::env::temp_dir),
+            buffer_bytes: 100,
+            key_lock_bytes: 0,
             ..Options::default()
         };
         let ((network, stores), shared) = (Default::default(), Arc::new(shared));

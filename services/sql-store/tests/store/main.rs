@@ -9,5 +9,6 @@ mod isolation;
 mod large;
 mod process;
 mod ranges;
+mod spilled;
 mod transactions;
 mod workload;

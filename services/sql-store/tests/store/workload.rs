@@ -181,7 +181,7 @@ impl Client {
         let mut managers_killed = None;
         for list in (0..count).map(|_| self.draw(LISTS)) {
             let key = list_key(list);
-            if !txn.has_written(&key) {
+            if !txn.has_written(&key)? {
                 let old = self.read_to_write(txn, &key).await?;
                 managers_killed = managers_killed.or(Some(self.counts().managers_killed));
                 txn.put(key, encoded(appended(old, own)))?;
@@ -189,7 +189,7 @@ impl Client {
             }
         }
         txn.append_event([encoded(own).to_vec(), vec![0; padding]].concat().into())?;
-        let is_large = txn.written_bytes() > 300;
+        let is_large = padding > 0 || self.history().records[&own].appends.len() > 3;
 
         note(&|record| record.outcome = Outcome::Unknown);
         let result = match branch {

@@ -230,13 +230,13 @@ impl Load {
         let first = self.written + 1;
         (self.written, self.row_bytes) = (self.written + rows.len() as u64, 0);
         process.check()?;
-        let before = self.scope.txn.written_bytes();
+        let before = self.scope.txn.kept_bytes();
         let environment =
             Environment { session, transaction: &self.scope.txn, context: &mut self.cx };
         let insert =
             self.writer.insert(environment, &self.mapping.columns, rows, self.on_duplicate, first);
         let done = process.interruptible(insert).await??;
-        let added_bytes = self.scope.txn.written_bytes().saturating_sub(before);
+        let added_bytes = self.scope.txn.kept_bytes().saturating_sub(before);
         self.charge.grow_async(COPIES_OF_WRITES * added_bytes).await?;
         self.outcome.affected_rows += done.affected_rows;
         self.outcome.generated_id = self.outcome.generated_id.or(done.generated_id);

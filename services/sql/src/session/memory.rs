@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// What a user variable takes besides its name and its value.
 const VARIABLE_BYTES: usize = 128;
-/// How much memory a transaction takes for each byte that it has written, until it has committed.
+/// How much memory a transaction takes for each byte of its writes that it keeps in memory.
 pub const COPIES_OF_WRITES: usize = 3;
 
 /// A session's share of its node.

@@ -249,7 +249,7 @@ impl Session {
 
     /// Charges for what the session keeps until its next statement, and closes it if that is too much.
     pub async fn keep_memory(&mut self) -> Result<()> {
-        let written_bytes = self.transactions.open().map_or(0, |txn| txn.written_bytes());
+        let written_bytes = self.transactions.open().map_or(0, |txn| txn.kept_bytes());
         self.memory.keep(&self.user_variables, written_bytes).await.map_err(|why| {
             self.process.kill(false);
             memory::connection_closed(why)

@@ -161,7 +161,7 @@ impl<'a> Machine<'a> {
     ) -> Result<Done> {
         let within = session.transactions.nested.as_ref().map(|it| it.txn.clone());
         let charged = session.programs.written.as_ref().map_or(0, Charge::bytes);
-        let written = within.as_ref().map_or(0, |txn| txn.written_bytes());
+        let written = within.as_ref().map_or(0, |txn| txn.kept_bytes());
         let variable_bytes = session.user_variables.bytes();
         if within.is_some() {
             let mut kinds = session.programs.stack.iter().rev().map(|it| it.kind());
@@ -198,7 +198,7 @@ impl<'a> Machine<'a> {
         };
         match within {
             Some(txn) => {
-                let due = charged + COPIES_OF_WRITES * txn.written_bytes().saturating_sub(written);
+                let due = charged + COPIES_OF_WRITES * txn.kept_bytes().saturating_sub(written);
                 let due = (due + session.user_variables.bytes()).saturating_sub(variable_bytes);
                 let charge = session.programs.written.get_or_insert_default();
                 charge.shrink(charge.bytes().saturating_sub(due));

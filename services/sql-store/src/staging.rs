@@ -1,0 +1,105 @@
+//! Makes the body of a commit. That of a large transaction is *staged*: it is written into the
+//! bucket in chunks, which have no effect until it commits.
+
+use crate::buffer::{fits, size};
+use crate::feed::CHUNK_BYTES;
+use crate::layout::{self, BUCKET, Field, HolderId, KeyWrite, Staged};
+use crate::message::Body;
+use crate::{EVENT_BYTES_MAX, Options, Result};
+use bytes::{Bytes, BytesMut};
+use handle::db::Database;
+
+/// Takes the writes of one commit in order, and then its events.
+pub struct Stager<'a> {
+    db: &'a Database,
+    options: &'a Options,
+    holder: HolderId,
+    staged: Staged,
+    writes: Vec<KeyWrite>,
+    write_bytes: usize,
+    events: BytesMut,
+}
+
+impl<'a> Stager<'a> {
+    /// The holder must exist at the manager before anything is added.
+    pub fn new(db: &'a Database, options: &'a Options, holder: HolderId) -> Stager<'a> {
+        let (staged, writes, write_bytes, events) = Default::default();
+        Stager { db, options, holder, staged, writes, write_bytes, events }
+    }
+
+    pub async fn add_writes(&mut self, mut writes: Vec<KeyWrite>) -> Result<()> {
+        self.write_bytes += writes.iter().map(size).sum::<usize>();
+        self.writes.append(&mut writes);
+        if self.is_large() { Box::pin(self.stage_writes()).await } else { Ok(()) }
+    }
+
+    pub async fn add_event(&mut self, event: &[u8]) -> Result<()> {
+        let bytes = self.staged.event_bytes as usize + self.events.len() + event.len();
+        fits("transaction's binlog", bytes, EVENT_BYTES_MAX)?;
+        for piece in event.chunks(CHUNK_BYTES) {
+            self.events.extend_from_slice(piece);
+            if self.is_large() && self.events.len() >= CHUNK_BYTES {
+                Box::pin(self.stage_all_but(CHUNK_BYTES - 1)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub async fn into_body(self) -> Result<Body> {
+        if self.is_large() {
+            return Box::pin(self.into_staged()).await.map(Body::Staged);
+        }
+        Ok(Body::Inline { writes: self.writes, events: self.events.freeze() })
+    }
+
+    /// Stages it even if it is small.
+    pub async fn into_staged(mut self) -> Result<Staged> {
+        self.stage_all_but(0).await.map(|()| self.staged)
+    }
+
+    fn is_large(&self) -> bool {
+        self.staged != Staged::default()
+            || self.write_bytes + self.events.len() > self.options.step_bytes
+    }
+
+    async fn stage_writes(&mut self) -> Result<()> {
+        let writes = std::mem::take(&mut self.writes);
+        let mut rest = &writes[..];
+        while !rest.is_empty() {
+            let mut bytes = 0;
+            let fitting = rest.iter().take_while(|write| {
+                bytes += size(write);
+                bytes <= self.options.step_bytes / 4
+            });
+            let chunk = rest.split_off(..fitting.count().max(1)).unwrap_or_default();
+            self.put(chunk.to_vec().encode()).await?;
+            self.staged.write_chunks += 1;
+        }
+        Ok(())
+    }
+
+    /// Leaves at most so many bytes of events. Every chunk of them but the last is full.
+    async fn stage_all_but(&mut self, event_bytes: usize) -> Result<()> {
+        self.stage_writes().await?;
+        while self.events.len() > event_bytes {
+            let chunk = self.events.split_to(self.events.len().min(CHUNK_BYTES)).freeze();
+            self.put(chunk.encode()).await?;
+            self.staged.event_chunks += 1;
+            self.staged.event_bytes += chunk.len() as u64;
+        }
+        Ok(())
+    }
+
+    async fn put(&self, chunk: Bytes) -> Result<()> {
+        let index = self.staged.write_chunks + self.staged.event_chunks;
+        let key = layout::staged_key(self.holder, index);
+        // Writing a chunk twice does no harm.
+        for _ in 0..3 {
+            match self.db.set(&BUCKET, &key, &chunk).await {
+                Err(handle::db::Error::Unknown(_)) => {}
+                result => return Ok(result?),
+            }
+        }
+        Ok(self.db.set(&BUCKET, key, chunk).await?)
+    }
+}
