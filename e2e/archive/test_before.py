@@ -71,6 +71,26 @@ def test_a_table_is_restored_to_just_before_a_transaction(tmp_path):
         assert "needs --only sql" in cluster.run(*restore, deleted, "--only=topic:a", code=2)
 
 
+def test_a_restore_replays_a_large_transaction_between_small_ones(tmp_path):
+    archive = tmp_path / "archive"
+    with Cluster(tmp_path) as cluster:
+        cluster.sql("CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY, b LONGTEXT)")
+        cluster.run("archive", "run", archive, "--once")
+        rows = ", ".join(f"({n}, REPEAT(MD5({n}), 40000))" for n in range(1, 9))
+        cluster.sql(
+            "INSERT INTO shop.t VALUES (0, 'first')",
+            f"INSERT INTO shop.t VALUES {rows}",
+            "UPDATE shop.t SET b = 'last' WHERE id = 0",
+        )
+        sums = cluster.sql("SELECT id, MD5(b) FROM shop.t ORDER BY id")
+        cluster.sql("DROP DATABASE shop")
+        cluster.run("archive", "run", archive, "--once")
+        assert "shop.t: 8 inserted" in underpin("archive", "list", archive, "--transactions", "t")
+        number = underpin("archive", "list", archive, "--transactions", "drop database").split()[0]
+        cluster.run("archive", "restore", archive, "--before", number, "--only=sql:shop")
+        assert cluster.sql("SELECT id, MD5(b) FROM shop.t ORDER BY id") == sums
+
+
 def test_events_come_back_enabled_and_do_not_change_the_saved_rows(tmp_path):
     archive = tmp_path / "archive"
     with Cluster(tmp_path) as cluster:

@@ -41,7 +41,7 @@ pub use bind::row::{ExpressionInfo, check_new_expression, describe_expression, e
 pub use bind::{BoundCall, expand_stored_view, expand_view, restate_view, variable_content};
 pub use bind::{native_name, with_stack};
 pub use errors::store_error;
-pub use exec::serve_fragments;
+pub use exec::{Spool, Spooled, serve_fragments};
 pub use plan::switches::Switches;
 pub use programs::{
     Enclosing, Program, Programs, StoredCall, StoredFunction, Timing, Trigger, TriggerEvent,

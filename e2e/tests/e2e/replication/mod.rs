@@ -4,6 +4,7 @@ mod chain;
 mod changefeeds;
 mod fidelity;
 mod generated;
+mod large;
 mod logged;
 mod migration;
 mod parting;

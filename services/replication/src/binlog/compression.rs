@@ -8,11 +8,10 @@ use super::query::Query;
 use super::table::Rows;
 use super::{Decoded, ReadExt};
 use base::codec::{DecodeError, Reader};
-use bytes::Bytes;
 use kit::resources::compute;
 use kit::resources::memory::Charge;
-use sql_store::TRANSACTION_BYTES_MAX;
-use std::io::Read;
+use sql_store::KEPT_BYTES_MAX;
+use std::io::{Cursor, Read};
 
 /// The fields before the payload of a transaction.
 const LAST_FIELD: u64 = 0;
@@ -29,30 +28,44 @@ const STEP_BYTES: u64 = 256 << 10;
 pub const COPIES: usize = 2;
 
 /// The events in one of MySQL's transaction payloads. They all end where it does.
-pub fn unpack_transaction(event: &Event, charge: &mut Charge) -> Decoded<Vec<Event>> {
-    let (mut input, mut algorithm) = (event.reader(), ZSTD);
-    loop {
-        match input.packed()? {
-            LAST_FIELD => break,
-            ALGORITHM_FIELD => algorithm = Reader::new(input.packed_bytes()?).packed()?,
-            _ => drop(input.packed_bytes()?),
+pub struct Payload {
+    plain: Box<dyn Read + Send>,
+    end: u32,
+}
+
+impl Payload {
+    pub fn open(event: &Event) -> Decoded<Payload> {
+        let (mut input, mut algorithm) = (event.reader(), ZSTD);
+        loop {
+            match input.packed()? {
+                LAST_FIELD => break,
+                ALGORITHM_FIELD => algorithm = Reader::new(input.packed_bytes()?).packed()?,
+                _ => drop(input.packed_bytes()?),
+            }
+        }
+        let packed = Cursor::new(input.rest());
+        let plain: Box<dyn Read + Send> = match algorithm {
+            ZSTD => Box::new(zstd::Decoder::with_buffer(packed).map_err(|_| INVALID)?),
+            UNCOMPRESSED => Box::new(packed),
+            other => return Err(DecodeError::unknown("compression", other)),
+        };
+        Ok(Payload { plain, end: event.end })
+    }
+
+    /// Unpacks only the next event.
+    pub fn next_event(&mut self, charge: &mut Charge) -> Decoded<Option<Event>> {
+        let mut plain = Vec::new();
+        inflate((&mut self.plain).take(event::HEADER_BYTES as u64), &mut plain, charge)?;
+        if plain.is_empty() {
+            return Ok(None);
+        }
+        let left = Event::size_in(&plain).ok_or(INVALID)?.saturating_sub(plain.len());
+        inflate((&mut self.plain).take(left as u64), &mut plain, charge)?;
+        match Event::read(&mut Reader::new(plain.into()), false)? {
+            inner if inner.kind == event::TRANSACTION_PAYLOAD => Err(INVALID),
+            inner => Ok(Some(Event { end: self.end, ..inner })),
         }
     }
-    let payload = input.rest();
-    let mut input = Reader::new(match algorithm {
-        ZSTD => inflate(zstd::Decoder::with_buffer(&payload[..]).map_err(|_| INVALID)?, charge)?,
-        UNCOMPRESSED => payload,
-        other => return Err(DecodeError::unknown("compression", other)),
-    });
-    let mut events = Vec::new();
-    while input.left() > 0 {
-        let inner = Event::read(&mut input, false)?;
-        if inner.kind == event::TRANSACTION_PAYLOAD {
-            return Err(INVALID);
-        }
-        events.push(Event { end: event.end, ..inner });
-    }
-    Ok(events)
 }
 
 /// The plain form of one of MariaDB's compressed events.
@@ -72,22 +85,21 @@ pub fn unpack_event(event: Event, charge: &mut Charge) -> Decoded<Event> {
     // The lowest bits of the first byte say how many bytes the length has.
     let width = input.u8()? & 7;
     let length = input.big(width.into())?;
-    let plain = inflate(flate2::bufread::ZlibDecoder::new(&input.rest()[..]), charge)?;
-    if plain.len() as u64 != length {
+    let mut plain = event.body[..head].to_vec();
+    inflate(flate2::bufread::ZlibDecoder::new(&input.rest()[..]), &mut plain, charge)?;
+    if (plain.len() - head) as u64 != length {
         return Err(INVALID);
     }
-    Ok(Event { body: [&event.body[..head], &plain].concat().into(), ..event })
+    Ok(Event { body: plain.into(), ..event })
 }
 
-fn inflate(mut decoder: impl Read, charge: &mut Charge) -> Decoded<Bytes> {
-    let mut plain = Vec::new();
+fn inflate(mut decoder: impl Read, plain: &mut Vec<u8>, charge: &mut Charge) -> Decoded<()> {
     loop {
-        let count = decoder.by_ref().take(STEP_BYTES).read_to_end(&mut plain);
-        let count = count.map_err(|_| INVALID)?;
+        let count = decoder.by_ref().take(STEP_BYTES).read_to_end(plain).map_err(|_| INVALID)?;
         if count == 0 {
-            return Ok(plain.into());
-        } else if plain.len() > TRANSACTION_BYTES_MAX {
-            return Err(DecodeError::Invalid("transaction: it is larger than 1 GiB"));
+            return Ok(());
+        } else if plain.len() > KEPT_BYTES_MAX {
+            return Err(DecodeError::Invalid("event: it is larger than 1 GiB"));
         }
         let paid = charge.grow(COPIES * count).and_then(|()| compute::spend(count));
         paid.map_err(|_| NO_RESOURCES)?;
@@ -107,8 +119,9 @@ fn plain_bytes_count_against_the_memory_budget() {
             out.raw(&zstd::encode_all(&plain[..], 1).unwrap());
         });
         let mut charge = request.charge();
-        unpack_transaction(&payload, &mut charge).map(|events| (events.len(), charge.bytes() >> 20))
+        let event = Payload::open(&payload)?.next_event(&mut charge);
+        event.map(|event| (event.is_some(), charge.bytes() >> 20))
     };
-    assert_eq!(unpack(1 << 20), Ok((1, COPIES)));
+    assert_eq!(unpack(1 << 20), Ok((true, COPIES)));
     assert_eq!(unpack(16 << 20), Err(NO_RESOURCES));
 }

@@ -3,7 +3,7 @@
 use super::{Decoded, WriteExt};
 use crate::gtid::Uuid;
 use base::codec::{DecodeError, Reader, Writer};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 pub const QUERY: u8 = 2;
 pub const STOP: u8 = 3;
@@ -74,6 +74,29 @@ pub struct Event {
     pub body: Bytes,
 }
 
+/// Finds the events in bytes that come in parts, which may end within an event.
+#[derive(Clone, Default)]
+pub struct Splitter {
+    rest: BytesMut,
+}
+
+impl Splitter {
+    /// Returns the events that end in this part.
+    pub fn add(&mut self, part: &[u8]) -> Decoded<Vec<Event>> {
+        self.rest.extend_from_slice(part);
+        let mut events = Vec::new();
+        while let Some(size) = Event::size_in(&self.rest).filter(|size| *size <= self.rest.len()) {
+            events.push(Event::read(&mut Reader::new(self.rest.split_to(size).freeze()), true)?);
+        }
+        Ok(events)
+    }
+
+    /// Fails if the last event is incomplete.
+    pub fn end(&self) -> Decoded<()> {
+        if self.rest.is_empty() { Ok(()) } else { Err(DecodeError::Invalid("event size")) }
+    }
+}
+
 impl Event {
     pub fn new(kind: u8, write: impl FnOnce(&mut Writer)) -> Event {
         let mut out = Writer::new();
@@ -84,6 +107,16 @@ impl Event {
     /// Its length in a file.
     pub fn size(&self) -> usize {
         HEADER_BYTES + self.body.len() + CHECKSUM_BYTES
+    }
+
+    /// The length of the event with which these bytes begin, if they have enough of its header.
+    pub fn size_in(bytes: &[u8]) -> Option<usize> {
+        Some(u32::from_le_bytes(*bytes.get(9..)?.first_chunk()?) as usize)
+    }
+
+    /// Whether these bytes begin with a whole event.
+    pub fn is_whole(bytes: &[u8]) -> bool {
+        Event::size_in(bytes).is_some_and(|size| size <= bytes.len())
     }
 
     pub fn encode(&self) -> Bytes {
@@ -174,5 +207,19 @@ impl Event {
 
     pub fn xid(number: u64) -> Event {
         Event::new(XID, |out| out.u64(number))
+    }
+}
+
+#[cfg(test)]
+#[test]
+fn events_are_found_wherever_their_parts_end() {
+    let events = [Event::xid(1), Event::format_description(), Event::rotate("bin.000002", 4)];
+    let bytes = events.each_ref().map(Event::encode).concat();
+    for part_bytes in 1..=bytes.len() {
+        let mut splitter = Splitter::default();
+        let found = bytes.chunks(part_bytes).flat_map(|part| splitter.add(part).unwrap());
+        assert_eq!(Vec::from_iter(found), events);
+        assert_eq!((splitter.end(), splitter.add(&bytes[..20])), (Ok(()), Ok(Vec::new())));
+        assert!(splitter.end().is_err());
     }
 }

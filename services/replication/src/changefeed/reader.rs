@@ -72,7 +72,7 @@ impl<'a> Reader<'a> {
             match self.ready.pop_front() {
                 Some(record) => records.push(record),
                 None if self.entries.is_empty() => self.fetch(super::POLL).await?,
-                None => self.decode_event()?,
+                None => self.decode_next().await?,
             }
         }
         Ok(records)
@@ -86,7 +86,7 @@ impl<'a> Reader<'a> {
         let (mut records, mut bytes, start) = (Vec::new(), 0, self.place());
         while !self.entries.is_empty() {
             let Some(record) = self.ready.front() else {
-                match self.decode_event() {
+                match self.decode_next().await {
                     // What precedes a failure is published first.
                     Err(_) if self.place() > start => break,
                     result => result?,
@@ -104,17 +104,19 @@ impl<'a> Reader<'a> {
 
     async fn fetch(&mut self, wait: Duration) -> Result<()> {
         let next = self.decoded.transaction;
-        self.entries = match self.store.read_feed(next, wait).await {
-            Err(sql_store::Error::Trimmed { first }) => {
-                let message = format!(
-                    "It needs transaction {next}, and the binlog begins with {first}. Create the \
-                     changefeed again, and consider raising sql.binlog_retention_hours"
-                );
-                return Err(Error::new(1236, message));
-            }
-            result => result.map_err(store_error)?.into(),
-        };
+        let entries = self.store.read_feed(next, wait).await;
+        self.entries = entries.map_err(|error| of_feed(error, next))?.into();
         Ok(())
+    }
+
+    /// The same as `decode_event`, unless more of a large transaction must be read first.
+    async fn decode_next(&mut self) -> Result<()> {
+        match self.entries.front_mut() {
+            Some(entry) if entry.has_more() && !Event::is_whole(&entry.events) => {
+                entry.read_on(self.store).await.map_err(|error| of_feed(error, entry.sequence))
+            }
+            _ => self.decode_event(),
+        }
     }
 
     /// Decodes the next event of the first transaction, or moves past that. No record is ready.
@@ -168,6 +170,15 @@ impl<'a> Reader<'a> {
         entry.events = input.rest();
         Ok(())
     }
+}
+
+fn of_feed(error: sql_store::Error, transaction: u64) -> Error {
+    let sql_store::Error::Trimmed { first } = error else { return store_error(error) };
+    let message = format!(
+        "It needs transaction {transaction}, and the binlog begins with {first}. Create the \
+         changefeed again, and consider raising sql.binlog_retention_hours"
+    );
+    Error::new(1236, message)
 }
 
 /// The tables whose rows a statement or a notice removes. It fails if the changefeed misses rows.

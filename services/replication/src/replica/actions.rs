@@ -9,9 +9,11 @@ use crate::binlog::query::{Query, Setting};
 use crate::binlog::statement::Statement;
 use crate::binlog::table::{Rows, TableMap, damaged};
 use crate::binlog::text;
+use bytes::Bytes;
 use sql_query::syntax::{byte_range, tokenize};
 use sql_types::{Collation, Error, Result, SqlMode};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The first words of the statements that change rows.
@@ -31,6 +33,28 @@ pub enum Action<R> {
 }
 
 pub type Encoded = (Arc<TableMap>, Rows);
+
+/// Reads the events of one transaction, which may come in several parts.
+#[derive(Default)]
+pub struct Reader {
+    maps: BTreeMap<u64, Arc<TableMap>>,
+    /// The events that belong to the next statement.
+    context: Vec<Event>,
+    /// How often each name has been given to a savepoint.
+    savepoints: BTreeMap<Vec<u8>, usize>,
+    /// How many events have been read.
+    count: u64,
+    rollbacks: Rollbacks,
+}
+
+/// The events that a transaction takes back, by their numbers.
+#[derive(Default)]
+struct Rollbacks {
+    count: u64,
+    savepoints: BTreeMap<Vec<u8>, u64>,
+    /// In order, and without overlaps.
+    ranges: Vec<Range<u64>>,
+}
 
 /// The statement of an event, if it changes a definition.
 pub fn definition(relayed: &Relayed, event: &Event, facts: &Facts) -> Result<Option<Query>> {
@@ -69,61 +93,115 @@ fn is_shown(Query { text, mode, .. }: &Query) -> bool {
         && !tokenize(text, *mode).is_ok_and(|tokens| tokens.iter().any(is_select))
 }
 
-/// The actions of events that change no definition.
-pub fn read(
-    relayed: &Relayed,
-    events: &[Event],
-    facts: &Facts,
-    filter: &Filter,
-) -> Result<Vec<Action<Encoded>>> {
-    let (mut maps, mut actions, mut context) = (BTreeMap::new(), Vec::new(), Vec::new());
-    for event in events {
-        match event.kind {
-            event::TABLE_MAP => {
-                let mut map = TableMap::from_event(event).map_err(damaged)?;
-                map.is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
-                maps.insert(map.id, Arc::new(map));
-            }
-            kind if Rows::is_rows(kind) => {
-                let rows = Rows::from_event(event).map_err(damaged)?;
-                if !rows.is_empty() {
-                    let no_map = || Error::new(1610, "a row event has no table map");
-                    let map = maps.get(&rows.table_id).ok_or_else(no_map)?;
-                    if !filter.has_table(&map.name) {
-                        filter.check_left_out(&map.name, facts)?;
-                    } else if !SYSTEM_DATABASES.contains(&map.name.database.as_str()) {
-                        actions.push(Action::Rows((Arc::clone(map), rows)));
-                    }
-                }
-            }
-            event::INTVAR | event::USER_VARIABLE => context.push(event),
-            event::QUERY => {
-                let mut query = query(relayed, event)?;
-                if let Some(action) = control(&query.text) {
-                    if let Action::RollbackTo(name) = &action {
-                        check_savepoint(&actions, name, facts)?;
-                        mark_rolled_back(&mut actions, name);
-                    }
-                    actions.push(action);
-                    continue;
-                } else if query.text.starts_with(b"XA START ") || query.text.starts_with(b"XA END ")
-                {
-                    continue;
-                } else if !changes_rows(&query) {
-                    return Err(unsupported(event));
-                } else if is_filtered(&query, facts, filter)? {
-                    context.clear();
-                    continue;
-                }
-                facts.resolve_zone(&mut query)?;
-                facts.add_settings(&mut query);
-                let statement = Statement::new(query, &std::mem::take(&mut context));
-                actions.push(Action::Statement(Box::new(statement.map_err(damaged)?)));
-            }
-            _ => return Err(unsupported(event)),
-        }
+impl Reader {
+    /// If a transaction may have a rollback, pass all of its events here before any is read.
+    pub fn look_ahead(&mut self, events: &[Event]) {
+        events.iter().for_each(|event| self.rollbacks.note(event));
     }
-    Ok(actions)
+
+    /// The actions of the next events, which change no definition.
+    pub fn read(
+        &mut self,
+        relayed: &Relayed,
+        events: &[Event],
+        facts: &Facts,
+        filter: &Filter,
+    ) -> Result<Vec<Action<Encoded>>> {
+        let mut actions = Vec::new();
+        for event in events {
+            match event.kind {
+                event::TABLE_MAP => {
+                    // A map outlasts its part of the transaction, and must not keep that in memory.
+                    let copy = Event { body: Bytes::copy_from_slice(&event.body), ..*event };
+                    let mut map = TableMap::from_event(&copy).map_err(damaged)?;
+                    map.is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
+                    self.maps.insert(map.id, Arc::new(map));
+                }
+                kind if Rows::is_rows(kind) => actions.extend(self.rows(event, facts, filter)?),
+                event::INTVAR | event::USER_VARIABLE => self.context.push(event.clone()),
+                event::QUERY => actions.extend(self.statement(relayed, event, facts, filter)?),
+                _ => return Err(unsupported(event)),
+            }
+            self.count += 1;
+        }
+        Ok(actions)
+    }
+
+    fn rows(
+        &self,
+        event: &Event,
+        facts: &Facts,
+        filter: &Filter,
+    ) -> Result<Option<Action<Encoded>>> {
+        let rows = Rows::from_event(event).map_err(damaged)?;
+        if rows.is_empty() {
+            return Ok(None);
+        }
+        let no_map = || Error::new(1610, "a row event has no table map");
+        let map = self.maps.get(&rows.table_id).ok_or_else(no_map)?;
+        if !filter.has_table(&map.name) {
+            return filter.check_left_out(&map.name, facts).map(|()| None);
+        }
+        let is_replicated = !SYSTEM_DATABASES.contains(&map.name.database.as_str());
+        Ok(is_replicated.then(|| Action::Rows((Arc::clone(map), rows))))
+    }
+
+    fn statement(
+        &mut self,
+        relayed: &Relayed,
+        event: &Event,
+        facts: &Facts,
+        filter: &Filter,
+    ) -> Result<Option<Action<Encoded>>> {
+        let mut query = query(relayed, event)?;
+        if let Some(action) = control(&query.text) {
+            match &action {
+                Action::Savepoint(name) => *self.savepoints.entry(name.clone()).or_default() += 1,
+                Action::RollbackTo(name) => check_savepoint(&self.savepoints, name, facts)?,
+                _ => {}
+            }
+            return Ok(Some(action));
+        } else if query.text.starts_with(b"XA START ") || query.text.starts_with(b"XA END ") {
+            return Ok(None);
+        } else if !changes_rows(&query) {
+            return Err(unsupported(event));
+        }
+        let context = std::mem::take(&mut self.context);
+        if is_filtered(&query, facts, filter)? {
+            return Ok(None);
+        }
+        facts.resolve_zone(&mut query)?;
+        facts.add_settings(&mut query);
+        if self.rollbacks.contains(self.count) && !query.settings.contains(&Setting::RolledBack) {
+            query.settings.push(Setting::RolledBack);
+        }
+        let statement = Statement::new(query, &Vec::from_iter(&context)).map_err(damaged)?;
+        Ok(Some(Action::Statement(Box::new(statement))))
+    }
+}
+
+impl Rollbacks {
+    /// A damaged event is reported when it is read.
+    fn note(&mut self, event: &Event) {
+        let query = (event.kind == event::QUERY).then(|| Query::from_event(event, false));
+        match query.and_then(|query| control(&query.ok()?.0.text)) {
+            Some(Action::Savepoint(name)) => self.savepoints.extend([(name, self.count)]),
+            Some(Action::RollbackTo(name)) => {
+                let mut start = self.savepoints.get(&name).copied().unwrap_or(0);
+                while let Some(earlier) = self.ranges.pop_if(|earlier| earlier.end >= start) {
+                    start = start.min(earlier.start);
+                }
+                self.ranges.push(start..self.count);
+            }
+            _ => {}
+        }
+        self.count += 1;
+    }
+
+    fn contains(&self, number: u64) -> bool {
+        let next = self.ranges.partition_point(|range| range.end <= number);
+        self.ranges.get(next).is_some_and(|range| range.contains(&number))
+    }
 }
 
 /// Whether a statement changes only a table that the filter leaves out, or one of the source's own.
@@ -147,34 +225,18 @@ fn is_filtered(query: &Query, facts: &Facts, filter: &Filter) -> Result<bool> {
 }
 
 /// A trigger has savepoints of its own, and the source takes `é` and `e` as one name.
-fn check_savepoint(actions: &[Action<Encoded>], wanted: &[u8], facts: &Facts) -> Result<()> {
+fn check_savepoint(names: &BTreeMap<Vec<u8>, usize>, wanted: &[u8], facts: &Facts) -> Result<()> {
     let has_scopes = !facts.triggers().known.is_empty() || facts.functions.may_change_rows();
-    let may_be_meant = |action: &&Action<Encoded>| {
-        matches!(action, Action::Savepoint(name)
-            if name == wanted || !name.is_ascii() || !wanted.is_ascii())
-    };
-    let is_other = |it: &Action<Encoded>| matches!(it, Action::Savepoint(name) if name != wanted);
-    let meant = Vec::from_iter(actions.iter().filter(may_be_meant));
-    if !wanted.is_empty() && meant.len() > 1 && (has_scopes || meant.into_iter().any(is_other)) {
+    let may_be_meant = |name: &[u8]| name == wanted || !name.is_ascii() || !wanted.is_ascii();
+    let meant: usize = names.iter().filter(|it| may_be_meant(it.0)).map(|it| it.1).sum();
+    let has_others = meant > names.get(wanted).copied().unwrap_or(0);
+    if !wanted.is_empty() && meant > 1 && (has_scopes || has_others) {
         return Err(Error::unsupported(
             "a logged ROLLBACK TO that may mean several savepoints; give each a name of its own, \
              in ASCII",
         ));
     }
     Ok(())
-}
-
-/// Marks the statements after a savepoint.
-fn mark_rolled_back(actions: &mut [Action<Encoded>], savepoint: &[u8]) {
-    for action in actions.iter_mut().rev() {
-        match action {
-            Action::Savepoint(name) if name == savepoint => break,
-            Action::Statement(it) if !it.query.settings.contains(&Setting::RolledBack) => {
-                it.query.settings.push(Setting::RolledBack);
-            }
-            _ => {}
-        }
-    }
 }
 
 fn query(relayed: &Relayed, event: &Event) -> Result<Query> {

@@ -4,19 +4,22 @@
 //! position after them. Such a batch locks each of its tables once and reads all its rows with one
 //! request, so its cost in requests does not grow with its size.
 //!
+//! A large transaction runs alone. It is decoded and applied a piece at a time, and commits once.
+//!
 //! A statement that changes a definition runs alone, and stores the position through its
 //! [`Claim`]. What cannot be applied stops the applier; all before it is committed.
 
-use super::actions::{self, Action};
+use super::actions::{self, Action, Encoded};
 use super::facts::Facts;
 use super::filter::Filter;
 use super::relay::{self, Gtid, Relayed};
 use super::state::{Applied, Config};
+use super::stream::EventStream;
 use super::subject::Subject;
 use super::triggers::Trigger;
 use super::triggers::Triggers;
 use super::verifier::Verifier;
-use super::xa::{self, Phase};
+use super::xa::{self, Keeper, Phase};
 use super::{Replica, database_error, is_transient, missing, renames};
 use crate::binlog::event::Event;
 use crate::binlog::query::Query;
@@ -26,7 +29,7 @@ use crate::source::Origin;
 use futures_util::future::BoxFuture;
 use sql_query::schema::{Table, TableName};
 use sql_query::store_error;
-use sql_store::{Isolation, Transaction, View};
+use sql_store::{Isolation, Savepoint, Transaction, View};
 use sql_types::{Error, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,11 +53,13 @@ pub trait Session: Send {
         name: &'a TableName,
     ) -> BoxFuture<'a, Result<Arc<Table>>>;
 
-    /// Reads ahead what these changes will need.
+    /// Reads ahead what these changes will need. `continues` says that they follow the last ones in
+    /// one transaction of the source.
     fn prefetch<'a>(
         &'a mut self,
         txn: &'a Transaction,
         all: &'a [&'a Changes],
+        continues: bool,
     ) -> BoxFuture<'a, Result<()>>;
 
     /// Changes rows of a table that has been opened.
@@ -162,6 +167,25 @@ struct Member<'a> {
     before: (Applied, Option<Origin>),
 }
 
+/// What the actions of one transaction have done so far.
+struct Effects {
+    savepoints: BTreeMap<Vec<u8>, Savepoint>,
+    /// Whether it is a prepared transaction that was [overtaken](xa::overtake).
+    is_overtaken: bool,
+    has_unchecked_children: bool,
+}
+
+impl Effects {
+    fn begin(txn: &Transaction) -> Effects {
+        let savepoints = BTreeMap::from([(Vec::new(), txn.savepoint())]);
+        Effects { savepoints, is_overtaken: false, has_unchecked_children: false }
+    }
+
+    async fn end(self, txn: &Transaction) -> Result<()> {
+        if self.has_unchecked_children { xa::overtake(txn).await } else { Ok(()) }
+    }
+}
+
 impl Window {
     fn segment(&self, applied: &Applied) -> Option<&[Relayed]> {
         Some(self.segments.get(usize::try_from(applied.segment.checked_sub(self.first)?).ok()?)?)
@@ -238,7 +262,20 @@ impl<'a> Applier<'a> {
             let events = remaining_events(relayed, &mut applied);
             if !events.is_empty() {
                 let Some(joined) = join(origin, relayed) else { break };
-                let decoded = match actions::definition(relayed, &events[0], &self.facts) {
+                let definition = match relayed.pieces {
+                    Some(pieces) if pieces.at == applied.event => Ok(None),
+                    _ => actions::definition(relayed, &events[0], &self.facts),
+                };
+                let is_large = self.is_large(&txn, relayed, events).await?;
+                let decoded = match definition {
+                    Ok(None) if is_large && !is_first => break,
+                    Ok(None) if is_large => {
+                        let result = Box::pin(self.apply_large(&txn, relayed, &applied)).await;
+                        result.map_err(|it| explain(relayed, it))?;
+                        origin = Some(joined);
+                        finish(&mut applied, segment);
+                        break;
+                    }
                     Ok(None) => self.decode(&txn, (relayed, applied.segment), events).await,
                     Ok(Some(_)) if !is_first => break,
                     Ok(Some(query)) => {
@@ -268,6 +305,78 @@ impl<'a> Applier<'a> {
         origin.map(|origin| origin.record(&txn)).transpose()?;
         applied.write(&txn)?;
         txn.commit().await.map(|_| applied).map_err(store_error)
+    }
+
+    /// Whether a transaction has pieces, or commits a large prepared one.
+    async fn is_large(
+        &mut self,
+        txn: &Transaction,
+        relayed: &Relayed,
+        events: &[Event],
+    ) -> Result<bool> {
+        match Phase::of(events) {
+            Ok(Phase::Commit(id)) if !self.prepared.contains_key(&id) => {
+                xa::is_large(txn, &id).await
+            }
+            _ => Ok(relayed.pieces.is_some()),
+        }
+    }
+
+    /// Applies the rest of the large transaction at a position.
+    async fn apply_large(
+        &mut self,
+        txn: &Transaction,
+        relayed: &Relayed,
+        at: &Applied,
+    ) -> Result<()> {
+        let (replica, place, mut effects) =
+            (self.replica, (relayed, at.segment), Effects::begin(txn));
+        let pieces = ((at.epoch, at.segment), relayed.pieces.unwrap_or_default());
+        match Phase::of(&relayed.events[at.event..])? {
+            Phase::Only(events) => {
+                let stream = EventStream::relayed(&replica.db, pieces, events, at.event)?;
+                self.apply_stream(txn, place, (stream, false), &mut effects).await?;
+            }
+            Phase::Prepare(id, events) => {
+                let mut stream = EventStream::relayed(&replica.db, pieces, events, at.event)?;
+                let mut keeper = Keeper::begin(txn, &id).await?;
+                while let Some(events) = stream.next().await? {
+                    keeper.add(&events)?;
+                }
+            }
+            Phase::Commit(id) => {
+                effects.is_overtaken = xa::is_overtaken(txn, &id).await?;
+                let stream = EventStream::prepared(txn, &id);
+                self.apply_stream(txn, place, (stream, true), &mut effects).await?;
+                xa::forget(txn, &id).await?;
+            }
+            Phase::Rollback(id) => drop(xa::forget(txn, &id).await?),
+        }
+        effects.end(txn).await
+    }
+
+    async fn apply_stream(
+        &mut self,
+        txn: &Transaction,
+        place: (&Relayed, u64),
+        (mut stream, was_prepared): (EventStream<'_>, bool),
+        effects: &mut Effects,
+    ) -> Result<()> {
+        let (mut reader, mut continues) = (actions::Reader::default(), false);
+        if stream.may_roll_back() {
+            let mut ahead = stream.clone();
+            while let Some(events) = ahead.next().await? {
+                reader.look_ahead(&events);
+            }
+        }
+        while let Some(events) = stream.next().await? {
+            let actions = reader.read(place.0, &events, &self.facts, self.config.filter())?;
+            let actions = self.decode_rows(txn, place, actions, was_prepared).await?;
+            self.session.prefetch(txn, &rows_of(&actions), continues).await?;
+            self.apply(txn, &actions, effects).await?;
+            continues = true;
+        }
+        Ok(())
     }
 
     /// `segment` is the number of the one that has the transaction.
@@ -301,8 +410,22 @@ impl<'a> Applier<'a> {
                 events
             }
         };
-        let was_prepared = !decoded.is_empty();
-        for action in actions::read(relayed, events, &self.facts, self.config.filter())? {
+        let (was_prepared, mut reader) = (!decoded.is_empty(), actions::Reader::default());
+        reader.look_ahead(events);
+        let actions = reader.read(relayed, events, &self.facts, self.config.filter())?;
+        decoded.extend(self.decode_rows(txn, (relayed, segment), actions, was_prepared).await?);
+        Ok(decoded)
+    }
+
+    async fn decode_rows(
+        &mut self,
+        txn: &Transaction,
+        (relayed, segment): (&Relayed, u64),
+        actions: Vec<Action<Encoded>>,
+        was_prepared: bool,
+    ) -> Result<Vec<Action<Changes>>> {
+        let mut decoded = Vec::new();
+        for action in actions {
             decoded.push(match action {
                 Action::Rows((map, rows)) => {
                     let (name, foreign_key_checks) = (&map.name, rows.foreign_key_checks);
@@ -360,14 +483,14 @@ impl<'a> Applier<'a> {
         batch: Vec<Member<'_>>,
         stored: &Applied,
     ) -> Result<Option<(Applied, Option<Origin>)>> {
-        let actions = batch.iter().flat_map(|member| &member.actions);
-        let rows =
-            actions.filter_map(|it| if let Action::Rows(rows) = it { Some(rows) } else { None });
-        self.session.prefetch(txn, &Vec::from_iter(rows)).await?;
+        let rows = Vec::from_iter(batch.iter().flat_map(|member| rows_of(&member.actions)));
+        self.session.prefetch(txn, &rows, false).await?;
         let start = stored.clone().within(self.config);
         for Member { relayed, actions, before } in batch {
             let savepoint = txn.savepoint();
-            if postpone(self.apply(txn, &actions).await, relayed, before.0 == start)?.is_none() {
+            if postpone(self.apply_whole(txn, &actions).await, relayed, before.0 == start)?
+                .is_none()
+            {
                 txn.rollback_to(savepoint);
                 return Ok(Some(before));
             }
@@ -375,12 +498,23 @@ impl<'a> Applier<'a> {
         Ok(None)
     }
 
-    async fn apply(&mut self, txn: &Transaction, actions: &[Action<Changes>]) -> Result<()> {
-        let mut savepoints = BTreeMap::from([(&[][..], txn.savepoint())]);
-        let mut is_overtaken = false;
+    async fn apply_whole(&mut self, txn: &Transaction, actions: &[Action<Changes>]) -> Result<()> {
+        let mut effects = Effects::begin(txn);
+        self.apply(txn, actions, &mut effects).await?;
+        effects.end(txn).await
+    }
+
+    async fn apply(
+        &mut self,
+        txn: &Transaction,
+        actions: &[Action<Changes>],
+        effects: &mut Effects,
+    ) -> Result<()> {
+        let Effects { savepoints, is_overtaken, has_unchecked_children } = effects;
+        *has_unchecked_children |= actions.iter().any(writes_unchecked_children);
         for action in actions {
             match action {
-                Action::Rows(changes) if is_overtaken && self.session.may_cascade(changes) => {
+                Action::Rows(changes) if *is_overtaken && self.session.may_cascade(changes) => {
                     return Err(within(&changes.table.name, xa::late_cascade()));
                 }
                 Action::Rows(changes) => {
@@ -390,17 +524,14 @@ impl<'a> Applier<'a> {
                 Action::Statement(statement) => {
                     self.session.execute(txn, statement, self.facts.triggers()).await?;
                 }
-                Action::Savepoint(name) => savepoints.extend([(&name[..], txn.savepoint())]),
+                Action::Savepoint(name) => savepoints.extend([(name.clone(), txn.savepoint())]),
                 Action::RollbackTo(name) => {
                     let unknown = || Error::new(1305, "a savepoint does not exist");
-                    txn.rollback_to(*savepoints.get(&name[..]).ok_or_else(unknown)?);
+                    txn.rollback_to(*savepoints.get(name).ok_or_else(unknown)?);
                 }
-                Action::Prepare(id, events) => xa::store(txn, id, events).await?,
-                Action::Forget(id) => is_overtaken = xa::forget(txn, id).await?,
+                Action::Prepare(id, events) => Keeper::begin(txn, id).await?.add(events)?,
+                Action::Forget(id) => *is_overtaken = xa::forget(txn, id).await?,
             }
-        }
-        if actions.iter().any(writes_unchecked_children) {
-            xa::overtake(txn).await?;
         }
         Ok(())
     }
@@ -457,6 +588,11 @@ fn check_replacement(table: &Table, rows: &[RowChange], gaps: &Gaps) -> Result<(
         ));
     }
     Ok(())
+}
+
+fn rows_of(actions: &[Action<Changes>]) -> Vec<&Changes> {
+    let rows = actions.iter().map(|it| if let Action::Rows(rows) = it { Some(rows) } else { None });
+    rows.flatten().collect()
 }
 
 /// Whether an action may give a child to a row that the source has deleted or changed.

@@ -1,16 +1,21 @@
 //! Groups the events of a dump into transactions, and follows their positions.
+//!
+//! It keeps only the first and the latest events of a large transaction, and passes on those in
+//! between as [pieces](super::pieces).
 
 use super::annotation::AnnotatedUpdate;
+use super::pieces::{PIECE_BYTES, Pieces};
 use super::relay::{Gtid, Relayed};
 use super::xa;
+use crate::binlog::compression::{self, Payload};
 use crate::binlog::event::{self, Event};
 use crate::binlog::query::Query;
-use crate::binlog::{Decoded, compression, text};
+use crate::binlog::{Decoded, text};
 use crate::gtid::{self, Uuid};
 use base::codec::{DecodeError, Reader};
 use bytes::Bytes;
 use kit::resources::memory::Charge;
-use sql_store::TRANSACTION_BYTES_MAX;
+use sql_store::EVENT_BYTES_MAX;
 
 /// A MariaDB transaction of one statement, which no COMMIT follows.
 const MARIADB_STANDALONE: u8 = 1;
@@ -31,8 +36,22 @@ pub struct Assembler {
     pub file: String,
     pub offset: u64,
     open: Option<Open>,
+    /// The rest of a compressed transaction.
+    payload: Option<Payload>,
     /// For the plain form of compressed events, on the request in which it was made.
     charge: Charge,
+}
+
+pub enum Assembled {
+    /// A transaction that has ended. If it has pieces, they are those since the last first one.
+    Transaction(Relayed),
+    Piece(Piece),
+}
+
+/// Some events of a large transaction, which may never end.
+pub struct Piece {
+    pub is_first: bool,
+    pub events: Vec<Event>,
 }
 
 #[derive(Default)]
@@ -46,12 +65,45 @@ struct Open {
     is_void: bool,
     /// What MariaDB has shown of the statement of the next rows.
     update: Option<AnnotatedUpdate>,
+    has_rollback: bool,
+    /// The size of all its events, and of those that are kept for the next piece.
     bytes: usize,
+    latest_bytes: usize,
+    /// The number and the size of the events that stay with it, once there are enough.
+    first: Option<(usize, usize)>,
+}
+
+impl Open {
+    /// Ends the first events or a piece, if there are enough for that.
+    fn cut(&mut self) -> Option<Piece> {
+        if self.latest_bytes < PIECE_BYTES {
+            return None;
+        }
+        let Relayed { events, pieces, .. } = &mut self.transaction;
+        let bytes = std::mem::take(&mut self.latest_bytes);
+        let Some((at, _)) = self.first else {
+            self.first = Some((events.len(), bytes));
+            return None;
+        };
+        let is_first = pieces.replace(Pieces { at, ..Pieces::default() }).is_none();
+        Some(Piece { is_first, events: events.split_off(at) })
+    }
+
+    fn kept_bytes(&self) -> usize {
+        self.first.map_or(0, |(_, bytes)| bytes) + self.latest_bytes
+    }
 }
 
 impl Assembler {
     pub fn new(has_checksum: bool, file: String, offset: u64) -> Assembler {
-        Assembler { has_checksum, file, offset, open: None, charge: Charge::default() }
+        Assembler {
+            has_checksum,
+            file,
+            offset,
+            open: None,
+            payload: None,
+            charge: Charge::default(),
+        }
     }
 
     /// How much memory the compressed events have taken since [`Assembler::release`].
@@ -59,14 +111,35 @@ impl Assembler {
         self.charge.bytes()
     }
 
-    /// Call this when the transactions that it has returned are no longer in memory.
+    /// Call this when the transactions and pieces that it has returned are no longer in memory.
     pub fn release(&mut self) {
-        let kept = self.open.as_ref().map_or(0, |open| compression::COPIES * open.bytes);
+        let kept = self.open.as_ref().map_or(0, |open| compression::COPIES * open.kept_bytes());
         self.charge.shrink(self.charge.bytes().saturating_sub(kept));
     }
 
-    /// Takes one event, and returns the transaction that it completes.
-    pub fn take(&mut self, bytes: Bytes) -> Decoded<Option<Relayed>> {
+    /// Whether [`Assembler::resume`] must be called before the next event is taken.
+    pub fn is_unpacking(&self) -> bool {
+        self.payload.is_some()
+    }
+
+    /// Goes on with a compressed transaction that has yielded a piece, if there is one.
+    pub fn resume(&mut self) -> Decoded<Option<Assembled>> {
+        let Some(mut payload) = self.payload.take() else { return Ok(None) };
+        while let Some(event) = payload.next_event(&mut self.charge)? {
+            let Some(assembled) = self.take_event(event)? else { continue };
+            if let Assembled::Piece(_) = assembled {
+                self.payload = Some(payload);
+            } else if payload.next_event(&mut self.charge)?.is_some() {
+                return Err(DecodeError::Invalid("payload: it has several transactions"));
+            }
+            return Ok(Some(assembled));
+        }
+        Ok(None)
+    }
+
+    /// Takes one event, and returns what it completes.
+    pub fn take(&mut self, bytes: Bytes) -> Decoded<Option<Assembled>> {
+        assert!(!self.is_unpacking(), "an event arrives within a compressed transaction");
         if bytes.get(4) == Some(&event::FORMAT_DESCRIPTION) {
             if bytes.len() < FORMAT_BYTES_MIN || bytes[event::HEADER_BYTES..][..2] != [4, 0] {
                 return Err(DecodeError::Invalid("format description"));
@@ -80,10 +153,13 @@ impl Assembler {
         self.take_event(event)
     }
 
-    fn take_event(&mut self, event: Event) -> Decoded<Option<Relayed>> {
+    fn take_event(&mut self, event: Event) -> Decoded<Option<Assembled>> {
         let (mut body, end) = (event.reader(), u64::from(event.end));
         match event.kind {
-            event::ROTATE => (self.offset, self.file) = (body.u64()?, text(&body.rest())),
+            event::ROTATE => {
+                self.move_to(body.u64()?);
+                self.file = text(&body.rest());
+            }
             // This is how MySQL tells that it has skipped transactions whose GTIDs are known.
             event::HEARTBEAT if self.open.is_none() && event.body == self.file.as_bytes() => {
                 self.offset = self.offset.max(end);
@@ -93,7 +169,7 @@ impl Assembler {
             | event::STOP
             | event::PREVIOUS_GTIDS
             | event::MARIADB_CHECKPOINT
-            | event::MARIADB_GTID_LIST => self.offset = self.offset.max(end),
+            | event::MARIADB_GTID_LIST => self.move_to(self.offset.max(end)),
             event::ROWS_QUERY => {}
             event::MARIADB_ANNOTATE_ROWS => {
                 if let Some(open) = &mut self.open {
@@ -121,12 +197,8 @@ impl Assembler {
                 }
             }
             event::TRANSACTION_PAYLOAD => {
-                let mut inner =
-                    compression::unpack_transaction(&event, &mut self.charge)?.into_iter();
-                return inner.try_fold(None, |ended, event| match ended {
-                    Some(_) => Err(DecodeError::Invalid("payload: it has several transactions")),
-                    None => self.take_event(event),
-                });
+                self.payload = Some(Payload::open(&event)?);
+                return self.resume();
             }
             event::MARIADB_COMPRESSED_FIRST..=event::MARIADB_COMPRESSED_LAST => {
                 let plain = compression::unpack_event(event, &mut self.charge)?;
@@ -138,13 +210,20 @@ impl Assembler {
         Ok(None)
     }
 
+    /// Follows an event that lies outside of transactions. The pieces of one that is still open
+    /// belong to the earlier position, so it can no longer end.
+    fn move_to(&mut self, offset: u64) {
+        self.open.take_if(|open| open.transaction.pieces.is_some());
+        self.offset = offset;
+    }
+
     /// A transaction that is still open was cut short on the source, and never committed there.
     fn begin(&mut self, event: &Event, gtid: Gtid, has_begun: bool) {
         let transaction = Relayed { gtid, server_id: event.server_id, ..Relayed::default() };
         self.open = Some(Open { transaction, has_begun, ..Open::default() });
     }
 
-    fn add(&mut self, mut event: Event) -> Decoded<Option<Relayed>> {
+    fn add(&mut self, mut event: Event) -> Decoded<Option<Assembled>> {
         let outside = DecodeError::Invalid("position: no transaction begins there");
         let (open, end) = (self.open.as_mut().ok_or(outside)?, event.end);
         let query =
@@ -172,15 +251,28 @@ impl Assembler {
             open.update = update.mark(&mut event)?;
         }
         open.has_begun |= query.is_some();
+        open.has_rollback |= query.is_some_and(|(query, _)| query.text.starts_with(b"ROLLBACK"));
         open.bytes += event.size();
-        if open.bytes > TRANSACTION_BYTES_MAX {
-            return Err(DecodeError::Invalid("transaction: it is larger than 1 GiB"));
+        // The source's positions have 32 bits too.
+        if open.bytes > EVENT_BYTES_MAX {
+            return Err(DecodeError::Invalid("transaction: its events reach the limit of 3 GiB"));
         }
-        open.transaction.events.extend((keeps && !open.is_void).then_some(event));
-        let Some(mut open) = self.open.take_if(|_| ends) else { return Ok(None) };
-        open.transaction.events.iter_mut().for_each(|event| event.flags |= mark);
+        let mut piece = None;
+        if keeps && !open.is_void {
+            // The last two events stay together, since they say what an XA transaction is.
+            piece = if ends { None } else { open.cut() };
+            open.latest_bytes += event.size();
+            open.transaction.events.push(event);
+        }
+        let Some(Open { mut transaction, has_rollback, .. }) = self.open.take_if(|_| ends) else {
+            return Ok(piece.map(Assembled::Piece));
+        };
+        transaction.events.iter_mut().for_each(|event| event.flags |= mark);
+        transaction.pieces =
+            transaction.pieces.map(|it| Pieces { marks: mark, has_rollback, ..it });
         self.offset = end.into();
-        Ok(Some(Relayed { file: self.file.clone(), offset: self.offset, ..open.transaction }))
+        (transaction.file, transaction.offset) = (self.file.clone(), self.offset);
+        Ok(Some(Assembled::Transaction(transaction)))
     }
 }
 
@@ -202,7 +294,10 @@ mod tests {
         let stream = stream.map(|event| event.encode());
         let read = |stream: &[Bytes]| {
             let mut assembler = Assembler::new(true, String::new(), 0);
-            stream.iter().try_fold(None, |_, event| assembler.take(event.clone()))
+            let last = stream.iter().try_fold(None, |_, event| assembler.take(event.clone()));
+            last.map(
+                |last| if let Some(Assembled::Transaction(it)) = last { Some(it) } else { None },
+            )
         };
         let whole = read(&stream).unwrap().unwrap();
         assert_eq!((&*whole.file, whole.offset, whole.events.len()), ("bin.000002", 999, 1));
@@ -214,5 +309,29 @@ mod tests {
             let has_checksums = damaged[1].iter().nth_back(4) != Some(&0);
             assert!(!has_checksums || !read(&damaged).is_ok_and(|it| it.as_ref() != Some(&whole)));
         }
+    }
+
+    #[test]
+    fn a_large_transaction_comes_in_pieces_and_one_that_is_cut_short_adds_nothing_to_the_next() {
+        let rows = |number: u8| Event::new(event::WRITE_ROWS, |out| out.raw(&[number; 200_000]));
+        let transaction = |number: u64, count: u8| {
+            let gtid = Event::gtid((Uuid([1; 16]), number), number, 0, 0);
+            [gtid, Query::control("BEGIN").to_event()].into_iter().chain((0..count).map(rows))
+        };
+        let stream = transaction(7, 10).chain(transaction(8, 20));
+        let (mut assembler, mut stored) = (Assembler::new(true, String::new(), 0), Vec::new());
+        for event in stream {
+            if let Some(Assembled::Piece(piece)) = assembler.take(event.encode()).unwrap() {
+                stored.retain(|_| !piece.is_first);
+                stored.extend(piece.events);
+            }
+            assert!(assembler.open.as_ref().unwrap().kept_bytes() < 3 * PIECE_BYTES);
+        }
+        let last = assembler.take(Query::control("COMMIT").to_event().encode());
+        let Ok(Some(Assembled::Transaction(ended))) = last else { panic!("it has not ended") };
+        let Pieces { at, marks, .. } = ended.pieces.unwrap();
+        let all = ended.events[..at].iter().chain(&stored).chain(&ended.events[at..]);
+        assert_eq!(Vec::from_iter(all.map(|event| event.body[0])), Vec::from_iter(0..20));
+        assert_eq!(marks, event::NO_TRANSACTIONS);
     }
 }

@@ -11,7 +11,7 @@ use super::relay::Relayed;
 use super::subject::{self, Program, Subject};
 use super::triggers::{self, Trigger, Triggers};
 use super::zone;
-use crate::binlog::event;
+use crate::binlog::event::{self, Event};
 use crate::binlog::query::{Query, Setting};
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
@@ -297,9 +297,9 @@ impl Facts {
             })
     }
 
-    /// Whether a transaction creates a temporary table. Its session may have had another
+    /// Whether an event creates a temporary table. Its session may have had another
     /// `binlog_format` than the server.
-    pub fn creates_temporary_table(relayed: &Relayed) -> bool {
+    pub fn creates_temporary_table(event: &Event) -> bool {
         let creates = |Query { text, mode, .. }: Query| {
             let is_keyword = |word: &[u8]| word.eq_ignore_ascii_case(b"TEMPORARY");
             text.split(|byte| !byte.is_ascii_alphabetic()).any(is_keyword)
@@ -310,8 +310,8 @@ impl Facts {
                         && words.take(3).any(is_keyword)
                 })
         };
-        let mut events = relayed.events.iter().filter(|event| event.kind == event::QUERY);
-        events.any(|event| Query::from_event(event, false).is_ok_and(|(query, _)| creates(query)))
+        event.kind == event::QUERY
+            && Query::from_event(event, false).is_ok_and(|(query, _)| creates(query))
     }
 
     /// A source marks all statements of a procedure once it has used a temporary table. If it logs

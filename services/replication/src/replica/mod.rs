@@ -21,7 +21,7 @@
 //! | `state` | the stored configuration and positions |
 //! | `supervisor` | runs the receiver and the applier on one elected node |
 //! | `connection`, `login` | a client of MySQL's protocol |
-//! | `receiver`, `assembler` | from the source's events to whole transactions in the relay log |
+//! | `receiver`, `assembler` | from the source's events to transactions in the relay log |
 //! | `annotation`, `functions` | which of MariaDB's row events do not stand for a REPLACE |
 //! | `programs` | the stored programs that an import copies |
 //! | `missing` | those that could not be created here |
@@ -29,6 +29,7 @@
 //! | `probe` | lets the applier look at a table of the source |
 //! | `dialect` | spells out what a definition means on another server |
 //! | `relay` | the relay log |
+//! | `pieces`, `stream` | storing and reading a large transaction a part at a time |
 //! | `replay` | a saved binlog as a relay log |
 //! | `applier`, `actions` | from the relay log to tables |
 //! | `subject` | what a statement of the source is about |
@@ -72,6 +73,7 @@ mod meanings;
 mod missing;
 mod obstacles;
 mod parting;
+mod pieces;
 mod plain;
 mod plan;
 mod probe;
@@ -84,6 +86,7 @@ pub mod replay;
 mod snapshot;
 mod stale;
 mod state;
+mod stream;
 mod subject;
 mod supervisor;
 mod switchover;

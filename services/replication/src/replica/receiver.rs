@@ -1,16 +1,18 @@
 //! Reads the source's binlog into the relay log.
 
-use super::assembler::Assembler;
+use super::assembler::{Assembled, Assembler, Piece};
 use super::connection::{Connection, Flavor, is_end, lost};
 use super::facts::{Engine, Facts};
+use super::pieces::PieceWriter;
 use super::relay::{self, Gtid, Relayed};
-use super::state::{self, Applied, Config, Coordinates, RECEIVED, Received};
+use super::state::{self, Applied, BUCKET, Config, Coordinates, RECEIVED, Received};
 use super::subject::Subject;
-use super::{Replica, Source, coverage, failover, login};
+use super::{Replica, Source, coverage, database_error, failover, login};
 use crate::binlog::compression;
 use crate::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
 use crate::{GtidSet, Identity, Uuid};
 use base::codec::Writer;
+use bytes::Bytes;
 use sql_query::store_error;
 use sql_store::{Isolation, View};
 use sql_types::{Error, Result};
@@ -61,8 +63,9 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
     connection.timeout = login::TIMEOUT.max(Duration::from_millis(3 * source.heartbeat_ms));
     let Coordinates { file, offset, .. } = end.coordinates.clone();
     let (mut assembler, mut is_connected) = (Assembler::new(has_checksum, file, offset), false);
+    let mut writer: Option<PieceWriter> = None;
     loop {
-        let mut segment = read_segment(&mut connection, &mut assembler).await?;
+        let (mut segment, piece) = read_segment(&mut connection, &mut assembler).await?;
         replica.packets.fetch_add(1, Ordering::Relaxed);
         if !std::mem::replace(&mut is_connected, true) {
             tracing::info!(host = source.host, port = source.port, "following the SQL source");
@@ -110,15 +113,20 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             }
             second.quit().await;
         }
-        if segment.iter().any(Facts::creates_temporary_table) {
+        let parts = segment.iter().map(|it| &it.events).chain(piece.iter().map(|it| &it.events));
+        let creates_temporary_table = parts.flatten().any(Facts::creates_temporary_table);
+        if creates_temporary_table {
             let run = config.receiver.run;
             replica.report(run, |config| config.facts.logs_temporary_tables = true).await?;
         }
-        // These have come back in a circle.
         for relayed in &mut segment {
+            if let Some(pieces) = &mut relayed.pieces {
+                writer.take().expect("pieces come before their transaction").finish(pieces);
+            }
             let gtid = if let Gtid::MySql(uuid, n) = relayed.gtid { Some((uuid, n)) } else { None };
+            // It has come back in a circle.
             if identity.has_made(relayed.server_id, gtid) {
-                relayed.events.clear();
+                (relayed.events, relayed.pieces) = (Vec::new(), None);
             }
         }
         let last = segment.last().map(|it| (&it.file, it.offset));
@@ -130,6 +138,14 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
         if !segment.is_empty() {
             end = relay::append(&replica.db, config.receiver.run, &end, &segment).await?;
             replica.received.notify_one();
+        }
+        if let Some(Piece { is_first, events }) = piece {
+            if is_first {
+                writer = Some(PieceWriter::begin(&replica.db, config.receiver.run, &end).await?);
+            }
+            for (key, chunk) in writer.as_mut().expect("a piece was the first").rows(&events) {
+                replica.db.set(&BUCKET, key, chunk).await.map_err(database_error)?;
+            }
         }
         assembler.release();
     }
@@ -155,35 +171,48 @@ async fn check_coverage(
     Ok(())
 }
 
-/// Waits for an event, and returns the transactions that end with it or have arrived behind it.
+/// Waits for an event, and returns the transactions that end with it or have arrived behind it. A
+/// piece of the next transaction ends them.
 async fn read_segment(
     connection: &mut Connection,
     assembler: &mut Assembler,
-) -> Result<Vec<Relayed>> {
+) -> Result<(Vec<Relayed>, Option<Piece>)> {
     let (mut segment, mut bytes) = (Vec::new(), 0);
     loop {
-        let packet = connection.read().await.map_err(|error| match error.code {
-            1236 => {
-                let message = format!("Got fatal error 1236 from source: '{}'", error.message);
-                Error::new(SOURCE_REFUSES, message)
-            }
-            _ => error,
-        })?;
-        if is_end(&packet) {
-            return Err(lost("it ended the binlog stream"));
-        }
-        bytes += packet.len();
-        segment.extend(assembler.take(packet.slice(1..)).map_err(|error| {
+        let taken = if assembler.is_unpacking() {
+            assembler.resume()
+        } else {
+            let event = read_event(connection).await?;
+            bytes += event.len();
+            assembler.take(event)
+        };
+        let assembled = taken.map_err(|error| {
             let Assembler { file, offset, .. } = &*assembler;
             Error::new(
                 if error == compression::NO_RESOURCES { OUT_OF_RESOURCES } else { DAMAGED_EVENT },
                 format!("Cannot read an event after {file}:{offset}: {error}"),
             )
-        })?);
+        })?;
+        match assembled {
+            Some(Assembled::Transaction(relayed)) => segment.push(relayed),
+            Some(Assembled::Piece(piece)) => return Ok((segment, Some(piece))),
+            None => {}
+        }
         if bytes + assembler.charged_bytes() >= SEGMENT_BYTES || !connection.has_packet() {
-            return Ok(segment);
+            return Ok((segment, None));
         }
     }
+}
+
+async fn read_event(connection: &mut Connection) -> Result<Bytes> {
+    let packet = connection.read().await.map_err(|error| match error.code {
+        1236 => {
+            let message = format!("Got fatal error 1236 from source: '{}'", error.message);
+            Error::new(SOURCE_REFUSES, message)
+        }
+        _ => error,
+    })?;
+    if is_end(&packet) { Err(lost("it ended the binlog stream")) } else { Ok(packet.slice(1..)) }
 }
 
 /// Returns the source's server id and UUID, and whether its first event will have a checksum.

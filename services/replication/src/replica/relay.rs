@@ -1,8 +1,10 @@
 //! The relay log: whole transactions that have been received and not yet applied.
 //!
 //! A *segment* is what the receiver writes at once. It is stored in chunks, and it exists once the
-//! end of the log has moved past it. The applier deletes it afterwards.
+//! end of the log has moved past it. The applier deletes it afterwards. Most events of a large
+//! transaction lie outside of its segment, in [pieces].
 
+use super::pieces::{self, Pieces};
 use super::state::{BUCKET, CONFIG, Config, Coordinates, RECEIVED, Received};
 use super::{Failure, database_error};
 use crate::binlog::event::Event;
@@ -16,6 +18,9 @@ use sql_types::{Error, Result};
 
 const CHUNK_BYTES: usize = 1 << 20;
 const PREFIX: &[u8] = b"relay/";
+/// Begins a transaction that has pieces. Earlier versions take it for an unknown kind of GTID, and
+/// so they stop before they apply any of it.
+const HAS_PIECES: u8 = 3;
 
 /// One transaction of the source. Without events, it only moves the position.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,6 +32,9 @@ pub struct Relayed {
     pub offset: u64,
     /// Without those that begin and end it.
     pub events: Vec<Event>,
+    /// Where the others are, if `events` has only the first and the last ones. Such a transaction
+    /// is the first of its segment.
+    pub pieces: Option<Pieces>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,6 +73,10 @@ impl Relayed {
     }
 
     fn write(&self, out: &mut Writer) {
+        if let Some(pieces) = &self.pieces {
+            out.u8(HAS_PIECES);
+            pieces.write(out);
+        }
         match self.gtid {
             Gtid::None => out.u8(0),
             Gtid::MySql(uuid, number) => {
@@ -86,7 +98,11 @@ impl Relayed {
     }
 
     fn read(input: &mut Reader) -> Decoded<Relayed> {
-        let gtid = match input.u8()? {
+        let (pieces, kind) = match input.u8()? {
+            HAS_PIECES => (Some(Pieces::read(input)?), input.u8()?),
+            kind => (None, kind),
+        };
+        let gtid = match kind {
             0 => Gtid::None,
             1 => Gtid::MySql(Uuid::read(input)?, input.u64()?),
             2 => Gtid::MariaDb { domain: input.u32()?, number: input.u64()? },
@@ -95,7 +111,7 @@ impl Relayed {
         let (server_id, file, offset) = (input.u32()?, text(&input.blob()?), input.varint()?);
         let events =
             (0..input.varint()?).map(|_| Event::read(input, true)).collect::<Decoded<_>>()?;
-        Ok(Relayed { gtid, server_id, file, offset, events })
+        Ok(Relayed { gtid, server_id, file, offset, events, pieces })
     }
 }
 
@@ -117,12 +133,8 @@ pub async fn append(
     }
     let (segment, first, new_end) = (&segment, &first, &crate::encode(&next));
     let written = db.transact(|txn| async move {
-        let found = txn.get_many(&BUCKET, vec![CONFIG.into(), RECEIVED.into()]).await?;
-        let config: Option<Config> = found[0].as_deref().map(crate::decode).transpose()?;
-        let stored: Option<Received> = found[1].as_deref().map(crate::decode).transpose()?;
-        let next_segment =
-            stored.filter(|it| it.epoch == end.epoch).map_or(0, |it| it.next_segment);
-        if config.is_none_or(|it| it.receiver.run != run) || next_segment != end.next_segment {
+        let attempt = check_guards(&txn.get_many(&BUCKET, guards(end)).await?, run, end)?;
+        if transactions.iter().filter_map(|it| it.pieces).any(|it| it.attempt != attempt) {
             return Err(Failure(Error::deadlock()));
         }
         txn.set(&BUCKET, segment, first);
@@ -130,6 +142,23 @@ pub async fn append(
         Ok(())
     });
     written.await.map(|()| next).map_err(|Failure(error)| error)
+}
+
+/// The keys that a receiver reads in a transaction that changes the end of the log.
+pub fn guards(end: &Received) -> Vec<Bytes> {
+    vec![CONFIG.into(), RECEIVED.into(), pieces::attempts_key((end.epoch, end.next_segment))]
+}
+
+/// Takes their values, and returns the number of the last attempt at the next segment, or 0. It
+/// fails unless the receiver still runs and the log still has this end.
+pub fn check_guards(found: &[Option<Bytes>], run: Option<u64>, end: &Received) -> Result<u64> {
+    let config: Option<Config> = found[0].as_deref().map(crate::decode).transpose()?;
+    let stored: Option<Received> = found[1].as_deref().map(crate::decode).transpose()?;
+    let next_segment = stored.filter(|it| it.epoch == end.epoch).map_or(0, |it| it.next_segment);
+    if config.is_none_or(|it| it.receiver.run != run) || next_segment != end.next_segment {
+        return Err(Error::deadlock());
+    }
+    found[2].as_deref().map_or(Ok(0), crate::decode)
 }
 
 /// The rows of a segment. Chunks of different attempts have different keys. The first chunk names
@@ -197,9 +226,17 @@ pub async fn time_of(db: &Database, epoch: u64, segment: u64) -> Result<Option<u
     Ok(first.map(|(time, _)| time).filter(|time| *time > 0))
 }
 
+pub async fn exists(db: &Database, (epoch, segment): (u64, u64)) -> Result<bool> {
+    Ok(db.get(&BUCKET, segment_key(epoch, segment)).await.map_err(database_error)?.is_some())
+}
+
 /// Deletes the segments before one, and all of earlier epochs.
 pub async fn delete_before(db: &Database, epoch: u64, segment: u64) -> Result<()> {
-    let range = Range::between(PREFIX, segment_key(epoch, segment));
+    delete(db, Range::between(PREFIX, segment_key(epoch, segment))).await?;
+    delete(db, pieces::before((epoch, segment))).await
+}
+
+pub async fn delete(db: &Database, range: Range) -> Result<()> {
     // Chunks are large, and a page of them is read in order to be deleted.
     while db.delete_range(&BUCKET, &range.clone().limit(32)).await.map_err(database_error)? == 32 {}
     Ok(())

@@ -3,76 +3,102 @@
 //! They become the relay log of a replica without a source, whose applier is started. Its position
 //! is the sequence number of the last transaction that it has applied.
 
-use super::assembler::Assembler;
+use super::assembler::{Assembled, Assembler};
+use super::pieces::PieceWriter;
 use super::relay::{self, Relayed};
 use super::state::{CONFIG, Config, Role};
-use crate::binlog::event::{self, Event};
+use crate::binlog::event::{self, Event, Splitter};
 use crate::binlog::query::Query;
 use crate::binlog::shape::Shape;
-use crate::binlog::table::{Rows, damaged};
+use crate::binlog::table::Rows;
 use crate::binlog::text;
-use base::codec::Reader;
 use bytes::Bytes;
+use kit::cli::report::{Exit, Failed};
 use sql_store::FeedEntry;
-use sql_types::Result;
 use std::collections::BTreeMap;
 
 /// No replica has come this far, so the saved position of an applier does not count.
 pub(super) const EPOCH: u64 = 1 << 62;
 /// A segment takes further transactions until they have this size.
-const SEGMENT_BYTES: usize = 256 << 10;
+const SEGMENT_BYTES: u64 = 256 << 10;
 const FILE: &str = "saved";
+
+type Done = Result<(), Failed>;
+type TakeRow<'a> = &'a mut dyn FnMut(Bytes, Bytes) -> Done;
+/// Passes on the saved rows of the store from one key to before another, in order.
+type Scan<'a> = &'a dyn Fn(&[u8], &[u8], TakeRow<'_>) -> Done;
 
 /// Makes the rows of the replica's [bucket](super::BUCKET).
 #[derive(Default)]
 pub struct Replay {
     segment: u64,
     transactions: Vec<Relayed>,
-    bytes: usize,
+    bytes: u64,
 }
 
 impl Replay {
-    /// Takes the next transaction, and returns the rows that are complete.
-    pub fn add(&mut self, entry: &FeedEntry) -> Result<Vec<(Bytes, Bytes)>> {
+    /// Takes the next transaction of the saved `rows`, and passes on the rows that are complete.
+    pub fn add(&mut self, entry: &FeedEntry, rows: Scan<'_>, take: TakeRow<'_>) -> Done {
         let mut assembler = Assembler::new(true, FILE.into(), 0);
-        let mut relayed = Relayed { file: FILE.into(), ..Relayed::default() };
-        for mut event in events(entry)? {
+        let mut relayed = Relayed { file: FILE.into(), offset: entry.sequence, ..<_>::default() };
+        let mut writer = None;
+        each_event(entry, rows, &mut |mut event| {
             if event.kind == event::GTID {
                 event.kind = event::ANONYMOUS_GTID;
             }
             if event.time == 0 {
                 event.time = entry.time.as_secs() as u32;
             }
-            let ended = assembler.take(event.encode()).map_err(damaged)?;
-            relayed.events.extend(ended.into_iter().flat_map(|ended| ended.events));
+            match assembler.take(event.encode()).map_err(damaged)? {
+                Some(Assembled::Transaction(ended)) => {
+                    relayed.events.extend(ended.events);
+                    relayed.pieces = ended.pieces;
+                }
+                Some(Assembled::Piece(piece)) => {
+                    self.end_segment(take)?;
+                    let writer = writer.get_or_insert(PieceWriter::new((EPOCH, self.segment)));
+                    for (key, chunk) in writer.rows(&piece.events) {
+                        take(key, chunk)?;
+                    }
+                }
+                None => {}
+            }
+            Ok(())
+        })?;
+        if let Some((writer, pieces)) = writer.zip(relayed.pieces.as_mut()) {
+            writer.finish(pieces);
         }
-        self.transactions.push(Relayed { offset: entry.sequence, ..relayed });
-        self.bytes += entry.events.len();
-        Ok(if self.bytes < SEGMENT_BYTES { Vec::new() } else { self.end_segment() })
+        self.transactions.push(relayed);
+        self.bytes += entry.length;
+        if self.bytes < SEGMENT_BYTES { Ok(()) } else { self.end_segment(take) }
     }
 
-    /// The remaining rows. The last one starts the applier.
-    pub fn finish(mut self) -> Vec<(Bytes, Bytes)> {
-        let mut rows = if self.transactions.is_empty() { Vec::new() } else { self.end_segment() };
+    /// Passes on the remaining rows. The last one starts the applier.
+    pub fn finish(mut self, take: TakeRow<'_>) -> Done {
+        self.end_segment(take)?;
         let applier = Role { run: Some(1), fault: None };
-        let config = Config { epoch: EPOCH, applier, ..Config::default() };
-        rows.push((CONFIG.into(), crate::encode(&config)));
-        rows
+        take(CONFIG.into(), crate::encode(&Config { epoch: EPOCH, applier, ..Config::default() }))
     }
 
-    fn end_segment(&mut self) -> Vec<(Bytes, Bytes)> {
+    fn end_segment(&mut self, take: TakeRow<'_>) -> Done {
+        if self.transactions.is_empty() {
+            return Ok(());
+        }
         let rows = relay::rows((EPOCH, self.segment), 0, &self.transactions);
         *self = Replay { segment: self.segment + 1, ..Replay::default() };
-        rows
+        rows.into_iter().try_for_each(|(key, value)| take(key, value))
     }
 }
 
 /// A transaction's definition with its default database, if it has one, and for each table a text
 /// such as `shop.orders: 2 inserted, 1 deleted`.
-pub fn summarize(entry: &FeedEntry) -> Result<(Option<String>, Vec<String>)> {
+pub fn summarize(
+    entry: &FeedEntry,
+    rows: Scan<'_>,
+) -> Result<(Option<String>, Vec<String>), Failed> {
     let (mut definition, mut shape) = (None, None);
     let mut counts = BTreeMap::<String, [u64; 3]>::new();
-    for event in events(entry)? {
+    each_event(entry, rows, &mut |event| {
         // The rows of a cascade count too.
         let event = event.unwrapped().map_err(damaged)?;
         if event.kind == event::TABLE_MAP {
@@ -80,7 +106,8 @@ pub fn summarize(entry: &FeedEntry) -> Result<(Option<String>, Vec<String>)> {
         } else if let Some(shape) = shape.as_ref().filter(|_| Rows::is_rows(event.kind)) {
             let name = format!("{}.{}", shape.name.database, shape.name.name);
             let [inserted, updated, deleted] = counts.entry(name).or_default();
-            for change in Rows::from_event(&event).map_err(damaged)?.decode_as(shape)? {
+            let changes = Rows::from_event(&event).map_err(damaged)?.decode_as(shape);
+            for change in changes.map_err(|error| damaged(error.message))? {
                 match (change.before, change.after) {
                     (None, _) => *inserted += 1,
                     (_, None) => *deleted += 1,
@@ -94,7 +121,8 @@ pub fn summarize(entry: &FeedEntry) -> Result<(Option<String>, Vec<String>)> {
                 definition = Some(database.unwrap_or_default() + &text(&query.text));
             }
         }
-    }
+        Ok(())
+    })?;
     let describe = |(table, counts): (String, [u64; 3])| {
         let kinds = counts.into_iter().zip(["inserted", "updated", "deleted"]);
         let kinds = kinds.filter(|it| it.0 > 0).map(|(count, kind)| format!("{count} {kind}"));
@@ -103,10 +131,14 @@ pub fn summarize(entry: &FeedEntry) -> Result<(Option<String>, Vec<String>)> {
     Ok((definition, counts.into_iter().map(describe).collect()))
 }
 
-fn events(entry: &FeedEntry) -> Result<Vec<Event>> {
-    let (mut input, mut events) = (Reader::new(entry.events.clone()), Vec::new());
-    while input.left() > 0 {
-        events.push(Event::read(&mut input, true).map_err(damaged)?);
-    }
-    Ok(events)
+fn each_event(entry: &FeedEntry, rows: Scan<'_>, take: &mut dyn FnMut(Event) -> Done) -> Done {
+    let mut splitter = Splitter::default();
+    entry.each_saved_part(rows, &mut |part| {
+        splitter.add(&part).map_err(damaged)?.into_iter().try_for_each(&mut *take)
+    })?;
+    splitter.end().map_err(damaged)
+}
+
+fn damaged(why: impl std::fmt::Display) -> Failed {
+    Failed::new(Exit::No, format!("the saved binlog cannot be read: {why}"))
 }

@@ -1,6 +1,6 @@
 //! Reads the end of a server's binlog, without becoming its replica.
 
-use super::assembler::Assembler;
+use super::assembler::{Assembled, Assembler};
 use super::connection::{Connection, is_end, malformed};
 use super::relay::Relayed;
 use super::state::Coordinates;
@@ -13,8 +13,8 @@ const NON_BLOCKING: u16 = 1;
 /// One reading ends with the first transaction after so many bytes.
 const BYTES_AT_ONCE: usize = 64 << 20;
 
-/// Visits the transactions after a position, and moves the position. Returns whether it has
-/// reached the end.
+/// Visits the transactions after a position, without their pieces, and moves the position. Returns
+/// whether it has reached the end.
 pub async fn read(
     mut connection: Connection,
     position: &mut Coordinates,
@@ -39,9 +39,12 @@ pub async fn read(
             return Ok(true);
         }
         bytes += packet.len();
-        let Some(relayed) = assembler.take(packet.slice(1..)).map_err(malformed)? else {
-            continue;
-        };
+        let mut taken = assembler.take(packet.slice(1..)).map_err(malformed)?;
+        while let Some(Assembled::Piece(_)) = taken {
+            assembler.release();
+            taken = assembler.resume().map_err(malformed)?;
+        }
+        let Some(Assembled::Transaction(relayed)) = taken else { continue };
         visit(&relayed, position);
         (position.file, position.offset) = (relayed.file, relayed.offset);
         assembler.release();

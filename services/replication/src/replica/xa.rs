@@ -7,11 +7,11 @@
 //! has meanwhile written child rows without checking foreign keys.
 
 use super::{Replica, subject};
-use crate::binlog::event::{self, Event};
+use crate::binlog::event::{self, Event, Splitter};
 use crate::binlog::query::Query;
 use crate::binlog::table::damaged;
 use crate::binlog::text;
-use base::codec::{DecodeError, Reader};
+use base::codec::DecodeError;
 use bytes::Bytes;
 use sql_query::store_error;
 use sql_store::{Direction, Isolation, KeyRange, Transaction, View};
@@ -22,6 +22,8 @@ const PREFIX: &str = "r/xa/";
 /// An id follows. The key exists if child rows were written unchecked while it was prepared.
 const OVERTAKEN: &str = "r/xa-overtaken/";
 const CHUNK_BYTES: usize = 256 << 10;
+/// A transaction with more chunks is not loaded at once.
+const LOADED_CHUNKS_MAX: u64 = 4;
 
 /// What a transaction of the binlog is. An id is written as `XA COMMIT` takes it.
 pub enum Phase<'a> {
@@ -30,6 +32,31 @@ pub enum Phase<'a> {
     Prepare(String, &'a [Event]),
     Commit(String),
     Rollback(String),
+}
+
+/// Stores the events of a transaction that is being prepared.
+pub struct Keeper<'a> {
+    txn: &'a Transaction,
+    id: &'a str,
+    chunks: u64,
+}
+
+impl<'a> Keeper<'a> {
+    pub async fn begin(txn: &'a Transaction, id: &'a str) -> Result<Keeper<'a>> {
+        // The outcome of an earlier one with this id may have been skipped.
+        forget(txn, id).await.map(|_| Keeper { txn, id, chunks: 0 })
+    }
+
+    pub fn add(&mut self, events: &[Event]) -> Result<()> {
+        let mut bytes = Vec::from_iter((self.chunks == 0).then_some(crate::FORMAT));
+        events.iter().for_each(|event| bytes.extend_from_slice(&event.encode()));
+        for chunk in bytes.chunks(CHUNK_BYTES) {
+            let key = chunk_key(self.id, self.chunks);
+            self.txn.put(key, Bytes::copy_from_slice(chunk)).map_err(store_error)?;
+            self.chunks += 1;
+        }
+        Ok(())
+    }
 }
 
 impl Phase<'_> {
@@ -60,44 +87,52 @@ pub fn outcome(statement: &[u8]) -> Option<Phase<'static>> {
     commit.or_else(|| statement.strip_prefix(b"XA ROLLBACK ").map(|it| Phase::Rollback(id(it))))
 }
 
-pub async fn store(txn: &Transaction, id: &str, events: &[Event]) -> Result<()> {
-    // The outcome of an earlier one with this id may have been skipped.
-    forget(txn, id).await?;
-    let mut bytes = vec![crate::FORMAT];
-    events.iter().for_each(|event| bytes.extend(&event.encode()));
-    for (number, chunk) in bytes.chunks(CHUNK_BYTES).enumerate() {
-        let key = format!("{PREFIX}{id}/{number:06}");
-        txn.put(key.into(), Bytes::copy_from_slice(chunk)).map_err(store_error)?;
-    }
-    Ok(())
+/// Whether a prepared transaction is too large for [`load`].
+pub async fn is_large(txn: &Transaction, id: &str) -> Result<bool> {
+    Ok(chunk(txn, id, LOADED_CHUNKS_MAX).await?.is_some())
 }
 
 pub async fn load(txn: &Transaction, id: &str) -> Result<Option<Vec<Event>>> {
-    let chunks = scan(txn, &format!("{PREFIX}{id}/")).await?;
-    let bytes = Bytes::from_iter(chunks.into_iter().flat_map(|(_, chunk)| chunk));
-    let (mut input, mut events) = (Reader::new(bytes), Vec::new());
-    if input.u8() != Ok(crate::FORMAT) {
-        return Ok(None);
+    let (mut splitter, mut events, mut count) = (Splitter::default(), Vec::new(), 0);
+    while let Some(bytes) = chunk(txn, id, count).await? {
+        events.extend(splitter.add(&bytes).map_err(damaged)?);
+        count += 1;
     }
-    while input.left() > 0 {
-        events.push(Event::read(&mut input, true).map_err(damaged)?);
+    splitter.end().map(|()| (count > 0).then_some(events)).map_err(damaged)
+}
+
+/// Some bytes of a prepared transaction's events, or `None` after its last chunk.
+pub async fn chunk(txn: &Transaction, id: &str, number: u64) -> Result<Option<Bytes>> {
+    match txn.get(&chunk_key(id, number), View::Newest).await.map_err(store_error)? {
+        Some(first) if number == 0 && first.first() == Some(&crate::FORMAT) => {
+            Ok(Some(first.slice(1..)))
+        }
+        Some(_) if number == 0 => Err(damaged(DecodeError::Invalid("format of an XA transaction"))),
+        other => Ok(other),
     }
-    Ok(Some(events))
+}
+
+/// Whether a transaction was [overtaken](overtake).
+pub async fn is_overtaken(txn: &Transaction, id: &str) -> Result<bool> {
+    Ok(txn.get(&mark_key(id), View::Newest).await.map_err(store_error)?.is_some())
 }
 
 /// Returns whether the transaction was [overtaken](overtake).
 pub async fn forget(txn: &Transaction, id: &str) -> Result<bool> {
-    let marks = scan(txn, &format!("{OVERTAKEN}{id}/")).await?;
-    let was_overtaken = !marks.is_empty();
-    for (key, _) in marks.into_iter().chain(scan(txn, &format!("{PREFIX}{id}/")).await?) {
-        txn.delete(key).map_err(store_error)?;
+    let (was_overtaken, mut number) = (is_overtaken(txn, id).await?, 0);
+    if was_overtaken {
+        txn.delete(mark_key(id)).map_err(store_error)?;
+    }
+    while txn.get(&chunk_key(id, number), View::Newest).await.map_err(store_error)?.is_some() {
+        txn.delete(chunk_key(id, number)).map_err(store_error)?;
+        number += 1;
     }
     Ok(was_overtaken)
 }
 
 /// Notes for all prepared transactions that child rows have been written without a check.
 pub async fn overtake(txn: &Transaction) -> Result<()> {
-    let mark = |id| txn.put(format!("{OVERTAKEN}{id}/").into(), Bytes::new());
+    let mark = |id: String| txn.put(mark_key(&id), Bytes::new());
     prepared(txn).await?.into_iter().try_for_each(mark).map_err(store_error)
 }
 
@@ -148,15 +183,27 @@ impl Replica {
 }
 
 async fn prepared(txn: &Transaction) -> Result<Vec<String>> {
-    let id = |(key, _): (Bytes, Bytes)| key[PREFIX.len()..].strip_suffix(b"/000000").map(text);
-    Ok(scan(txn, PREFIX).await?.into_iter().filter_map(id).collect())
+    let (mut range, mut ids) = (KeyRange::of_prefix(PREFIX.as_bytes()), Vec::new());
+    loop {
+        let mut scan = txn.scan(range.clone(), Direction::Forward, View::Newest).expecting(1);
+        let Some((key, _)) = scan.next().await.map_err(store_error)? else { return Ok(ids) };
+        let Some(id) = key[PREFIX.len()..].strip_suffix(b"/000000") else {
+            return Err(damaged(DecodeError::Invalid("XA transaction: it has no start")));
+        };
+        ids.push(text(id));
+        // Its other chunks may be many, and are passed over.
+        range.start = [PREFIX.as_bytes(), id, b"/\xff"].concat().into();
+    }
 }
 
 fn id(written: &[u8]) -> String {
     text(written.trim_ascii()).to_uppercase()
 }
 
-async fn scan(txn: &Transaction, prefix: &str) -> Result<Vec<(Bytes, Bytes)>> {
-    let range = KeyRange::of_prefix(prefix.as_bytes());
-    txn.scan(range, Direction::Forward, View::Newest).collect().await.map_err(store_error)
+fn chunk_key(id: &str, number: u64) -> Bytes {
+    format!("{PREFIX}{id}/{number:06}").into()
+}
+
+fn mark_key(id: &str) -> Bytes {
+    format!("{OVERTAKEN}{id}/").into()
 }

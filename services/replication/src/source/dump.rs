@@ -11,7 +11,7 @@ use crate::binlog::query::Query;
 use crate::binlog::{Decoded, ReadExt, text};
 use crate::replica::Replica;
 use crate::{GtidSet, Identity};
-use base::codec::Reader;
+use base::codec::{DecodeError, Reader};
 use bytes::Bytes;
 use sql_query::store_error;
 use sql_store::{FeedEntry, Isolation, Store};
@@ -47,7 +47,22 @@ pub struct Dump {
     first_offset: u64,
     /// Where the client is.
     position: Position,
+    /// A large transaction, whose next part is read when the client has taken the last.
+    unfinished: Option<Sending>,
     ready: Vec<Bytes>,
+}
+
+/// A transaction that is being sent.
+struct Sending {
+    /// It has lost the events that have been sent.
+    entry: FeedEntry,
+    /// Whether the client gets an empty transaction in its place.
+    is_known: bool,
+    server_id: u32,
+    /// How many more bytes precede the position that the client has asked for.
+    left_out: u64,
+    /// Where it ends in its file.
+    end: u64,
 }
 
 struct Request {
@@ -87,6 +102,7 @@ impl Dump {
             next_sequence,
             first_offset: position.feed_offset(),
             position,
+            unfinished: None,
             ready: Vec::new(),
         };
         dump.rotate(position);
@@ -103,12 +119,16 @@ impl Dump {
     /// The next events, or `None` at the end of the binlog if the client does not want to wait.
     pub async fn next(&mut self) -> Result<Option<Vec<Bytes>>> {
         while self.ready.is_empty() {
+            if let Some(sending) = &mut self.unfinished {
+                sending.entry.read_on(&self.store).await.map_err(of_feed)?;
+            }
+            if let Some(sending) = self.unfinished.take() {
+                self.send_part(sending)?;
+                continue;
+            }
             let wait = self.heartbeat.unwrap_or(WAIT_WITHOUT_HEARTBEATS);
             let wait = if self.is_blocking { wait } else { Duration::ZERO };
-            let entries = match self.store.read_feed(self.next_sequence, wait).await {
-                Err(sql_store::Error::Trimmed { .. }) => return Err(purged()),
-                result => result.map_err(store_error)?,
-            };
+            let entries = self.store.read_feed(self.next_sequence, wait).await.map_err(of_feed)?;
             if entries.is_empty() && !self.is_blocking {
                 return Ok(None);
             } else if entries.is_empty() && self.heartbeat.is_some() {
@@ -117,7 +137,10 @@ impl Dump {
             }
             for entry in entries {
                 self.next_sequence = entry.sequence + 1;
-                self.send_entry(&entry)?;
+                self.send_entry(entry)?;
+                if self.unfinished.is_some() {
+                    break;
+                }
             }
         }
         Ok(Some(std::mem::take(&mut self.ready)))
@@ -129,50 +152,68 @@ impl Dump {
         format!("Sent up to {file}:{offset} to server {}", self.client_id)
     }
 
-    fn send_entry(&mut self, entry: &FeedEntry) -> Result<()> {
+    fn send_entry(&mut self, mut entry: FeedEntry) -> Result<()> {
         let (sequence, micros) = (entry.sequence, entry.time.as_micros());
         let (uuid, number) = self.identity.gtid(sequence);
         if self.known.as_ref().is_some_and(|known| known.contains(uuid, number)) {
             return Ok(());
         }
-        let damaged = |error| fatal(format!("Transaction {sequence} is damaged: {error}"));
-        let (mut input, mut events) = (Reader::new(entry.events.clone()), Vec::new());
-        while input.left() > 0 {
-            events.push(Event::read(&mut input, true).map_err(damaged)?);
-        }
-        let origin = Origin::from_event(&events[0]).map_err(damaged)?;
-        let is_known = self.is_known(origin)?;
+        let first = take_event(&mut entry)?;
+        let origin = Origin::from_event(&first).map_err(|error| damaged(sequence, error))?;
+        let (is_known, mut bytes) = (self.is_known(origin)?, entry.length);
         if is_known {
-            events.truncate(1);
-            events.extend(["BEGIN", "COMMIT"].map(|text| Query::control(text).to_event()));
+            let empty = ["BEGIN", "COMMIT"].map(|text| Query::control(text).to_event().encode());
+            entry.events = empty.concat().into();
+            bytes = (first.size() + entry.events.len()) as u64;
         }
-        let bytes: usize = events.iter().map(Event::size).sum();
-        events[0] = Event::gtid((uuid, number), sequence, micros as u64, bytes as u64);
-
         let start = Position::of(entry.offset);
-        let mut left_out = self.first_offset.saturating_sub(entry.offset);
+        let left_out = self.first_offset.saturating_sub(entry.offset);
         if left_out == 0 && start != self.position {
             self.rotate(start);
+        } else if !self.position.is_in_file_of(start) {
+            return Err(no_event());
         }
-        let (count, end) = (events.len(), start.offset + entry.events.len() as u64);
-        for (index, mut event) in events.into_iter().enumerate() {
-            if left_out > 0 {
-                let rest = left_out.checked_sub(event.size() as u64);
-                left_out =
-                    rest.ok_or_else(|| fatal("No event begins at the requested position"))?;
-                continue;
+        let (server_id, end) =
+            (if is_known { 0 } else { origin.server_id }, start.offset + entry.length);
+        let mut sending = Sending { entry, is_known, server_id, left_out, end };
+        self.send_event(&mut sending, Event::gtid((uuid, number), sequence, micros as u64, bytes))?;
+        self.send_part(sending)
+    }
+
+    /// Sends the events of a transaction that have been read.
+    fn send_part(&mut self, mut sending: Sending) -> Result<()> {
+        while !sending.is_finished() {
+            if sending.has_more() && !Event::is_whole(&sending.entry.events) {
+                self.unfinished = Some(sending);
+                return Ok(());
             }
-            // An empty transaction ends where the real one does.
-            let next = self.position.offset + event.size() as u64;
-            self.position.offset = if index + 1 == count { end } else { next.min(end) };
-            if event.kind == event::XID {
-                event = Event::xid(sequence);
-            }
-            event.time =
-                Some(event.time).filter(|it| *it > 0).unwrap_or(entry.time.as_secs() as u32);
-            event.server_id = if is_known { 0 } else { origin.server_id };
-            self.send(event);
+            let event = take_event(&mut sending.entry)?;
+            self.send_event(&mut sending, event)?;
         }
+        // An idle client must be at the position that SHOW BINARY LOG STATUS shows.
+        let next = Position::of(self.position.feed_offset());
+        if next != self.position {
+            self.rotate(next);
+        }
+        Ok(())
+    }
+
+    fn send_event(&mut self, sending: &mut Sending, mut event: Event) -> Result<()> {
+        let size = event.size() as u64;
+        if sending.left_out > 0 {
+            sending.left_out = sending.left_out.checked_sub(size).ok_or_else(no_event)?;
+            return Ok(());
+        }
+        // An empty transaction ends where the real one does.
+        let next = sending.end.min(self.position.offset + size);
+        self.position.offset = if sending.is_finished() { sending.end } else { next };
+        if event.kind == event::XID {
+            event = Event::xid(sending.entry.sequence);
+        }
+        if event.time == 0 {
+            event.time = sending.entry.time.as_secs() as u32;
+        }
+        self.send(Event { server_id: sending.server_id, ..event });
         Ok(())
     }
 
@@ -206,6 +247,16 @@ impl Dump {
         let server_id =
             if event.server_id == 0 { self.identity.server_id } else { event.server_id };
         self.ready.push(Event { server_id, end: self.position.offset as u32, ..event }.encode());
+    }
+}
+
+impl Sending {
+    fn has_more(&self) -> bool {
+        !self.is_known && self.entry.has_more()
+    }
+
+    fn is_finished(&self) -> bool {
+        self.entry.events.is_empty() && !self.has_more()
     }
 }
 
@@ -253,10 +304,8 @@ async fn start_after(
     if sequence > newest.feed_sequence {
         return Ok((sequence, Position::of(newest.feed_bytes)));
     }
-    match store.read_feed(sequence, Duration::ZERO).await {
-        Err(sql_store::Error::Trimmed { .. }) => Err(purged()),
-        entries => Ok((sequence, Position::of(entries.map_err(store_error)?[0].offset))),
-    }
+    let entries = store.read_feed(sequence, Duration::ZERO).await.map_err(of_feed)?;
+    Ok((sequence, Position::of(entries[0].offset)))
 }
 
 async fn start_at(store: &Store, request: &Request, is_blocking: bool) -> Result<(u64, Position)> {
@@ -295,6 +344,26 @@ async fn start_at(store: &Store, request: &Request, is_blocking: bool) -> Result
         false if is_file_start => (sequence, Position::of(found)),
         false => (sequence - 1, wanted),
     })
+}
+
+/// Removes the first event of an entry.
+fn take_event(entry: &mut FeedEntry) -> Result<Event> {
+    let mut input = Reader::new(entry.events.clone());
+    let event = Event::read(&mut input, true).map_err(|error| damaged(entry.sequence, error))?;
+    entry.events = input.rest();
+    Ok(event)
+}
+
+fn damaged(sequence: u64, error: DecodeError) -> Error {
+    fatal(format!("Transaction {sequence} is damaged: {error}"))
+}
+
+fn no_event() -> Error {
+    fatal("No event begins at the requested position")
+}
+
+fn of_feed(error: sql_store::Error) -> Error {
+    if let sql_store::Error::Trimmed { .. } = error { purged() } else { store_error(error) }
 }
 
 fn purged() -> Error {

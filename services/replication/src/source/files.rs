@@ -1,7 +1,8 @@
 //! The files of the binlog. They are not stored: a file is a stretch of the feed's bytes.
 //!
 //! A transaction belongs to the file in whose stretch it begins. It may end beyond that stretch,
-//! and then the first transaction of the next file begins that much after the file's header.
+//! and then the first transaction of the next file begins that much after the file's header. A
+//! file whose whole stretch it covers does not exist.
 //!
 //! A restore skips many files, so that no position after the backup is used a second time.
 
@@ -46,6 +47,10 @@ impl Position {
         format!("binlog.{:06}", self.file)
     }
 
+    pub(super) fn is_in_file_of(self, other: Position) -> bool {
+        self.file == other.file
+    }
+
     pub(super) fn feed_offset(self) -> u64 {
         (self.file - 1) * FILE_BYTES + self.offset - FILE_HEADER_BYTES
     }
@@ -72,7 +77,7 @@ pub async fn files(store: &Store) -> Result<Vec<Position>> {
 /// The offset in the feed at which a committed transaction ends.
 pub(super) async fn end_of(store: &Store, sequence: u64) -> Result<u64> {
     let entries = store.read_feed(sequence, Duration::ZERO).await.map_err(store_error)?;
-    Ok(entries[0].offset + entries[0].events.len() as u64)
+    Ok(entries[0].offset + entries[0].length)
 }
 
 /// The offset at which a restored feed goes on, if the backup's ends at `end`. It is drawn at
@@ -101,5 +106,14 @@ mod tests {
         let start = Position::of(end.feed_offset());
         assert_eq!((&*start.file_name(), start.offset), ("binlog.000002", FILE_HEADER_BYTES + 40));
         assert_eq!(start.feed_offset(), end.feed_offset());
+    }
+
+    #[test]
+    fn the_longest_transaction_ends_at_a_position_of_32_bits_three_files_later() {
+        let (start, length) = (Position::of(FILE_BYTES - 1), sql_store::EVENT_BYTES_MAX as u64);
+        let offset = u32::try_from(start.offset + length).unwrap();
+        let end = Position::parse(&start.file_name(), offset.into()).unwrap();
+        assert_eq!(end.feed_offset(), FILE_BYTES - 1 + length);
+        assert_eq!(Position::of(end.feed_offset()).file_name(), "binlog.000004");
     }
 }

@@ -32,6 +32,7 @@ mod sets;
 mod simple;
 pub(crate) mod sorter;
 mod spill;
+mod spool;
 mod subquery;
 mod topic;
 mod window;
@@ -57,6 +58,7 @@ use crate::session::{Environment, Session, Settings};
 pub use fragment::serve_fragments;
 use fragment::{Contribution, Reduction};
 use memory::Memory;
+pub use spool::{Spool, Spooled};
 
 /// After this many rows, a statement checks whether it was cancelled.
 const ROWS_BETWEEN_CHECKS: u32 = 512;

@@ -3,6 +3,9 @@
 //! A row of a table without a primary key is found by all its values, which takes a scan. So the
 //! rows that a batch of changes will look for are announced first, and one scan notes the keys of
 //! all that it meets. A noted key is only a hint: its row is read and compared before it is used.
+//!
+//! A large transaction is announced in pieces. A statement usually changes rows in their stored
+//! order, so the scan for a piece begins where the last piece has found its last row.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -27,6 +30,10 @@ pub struct RowFinder {
     unlocated: usize,
     /// How many rows the scans have read.
     examined: u64,
+    /// Where a scan begins.
+    start: Option<Bytes>,
+    /// The last key at which a scan has found a row.
+    last_found: Option<Bytes>,
 }
 
 impl RowFinder {
@@ -36,6 +43,22 @@ impl RowFinder {
             self.expected.entry(hash(table, row, cx)).or_default().0 += 1;
             self.unlocated += 1;
         }
+    }
+
+    /// Forgets the announced rows, before the next ones of the same transaction are announced.
+    pub fn go_on(&mut self) {
+        let start = self.last_found.take().or(self.start.take());
+        *self = RowFinder { start, examined: self.examined, ..RowFinder::default() };
+    }
+
+    /// The parts of a range, in the order in which they are scanned.
+    fn parts(&self, range: KeyRange) -> Vec<KeyRange> {
+        let Some(start) = self.start.clone().filter(|it| *it > range.start && range.contains(it))
+        else {
+            return vec![range];
+        };
+        let before = KeyRange { start: range.start, end: Some(start.clone()) };
+        vec![KeyRange { start, end: range.end }, before]
     }
 
     /// Returns how many rows the scans have read since the last call.
@@ -122,25 +145,29 @@ impl TableWriter {
         let readable = (1..layout.indexes.len()).filter(|&at| layout.indexes[at].is_readable);
         let index = readable.min_by_key(|&at| !layout.indexes[at].unique).unwrap_or(PRIMARY);
         let range = KeyRange::of_prefix(&layout.parts_key(index, &target.indexed(row, run)?));
-        let mut scan = transaction.scan(range, Direction::Forward, View::Newest);
         let (mut found, mut noted) = (None, Vec::new());
-        while (found.is_none() || finder.unlocated > 0)
-            && let Some((mut key, mut data)) = scan.next().await.map_err(store_error)?
-        {
-            if index != PRIMARY {
-                key = layout.decode_entry(&data)?.0;
-                let stored = transaction.get(&key, View::Newest).await.map_err(store_error)?;
-                let Some(stored) = stored else { continue };
-                data = stored;
+        for range in finder.parts(range) {
+            let mut scan = transaction.scan(range, Direction::Forward, View::Newest);
+            while (found.is_none() || finder.unlocated > 0)
+                && let Some((scanned, mut data)) = scan.next().await.map_err(store_error)?
+            {
+                let mut key = scanned.clone();
+                if index != PRIMARY {
+                    key = layout.decode_entry(&data)?.0;
+                    let stored = transaction.get(&key, View::Newest).await.map_err(store_error)?;
+                    let Some(stored) = stored else { continue };
+                    data = stored;
+                }
+                finder.examined += 1;
+                let stored = target.decode(key, &data, run)?;
+                if found.is_none() && self.difference(&stored.values, row, run).is_none() {
+                    (found, finder.last_found) = (Some(stored.key), Some(scanned));
+                } else if finder.offer(target.table(), &stored.key, &stored.values, run.cx) {
+                    noted.push(Bytes::copy_from_slice(&stored.key));
+                    finder.last_found = Some(scanned);
+                }
+                run.pause().await?;
             }
-            finder.examined += 1;
-            let stored = target.decode(key, &data, run)?;
-            if found.is_none() && self.difference(&stored.values, row, run).is_none() {
-                found = Some(stored.key);
-            } else if finder.offer(target.table(), &stored.key, &stored.values, run.cx) {
-                noted.push(stored.key);
-            }
-            run.pause().await?;
         }
         if !noted.is_empty() {
             transaction.prefetch(noted).await.map_err(store_error)?;

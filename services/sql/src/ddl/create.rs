@@ -4,18 +4,43 @@ use super::operation::Operation;
 use super::{field, operation, portable, references};
 use crate::catalog::StoredTable;
 use crate::catalog::stored::Record;
-use crate::results::Collected;
+use crate::results::{Presentation, ResultSink};
 use crate::schema::draft::{self, check_name};
 use crate::schema::{columns, constraints, expression};
 use crate::session::replication::check_local_times;
 use crate::syntax::change::Change;
 use crate::syntax::table::CreateTable;
 use crate::{access, schema};
+use futures_util::future::BoxFuture;
 use sql_query::schema::{Column, ColumnDefault, Table, TableName, same_name};
-use sql_query::{OnDuplicate, Outcome, ResultColumn, TableWriter, layout, store_error};
-use sql_types::{Charset, Collation, Error, Result, SqlMode};
+use sql_query::{
+    OnDuplicate, Outcome, ResultColumn, RowSink, Spool, TableWriter, layout, store_error,
+};
+use sql_types::{Charset, Collation, Error, Result, SqlMode, Value};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// The result of the query of CREATE TABLE ... SELECT.
+struct Selected {
+    columns: Vec<ResultColumn>,
+    rows: Spool,
+}
+
+impl ResultSink for Selected {
+    fn begin(&mut self, columns: &[ResultColumn], _: Presentation) {
+        self.columns = columns.to_vec();
+    }
+}
+
+impl RowSink for Selected {
+    fn push(&mut self, row: &[Value]) -> Result<bool> {
+        self.rows.push(row).map(|()| false)
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+}
 
 pub async fn database(
     op: &mut Operation<'_>,
@@ -220,16 +245,15 @@ fn selected_column(table: &mut Table, result: &ResultColumn) -> Result<Column> {
     Ok(column)
 }
 
-/// Runs the query of CREATE TABLE ... SELECT. Its rows are written by one transaction, which holds
-/// them in memory in any case.
+/// Runs the query of CREATE TABLE ... SELECT. Its rows wait until the table has been defined.
 async fn read_source(
     op: &mut Operation<'_>,
     query: &[u8],
     on_duplicate: OnDuplicate,
-) -> Result<Collected> {
+) -> Result<Selected> {
     let statement = sql_query::parse(query, op.cx.mode)?.for_copy();
-    let mut source = Collected::with_limit(sql_store::TRANSACTION_BYTES_MAX);
     let settings = &mut op.session.variables.settings;
+    let mut source = Selected { columns: Vec::new(), rows: Spool::new(settings) };
     let usual = settings.clone();
     // `sql_select_limit` is only for the rows that go to the client.
     settings.select_limit = u64::MAX;
@@ -242,24 +266,30 @@ async fn read_source(
 async fn fill(
     op: &mut Operation<'_>,
     table: &Arc<Table>,
-    mut source: Collected,
+    source: Selected,
     on_duplicate: OnDuplicate,
 ) -> Result<Outcome> {
     let names = source.columns.iter().map(|column| &column.name);
     let positions: Vec<usize> = names.filter_map(|name| table.column_named(name)).collect();
-    for row in &mut source.rows {
-        for ((value, from), to) in row.iter_mut().zip(&source.columns).zip(&positions) {
-            *value = sql_types::recode(std::mem::take(value), &from.ty, &table.columns[*to].ty);
-        }
-    }
     op.session.overlay = Some(Arc::clone(table));
     op.session.replication.fills_table = true;
     let writer = TableWriter::new(Arc::clone(table), op.session, op.cx)?;
     // The rows of a temporary table belong to the open transaction, like any others.
     let open = op.session.transactions.enclosing().filter(|_| table.temporary);
     let txn = open.clone().unwrap_or_else(|| op.txn.clone());
-    let inserted = writer.insert(op.environment(&txn), &positions, source.rows, on_duplicate, 1);
-    let count = inserted.await?.affected_rows;
+    let (mut batches, mut next_row, mut count) = (source.rows.finish()?, 1, 0);
+    while let Some(mut rows) = batches.next_batch()? {
+        for row in &mut rows {
+            for ((value, from), to) in row.iter_mut().zip(&source.columns).zip(&positions) {
+                *value = sql_types::recode(std::mem::take(value), &from.ty, &table.columns[*to].ty);
+            }
+        }
+        let first_row = next_row;
+        next_row += rows.len() as u64;
+        let inserted =
+            writer.insert(op.environment(&txn), &positions, rows, on_duplicate, first_row);
+        count += inserted.await?.affected_rows;
+    }
     if table.temporary && open.is_none() {
         txn.commit().await.map_err(store_error)?;
     }

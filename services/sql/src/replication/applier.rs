@@ -53,7 +53,7 @@ struct Applier {
     /// For the catalog's version and for `foreign_key_checks`.
     writers: BTreeMap<(TableId, bool), Arc<TableWriter>>,
     writers_version: u64,
-    /// For the current batch.
+    /// For the current batch, or the current piece of a large transaction.
     finders: BTreeMap<TableId, RowFinder>,
     /// The last SET that the session has run.
     settings: String,
@@ -88,10 +88,12 @@ impl replica::Session for Applier {
         &'a mut self,
         txn: &'a Transaction,
         all: &'a [&'a Changes],
+        continues: bool,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let (cx, mut keys, mut ids) = (self.row_context(), Vec::new(), BTreeMap::new());
-            self.finders.clear();
+            self.finders.retain(|_, _| continues);
+            self.finders.values_mut().for_each(RowFinder::go_on);
             for changes in all {
                 let (writer, table) = (self.writer(changes, &cx)?, &changes.table);
                 let mut columns = table.columns.iter();

@@ -45,7 +45,7 @@ pub fn list(
     take: &mut dyn FnMut(u64, u64, String) -> Done,
 ) -> Done {
     FeedEntry::each_saved(rows, numbers, &mut |entry| {
-        let (definition, tables) = summarize(&entry).map_err(damaged)?;
+        let (definition, tables) = summarize(&entry, rows)?;
         let shorten = |text: String| {
             let text = Vec::from_iter(without_passwords(text).split_whitespace()).join(" ");
             String::from_iter(text.chars().take(STATEMENT_CHARACTERS))
@@ -89,13 +89,12 @@ pub fn replay(rows: Scan<'_>, numbers: Range<u64>, take: TakeRow<'_>) -> Done {
             return Err(expired(next));
         }
         next += 1;
-        let made = replay.add(&entry).map_err(damaged)?;
-        made.into_iter().try_for_each(|(key, value)| take(key, value))
+        replay.add(&entry, rows, take)
     })?;
     if next != numbers.end {
         return Err(expired(next));
     }
-    replay.finish().into_iter().try_for_each(|(key, value)| take(key, value))
+    replay.finish(take)
 }
 
 /// A new column with a default such as `(UUID())` is logged as an ALTER TABLE, updates of the rows,
@@ -105,7 +104,7 @@ fn check_outside_alter(rows: Scan<'_>, numbers: Range<u64>) -> Done {
     let bounds = |numbers: Range<u64>| {
         let mut found = Vec::new();
         FeedEntry::each_saved(rows, numbers, &mut |entry| {
-            let text = summarize(&entry).map_err(damaged)?.0.unwrap_or_default();
+            let text = summarize(&entry, rows)?.0.unwrap_or_default();
             let is_first = text.as_bytes().ends_with(ROWS_FOLLOW);
             let is_last = text.contains("`.`") && text.contains("` SET DEFAULT (");
             found.extend((is_first || is_last).then_some((entry.sequence, is_first)));
@@ -162,8 +161,4 @@ pub fn await_replay(node: &TemporaryNode, last: u64) -> Done {
 fn expired(number: u64) -> Failed {
     Failed::new(Exit::No, format!("the point's binlog no longer has transaction {number}"))
         .help("add --time with a time shortly after the transaction")
-}
-
-fn damaged(error: sql_types::Error) -> Failed {
-    Failed::new(Exit::No, format!("the saved binlog cannot be read: {}", error.message))
 }
