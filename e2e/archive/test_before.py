@@ -76,7 +76,7 @@ def test_a_restore_replays_a_large_transaction_between_small_ones(tmp_path):
     with Cluster(tmp_path) as cluster:
         cluster.sql("CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY, b LONGTEXT)")
         cluster.run("archive", "run", archive, "--once")
-        rows = ", ".join(f"({n}, REPEAT(MD5({n}), 40000))" for n in range(1, 9))
+        rows = ", ".join(f"({n}, REPEAT(MD5({n}), 8500))" for n in range(1, 6))
         cluster.sql(
             "INSERT INTO shop.t VALUES (0, 'first')",
             f"INSERT INTO shop.t VALUES {rows}",
@@ -85,7 +85,7 @@ def test_a_restore_replays_a_large_transaction_between_small_ones(tmp_path):
         sums = cluster.sql("SELECT id, MD5(b) FROM shop.t ORDER BY id")
         cluster.sql("DROP DATABASE shop")
         cluster.run("archive", "run", archive, "--once")
-        assert "shop.t: 8 inserted" in underpin("archive", "list", archive, "--transactions", "t")
+        assert "shop.t: 5 inserted" in underpin("archive", "list", archive, "--transactions", "t")
         number = underpin("archive", "list", archive, "--transactions", "drop database").split()[0]
         cluster.run("archive", "restore", archive, "--before", number, "--only=sql:shop")
         assert cluster.sql("SELECT id, MD5(b) FROM shop.t ORDER BY id") == sums

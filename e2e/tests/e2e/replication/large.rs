@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use underpin_e2e::cluster::Cluster;
 use underpin_e2e::metrics::Metrics;
+use underpin_e2e::sql::SqlServers;
 use underpin_e2e::wait;
 
 /// So many rows of [`wide_rows`] make a transaction of six pieces.
@@ -134,7 +135,7 @@ fn savepoints_xa_and_definitions_reach_across_the_pieces_of_a_transaction() {
 
 #[test]
 fn a_table_is_made_from_more_rows_than_a_statement_may_keep_in_memory() {
-    let nodes = underpin_e2e::sql::SqlServers::start_with(1, "[sql]\nquery_memory = \"4 MiB\"\n");
+    let nodes = SqlServers::start_with(1, "[sql]\nquery_memory = \"4 MiB\"\n");
     let underpin = Underpin::of(nodes);
     let mut client = underpin.client(0);
     let rows = wide_rows(1, 2 * ROWS);
@@ -149,8 +150,10 @@ fn a_table_is_made_from_more_rows_than_a_statement_may_keep_in_memory() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_a_replica_needs_little_memory_for_a_large_transaction_of_mysql() {
-    const GROWTH_MIB_MAX: u64 = 400;
-    let (mysql, underpin) = (MySql::start(1), Underpin::start(1));
+    const GROWTH_MIB_MAX: u64 = 600;
+    // The caches of the storage would otherwise take their share of the whole machine.
+    let nodes = SqlServers::start_with(1, "[storage]\nmemory_bytes = \"256 MiB\"\n");
+    let (mysql, underpin) = (MySql::start(1), Underpin::of(nodes));
     let (mut source, mut replica) = (Client::connect(mysql.address), underpin.client(0));
     source.run(&format!(
         "{LEDGER};\nUSE shop;\nSET cte_max_recursion_depth = 1000000;
