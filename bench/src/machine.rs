@@ -4,13 +4,25 @@ use std::fs;
 use std::io::Write;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::thread;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// CPU seconds that processes have used so far, in user and kernel.
 pub fn cpu_seconds(processes: &[u32]) -> f64 {
     let ticks: u64 = processes.iter().map(|id| cpu_ticks(*id).unwrap_or(0)).sum();
     // Linux shows ticks of 10 ms to programs, whatever it uses itself.
     ticks as f64 / 100.0
+}
+
+/// Waits up to two minutes for the flushes and compactions that follow a load.
+pub fn wait_until_idle(processes: &[u32]) {
+    for _ in 0..120 {
+        let before = cpu_seconds(processes);
+        thread::sleep(Duration::from_secs(1));
+        if cpu_seconds(processes) - before < 0.05 * processes.len() as f64 {
+            return;
+        }
+    }
 }
 
 /// The sum of `utime` and `stime` in /proc/ID/stat.
@@ -73,6 +85,11 @@ pub fn own_cpu_seconds() -> f64 {
 /// The most memory that each process ever held, in bytes.
 pub fn peak_memory(processes: &[u32]) -> Vec<u64> {
     processes.iter().map(|id| status(*id, "VmHWM:").unwrap_or(0)).collect()
+}
+
+/// Makes [`peak_memory`] start again from what each process holds now.
+pub fn reset_peak_memory(processes: &[u32]) -> std::io::Result<()> {
+    processes.iter().try_for_each(|id| fs::write(format!("/proc/{id}/clear_refs"), "5"))
 }
 
 /// The memory that each process holds, in bytes.

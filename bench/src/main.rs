@@ -17,7 +17,7 @@
 //! | [`redis`] | the commands of redis-benchmark beside Redis and Valkey |
 //! | [`cold`] | a node whose data exceeds its caches |
 //! | [`replication`] | applying a backlog, and the delay of a commit, beside a MySQL replica |
-//! | [`sql`] | sysbench beside Galera and MySQL |
+//! | [`sql`] | sysbench and orders beside Galera and MySQL, large statements, commits on more nodes |
 //! | [`queries`] | analytical and everyday queries beside MySQL |
 //! | [`files`] | S3's API beside MinIO |
 //! | [`tls`] | what TLS costs, beside Redis' own |
@@ -114,7 +114,10 @@ fn main() -> ExitCode {
             "replication" => Timed::parse("replication", 3, rest).map(|it| replication::run(&it)),
             "cold" => Timed::parse("cold", 2, rest).map(|options| cold::run(&options)),
             "scale" => Timed::parse("scale", 15, rest).map(|options| scale::run(&options)),
-            "sql" => Timed::parse("sql", 3, rest).map(|options| sql::run(&options)),
+            "sql" => sql::options::Sysbench::parse(rest).map(|it| sql::sysbench::run(&it)),
+            "sql-orders" => sql::options::Orders::parse(rest).map(|it| sql::orders::run(&it)),
+            "sql-large" => sql::options::Large::parse(rest).map(|it| sql::large::run(&it)),
+            "sql-scale" => sql::options::Scale::parse(rest).map(|it| sql::scale::run(&it)),
             "queries" => options::Queries::parse(rest).map(|options| queries::run(&options)),
             "files" => Timed::parse("files", 3, rest).map(|options| files::run(&options)),
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),

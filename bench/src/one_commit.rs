@@ -6,8 +6,8 @@ use crate::options::Timed as Options;
 use crate::plain_http::Connection;
 use crate::run;
 use crate::spread::Spread;
+use crate::sql::connect;
 use mysql::prelude::Queryable;
-use mysql::{Conn, OptsBuilder};
 use serde_json::Value;
 use std::fmt::Write as _;
 use std::io;
@@ -159,10 +159,4 @@ impl Way {
         let delays = (0..commits).map(timed).collect::<io::Result<Vec<f64>>>()?;
         Ok(Spread::of(delays).unwrap_or_default())
     }
-}
-
-fn connect(port: u16) -> Conn {
-    let options = OptsBuilder::new().ip_or_hostname(Some("127.0.0.1")).tcp_port(port);
-    let options = options.user(Some("root")).prefer_socket(false);
-    wait::until("a connection", PATIENCE, || Conn::new(options.clone()).ok())
 }

@@ -30,6 +30,7 @@ pub fn write_key(out: &mut Vec<u8>, key: u64) {
 }
 
 /// A small generator of numbers (xorshift64).
+#[derive(Clone)]
 pub struct Random(u64);
 
 impl Random {
@@ -53,8 +54,18 @@ impl Random {
     }
 
     /// A number below `bound`.
-    fn below(&mut self, bound: u64) -> u64 {
+    pub fn below(&mut self, bound: u64) -> u64 {
         (self.next() >> 8) % bound
+    }
+
+    /// A number from `low` to `high`, with both.
+    pub fn between(&mut self, low: u64, high: u64) -> u64 {
+        low + self.below(high - low + 1)
+    }
+
+    /// True in so many cases of a hundred.
+    pub fn percent(&mut self, cases: u64) -> bool {
+        self.below(100) < cases
     }
 }
 

@@ -30,7 +30,10 @@ cargo xtask bench neighbours [--seconds N]  quiet clients of every service besid
 cargo xtask bench messages [OPTIONS]  a half message with its commit beside a plain one; options as ids
 cargo xtask bench one-commit [OPTIONS] a message in a SQL transaction beside MySQL's outbox; options as ids
 cargo xtask bench sagas [OPTIONS]     two-step sagas beside the same commits in PostgreSQL; options as ids
-cargo xtask bench sql [OPTIONS]       sysbench beside three Galera nodes and one MySQL; options as ids
+cargo xtask bench sql [OPTIONS]       sysbench on a table of many shards, beside three Galera nodes and one MySQL
+cargo xtask bench sql-orders [OPTIONS] a load like TPC-C with its consistency conditions, beside the same peers
+cargo xtask bench sql-large [OPTIONS] large statements on one node beside MySQL, and small commits during one
+cargo xtask bench sql-scale [OPTIONS] each node's processor time for a commit, on 3, 5 and 9 nodes
 cargo xtask bench queries [OPTIONS]   analytical and everyday SQL queries beside MySQL: processor time and rows read
 cargo xtask million [--keys N]        a million keys: figures, and turns within their bounds
 cargo xtask unique-ids [--ids N]      ids of servers that are killed again and again: none twice
@@ -113,6 +116,43 @@ servers, and then asks a bucket of one shard and one of many for single keys.
   --shards N          of the bucket of many                             [300]
   --rounds N          turns                                             [3]
   --name, --out       as above                                          [shards]
+
+sql runs four of sysbench's workloads on one table.
+
+  --rows N            of the table                                      [100000]
+  --shards N          that hold its rows; with 1, nothing is split      [16]
+  --connections N     spread over the nodes                             [24]
+  --seconds N         measured seconds of each turn                     [3]
+  --rounds N          turns                                             [3]
+  --name, --out       as above                                          [sql]
+
+sql-orders runs five kinds of transaction, and fails if a consistency condition is violated afterwards.
+
+  --warehouses N      with a multiple of 3, the clients of each use one node    [4]
+  --size N            percent of TPC-C's items, customers and orders    [10]
+  --connections N     spread over the nodes and the warehouses          [12]
+  --seconds N         measured seconds of each turn                     [15]
+  --rounds N          turns                                             [2]
+  --name, --out       as above                                          [sql-orders]
+
+sql-large runs each statement on fresh servers, and checks its result.
+
+  --only LIST         of load, insert, index, update, correlated        [all]
+  --rows N            of load, insert and index                         [240000]
+  --update-rows N     of update                                         [1000000]
+  --correlated-rows LIST                                                [5000,10000,20000]
+  --seconds N         for which small commits run before the update     [5]
+  --rounds N          runs, each with its own lines                     [1]
+  --name, --out       as above                                          [sql-large]
+
+sql-scale sends commits at a fixed rate to clusters with spread tables.
+
+  --nodes LIST        sizes of the clusters                             [3,5,9]
+  --rate N            commits a second in each cluster                  [200]
+  --warmup N          seconds before; old versions are deleted after 10 [20]
+  --seconds N         measured seconds of each cluster                  [15]
+  --rounds N          runs, each with its own lines                     [1]
+  --name, --out       as above                                          [sql-scale]
 
 queries generates the same data in Underpin and MySQL 8.4, and compares each query's answer and cost.
 
@@ -375,17 +415,26 @@ pub struct Timed {
 impl Timed {
     /// Reads the words after a benchmark's name, which has so many turns if nobody says otherwise.
     pub fn parse(name: &str, rounds: usize, words: &[String]) -> Result<Timed, String> {
-        let mut timed = Timed { seconds: 3, rounds, name: name.into(), out: OUT.into() };
-        for (flag, value) in pairs(words)? {
-            match flag {
-                "--seconds" => timed.seconds = number(flag, value)?,
-                "--rounds" => timed.rounds = number(flag, value)?,
-                "--name" => timed.name = value.into(),
-                "--out" => timed.out = value.into(),
-                _ => return Err(format!("there is no option {flag}")),
-            }
-        }
+        let mut timed = Timed::new(name, 3, rounds);
+        pairs(words)?.into_iter().try_for_each(|(flag, value)| timed.take(flag, value))?;
         Ok(timed)
+    }
+
+    /// The defaults of a benchmark.
+    pub fn new(name: &str, seconds: usize, rounds: usize) -> Timed {
+        Timed { seconds, rounds, name: name.into(), out: OUT.into() }
+    }
+
+    /// Reads one option.
+    pub fn take(&mut self, flag: &str, value: &str) -> Result<(), String> {
+        match flag {
+            "--seconds" => self.seconds = number(flag, value)?,
+            "--rounds" => self.rounds = number(flag, value)?,
+            "--name" => self.name = value.into(),
+            "--out" => self.out = value.into(),
+            _ => return Err(format!("there is no option {flag}")),
+        }
+        Ok(())
     }
 }
 
@@ -609,7 +658,7 @@ fn running_server(flag: &str, value: &str) -> Result<(u16, Vec<u32>), String> {
 }
 
 /// Flags and their values.
-fn pairs(words: &[String]) -> Result<Vec<(&str, &str)>, String> {
+pub fn pairs(words: &[String]) -> Result<Vec<(&str, &str)>, String> {
     words.chunks(2).map(pair).collect()
 }
 
@@ -620,18 +669,25 @@ fn pair(pair: &[String]) -> Result<(&str, &str), String> {
     }
 }
 
-fn number(flag: &str, value: &str) -> Result<usize, String> {
+/// A flag's value as a number from 1 up.
+pub fn number(flag: &str, value: &str) -> Result<usize, String> {
     match value.parse::<usize>() {
         Ok(number) if number > 0 => Ok(number),
         _ => Err(format!("{flag} {value}: a number from 1 up is needed")),
     }
 }
 
-fn numbers(flag: &str, value: &str) -> Result<Vec<usize>, String> {
+/// A list of such numbers.
+pub fn numbers(flag: &str, value: &str) -> Result<Vec<usize>, String> {
     value.split(',').map(|value| number(flag, value)).collect()
 }
 
-fn list<T>(flag: &str, value: &str, named: impl Fn(&str) -> Option<T>) -> Result<Vec<T>, String> {
+/// A list of names.
+pub fn list<T>(
+    flag: &str,
+    value: &str,
+    named: impl Fn(&str) -> Option<T>,
+) -> Result<Vec<T>, String> {
     let one = |name: &str| named(name).ok_or_else(|| format!("{flag}: there is no {name}"));
     value.split(',').map(one).collect()
 }

@@ -3,10 +3,10 @@
 
 use crate::options::Timed as Options;
 use crate::spread::Spread;
-use crate::sql::CACHE;
+use crate::sql::{CACHE, connect};
 use crate::{machine, run};
+use mysql::Conn;
 use mysql::prelude::Queryable;
-use mysql::{Conn, OptsBuilder};
 use std::fmt::Write as _;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -110,10 +110,7 @@ fn measure(options: &Options) -> mysql::Result<String> {
 
 impl Server {
     fn connect(port: u16, processes: Vec<u32>) -> Server {
-        let options = OptsBuilder::new().ip_or_hostname(Some("127.0.0.1")).tcp_port(port);
-        let options = options.user(Some("root")).prefer_socket(false);
-        let conn = wait::until("a connection", PATIENCE, || Conn::new(options.clone()).ok());
-        Server { port, processes, conn }
+        Server { port, processes, conn: connect(port) }
     }
 
     fn point_to(&mut self, port: u16) -> mysql::Result<()> {

@@ -103,11 +103,16 @@ impl SqlServers {
             [&b"dt"[..], &table.to_be_bytes(), &index.to_be_bytes()].concat()
         };
         let keys = [index(2, 0), b"u".into(), index(1, 1), b"f".into(), index(2, 1), b"h".into()];
+        self.split_sql_shard_at(node, &keys[round]);
+    }
+
+    /// Begins a split that makes `key` the first of a new shard.
+    pub fn split_sql_shard_at(&self, node: usize, key: &[u8]) {
         // Only the shard that has the key accepts, and only when it is not being split.
         wait::until("a split", wait::READY, || {
             self.sql_shards(node).into_iter().find(|shard| {
                 let shard = shard.to_string();
-                let words = [b"UNDERPIN.SHARD", &b"SPLIT"[..], shard.as_bytes(), &keys[round]];
+                let words = [b"UNDERPIN.SHARD", &b"SPLIT"[..], shard.as_bytes(), key];
                 matches!(resp::ask(self.servers.address(node), &words), Ok(Reply::Simple(_)))
             })
         });

@@ -62,7 +62,7 @@ fn peers<'a>(words: &[&'a str]) -> Vec<&'a str> {
         Some(&("redis" | "cold" | "levels" | "tls")) => "redis",
         Some(&"shards") => "redis,databases",
         Some(&"topics") => "nats-always",
-        Some(&"sagas") => "databases",
+        Some(&("sagas" | "sql-orders" | "sql-large" | "sql-scale")) => "databases",
         Some(&"jobs") => value("--peers").unwrap_or("spark,dask"),
         Some(&"locks") => "redis,zookeeper,databases,clocks",
         Some(&("sql" | "replication")) => "sysbench,databases",

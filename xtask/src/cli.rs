@@ -60,7 +60,10 @@ cargo xtask COMMAND
   bench tls ARGS…     what TLS costs, beside Redis' own
   bench files ARGS…  PUT, GET and listings of S3 beside MinIO
   bench levels ARGS…  what each level of consistency costs, and R and W of buckets without a leader
-  bench sql ARGS…    sysbench beside three Galera nodes and one MySQL
+  bench sql ARGS…    sysbench on a table of many shards, beside three Galera nodes and one MySQL
+  bench sql-orders ARGS…  a load like TPC-C with its consistency conditions, beside the same peers
+  bench sql-large ARGS…  large statements on one node beside MySQL, and small commits during one
+  bench sql-scale ARGS…  each node's processor time for a commit, on 3, 5 and 9 nodes
   bench replication ARGS…  a backlog and the delay of a commit, beside a MySQL replica
   bench one-commit ARGS…  a message in a SQL transaction, beside MySQL with an outbox table
   bench redis ARGS…  one node beside Redis and Valkey: redis-benchmark's commands, a large sorted set

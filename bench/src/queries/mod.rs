@@ -6,8 +6,8 @@ mod script;
 mod server;
 
 use crate::options::Queries as Options;
-use crate::run;
 use crate::sql::CACHE;
+use crate::{machine, run};
 use mysql::prelude::Queryable;
 use page::Outcome;
 use script::Statement;
@@ -73,7 +73,7 @@ fn chosen(options: &Options, file: &str) -> Vec<Statement> {
 fn load(ours: &Server, mysql: &Server) -> io::Result<()> {
     let load = |name: &str, server: &Server| -> io::Result<()> {
         server.load().map_err(|error| io::Error::other(format!("loading {name}: {error}")))?;
-        server.wait_until_idle();
+        machine::wait_until_idle(&server.processes);
         eprintln!("{name} is loaded: port {}, processes {:?}", server.port, server.processes);
         Ok(())
     };

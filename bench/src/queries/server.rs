@@ -5,7 +5,6 @@ use crate::machine;
 use crate::options::Queries as Options;
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder, Row, Value};
-use std::thread;
 use std::time::{Duration, Instant};
 use underpin_e2e::wait;
 
@@ -56,17 +55,6 @@ impl Server<'_> {
         conn.query_drop(format!("USE {database}"))?;
         script::data(self.options.size).iter().try_for_each(|text| conn.query_drop(text))?;
         conn.query_drop("CREATE TABLE loaded (id INT PRIMARY KEY)")
-    }
-
-    /// Waits up to two minutes for the flushes and compactions that follow a load.
-    pub fn wait_until_idle(&self) {
-        for _ in 0..120 {
-            let before = self.cpu();
-            thread::sleep(Duration::from_secs(1));
-            if self.cpu() - before < 0.05 * self.processes.len() as f64 {
-                return;
-            }
-        }
     }
 
     /// Runs a query once to warm the caches, and then measures it. Each has its own connection.

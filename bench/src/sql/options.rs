@@ -1,0 +1,139 @@
+//! What the SQL benchmarks measure, as their command lines say.
+
+use super::large::Kind;
+use crate::options::{Timed, list, number, numbers, pairs};
+
+/// The options of `sql`.
+#[derive(Clone, Debug)]
+pub struct Sysbench {
+    /// The length of a turn, and where the results go.
+    pub timed: Timed,
+    /// The rows of the table.
+    pub rows: usize,
+    /// The shards that hold them.
+    pub shards: usize,
+    /// The clients of each subject.
+    pub connections: usize,
+}
+
+impl Sysbench {
+    /// Reads the words after `sql`.
+    pub fn parse(words: &[String]) -> Result<Sysbench, String> {
+        let timed = Timed::new("sql", 3, 3);
+        let mut found = Sysbench { timed, rows: 100_000, shards: 16, connections: 24 };
+        for (flag, value) in pairs(words)? {
+            match flag {
+                "--rows" => found.rows = number(flag, value)?,
+                "--shards" => found.shards = number(flag, value)?,
+                "--connections" => found.connections = number(flag, value)?,
+                _ => found.timed.take(flag, value)?,
+            }
+        }
+        match found.shards <= found.rows {
+            true => Ok(found),
+            false => Err(format!("--shards {}: each shard needs a row", found.shards)),
+        }
+    }
+}
+
+/// The options of `sql-orders`.
+#[derive(Clone, Debug)]
+pub struct Orders {
+    /// The length of a turn, and where the results go.
+    pub timed: Timed,
+    /// How many warehouses there are.
+    pub warehouses: usize,
+    /// The items, customers and orders of a warehouse, in percent of TPC-C's.
+    pub size: usize,
+    /// The clients of each subject.
+    pub connections: usize,
+}
+
+impl Orders {
+    /// Reads the words after `sql-orders`.
+    pub fn parse(words: &[String]) -> Result<Orders, String> {
+        let timed = Timed::new("sql-orders", 15, 2);
+        let mut found = Orders { timed, warehouses: 4, size: 10, connections: 12 };
+        for (flag, value) in pairs(words)? {
+            match flag {
+                "--warehouses" => found.warehouses = number(flag, value)?,
+                "--size" => found.size = number(flag, value)?,
+                "--connections" => found.connections = number(flag, value)?,
+                _ => found.timed.take(flag, value)?,
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// The options of `sql-large`.
+#[derive(Clone, Debug)]
+pub struct Large {
+    /// How long small commits run alone, and where the results go.
+    pub timed: Timed,
+    /// The statements that are measured.
+    pub only: Vec<Kind>,
+    /// The rows that are loaded, copied and indexed.
+    pub rows: usize,
+    /// The rows of the plain UPDATE.
+    pub update_rows: usize,
+    /// The rows of each correlated UPDATE.
+    pub correlated_rows: Vec<usize>,
+}
+
+impl Large {
+    /// Reads the words after `sql-large`.
+    pub fn parse(words: &[String]) -> Result<Large, String> {
+        let mut found = Large {
+            timed: Timed::new("sql-large", 5, 1),
+            only: Kind::ALL.into(),
+            rows: 240_000,
+            update_rows: 1_000_000,
+            correlated_rows: vec![5_000, 10_000, 20_000],
+        };
+        let kind = |name: &str| Kind::ALL.into_iter().find(|kind| kind.name() == name);
+        for (flag, value) in pairs(words)? {
+            match flag {
+                "--only" => found.only = list(flag, value, kind)?,
+                "--rows" => found.rows = number(flag, value)?,
+                "--update-rows" => found.update_rows = number(flag, value)?,
+                "--correlated-rows" => found.correlated_rows = numbers(flag, value)?,
+                _ => found.timed.take(flag, value)?,
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// The options of `sql-scale`.
+#[derive(Clone, Debug)]
+pub struct Scale {
+    /// The measured time of each cluster, and where the results go.
+    pub timed: Timed,
+    /// The sizes of the clusters.
+    pub nodes: Vec<usize>,
+    /// The commits a second in each cluster.
+    pub rate: usize,
+    /// The seconds of load that are not measured.
+    pub warmup: usize,
+}
+
+impl Scale {
+    /// Reads the words after `sql-scale`.
+    pub fn parse(words: &[String]) -> Result<Scale, String> {
+        let timed = Timed::new("sql-scale", 15, 1);
+        let mut found = Scale { timed, nodes: vec![3, 5, 9], rate: 200, warmup: 20 };
+        for (flag, value) in pairs(words)? {
+            match flag {
+                "--nodes" => found.nodes = numbers(flag, value)?,
+                "--rate" => found.rate = number(flag, value)?,
+                "--warmup" => found.warmup = number(flag, value)?,
+                _ => found.timed.take(flag, value)?,
+            }
+        }
+        match found.nodes.iter().find(|count| !(3..=32).contains(*count)) {
+            None => Ok(found),
+            Some(count) => Err(format!("--nodes {count}: a number from 3 to 32 is needed")),
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! The systems that are compared.
+
+use super::CACHE;
+use super::client::{connect, execute};
+use crate::machine;
+use crate::servers::galera::Galera;
+use crate::spread::Spread;
+use mysql::Conn;
+use std::time::Duration;
+use std::{io, thread};
+use underpin_e2e::mysql::MySql;
+use underpin_e2e::sql::SqlServers;
+
+/// The database that each subject has.
+pub const DATABASE: &str = "sbtest";
+/// Underpin has begun to delete a version so long after it was replaced.
+const COLLECTION_DELAY: Duration = Duration::from_secs(13);
+
+/// Which system a subject is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum System {
+    Underpin,
+    Galera,
+    MySql,
+}
+
+/// One running system.
+pub struct Subject {
+    /// Which one it is.
+    pub system: System,
+    /// Where its nodes take clients.
+    pub ports: Vec<u16>,
+    /// Its servers.
+    pub processes: Vec<u32>,
+}
+
+/// Three nodes of Underpin, three of Galera, and one MySQL.
+pub struct Comparison {
+    /// Underpin's nodes.
+    pub ours: SqlServers,
+    /// The three systems, in that order.
+    pub subjects: [Subject; 3],
+    _peers: (Galera, MySql),
+}
+
+impl System {
+    /// Its name on a page.
+    pub fn name(self) -> &'static str {
+        match self {
+            System::Underpin => "Underpin",
+            System::Galera => "Galera",
+            System::MySql => "MySQL",
+        }
+    }
+}
+
+impl Subject {
+    /// Creates the database in Underpin.
+    pub fn underpin(nodes: &SqlServers) -> io::Result<Subject> {
+        Subject::new(System::Underpin, nodes.ports.clone().collect(), nodes.servers.ids())
+    }
+
+    /// Creates the database in MySQL, and gives it as much cache as the others have.
+    pub fn mysql(mysql: &MySql) -> io::Result<Subject> {
+        let settings = "SET GLOBAL innodb_buffer_pool_size = 536870912, local_infile = ON";
+        execute(&mut connect(mysql.address.port()), settings)?;
+        Subject::new(System::MySql, vec![mysql.address.port()], vec![mysql.process.id()])
+    }
+
+    fn galera(galera: &Galera) -> io::Result<Subject> {
+        let processes = galera.processes.iter().map(|it| it.id()).collect();
+        Subject::new(System::Galera, galera.ports.clone(), processes)
+    }
+
+    fn new(system: System, ports: Vec<u16>, processes: Vec<u32>) -> io::Result<Subject> {
+        execute(&mut connect(ports[0]), &format!("CREATE DATABASE {DATABASE}"))?;
+        let subject = Subject { system, ports, processes };
+        subject.catch_up().map(|()| subject)
+    }
+
+    /// Connects to the database. Consecutive numbers get different nodes.
+    pub fn connect(&self, number: usize) -> io::Result<Conn> {
+        let mut conn = connect(self.ports[number % self.ports.len()]);
+        execute(&mut conn, &format!("USE {DATABASE}")).map(|()| conn)
+    }
+
+    /// Waits until every node shows all commits. Only Galera's nodes can lag.
+    pub fn catch_up(&self) -> io::Result<()> {
+        for port in self.ports.iter().filter(|_| self.system == System::Galera) {
+            let mut conn = connect(*port);
+            execute(&mut conn, "SET wsrep_sync_wait = 1")?;
+            execute(&mut conn, "SELECT COUNT(*) FROM mysql.db")?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the versions that commits have replaced are deleted, and the servers are idle.
+    pub fn clean_up(&self) {
+        if self.system == System::Underpin {
+            thread::sleep(COLLECTION_DELAY);
+        }
+        machine::wait_until_idle(&self.processes);
+    }
+
+    /// Names the system in an error.
+    pub fn blame(&self, error: io::Error) -> io::Error {
+        io::Error::other(format!("{}: {error}", self.system.name()))
+    }
+}
+
+impl Comparison {
+    /// Starts all servers.
+    pub fn start() -> io::Result<Comparison> {
+        let (ours, galera, mysql) =
+            (SqlServers::start_with(3, CACHE), Galera::start(), MySql::start(1));
+        let subjects =
+            [Subject::underpin(&ours)?, Subject::galera(&galera)?, Subject::mysql(&mysql)?];
+        Ok(Comparison { ours, subjects, _peers: (galera, mysql) })
+    }
+}
+
+/// Measures the three subjects, given by their places, in each round. They take turns at going first.
+pub fn in_turns<T>(
+    rounds: usize,
+    mut measure: impl FnMut(usize) -> io::Result<T>,
+) -> io::Result<Vec<Vec<T>>> {
+    let round = |number: usize| -> io::Result<Vec<T>> {
+        let turns = (0..3).map(|turn| measure((number + turn) % 3));
+        let mut round = turns.collect::<io::Result<Vec<T>>>()?;
+        round.rotate_right(number % 3);
+        Ok(round)
+    };
+    (0..rounds).map(round).collect()
+}
+
+/// The spread of a figure over the rounds.
+pub fn spread<T>(rounds: &[Vec<T>], figure: impl Fn(&[T]) -> f64) -> Spread {
+    Spread::of(rounds.iter().map(|round| figure(round))).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_subject_goes_first_once_and_keeps_its_place() {
+        let mut order = Vec::new();
+        let rounds = in_turns(3, |who| {
+            order.push(who);
+            Ok(who)
+        });
+        assert_eq!(order, [0, 1, 2, 1, 2, 0, 2, 0, 1]);
+        assert_eq!(rounds.unwrap(), [[0, 1, 2]; 3]);
+    }
+}
