@@ -84,6 +84,11 @@ impl Duty {
         self.signals.woken.notify_one();
     }
 
+    /// Whether no other node can have the duty now. The work goes on for a moment after that ends.
+    pub fn is_certain(&self) -> bool {
+        self.role.lease().is_some_and(|lease| lease.is_valid())
+    }
+
     /// Lets all nodes look for work. It waits only briefly for those that do not answer.
     pub async fn announce(&self) {
         self.wake();

@@ -21,6 +21,31 @@ fn deep_mysql_to_underpin_to_mysql_under_sysbench_with_kills_and_splits() {
 /// MariaDB's default format logs most of sysbench's work as statements.
 #[test]
 #[ignore = "deep tier"]
+fn deep_a_node_that_wakes_from_a_pause_does_not_stop_its_successor() {
+    let (mysql, cluster) = (MySql::start(1), Underpin::start(3));
+    let mut source = Client::connect(mysql.address);
+    source.run(super::LEDGER);
+    cluster.client(0).follow(mysql.address, super::BY_GTID);
+    // The receiver runs on one of them.
+    for node in 0..3 {
+        let paused = cluster.nodes.servers.process(node).unwrap();
+        cluster.client(node).catch_up(&mut source);
+        paused.signal("STOP");
+        source.book(1);
+        wait::until("SQL without that node", PATIENCE, || {
+            let ask = "SELECT COUNT(*) FROM shop.ledger";
+            let count = cluster.nodes.try_query((node + 1) % 3, ask).ok()?;
+            (count.trim() == source.value(ask)).then_some(())
+        });
+        paused.signal("CONT");
+        wait::until("that node", PATIENCE, || cluster.nodes.try_query(node, "DO 1").ok());
+        source.book(1);
+    }
+    cluster.client(0).catch_up(&mut source);
+}
+
+#[test]
+#[ignore = "deep tier"]
 fn deep_mariadb_to_underpin_to_underpin_under_sysbench_with_kills_and_splits() {
     let (first, last) = (mariadb(), Underpin::start(1));
     Client::connect(first.address).run("SET GLOBAL binlog_format = MIXED");

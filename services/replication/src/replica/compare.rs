@@ -84,7 +84,7 @@ impl Copier<'_> {
             Sides { connection, target, other: "source" }.compare(filter, &databases).await?;
         let mut doubts = meanings::of_source(connection, target, filter).await?;
         doubts.extend(left_out(connection, filter).await?);
-        doubts.extend(config.as_ref().and_then(failed_applier));
+        doubts.extend(config.as_ref().and_then(failed_role));
         Ok(with_doubts(found.into_iter().chain(unseen).collect(), doubts))
     }
 }
@@ -103,10 +103,12 @@ async fn left_out(connection: &mut Connection, filter: &Filter) -> Result<Vec<Do
 }
 
 /// Rows may differ only because the replica has not applied them.
-fn failed_applier(config: &Config) -> Option<Doubt> {
-    let fault = config.applier.fault.as_ref().filter(|_| config.applier.run.is_none())?;
+fn failed_role(config: &Config) -> Option<Doubt> {
+    let roles = [("applier", &config.applier), ("receiver", &config.receiver)].into_iter();
+    let mut stopped = roles.filter(|(_, role)| role.run.is_none());
+    let (name, fault) = stopped.find_map(|(name, role)| Some((name, role.fault.as_ref()?)))?;
     let why = format!(
-        "the applier has stopped, so later changes of the source are missing here; error {}: {:.200}",
+        "the {name} has stopped, so later changes of the source are missing here; error {}: {:.200}",
         fault.code, fault.message
     );
     Some(Doubt { name: "REPLICA".into(), why })

@@ -34,6 +34,11 @@ const SOURCE_UNFIT: u16 = 13117;
 const DAMAGED_EVENT: u16 = 13122;
 const OUT_OF_RESOURCES: u16 = 1041;
 
+/// Whether MySQL has ended the connection because another has come with the same server id.
+pub fn is_eviction(error: &Error) -> bool {
+    error.code == SOURCE_REFUSES && error.message.contains("with the same server_uuid/server_id")
+}
+
 /// Follows the source over one connection, until something fails.
 pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
     let (identity, source) = (Identity::load(&replica.store).await?, &config.source);

@@ -1,7 +1,7 @@
 //! Runs the receiver and the applier on one elected node, for as long as they are started.
 //!
-//! The election only avoids wasted work. Both roles check their positions as they write, so a
-//! second instance of either can do no harm.
+//! Both roles check their positions as they write, so a second instance of either can do no harm to
+//! the data. But it meets errors that the first has caused, and so it must not report any.
 
 use super::applier::Applier;
 use super::state::{self, BUCKET, CONFIG, Config, Fault};
@@ -15,6 +15,10 @@ use std::time::Duration;
 
 /// How often it looks for changes while the replica runs.
 const POLL: Duration = Duration::from_millis(250);
+/// The receiver stops when the source has ended so many of its connections in favor of others with
+/// the same server id, each within [`EVICTIONS_APART`] of the last. Fewer may be its predecessors'.
+const EVICTIONS_MAX: usize = 3;
+const EVICTIONS_APART: Duration = Duration::from_secs(60);
 
 pub struct Supervisor {
     replica: Arc<Replica>,
@@ -84,7 +88,11 @@ impl Supervisor {
     /// Runs a role again after each failure. One that needs an administrator ends its run.
     async fn retry(&self, kind: Kind, config: &Config) {
         let (replica, db, mut pause) = (&*self.replica, &self.replica.db, POLL / 4);
+        let mut evictions = 0;
         loop {
+            while !replica.duty.is_certain() {
+                db.sleep(POLL).await;
+            }
             let began = db.now();
             let result = match kind {
                 Kind::Receiver => replica.as_request(receiver::receive(replica, config)).await,
@@ -94,7 +102,14 @@ impl Supervisor {
                 },
             };
             let Err(error) = result else { return };
+            if !replica.duty.is_certain() {
+                continue;
+            }
             let stops = match kind {
+                Kind::Receiver if receiver::is_eviction(&error) => {
+                    evictions = if db.now() - began < EVICTIONS_APART { evictions + 1 } else { 1 };
+                    evictions >= EVICTIONS_MAX
+                }
                 Kind::Receiver => receiver::FATAL.contains(&error.code),
                 Kind::Applier => !is_transient(&error),
             };
