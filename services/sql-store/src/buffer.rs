@@ -19,6 +19,8 @@ use std::sync::Arc;
 
 /// What a write costs beside its key and value, so that a step has a bounded number of them.
 const WRITE_OVERHEAD_BYTES: usize = 64;
+/// How much of the temporary files one read of a range brings into memory.
+const RANGE_BYTES: usize = 2 << 20;
 
 /// A state of a transaction that it can return to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -127,14 +129,15 @@ impl Buffer {
         Ok(self.spilled.get(key)?.map(|it| it.value.as_deref().map(Bytes::copy_from_slice)))
     }
 
-    /// The first writes in a range that is not empty, as they were at a savepoint.
+    /// The first writes in a range that is not empty, as they were at a savepoint, and whether more
+    /// may follow. They end at `limit`, or once so much has been read as [`RANGE_BYTES`] allows.
     pub fn range(
         &self,
         range: &KeyRange,
         direction: Direction,
         at: Savepoint,
         limit: usize,
-    ) -> Result<Vec<KeyWrite>> {
+    ) -> Result<(Vec<KeyWrite>, bool)> {
         let end = range.end.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         let places = self.index.range::<Bytes, _>((Bound::Included(&range.start), end));
         let write_then = |(_, last): (&Bytes, &usize)| {
@@ -142,14 +145,24 @@ impl Buffer {
                 self.places(*last).find(|place| self.first + (*place as u64) < at.writes)?;
             Some(self.log[place].0.clone())
         };
-        let recent = match direction {
+        let recent: Vec<KeyWrite> = match direction {
             Direction::Forward => places.filter_map(write_then).take(limit).collect(),
             Direction::Backward => places.rev().filter_map(write_then).take(limit).collect(),
         };
         if self.spilled.is_empty() {
-            return Ok(recent);
+            let is_cut = recent.len() >= limit;
+            return Ok((recent, is_cut));
         }
-        self.spilled.range(range, direction, at.writes, recent)?.take(limit).collect()
+        let (mut writes, mut bytes) = (Vec::new(), 0);
+        for write in self.spilled.range(range, direction, at.writes, recent)? {
+            let write = write?;
+            bytes += size(&write);
+            writes.push(write);
+            if writes.len() >= limit || bytes >= RANGE_BYTES {
+                return Ok((writes, true));
+            }
+        }
+        Ok((writes, false))
     }
 
     /// The last write of each key in order, and the events as they are to be stored.

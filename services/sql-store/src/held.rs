@@ -79,6 +79,13 @@ impl Held {
         std::mem::replace(&mut self.points, names)
     }
 
+    /// Removes the lock on one key.
+    pub fn take_key(&mut self, point: &Bytes) -> Option<Mode> {
+        let mode = self.points.remove(point)?;
+        self.key_bytes -= Target::Point(point.clone()).size();
+        Some(mode)
+    }
+
     /// A lock on a single key or name that conflicts with a request.
     pub fn conflicting_point(&self, target: &Target, wanted: Mode) -> Option<(Bytes, Mode)> {
         let points = self.points.range::<Bytes, _>(target.start()..);

@@ -149,7 +149,7 @@ impl Scan {
     /// Whether it would see a write of its transaction in a range that is not empty.
     pub(crate) fn has_writes_in(&self, keys: &KeyRange) -> Result<bool> {
         self.txn
-            .with_buffer(|it| Ok(!it.range(keys, self.direction, self.opened_at, 1)?.is_empty()))
+            .with_buffer(|it| Ok(!it.range(keys, self.direction, self.opened_at, 1)?.0.is_empty()))
     }
 
     /// Fails if versions of its snapshot may have been collected, or its transaction has ended.
@@ -188,12 +188,12 @@ impl Scan {
             }
             self.source = Some(self.txn.source(self.view).await?);
         }
-        let own = self.txn.with_buffer(|buffer| {
+        let (own, has_more) = self.txn.with_buffer(|buffer| {
             buffer.range(&self.rest, self.direction, self.opened_at, self.page_rows)
         })?;
         // The page ends where either list ends, unless that list is complete.
         let mut covered = self.rest.clone();
-        if let Some((last, _)) = own.last().filter(|_| own.len() >= self.page_rows) {
+        if let Some((last, _)) = own.last().filter(|_| has_more) {
             covered = up_to(covered, last, self.direction);
         }
         let Page { rows, keys: covered, read } = match self.pin() {

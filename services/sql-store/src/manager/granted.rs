@@ -75,6 +75,14 @@ impl Granted {
         }
     }
 
+    pub fn release_key(&mut self, holder: HolderId, point: Bytes) {
+        if let Some((owner, held)) = self.holders.get_mut(&holder)
+            && let Some(mode) = held.take_key(&point)
+        {
+            self.indexes[mode as usize].remove(Target::Point(point), *owner);
+        }
+    }
+
     /// Takes some released locks out of the indexes, and returns whether any are left.
     pub fn sweep(&mut self) -> bool {
         if let Some(mut first) = self.released.first_entry() {

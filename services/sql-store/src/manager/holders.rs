@@ -138,11 +138,24 @@ impl Holders {
         }
     }
 
-    /// Puts spilled locks of a holder back into the table.
-    pub fn unspill(&mut self, id: HolderId, locks: Vec<(Bytes, Mode)>) {
-        let owner = Owner { holder: id, session: self.holders[&id].session };
+    /// Puts spilled locks of a holder back into the table, and returns the keys that are new there.
+    pub fn unspill(&mut self, id: HolderId, locks: Vec<(Bytes, Mode)>) -> Vec<(HolderId, Bytes)> {
+        let (owner, granted) =
+            (Owner { holder: id, session: self.holders[&id].session }, &mut self.table.granted);
+        let mut added = Vec::new();
         for (point, mode) in locks {
-            self.table.granted.add(owner, Target::Point(point), mode);
+            let target = Target::Point(point.clone());
+            let is_new = !granted.of(id).is_some_and(|held| held.overlaps(&target));
+            added.extend(is_new.then_some((id, point)));
+            granted.add(owner, target, mode);
+        }
+        added
+    }
+
+    /// Takes those out again, unless the session that needed them waits now.
+    pub fn respill(&mut self, session: SessionId, added: Vec<(HolderId, Bytes)>) {
+        if !added.is_empty() && !self.table.has_waiter(session) {
+            added.into_iter().for_each(|(id, point)| self.table.granted.release_key(id, point));
         }
     }
 

@@ -104,6 +104,10 @@ impl LockTable {
         }
     }
 
+    pub fn has_waiter(&self, session: SessionId) -> bool {
+        self.queue.iter().any(|waiter| waiter.owner.session_id() == session)
+    }
+
     /// Gives `heir` each lock but `except` of a holder that is about to be released.
     pub fn share_with(&mut self, holder: HolderId, heir: Owner, except: &Target) {
         let locks: Vec<_> = self.granted.of(holder).into_iter().flat_map(|it| it.iter()).collect();

@@ -1,8 +1,8 @@
 //! Finds the [spilled locks](crate::spill::locks) that a request conflicts with.
 //!
 //! Their node names one for each target, and the manager puts those back into its table. The request
-//! then waits, fails or closes a cycle as it would if nothing had been spilled. A later spill leaves
-//! such a lock in the table for as long as a queued request conflicts with it.
+//! then waits, fails or closes a cycle as it would if nothing had been spilled. Such a lock stays only
+//! if the request is queued, and a later spill leaves it for as long as that lasts.
 
 use super::{Manager, State};
 use crate::Mode;
@@ -83,10 +83,13 @@ pub async fn with_conflicts<T>(
             match suspects.into_iter().find(|(spill, ..)| !answers.contains_key(spill)) {
                 Some(unasked) => unasked,
                 None => {
+                    let mut added = Vec::new();
                     for ((holder, _), locks) in answers {
-                        state.holders.unspill(holder, locks);
+                        added.extend(state.holders.unspill(holder, locks));
                     }
-                    return Some(act(&mut state));
+                    let result = act(&mut state);
+                    state.holders.respill(wanted.session, added);
+                    return Some(result);
                 }
             }
         };

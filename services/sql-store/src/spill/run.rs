@@ -11,8 +11,8 @@ use xxhash_rust::xxh3::xxh3_128;
 /// A block ends at this size, unless it is not yet [`KEYS_IN_BLOCK`] times as long as its first key.
 const BLOCK_BYTES: usize = 8 << 10;
 const KEYS_IN_BLOCK: usize = 64;
-/// A larger block is not kept after it has been read.
-const CACHED_BYTES_MAX: usize = 256 << 10;
+/// Longer values lie in a file of their own, so that a search does not read them.
+const INLINE_BYTES_MAX: usize = 4 << 10;
 const WRITE_BYTES: usize = 256 << 10;
 const FILTER_BITS_FOR_KEY: usize = 12;
 const FILTER_BYTES_MAX: usize = 2 << 20;
@@ -27,23 +27,33 @@ pub struct Record {
     pub value: Option<Bytes>,
 }
 
-fields!(Record: key, number, value);
+/// A record as it lies in a block.
+pub struct Stored {
+    pub key: Bytes,
+    number: u64,
+    value: Option<Bytes>,
+    /// The offset and the length of a long value.
+    long: Option<(u64, u64)>,
+}
+
+fields!(Stored: key, number, value, long);
 
 /// Records by ascending key, and those of one key by descending number.
 pub struct Run {
     file: File,
+    long_values: Option<File>,
     /// The first key of each block, and where the block ends.
     blocks: Vec<(Box<[u8]>, u64)>,
     filter: Vec<u64>,
     pub records: usize,
-    last_read: Mutex<Option<(usize, Arc<[Record]>)>>,
+    last_read: Mutex<Option<(usize, Arc<[Stored]>)>>,
 }
 
 /// A place in a run.
 pub struct Cursor {
     run: Arc<Run>,
     block: usize,
-    records: Arc<[Record]>,
+    records: Arc<[Stored]>,
     at: usize,
 }
 
@@ -60,10 +70,21 @@ impl Run {
     ) -> Result<Option<Run>> {
         let words = (count * FILTER_BITS_FOR_KEY / 64).clamp(1, FILTER_BYTES_MAX / 8);
         let (file, blocks, filter) = (directory.create()?, Vec::new(), vec![0; words]);
-        let mut run = Run { file, blocks, filter, records: 0, last_read: Mutex::default() };
-        let (mut out, mut written, mut block_end) = (Writer::new(), 0, 0);
+        let (long_values, last_read) = Default::default();
+        let mut run = Run { file, long_values, blocks, filter, records: 0, last_read };
+        let (mut out, mut written, mut block_end, mut long_bytes) = (Writer::new(), 0, 0, 0);
         for record in records {
-            let (record, offset) = (record?, written + out.len() as u64);
+            let (Record { key, number, value }, offset) = (record?, written + out.len() as u64);
+            let mut record = Stored { key, number, value, long: None };
+            if let Some(value) = record.value.take_if(|it| it.len() > INLINE_BYTES_MAX) {
+                let file = match &mut run.long_values {
+                    Some(file) => file,
+                    none => none.insert(directory.create()?),
+                };
+                file.write(long_bytes, &value)?;
+                record.long = Some((long_bytes, value.len() as u64));
+                long_bytes += value.len() as u64;
+            }
             if offset >= block_end {
                 block_end = offset + BLOCK_BYTES.max(KEYS_IN_BLOCK * record.key.len()) as u64;
                 run.blocks.push((record.key[..].into(), 0));
@@ -89,7 +110,7 @@ impl Run {
         self.filter[word] & bits == bits
     }
 
-    fn read_block(&self, block: usize) -> Result<Arc<[Record]>> {
+    fn read_block(&self, block: usize) -> Result<Arc<[Stored]>> {
         if let Some((_, records)) = locked(&self.last_read).as_ref().filter(|it| it.0 == block) {
             return Ok(Arc::clone(records));
         }
@@ -97,13 +118,11 @@ impl Run {
         let length = (self.blocks[block].1 - start) as usize;
         let (mut input, mut records) = (Reader::new(self.file.read(start, length)?), Vec::new());
         while input.left() > 0 {
-            records.push(Record::take(&mut input)?);
+            records.push(Stored::take(&mut input)?);
         }
         spend(RECORD_WORK * records.len());
         let records = Arc::from(records);
-        if length <= CACHED_BYTES_MAX {
-            *locked(&self.last_read) = Some((block, Arc::clone(&records)));
-        }
+        *locked(&self.last_read) = Some((block, Arc::clone(&records)));
         Ok(records)
     }
 }
@@ -118,7 +137,7 @@ impl Cursor {
     }
 
     /// The record after it.
-    pub fn peek(&mut self) -> Result<Option<&Record>> {
+    pub fn peek(&mut self) -> Result<Option<&Stored>> {
         if self.at == self.records.len() && self.block + 1 < self.run.blocks.len() {
             self.records = self.run.read_block(self.block + 1)?;
             (self.block, self.at) = (self.block + 1, 0);
@@ -127,9 +146,14 @@ impl Cursor {
     }
 
     pub fn take(&mut self) -> Result<Option<Record>> {
-        let record = self.peek()?.cloned();
-        self.at += usize::from(record.is_some());
-        Ok(record)
+        let Some(Stored { key, number, value, long }) = self.peek()? else { return Ok(None) };
+        let (mut record, long) =
+            (Record { key: key.clone(), number: *number, value: value.clone() }, *long);
+        if let Some(((offset, length), file)) = long.zip(self.run.long_values.as_ref()) {
+            record.value = Some(file.read(offset, length as usize)?);
+        }
+        self.at += 1;
+        Ok(Some(record))
     }
 
     /// The key of the record before it, right after a seek.
@@ -139,10 +163,11 @@ impl Cursor {
 
     /// Moves past all records of a key, and returns the last write of it with a number below `end`.
     pub fn pass(&mut self, key: &[u8], end: u64) -> Result<Option<Record>> {
-        let mut found = None;
-        while found.is_none() && self.peek()?.is_some_and(|record| record.key == key) {
-            found = self.take()?.filter(|record| record.number < end);
+        while self.peek()?.is_some_and(|record| record.key == key && record.number >= end) {
+            self.at += 1;
         }
+        let has_key = self.peek()?.is_some_and(|record| record.key == key);
+        let found = if has_key { self.take()? } else { None };
         // The earlier writes of a key may fill many blocks.
         if self.run.blocks.get(self.block + 1).is_some_and(|(first, _)| **first == *key) {
             *self = Cursor::seek(&self.run, |it| it <= key)?;

@@ -64,9 +64,11 @@ impl Runs {
         self.0.retain(|part| part.numbers.start < end);
         let Some(mut last) = self.0.pop_if(|last| last.numbers.end > end) else { return };
         last.numbers.end = end;
-        // The copy only spares later reads from passing the undone records.
-        let copy = merge(directory, std::slice::from_ref(&last), last.level);
-        self.0.extend(copy.unwrap_or(Some(last)));
+        // The copy only spares later reads from passing more undone records than others.
+        let is_mostly_undone = 2 * (end - last.numbers.start) < last.run.records as u64;
+        let copy =
+            is_mostly_undone.then(|| merge(directory, std::slice::from_ref(&last), last.level));
+        self.0.extend(copy.and_then(Result::ok).unwrap_or(Some(last)));
     }
 
     /// The last write of a key.

@@ -58,7 +58,10 @@ fn writes_events_and_savepoints_in_files_agree_with_a_map() {
             for step in 0..6_000 {
                 // The writes of one key fill several blocks.
                 let key = key(if draw(4) == 0 { 7 } else { draw(KEYS) });
-                let value = b(format!("{round}.{step}{}", "-".repeat(draw(200))));
+                let value = b(format!(
+                    "{round}.{step}{}",
+                    "-".repeat(draw(if step % 50 == 0 { 9_000 } else { 200 }))
+                ));
                 match draw(200) {
                     0..3 => saved.push((txn.savepoint(), rows.clone(), events.len())),
                     3 if let Some((savepoint, then, length)) = saved.pop() => {
@@ -100,7 +103,7 @@ fn writes_events_and_savepoints_in_files_agree_with_a_map() {
                         txn.put(key, value).unwrap();
                     }
                 }
-                assert!(txn.kept_bytes() < 21_000);
+                assert!(txn.kept_bytes() < 40_000);
             }
             let sequence = txn.commit().await.unwrap().feed_sequence.unwrap();
             assert_eq!(all(&store.begin(RepeatableRead)).await, Vec::from_iter(rows.clone()));
@@ -134,6 +137,7 @@ fn spilled_locks_block_their_own_keys_and_no_others() {
         other.rollback().await;
         assert_eq!(taken(&three, Shared).await, Vec::from_iter((0..KEYS).step_by(3)));
         assert_eq!(taken(&one, Exclusive).await, Vec::from_iter((0..KEYS).filter(|it| it % 3 < 2)));
+        assert!(locks_at_manager(&one).await <= 10, "skipped locks have stayed at the manager");
         large.rollback().await;
         assert!(taken(&three, Exclusive).await.is_empty());
     });
@@ -220,5 +224,17 @@ fn a_write_fails_alone_if_no_temporary_file_can_be_made() {
         assert!(matches!(txn.put(b("b"), b("")), Err(Error::TemporaryFile(_))));
         txn.commit().await.unwrap();
         assert_eq!(all(&store.begin(RepeatableRead)).await, [(b("a"), b("-".repeat(20_000)))]);
+    });
+}
+
+#[test]
+fn a_scan_of_long_spilled_values_comes_in_short_pages() {
+    run(async {
+        let (_network, [store, ..]) = cluster(options()).await;
+        let (txn, value) = (store.begin(RepeatableRead), b("-".repeat(1 << 20)));
+        (0..20).for_each(|number| txn.put(key(number), value.clone()).unwrap());
+        let mut scan = txn.scan(KeyRange::all(), Forward, View::Newest);
+        let first = scan.next_page().await.unwrap().len();
+        assert_eq!((first, scan.collect().await.unwrap().len()), (2, 18));
     });
 }
