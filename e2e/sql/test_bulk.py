@@ -45,3 +45,15 @@ def test_the_set_clause_of_a_load_sees_each_line(database, tmp_path):
             (6, None),
             (8, "longer\ttext!"),
         ]
+
+
+@pytest.mark.parametrize(("rule", "affected"), [("IGNORE", 2), ("REPLACE", 8)])
+def test_a_table_from_a_query_reports_its_duplicates_and_its_first_id(db, rule, affected):
+    rows(db, "CREATE TABLE s (n INT PRIMARY KEY)")
+    rows(db, "INSERT INTO s VALUES (1), (2), (3), (4), (5)")
+    table = "t (id INT AUTO_INCREMENT PRIMARY KEY, UNIQUE (k)) AUTO_INCREMENT = 7"
+    with db.cursor() as cursor:
+        assert cursor.execute(f"CREATE TABLE {table} {rule} SELECT n % 2 k FROM s") == affected
+        assert b"Records: 5  Duplicates: 3" in cursor._result.message
+        assert cursor.lastrowid == 7
+    assert rows(db, "SELECT LAST_INSERT_ID()") == [(7,)]

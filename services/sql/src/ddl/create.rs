@@ -277,21 +277,26 @@ async fn fill(
     // The rows of a temporary table belong to the open transaction, like any others.
     let open = op.session.transactions.enclosing().filter(|_| table.temporary);
     let txn = open.clone().unwrap_or_else(|| op.txn.clone());
-    let (mut batches, mut next_row, mut count) = (source.rows.finish()?, 1, 0);
+    let (mut batches, mut records, mut outcome) = (source.rows.finish()?, 0, Outcome::default());
     while let Some(mut rows) = batches.next_batch()? {
         for row in &mut rows {
             for ((value, from), to) in row.iter_mut().zip(&source.columns).zip(&positions) {
                 *value = sql_types::recode(std::mem::take(value), &from.ty, &table.columns[*to].ty);
             }
         }
-        let first_row = next_row;
-        next_row += rows.len() as u64;
+        let first_row = records + 1;
+        records += rows.len() as u64;
         let inserted =
             writer.insert(op.environment(&txn), &positions, rows, on_duplicate, first_row);
-        count += inserted.await?.affected_rows;
+        let Outcome { affected_rows, generated_id, .. } = inserted.await?;
+        outcome.affected_rows += affected_rows;
+        outcome.generated_id = outcome.generated_id.or(generated_id);
     }
     if table.temporary && open.is_none() {
         txn.commit().await.map_err(store_error)?;
     }
-    Ok(operation::records(count, op.cx))
+    // IGNORE affects fewer rows than there are, and REPLACE more.
+    let (duplicates, warnings) = (records.abs_diff(outcome.affected_rows), op.cx.warning_count());
+    let info = format!("Records: {records}  Duplicates: {duplicates}  Warnings: {warnings}");
+    Ok(Outcome { info, insert_id: outcome.generated_id.unwrap_or(0), ..outcome })
 }

@@ -116,7 +116,8 @@ fn run_rare<'a>(
                 digests::truncate(session, cx).await?;
             }
             Statement::Definition(definition) => {
-                let outcome = ddl::execute(session, cx, definition, text).await?;
+                let mut outcome = ddl::execute(session, cx, definition, text).await?;
+                session.diagnostics.count(&mut outcome);
                 if let Definition::Program(change) = definition {
                     accounts::forget_dropped(session, cx, change).await?;
                 }
