@@ -163,7 +163,7 @@ fn forwards_the_session(source: &mut Client, client: &mut Client) {
 #[test]
 #[ignore = "deep tier"]
 fn deep_writes_are_forwarded_to_mariadb_and_mysql() {
-    let (maria, mysql) = (mariadb(), MySql::start(1));
+    let (maria, mysql) = (MySql::start_mariadb_with(2, &["--binlog-format=ROW"]), MySql::start(1));
     for (address, position) in
         [(maria.address, "SOURCE_AUTO_POSITION = 0"), (mysql.address, BY_GTID)]
     {
