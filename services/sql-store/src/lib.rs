@@ -104,6 +104,7 @@ pub use options::Options;
 pub use queue::{Position, Queue, QueueWatch};
 pub use scan::Scan;
 pub use session::{NamedLock, Session};
+pub use spill::Multimap;
 pub use store::Store;
 pub use transaction::Transaction;
 pub use types::{

@@ -9,8 +9,8 @@ use crate::message::{BranchStep, CommitRequest, CounterChange, Reply, Request, T
 use crate::staging::Stager;
 use crate::timeouts::{self, WhileHeld};
 use crate::{
-    Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, NamedLock, Result,
-    Savepoint, Scan, Session, Snapshot, View, Wait, commit, locked, queue, versions,
+    Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, Multimap, NamedLock,
+    Result, Savepoint, Scan, Session, Snapshot, View, Wait, commit, locked, queue, versions,
 };
 use base::KeyRange;
 use bytes::Bytes;
@@ -356,6 +356,12 @@ impl Transaction {
     /// The size of the writes and events that it keeps in memory. The rest is in temporary files.
     pub fn kept_bytes(&self) -> usize {
         self.state().buffer.kept_bytes()
+    }
+
+    /// An empty map for the caller's own use, which spills as the transaction's writes do.
+    pub fn new_multimap(&self) -> Multimap {
+        let Client { directory, options, .. } = &*self.0.session.client;
+        Multimap::new(directory.clone().map(|it| (it, options.buffer_bytes / 2)))
     }
 
     /// Whether it has set or deleted a key.

@@ -8,7 +8,6 @@ use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use underpin_e2e::cluster::Cluster;
-use underpin_e2e::metrics::Metrics;
 use underpin_e2e::sql::SqlServers;
 use underpin_e2e::wait;
 
@@ -108,16 +107,6 @@ fn savepoints_xa_and_definitions_reach_across_the_pieces_of_a_transaction() {
     replica.follow(maria.address, "SOURCE_AUTO_POSITION = 0");
     replica.await_total(&mut source);
 
-    let examined = || {
-        let metrics = Metrics::of(underpin.nodes.servers.http(0)).unwrap();
-        metrics.value("underpin_sql_rows_examined_total")
-    };
-    let before = examined();
-    source.run("UPDATE heap SET id = id + 1");
-    let end = source.rows("SHOW MASTER STATUS").remove(0);
-    wait_for(&mut replica, "Exec_Source_Log_Pos", &text(&end[1]));
-    let scans = (examined() - before) / ROWS as f64;
-    assert!((1.0..2.0).contains(&scans), "{scans} scans of a table without a key");
     replica.catch_up(&mut source);
 
     // The source keeps the row of the first statement, which the last piece seems to take back.

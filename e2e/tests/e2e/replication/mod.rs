@@ -4,6 +4,7 @@ mod chain;
 mod changefeeds;
 mod fidelity;
 mod generated;
+mod keyless;
 mod large;
 mod logged;
 mod migration;

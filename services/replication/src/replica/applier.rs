@@ -54,7 +54,7 @@ pub trait Session: Send {
     ) -> BoxFuture<'a, Result<Arc<Table>>>;
 
     /// Reads ahead what these changes will need. `continues` says that they follow the last ones in
-    /// one transaction of the source.
+    /// one transaction of the source. Otherwise it frees what it has kept for those.
     fn prefetch<'a>(
         &'a mut self,
         txn: &'a Transaction,
@@ -376,7 +376,8 @@ impl<'a> Applier<'a> {
             self.apply(txn, &actions, effects).await?;
             continues = true;
         }
-        Ok(())
+        // The session may have temporary files for this transaction.
+        self.session.prefetch(txn, &[], false).await
     }
 
     /// `segment` is the number of the one that has the transaction.

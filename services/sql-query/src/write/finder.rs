@@ -4,17 +4,21 @@
 //! rows that a batch of changes will look for are announced first, and one scan notes the keys of
 //! all that it meets. A noted key is only a hint: its row is read and compared before it is used.
 //!
-//! A large transaction is announced in pieces. A statement usually changes rows in their stored
-//! order, so the scan for a piece begins where the last piece has found its last row.
+//! A large transaction is announced in pieces, and a scan for each piece would take quadratic time.
+//! So from the second piece on, a scan adds the rows that it passes to a hash index in temporary
+//! files, and the next one goes on where it has ended. The index also gets the rows that are written.
+//!
+//! A cascade, a statement event or a rollback changes rows unnoticed. Once that shows, all hints are
+//! dropped and one scan notes them again.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use bytes::Bytes;
-use sql_store::{Direction, KeyRange, View};
+use sql_store::{Direction, KeyRange, Multimap, View};
 use sql_types::{Context, Error, Result, Value};
 
-use super::TableWriter;
+use super::{StoredRow, TableWriter};
 use crate::errors::store_error;
 use crate::exec::Run;
 use crate::layout::PRIMARY;
@@ -30,10 +34,24 @@ pub struct RowFinder {
     unlocated: usize,
     /// How many rows the scans have read.
     examined: u64,
-    /// Where a scan begins.
-    start: Option<Bytes>,
-    /// The last key at which a scan has found a row.
-    last_found: Option<Bytes>,
+    /// How many they have read since the hints were last dropped.
+    examined_with_hints: usize,
+    /// Whether the announced rows follow others of the same transaction.
+    continues: bool,
+    /// The keys of rows by their [`row_entry`]. A [`range_entry`] has the key at which the scan of
+    /// its range goes on, or nothing if that has ended.
+    index: Option<Multimap>,
+    /// Whether the announced rows have been looked up in it.
+    has_used_index: bool,
+}
+
+/// What a scan has found.
+#[derive(Default)]
+struct Found {
+    /// The key of a row with the very values.
+    same: Option<Bytes>,
+    /// That of one with equal values in another form, such as 0 for -0.
+    equal: Option<Bytes>,
 }
 
 impl RowFinder {
@@ -47,18 +65,8 @@ impl RowFinder {
 
     /// Forgets the announced rows, before the next ones of the same transaction are announced.
     pub fn go_on(&mut self) {
-        let start = self.last_found.take().or(self.start.take());
-        *self = RowFinder { start, examined: self.examined, ..RowFinder::default() };
-    }
-
-    /// The parts of a range, in the order in which they are scanned.
-    fn parts(&self, range: KeyRange) -> Vec<KeyRange> {
-        let Some(start) = self.start.clone().filter(|it| *it > range.start && range.contains(it))
-        else {
-            return vec![range];
-        };
-        let before = KeyRange { start: range.start, end: Some(start.clone()) };
-        vec![KeyRange { start, end: range.end }, before]
+        (self.expected, self.unlocated, self.has_used_index) = Default::default();
+        self.continues = true;
     }
 
     /// Returns how many rows the scans have read since the last call.
@@ -66,20 +74,63 @@ impl RowFinder {
         std::mem::take(&mut self.examined)
     }
 
-    /// Notes where a row is, and returns whether it is one that had no key yet.
-    pub(super) fn offer(
+    /// Notes where a row has been written.
+    pub(super) fn note_written(
         &mut self,
         table: &Table,
-        key: &Bytes,
-        row: &[Value],
+        row: &StoredRow,
         cx: &Context,
-    ) -> bool {
-        let is_new = self.unlocated > 0
-            && self.expected.get_mut(&hash(table, row, cx)).is_some_and(|(count, keys)| {
-                keys.len() < *count && keys.insert(Bytes::copy_from_slice(key))
-            });
-        self.unlocated -= usize::from(is_new);
-        is_new
+    ) -> Result<()> {
+        if self.unlocated > 0 || self.index.is_some() {
+            self.offer(hash(table, &row.values, cx), &row.key, true)?;
+        }
+        Ok(())
+    }
+
+    /// Notes where a row is, and returns whether it is an announced one that had no key yet. Any
+    /// other goes into the index if it `is_new` there.
+    fn offer(&mut self, hash: u64, key: &[u8], is_new: bool) -> Result<bool> {
+        let is_wanted = self.expected.get_mut(&hash).is_some_and(|(count, keys)| {
+            keys.len() < *count && keys.insert(Bytes::copy_from_slice(key))
+        });
+        self.unlocated -= usize::from(is_wanted);
+        if let Some(index) = self.index.as_mut().filter(|_| is_new && !is_wanted) {
+            index.push(&row_entry(hash), key).map_err(store_error)?;
+        }
+        Ok(is_wanted)
+    }
+
+    /// Moves the keys of the announced rows out of the index, and returns them.
+    fn use_index(&mut self) -> Result<Vec<Bytes>> {
+        let (mut found, has_used_index) =
+            (Vec::new(), std::mem::replace(&mut self.has_used_index, true));
+        let Some(index) = self.index.as_mut().filter(|_| !has_used_index) else { return Ok(found) };
+        for (hash, (count, keys)) in &mut self.expected {
+            while keys.len() < *count
+                && let Some(key) = index.pop(&row_entry(*hash)).map_err(store_error)?
+            {
+                self.unlocated -= usize::from(keys.insert(key.clone()));
+                found.push(key);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Takes the next value of an entry out of the index.
+    fn take_indexed(&mut self, entry: &[u8]) -> Result<Option<Bytes>> {
+        self.index.as_mut().map_or(Ok(None), |index| index.pop(entry)).map_err(store_error)
+    }
+
+    /// Drops all hints, unless the scans since the last time have cost less than that would. Returns
+    /// whether it has.
+    fn drop_hints(&mut self) -> bool {
+        if self.examined_with_hints < self.expected.len() {
+            return false;
+        }
+        self.expected.values_mut().for_each(|(_, keys)| keys.clear());
+        self.unlocated = self.expected.values().map(|(count, _)| count).sum();
+        (self.index, self.examined_with_hints) = (None, 0);
+        true
     }
 
     /// Counts a row as looked for, and returns a key at which it may be.
@@ -134,40 +185,107 @@ impl TableWriter {
         if !layout.has_row_ids() {
             return Ok(Some(layout.parts_key(PRIMARY, row).into()));
         }
-        if let Some(key) = finder.take(hash(target.table(), row, run.cx))
-            && let Some(data) = transaction.get(&key, View::Newest).await.map_err(store_error)?
-        {
-            let stored = target.decode(key, &data, run)?;
-            if self.difference(&stored.values, row, run).is_none() {
-                return Ok(Some(stored.key));
-            }
+        let indexed = finder.use_index()?;
+        if !indexed.is_empty() {
+            transaction.prefetch(indexed).await.map_err(store_error)?;
         }
+        let hash = hash(target.table(), row, run.cx);
+        let (mut announced, mut has_wrong_hint) = (finder.take(hash), false);
+        while let Some(key) = match announced.take() {
+            None => finder.take_indexed(&row_entry(hash))?,
+            key => key,
+        } {
+            if let Some(data) = transaction.get(&key, View::Newest).await.map_err(store_error)? {
+                let stored = target.decode(key, &data, run)?;
+                if self.is_same(&stored.values, (row, hash), run) {
+                    return Ok(Some(stored.key));
+                }
+            }
+            has_wrong_hint = true;
+        }
+        Box::pin(self.search((row, hash), has_wrong_hint, finder, run)).await
+    }
+
+    fn is_same(&self, stored: &[Value], (row, row_hash): (&[Value], u64), run: &Run<'_>) -> bool {
+        self.difference(stored, row, run).is_none()
+            && hash(self.own().table(), stored, run.cx) == row_hash
+    }
+
+    /// Scans for a row with its hash, through an index of the table if there is one.
+    async fn search(
+        &self,
+        wanted: (&[Value], u64),
+        has_wrong_hint: bool,
+        finder: &mut RowFinder,
+        run: &mut Run<'_>,
+    ) -> Result<Option<Bytes>> {
+        let (target, layout) = (self.own(), &self.own().layout);
         let readable = (1..layout.indexes.len()).filter(|&at| layout.indexes[at].is_readable);
         let index = readable.min_by_key(|&at| !layout.indexes[at].unique).unwrap_or(PRIMARY);
-        let range = KeyRange::of_prefix(&layout.parts_key(index, &target.indexed(row, run)?));
-        let (mut found, mut noted) = (None, Vec::new());
-        for range in finder.parts(range) {
-            let mut scan = transaction.scan(range, Direction::Forward, View::Newest);
-            while (found.is_none() || finder.unlocated > 0)
-                && let Some((scanned, mut data)) = scan.next().await.map_err(store_error)?
-            {
-                let mut key = scanned.clone();
-                if index != PRIMARY {
-                    key = layout.decode_entry(&data)?.0;
-                    let stored = transaction.get(&key, View::Newest).await.map_err(store_error)?;
-                    let Some(stored) = stored else { continue };
-                    data = stored;
-                }
-                finder.examined += 1;
-                let stored = target.decode(key, &data, run)?;
-                if found.is_none() && self.difference(&stored.values, row, run).is_none() {
-                    (found, finder.last_found) = (Some(stored.key), Some(scanned));
-                } else if finder.offer(target.table(), &stored.key, &stored.values, run.cx) {
-                    noted.push(Bytes::copy_from_slice(&stored.key));
-                    finder.last_found = Some(scanned);
-                }
-                run.pause().await?;
+        let range = KeyRange::of_prefix(&layout.parts_key(index, &target.indexed(wanted.0, run)?));
+        let entry = range_entry(&range);
+        let cursor = finder.take_indexed(&entry)?;
+        if let Some(start) = cursor.clone() {
+            // After the end, the rest is an empty range.
+            let end = if start.is_empty() { Some(Bytes::new()) } else { range.end.clone() };
+            let rest = (index, KeyRange { start, end });
+            if let Some(key) = self.scan(rest, wanted, Some(&entry), finder, run).await?.same {
+                return Ok(Some(key));
             }
+        }
+        let begins_anew = (has_wrong_hint || cursor.is_some()) && finder.drop_hints();
+        let entry = (finder.continues && (begins_anew || cursor.is_none())).then_some(&entry[..]);
+        let found = self.scan((index, range), wanted, entry, finder, run).await?;
+        Ok(found.same.or(found.equal))
+    }
+
+    /// Reads a range of a table's index until the wanted and the announced rows have been met. With
+    /// the range's `entry`, it adds the other rows and its place to the finder's index.
+    async fn scan(
+        &self,
+        (index, range): (usize, KeyRange),
+        wanted: (&[Value], u64),
+        entry: Option<&[u8]>,
+        finder: &mut RowFinder,
+        run: &mut Run<'_>,
+    ) -> Result<Found> {
+        let (target, layout, transaction) = (self.own(), &self.own().layout, run.transaction);
+        if entry.is_some() && finder.index.is_none() {
+            finder.index = Some(transaction.new_multimap());
+        }
+        let (mut found, mut noted, mut cursor) = (Found::default(), Vec::new(), Vec::new());
+        let mut scan = transaction.scan(range, Direction::Forward, View::Newest);
+        while let Some((scanned, mut data)) = scan.next().await.map_err(store_error)? {
+            let mut key = scanned.clone();
+            if index != PRIMARY {
+                key = layout.decode_entry(&data)?.0;
+                let stored = transaction.get(&key, View::Newest).await.map_err(store_error)?;
+                let Some(stored) = stored else { continue };
+                data = stored;
+            }
+            finder.examined += 1;
+            finder.examined_with_hints += 1;
+            let StoredRow { key, values } = target.decode(key, &data, run)?;
+            let is_equal =
+                found.same.is_none() && self.difference(&values, wanted.0, run).is_none();
+            if is_equal && self.is_same(&values, wanted, run) {
+                found.same = Some(key);
+            } else {
+                if (entry.is_some() || finder.unlocated > 0)
+                    && finder.offer(hash(target.table(), &values, run.cx), &key, entry.is_some())?
+                {
+                    noted.push(Bytes::copy_from_slice(&key));
+                }
+                found.equal = found.equal.or(is_equal.then_some(key));
+            }
+            if found.same.is_some() && finder.unlocated == 0 {
+                cursor = [&scanned[..], &[0]].concat();
+                break;
+            }
+            run.pause().await?;
+        }
+        if let Some((entry, index)) = entry.zip(finder.index.as_mut()) {
+            index.push(entry, &cursor).map_err(store_error)?;
         }
         if !noted.is_empty() {
             transaction.prefetch(noted).await.map_err(store_error)?;
@@ -176,12 +294,22 @@ impl TableWriter {
     }
 }
 
+/// The index's key for the rows with a hash.
+fn row_entry(hash: u64) -> Vec<u8> {
+    [&b"r"[..], &hash.to_be_bytes()].concat()
+}
+
+/// The index's key for the place of a range's scan.
+fn range_entry(range: &KeyRange) -> Vec<u8> {
+    [&b"s"[..], &range.start.len().to_be_bytes(), &range.start].concat()
+}
+
 fn hash(table: &Table, row: &[Value], cx: &Context) -> u64 {
     let mut hasher = DefaultHasher::new();
     for (_, value) in table.columns.iter().zip(row).filter(|(column, _)| !column.is_virtual()) {
         match value {
             // Its text has only six digits.
-            Value::Float(number) => (number + 0.0).to_bits().hash(&mut hasher),
+            Value::Float(number) => number.to_bits().hash(&mut hasher),
             _ => (!value.is_null()).then(|| value.to_bytes(cx)).hash(&mut hasher),
         }
     }

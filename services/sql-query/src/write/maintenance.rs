@@ -90,7 +90,7 @@ impl TableWriter {
         }
         editor.commit_row(Change { old: old.as_ref(), new: new.as_ref() }, false, run).await?;
         if let Some(new) = &new {
-            finder.offer(target.table(), &new.row.key, &new.row.values, run.cx);
+            finder.note_written(target.table(), &new.row, run.cx)?;
         }
         if let (Some(mut ids), Some(new)) = (Ids::new(target.table()), &new)
             && old.is_none_or(|old| old.row.values[ids.column] != new.row.values[ids.column])

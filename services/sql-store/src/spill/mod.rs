@@ -4,9 +4,11 @@
 //! report their work, which moves a long one off the threads that serve sockets.
 
 pub mod locks;
+mod multimap;
 mod run;
 mod runs;
 
+pub use multimap::Multimap;
 pub use run::Record;
 pub use runs::{Merged, Runs};
 

@@ -53,7 +53,7 @@ struct Applier {
     /// For the catalog's version and for `foreign_key_checks`.
     writers: BTreeMap<(TableId, bool), Arc<TableWriter>>,
     writers_version: u64,
-    /// For the current batch, or the current piece of a large transaction.
+    /// For the current batch or large transaction.
     finders: BTreeMap<TableId, RowFinder>,
     /// The last SET that the session has run.
     settings: String,
