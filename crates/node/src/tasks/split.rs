@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! old has a..z, new was made for m..z and has nothing
-//!   Look       what lies from m on, about 256 KiB: it ends before p
+//!   Look       what lies from m on, about 256 rows or 256 KiB: it ends before p
 //!   HoldRange  old: nobody writes m..p
 //!   Read       the rows as they are now
 //!   HoldRange  new, if there are large values: nobody else brings pages for m..p
@@ -41,7 +41,9 @@ use std::time::Duration;
 
 /// About so many bytes go at a time: few enough that nobody waits long to write them.
 const BATCH_BYTES: u64 = 256 << 10;
-/// And so many of pages of large values.
+/// And at most about so many rows, which the node moves in a few milliseconds.
+const BATCH_ROWS: usize = 256;
+/// So many bytes of the pages of large values go at a time.
 const FILL_BYTES: u64 = 1 << 20;
 /// A batch that did not go is tried again after so long, from the first step.
 const REST: Duration = Duration::from_millis(100);
@@ -56,6 +58,8 @@ pub(crate) struct Splits {
     /// How often a batch could not be locked because one of its keys was. Smaller batches are tried
     /// then.
     tight: BTreeMap<ShardId, u32>,
+    /// The mean size of the rows that were last looked at.
+    row_bytes: BTreeMap<ShardId, u64>,
     /// Shards that have finished giving keys away, and should be measured again.
     pub shrunk: Vec<ShardId>,
 }
@@ -100,6 +104,7 @@ impl Splits {
             splits.chain(merges).filter(|(_, from)| cx.store.leads(*from)).collect();
         self.moves.retain(|to, batch| mine.get(to) == Some(&batch.from));
         self.tight.retain(|to, _| mine.contains_key(to));
+        self.row_bytes.retain(|to, _| mine.contains_key(to));
         for (to, from) in mine {
             let rests = self.moves.get(&to).map(|it| it.rest_until);
             let is_due = rests.is_none_or(|until| until > Mono(0) && until <= now);
@@ -157,7 +162,8 @@ impl Splits {
             return self.send(cx, to, META, Call::Members(Box::new(command)), SplitStep::End);
         }
         let tight = self.tight.get(&to).copied().unwrap_or_default();
-        let bytes = BATCH_BYTES >> tight.min(8);
+        let row_bytes = self.row_bytes.get(&to).copied().unwrap_or(BATCH_BYTES);
+        let bytes = BATCH_BYTES.min(row_bytes * BATCH_ROWS as u64) >> tight.min(8);
         let call = read_rows(bucket, row::places(bucket, &range), bytes);
         self.send(cx, to, from, call, SplitStep::Look);
     }
@@ -194,6 +200,10 @@ impl Splits {
         };
         match phase {
             SplitStep::Look => {
+                let next = found.get(BATCH_ROWS).map(|it| it.key.clone()).or(next);
+                let size = |it: &Found| it.key.len() + it.value.as_ref().map_or(0, Bytes::len);
+                let (rows, bytes) = (found.len().max(1), found.iter().map(size).sum::<usize>());
+                self.row_bytes.insert(to, bytes.div_ceil(rows) as u64);
                 if let Some(next) = next.and_then(|place| row::key_of_place(&place).ok()) {
                     batch.end_before(&next.1);
                 }
