@@ -7,6 +7,8 @@ use bytes::Bytes;
 use handle::db::Transaction;
 use std::collections::BTreeSet;
 
+/// A batch takes further commits until it has this many times `step_bytes`.
+pub const STEPS_IN_BATCH: usize = 2;
 /// The versions that one write replaces may have this many times `step_bytes`, unless it is one.
 pub const STEPS_REPLACED: usize = 16;
 

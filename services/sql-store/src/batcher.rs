@@ -7,7 +7,7 @@
 //! The commits that arrive during one write form the next batch. If they are many, or if that write
 //! is slow, they do not wait for it.
 
-use crate::batch::{Batch, STEPS_REPLACED};
+use crate::batch::{Batch, STEPS_IN_BATCH, STEPS_REPLACED};
 use crate::cache::Written;
 use crate::client::Client;
 use crate::lanes::{self, COMMITS_IN_BATCH, Lane, Traces};
@@ -28,8 +28,6 @@ use tokio::sync::oneshot;
 
 /// The most batches that a node writes at once.
 const BATCHES_AT_ONCE: usize = 4;
-/// A batch takes further commits until it has this many times `step_bytes`.
-const STEPS_IN_BATCH: usize = 2;
 
 pub struct Batcher {
     state: Mutex<State>,

@@ -17,10 +17,13 @@ pub struct Options {
     /// How long a commit without an answer asks for its outcome, and how much longer than its locks
     /// the snapshots and outcomes of a silent node are kept. Default 2 minutes.
     pub resolve_timeout: Duration,
-    /// A transaction of more bytes is staged in the bucket and applied in steps of a quarter of
-    /// this size. Default 512 KiB, which keeps calls and log entries short.
+    /// A transaction of more bytes is staged in the bucket in chunks of a quarter of this size,
+    /// and applied in steps. Default 512 KiB, which keeps calls and log entries short.
     pub step_bytes: usize,
-    /// Times the square of its steps, this is how many batches can commit while a large transaction
+    /// The most rows in such a step. Default 128, which delays other writes to their shards by a
+    /// few milliseconds.
+    pub step_rows: usize,
+    /// Times the square of its chunks, this is how many batches can commit while a large transaction
     /// is applied. Further ones wait for it. Default 256.
     pub timestamps_ahead: u64,
     /// How long entries stay in the change feed. Default 7 days.
@@ -49,6 +52,7 @@ impl Default for Options {
             call_timeout: Duration::from_secs(30),
             resolve_timeout: Duration::from_secs(120),
             step_bytes: 512 << 10,
+            step_rows: 128,
             timestamps_ahead: 256,
             feed_retention: Duration::from_secs(7 * 86_400),
             cache_bytes: 64 << 20,

@@ -20,10 +20,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The most keys that one write deletes.
-const KEYS_IN_WRITE: usize = 500;
+/// The most keys that one write deletes. Commits to their shard wait for it.
+const KEYS_IN_WRITE: usize = 250;
 /// Garbage is deleted as soon as so many keys of it are known.
-const KEYS_IN_MEMORY: usize = 10 * KEYS_IN_WRITE;
+const KEYS_IN_MEMORY: usize = 20 * KEYS_IN_WRITE;
 /// The feed and the staged chunks are looked at once in so many ticks.
 const TICKS_BETWEEN_SWEEPS: u64 = 60;
 

@@ -12,7 +12,7 @@ use super::large::{self, Large};
 use super::sequencer::Sequencer;
 use super::{Manager, batches, earlier, recovery};
 use crate::Error;
-use crate::batch::Batch;
+use crate::batch::{Batch, STEPS_IN_BATCH};
 use crate::feed::runs::{Part, Run};
 use crate::lanes::{self, Lane, Summary};
 use crate::layout::{
@@ -26,9 +26,6 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use tokio::sync::oneshot;
-
-/// A batch takes further commits until it has this many times `step_bytes`.
-const STEPS_IN_BATCH: usize = 2;
 
 /// A commit that waits for the writer.
 pub struct Queued {

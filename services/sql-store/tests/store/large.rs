@@ -74,6 +74,21 @@ fn small_and_medium_commits_pass_a_large_one_and_come_first_in_the_feed() {
 }
 
 #[test]
+fn a_step_writes_a_bounded_number_of_rows_however_many_its_chunk_has() {
+    run(async {
+        let store = open(Options { step_bytes: 20_000, step_rows: 7, ..Options::default() });
+        write(&store.session(), "t", ROWS, "old").await;
+        write(&store.session(), "t", ROWS, "new").await;
+        // Each step that replaces rows leaves a record.
+        let records = stored(store.database(), "g").await;
+        assert!(records >= ROWS / 7, "{records} records");
+        assert_eq!(stored(store.database(), "u").await, ROWS);
+        let rows = all(&store.begin(RepeatableRead)).await;
+        assert!(rows.len() == ROWS && rows.iter().all(|(_, value)| value == "new"));
+    });
+}
+
+#[test]
 fn commits_wait_when_the_timestamps_before_a_large_one_are_used_up() {
     run(async {
         let store = open(Options { timestamps_ahead: 0, ..options() });
