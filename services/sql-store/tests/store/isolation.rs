@@ -46,6 +46,16 @@ fn in_memory(seed: u64, bug: Bug, counts: &Arc<Mutex<Counts>>) -> Option<String>
         .err()
 }
 
+/// Whether the runs have had each kind of transaction and fault.
+fn has_all_cases(counts: &Counts) -> bool {
+    let rare =
+        [counts.survivors, counts.large_appends, counts.branches, counts.deadlocks, counts.aborts];
+    counts.appends.min(counts.transfers).min(counts.audits) > 20
+        && !rare.contains(&0)
+        && counts.managers_killed.min(counts.pauses) > 0
+}
+
+/// Runs so many seeds, and up to four times as many until all cases have occurred.
 fn explore(explorer: Explorer, seeds: u64) -> Counts {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
@@ -57,17 +67,16 @@ fn explore(explorer: Explorer, seeds: u64) -> Counts {
     });
     let setting = |name, default| std::env::var(name).map_or(default, |it| it.parse().unwrap());
     let (first, seeds) = (setting("UNDERPIN_FIRST_SEED", 1), setting("UNDERPIN_SEEDS", seeds));
-    let counts = Arc::default();
-    for seed in first..first + seeds {
+    let (counts, mut runs) = (Arc::<Mutex<Counts>>::default(), 0);
+    while runs < seeds || (runs < 4 * seeds && !has_all_cases(&counts.lock().unwrap())) {
+        let seed = first + runs;
         assert_eq!(explorer(seed, Bug::None, &counts), None, "seed {seed}");
         assert!(!HAS_PANICKED.get(), "seed {seed}: a task has panicked");
+        runs += 1;
     }
     let counts = std::mem::take(&mut *counts.lock().unwrap());
-    println!("{seeds} clusters: {counts:?}");
-    assert!(counts.appends.min(counts.transfers).min(counts.audits) > 20, "{counts:?}");
-    let rare =
-        [counts.survivors, counts.large_appends, counts.branches, counts.deadlocks, counts.aborts];
-    assert!(!rare.contains(&0) && counts.managers_killed.min(counts.pauses) > 0, "{counts:?}");
+    println!("{runs} clusters: {counts:?}");
+    assert!(has_all_cases(&counts), "{counts:?}");
     counts
 }
 

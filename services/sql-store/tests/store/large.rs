@@ -92,8 +92,9 @@ fn a_step_writes_a_bounded_number_of_rows_however_many_its_chunk_has() {
 fn commits_wait_when_the_timestamps_before_a_large_one_are_used_up() {
     run(async {
         let store = open(Options { timestamps_ahead: 0, ..options() });
-        write(&store.session(), "t", ROWS, "old").await;
-        let large = write(&store.session(), "t", ROWS, "new");
+        // Its steps must outlast 64 small commits.
+        write(&store.session(), "t", 3 * ROWS, "old").await;
+        let large = write(&store.session(), "t", 3 * ROWS, "new");
         until_applying(&store).await;
         let mut timestamps = Vec::new();
         for _ in 0..70 {
