@@ -35,6 +35,19 @@ const TRANSACTIONS: [(&str, f64, &str); 6] = [
     ),
 ];
 
+/// Runs a script on MariaDB, and returns how many rows its replica reads to apply it.
+fn rows_examined(source: &mut Client, replica: &Underpin, script: &str) -> f64 {
+    let examined = || {
+        let metrics = Metrics::of(replica.nodes.servers.http(0)).unwrap();
+        metrics.value("underpin_sql_rows_examined_total")
+    };
+    let before = examined();
+    source.run(script);
+    let end = source.rows("SHOW MASTER STATUS").remove(0);
+    wait_for(&mut replica.client(0), "Exec_Source_Log_Pos", &text(&end[1]));
+    examined() - before
+}
+
 fn check_scans(rows: usize, filler_bytes: usize) {
     let (maria, underpin) = (mariadb(), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
@@ -52,16 +65,10 @@ fn check_scans(rows: usize, filler_bytes: usize) {
     source.book(1);
     replica.follow(maria.address, "SOURCE_AUTO_POSITION = 0");
     replica.await_total(&mut source);
-    let examined = || {
-        let metrics = Metrics::of(underpin.nodes.servers.http(0)).unwrap();
-        metrics.value("underpin_sql_rows_examined_total")
-    };
     for (table, scans_max, transaction) in TRANSACTIONS {
-        let (before, began) = (examined(), Instant::now());
-        source.run(&transaction.replace("HALF", &(rows / 2).to_string()));
-        let end = source.rows("SHOW MASTER STATUS").remove(0);
-        wait_for(&mut replica, "Exec_Source_Log_Pos", &text(&end[1]));
-        let scans = (examined() - before) / rows as f64;
+        let (script, began) =
+            (transaction.replace("HALF", &(rows / 2).to_string()), Instant::now());
+        let scans = rows_examined(&mut source, &underpin, &script) / rows as f64;
         println!("{rows} rows: {scans:.2} scans in {:.1?}", began.elapsed());
         assert!((0.4..scans_max).contains(&scans), "{scans} scans for {transaction}");
         let query =
@@ -80,6 +87,33 @@ fn a_large_transaction_takes_a_few_scans_and_not_one_for_each_piece() {
 fn deep_ten_times_the_rows_take_no_more_scans() {
     check_scans(10_000, 300);
     check_scans(100_000, 300);
+}
+
+#[test]
+fn a_row_that_a_cascade_has_changed_is_found_through_the_index_of_its_foreign_key() {
+    const ROWS: usize = 60;
+    let (maria, underpin) = (mariadb(), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    let ids = Vec::from_iter((1..=ROWS).map(|id| format!("({id})"))).join(",");
+    source.run(&format!(
+        "{LEDGER};\nUSE shop;\nSET binlog_format = ROW;\nCREATE TABLE parent (id INT PRIMARY KEY);
+        CREATE TABLE child (a INT, same INT, n INT, KEY (same),
+            FOREIGN KEY (a) REFERENCES parent (id) ON UPDATE CASCADE);
+        INSERT INTO parent VALUES {ids};\nINSERT INTO child SELECT id, 0, 0 FROM parent"
+    ));
+    source.book(1);
+    replica.follow(maria.address, "SOURCE_AUTO_POSITION = 0");
+    replica.await_total(&mut source);
+    let change = |id| {
+        format!(
+            "UPDATE parent SET id = -id WHERE id = {id};\nUPDATE child SET n = 1 WHERE a = -{id}"
+        )
+    };
+    let changes = Vec::from_iter((1..=ROWS).map(change)).join(";\n");
+    let examined = rows_examined(&mut source, &underpin, &format!("BEGIN;\n{changes};\nCOMMIT"));
+    assert!(examined < 4.0 * ROWS as f64, "{examined} rows were read");
+    let query = "SELECT * FROM shop.child ORDER BY a";
+    assert_eq!(replica.rows(query), source.rows(query));
 }
 
 #[test]

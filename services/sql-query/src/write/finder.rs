@@ -211,6 +211,19 @@ impl TableWriter {
             && hash(self.own().table(), stored, run.cx) == row_hash
     }
 
+    /// Prefers a unique index, and then that of a cascade. The rows that a cascade has changed have no
+    /// hints, and there they are no harder to find than they were for the cascade.
+    fn index_to_search(&self) -> usize {
+        let (table, indexes) = (self.own().table(), &self.own().layout.indexes);
+        let serves_cascade = |at: usize| {
+            let columns = || indexes[at].parts.iter().map(|part| table.columns[part.column].id);
+            let mut cascades = table.foreign_keys.iter().filter(|key| key.changes_rows());
+            cascades.any(|key| columns().take(key.columns.len()).eq(key.columns.iter().copied()))
+        };
+        let readable = (1..indexes.len()).filter(|&at| indexes[at].is_readable);
+        readable.min_by_key(|&at| (!indexes[at].unique, !serves_cascade(at))).unwrap_or(PRIMARY)
+    }
+
     /// Scans for a row with its hash, through an index of the table if there is one.
     async fn search(
         &self,
@@ -220,8 +233,7 @@ impl TableWriter {
         run: &mut Run<'_>,
     ) -> Result<Option<Bytes>> {
         let (target, layout) = (self.own(), &self.own().layout);
-        let readable = (1..layout.indexes.len()).filter(|&at| layout.indexes[at].is_readable);
-        let index = readable.min_by_key(|&at| !layout.indexes[at].unique).unwrap_or(PRIMARY);
+        let index = self.index_to_search();
         let range = KeyRange::of_prefix(&layout.parts_key(index, &target.indexed(wanted.0, run)?));
         let entry = range_entry(&range);
         let cursor = finder.take_indexed(&entry)?;
