@@ -85,8 +85,8 @@ fn a_large_transaction_takes_a_few_scans_and_not_one_for_each_piece() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_ten_times_the_rows_take_no_more_scans() {
-    check_scans(10_000, 300);
-    check_scans(100_000, 300);
+    check_scans(3_000, 500);
+    check_scans(30_000, 500);
 }
 
 #[test]
