@@ -136,7 +136,8 @@ fn spawn(
             command.args(["--no-defaults", "--skip-grant-tables", "--socket=its.sock"]);
             command.args(["--user=root", "--bind-address=127.0.0.1", "--max-connections=500"]);
             command.arg(format!("--port={port}")).arg(format!("--datadir={}", data.display()));
-            command.envs(environment);
+            // A MariaDB that starts deletes the temporary tables of others in the same directory.
+            command.env("TMPDIR", folder.path()).envs(environment);
             command
         }
         Kind::Postgres => {

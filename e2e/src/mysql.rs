@@ -28,6 +28,7 @@ impl MySql {
         let command = || {
             let mut command = Command::new(MySql::program("mysqld"));
             command.args(["--no-defaults", "--user=root", "--character-set-server=utf8mb4"]);
+            command.env("TMPDIR", folder.path());
             command.arg(format!("--datadir={}", folder.join("data").display()));
             command
         };

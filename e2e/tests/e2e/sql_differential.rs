@@ -51,6 +51,7 @@ fn start_mysql(folder: &Folder, port: u16) -> Process {
         let mut command = Command::new(installed.join("bin/mysqld"));
         command.args(["--no-defaults", "--user=root", "--character-set-server=utf8mb4"]);
         command.arg("--collation-server=utf8mb4_0900_ai_ci");
+        command.env("TMPDIR", folder.path());
         command.arg(format!("--datadir={}", folder.join("data").display()));
         command
     };
