@@ -20,8 +20,7 @@ pub struct Options {
     /// A transaction of more bytes is staged in the bucket in chunks of a quarter of this size,
     /// and applied in steps. Default 512 KiB, which keeps calls and log entries short.
     pub step_bytes: usize,
-    /// The most rows in such a step. Default 128, which delays other writes to their shards by a
-    /// few milliseconds.
+    /// The most rows in such a step. Other writes to its shards wait for a step. Default 128.
     pub step_rows: usize,
     /// Times the square of its chunks, this is how many batches can commit while a large transaction
     /// is applied. Further ones wait for it. Default 256.

@@ -41,7 +41,7 @@ use std::time::Duration;
 
 /// About so many bytes go at a time: few enough that nobody waits long to write them.
 const BATCH_BYTES: u64 = 256 << 10;
-/// And at most about so many rows, which the node moves in a few milliseconds.
+/// A batch also has at most about so many rows, since other writes wait while it is applied.
 const BATCH_ROWS: usize = 256;
 /// So many bytes of the pages of large values go at a time.
 const FILL_BYTES: u64 = 1 << 20;

@@ -48,9 +48,9 @@ pub struct RowFinder {
 /// What a scan has found.
 #[derive(Default)]
 struct Found {
-    /// The key of a row with the very values.
+    /// The key of a row with equal values that also have the same text.
     same: Option<Bytes>,
-    /// That of one with equal values in another form, such as 0 for -0.
+    /// The key of a row with equal values that have another text, such as 0 for -0.
     equal: Option<Bytes>,
 }
 
