@@ -5,7 +5,7 @@
 //! by whichever session deletes its row. So entries always hold what the default settings give, and
 //! a session that could compute other values does not read them.
 
-use sql_types::{Context, Kind, SqlMode};
+use sql_types::{Context, Kind, SqlMode, TimeZone, Value};
 
 use crate::expr::{Expr, Op};
 
@@ -45,7 +45,21 @@ pub(crate) fn differing_columns(virtuals: &[(usize, Expr)], cx: &Context) -> Vec
     differing
 }
 
-fn may_differ(expr: &Expr, cx: &Context) -> bool {
+/// Returns a context that has the default settings, except for its time zone.
+pub(crate) fn outside_utc() -> Context {
+    let mut cx = Context::new(0, 0);
+    cx.zone = TimeZone::parse("+01:00").unwrap_or_default();
+    cx
+}
+
+/// Returns whether a value is a date with an offset, which is converted to the session's zone.
+pub fn has_offset(value: &Value) -> bool {
+    let read = |cx: Context| value.to_datetime(&cx.quiet()).ok();
+    read(outside_utc()) != read(Context::new(0, 0))
+}
+
+/// Returns whether `cx` may give an expression another value than [`entry_context`] does.
+pub(crate) fn may_differ(expr: &Expr, cx: &Context) -> bool {
     let name = expr.as_call().map_or("", |(name, _)| name);
     let has_dates = matches!(&expr.op, Op::Call(_, function) if function.works_on_dates())
         || expr.ty.is_temporal()

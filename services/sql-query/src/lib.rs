@@ -37,11 +37,14 @@ pub mod syntax;
 pub mod topics;
 mod write;
 
-pub use bind::row::{ExpressionInfo, check_new_expression, describe_expression, expression_calls};
+pub use bind::row::{
+    ExpressionInfo, check_new_expression, describe_expression, expression_calls, may_use_zone,
+};
 pub use bind::{BoundCall, expand_stored_view, expand_view, restate_view, variable_content};
 pub use bind::{native_name, with_stack};
 pub use errors::store_error;
 pub use exec::{Spool, Spooled, serve_fragments};
+pub use indexed::has_offset;
 pub use plan::switches::Switches;
 pub use programs::{
     Enclosing, Program, Programs, StoredCall, StoredFunction, Timing, Trigger, TriggerEvent,

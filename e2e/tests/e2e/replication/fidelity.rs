@@ -870,6 +870,13 @@ const MYSQL: &[Case] = &[
     ),
     ("ALTER TABLE nights MODIFY n BIGINT", Stop("an hour that the clocks repeat")),
     (
+        "CREATE TABLE dawns (n INT, t TIMESTAMP NULL);
+        INSERT INTO dawns VALUES (1, '2021-10-31 00:30:00+00:00'), (2, '2021-10-31 01:30:00+00:00');
+        SET old_alter_table = ON;\nALTER TABLE dawns ADD KEY (n);\nSET old_alter_table = OFF;
+        INSERT INTO dawns VALUES (3, '2021-10-31 00:30:00+00:00'), (4, '2021-10-31 01:30:00+00:00')",
+        Stop("an hour that the clocks repeat"),
+    ),
+    (
         "CREATE TABLE due (a DECIMAL(9, 2), b DECIMAL(9, 2), g JSON AS (JSON_ARRAY(a - b)) VIRTUAL);
         INSERT INTO due (a, b) VALUES (19.99, 19.99)",
         Stop("the server's own JSON_ARRAY()"),

@@ -209,6 +209,23 @@ fn a_conversion_of_text_with_an_offset_keeps_its_zone() {
     assert_eq!(client.value("SELECT s FROM t"), "2021-07-01 14:00:00");
 }
 
+/// The times are MySQL's.
+#[test]
+fn a_literal_with_an_offset_is_converted_to_the_sessions_zone_or_refused_in_a_definition() {
+    const NOON: &str = "TIMESTAMP'2021-07-01 12:00:00+00:00'";
+    let underpin = Underpin::start(1);
+    let mut client = underpin.client(0);
+    client.run(&format!("{LEDGER};\nUSE shop;\nCREATE VIEW made_in_utc AS SELECT {NOON} AS at"));
+    for (zone, hour) in [("+00:00", 12), ("Europe/Berlin", 14), ("-03:00", 9)] {
+        client.run(&format!("SET time_zone = '{zone}'"));
+        assert_eq!(client.value(&format!("SELECT {NOON}")), format!("2021-07-01 {hour:02}:00:00"));
+        assert_eq!(client.value("SELECT at FROM made_in_utc"), "2021-07-01 12:00:00");
+    }
+    assert_eq!(client.error(&format!("CREATE VIEW v AS SELECT {NOON} AS at")), 1235);
+    assert_eq!(client.error(&format!("CREATE TABLE t (s DATETIME CHECK (s > {NOON}))")), 1235);
+    client.run("CREATE TABLE t (s DATETIME CHECK (s > TIMESTAMP'2021-07-01 12:00:00'))");
+}
+
 #[test]
 fn a_statement_about_a_database_is_logged_with_that_database() {
     let underpin = Underpin::start(1);

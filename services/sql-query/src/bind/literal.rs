@@ -7,6 +7,7 @@ use sql_types::{
 
 use super::Binder;
 use crate::expr::{CacheId, Expr, Op};
+use crate::indexed::has_offset;
 use crate::session::VariableScope;
 use crate::syntax::tree::{self as ast, Literal};
 
@@ -60,7 +61,7 @@ impl<'a> Binder<'a> {
     }
 
     /// Binds `DATE '…'`, `TIME '…'` or `TIMESTAMP '…'`.
-    pub(super) fn temporal_literal(&self, literal: &ast::Temporal) -> Result<Expr> {
+    pub(super) fn temporal_literal(&mut self, literal: &ast::Temporal) -> Result<Expr> {
         let (kind, text) = (literal.kind, &*literal.text);
         if literal.is_escape && !has_form_of(kind, text) {
             return Ok(self.constant(Value::from(text)));
@@ -73,6 +74,11 @@ impl<'a> Binder<'a> {
         };
         let mut strict = Context::new(self.cx.now_micros, 0);
         (strict.mode, strict.strict) = (self.cx.mode, true);
+        // A definition can have an offset only if it was made in UTC.
+        if self.session.is_some() && !self.in_view && has_offset(&Value::from(text)) {
+            strict.zone = self.cx.zone.clone();
+            self.bindings.reads_variables = true;
+        }
         let function = Function::cast(&Type::new(Kind::Text), cast, &strict)?;
         match function.call(&[Value::from(text)], &strict) {
             Ok(value) if !value.is_null() => Ok(Expr::constant(value, function.ty.not_null())),

@@ -11,6 +11,7 @@ use super::scope::{Clause, Scope};
 use super::table::table_fields;
 use super::{Binder, Bindings, BoundCall};
 use crate::expr::{Expr, Op, slots_of};
+use crate::indexed::{may_differ, outside_utc};
 use crate::schema::Table;
 use crate::syntax::statement::parse_expression;
 
@@ -49,6 +50,12 @@ pub fn check_new_expression(sql: &str, table: &Table, cx: &Context) -> Result<()
         Err(error) if row_expression(sql, &table, cx).is_ok() => Err(error),
         Err(_) => Ok(()),
     }
+}
+
+/// Returns whether an expression of a table's definition may depend on the session's time zone.
+pub fn may_use_zone(sql: &str, table: &Table) -> bool {
+    let cx = outside_utc();
+    row_expression(sql, &Arc::new(table.clone()), &cx).map_or(true, |it| may_differ(&it, &cx))
 }
 
 pub(crate) fn row_expression(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> {

@@ -16,11 +16,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use sql_types::{Context, Error, Kind, Result, SqlMode, TimeZone, Type, Value, key, store};
+use sql_types::{Context, Error, Kind, Result, SqlMode, Type, Value, key, store};
 
 use crate::bind::row::generated_columns;
 use crate::expr::{Expr, slots_of};
-use crate::indexed::differing_columns;
+use crate::indexed::{differing_columns, outside_utc};
 use crate::schema::{Column, Table, same_name};
 
 pub use function::{check_bound, check_function, constant};
@@ -333,8 +333,7 @@ fn check_zone(table: &Arc<Table>, columns: &[usize]) -> Result<()> {
     if !columns.iter().any(|&at| table.columns[at].is_virtual()) {
         return Ok(());
     }
-    let mut abroad = Context::new(0, 0);
-    abroad.zone = TimeZone::parse("+01:00")?;
+    let abroad = outside_utc();
     let differing = differing_columns(&generated_columns(table, &abroad, true)?, &abroad);
     let Some(&at) = columns.iter().find(|&at| differing.contains(at)) else { return Ok(()) };
     Err(Error::unsupported(format!(

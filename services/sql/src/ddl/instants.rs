@@ -8,7 +8,8 @@ use super::alter::{copies, is_kept, mysql_may_copy};
 use crate::syntax::change::Change;
 use crate::syntax::column::DefaultSpec;
 use sql_query::schema::{Column, ColumnDefault, Index, Table};
-use sql_types::{Kind, Type};
+use sql_query::{has_offset, may_use_zone};
+use sql_types::Kind;
 
 /// The stored TIMESTAMP columns that stay such, before and after a change. There are none unless
 /// the value of `time_zone` names a zone whose clocks may have been set back.
@@ -29,41 +30,41 @@ pub fn may_convert(old: &Table, new: &Table, changes: &[Change]) -> bool {
 }
 
 /// Whether the new definition, the rows or an error may depend on the statement's time zone. Text can
-/// have an offset, so that holds for any expression and for any conversion to a date or a time.
+/// have an offset, so that holds for any conversion to a date or a time.
 pub fn needs_zone(old: &Table, new: &Table, changes: &[Change]) -> bool {
-    let is_computed = |column: &Column| match old.columns.iter().find(|it| it.id == column.id) {
-        _ if column.generated.is_some() => true,
-        Some(before) => {
+    let before = |column: &Column| old.columns.iter().find(|it| it.id == column.id);
+    let is_computed = |column: &Column| match (&column.generated, before(column)) {
+        (Some(generated), _) => column.ty.is_temporal() || may_use_zone(&generated.expression, new),
+        (None, Some(before)) => {
             before.ty.kind != column.ty.kind && (before.ty.is_temporal() || column.ty.is_temporal())
         }
-        None => match column.default {
+        (None, None) => match column.default {
             Some(ColumnDefault::Now) => !is_timestamp(column),
             Some(ColumnDefault::Expression(_)) => true,
             _ => false,
         },
     };
-    let has_local_time = |change: &Change| match change {
-        Change::AddColumn(spec, _) | Change::ReplaceColumn(_, spec, _) => {
-            Type::new(spec.ty.kind).is_temporal() && is_literal(spec.default.as_ref())
+    let has_local_time = |change: &Change| match change.new_default() {
+        Some((name, DefaultSpec::Literal(value, _))) if !value.is_null() => {
+            new.column_named(name).is_none_or(|at| is_timestamp(&new.columns[at]))
+                || has_offset(value)
         }
-        Change::SetDefault(_, default) => is_literal(default.as_ref()),
-        Change::Partitions(_) => true,
-        _ => false,
+        _ => matches!(change, Change::Partitions(_)),
     };
-    let mut new_keys = new.indexes.iter().filter(|it| it.unique && !is_kept(old, it));
-    let has_timestamp = |key: &Index| {
-        key.parts.iter().any(|it| is_timestamp(&new.columns[new.position(it.column)]))
+    // The error of a duplicate shows the key.
+    let may_show_time = |key: &Index| {
+        let mut columns = key.parts.iter().map(|it| &new.columns[new.position(it.column)]);
+        let is_changed = |column: &Column| before(column).is_none_or(|it| it.ty != column.ty);
+        key.unique
+            && columns.clone().any(is_timestamp)
+            && (!is_kept(old, key) || columns.any(is_changed))
     };
     new.columns.iter().any(is_computed)
-        || !new.checks.is_empty()
+        || new.checks.iter().any(|it| may_use_zone(&it.expression, new))
         || changes.iter().any(has_local_time)
-        || new_keys.any(has_timestamp)
+        || new.indexes.iter().any(may_show_time)
 }
 
 fn is_timestamp(column: &Column) -> bool {
     column.ty.kind == Kind::Timestamp
-}
-
-fn is_literal(default: Option<&DefaultSpec>) -> bool {
-    matches!(default, Some(DefaultSpec::Literal(value, _)) if !value.is_null())
 }

@@ -22,6 +22,7 @@
 //! | `repeat` | logs the rows of an altered table, where a replica could compute others |
 //! | `defaults` | logs a new column whose default has another value each time |
 //! | `instants` | keeps a MySQL replica from moving the TIMESTAMPs of a repeated hour |
+//! | `offsets` | refuses literals with an offset that a definition would read in another zone |
 //! | `clauses` | refuses combinations of clauses that a MySQL replica would refuse |
 //! | `portable` | refuses definitions that a MySQL replica would refuse or read otherwise |
 //! | `field` | refuses calls of FIELD that a table would compute otherwise than MySQL |
@@ -42,6 +43,7 @@ mod drop;
 mod field;
 pub mod instants;
 pub mod numbering;
+mod offsets;
 mod operation;
 mod partitions;
 mod portable;
@@ -117,6 +119,7 @@ pub async fn execute(
 
 async fn run(op: &mut Operation<'_>, definition: &Definition) -> Result<Outcome> {
     replayable::check(op, definition)?;
+    offsets::check(op, definition)?;
     let affected_rows = match definition {
         Definition::CreateDatabase { name, if_not_exists, collation } => {
             create::database(op, name, *if_not_exists, *collation).await?

@@ -28,6 +28,10 @@ pub async fn check(
 ) -> Result<()> {
     let may_convert = instants::may_convert(old, new, changes);
     let may_move_downstream = may_convert && instants::needs_zone(old, new, changes);
+    let always_copies = session.catalog.table(&old.name).is_some_and(|it| it.has_other_engine)
+        || [Setting::OtherEngine, Setting::OldAlterTable]
+            .iter()
+            .any(|it| query.settings.contains(it));
     let is_saved = session.replication.claim.as_ref().is_some_and(|it| it.0.is_saved());
     // MariaDB keeps the instants.
     if is_saved || query.is_mariadb && !may_move_downstream {
@@ -49,7 +53,9 @@ pub async fn check(
             }
             for instant in find_instants(session, old, from, is_later).await? {
                 if (may_move || !system_zone_keeps(session, &name, &instant).await)
-                    && (may_convert || may_have_moved(session, &name, to, &instant).await)
+                    && (may_convert
+                        || always_copies
+                        || may_have_moved(session, (old, from), (&name, to), &instant).await?)
                 {
                     return Err(refusal(from));
                 }
@@ -77,7 +83,7 @@ async fn find_instants(
     is_later: bool,
 ) -> Result<Vec<String>> {
     let instant = format!("UNIX_TIMESTAMP({})", quote_name(&column.name));
-    let name = quote_names([&*table.name.database, &*table.name.name], ".");
+    let name = path(&table.name);
     let sign = if is_later { '-' } else { '+' };
     let twins = SHIFTS.map(|shift| format!("FROM_UNIXTIME({instant} {sign} {shift})")).join(", ");
     let query = format!(
@@ -99,20 +105,34 @@ async fn system_zone_keeps(session: &Session, table: &TableName, instant: &str) 
     }
 }
 
-/// Whether the source may have lost an instant. Its engine or `old_alter_table` can make it copy a
-/// table for any statement.
+/// Whether the source has lost an instant, or has gained rows where a copy would have put it. A
+/// session's `old_alter_table`, which no event has, makes it copy a table for any statement.
 async fn may_have_moved(
-    session: &Session,
-    table: &TableName,
-    column: &Column,
+    session: &mut Session,
+    (old, from): (&Table, &Column),
+    (table, column): (&TableName, &Column),
     instant: &str,
-) -> bool {
-    let (name, column) =
-        (quote_names([&*table.database, &*table.name], "."), quote_name(&column.name));
-    let is_gone =
-        format!("NOT EXISTS (SELECT 1 FROM {name} WHERE {column} = FROM_UNIXTIME({instant}))");
-    match Probe::connect(&session.engine.replication.replica, table).await {
-        Ok(probe) => probe.has_row(&is_gone).await.unwrap_or(true),
+) -> Result<bool> {
+    let twins = SHIFTS.map(|shift| format!("{instant} - {shift}, {instant} + {shift}")).join(", ");
+    let count_twins = |table: &TableName, column: &Column| {
+        let (name, column) = (path(table), quote_name(&column.name));
+        format!("SELECT COUNT(*) FROM {name} WHERE UNIX_TIMESTAMP({column}) IN ({twins})")
+    };
+    let mut found = Collected::default();
+    execution::collect(session, count_twins(&old.name, from).as_bytes(), &mut found).await?;
+    let here = found.rows[0][0].to_text(&Context::default());
+    let has_moved = format!(
+        "(SELECT NOT EXISTS (SELECT 1 FROM {} WHERE {} = FROM_UNIXTIME({instant})) OR ({}) > {here})",
+        path(table),
+        quote_name(&column.name),
+        count_twins(table, column),
+    );
+    Ok(match Probe::connect(&session.engine.replication.replica, table).await {
+        Ok(probe) => probe.has_row(&has_moved).await.unwrap_or(true),
         Err(_) => true,
-    }
+    })
+}
+
+fn path(table: &TableName) -> String {
+    quote_names([&*table.database, &*table.name], ".")
 }
