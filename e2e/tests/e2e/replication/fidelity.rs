@@ -870,6 +870,11 @@ const MYSQL: &[Case] = &[
     ),
     ("ALTER TABLE nights MODIFY n BIGINT", Stop("an hour that the clocks repeat")),
     (
+        "CREATE TABLE iso (j JSON, at DATETIME AS (JSON_VALUE(j, '$' RETURNING DATETIME)) VIRTUAL);
+        INSERT INTO iso (j) VALUES ('\"2021-07-01T12:00:00\"')",
+        Stop("the server's own RETURNING()"),
+    ),
+    (
         "CREATE TABLE dawns (n INT, t TIMESTAMP NULL);
         INSERT INTO dawns VALUES (1, '2021-10-31 00:30:00+00:00'), (2, '2021-10-31 01:30:00+00:00');
         SET old_alter_table = ON;\nALTER TABLE dawns ADD KEY (n);\nSET old_alter_table = OFF;

@@ -224,6 +224,8 @@ fn a_literal_with_an_offset_is_converted_to_the_sessions_zone_or_refused_in_a_de
     assert_eq!(client.error(&format!("CREATE VIEW v AS SELECT {NOON} AS at")), 1235);
     assert_eq!(client.error(&format!("CREATE TABLE t (s DATETIME CHECK (s > {NOON}))")), 1235);
     client.run("CREATE TABLE t (s DATETIME CHECK (s > TIMESTAMP'2021-07-01 12:00:00'))");
+    client.run("CREATE TABLE filled SELECT TIMESTAMP'2021-07-01 12:00:00.123+00:00' AS at");
+    assert_eq!(client.value("SELECT at FROM filled"), "2021-07-01 09:00:00.123");
 }
 
 #[test]

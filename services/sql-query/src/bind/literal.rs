@@ -66,7 +66,8 @@ impl<'a> Binder<'a> {
         if literal.is_escape && !has_form_of(kind, text) {
             return Ok(self.constant(Value::from(text)));
         }
-        let digits = text.rsplit_once('.').map_or(0, |(_, fraction)| fraction.len().min(6) as u8);
+        let fraction = text.rsplit_once('.').map_or("", |(_, fraction)| fraction);
+        let digits = fraction.bytes().take_while(u8::is_ascii_digit).count().min(6) as u8;
         let (cast, name) = match kind {
             "date" => (Cast::Date, "DATE"),
             "time" => (Cast::Time(digits), "TIME"),

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use sql_types::{Context, Result, SqlMode, Type};
+use sql_types::{Context, Kind, Result, SqlMode, Type};
 
 use super::convertible::check_literals;
 use super::scope::{Clause, Scope};
@@ -54,8 +54,13 @@ pub fn check_new_expression(sql: &str, table: &Table, cx: &Context) -> Result<()
 
 /// Returns whether an expression of a table's definition may depend on the session's time zone.
 pub fn may_use_zone(sql: &str, table: &Table) -> bool {
+    // A TIME that is read as a date gets the session's current day.
+    fn has_time(expr: &Expr) -> bool {
+        expr.ty.kind == Kind::Time || expr.args.iter().any(has_time)
+    }
     let cx = outside_utc();
-    row_expression(sql, &Arc::new(table.clone()), &cx).map_or(true, |it| may_differ(&it, &cx))
+    let expr = row_expression(sql, &Arc::new(table.clone()), &cx);
+    expr.map_or(true, |it| may_differ(&it, &cx) || has_time(&it))
 }
 
 pub(crate) fn row_expression(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> {

@@ -22,7 +22,9 @@ pub fn check(op: &Operation, definition: &Definition) -> Result<()> {
     }
     let tokens = tokenize(op.text, op.cx.mode)?;
     let mut cursor = Cursor::new(op.text, &tokens);
-    while !cursor.is_done() {
+    // The query that fills a table is not stored.
+    let has_query = matches!(definition, Definition::CreateTable(_));
+    while !(cursor.is_done() || has_query && cursor.sees("SELECT")) {
         let is_typed = INTRODUCERS.contains(&&*cursor.keyword());
         cursor.advance();
         if is_typed && cursor.keyword().starts_with('_') {
