@@ -1,7 +1,7 @@
 //! The side of a connection that runs the handler.
 
 use super::socket::{Detached, Frame, Kind, Socket};
-use super::{HANDLER_FAILED, Handlers, locked, no_handler};
+use super::{HANDLER_FAILED, Handlers, UNCHECKED, locked, no_handler};
 use base::{Bytes, NodeId};
 use bytes::BytesMut;
 use handle::peers::MESSAGE_BYTES_MAX;
@@ -51,6 +51,7 @@ async fn receive_requests(
         return Err(io::Error::other("expected the name of a service"));
     };
     let (service, total) = (String::from_utf8_lossy(&name), Arc::<AtomicUsize>::default());
+    let kind = if service.ends_with(UNCHECKED) { Kind::UncheckedAnswer } else { Kind::Answer };
     loop {
         let Frame { kind: Kind::Request, call, body } = socket.receive(&mut input).await? else {
             return Err(io::Error::other("expected a request"));
@@ -65,7 +66,7 @@ async fn receive_requests(
             }
             Some(handler) => drop(tokio::spawn(async move {
                 match handler(peer.0, body).await {
-                    answer if answer.len() <= MESSAGE_BYTES_MAX => reply.send(Kind::Answer, answer),
+                    answer if answer.len() <= MESSAGE_BYTES_MAX => reply.send(kind, answer),
                     _ => reply.send(Kind::Failed, "the answer is too large".into()),
                 }
             })),

@@ -8,6 +8,10 @@
 //! Each service has its own connection to each node, which its first call opens. Bulk transfers of
 //! one service therefore do not queue in front of the small calls of another.
 //!
+//! The answers of a service whose name ends in `.unchecked` travel without a checksum of their
+//! bodies, because its callers verify them end to end. Only versions that know this rule have such
+//! services, so no earlier one is ever sent such an answer.
+//!
 //! | file | what it is about |
 //! | --- | --- |
 //! | `socket` | the connection after the handshake, and its frames |
@@ -29,6 +33,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+
+/// How the name of a service ends whose callers verify its answers themselves.
+const UNCHECKED: &str = ".unchecked";
 
 type Handlers = Arc<Mutex<BTreeMap<&'static str, Handler>>>;
 

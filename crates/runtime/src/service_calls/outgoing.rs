@@ -137,7 +137,7 @@ impl Outgoing {
             let result = match kind {
                 Kind::NotDone => Err(CallError::NotDone(why())),
                 Kind::Failed => Err(CallError::Unknown(why())),
-                Kind::Answer => Ok(body),
+                Kind::Answer | Kind::UncheckedAnswer => Ok(body),
                 Kind::Open | Kind::Request => return Err(io::Error::other("expected an answer")),
             };
             if let Some(waiting) = locked(&self.state).waiting.remove(&call) {

@@ -4,7 +4,8 @@
 //! frame = kind: u8, call: u64, length: u32, CRC-32C of all else: u32, body     (big-endian)
 //! ```
 //!
-//! The first frame of the caller is `Open`, with the service's name.
+//! The first frame of the caller is `Open`, with the service's name. The CRC of an
+//! `UncheckedAnswer` leaves out the body.
 
 use super::locked;
 use crate::driver::{decrypt, push};
@@ -12,7 +13,7 @@ use base::{Bytes, NodeId};
 use bytes::{Buf, BufMut, BytesMut};
 use crc_fast::{CrcAlgorithm, Digest};
 use handle::peers::MESSAGE_BYTES_MAX;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, IoSlice, Write};
 use std::sync::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -20,6 +21,8 @@ use tokio::sync::oneshot;
 const HEADER_BYTES: usize = 17;
 /// How much is read at once, and the size up to which frames are joined into one write.
 const BATCH_BYTES: usize = 64 << 10;
+/// The room that a read has beyond the bytes that are waited for.
+const SPARE_BYTES: usize = 4096;
 
 /// An authenticated connection on its way from the node's thread to another runtime.
 pub(crate) struct Detached {
@@ -42,7 +45,12 @@ pub(super) enum Kind {
     NotDone = 4,
     /// The handler has run, but there is no answer. The body says why.
     Failed = 5,
+    /// An answer whose body the caller verifies.
+    UncheckedAnswer = 6,
 }
+
+const KINDS: [Kind; 6] =
+    [Kind::Open, Kind::Request, Kind::Answer, Kind::NotDone, Kind::Failed, Kind::UncheckedAnswer];
 
 pub(super) struct Frame {
     pub kind: Kind,
@@ -67,8 +75,7 @@ impl Socket {
         let mut header = &input[..HEADER_BYTES];
         let (kind, call) = (header.get_u8(), header.get_u64());
         let (length, checksum) = (header.get_u32() as usize, header.get_u32());
-        let kinds = [Kind::Open, Kind::Request, Kind::Answer, Kind::NotDone, Kind::Failed];
-        let kind = kinds.into_iter().find(|known| *known as u8 == kind);
+        let kind = KINDS.into_iter().find(|known| *known as u8 == kind);
         let kind = kind.filter(|_| length <= MESSAGE_BYTES_MAX);
         let kind = kind.ok_or_else(|| io::Error::other("a frame has an invalid header"))?;
         self.fill(input, HEADER_BYTES + length).await?;
@@ -98,19 +105,24 @@ impl Socket {
             if batch.len() + frame.body.len() <= BATCH_BYTES {
                 batch.extend_from_slice(&frame.body);
             } else {
-                self.write_all(&batch).await?;
-                self.write_all(&frame.body).await?;
+                self.write_all(&batch, &frame.body).await?;
                 batch.clear();
             }
         }
-        self.write_all(&batch).await
+        self.write_all(&batch, &[]).await
     }
 
     async fn fill(&self, input: &mut BytesMut, bytes: usize) -> io::Result<()> {
+        if input.len() < bytes {
+            // All room is reserved first, since growing later would copy what has arrived. With
+            // TLS, the last read may bring a batch and the rest of an earlier record.
+            let is_bulk_tls = self.tls.is_some() && bytes > BATCH_BYTES;
+            let spare = if is_bulk_tls { 2 * BATCH_BYTES } else { SPARE_BYTES };
+            input.reserve(bytes - input.len() + spare);
+        }
         let mut encrypted = Vec::new();
         while input.len() < bytes {
             self.stream.readable().await?;
-            input.reserve((bytes - input.len()).max(4096));
             let read = match &self.tls {
                 None => self.stream.try_read_buf(input),
                 Some(tls) => {
@@ -130,17 +142,20 @@ impl Socket {
         Ok(())
     }
 
-    async fn write_all(&self, mut bytes: &[u8]) -> io::Result<()> {
+    /// Writes both parts together, so that a header is not a packet of its own.
+    async fn write_all(&self, first: &[u8], second: &[u8]) -> io::Result<()> {
+        let mut bytes = Buf::chain(first, second);
         loop {
+            let parts = [IoSlice::new(bytes.first_ref()), IoSlice::new(bytes.last_ref())];
             let written = match &self.tls {
-                None if bytes.is_empty() => return Ok(()),
-                None => self.stream.try_write(bytes),
+                None if !bytes.has_remaining() => return Ok(()),
+                None => self.stream.try_write_vectored(&parts),
                 Some(tls) => {
                     let tls = &mut *locked(tls);
                     match push(&self.stream, tls)? {
                         false => Err(ErrorKind::WouldBlock.into()),
-                        true if bytes.is_empty() => return Ok(()),
-                        true => tls.writer().write(bytes),
+                        true if !bytes.has_remaining() => return Ok(()),
+                        true => tls.writer().write_vectored(&parts),
                     }
                 }
             };
@@ -164,8 +179,39 @@ impl Frame {
         header.put_u32(self.body.len() as u32);
         let mut crc = Digest::new(CrcAlgorithm::Crc32Iscsi);
         crc.update(&header);
-        crc.update(&self.body);
+        if self.kind != Kind::UncheckedAnswer {
+            crc.update(&self.body);
+        }
         header.put_u32(crc.finalize() as u32);
         header
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    /// Receives a frame with the body `body`, whose byte at `offset` was flipped on the way.
+    async fn receive_damaged(kind: Kind, offset: usize) -> io::Result<Frame> {
+        let frame = Frame { kind, call: 7, body: "body".into() };
+        let mut bytes = [&frame.header()[..], &frame.body].concat();
+        bytes[offset] ^= 1;
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        std::net::TcpStream::connect(listener.local_addr()?)?.write_all(&bytes)?;
+        let (stream, _) = listener.accept()?;
+        stream.set_nonblocking(true)?;
+        Socket::new(stream, None)?.receive(&mut BytesMut::new()).await
+    }
+
+    #[tokio::test]
+    async fn only_the_body_of_an_unchecked_answer_may_arrive_damaged() {
+        for kind in KINDS {
+            for offset in 0..HEADER_BYTES + 4 {
+                let is_unchecked = kind == Kind::UncheckedAnswer && offset >= HEADER_BYTES;
+                let received = receive_damaged(kind, offset).await;
+                assert_eq!(received.is_ok(), is_unchecked, "{kind:?} at byte {offset}");
+            }
+        }
     }
 }

@@ -38,13 +38,14 @@ fn tls() -> PeerTls {
 
 #[tokio::test]
 async fn many_calls_of_all_sizes_are_in_flight_together() {
-    for tls in [None, Some(tls())] {
+    let services = ["echo", "echo.unchecked"].into_iter();
+    for (service, tls) in services.flat_map(|it| [(it, None), (it, Some(tls()))]) {
         let trio = Trio::start_with_tls("calls", Limits::default(), tls);
         let (one, two) = (start(&trio, 1), start(&trio, 2));
         let sizes: Vec<usize> = (0..200).map(|n| n * 701).chain([17 << 20, 0]).collect();
         let all_arrived = Arc::new(Barrier::new(sizes.len()));
         two.serve(
-            "echo",
+            service,
             Arc::new(move |from, request| {
                 let all_arrived = Arc::clone(&all_arrived);
                 Box::pin(async move {
@@ -57,7 +58,7 @@ async fn many_calls_of_all_sizes_are_in_flight_together() {
         let call = |size: usize| {
             let (one, request) = (Arc::clone(&one), Bytes::from(vec![size as u8; size]));
             tokio::spawn(async move {
-                let answer = one.call(TWO, "echo", request.clone(), PATIENCE).await.unwrap();
+                let answer = one.call(TWO, service, request.clone(), PATIENCE).await.unwrap();
                 assert!(answer[0] == 1 && answer[1..] == request, "the call with {size} bytes");
             })
         };
