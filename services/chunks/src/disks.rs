@@ -19,6 +19,7 @@ use crate::store::Options;
 use crate::volume::VolumeId;
 use crate::volumes::Volumes;
 use base::Random;
+use bytes::Bytes;
 use rustix::io::Errno;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -135,15 +136,7 @@ impl Disks {
     pub fn get(&self, id: FragmentId) -> io::Result<Option<Fragment>> {
         let (mut failed, mut result) = (Vec::new(), Ok(None));
         loop {
-            let holder = {
-                let states = locked(&self.states);
-                let others = states.iter().enumerate().filter(|(disk, _)| !failed.contains(disk));
-                let holders =
-                    others.filter(|(_, it)| it.volumes.as_ref().is_some_and(|v| v.has(id)));
-                let best = holders.min_by_key(|(_, state)| state.fault.is_some());
-                best.and_then(|(disk, state)| Some((disk, state.volumes.clone()?)))
-            };
-            let Some((disk, volumes)) = holder else { return result };
+            let Some((disk, volumes)) = self.holder(id, &failed) else { return result };
             match volumes.get(id) {
                 Ok(Some(fragment)) => return Ok(Some(fragment)),
                 // It was damaged or has moved, and this disk no longer lists it.
@@ -155,6 +148,12 @@ impl Disks {
                 }
             }
         }
+    }
+
+    /// Reads a fragment's record without verifying its bytes. After a failure, [`Disks::get`] finds
+    /// the cause and acts on it.
+    pub fn unverified_record(&self, id: FragmentId) -> Option<Bytes> {
+        self.holder(id, &[])?.1.unverified_record(id)
     }
 
     /// The chunks below `chunks` whose fragment of this slot is on no disk that works.
@@ -285,6 +284,15 @@ impl Disks {
     /// A number that grows whenever repair may have something new to do here.
     pub fn events(&self) -> u64 {
         self.damaged() + self.changes.load(SeqCst)
+    }
+
+    /// The best disk that has a fragment, apart from those that have `failed` to read it.
+    fn holder(&self, id: FragmentId, failed: &[usize]) -> Option<(usize, Arc<Volumes>)> {
+        let states = locked(&self.states);
+        let others = states.iter().enumerate().filter(|(disk, _)| !failed.contains(disk));
+        let holders = others.filter(|(_, it)| it.volumes.as_ref().is_some_and(|v| v.has(id)));
+        let (disk, state) = holders.min_by_key(|(_, state)| state.fault.is_some())?;
+        Some((disk, state.volumes.clone()?))
     }
 
     fn put_on(&self, disk: usize, volumes: &Arc<Volumes>, fragment: &Fragment) -> io::Result<()> {

@@ -22,6 +22,7 @@
 //! | `blob` | IDs, redundancy, and the geometry of chunks and fragments |
 //! | `catalog` | the rows, and the transactions that count references |
 //! | `writer`, `reader`, `erasure` | the paths of the bytes |
+//! | `transfer` | how a fragment gets from its node to a reader, and who verifies it |
 //! | `placement` | chooses nodes by zone and free space |
 //! | `locations` | which nodes store a range of bytes |
 //! | `store`, `message`, `cluster` | one node's store, and the calls between nodes |
@@ -57,6 +58,7 @@ mod store;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod transfer;
 mod volume;
 mod volumes;
 mod writer;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 pub enum Request {
     /// Store a fragment durably. Answered by `Done` or `Full`.
     Put(Fragment),
-    /// Answered by `Fragment` or `Missing`.
+    /// Verify a fragment, and set it aside if it is damaged. Answered by `Fragment` or `Missing`.
     Get(FragmentId),
     /// Answered by `Status`.
     Status,

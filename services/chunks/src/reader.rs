@@ -2,9 +2,8 @@
 
 use crate::blob::{BlobId, Extent, FragmentId};
 use crate::catalog::{self, Row};
-use crate::message::{Request, Response};
 use crate::store::{Pin, Store};
-use crate::{Error, erasure};
+use crate::{Error, erasure, transfer};
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use handle::Task;
@@ -118,17 +117,16 @@ pub(crate) async fn fetch(store: &Store, row: &Row, id: FragmentId) -> Result<By
         for (slot, node) in sources.by_ref().take(needed.saturating_sub(found.len() + calls.len()))
         {
             let id = FragmentId { slot: slot as u8, ..id };
-            let answer = store.call(node, Request::Get(id));
-            calls.push(async move { (id, answer.await) });
+            calls.push(transfer::get(store, node, id));
         }
         match store.0.db.within(HEDGE_AFTER, calls.next()).await {
-            Some(Some((asked, Response::Fragment(fragment)))) if fragment.id == asked => {
-                if asked == id {
+            Some(Some(Some(fragment))) => {
+                if fragment.id == id {
                     return Ok(fragment.bytes);
                 }
-                found.insert(usize::from(asked.slot), fragment.bytes);
+                found.insert(usize::from(fragment.id.slot), fragment.bytes);
             }
-            Some(Some(_)) => needed = needed.max(redundancy.data()),
+            Some(Some(None)) => needed = needed.max(redundancy.data()),
             None => needed = needed.max(redundancy.data()) + 1,
             Some(None) => {
                 return Err(Error::Unavailable(format!(

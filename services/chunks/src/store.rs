@@ -8,7 +8,7 @@ use crate::generation::{self, Generations};
 use crate::label;
 use crate::message::{DiskStatus, Health, NodeStatus, Request, Response};
 use crate::placement::{Node, membership, situation};
-use crate::{Error, Reader, Writer, locked, maintenance, repair};
+use crate::{Error, Reader, Writer, locked, maintenance, repair, transfer};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use handle::Later;
@@ -20,6 +20,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::OnceCell;
+
+/// How long a node may take to answer most calls.
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The settings of a store.
 #[derive(Clone, Debug)]
@@ -197,6 +200,12 @@ impl Store {
         }
     }
 
+    /// Answers a call for a fragment. The caller verifies the answer, so its way needs no checksum.
+    pub async fn serve_unchecked(&self, request: Bytes) -> Bytes {
+        self.activate();
+        transfer::serve(self, request).await
+    }
+
     /// All members.
     pub async fn members(&self) -> Vec<Member> {
         self.0.cluster.members().await
@@ -310,11 +319,11 @@ impl Store {
             if node == store.0.cluster.node() {
                 return store.answer(request).await;
             }
-            let timeout = Duration::from_secs(match request {
-                Request::Status | Request::Disks => 5,
-                Request::Rebuild(..) => 120,
-                _ => 20,
-            });
+            let timeout = match request {
+                Request::Status | Request::Disks => Duration::from_secs(5),
+                Request::Rebuild(..) => Duration::from_secs(120),
+                _ => CALL_TIMEOUT,
+            };
             let answer = store.0.cluster.call(node, request.encode(), timeout).await;
             let answer =
                 answer.and_then(|bytes| Response::decode(bytes).map_err(|e| e.to_string()));

@@ -2,6 +2,7 @@
 
 use crate::catalog::{self, CHUNKS, Row};
 use crate::disk::{Appender, Disk};
+use crate::message::Request;
 use crate::{BlobId, Cluster, DiskOptions, Error, LABEL_FILE, Member, Options, Store, locked};
 use base::Random;
 use bytes::Bytes;
@@ -91,6 +92,11 @@ impl MemoryDisk {
         }
     }
 
+    /// Flips one byte of a file.
+    pub fn flip(&self, name: &str, offset: usize) {
+        locked(&self.0).files.get_mut(name).expect("the file exists").0[offset] ^= 0xff;
+    }
+
     /// Makes syncs fail, or work again.
     pub fn fail_syncs(&self, failing: bool) {
         locked(&self.0).failing_syncs = failing;
@@ -175,6 +181,16 @@ struct MemoryNode {
     member: Member,
     disks: Vec<MemoryDisk>,
     store: Store,
+    reads: Arc<Mutex<Reads>>,
+}
+
+/// What happens to the calls for a node's fragments, and how many it has had of each kind.
+#[derive(Default)]
+struct Reads {
+    refuses_unchecked: bool,
+    damaged_offset: Option<usize>,
+    unchecked: u64,
+    verified: u64,
 }
 
 impl MemoryCluster {
@@ -208,7 +224,8 @@ impl MemoryCluster {
         let configured = disks.iter().enumerate().map(describe).collect();
         let (store, new) = (Store::start(db.clone(), links, configured, options), disks.clone());
         let member = Member { id, zone: String::new(), alive: true, draining: false };
-        if let Some(old) = locked(&self.nodes).insert(id, MemoryNode { member, disks, store }) {
+        let node = MemoryNode { member, disks, store, reads: Arc::default() };
+        if let Some(old) = locked(&self.nodes).insert(id, node) {
             old.store.0.stopped.store(true, SeqCst);
             // The old store's tasks may still run, but nothing that they write is durable.
             for disk in old.disks {
@@ -239,6 +256,23 @@ impl MemoryCluster {
         locked(&self.nodes).remove(&node);
     }
 
+    /// Flips the byte at this offset in each of a node's unchecked answers, or stops doing so.
+    pub fn damage_in_transit(&self, node: u64, offset: Option<usize>) {
+        locked(&locked(&self.nodes)[&node].reads).damaged_offset = offset;
+    }
+
+    /// Makes a node refuse unchecked calls, as those of earlier versions do.
+    pub fn refuse_unchecked_calls(&self, node: u64) {
+        locked(&locked(&self.nodes)[&node].reads).refuses_unchecked = true;
+    }
+
+    /// How often others have asked a node for an unverified fragment, and for a verified one.
+    pub fn fragment_calls(&self, node: u64) -> (u64, u64) {
+        let nodes = locked(&self.nodes);
+        let reads = locked(&nodes[&node].reads);
+        (reads.unchecked, reads.verified)
+    }
+
     /// A node's store.
     pub fn store(&self, node: u64) -> Store {
         locked(&self.nodes)[&node].store.clone()
@@ -253,6 +287,26 @@ impl MemoryCluster {
     pub fn disks(&self, node: u64) -> Vec<MemoryDisk> {
         locked(&self.nodes)[&node].disks.clone()
     }
+
+    /// Runs `serve` on a node that is up, with a delay before and after.
+    fn visit<F: Future<Output = Result<Bytes, String>> + Send>(
+        &self,
+        node: u64,
+        serve: impl FnOnce(Store, Arc<Mutex<Reads>>) -> F + Send + 'static,
+    ) -> Later<Result<Bytes, String>> {
+        let found = locked(&self.nodes).get(&node).map(|it| (it.store.clone(), it.reads.clone()));
+        Box::pin(async move {
+            let (store, reads) = found.ok_or("the node has been removed")?;
+            let delay = Duration::from_millis(store.0.db.random() % 20);
+            store.0.db.sleep(delay).await;
+            let is_up = || (!store.0.stopped.load(SeqCst)).then_some(()).ok_or("the node is down");
+            is_up()?;
+            let answer = serve(store.clone(), reads).await;
+            store.0.db.sleep(delay).await;
+            is_up()?;
+            answer
+        })
+    }
 }
 
 impl Cluster for (MemoryCluster, u64) {
@@ -266,17 +320,30 @@ impl Cluster for (MemoryCluster, u64) {
     }
 
     fn call(&self, node: u64, request: Bytes, _: Duration) -> Later<Result<Bytes, String>> {
-        let store = locked(&self.0.nodes).get(&node).map(|node| node.store.clone());
-        Box::pin(async move {
-            let store = store.ok_or("the node has been removed")?;
-            let delay = Duration::from_millis(store.0.db.random() % 20);
-            store.0.db.sleep(delay).await;
-            let is_up = || (!store.0.stopped.load(SeqCst)).then_some(()).ok_or("the node is down");
-            is_up()?;
-            let answer = store.serve(request).await;
-            store.0.db.sleep(delay).await;
-            is_up()?;
-            Ok(answer)
+        self.0.visit(node, |store, reads| async move {
+            let is_get = matches!(Request::decode(request.clone()), Ok(Request::Get(_)));
+            locked(&reads).verified += u64::from(is_get);
+            Ok(store.serve(request).await)
+        })
+    }
+
+    fn call_unchecked(
+        &self,
+        node: u64,
+        request: Bytes,
+        _: Duration,
+    ) -> Later<Result<Bytes, String>> {
+        self.0.visit(node, |store, reads| async move {
+            if locked(&reads).refuses_unchecked {
+                return Err("the node takes no unchecked calls".into());
+            }
+            let mut answer = Vec::from(store.serve_unchecked(request).await);
+            let mut reads = locked(&reads);
+            reads.unchecked += 1;
+            if let Some(byte) = reads.damaged_offset.and_then(|offset| answer.get_mut(offset)) {
+                *byte ^= 0xff;
+            }
+            Ok(answer.into())
         })
     }
 }

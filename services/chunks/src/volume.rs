@@ -89,8 +89,24 @@ pub fn header(fragment: &Fragment, at: Location) -> Bytes {
 
 /// Reads a record. Returns `None` if it is damaged.
 pub fn read(disk: &dyn Disk, at: Location) -> io::Result<Option<Fragment>> {
+    Ok(read_unverified(disk, at)?.and_then(intact_fragment))
+}
+
+/// Reads a record with its header, and checks only the header. Returns `None` if that is damaged.
+pub fn read_unverified(disk: &dyn Disk, at: Location) -> io::Result<Option<Bytes>> {
     let record = disk.read(&at.volume.file(), at.offset.into(), at.record_bytes() as usize)?;
-    Ok(parse(record.into(), at.volume, at.offset))
+    Ok(has_intact_header(&record, at.volume, at.offset).then(|| record.into()))
+}
+
+/// The fragment of the record at the start of `bytes`, if its ID and its bytes match its checksum.
+/// This ignores the header's CRC, which only the holder of the volume can check.
+pub fn intact_fragment(bytes: Bytes) -> Option<Fragment> {
+    let mut from = Reader::new(bytes);
+    from.raw(MAGIC.len()).ok().filter(|magic| magic[..] == MAGIC[..])?;
+    let id = FragmentId::decode(&mut from).ok()?;
+    let (length, checksum, _header_crc) = (from.u32().ok()?, from.u32().ok()?, from.u32().ok()?);
+    Some(Fragment { id, checksum, bytes: from.raw(length as usize).ok()? })
+        .filter(Fragment::is_intact)
 }
 
 /// Finds all intact records in a range of a volume. It fails unless it gets all those bytes.
@@ -107,8 +123,9 @@ pub fn scan(disk: &dyn Disk, volume: VolumeId, range: Range<u64>) -> io::Result<
         let mut at = 0;
         while at < window.len().min(3 * RECORD_MAX) {
             let offset = (start + at as u64) as u32;
-            let candidate = window[at..].starts_with(MAGIC).then(|| window.slice(at..));
-            match candidate.and_then(|record| parse(record, volume, offset)) {
+            let rest = &window[at..];
+            let is_record = rest.starts_with(MAGIC) && has_intact_header(rest, volume, offset);
+            match is_record.then(|| window.slice(at..)).and_then(intact_fragment) {
                 Some(Fragment { id, bytes, .. }) => {
                     records.push((id, Location { volume, offset, length: bytes.len() as u32 }));
                     at += HEADER_BYTES + bytes.len();
@@ -154,15 +171,9 @@ pub fn read_index(disk: &dyn Disk, volume: VolumeId, size: u64) -> Option<Record
     (0..count).map(&mut record).collect::<Result<_, _>>().ok()
 }
 
-/// Parses the record at the start of `bytes`, if it is intact.
-fn parse(bytes: Bytes, volume: VolumeId, offset: u32) -> Option<Fragment> {
-    let crc = header_crc(bytes.get(..HEADER_BYTES - 4)?, volume, offset);
-    let mut from = Reader::new(bytes.slice(MAGIC.len()..));
-    let id = FragmentId::decode(&mut from).ok()?;
-    let (length, checksum) = (from.u32().ok()?, from.u32().ok()?);
-    from.u32().ok().filter(|stored| *stored == crc)?;
-    Some(Fragment { id, checksum, bytes: from.raw(length as usize).ok()? })
-        .filter(Fragment::is_intact)
+fn has_intact_header(record: &[u8], volume: VolumeId, offset: u32) -> bool {
+    let header = record.get(..HEADER_BYTES).and_then(<[u8]>::split_last_chunk);
+    header.is_some_and(|(rest, crc)| header_crc(rest, volume, offset) == u32::from_le_bytes(*crc))
 }
 
 fn header_crc(header: &[u8], volume: VolumeId, offset: u32) -> u32 {

@@ -20,6 +20,7 @@ use crate::disks::is_shortage;
 use crate::locked;
 use crate::volume::{self, Location, Records, VolumeId};
 use base::Random;
+use bytes::Bytes;
 use gaps::Gaps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -138,6 +139,12 @@ impl Volumes {
                 tracing::warn!(file, offset, "a fragment is damaged, and is left to repair");
             }
         }
+    }
+
+    /// Reads a fragment's record without verifying its bytes. After a failure, [`Volumes::get`]
+    /// finds the cause and acts on it.
+    pub fn unverified_record(&self, id: FragmentId) -> Option<Bytes> {
+        volume::read_unverified(&*self.disk, self.locate(id)?).ok()?
     }
 
     pub fn disk(&self) -> &dyn Disk {

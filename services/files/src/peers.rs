@@ -7,6 +7,9 @@ use kit::{Context, Node, Peers};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The calls that read fragments. The name's ending turns off the checksum on their answers.
+const FRAGMENTS: &str = "files.fragments.unchecked";
+
 /// Starts this node's store, and answers the other nodes' calls with it.
 pub fn start_store(context: &Context, options: Options) -> Result<Store, String> {
     let (links, disks) = (Links(context.peers()), crate::disks::configured(context)?);
@@ -20,6 +23,11 @@ pub fn start_store(context: &Context, options: Options) -> Result<Store, String>
     context.peers().serve(move |_, request| {
         let store = served.clone();
         async move { store.serve(request).await }
+    });
+    let served = store.clone();
+    context.peers().named(FRAGMENTS).serve(move |_, request| {
+        let store = served.clone();
+        async move { store.serve_unchecked(request).await }
     });
     Ok(store)
 }
@@ -54,5 +62,14 @@ impl Cluster for Links {
     fn call(&self, node: u64, request: Bytes, timeout: Duration) -> Later<Result<Bytes, String>> {
         let answer = self.0.call(node, request, timeout);
         Box::pin(async { answer.await.map_err(|error| error.to_string()) })
+    }
+
+    fn call_unchecked(
+        &self,
+        node: u64,
+        request: Bytes,
+        timeout: Duration,
+    ) -> Later<Result<Bytes, String>> {
+        Links(self.0.named(FRAGMENTS)).call(node, request, timeout)
     }
 }

@@ -5,6 +5,7 @@ mod mistakes;
 mod outages;
 mod safety;
 mod simulation;
+mod transfer;
 mod world;
 
 use crate::blob::{Fragment, FragmentId};
