@@ -119,7 +119,7 @@ fn main() -> ExitCode {
             "sql-large" => sql::options::Large::parse(rest).map(|it| sql::large::run(&it)),
             "sql-scale" => sql::options::Scale::parse(rest).map(|it| sql::scale::run(&it)),
             "queries" => options::Queries::parse(rest).map(|options| queries::run(&options)),
-            "files" => Timed::parse("files", 3, rest).map(|options| files::run(&options)),
+            "files" => files::Options::parse(rest).map(|options| files::run(&options)),
             "tls" => Timed::parse("tls", 3, rest).map(|options| tls::run(&options)),
             "topics" => Timed::parse("topics", 3, rest).map(|options| topics::run(&options)),
             "messages" => Timed::parse("messages", 3, rest).map(|options| messages::run(&options)),

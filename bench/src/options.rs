@@ -20,7 +20,7 @@ cargo xtask bench encodings [OPTIONS] Avro, Protobuf, Thrift and JSON in size an
 cargo xtask bench locks [OPTIONS]     locks in databases, Redis, ZooKeeper and Underpin: cost, and who lets two in
 cargo xtask bench balance [OPTIONS]   the load balancer beside nginx, HAProxy and nsd; a slow server
 cargo xtask bench tls [OPTIONS]       a client with a password, with TLS and without, beside Redis; options as ids
-cargo xtask bench files [OPTIONS]     PUT, GET and listings of S3 beside MinIO, both syncing; options as ids
+cargo xtask bench files [OPTIONS]     PUT, GET and listings of S3 beside MinIO, both syncing
 cargo xtask bench levels [OPTIONS]    each level of consistency, R and W of buckets without a leader, and Redis
 cargo xtask bench redis [OPTIONS]     one node beside Redis and Valkey: redis-benchmark's commands, a large sorted set
 cargo xtask bench scale [OPTIONS]     3, 5 and 9 nodes, and latency during rebalancing; options as ids
@@ -97,6 +97,14 @@ jobs runs each job once on each system, and checks that all outputs are the same
   --peers LIST        of spark, dask, coreutils; or none                [all]
   --memory-at LIST    megabytes at which Underpin's memory is compared  [200,2000]
   --name, --out       as above                                          [jobs]
+
+files compares one node with one MinIO, and three nodes with three MinIO servers at the erasure code 2+1.
+
+  --only LIST         of small-get, list, small-put, large-get, large-put       [all]
+  --nodes LIST        of 1, 3                                           [both]
+  --seconds N         measured seconds of each                          [3]
+  --rounds N          turns                                             [3]
+  --name, --out       as above                                          [files]
 
 redis has redis-benchmark send every command by 64 connections, plain and in pipelines of 16.
 Valkey is installed with micromamba; without that, Underpin runs beside Redis alone.

@@ -1,33 +1,39 @@
 //! S3's API beside MinIO, at equal redundancy. Both sync before they acknowledge.
 
+mod options;
 mod s3;
 
+pub use options::Options;
+
 use crate::closed_loop::{self, Client, Speed};
-use crate::options::Timed as Options;
 use crate::servers::minio::{self, Minio};
 use crate::spread::Spread;
 use crate::{machine, run};
 use s3::S3;
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::time::Duration;
 use std::{io, thread};
 use underpin_e2e::files::FileServers;
+use underpin_e2e::process::Process;
 use underpin_e2e::wait;
 
-/// The number of Underpin's nodes and of MinIO's drives, and the redundancy that both then have.
-const SETUPS: [(usize, &str); 2] = [(1, "1"), (3, "2+1")];
+/// The number of Underpin's nodes and of MinIO's servers, and the redundancy that both then have.
+const SETUPS: [(u16, &str); 2] = [(1, "1"), (3, "2+1")];
 const SMALL: Objects = Objects { name: "small", bytes: 4 << 10, stored: 2_000, clients: 16 };
 const LARGE: Objects = Objects { name: "large", bytes: 64 << 20, stored: 4, clients: 4 };
 const LISTERS: usize = 4;
-/// The rows of a table in the order of [`Target::measure`], with what one request counts as.
-const CASES: [(&str, f64); 5] = [
-    ("GET 4 KiB, requests/s", 1.0),
-    ("list pages of 1,000, keys/s", 1_000.0),
-    ("PUT 4 KiB, requests/s", 1.0),
-    ("GET 64 MiB, MiB/s", 64.0),
-    ("PUT 64 MiB, MiB/s", 64.0),
-];
+
+/// A row of a table.
+#[derive(Clone, Copy, Debug)]
+enum Case {
+    SmallGet,
+    List,
+    SmallPut,
+    LargeGet,
+    LargePut,
+}
 
 /// The objects of one bucket.
 struct Objects {
@@ -46,34 +52,37 @@ struct Target {
     time: Duration,
 }
 
-/// Measures all cases, and writes the tables.
+/// Measures the cases, and writes the tables.
 pub fn run(options: &Options) -> io::Result<()> {
-    let folder = run::folder(&options.out, &options.name)?;
-    let time = Duration::from_secs(options.seconds as u64);
+    let Options { timed, setups, cases } = options;
+    if setups.iter().any(|(count, _)| *count > 1) {
+        minio::prepare_network()?;
+    }
+    let folder = run::folder(&timed.out, &timed.name)?;
     let mut page = format!(
         "# Files\n\nEach client waits for an answer before its next request: {} for small objects, \
          {} for large ones and {LISTERS} for listings, spread over the servers. Every PUT has a \
          new key. Requests are signed, and bodies are not. Reads come from the page cache. MinIO \
-         is always one process, so only Underpin sends bytes between servers. Cells show \
+         has as many processes as Underpin has nodes, each with one drive. Cells show \
          the median [lowest–highest] of {} rounds of {} s.\n",
-        SMALL.clients, LARGE.clients, options.rounds, options.seconds
+        SMALL.clients, LARGE.clients, timed.rounds, timed.seconds
     );
-    for (count, redundancy) in SETUPS {
+    for &(count, redundancy) in setups {
         let mut rounds = Vec::new();
-        for round in 0..options.rounds {
+        for round in 0..timed.rounds {
             let mut sides = [Vec::new(), Vec::new()];
             for side in [round % 2, 1 - round % 2] {
                 sides[side] = match side {
-                    0 => measure_underpin(count, redundancy, time)?,
-                    _ => measure_minio(count, time)?,
+                    0 => measure_underpin(count, redundancy, options)?,
+                    _ => measure_minio(count, options)?,
                 };
             }
             rounds.push(sides);
         }
         let _ = write!(
             page,
-            "\n## Nodes or drives: {count}, redundancy: {redundancy}\n\n{}",
-            table(&rounds)
+            "\n## Servers: {count}, redundancy: {redundancy}\n\n{}",
+            table(cases, &rounds)
         );
     }
     page.push('\n');
@@ -83,13 +92,13 @@ pub fn run(options: &Options) -> io::Result<()> {
     run::publish(&folder, page)
 }
 
-fn table(rounds: &[[Vec<Speed>; 2]]) -> String {
+fn table(cases: &[Case], rounds: &[[Vec<Speed>; 2]]) -> String {
     let mut table = format!(
         "| case | Underpin | MinIO | ratio | Underpin p99, ms | MinIO p99, ms | \
          Underpin CPU, µs a request | MinIO CPU, µs a request |\n|{}\n",
         " --- |".repeat(8)
     );
-    for (case, (name, weight)) in CASES.into_iter().enumerate() {
+    for (case, (_, name, weight)) in cases.iter().map(|it| it.describe()).enumerate() {
         let pairs = Vec::from_iter(rounds.iter().map(|[ours, theirs]| [ours[case], theirs[case]]));
         let [ours, theirs] = [0, 1]
             .map(|side| Spread::of(pairs.iter().map(|it| it[side].server_us)).unwrap_or_default());
@@ -99,26 +108,58 @@ fn table(rounds: &[[Vec<Speed>; 2]]) -> String {
     table
 }
 
-fn measure_underpin(count: usize, redundancy: &str, time: Duration) -> io::Result<Vec<Speed>> {
-    let nodes = FileServers::start(count as u16, &format!("redundancy = {redundancy:?}\n"));
+fn measure_underpin(count: u16, redundancy: &str, options: &Options) -> io::Result<Vec<Speed>> {
+    let nodes = FileServers::start(count, &format!("redundancy = {redundancy:?}\n"));
     let (addresses, key) = (nodes.addresses(), nodes.key.clone());
-    Target { addresses, key, processes: nodes.servers.ids(), time }.measure()
+    let time = Duration::from_secs(options.timed.seconds as u64);
+    Target { addresses, key, processes: nodes.servers.ids(), time }.measure(&options.cases)
 }
 
-fn measure_minio(count: usize, time: Duration) -> io::Result<Vec<Speed>> {
-    let server = Minio::start(count);
+fn measure_minio(count: u16, options: &Options) -> io::Result<Vec<Speed>> {
+    let servers = Minio::start(count);
     let key = (minio::KEY.0.to_owned(), minio::KEY.1.to_owned());
-    Target { addresses: vec![server.address], key, processes: vec![server.process.id()], time }
-        .measure()
+    let processes = servers.processes.iter().map(Process::id).collect();
+    let time = Duration::from_secs(options.timed.seconds as u64);
+    Target { addresses: servers.addresses.clone(), key, processes, time }.measure(&options.cases)
+}
+
+impl Case {
+    const ALL: [Case; 5] =
+        [Case::SmallGet, Case::List, Case::SmallPut, Case::LargeGet, Case::LargePut];
+
+    /// Its name on the command line and in the table, and what one request counts as.
+    fn describe(self) -> (&'static str, &'static str, f64) {
+        match self {
+            Case::SmallGet => ("small-get", "GET 4 KiB, requests/s", 1.0),
+            Case::List => ("list", "list pages of 1,000, keys/s", 1_000.0),
+            Case::SmallPut => ("small-put", "PUT 4 KiB, requests/s", 1.0),
+            Case::LargeGet => ("large-get", "GET 64 MiB, MiB/s", 64.0),
+            Case::LargePut => ("large-put", "PUT 64 MiB, MiB/s", 64.0),
+        }
+    }
+
+    fn objects(self) -> &'static Objects {
+        match self {
+            Case::SmallGet | Case::List | Case::SmallPut => &SMALL,
+            Case::LargeGet | Case::LargePut => &LARGE,
+        }
+    }
 }
 
 impl Target {
-    fn measure(&self) -> io::Result<Vec<Speed>> {
-        let (small, large) = (content(SMALL.bytes), content(LARGE.bytes));
-        self.store(&SMALL, &small)?;
-        let mut speeds = vec![self.get(&SMALL)?, self.list()?, self.put(&SMALL, &small)?];
-        self.store(&LARGE, &large)?;
-        speeds.extend([self.get(&LARGE)?, self.put(&LARGE, &large)?]);
+    fn measure(&self, cases: &[Case]) -> io::Result<Vec<Speed>> {
+        let (mut buckets, mut speeds) = (BTreeSet::new(), Vec::new());
+        for case in cases {
+            let (objects, body) = (case.objects(), content(case.objects().bytes));
+            if buckets.insert(objects.name) {
+                self.store(objects, &body)?;
+            }
+            speeds.push(match case {
+                Case::SmallGet | Case::LargeGet => self.get(objects)?,
+                Case::SmallPut | Case::LargePut => self.put(objects, &body)?,
+                Case::List => self.list()?,
+            });
+        }
         Ok(speeds)
     }
 

@@ -1,44 +1,84 @@
-//! One MinIO server. It syncs an object's files before it answers, and stores them with the
-//! erasure code 2+1 if it has three drives. In a container it forms no cluster on loopback.
+//! MinIO as one server, or as a cluster of processes with one drive each. It syncs an object's files
+//! before it answers, and three servers store them with the erasure code 2+1.
+//!
+//! In a container, MinIO forms no cluster on addresses of 127.0.0.0/8. There the benchmark runs in a
+//! network namespace of its own, whose loopback interface has a second address.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::Command;
+use std::{env, io};
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
 use underpin_e2e::{files, http, wait};
 
 /// The ID and the secret of its access key.
 pub const KEY: (&str, &str) = ("bench", "bench-secret");
+/// The second address, from the range that is reserved for benchmarks.
+const PRIVATE_HOST: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
+/// This variable is set inside the namespace.
+const INSIDE: &str = "UNDERPIN_BENCH_NAMESPACE";
 
-/// A running server.
+/// Running servers.
 pub struct Minio {
-    /// Its process, which ends before its folder is deleted.
-    pub process: Process,
-    /// Where it serves S3.
-    pub address: SocketAddr,
+    /// Their processes, which end before their folder is deleted.
+    pub processes: Vec<Process>,
+    /// Where they serve S3.
+    pub addresses: Vec<SocketAddr>,
     _folder: Folder,
 }
 
 impl Minio {
-    /// Starts it with this many drives, which are folders on one disk.
-    pub fn start(drives: usize) -> Minio {
-        let folder = Folder::new("minio");
-        let address = SocketAddr::from(([127, 0, 0, 1], place::ports(1)));
-        let mut command = Command::new(files::minio());
-        command.args(["server", "--address", &address.to_string()]);
-        command.args((0..drives).map(|drive| folder.join(&format!("drive{drive}"))));
-        command.env("HOME", folder.path()).envs([
-            ("MINIO_ROOT_USER", KEY.0),
-            ("MINIO_ROOT_PASSWORD", KEY.1),
-            ("MINIO_UPDATE", "off"),
-            ("MINIO_BROWSER", "off"),
-            // Its setting for tests, which allows drives on the root file system.
-            ("MINIO_CI_CD", "on"),
-        ]);
-        let process = Process::start(&mut command, &folder.join("log"));
-        wait::until("MinIO", wait::READY, || {
-            http::get(address, "/minio/health/cluster").ok().filter(|it| it.contains(" 200 OK"))
-        });
-        Minio { process, address, _folder: folder }
+    /// Starts this many servers, whose drives are folders on one disk.
+    pub fn start(count: u16) -> Minio {
+        let (folder, first) = (Folder::new("minio"), place::ports(count));
+        let host = if env::var_os(INSIDE).is_some() { PRIVATE_HOST } else { Ipv4Addr::LOCALHOST };
+        let addresses = Vec::from_iter((first..first + count).map(|it| (host, it).into()));
+        let drive = |address: &SocketAddr| {
+            let path = folder.join(&format!("drive{}", address.port())).display().to_string();
+            if count == 1 { path } else { format!("http://{address}{path}") }
+        };
+        let drives = Vec::from_iter(addresses.iter().map(drive));
+        let start = |address: &SocketAddr| {
+            let mut command = Command::new(files::minio());
+            command.args(["server", "--address", &address.to_string()]).args(&drives);
+            command.env("HOME", folder.path()).envs([
+                ("MINIO_ROOT_USER", KEY.0),
+                ("MINIO_ROOT_PASSWORD", KEY.1),
+                ("MINIO_UPDATE", "off"),
+                ("MINIO_BROWSER", "off"),
+                // Its setting for tests, which allows drives on the root file system.
+                ("MINIO_CI_CD", "on"),
+            ]);
+            Process::start(&mut command, &folder.join(&format!("log{}", address.port())))
+        };
+        let processes = addresses.iter().map(start).collect();
+        for address in &addresses {
+            wait::until("MinIO", wait::READY, || {
+                let answer = http::get(*address, "/minio/health/cluster").ok();
+                answer.filter(|it| it.contains(" 200 OK"))
+            });
+        }
+        Minio { processes, addresses, _folder: folder }
     }
+}
+
+/// Call this before starting anything, if a cluster is needed. In a container, it replaces this
+/// process with the same program in a new network namespace.
+pub fn prepare_network() -> io::Result<()> {
+    let is_container =
+        ["/.dockerenv", "/run/.containerenv"].iter().any(|it| Path::new(it).exists())
+            || env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+    if !is_container || env::var_os(INSIDE).is_some() {
+        return Ok(());
+    }
+    let script =
+        format!("ip link set lo up && ip address add {PRIVATE_HOST}/32 dev lo && exec \"$@\"");
+    let mut command = Command::new("unshare");
+    command.args(["--map-root-user", "--net", "sh", "-c", &script, "sh"]);
+    command.arg(env::current_exe()?).args(env::args_os().skip(1));
+    // MinIO is installed now, since the namespace has no way out.
+    let error = command.env(INSIDE, "1").env("UNDERPIN_MINIO", files::minio()).exec();
+    Err(io::Error::other(format!("a cluster of MinIO in a container needs `unshare`: {error}")))
 }
