@@ -55,7 +55,8 @@ impl S3 {
             }
         }
         if !status.starts_with("HTTP/1.1 200") {
-            return Err(io::Error::other(format!("{method} {target} was answered with {status}")));
+            let why = format!("{} answered {method} {target} with {status}", self.address);
+            return Err(io::Error::other(why));
         }
         match length {
             Some(length) => self.skip(length),

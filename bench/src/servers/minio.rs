@@ -54,9 +54,12 @@ impl Minio {
             Process::start(&mut command, &folder.join(&format!("log{}", address.port())))
         };
         let processes = addresses.iter().map(start).collect();
+        // A server may go into maintenance only if it reaches both others. Before that, a cluster
+        // already takes writes, but stores them without their third fragment.
+        let health = format!("/minio/health/cluster?maintenance={}", count > 1);
         for address in &addresses {
             wait::until("MinIO", wait::READY, || {
-                let answer = http::get(*address, "/minio/health/cluster").ok();
+                let answer = http::get(*address, &health).ok();
                 answer.filter(|it| it.contains(" 200 OK"))
             });
         }
