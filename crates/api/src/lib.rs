@@ -474,6 +474,12 @@ pub trait Gateway {
     /// Whether `conn` is to be closed once its output is sent (QUIT, CLIENT KILL, a protocol error).
     fn closing(&self, conn: ConnId) -> bool;
 
+    /// Whether `conn` is closing and its output was dropped. The caller then drops what it still holds
+    /// of that output too, and does not wait for the client to read it.
+    fn is_killed(&self, _conn: ConnId) -> bool {
+        false
+    }
+
     /// Whether `conn` waits for something to take. If its client sends no more then, it has left.
     fn is_blocked(&self, _conn: ConnId) -> bool {
         false

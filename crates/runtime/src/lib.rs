@@ -24,6 +24,7 @@
 //!
 //! | topic | files |
 //! | --- | --- |
+//! | I/O threads for clients' sockets | `driver/io_threads/mod.rs` |
 //! | TLS between nodes | `driver/links/transport.rs` |
 //! | tunnels around a broken link | `driver/links/routes.rs`, `driver/links/tunnel.rs` |
 //! | heartbeats that continue while a long script runs | `driver/links/heartbeats.rs` |

@@ -144,6 +144,10 @@ pub struct Metrics {
     pub client_bytes_sent: Counter,
     /// Bytes of unfinished requests held for clients now.
     pub client_bytes_held: Gauge,
+    /// I/O threads that serve clients' sockets.
+    pub io_threads: Gauge,
+    /// The processor time that they have used together, in nanoseconds.
+    pub io_threads_cpu_ns: Counter,
     /// Bytes received from peers.
     pub peer_bytes_received: Counter,
     /// Bytes sent to peers.

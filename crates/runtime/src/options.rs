@@ -58,6 +58,7 @@ pub struct ServerOptions {
 /// client_bytes_max * 5/4                       what clients hold together, and a margin
 /// + connections * input_bytes                  read ahead; a few kilobytes of state each
 /// + connections with TLS * 128 KiB             two pipes, while they are full
+/// + with I/O threads: 8 MiB each, and connections * 16 KiB   output that sockets have not taken
 /// + input_bytes_all                            frames that a gateway leaves to the driver; RESP: none
 /// + (n - 1) * (link_bytes + link_bulk_bytes + 96 MiB)   what waits for other nodes
 /// + handshakes_max * 100 KiB                   handshakes on the peer port; without TLS 4 KiB each
@@ -94,6 +95,9 @@ pub struct Limits {
     /// there is no answer after about as long again, the connection is closed. Default 300, as in Redis;
     /// 0 never asks.
     pub keepalive_s: u64,
+    /// Threads that read and write clients' sockets. Default 0: the node's thread does that, which
+    /// takes less processor time in all.
+    pub io_threads: usize,
     /// Connections on the peer port that have not proved anything yet. Default 64; beyond it the oldest
     /// is closed.
     pub handshakes_max: usize,
@@ -125,6 +129,7 @@ impl Default for Limits {
             stall_ms: 60_000,
             unread_ms: 3_600_000,
             keepalive_s: 300,
+            io_threads: 0,
             handshakes_max: 64,
             link_bytes: 64 << 20,
             link_bulk_bytes: 16 << 20,

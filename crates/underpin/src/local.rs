@@ -113,6 +113,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let connections_max = setup.connections.grant(limits.connections_max);
     let pool = setup.connections.pool;
     let client_bytes_max = limits.client_bytes_max;
+    let has_io_threads = limits.io_threads > 0;
     let keepalive = Duration::from_secs(limits.keepalive_s);
     let directory = setup.data.join("services");
     let whole_process = Sharing { on_machine: 1, in_process: 1 };
@@ -182,6 +183,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             port: port(0),
             other_ports,
+            has_io_threads,
             traced_one_in,
             seed: facts.seed,
             ..resp::Options::default()
@@ -271,7 +273,11 @@ impl Tuning {
         node.move_bytes_per_second = config.number("storage.move_bytes_per_s");
         node.root_ranges_max = size("storage.root_shards");
         limits.capacity_bytes = set("storage.capacity_bytes");
-        tuning.sized(Sizes::configured(set, Sharing::of(config.node, &config.peers, nodes)))
+        let sharing = Sharing::of(config.node, &config.peers, nodes);
+        let io_threads = set("limits.io_threads");
+        limits.io_threads =
+            io_threads.unwrap_or_else(|| crate::sizing::io_threads(sharing)) as usize;
+        tuning.sized(Sizes::configured(set, sharing))
     }
 
     /// This, with caches and memtables of these sizes.

@@ -1,4 +1,5 @@
-//! The sizes of a node's caches and of its budget for requests, derived from the memory that it may use.
+//! The sizes of a node's caches and of its budget for requests, derived from the memory that it may use,
+//! and the number of its I/O threads, derived from its cores.
 
 use crate::config::Address;
 use base::NodeId;
@@ -84,6 +85,18 @@ pub fn available_bytes(sharing: Sharing) -> u64 {
     available_in(sharing, &|path| std::fs::read_to_string(path).ok())
 }
 
+/// The I/O threads of a node for which none are configured.
+pub fn io_threads(sharing: Sharing) -> u64 {
+    // This respects the process's affinity and the quota of its control group.
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    io_threads_for(cores as u64 / sharing.on_machine)
+}
+
+/// The main thread and the log need a core each. Beyond four I/O threads, the main thread is the limit.
+fn io_threads_for(cores: u64) -> u64 {
+    if cores < 4 { 0 } else { (cores / 2).min(4) }
+}
+
 fn available_in(sharing: Sharing, read: &dyn Fn(&Path) -> Option<String>) -> u64 {
     let machine = read(Path::new("/proc/meminfo")).and_then(|text| {
         let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
@@ -121,6 +134,11 @@ mod tests {
         available_in(sharing, &|path| {
             all().find(|it| Path::new(it.0) == path).map(|it| it.1.into())
         }) / MIB
+    }
+
+    #[test]
+    fn io_threads_need_free_cores() {
+        assert_eq!([0, 2, 3, 4, 6, 8, 64].map(io_threads_for), [0, 0, 0, 2, 3, 4, 4]);
     }
 
     #[test]

@@ -230,6 +230,16 @@ impl Page {
             &labels,
             metrics.client_bytes_held.get(),
         );
+        self.gauge(
+            "underpin_io_threads",
+            "Threads that read and write the sockets of Redis and ZooKeeper clients.",
+            &labels,
+            metrics.io_threads.get(),
+        );
+        let name = "underpin_io_threads_cpu_seconds_total";
+        let help = "Processor time that the I/O threads have used together.";
+        let used = seconds(metrics.io_threads_cpu_ns.get());
+        Page::sample(self.family(name, "counter", help), name, &[("node", node)], used);
     }
 
     fn counted_of_peers(&mut self, node: &str, metrics: &Metrics) {

@@ -160,6 +160,10 @@ impl Gateway for Resp {
         matches!(self.server.conns.by_id.get(&conn), Some(Some(conn)) if conn.pipeline.closing())
     }
 
+    fn is_killed(&self, conn: ConnId) -> bool {
+        matches!(self.server.conns.by_id.get(&conn), Some(Some(conn)) if conn.pipeline.is_killed())
+    }
+
     fn is_blocked(&self, conn: ConnId) -> bool {
         matches!(self.server.conns.by_id.get(&conn), Some(Some(conn)) if conn.pipeline.is_blocked())
     }

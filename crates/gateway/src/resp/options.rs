@@ -50,6 +50,8 @@ pub struct Options {
     pub other_ports: Vec<(&'static str, u16)>,
     /// How many connections the node takes, for INFO and CONFIG GET. Default: 10,000.
     pub connections_max: usize,
+    /// Whether the node has I/O threads, for INFO. Default: no.
+    pub has_io_threads: bool,
     /// One request in so many is traced though nobody asked for it. Default: 0, none.
     pub traced_one_in: u64,
     /// Who is told how long commands take. Default: nobody.
@@ -80,6 +82,7 @@ impl Default for Options {
             port: 0,
             other_ports: Vec::new(),
             connections_max: 10_000,
+            has_io_threads: false,
             traced_one_in: 0,
             observer: None,
             seed: 0,

@@ -5,11 +5,15 @@
 //! and they are told apart without asking: while answers are outstanding or unread, the connection
 //! is held back, and no more than `input_bytes` are read ahead; if nothing is outstanding, what is
 //! kept must be an unfinished frame, and more of it may be read.
+//!
+//! The same rules hold if [I/O threads](super::io_threads) read and write the sockets.
 
 use super::accept::Trouble;
+use super::io_threads::{Event, RemoteSocket};
 use super::stream::{ReadHalf, WriteHalf};
 use super::{Core, READ_BYTES, Shared, gateway_of};
 use crate::prepare_socket;
+use crate::server::Exit;
 use crate::streams::Accepted;
 use api::{Answer, FromConn, Reply};
 use base::{ConnId, Mono, Time};
@@ -20,6 +24,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -29,6 +34,8 @@ use wire::visitor::Visitor;
 
 /// Bytes of output that a connection writes before others have their turn.
 const WRITE_BYTES: u64 = 256 << 10;
+/// For how long the events of I/O threads are handled before a turn.
+const COLLECT_NS: u64 = base::time::MILLISECOND;
 
 /// One client's connection.
 pub(super) struct Conn {
@@ -82,6 +89,29 @@ impl Conn {
         self.wake();
     }
 
+    /// Ends it once the socket has taken all that was written.
+    fn finish(&self) {
+        match self.has_unsent() {
+            true => self.block(),
+            false => self.end(),
+        }
+    }
+
+    /// Whether an I/O thread may still hold some of its output.
+    fn has_unsent(&self) -> bool {
+        self.write.remote().is_some_and(RemoteSocket::has_unsent)
+    }
+
+    /// Has it served again when the socket takes more.
+    fn block(&self) {
+        let was_blocked = self.blocked.replace(true);
+        match self.write.remote() {
+            Some(socket) => socket.await_sent(),
+            None if was_blocked => {}
+            None => self.wake(),
+        }
+    }
+
     /// Nothing is outstanding, so what is kept can only be an unfinished frame.
     fn quiet(&self) -> bool {
         self.in_flight.borrow().is_empty() && !self.blocked.get()
@@ -126,16 +156,19 @@ impl Shared {
                 return;
             }
         };
-        let (read, write) = stream.into_split();
-        let halves = (ReadHalf::Socket(read), WriteHalf::Socket(write));
-        self.open_conn(
-            core,
-            gateway,
-            Visitor { address, ..Visitor::at(address) },
-            local,
-            halves,
-            slot,
-        );
+        let (id, visitor) = (core.conn_id(gateway), Visitor { address, ..Visitor::at(address) });
+        match self.halves(id, stream) {
+            Ok(halves) => self.open_conn(core, id, visitor, local, halves, slot),
+            Err(error) => tracing::debug!(%address, %error, "a client's connection broke"),
+        }
+    }
+
+    fn halves(&self, id: ConnId, stream: TcpStream) -> io::Result<(ReadHalf, WriteHalf)> {
+        if self.io.is_empty() {
+            let (read, write) = stream.into_split();
+            return Ok((ReadHalf::Socket(read), WriteHalf::Socket(write)));
+        }
+        Ok((ReadHalf::Remote, WriteHalf::Remote(self.io.adopt(id, stream.into_std()?))))
     }
 
     /// Takes a connection that another thread has accepted. Without such a gateway it is closed.
@@ -150,7 +183,8 @@ impl Shared {
             return;
         };
         let halves = (ReadHalf::Pipe { reader: read, _open: open }, WriteHalf::Pipe(write));
-        self.open_conn(core, gateway, visitor, local, halves, slot);
+        let id = core.conn_id(gateway);
+        self.open_conn(core, id, visitor, local, halves, slot);
         self.wake.notify_one(); // The gateway may have refused the client.
     }
 
@@ -166,13 +200,13 @@ impl Shared {
     fn open_conn(
         self: &Rc<Self>,
         core: &mut Core,
-        gateway: usize,
+        id: ConnId,
         visitor: Visitor,
         local: SocketAddr,
         (read, write): (ReadHalf, WriteHalf),
         slot: Option<Slot>,
     ) {
-        let (now, id, metrics) = (self.now(), core.conn_id(gateway), &self.world.metrics);
+        let (now, gateway, metrics) = (self.now(), gateway_of(id), &self.world.metrics);
         let conn = Rc::new(Conn::new(id, write, now));
         core.conns.insert(id, Rc::clone(&conn));
         core.gateways[gateway].open(now, id, visitor.address.to_string());
@@ -210,7 +244,10 @@ impl Shared {
                 }
                 continue;
             }
-            if !self.wants_bytes(core, conn) {
+            if self.renew_credit(core, conn) {
+                self.wake.notify_one(); // Orders are posted after a turn.
+            }
+            if conn.write.remote().is_some() || !self.wants_bytes(core, conn) {
                 break;
             }
             let mut buffer = ReadBuf::new(&mut core.scratch);
@@ -222,7 +259,11 @@ impl Shared {
                 }
                 Poll::Ready(Ok(())) => {
                     let bytes = buffer.filled().len();
-                    self.received(core, conn, bytes);
+                    let scratch = std::mem::take(&mut core.scratch);
+                    self.pace.working();
+                    self.received(core, self.now(), conn, &scratch[..bytes]);
+                    core.scratch = scratch;
+                    self.wake.notify_one();
                     if bytes == READ_BYTES {
                         // There may be more, but others have their turn first.
                         cx.waker().wake_by_ref();
@@ -233,6 +274,61 @@ impl Shared {
         }
         *conn.waker.borrow_mut() = Some(cx.waker().clone());
         Poll::Pending
+    }
+
+    /// Handles what the I/O threads have reported, as far as there is time before the next turn.
+    pub(super) fn collect_io(&self) {
+        if self.io.is_empty() {
+            return;
+        }
+        let (core, mut started) = (&mut *self.core.borrow_mut(), None);
+        self.io.collect(|event, bytes| {
+            self.pace.working();
+            // The event was collected before this, so its bytes have arrived by then.
+            let now = self.now();
+            self.on_io_event(core, now, event, bytes);
+            match now.mono.since(*started.get_or_insert(now.mono)) < COLLECT_NS {
+                true => ControlFlow::Continue(()),
+                false => ControlFlow::Break(()),
+            }
+        });
+        // Replies that need no turn do not wait for it.
+        self.io.flush();
+    }
+
+    fn on_io_event(&self, core: &mut Core, now: Time, event: Event, batch: &[u8]) {
+        let open = |id| core.conns.get(&id).filter(|conn| !conn.over.get()).cloned();
+        match event {
+            Event::Received(id, range) => {
+                let Some(conn) = open(id) else { return };
+                conn.write.remote().expect("an I/O thread has it").received(range.len());
+                self.received(core, now, &conn, &batch[range]);
+                self.renew_credit(core, &conn);
+            }
+            Event::Sent { conn, bytes, is_full } => {
+                let Some(conn) = open(conn) else { return };
+                conn.write.remote().expect("an I/O thread has it").sent(bytes, is_full);
+                if bytes > 0 {
+                    conn.sent.set(now);
+                }
+                if is_full || conn.blocked.get() {
+                    self.serve_conn(core, now, &conn);
+                }
+            }
+            Event::Broken(id, error) => {
+                let Some(conn) = open(id) else { return };
+                tracing::debug!(conn = %id, %error, "a client's connection broke");
+                conn.end();
+            }
+            Event::Failed(why) => core.exit = Some(Exit::Fatal(why)),
+        }
+    }
+
+    /// Lets a connection's I/O thread read on, if that is needed and allowed. Returns whether it did.
+    fn renew_credit(&self, core: &mut Core, conn: &Conn) -> bool {
+        let socket = conn.write.remote();
+        let socket = socket.filter(|it| it.needs_credit() && self.wants_bytes(core, conn));
+        socket.inspect(|it| it.renew_credit()).is_some()
     }
 
     fn wants_bytes(&self, core: &mut Core, conn: &Conn) -> bool {
@@ -252,37 +348,31 @@ impl Shared {
             || *core.grows_first.get_or_insert(conn.id) == conn.id
     }
 
-    /// The first `bytes` of the scratch buffer came from `conn`; none: it will send no more.
-    fn received(&self, core: &mut Core, conn: &Rc<Conn>, bytes: usize) {
-        self.world.metrics.client_bytes_received.add(bytes as u64);
-        self.pace.working();
-        let now = self.now();
+    /// `bytes` came from `conn`, no later than `now`; none: it will send no more.
+    fn received(&self, core: &mut Core, now: Time, conn: &Rc<Conn>, bytes: &[u8]) {
+        self.world.metrics.client_bytes_received.add(bytes.len() as u64);
         conn.came.set(now);
-        if bytes == 0 {
+        if bytes.is_empty() {
             conn.ended.set(true);
         } else if conn.kept.borrow().is_empty() {
             let from = core.inputs.clients.len();
-            let Core { scratch, gateways, inputs, .. } = core;
+            let Core { gateways, inputs, .. } = core;
             let gateway = &mut gateways[gateway_of(conn.id)];
-            let taken = gateway.receive(now, conn.id, &scratch[..bytes], &mut inputs.clients);
+            let taken = gateway.receive(now, conn.id, bytes, &mut inputs.clients);
             self.note_requests(core, now, from);
             if taken > 0 {
                 conn.taken.set(now);
             }
-            self.keep(core, conn, taken, bytes);
+            self.keep(core, conn, &bytes[taken..]);
         } else {
-            self.keep(core, conn, 0, bytes);
+            self.keep(core, conn, bytes);
             self.offer(core, now, conn);
         }
         self.serve_conn(core, now, conn);
-        self.wake.notify_one();
     }
 
-    /// Keeps a part of the scratch buffer.
-    fn keep(&self, core: &mut Core, conn: &Conn, from: usize, to: usize) {
-        self.change_kept(core, conn, |core, kept| {
-            kept.extend_from_slice(&core.scratch[from..to]);
-        });
+    fn keep(&self, core: &mut Core, conn: &Conn, bytes: &[u8]) {
+        self.change_kept(core, conn, |_, kept| kept.extend_from_slice(bytes));
     }
 
     /// Offers the gateway what is kept.
@@ -390,15 +480,13 @@ impl Shared {
 
     /// Writes what is there to be written, and sees whether that lets the connection go on or end.
     fn serve_conn(&self, core: &mut Core, now: Time, conn: &Rc<Conn>) {
+        if conn.has_unsent() && core.gateways[gateway_of(conn.id)].is_killed(conn.id) {
+            return conn.end();
+        }
         loop {
             let wrote = match self.write(core, now, conn) {
                 Ok(Some(bytes)) => bytes > 0,
-                Ok(None) => {
-                    if !conn.blocked.replace(true) {
-                        conn.wake(); // It has to wait for the socket.
-                    }
-                    return;
-                }
+                Ok(None) => return conn.block(),
                 Err(error) => {
                     tracing::debug!(conn = %conn.id, %error, "a client's connection broke");
                     conn.end();
@@ -408,8 +496,7 @@ impl Shared {
             let was_blocked = conn.blocked.replace(false);
             conn.sent.set(now);
             if core.gateways[gateway_of(conn.id)].closing(conn.id) {
-                conn.end();
-                return;
+                return conn.finish();
             }
             let kept = conn.kept.borrow().len();
             if kept > 0 && (wrote || was_blocked) {
@@ -419,7 +506,7 @@ impl Shared {
             if conn.kept.borrow().len() == kept {
                 // Nothing new to answer: a client that has finished, and has all its answers, goes.
                 if conn.ended.get() && core.owes_nothing(conn) {
-                    conn.end();
+                    conn.finish();
                 }
                 if was_blocked {
                     conn.wake(); // It may read again.
@@ -452,7 +539,8 @@ impl Shared {
                 Err(error) => return Err(error),
             }
         }
-        Ok(Some(written))
+        let is_full = conn.write.remote().is_some_and(RemoteSocket::is_full);
+        Ok((!is_full).then_some(written))
     }
 
     /// Ends connections that make no progress.

@@ -17,6 +17,9 @@
 //! No task is made for a request, and a request crosses no thread on its way to the log. While the
 //! log syncs, the sockets go on being read, and the next turn's batch grows: batching needs no timer.
 //!
+//! With [`io_threads`], other threads read and write the clients' sockets, and a turn begins by
+//! collecting what they have read.
+//!
 //! # How long a turn may be
 //!
 //! While a turn goes on nobody else is served, so it has a budget of about 2 ms. The node bounds its
@@ -40,6 +43,7 @@ mod accept;
 mod calls;
 mod conns;
 mod gauge;
+mod io_threads;
 mod links;
 mod local_conns;
 mod log_throttle;
@@ -60,6 +64,7 @@ use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, ShardId, Term, T
 use calls::Calls;
 use conns::Conn;
 use gauge::Gauge;
+use io_threads::IoThreads;
 use links::{Computing, Incoming, Link, MidTurnHeartbeats};
 pub(crate) use links::{decrypt, push};
 pub(crate) use local_conns::Answered;
@@ -146,6 +151,7 @@ pub(crate) struct Shared {
     /// Something waits for a turn.
     wake: Notify,
     pace: Pace,
+    io: IoThreads,
     world: World,
     link_status: Arc<Mutex<Vec<LinkStatus>>>,
     computing: Computing,
@@ -216,6 +222,10 @@ pub(crate) async fn run(setup: Setup) -> Exit {
 
 async fn drive(setup: Setup) -> Exit {
     let Setup { node, gateways, clients, peer, helpers, reports, commands, links, world } = setup;
+    let io = match IoThreads::start(world.node, world.limits.io_threads, &world.metrics) {
+        Ok(io) => io,
+        Err(error) => return Exit::Fatal(format!("starting I/O threads: {error}")),
+    };
     let core = Core {
         node,
         gateways,
@@ -244,6 +254,7 @@ async fn drive(setup: Setup) -> Exit {
         core: RefCell::new(core),
         wake: Notify::new(),
         pace: Pace::default(),
+        io,
         world,
         link_status: links,
         computing: Computing::default(),
@@ -293,6 +304,7 @@ async fn turns(
         while let Ok(command) = commands.try_recv() {
             shared.command(command, &mut stop_by);
         }
+        shared.collect_io();
         shared.turn();
         if shared.mid_turn.has_beaten() {
             // The support that came meanwhile is read before the node finds itself without.
@@ -318,7 +330,7 @@ async fn turns(
             return Exit::Stopped;
         }
         let sleep = shared.until_deadline().min(if leaves.is_some() { LEAVING } else { SWEEP });
-        if sleep.is_zero() {
+        if sleep.is_zero() || shared.io.has_events() {
             // There is more to do, but the sockets go first.
             tokio::task::yield_now().await;
             continue;
@@ -326,6 +338,7 @@ async fn turns(
         tokio::select! {
             biased;
             () = shared.wake.notified() => {}
+            () = shared.io.next_events(), if !shared.io.is_empty() => {}
             Some(report) = reports.recv() => shared.reported(report),
             command = commands.recv() => match command {
                 Some(command) => shared.command(command, &mut stop_by),
@@ -433,6 +446,7 @@ impl Shared {
                 self.serve(core, now, conn);
             }
         }
+        self.io.flush();
         let joined = core.gateways.iter_mut().map(|gateway| gateway.take_joined()).sum();
         self.world.metrics.requests.add(joined);
         self.world.metrics.answers.add(joined);

@@ -1,5 +1,5 @@
 //! Three nodes on loopback, and a client protocol of lines: `get k`, `set k v`, `echo text`,
-//! `flood bytes`, `quit`.
+//! `flood bytes`, `kill others`, `quit`.
 
 use api::{Answer, Call, Consistency, FromConn, Gateway, Reply, Request};
 use base::{Bytes, ClusterId, ConnId, Incarnation, NodeId, Time};
@@ -31,6 +31,7 @@ struct Line {
     output: BytesMut,
     seq: u64,
     closing: bool,
+    killed: bool,
     /// The request whose answer goes out next, and answers of later ones.
     next: u64,
     early: BTreeMap<u64, Vec<u8>>,
@@ -57,7 +58,7 @@ impl Gateway for Lines {
 
     fn receive(&mut self, now: Time, conn: ConnId, bytes: &[u8], out: &mut Vec<FromConn>) -> usize {
         let line = self.conns.get_mut(&conn).expect("bytes come from open connections");
-        let mut taken = 0;
+        let (mut taken, mut kills) = (0, false);
         while !line.closing && line.output.len() < OUTPUT_MAX {
             let Some(end) = bytes[taken..].iter().position(|&b| b == b'\n') else {
                 line.closing = bytes.len() - taken > LINE_MAX;
@@ -86,6 +87,11 @@ impl Gateway for Lines {
                     line.output.put_u8(b'\n');
                     continue;
                 }
+                [b"kill", b"others"] => {
+                    kills = true;
+                    line.output.put_slice(b"killed\n");
+                    continue;
+                }
                 [b"size", text, ..] => {
                     line.output.put_slice(format!("{}\n", text.len()).as_bytes());
                     continue;
@@ -103,6 +109,10 @@ impl Gateway for Lines {
                 consistency: Consistency::Strong,
                 call: Call::Kv(Batch { conditions: Vec::new(), ops: vec![(Bucket(0), op)] }),
             }));
+        }
+        for (id, other) in self.conns.iter_mut().filter(|(id, _)| kills && **id != conn) {
+            (other.output, other.closing, other.killed) = (BytesMut::new(), true, true);
+            self.touched.push(*id);
         }
         self.touched.push(conn);
         taken
@@ -136,6 +146,10 @@ impl Gateway for Lines {
 
     fn closing(&self, conn: ConnId) -> bool {
         self.conns.get(&conn).is_some_and(|line| line.closing)
+    }
+
+    fn is_killed(&self, conn: ConnId) -> bool {
+        self.conns.get(&conn).is_some_and(|line| line.killed)
     }
 
     fn close(&mut self, conn: ConnId, out: &mut Vec<FromConn>) {

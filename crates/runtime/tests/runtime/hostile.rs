@@ -9,6 +9,12 @@ use std::time::{Duration, Instant};
 use underpin_runtime::{Bind, Limits, StartError, start};
 use wire::peer::{Handshake, Hello, Kind, LinkKind, Step, frame};
 
+fn with_and_without_io_threads(test: impl Fn(Limits)) {
+    for io_threads in [0, 2] {
+        test(Limits { io_threads, ..Limits::default() });
+    }
+}
+
 fn peer_address(trio: &Trio, id: u64) -> SocketAddr {
     trio.servers[&NodeId(id)].peer_address()
 }
@@ -122,104 +128,119 @@ fn silence_on_the_peer_port_is_bounded_in_number_and_time() {
 
 #[test]
 fn a_client_that_never_reads_costs_a_bounded_amount_and_nobody_else_waits() {
-    let limits = Limits { unread_ms: 1_500, ..Limits::default() };
-    let trio = Trio::start_with("unread", limits);
-    let mut other = trio.client(NodeId(1));
-    other.ask_until("set k v", "[Done]");
-    let mut greedy = trio.client(NodeId(1));
-    greedy.stream.set_write_timeout(Some(Duration::from_millis(300))).unwrap();
-    let mut sent = 0usize;
-    let request = [b"flood 100000\n".as_slice(); 100].concat();
-    while let Ok(bytes) = greedy.stream.write(&request) {
-        sent += bytes;
-        assert!(sent < 64 << 20, "the node reads on although nothing is taken from it");
-    }
-    for _ in 0..20 {
-        assert_eq!(other.ask("get k"), "v");
-    }
-    // In the end the connection goes, with what it held.
-    let metrics = trio.servers[&NodeId(1)].metrics();
-    until("the stalled connection to go", || metrics.connections_stalled.get() == 1);
-    until("its memory to go", || metrics.connections.get() == 1);
+    with_and_without_io_threads(|limits| {
+        let limits = Limits { unread_ms: 1_500, ..limits };
+        let trio = Trio::start_with("unread", limits);
+        let mut other = trio.client(NodeId(1));
+        other.ask_until("set k v", "[Done]");
+        let mut greedy = trio.client(NodeId(1));
+        greedy.stream.set_write_timeout(Some(Duration::from_millis(300))).unwrap();
+        let mut sent = 0usize;
+        let request = [b"flood 100000\n".as_slice(); 100].concat();
+        while let Ok(bytes) = greedy.stream.write(&request) {
+            sent += bytes;
+            assert!(sent < 64 << 20, "the node reads on although nothing is taken from it");
+        }
+        for _ in 0..20 {
+            assert_eq!(other.ask("get k"), "v");
+        }
+        // In the end the connection goes, with what it held.
+        let metrics = trio.servers[&NodeId(1)].metrics();
+        until("the stalled connection to go", || metrics.connections_stalled.get() == 1);
+        until("its memory to go", || metrics.connections.get() == 1);
+    });
 }
 
 #[test]
 fn an_unfinished_frame_is_bounded_in_size_and_time() {
-    let limits = Limits { frame_bytes_max: 1 << 20, stall_ms: 1_000, ..Limits::default() };
-    let trio = Trio::start_with("unfinished", limits);
-    let mut endless = trio.client(NodeId(1));
-    endless.stream.set_write_timeout(Some(Duration::from_millis(300))).unwrap();
-    let metrics = trio.servers[&NodeId(1)].metrics();
-    let mut sent = 0usize;
-    while let Ok(bytes) = endless.stream.write(&[b'x'; 65536]) {
-        sent += bytes;
-        assert!(sent < 64 << 20, "the node reads an endless line");
-        assert!(metrics.client_bytes_held.get() <= (1 << 20) + 65_536);
-    }
-    until("the stalled connection to go", || metrics.connections_stalled.get() == 1);
-    until("its memory to go", || metrics.connections.get() == 0);
+    with_and_without_io_threads(|limits| {
+        let limits = Limits { frame_bytes_max: 1 << 20, stall_ms: 1_000, ..limits };
+        let trio = Trio::start_with("unfinished", limits);
+        let mut endless = trio.client(NodeId(1));
+        endless.stream.set_write_timeout(Some(Duration::from_millis(300))).unwrap();
+        let metrics = trio.servers[&NodeId(1)].metrics();
+        let mut sent = 0usize;
+        while let Ok(bytes) = endless.stream.write(&[b'x'; 65536]) {
+            sent += bytes;
+            assert!(sent < 64 << 20, "the node reads an endless line");
+            assert!(metrics.client_bytes_held.get() <= (1 << 20) + 65_536);
+        }
+        until("the stalled connection to go", || metrics.connections_stalled.get() == 1);
+        until("its memory to go", || metrics.connections.get() == 0);
+    });
 }
 
 #[test]
 fn large_frames_share_a_budget_and_all_get_through() {
-    let limits = Limits { input_bytes_all: 2 << 20, ..Limits::default() };
-    let trio = Trio::start_with("budget", limits);
-    let address = trio.servers[&NodeId(1)].client_addresses()[0];
-    let line = format!("size {}", "y".repeat(1 << 20));
-    let workers: Vec<_> = (0..8)
-        .map(|_| {
-            let line = line.clone();
-            std::thread::spawn(move || Client::connect(address).ask(&line))
-        })
-        .collect();
-    for worker in workers {
-        assert_eq!(worker.join().unwrap(), (1 << 20).to_string());
-    }
+    with_and_without_io_threads(|limits| {
+        let limits = Limits { input_bytes_all: 2 << 20, ..limits };
+        let trio = Trio::start_with("budget", limits);
+        let address = trio.servers[&NodeId(1)].client_addresses()[0];
+        let line = format!("size {}", "y".repeat(1 << 20));
+        let workers: Vec<_> = (0..8)
+            .map(|_| {
+                let line = line.clone();
+                std::thread::spawn(move || Client::connect(address).ask(&line))
+            })
+            .collect();
+        for worker in workers {
+            assert_eq!(worker.join().unwrap(), (1 << 20).to_string());
+        }
+    });
 }
 
 #[test]
 fn connections_beyond_the_limit_are_closed() {
-    let limits = Limits { connections_max: 5, ..Limits::default() };
-    let trio = Trio::start_with("many", limits);
-    let mut kept: Vec<Client> = (0..5).map(|_| trio.client(NodeId(1))).collect();
-    for client in &mut kept {
-        assert_eq!(client.ask("echo a"), "a");
-    }
-    assert_eq!(trio.client(NodeId(1)).line(), "");
-    kept.pop();
-    until("a place", || {
-        let mut client = trio.client(NodeId(1));
-        let _ = client.stream.write_all(b"echo b\n");
-        client.line() == "b"
+    with_and_without_io_threads(|limits| {
+        let limits = Limits { connections_max: 5, ..limits };
+        let trio = Trio::start_with("many", limits);
+        let mut kept: Vec<Client> = (0..5).map(|_| trio.client(NodeId(1))).collect();
+        for client in &mut kept {
+            assert_eq!(client.ask("echo a"), "a");
+        }
+        assert_eq!(trio.client(NodeId(1)).line(), "");
+        kept.pop();
+        until("a place", || {
+            let mut client = trio.client(NodeId(1));
+            let _ = client.stream.write_all(b"echo b\n");
+            client.line() == "b"
+        });
     });
 }
 
 #[test]
 fn half_closed_and_slow_clients_get_their_answers() {
-    let trio = Trio::start("half");
-    let mut client = trio.client(NodeId(1));
-    client.ask_until("set k v", "[Done]");
-    for byte in b"get k\n" {
-        client.stream.write_all(&[*byte]).unwrap();
-        std::thread::sleep(Duration::from_millis(2));
-    }
-    assert_eq!(client.line(), "v");
-    client.send("get k\nget k");
-    client.stream.shutdown(std::net::Shutdown::Write).unwrap();
-    assert_eq!((client.line(), client.line(), client.line()), ("v".into(), "v".into(), "".into()));
+    with_and_without_io_threads(|limits| {
+        let trio = Trio::start_with("half", limits);
+        let mut client = trio.client(NodeId(1));
+        client.ask_until("set k v", "[Done]");
+        for byte in b"get k\n" {
+            client.stream.write_all(&[*byte]).unwrap();
+            std::thread::sleep(Duration::from_millis(2));
+        }
+        assert_eq!(client.line(), "v");
+        client.send("get k\nget k");
+        client.stream.shutdown(std::net::Shutdown::Write).unwrap();
+        assert_eq!(
+            (client.line(), client.line(), client.line()),
+            ("v".into(), "v".into(), "".into())
+        );
+    });
 }
 
 /// A few bytes ask for more than the gateway lets stand in its output, and there is no answer of the
 /// node to wait for: what was taken must let it go on.
 #[test]
 fn requests_behind_a_full_output_are_served_once_it_is_taken() {
-    let trio = Trio::start("behind");
-    let mut client = trio.client(NodeId(1));
-    client.send(&["flood 300000"; 20].join("\n"));
-    for _ in 0..20 {
-        assert_eq!(client.line().len(), 300_000);
-    }
-    client.ask_until("set k v", "[Done]");
+    with_and_without_io_threads(|limits| {
+        let trio = Trio::start_with("behind", limits);
+        let mut client = trio.client(NodeId(1));
+        client.send(&["flood 300000"; 20].join("\n"));
+        for _ in 0..20 {
+            assert_eq!(client.line().len(), 300_000);
+        }
+        client.ask_until("set k v", "[Done]");
+    });
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod common;
 mod hostile;
+mod io_threads;
 mod service_calls;
 mod streams;
 mod three_nodes;

@@ -553,6 +553,18 @@ const BUILT_IN: &[Setting] = &[
         about: &["How many requests may wait in this node. Further ones get TRYAGAIN."],
     },
     Setting {
+        full_name: "limits.io_threads",
+        section: "limits",
+        key: "io_threads",
+        kind: Kind::Number(0, 64),
+        default: "",
+        about: &[
+            "Threads that read and write the sockets of Redis and ZooKeeper clients; 0 leaves that",
+            "to the node's main thread. If unset, it is 0 with fewer than 4 cores for each node on",
+            "the machine, and otherwise half of the node's cores, at most 4.",
+        ],
+    },
+    Setting {
         full_name: "log.segment_bytes",
         section: "log",
         key: "segment_bytes",

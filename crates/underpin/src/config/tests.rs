@@ -67,7 +67,8 @@ fn a_minimal_file_is_enough() {
 /// truth, and `underpin dev` runs as a server does.
 #[test]
 fn the_defaults_of_the_table_are_those_of_the_parts() {
-    let toml = format!("{MINIMAL}[storage]\nmemory_bytes = \"512 MiB\"\n");
+    let toml =
+        format!("{MINIMAL}[limits]\nio_threads = 0\n[storage]\nmemory_bytes = \"512 MiB\"\n");
     let config = Folder::new("defaults", &toml).load().ok().unwrap();
     let said = |tuning: &Tuning| format!("{tuning:#?}");
     assert_eq!(

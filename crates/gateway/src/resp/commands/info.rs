@@ -69,6 +69,7 @@ fn general(status: &Status, server: &Server, text: &mut Vec<u8>) {
     line(text, format_args!("uptime_in_days:{}", seconds / 86_400));
     line(text, format_args!("hz:10"));
     line(text, format_args!("configured_hz:10"));
+    line(text, format_args!("io_threads_active:{}", u8::from(server.options.has_io_threads)));
 }
 
 fn clients(_: &Status, server: &Server, text: &mut Vec<u8>) {

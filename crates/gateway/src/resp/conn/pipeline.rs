@@ -230,6 +230,11 @@ impl Pipeline {
         self.killed || self.closing && self.all_written()
     }
 
+    /// Whether the connection was ended at once, without its output.
+    pub fn is_killed(&self) -> bool {
+        self.killed
+    }
+
     /// Ends the connection once what was asked before is answered.
     pub fn quit(&mut self) {
         self.closing = true;
