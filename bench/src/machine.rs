@@ -1,5 +1,6 @@
 //! What the machine is, and what processes cost it.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
 use std::path::Path;
@@ -70,11 +71,24 @@ fn stages_of(stat: &str) -> Option<[(usize, u64); 2]> {
     let (user, kernel) = (ticks.next()?.ok()?, ticks.next()?.ok()?);
     let (own, system) = match head.split_once('(')?.1.split('-').next()? {
         "node" => (0, 1),
+        "io" => (1, 1),
         "log" => (2, 2),
         "fetch" | "upkeep" | "compact" => (3, 3),
         _ => (4, 4),
     };
     Some([(own, user), (system, kernel)])
+}
+
+/// The name of each thread of a process and the nanoseconds that it has run so far, by its id.
+pub fn cpu_by_thread(process: u32) -> BTreeMap<u32, (String, u64)> {
+    let read = |thread: fs::DirEntry| {
+        let file = |name: &str| fs::read_to_string(thread.path().join(name)).ok();
+        let id: u32 = thread.file_name().to_str()?.parse().ok()?;
+        let ns: u64 = file("schedstat")?.split(' ').next()?.parse().ok()?;
+        Some((id, (file("comm")?.trim_end().to_owned(), ns)))
+    };
+    let threads = fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
+    threads.filter_map(read).collect()
 }
 
 /// CPU seconds that this process has used so far.

@@ -106,6 +106,7 @@ Valkey is installed with micromamba; without that, Underpin runs beside Redis al
   --requests N        send so many of each instead, and four times as many in pipelines
   --members N         of the large sorted set                           [1000000]
   --rounds N          turns                                             [3]
+  --io-threads N      instead, show each thread's processor time, with no I/O threads and with N
   --name, --out       as above                                          [redis]
 
 shards has 64 clients transfer money between two shards, beside PostgreSQL's prepared transactions on two
@@ -523,6 +524,8 @@ pub struct Redis {
     pub length: cases::Length,
     /// Members of the large sorted set.
     pub members: usize,
+    /// If set, the threads of a node are measured instead, with no I/O threads and with so many.
+    pub io_threads: Option<usize>,
     /// Turns.
     pub rounds: usize,
     /// What the results are called.
@@ -537,7 +540,8 @@ impl Redis {
         let (name, out) = ("redis".into(), OUT.into());
         let cases = cases::named(cases::USUAL)?;
         let length = cases::Length::AtLeast(Duration::from_secs(2));
-        let mut redis = Redis { cases, length, members: 1_000_000, rounds: 3, name, out };
+        let mut redis =
+            Redis { cases, length, members: 1_000_000, io_threads: None, rounds: 3, name, out };
         for (flag, value) in pairs(words)? {
             match flag {
                 "--cases" => redis.cases = cases::named(value)?,
@@ -547,6 +551,7 @@ impl Redis {
                 }
                 "--requests" => redis.length = cases::Length::Requests(number(flag, value)?),
                 "--members" => redis.members = number(flag, value)?,
+                "--io-threads" => redis.io_threads = Some(number(flag, value)?),
                 "--rounds" => redis.rounds = number(flag, value)?,
                 "--name" => redis.name = value.into(),
                 "--out" => redis.out = value.into(),

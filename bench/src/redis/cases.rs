@@ -144,6 +144,23 @@ impl Case {
         pipeline: usize,
         servers: &[u32],
     ) -> io::Result<(Measured, f64)> {
+        self.repeat_for(length, at, pipeline, |count| {
+            let before = machine::cpu_seconds(servers);
+            let measured = self.run_in(at, 0, [CONNECTIONS, pipeline, count])?;
+            let cpu_us = (machine::cpu_seconds(servers) - before) * 1e6 / count as f64;
+            Ok((measured.rate, (measured, cpu_us)))
+        })
+    }
+
+    /// Calls `run` with more and more requests until one run is long enough, and returns its result.
+    /// `run` also returns its rate.
+    pub fn repeat_for<T>(
+        &self,
+        length: Length,
+        at: SocketAddr,
+        pipeline: usize,
+        run: impl Fn(usize) -> io::Result<(f64, T)>,
+    ) -> io::Result<T> {
         let (requests, time) = match length {
             Length::AtLeast(time) => (TRIAL_REQUESTS, time),
             Length::Requests(requests) => (requests.max(CONNECTIONS), Duration::ZERO),
@@ -153,12 +170,10 @@ impl Case {
             if matches!(self.needs, Needs::Each(..)) {
                 self.fill(at, count)?;
             }
-            let before = machine::cpu_seconds(servers);
-            let measured = self.run_in(at, 0, [CONNECTIONS, pipeline, count])?;
-            let cpu_us = (machine::cpu_seconds(servers) - before) * 1e6 / count as f64;
-            let enough = measured.rate * time.as_secs_f64();
+            let (rate, result) = run(count)?;
+            let enough = rate * time.as_secs_f64();
             if count as f64 >= enough {
-                return Ok((measured, cpu_us));
+                return Ok(result);
             }
             count = (enough * 1.25) as usize;
         }

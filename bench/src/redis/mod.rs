@@ -7,6 +7,7 @@
 pub mod cases;
 mod large;
 mod page;
+mod threads;
 
 use crate::options::Redis as Options;
 use crate::progress::Progress;
@@ -62,6 +63,9 @@ enum Row {
 /// Measures everything in turn, and writes the tables.
 pub fn run(options: &Options) -> io::Result<()> {
     cluster::use_all_memory();
+    if let Some(io_threads) = options.io_threads {
+        return threads::run(options, io_threads);
+    }
     let folder = run::folder(&options.out, &options.name)?;
     let progress = Progress::new((options.rounds * (options.cases.len() + 1)) as u64);
     let mut subjects = vec![Subject::Underpin, Subject::Redis];
@@ -119,11 +123,10 @@ fn has_valkey() -> bool {
     conda_path(VALKEY.0, VALKEY.1).exists() || has_micromamba()
 }
 
-/// New nodes that have finished writing their disk reserves, which would compete with the log's syncs.
-fn settled(count: u16) -> Servers {
-    let servers = Servers::start(count);
+/// Waits until new nodes have written their disk reserves, which would compete with the log's syncs.
+fn settled(servers: Servers) -> Servers {
     let file = |node| servers.data(node).join("tables/reserve");
-    let files: Vec<PathBuf> = (0..usize::from(count)).map(file).collect();
+    let files: Vec<PathBuf> = (0..servers.ids().len()).map(file).collect();
     let size = |file: &PathBuf| Some(file.metadata().ok()?.len()).filter(|bytes| *bytes > 0);
     let sizes = || files.iter().map(size).collect::<Option<Vec<u64>>>();
     wait::until("the nodes' disk reserves", wait::READY, || {
@@ -144,8 +147,8 @@ impl Server {
     fn start(subject: Subject) -> Server {
         let syncing = ["--appendonly", "yes", "--appendfsync", "always"];
         match subject {
-            Subject::Underpin => Server::Underpin(settled(1)),
-            Subject::ThreeNodes => Server::Underpin(settled(3)),
+            Subject::Underpin => Server::Underpin(settled(Servers::start(1))),
+            Subject::ThreeNodes => Server::Underpin(settled(Servers::start(3))),
             Subject::Redis => Server::Redis(Redis::start(&syncing)),
             Subject::Valkey => {
                 let program = from_conda(VALKEY.0, VALKEY.1);
