@@ -68,11 +68,14 @@ impl Partition {
         let bytes_max = u64::from(read.bytes_max).min(READ_BYTES_MAX as u64);
         let (mut extents, mut bytes) = (Vec::new(), 0);
         for block in self.blocks.starting_at(read.offset) {
-            if block.from >= until || bytes >= bytes_max {
+            let extent = self.rest_of(block, read.offset);
+            // What does not fit would be loaded and checked again by the next read. Only an answer
+            // that is still small is worth that.
+            let is_wasteful = bytes >= BLOCK_BYTES && bytes + extent.length > bytes_max;
+            if block.from >= until || bytes >= bytes_max || is_wasteful {
                 until = until.min(block.from);
                 break;
             }
-            let extent = self.rest_of(block, read.offset);
             bytes += extent.length;
             extents.push(extent);
         }

@@ -199,3 +199,20 @@ fn compare(log: &MemoryLog, list: &[Batch], random: &mut Random) {
     let found = records(log, Query::AtTime(time)).batches;
     assert_eq!(found.first(), list.iter().find(|batch| batch.time >= time));
 }
+
+#[test]
+fn a_consumer_of_large_batches_has_each_of_them_loaded_once() {
+    for bytes in [16_000, 100_000, 600_000, 1_000_000] {
+        let log = &mut MemoryLog::default();
+        (0..8_000_000 / bytes).for_each(|_| drop(log.write(0, &append(None, 1, bytes))));
+        let (mut offset, mut loaded) = (0, 0);
+        while offset < log.partition.bounds().end {
+            let read = Read { offset, bytes_max: 1 << 20, committed: true, wait_ms: 0 };
+            let plan = log.partition.plan(&Query::Read(read));
+            loaded += plan.extents.iter().map(|extent| extent.length).sum::<u64>();
+            offset = committed(log, offset).next;
+        }
+        let stored = log.files.values().map(|file| file.len() as u64).sum::<u64>();
+        assert_eq!(loaded, stored, "batches of {bytes} bytes");
+    }
+}
