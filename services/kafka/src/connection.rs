@@ -16,7 +16,7 @@ use crate::frames::{Frame, Frames};
 use crate::sasl::Login;
 use crate::transactions::channel::Origin;
 use crate::wire::codec::Malformed;
-use crate::wire::{Api, Request};
+use crate::wire::{Api, Request, Rope};
 use handle::Task;
 use kit::quota::{Limit, Usage};
 use kit::resources::{self, Interrupt};
@@ -61,7 +61,7 @@ impl From<Malformed> for Close {
 }
 
 /// An answer's frame. It is empty if the request gets none.
-pub type Answer = Result<Vec<u8>, Close>;
+pub type Answer = Result<Rope, Close>;
 
 struct Session {
     broker: Arc<Broker>,
@@ -258,10 +258,10 @@ impl Session {
         if self.login.has_failed() { Err(Close::Quietly) } else { Ok(()) }
     }
 
-    async fn send(&mut self, frame: Vec<u8>) -> Result<(), Close> {
+    async fn send(&mut self, frame: Rope) -> Result<(), Close> {
         self.usage.charge(Limit::Bytes, frame.len());
         let write = async {
-            self.stream.write_all(&frame).await?;
+            frame.write_to(&mut self.stream).await?;
             self.stream.flush().await
         };
         match self.broker.db.within(STALLED, write).await {

@@ -138,7 +138,7 @@ impl Login {
         token: &[u8],
     ) -> Answer {
         let token = self.advance(context, connection, token).await.map_err(|_| Close::Quietly)?;
-        Ok([&(token.len() as u32).to_be_bytes(), token.as_bytes()].concat())
+        Ok([&(token.len() as u32).to_be_bytes(), token.as_bytes()].concat().into())
     }
 
     /// Takes the client's next token, and returns ours.

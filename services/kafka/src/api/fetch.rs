@@ -4,6 +4,9 @@
 //! idle. So a connection keeps one *poll* for each partition that it has read to the end: a read
 //! that returns no batches and waits at the log's leader. While a poll is unanswered its partition
 //! has nothing new, and a fetch costs it no request. Fetch sessions are declined.
+//!
+//! The node has checked the batches when it read them. Large ones go to the socket from the buffers
+//! that they were read into, behind a copy of their header that has their offset.
 
 use super::Call;
 use crate::errors::Refusal;
@@ -15,6 +18,7 @@ use futures_util::future::{join_all, poll_fn};
 use handle::Task;
 use handle::db::log::{self, Bounds, Content, LogId, Read};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::task::Poll::{Pending, Ready};
 use std::time::Duration;
 use topics::Partition;
@@ -24,6 +28,10 @@ use topics::records::Batch;
 const ANSWER_BYTES_MAX: usize = 8 << 20;
 /// How many partitions are read at once. Each may bring a whole batch beyond the limit.
 const WAVE: usize = 16;
+/// A smaller read is copied, since it may keep a much larger buffer alive for a slow consumer.
+const SHARED_READ_BYTES_MIN: usize = 128 << 10;
+/// The part of a batch before its records.
+const HEADER_BYTES: usize = 61;
 const WAIT_MAX: Duration = Duration::from_secs(30);
 const POLL_WAIT_MS: u32 = 10_000;
 /// A partition without a leader holds up the others for this long.
@@ -35,7 +43,11 @@ const NO_PRODUCER: i64 = i64::MAX;
 
 /// A connection's unanswered polls.
 #[derive(Debug, Default)]
-pub struct Polls(BTreeMap<LogId, Poll>);
+pub struct Polls {
+    waiting: BTreeMap<LogId, Poll>,
+    /// Its last answer was large, so the next partitions will probably fill their parts too.
+    is_behind: bool,
+}
 
 #[derive(Debug)]
 struct Poll {
@@ -52,7 +64,7 @@ struct Cursor {
     source: Option<(LogId, Partition)>,
     offset: u64,
     bytes_max: usize,
-    records: Vec<u8>,
+    records: Rope,
     answer: FetchedPartition,
 }
 
@@ -72,7 +84,7 @@ pub async fn fetch(call: &Call, request: FetchRequest, polls: &mut Polls) -> Fet
     }
     let mut fetch =
         Fetch { call, committed, polls, bytes: 0, bytes_max, trusts_polls: request.wait_ms > 0 };
-    fetch.polls.0.retain(|_, poll| (&mut poll.task).now_or_never().is_none());
+    fetch.polls.waiting.retain(|_, poll| (&mut poll.task).now_or_never().is_none());
     loop {
         fetch.read_all(&mut cursors).await;
         let is_final = fetch.bytes >= (request.bytes_min.max(0) as usize).min(bytes_max.max(1))
@@ -85,10 +97,11 @@ pub async fn fetch(call: &Call, request: FetchRequest, polls: &mut Polls) -> Fet
             break;
         }
     }
+    fetch.polls.is_behind = fetch.bytes > bytes_max / 2;
     call.broker.metrics.fetched_bytes.add(fetch.bytes as u64);
     let mut answers = cursors
         .into_iter()
-        .map(|cursor| FetchedPartition { records: cursor.records.into(), ..cursor.answer });
+        .map(|cursor| FetchedPartition { records: cursor.records, ..cursor.answer });
     let answer = |asked: FetchTopic| FetchedTopic {
         partitions: answers.by_ref().take(asked.partitions.len()).collect(),
         name: asked.name,
@@ -117,15 +130,33 @@ impl Fetch<'_> {
                 None => due.extend(cursor.source.is_some().then_some(cursor)),
             }
         }
-        for wave in due.chunks_mut(WAVE) {
+        let mut left = &mut due[..];
+        while !left.is_empty() {
+            let (wave, rest) = left.split_at_mut(self.wave_length(left));
+            left = rest;
             let reads = Vec::from_iter(wave.iter().map(|cursor| self.read(cursor)));
             for (cursor, result) in wave.iter_mut().zip(join_all(reads).await) {
                 match result {
                     Ok(found) => self.take(cursor, found),
-                    Err(refusal) => cursor.fail(refusal),
+                    Err(refusal) => {
+                        // Partitions without a leader must not time out one after the other.
+                        self.polls.is_behind = false;
+                        cursor.fail(refusal);
+                    }
                 }
             }
         }
+    }
+
+    /// How many partitions to read at once. For a consumer that is behind, these are only as many
+    /// as the answer has room for, since the batches of the others would be read and dropped.
+    fn wave_length(&self, due: &[&mut Cursor]) -> usize {
+        let mut bytes = 0;
+        let fits = |cursor: &&&mut Cursor| {
+            bytes += self.room(cursor);
+            !self.polls.is_behind || bytes <= self.bytes_max.saturating_sub(self.bytes)
+        };
+        due.iter().take(WAVE).take_while(fits).count().max(1)
     }
 
     fn read(&self, cursor: &Cursor) -> impl Future<Output = Result<log::Records, Refusal>> + use<> {
@@ -151,6 +182,7 @@ impl Fetch<'_> {
         cursor.set_bounds(found.bounds);
         let visible_end = if self.committed { found.bounds.stable } else { found.bounds.end };
         let mut is_complete = true;
+        let shares = found.batches.iter().map(stored_bytes).sum::<usize>() >= SHARED_READ_BYTES_MIN;
         for stored in &found.batches {
             let (body, end) = served(stored, stored.end() == visible_end);
             if end <= cursor.offset {
@@ -165,14 +197,14 @@ impl Fetch<'_> {
                 is_complete = false;
                 break;
             }
-            self.serve(cursor, &body, stored.offset, end);
+            self.serve(cursor, &body, stored.offset..end, shares);
         }
         let is_last = found.batches.is_empty() || found.next == visible_end;
         if is_complete && is_last && cursor.offset < found.next {
             // Compaction or a restore has left these offsets empty. An empty batch moves neither
             // librdkafka's position nor KafkaJS, but every client steps over a marker.
             let marker = Batch::marker(NO_PRODUCER, 0, true, -1);
-            self.serve(cursor, marker.bytes(), found.next - 1, found.next);
+            self.serve(cursor, marker.bytes(), found.next - 1..found.next, false);
         }
         if self.committed {
             let aborted = cursor.answer.aborted.get_or_insert_default();
@@ -192,10 +224,12 @@ impl Fetch<'_> {
         }
     }
 
-    fn serve(&mut self, cursor: &mut Cursor, body: &[u8], offset: u64, end: u64) {
-        Batch::serve(body, offset, &mut cursor.records);
+    fn serve(&mut self, cursor: &mut Cursor, body: &Bytes, offsets: Range<u64>, shares: bool) {
+        let copied = if shares { body.len().min(HEADER_BYTES) } else { body.len() };
+        Batch::serve(&body[..copied], offsets.start, cursor.records.copied());
+        cursor.records.push(body.slice(copied..));
         self.bytes += body.len();
-        cursor.offset = end;
+        cursor.offset = offsets.end;
     }
 
     fn room(&self, cursor: &Cursor) -> usize {
@@ -204,12 +238,13 @@ impl Fetch<'_> {
     }
 
     fn poll_of(&self, cursor: &Cursor) -> Option<&Poll> {
-        let poll = self.polls.0.get(&cursor.source.as_ref()?.0)?;
+        let poll = self.polls.waiting.get(&cursor.source.as_ref()?.0)?;
         (poll.offset == cursor.offset && poll.committed == self.committed).then_some(poll)
     }
 
     fn start_poll(&mut self, cursor: &Cursor, bounds: Bounds) {
-        let Some((log, _)) = cursor.source.as_ref().filter(|_| self.polls.0.len() < POLLS_MAX)
+        let Some((log, _)) =
+            cursor.source.as_ref().filter(|_| self.polls.waiting.len() < POLLS_MAX)
         else {
             return;
         };
@@ -218,7 +253,7 @@ impl Fetch<'_> {
             (db.log(*log), Read { offset, bytes_max: 0, committed, wait_ms: POLL_WAIT_MS });
         // If it fails, the next read reports why.
         let task = db.spawn(async move { drop(handle.read(read).await) });
-        self.polls.0.insert(*log, Poll { offset, committed, bounds, task });
+        self.polls.waiting.insert(*log, Poll { offset, committed, bounds, task });
     }
 }
 
@@ -237,13 +272,20 @@ fn served(stored: &log::Batch, is_last: bool) -> (Bytes, u64) {
     }
 }
 
+fn stored_bytes(stored: &log::Batch) -> usize {
+    match &stored.content {
+        Content::Records(body) => body.len(),
+        Content::Marker(_) => 0,
+    }
+}
+
 impl Polls {
     /// Waits until a poll is answered, and forgets all that are.
     async fn any_answer(&mut self) {
         poll_fn(|context| {
-            let count = self.0.len();
-            self.0.retain(|_, poll| poll.task.poll_unpin(context).is_pending());
-            if self.0.len() < count { Ready(()) } else { Pending }
+            let count = self.waiting.len();
+            self.waiting.retain(|_, poll| poll.task.poll_unpin(context).is_pending());
+            if self.waiting.len() < count { Ready(()) } else { Pending }
         })
         .await;
     }
@@ -256,7 +298,7 @@ impl Cursor {
             // A negative offset lies beyond every end this way.
             offset: asked.offset as u64,
             bytes_max: asked.bytes_max.max(0) as usize,
-            records: Vec::new(),
+            records: Rope::default(),
             answer: FetchedPartition { index: asked.index, ..default() },
         };
         match partition {

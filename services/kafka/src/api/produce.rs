@@ -64,7 +64,7 @@ pub fn begin(
             _ if has_failed && call.broker.db.is_cut_off() => Err(Close::Quietly),
             // A closed connection is the only way to tell such a producer of an error.
             0 if has_failed => Err(Close::Quietly),
-            0 => Ok(Vec::new()),
+            0 => Ok(default()),
             _ => Ok(call.header.answer(response)),
         }
     }

@@ -362,7 +362,7 @@ impl Page {
     fn read(from: u64, fetched: FetchedPartition) -> Result<Page, BatchError> {
         let source_end = fetched.end_offset as u64;
         let (mut page, mut rest) =
-            (Page { from, next: from, source_end, ..default() }, fetched.records);
+            (Page { from, next: from, source_end, ..default() }, fetched.records.into_bytes());
         let (mut coming, mut aborting) = (fetched.aborted.unwrap_or_default(), BTreeSet::new());
         coming.sort_by_key(|it| std::cmp::Reverse(it.first_offset));
         while let Some((offset, bytes)) = split_batch(&mut rest) {

@@ -81,6 +81,38 @@ async fn only_the_first_batch_may_exceed_the_limit_of_a_fetch() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_consumer_that_is_behind_gets_every_batch_whole_and_with_its_offset() {
+    let (brokers, mut random) = (Brokers::start().await, base::Random::new(1));
+    let mut client = brokers.connect(1).await;
+    let mut expected = [const { Vec::new() }; 4];
+    for offset in 0..30_u64 {
+        for (partition, expected) in (0..).zip(&mut expected) {
+            let length = [10, 5_000, 60_000, 200_000][random.below(4) as usize];
+            let sent = batch(&(offset % 10).to_string().repeat(length));
+            client.call::<ProduceResponse>(Api::Produce, 9, produce(partition, sent.bytes())).await;
+            expected.push([&offset.to_be_bytes(), &sent.bytes()[8..]].concat());
+        }
+    }
+    let mut offsets = [0; 4];
+    while offsets != [30; 4] {
+        let (mut request, before) = (fetch(&offsets, 100), offsets);
+        request.topics[0].partitions.iter_mut().for_each(|part| part.bytes_max = 400_000);
+        let mut response: FetchResponse = client.call(Api::Fetch, 12, request).await;
+        let parts = response.topics.remove(0).partitions;
+        assert!(parts.iter().map(|part| part.records.len()).sum::<usize>() <= 1 << 20);
+        for ((part, offset), expected) in parts.into_iter().zip(&mut offsets).zip(&expected) {
+            let mut rest = part.records.into_bytes();
+            while !rest.is_empty() {
+                let next = &expected[*offset as usize];
+                assert!(rest.split_to(next.len()) == *next, "the batch at {offset}");
+                *offset += 1;
+            }
+        }
+        assert_ne!(offsets, before);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_fetch_crosses_offsets_that_hold_nothing() {
     let brokers = Brokers::start().await;
     let log = handle::db::log::LogId { set: brokers.topic_id, partition: 0 };
@@ -88,7 +120,8 @@ async fn a_fetch_crosses_offsets_that_hold_nothing() {
     client.produce(None, &batch("a")).await;
     brokers.topics.database().log(log).skip_to(50).await.unwrap();
     let response: FetchResponse = client.call(Api::Fetch, 12, fetch(&[1], 100)).await;
-    let served = Batch::parse(response.topics[0].partitions[0].records.clone()).unwrap();
+    let served = response.topics[0].partitions[0].records.clone().into_bytes();
+    let served = Batch::parse(served).unwrap();
     assert!(served.is_control() && served.bytes().starts_with(&49_u64.to_be_bytes()));
 }
 

@@ -9,6 +9,7 @@
 //! No length on the wire reserves memory. An array grows as its elements are read, and one message
 //! may have only [`ELEMENTS_MAX`] elements in all of its arrays.
 
+use super::Rope;
 use bytes::{Buf, BufMut, Bytes};
 use kit::resources::{compute, memory};
 
@@ -41,7 +42,7 @@ pub struct Codec {
 #[derive(Debug)]
 enum Direction {
     Read { input: Bytes, elements_left: usize },
-    Write(Vec<u8>),
+    Write(Rope),
 }
 
 /// Something that has an encoding.
@@ -103,7 +104,7 @@ impl Codec {
 
     /// A codec that writes.
     pub fn writer(version: i16, flexible: bool) -> Codec {
-        Codec { version, flexible, throttle_ms: 0, direction: Direction::Write(Vec::new()) }
+        Codec { version, flexible, throttle_ms: 0, direction: Direction::Write(Rope::default()) }
     }
 
     /// Reads the next value.
@@ -120,8 +121,13 @@ impl Codec {
 
     /// What was written, or what is left to read.
     pub fn finish(self) -> Vec<u8> {
+        self.into_rope().into_vec()
+    }
+
+    /// The same, without joining its pieces.
+    pub fn into_rope(self) -> Rope {
         match self.direction {
-            Direction::Read { input, .. } => input.into(),
+            Direction::Read { input, .. } => Vec::from(input).into(),
             Direction::Write(output) => output,
         }
     }
@@ -152,7 +158,7 @@ impl Codec {
         match &mut self.direction {
             Direction::Read { input, .. } => input.try_copy_to_slice(bytes).map_err(|_| TRUNCATED),
             Direction::Write(output) => {
-                output.put_slice(bytes);
+                output.copied().put_slice(bytes);
                 Ok(())
             }
         }
@@ -199,7 +205,7 @@ impl Codec {
     fn blob(&mut self, bytes: Option<&[u8]>, short: bool) -> Result<Option<Bytes>, Malformed> {
         let length = self.length(bytes.map(<[u8]>::len), short)?;
         if let Direction::Write(output) = &mut self.direction {
-            output.put_slice(bytes.unwrap_or_default());
+            output.copied().put_slice(bytes.unwrap_or_default());
             return Ok(None);
         }
         length.map(|length| self.take(length)).transpose()
@@ -294,6 +300,19 @@ impl Field for Bytes {
     fn code(&mut self, codec: &mut Codec) -> Result<(), Malformed> {
         if let Some(read) = codec.blob(Some(self), false)? {
             *self = read;
+        }
+        Ok(())
+    }
+}
+
+/// Encoded like [`Bytes`]. Writing moves the pieces into the output, and leaves it empty.
+impl Field for Rope {
+    fn code(&mut self, codec: &mut Codec) -> Result<(), Malformed> {
+        let length = codec.length(Some(self.len()), false)?;
+        let pieces = std::mem::take(self);
+        match &mut codec.direction {
+            Direction::Write(output) => output.append(pieces),
+            Direction::Read { .. } => self.push(codec.take(length.unwrap_or(0))?),
         }
         Ok(())
     }

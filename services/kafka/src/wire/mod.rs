@@ -7,6 +7,7 @@ pub mod codec;
 mod groups;
 mod records;
 mod replicas;
+mod rope;
 mod shares;
 mod transactions;
 mod users;
@@ -18,6 +19,7 @@ pub use codec::ByTopic;
 pub use groups::*;
 pub use records::*;
 pub use replicas::*;
+pub use rope::Rope;
 pub use shares::*;
 pub use transactions::*;
 pub use users::*;
@@ -162,7 +164,7 @@ impl Request {
 
 impl Header {
     /// The frame that answers the request, with its length.
-    pub fn answer<T: Field>(&self, mut response: T) -> Vec<u8> {
+    pub fn answer<T: Field>(&self, mut response: T) -> Rope {
         let mut out = self.begin();
         out.write(&mut response);
         framed(out)
@@ -203,15 +205,15 @@ impl Api {
         out.flexible = self.is_flexible(version);
         out.tagged_fields().expect("writing does not fail");
         out.write(&mut body);
-        framed(out)
+        framed(out).into_vec()
     }
 }
 
 /// What was written, with its length in the first four bytes.
-fn framed(out: Codec) -> Vec<u8> {
-    let mut frame = out.finish();
+fn framed(out: Codec) -> Rope {
+    let mut frame = out.into_rope();
     let length = frame.len() as u32 - 4;
-    frame[..4].copy_from_slice(&length.to_be_bytes());
+    frame.copied()[..4].copy_from_slice(&length.to_be_bytes());
     frame
 }
 

@@ -1,7 +1,7 @@
 //! The messages that write and read partitions.
 
 use super::codec::message;
-use super::{ByTopic, Code};
+use super::{ByTopic, Code, Rope};
 use bytes::Bytes;
 
 message! {
@@ -63,7 +63,7 @@ message! {
         start_offset: i64 [5..] = -1,
         aborted: Option<Vec<AbortedTransaction>>,
         preferred_replica: i32 [11..] = -1,
-        records: Bytes,
+        records: Rope,
     }
     AbortedTransaction { producer_id: i64, first_offset: i64 }
 
