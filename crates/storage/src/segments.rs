@@ -1,18 +1,20 @@
 //! The segment files of `log` shards.
 //!
-//! The node decides what goes where (see `partition`), and this module carries out its [`Job`]s in
-//! order, on a helper thread. Writes are not synced one by one, because the write-ahead log has
-//! their batches. The node asks for a [`Job::Sync`] before it flushes the rows that refer to them,
-//! and only that flush lets the log drop the entries. After a crash, replay writes the same bytes
-//! to the same places again.
+//! The node decides what goes where (see `partition`), and this module carries out each shard's
+//! [`Job`]s in order, on a helper thread. Writes are not synced one by one, because the write-ahead
+//! log has their batches. The node asks for a [`Job::Sync`] before it flushes the rows that refer to
+//! them, and only that flush lets the log drop the entries. After a crash, replay writes the same
+//! bytes to the same places again.
 //!
 //! On a full disk, writes wait in memory and reads still see them. No sync completes meanwhile.
 
 use crate::disk::{Disk, FileId, is_full};
 use base::{Bytes, ReplicaId, ShardId};
-use partition::{Batch, Extent, frame};
+use partition::frame;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
+
+pub use partition::{Batch, Extent};
 
 /// The directory of the segment files, below the data directory.
 pub const SEGMENTS_DIRECTORY: &str = "segments";
@@ -68,6 +70,7 @@ pub struct Segments {
     disk: Box<dyn Disk>,
     files: BTreeSet<Name>,
     open: BTreeMap<Name, FileId>,
+    open_max: usize,
     /// What has changed since the last sync began.
     dirty: BTreeSet<Name>,
     has_new_files: bool,
@@ -86,18 +89,38 @@ impl Segments {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             names => names?,
         };
-        let files: BTreeSet<Name> = names.iter().filter_map(|name| parse(name)).collect();
-        Ok(Segments {
+        let files = names.iter().filter_map(|name| parse(name)).collect();
+        Ok(Segments::with(disk, files, OPEN_FILES_MAX))
+    }
+
+    /// Like [`Segments::open`], in `count` parts that can work side by side. Each must be given the
+    /// jobs of the shards that `part_of` assigns to it, and all jobs that name no single owner.
+    pub fn open_parts(
+        disk: Box<dyn Disk>,
+        count: usize,
+        part_of: impl Fn(ShardId) -> usize,
+    ) -> io::Result<Vec<Segments>> {
+        let Segments { disk, files, .. } = Segments::open(disk)?;
+        let part = |index| {
+            let own = files.iter().filter(|((shard, _), _)| part_of(*shard) == index);
+            Segments::with(disk.another(), own.copied().collect(), OPEN_FILES_MAX.div_ceil(count))
+        };
+        Ok((0..count).map(part).collect())
+    }
+
+    fn with(disk: Box<dyn Disk>, files: BTreeSet<Name>, open_max: usize) -> Segments {
+        Segments {
             disk,
             // The process that created them may have died before it synced their names.
             has_new_files: !files.is_empty(),
             files,
             open: BTreeMap::new(),
+            open_max,
             dirty: BTreeSet::new(),
             unwritten: VecDeque::new(),
             requested: None,
             syncing: None,
-        })
+        }
     }
 
     /// Whether writes wait for room. [`Segments::work`] tries them again.
@@ -205,7 +228,7 @@ impl Segments {
     }
 
     fn keep_open(&mut self, name: Name, file: FileId) -> FileId {
-        if self.open.len() == OPEN_FILES_MAX {
+        if self.open.len() == self.open_max {
             // Disks number their handles upwards, so this is the one that was opened first.
             let oldest = self.open.iter().min_by_key(|(_, file)| **file).map(|(name, _)| *name);
             oldest.into_iter().for_each(|name| self.close(name));
@@ -254,18 +277,12 @@ impl Segments {
     }
 
     fn read(&mut self, name: Name, extent: Extent) -> io::Result<Bytes> {
-        let mut bytes = vec![0; extent.length as usize];
-        let read = self.file(name).and_then(|file| {
-            let stored = self.disk.len(file)?.saturating_sub(extent.position).min(extent.length);
-            match stored {
-                0 => Ok(()),
-                _ => self.disk.read(file, extent.position, &mut bytes[..stored as usize]),
-            }
-        });
+        let file = self.file(name);
+        let read = file.and_then(|file| self.disk.read_up_to(file, extent.position, extent.length));
         let mut waiting = self.unwritten.iter().filter(|(of, ..)| *of == name).peekable();
-        if waiting.peek().is_none() {
-            read?;
-        }
+        let mut bytes = if waiting.peek().is_none() { read? } else { read.unwrap_or_default() };
+        // If the file is too short, these zeros fail the checksum.
+        bytes.resize(extent.length as usize, 0);
         for (_, position, data) in waiting {
             let from = extent.position.max(*position);
             let until = extent.end().min(position + data.len() as u64);

@@ -2,9 +2,9 @@
 //!
 //! Each kind of work has its own threads, so that no wait stands behind a longer one: `log` writes
 //! and syncs the log, the `fetch` pool reads rows from the tables, `upkeep` writes memtables out,
-//! `compact` merges tables, and `segments` keeps the files of topics. They take jobs from queues and
-//! answer with [`Report`]s. A thread that meets a fault reports it as fatal and ends: a node never
-//! goes on after a failed sync or a changed byte.
+//! `compact` merges tables, and the `segments` threads keep the files of topics. They take jobs from
+//! queues and answer with [`Report`]s. A thread that meets a fault reports it as fatal and ends: a
+//! node never goes on after a failed sync or a changed byte.
 //!
 //! # Order between log and tables
 //!
@@ -119,7 +119,7 @@ pub(crate) struct Helpers {
     log: mpsc::Sender<log::Job>,
     fetch: mpsc::Sender<(FetchId, Fetch)>,
     upkeep: mpsc::Sender<upkeep::Job>,
-    segments: mpsc::Sender<storage::segments::Job>,
+    segments: segments::Queues,
     /// The newest ticket given to the log, and the newest that is durable.
     given: u64,
     durable: u64,
@@ -147,13 +147,13 @@ impl Helpers {
         let (log, log_jobs) = mpsc::channel();
         let (fetch, fetch_jobs) = mpsc::channel();
         let (upkeep, upkeep_jobs) = mpsc::channel();
-        let (segments, segment_jobs) = mpsc::channel();
         let (fetch_queue, mut threads) = (Arc::new(fetch::Queue::new(fetch_jobs)), Vec::new());
         for _ in 0..fetch::threads() {
             let (tables, queue) = (Arc::clone(&tables), Arc::clone(&fetch_queue));
             let serve = move |post: &Post| fetch::run(&*tables, &queue, post);
             threads.push(post.spawn(format!("fetch-{name}"), serve)?);
         }
+        let segments = segments::start(name, disk, &post, &mut threads)?;
         let segment_bytes = wal.segment_bytes();
         let upkeep_queue = upkeep.clone();
         // If a thread cannot be started, dropping this ends the others.
@@ -175,9 +175,6 @@ impl Helpers {
             post.spawn(format!("upkeep-{name}"), move |post| {
                 upkeep::run(&*tables, (&upkeep_queue, &upkeep_jobs), post)
             })?,
-            post.spawn(format!("segments-{name}"), move |post| {
-                segments::run(disk, &segment_jobs, post)
-            })?,
         ]);
         Ok((helpers, threads))
     }
@@ -195,7 +192,7 @@ impl Helpers {
     }
 
     pub(crate) fn segments(&self, job: storage::segments::Job) {
-        let _ = self.segments.send(job);
+        self.segments.send(job);
     }
 
     pub(crate) fn flush(&mut self, job: FlushJob) {

@@ -32,6 +32,9 @@ pub struct FileId(pub u64);
 
 /// Files below one directory; see the [module](self) for what survives a crash.
 pub trait Disk: Send + 'static {
+    /// The same files for another thread. Each handle uses only the files that it has opened.
+    fn another(&self) -> Box<dyn Disk>;
+
     /// Opens an existing file for reading and writing.
     fn open(&mut self, path: &str) -> io::Result<FileId>;
 
@@ -73,6 +76,15 @@ pub trait Disk: Send + 'static {
 
     /// Where `path` is, as an operator would look for it.
     fn describe(&self, path: &str) -> String;
+
+    /// Reads `length` bytes from `offset`, or fewer if the file ends earlier.
+    fn read_up_to(&mut self, file: FileId, offset: u64, length: u64) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; self.len(file)?.saturating_sub(offset).min(length) as usize];
+        if !bytes.is_empty() {
+            self.read(file, offset, &mut bytes)?;
+        }
+        Ok(bytes)
+    }
 
     /// Reads a whole file.
     fn read_file(&mut self, path: &str) -> io::Result<Vec<u8>> {

@@ -4,7 +4,7 @@
 use super::{Disk, FileId};
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
-use std::io;
+use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -58,11 +58,18 @@ pub fn make_dir(path: &Path) -> io::Result<()> {
     if !above.is_dir() {
         make_dir(above)?;
     }
-    fs::create_dir(path)?;
-    File::open(above)?.sync_all()
+    match fs::create_dir(path) {
+        // Another thread may have made it meanwhile.
+        Err(error) if !path.is_dir() => Err(error),
+        _ => File::open(above)?.sync_all(),
+    }
 }
 
 impl Disk for RealDisk {
+    fn another(&self) -> Box<dyn Disk> {
+        Box::new(RealDisk::new(&self.root))
+    }
+
     fn open(&mut self, path: &str) -> io::Result<FileId> {
         let file = OpenOptions::new().read(true).write(true).open(self.root.join(path))?;
         Ok(self.keep(file))
@@ -84,6 +91,14 @@ impl Disk for RealDisk {
 
     fn read(&mut self, file: FileId, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         self.file(file)?.read_exact_at(buffer, offset)
+    }
+
+    fn read_up_to(&mut self, file: FileId, offset: u64, length: u64) -> io::Result<Vec<u8>> {
+        // Unlike `read_at`, this fills memory that need not be zeroed first.
+        let (mut file, mut bytes) = (self.file(file)?, Vec::with_capacity(length as usize));
+        file.seek(SeekFrom::Start(offset))?;
+        file.take(length).read_to_end(&mut bytes)?;
+        Ok(bytes)
     }
 
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()> {

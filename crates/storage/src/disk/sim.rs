@@ -497,6 +497,10 @@ fn missing(path: &str) -> io::Error {
 }
 
 impl Disk for SimDisk {
+    fn another(&self) -> Box<dyn Disk> {
+        Box::new(self.clone())
+    }
+
     fn open(&mut self, path: &str) -> io::Result<FileId> {
         let mut state = self.state();
         let inode = *state.names.get(path).ok_or_else(|| missing(path))?;

@@ -86,6 +86,10 @@ impl State {
 }
 
 impl Disk for NotedDisk {
+    fn another(&self) -> Box<dyn Disk> {
+        Box::new(self.clone())
+    }
+
     fn open(&mut self, path: &str) -> io::Result<FileId> {
         let mut state = self.state();
         let inode = state.known(path)?;
