@@ -338,10 +338,10 @@ impl Engine {
         let tables = [&self.active].into_iter().chain(frozen);
         let in_memory = tables.into_iter().find_map(|table| table.get(hash, key, u64::MAX));
         let known = in_memory.or_else(|| self.watched.get(key)?.value.as_ref()).cloned();
-        match known {
+        match known.map(owned) {
             Some(value) => {
                 let lookup = Lookup::known(&value);
-                self.cache.insert(hash, key, owned(value));
+                self.cache.insert(hash, key, value);
                 lookup
             }
             None if self.generation == 0 => Lookup::Absent,
