@@ -1,7 +1,7 @@
 //! The real world: sockets, threads, timers, files.
 //!
 //! [`start`] runs one node: it opens the data directory, and lives on one thread that owns the node
-//! and its sockets, with three helper threads for what waits on a disk. The module `driver` is
+//! and its sockets, with helper threads for what waits on a disk. The module `driver` is
 //! that thread, `helpers` the others; [`clock`] and [`metrics`] are what their names say.
 //!
 //! ```text

@@ -176,6 +176,9 @@ impl Message {
             }
             Message::Raft { message, .. } => message.cost(),
             Message::Block(_, BlockMessage::Response(extent, Some(_))) => extent.length as usize,
+            Message::Answered(Answer { result: Ok(Reply::Log(answer)), .. }, _) => {
+                answer.bytes() + answer.bytes() / 8
+            }
             _ => 0,
         };
         let mut out = Writer::with_capacity(128 + more);
