@@ -209,6 +209,7 @@ impl Op {
     fn longest_key(&self) -> usize {
         match self.only_key() {
             Some(key) => key.len(),
+            None if matches!(self, Op::Say(_)) => 0,
             None => self.keys().map(|key| key.len()).max().unwrap_or(0),
         }
     }
@@ -217,7 +218,8 @@ impl Op {
     fn key_bytes(&self) -> usize {
         match self.only_key() {
             Some(key) => 4 + key.len(),
-            None if matches!(self, Op::Command(_)) => 0, // They are among its arguments.
+            // Those of a command are among its arguments.
+            None if matches!(self, Op::Command(_) | Op::Say(_)) => 0,
             None => self.keys().map(|key| 4 + key.len()).sum(),
         }
     }
