@@ -323,8 +323,8 @@ pub struct Status {
     pub damaged_segments: u64,
     /// Requests waiting.
     pub requests_waiting: u64,
-    /// Bytes in memtables and row cache; clients are told what the whole process takes, where the
-    /// system knows that.
+    /// Bytes in memtables, row cache and journals of collections; clients are told what the whole
+    /// process takes, where the system knows that.
     pub memory_bytes: u64,
     /// Bytes in memtables that are in no table yet.
     pub unflushed_bytes: u64,

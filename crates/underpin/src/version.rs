@@ -2,7 +2,7 @@
 
 /// The number of the newest layout of logs and tables that this build writes. It rises with each
 /// data directory that is added to `e2e/tests/e2e/stored`.
-const DATA_FORMAT: u32 = 12;
+const DATA_FORMAT: u32 = 13;
 
 /// The version, and after it the commit and the data format. Scripts read the first word.
 pub fn long() -> String {

@@ -360,7 +360,7 @@ impl Page {
         );
         self.gauge(
             "underpin_memory_rows_bytes",
-            "Bytes in memtables and row cache.",
+            "Bytes in memtables, row cache and journals of collections.",
             &labels,
             status.memory_bytes,
         );

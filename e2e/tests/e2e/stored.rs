@@ -99,6 +99,13 @@
 //! underpin topic set orders --config retention.ms=-1, and then --config retention.bytes=1000000
 //! ```
 //!
+//! Format 13, what the first had and, with their journals not folded yet:
+//!
+//! ```text
+//! HSET busy-hash f<i> <i in 40 digits>, and ZADD busy-scores <i> m<i>, from 0 to 2,999; then 20 times,
+//!     for every 50th i from the round's number on: HSET busy-hash f<i> new, ZINCRBY busy-scores 10000 m<i>
+//! ```
+//!
 //! Format 2 of the rows of files (`files-2`), what the first had and:
 //!
 //! ```text
@@ -253,6 +260,20 @@ fn locks_acls_and_notifications_of_files_open_whole() {
         assert!(found.contains(stored), "{query}: {found}");
     }
     assert!(output_of(&dev, &["topic", "consume", "events"]).contains(r#""key":"kept""#));
+}
+
+#[test]
+fn the_journals_of_format_13_open_whole() {
+    let dev = opened("format-13.tar.gz", 2_006);
+    let mut conn = Conn::open(dev.addresses()[0], Duration::from_secs(10)).unwrap();
+    let (changed, kept): (Vec<_>, Vec<_>) = (0..3_000).partition(|number| number % 50 < 20);
+    let ranked = conn.accepted(&["ZRANGE", "busy-scores", "0", "-1"]);
+    let members = kept.iter().chain(&changed).map(|number| format!("m{number}"));
+    assert!(ranked.items().iter().map(|member| member.text()).eq(members));
+    for number in (0..3_000).step_by(7) {
+        let value = if number % 50 < 20 { "new".to_owned() } else { format!("{number:040}") };
+        assert_eq!(conn.accepted(&["HGET", "busy-hash", &format!("f{number}")]).text(), value);
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! level has reached the feature's.
 
 /// The apply level that this build supports: logs hold only what every node can apply.
-pub(crate) const APPLY_LEVEL: u32 = 19;
+pub(crate) const APPLY_LEVEL: u32 = 20;
 /// The apply level from which on logs may hold commands about ids.
 pub(crate) const IDS_LEVEL: u32 = 2;
 /// The apply level from which on logs may hold rows that a leader computed, and keys other types than

@@ -56,6 +56,7 @@ use receipts::Retained;
 use roster::Roster;
 use segment_files::Files;
 use state::keyspace::events::Events;
+use state::kv::CollectionCache;
 use state::meta::ClusterMap;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -136,6 +137,7 @@ pub(crate) struct Core {
     /// Messages of peers wait that there was no time for: somebody's silence may be this node's own.
     pub behind: bool,
     pub engine: Engine,
+    pub collections: CollectionCache,
     pub ids: DataIds,
     pub files: Files,
     pub effects: Vec<Effect>,
@@ -208,6 +210,7 @@ impl Core {
             lapse_at: None,
             behind: false,
             engine: Engine::new(options.engine.clone(), boot.generation),
+            collections: CollectionCache::new(options.engine.cache_bytes / 4),
             ids,
             files: Files::default(),
             effects: Vec::new(),

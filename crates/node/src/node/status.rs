@@ -34,7 +34,8 @@ impl Node {
             disk_full: self.core.disk_full(),
             damaged_segments: self.damaged_segments(),
             requests_waiting: self.router.clients.waiting() as u64,
-            memory_bytes: self.core.engine.memory_bytes() as u64,
+            memory_bytes: (self.core.engine.memory_bytes() + self.core.collections.journal_bytes())
+                as u64,
             unflushed_bytes: self.core.engine.unflushed_bytes() as u64,
             memtables_full: self.core.memtables_full(),
             ids: self.tasks.ids.counts,

@@ -60,10 +60,10 @@ impl Data {
     /// The rows that are in memory, with what a leader knows besides.
     pub(super) fn view<'a>(
         &'a self,
-        engine: &'a mut Engine,
+        memory: (&'a mut Engine, &'a kv::CollectionCache),
         lead: Option<LeaderState<'a>>,
     ) -> View<'a> {
-        View::new(&self.descriptor, (&self.history, &self.fetches.listings), engine, lead)
+        View::new(&self.descriptor, (&self.history, &self.fetches.listings), memory, lead)
     }
 
     /// Looks the rows up in memory; the engine's keys of those that must be fetched otherwise.

@@ -231,7 +231,7 @@ impl Reader {
             _ => applied,
         };
         cx.core.work.runs += 1;
-        let mut rows = cx.data.view(&mut cx.core.engine, None);
+        let mut rows = cx.data.view((&mut cx.core.engine, &cx.core.collections), None);
         rows.first_run = read.first_run;
         let outcome = kv::read(&read.batch, applied, now, &rows);
         let missing = rows.missing();

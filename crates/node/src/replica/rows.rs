@@ -18,8 +18,10 @@ use base::{Bytes, Stamp};
 use state::keyspace::events::Events;
 use state::keyspace::listing::{ListRequest, Listed};
 use state::keyspace::row;
+use state::kv::CollectionCache;
 use state::two_phase::{Bounds, position};
 use state::{Change, Changes, RowKey, Rows, Space};
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -103,6 +105,7 @@ pub(super) struct View<'a> {
     history: &'a History,
     listings: &'a Listings,
     engine: RefCell<&'a mut Engine>,
+    collections: &'a CollectionCache,
     /// What only the leader knows, if it runs a command.
     lead: Option<LeaderState<'a>>,
     /// See [`Rows::first_run`].
@@ -123,7 +126,7 @@ impl<'a> View<'a> {
     pub fn new(
         descriptor: &'a Descriptor,
         (history, listings): (&'a History, &'a Listings),
-        engine: &'a mut Engine,
+        (engine, collections): (&'a mut Engine, &'a CollectionCache),
         lead: Option<LeaderState<'a>>,
     ) -> View<'a> {
         let (engine, missing, looked) = (RefCell::new(engine), RefCell::default(), Cell::new(0));
@@ -134,6 +137,7 @@ impl<'a> View<'a> {
             history,
             listings,
             engine,
+            collections,
             first_run: lead.as_ref().and_then(|lead| lead.first_run),
             lead,
             missing,
@@ -260,6 +264,10 @@ impl Rows for View<'_> {
 
     fn events(&self) -> Events {
         self.lead.as_ref().map(|lead| lead.events).unwrap_or_default()
+    }
+
+    fn collection_cache(&self) -> Option<&dyn Any> {
+        Some(self.collections)
     }
 
     fn subscribers(&self, sharded: bool, channel: &Bytes) -> u64 {

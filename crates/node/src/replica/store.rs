@@ -198,9 +198,10 @@ impl Store {
             Found::Sweep { shard, found } => {
                 if let Some(replica) = self.replicas.get_mut(&shard)
                     && replica.leads()
-                    && let Some(command) = replica.data.machine.sweep_command(found)
                 {
-                    replica.propose(Origin::Own, command);
+                    for command in replica.data.machine.sweep_commands(found) {
+                        replica.propose(Origin::Own, command);
+                    }
                 }
             }
             Found::Snapshot { shard, to, scan, rows, last } => {

@@ -242,6 +242,35 @@ fn large_collections_are_as_their_model_through_flushes_crashes_and_snapshots() 
     assert_eq!(outcomes.len(), 2, "some writes outlive the crash, and some do not");
 }
 
+/// Whether the tables of the leader have the head of a journal.
+fn has_flushed_a_journal(cluster: &Cluster) -> bool {
+    let tables = &cluster.hosts[&cluster.leader()].tables;
+    let all = storage::tables::RangeLimit { rows: usize::MAX, bytes: usize::MAX };
+    let found =
+        storage::tables::Tables::range(tables, &base::KeyRange::all(), tables.generation(), all);
+    found.unwrap().rows.iter().any(|(key, _)| key.get(8) == Some(&6) && key.ends_with(&[255; 4]))
+}
+
+#[test]
+fn changes_that_are_not_folded_outlive_crashes_before_and_during_their_folding() {
+    let (mut trial, mut crashes_with_journal) = (Trial::new(3), 0);
+    trial.work(200);
+    for round in 0..10 {
+        trial.work(40);
+        // The leader begins to fold half a second after the last change.
+        trial.cluster.run_until(trial.cluster.now + round * 90 * MILLISECOND);
+        crashes_with_journal += usize::from(has_flushed_a_journal(&trial.cluster));
+        trial.cluster.lose_power(&trial.options, &mut trial.random);
+        trial.cluster.run_until(trial.cluster.now + 4 * SECOND);
+        trial.compare(&format!("after crash {round}"));
+    }
+    assert!(crashes_with_journal > 3, "{crashes_with_journal}");
+    for filler in 0..100 {
+        trial.does(&format!("HSET filler-{filler} field {}", "x".repeat(3_000)));
+    }
+    assert!(!has_flushed_a_journal(&trial.cluster));
+}
+
 #[test]
 fn a_collection_that_is_not_in_memory_is_fetched_level_by_level() {
     let mut trial = Trial::new(1);

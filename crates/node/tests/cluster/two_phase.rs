@@ -409,3 +409,21 @@ fn nobody_waits_for_a_bucket_that_was_dropped() {
     cluster.set(1, "key", "free");
     assert!(cluster.answers.iter().any(|(_, it)| it.conn == popped && it.result.is_err()));
 }
+
+#[test]
+fn a_journal_is_not_folded_under_a_transaction_that_reads_its_value() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    cluster.run_until(3 * SECOND);
+    for step in [1, 20] {
+        let pairs = (0..1_000).step_by(step).map(|field| format!(" {field} {step:060}"));
+        cluster.does(1, &format!("HSET key{}", String::from_iter(pairs)));
+    }
+    let last = |cluster: &Cluster| cluster.status(cluster.leader()).shards[1].last;
+    assert!(takes(&mut cluster, KV, hold(Bucket(0))));
+    let before = last(&cluster);
+    cluster.run_until(cluster.now + SECOND);
+    assert_eq!(last(&cluster), before);
+    takes(&mut cluster, KV, Step::Release { name: NAME });
+    cluster.run_until(cluster.now + SECOND);
+    assert!(last(&cluster) > before);
+}

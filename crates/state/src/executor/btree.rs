@@ -17,11 +17,13 @@
 //! once. If a page is not in memory the command ends, and runs again once the node has fetched it.
 
 use super::CommandError;
-use super::page::{Child, Entry, Form, Inner, Leaf, Node};
+use super::cache::Decoded;
+use super::page::{Child, Edit, Entry, Form, Inner, Leaf, Node};
 use base::Bytes;
 use base::codec::{DecodeError, Writer};
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::ops::Range;
+use std::sync::Arc;
 
 /// Bytes and entries from which on a leaf is split.
 const LEAF_MAX: (usize, usize) = (1280, 128);
@@ -35,20 +37,26 @@ pub(crate) const MISSING: CommandError = CommandError::of("ERR a part of this va
 
 /// Where a tree's pages are kept.
 pub(crate) trait Pages {
-    fn page(&mut self, number: u32) -> Option<Bytes>;
+    fn page(&mut self, number: u32, form: Form) -> Option<Decoded>;
+    /// This page is about to be changed, so whoever shares it should let it go.
+    fn release(&mut self, number: u32);
     /// These are about to be looked at.
     fn ask(&mut self, numbers: &[u32]);
     /// A number that no page had.
     fn fresh(&mut self) -> u32;
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Tree {
     form: Form,
     root: u32,
     count: u64,
     /// All is in the root, however large it is.
     pub(crate) whole: bool,
+    /// Whether its pages note their edits, for a journal.
+    pub(crate) notes_edits: bool,
+    /// How many entries it has put or removed one by one.
+    pub(crate) edits: usize,
     pages: BTreeMap<u32, Page>,
     /// Pages that are no more.
     gone: BTreeSet<u32>,
@@ -56,12 +64,31 @@ pub(crate) struct Tree {
     released: Vec<u32>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Page {
-    node: Node,
+    /// The cache may share it.
+    node: Arc<Node>,
     /// About how long its encoding is.
     bytes: usize,
-    changed: bool,
+    change: Option<Change>,
+}
+
+/// How a page differs from the one that was read.
+#[derive(Debug)]
+pub(crate) enum Change {
+    /// By these [edits](Edit::write) alone.
+    Edits(Writer),
+    Whole,
+}
+
+/// What a tree has changed.
+pub(crate) struct Saved {
+    pub(crate) form: Form,
+    pub(crate) changed: Vec<(u32, Change, Decoded)>,
+    /// Pages that are to be deleted.
+    pub(crate) gone: BTreeSet<u32>,
+    /// The same, with all below them.
+    pub(crate) released: Vec<u32>,
 }
 
 /// Where a page is split. Whoever adds at one end leaves full pages behind.
@@ -75,7 +102,7 @@ enum Cut {
 impl Page {
     /// How full it is, in thousandths.
     fn fullness(&self) -> usize {
-        let (count, (bytes_max, count_max)) = match &self.node {
+        let (count, (bytes_max, count_max)) = match &*self.node {
             Node::Leaf(leaf) => (leaf.len(), LEAF_MAX),
             Node::Inner(inner) => (inner.children.len(), INNER_MAX),
         };
@@ -83,7 +110,42 @@ impl Page {
     }
 
     fn new(node: Node) -> Page {
-        Page { bytes: node.size(), node, changed: true }
+        Page { bytes: node.size(), node: Arc::new(node), change: Some(Change::Whole) }
+    }
+
+    /// Its content, for a change after which the page must be written.
+    fn rewrite(&mut self) -> &mut Node {
+        self.change = Some(Change::Whole);
+        Arc::make_mut(&mut self.node)
+    }
+
+    fn edit(
+        &mut self,
+        pages: &mut dyn Pages,
+        (number, at): (u32, usize),
+        edit: Edit,
+        is_noted: bool,
+    ) {
+        if Arc::strong_count(&self.node) > 1 {
+            pages.release(number);
+        }
+        let size = |node: &Node| if let Node::Leaf(leaf) = node { leaf.size(at) } else { 0 };
+        let put_bytes = match edit {
+            Edit::Insert(name, value) | Edit::Set(name, value) => Some(name.len() + value.len()),
+            Edit::Remove | Edit::Grow | Edit::Shrink => None,
+        };
+        match self.change.get_or_insert_with(|| Change::Edits(Writer::new())) {
+            Change::Edits(out) if is_noted && out.len() + put_bytes.unwrap_or(0) < LEAF_MAX.0 => {
+                out.buffer().reserve(put_bytes.unwrap_or(0) + 16);
+                edit.write(at, out);
+            }
+            change => *change = Change::Whole,
+        }
+        if matches!(edit, Edit::Set(..) | Edit::Remove) {
+            self.bytes -= size(&self.node);
+        }
+        Arc::make_mut(&mut self.node).edit(at, edit);
+        self.bytes += put_bytes.map_or(0, |_| size(&self.node));
     }
 }
 
@@ -102,15 +164,26 @@ impl Tree {
     /// These entries, all in one page.
     fn of(form: Form, root: u32, leaf: Leaf) -> Tree {
         let (count, mut page) = (leaf.len() as u64, Page::new(Node::Leaf(leaf)));
-        page.changed = false;
-        let (gone, released) = (BTreeSet::new(), Vec::new());
-        Tree { form, root, count, whole: true, pages: [(root, page)].into(), gone, released }
+        page.change = None;
+        let mut tree = Tree { whole: true, ..Tree::kept(form, root, count) };
+        tree.pages.insert(root, page);
+        tree
     }
 
     /// A tree whose pages are kept elsewhere.
     pub(crate) fn kept(form: Form, root: u32, count: u64) -> Tree {
         let (pages, gone, released) = Default::default();
-        Tree { form, root, count, whole: false, pages, gone, released }
+        Tree {
+            form,
+            root,
+            count,
+            whole: false,
+            notes_edits: false,
+            edits: 0,
+            pages,
+            gone,
+            released,
+        }
     }
 
     /// The inverse of [`Tree::write_whole`].
@@ -121,7 +194,7 @@ impl Tree {
     /// From now on its pages are kept elsewhere. Its entries must be put into it again.
     pub(crate) fn spread(&mut self) {
         *self = Tree { whole: false, ..Tree::new(self.form, self.root) };
-        self.pages.values_mut().for_each(|page| page.changed = true);
+        self.pages.values_mut().for_each(|page| page.change = Some(Change::Whole));
     }
 
     /// Appends all entries of a tree that is in one page.
@@ -132,7 +205,7 @@ impl Tree {
     }
 
     fn leaf(&self) -> Option<&Leaf> {
-        match self.pages.get(&self.root).map(|page| &page.node) {
+        match self.pages.get(&self.root).map(|page| &*page.node) {
             Some(Node::Leaf(leaf)) if self.whole => Some(leaf),
             _ => None,
         }
@@ -166,15 +239,18 @@ impl Tree {
     pub(crate) fn changed(&self) -> bool {
         !self.gone.is_empty()
             || !self.released.is_empty()
-            || self.pages.values().any(|page| page.changed)
+            || self.pages.values().any(|page| page.change.is_some())
     }
 
-    /// What is to be kept again, what is to be deleted, and what with all below it.
-    pub(crate) fn save(self) -> (Vec<(u32, Bytes)>, BTreeSet<u32>, Vec<u32>) {
-        let changed = self.pages.iter().filter(|(_, page)| page.changed);
-        let changed = changed.inspect(|_| crate::progress::note());
-        let kept = changed.map(|(number, page)| (*number, page.node.write(page.bytes)));
-        (kept.collect(), self.gone, self.released)
+    /// Gives up its pages, and returns what has changed.
+    pub(crate) fn save(&mut self) -> Saved {
+        let changed = std::mem::take(&mut self.pages).into_iter().filter_map(|(number, page)| {
+            crate::progress::note();
+            let Page { node, bytes, change } = page;
+            Some((number, change?, Decoded { node, bytes }))
+        });
+        let (gone, released) = (std::mem::take(&mut self.gone), std::mem::take(&mut self.released));
+        Saved { form: self.form, changed: changed.collect(), gone, released }
     }
 
     fn load(&mut self, pages: &mut dyn Pages, number: u32) -> Result<&mut Page, CommandError> {
@@ -183,11 +259,8 @@ impl Tree {
             btree_map::Entry::Occupied(page) => return Ok(page.into_mut()),
             btree_map::Entry::Vacant(place) => place,
         };
-        let node = match Node::read(pages.page(number).ok_or(MISSING)?, self.form) {
-            Ok(node) => node,
-            Err(error) => panic!("page {number} of a value: {error}"),
-        };
-        Ok(place.insert(Page { bytes: node.size(), node, changed: false }))
+        let Decoded { node, bytes } = pages.page(number, self.form).ok_or(MISSING)?;
+        Ok(place.insert(Page { node, bytes, change: None }))
     }
 
     /// The entry at this place, which must be there.
@@ -198,7 +271,7 @@ impl Tree {
     ) -> Result<Entry, CommandError> {
         let mut number = self.root;
         loop {
-            match &self.load(pages, number)?.node {
+            match &*self.load(pages, number)?.node {
                 Node::Leaf(leaf) if at as usize >= leaf.len() => return Err(MISSING),
                 Node::Leaf(leaf) => return Ok(leaf.entry(at as usize)),
                 Node::Inner(inner) => {
@@ -209,19 +282,19 @@ impl Tree {
         }
     }
 
-    /// How many names are less than `name`, and the entry of that name.
+    /// How many names are less than `name`, and the value under that name.
     pub(crate) fn find(
         &mut self,
         pages: &mut dyn Pages,
         name: &[u8],
-    ) -> Result<(u64, Option<Entry>), CommandError> {
+    ) -> Result<(u64, Option<Bytes>), CommandError> {
         let (mut number, mut before) = (self.root, 0);
         loop {
-            match &self.load(pages, number)?.node {
+            match &*self.load(pages, number)?.node {
                 Node::Leaf(leaf) => {
                     let at = leaf.place(name);
                     let found = at < leaf.len() && leaf.name(at) == name;
-                    return Ok((before + at as u64, found.then(|| leaf.entry(at))));
+                    return Ok((before + at as u64, found.then(|| leaf.value(at))));
                 }
                 Node::Inner(inner) => {
                     let child = inner.of_name(name);
@@ -268,7 +341,7 @@ impl Tree {
         below: &mut Vec<(u32, Range<u64>)>,
         found: &mut Vec<Entry>,
     ) -> Result<(), CommandError> {
-        match &self.load(pages, number)?.node {
+        match &*self.load(pages, number)?.node {
             Node::Leaf(leaf) => {
                 let to = leaf.len().min(to as usize);
                 let places = (from as usize..to).inspect(|_| crate::progress::note());
@@ -316,7 +389,8 @@ impl Tree {
         entry: Entry,
         new: bool,
     ) -> Result<(), CommandError> {
-        let Some(right) = self.put_below(pages, (self.root, true, true), at, entry, new)? else {
+        self.edits += 1;
+        let Some(right) = self.put_below(pages, (self.root, true, true), at, &entry, new)? else {
             return Ok(());
         };
         // The root stays where it is; its content moves.
@@ -326,7 +400,7 @@ impl Tree {
         let above = Inner::new(root.node.height() + 1, vec![child, right]);
         let above = Page::new(Node::Inner(above));
         let mut below = std::mem::replace(root, above);
-        below.changed = true;
+        below.change = Some(Change::Whole);
         self.pages.insert(left, below);
         Ok(())
     }
@@ -338,14 +412,12 @@ impl Tree {
         pages: &mut dyn Pages,
         (number, first, last): (u32, bool, bool),
         at: u64,
-        entry: Entry,
+        entry: &Entry,
         new: bool,
     ) -> Result<Option<Child>, CommandError> {
-        let nameless = self.form == Form::Values;
+        let (nameless, is_noted) = (self.form == Form::Values, self.notes_edits);
         let page = self.load(pages, number)?;
-        // Replacing an entry changes no count above it.
-        page.changed |= new || page.node.height() == 0;
-        let (child, inside) = match &mut page.node {
+        let (child, inside) = match &*page.node {
             Node::Leaf(leaf) => {
                 let at = at as usize;
                 let cut = match new {
@@ -353,14 +425,10 @@ impl Tree {
                     true if first && at == 0 => Cut::First,
                     _ => Cut::Half,
                 };
-                if new {
-                    leaf.insert(at, entry);
-                } else {
-                    page.bytes -= leaf.size(at);
-                    leaf.set(at, entry);
-                }
-                page.bytes += leaf.size(at);
-                return Ok(self.split(pages, number, cut));
+                let edit = if new { Edit::Insert } else { Edit::Set };
+                page.edit(pages, (number, at), edit(&entry.0, &entry.1), is_noted);
+                let is_full = page.fullness() > FULL;
+                return Ok(if is_full { self.split(pages, number, cut) } else { None });
             }
             Node::Inner(inner) => {
                 let (mut child, mut inside) = inner.of_place(at);
@@ -373,17 +441,18 @@ impl Tree {
                 (child, inside)
             }
         };
-        let Node::Inner(inner) = &page.node else { return Err(MISSING) };
+        let Node::Inner(inner) = &*page.node else { return Err(MISSING) };
         let (first, last) = (first && child == 0, last && child + 1 == inner.children.len());
         let below = (inner.children[child].page, first, last);
-        let right = self.put_below(pages, below, inside, entry, new)?;
-        let page = self.load(pages, number)?;
-        let Node::Inner(inner) = &mut page.node else { return Err(MISSING) };
-        inner.children[child].count += u64::from(new);
-        if let Some(right) = right {
+        if new {
+            page.edit(pages, (number, child), Edit::Grow, is_noted);
+        }
+        if let Some(right) = self.put_below(pages, below, inside, entry, new)? {
+            let page = self.load(pages, number)?;
+            let Node::Inner(inner) = page.rewrite() else { return Err(MISSING) };
             inner.children[child].count -= right.count;
             inner.children.insert(child + 1, right);
-            (page.bytes, page.changed) = (page.bytes + inner.size(child + 1), true);
+            page.bytes += inner.size(child + 1);
             let cut = match (first, last) {
                 (_, true) => Cut::Last,
                 (true, _) => Cut::First,
@@ -415,7 +484,7 @@ impl Tree {
                 Cut::Last => count - 1,
             }
         };
-        let (from, right) = match &mut page.node {
+        let (from, right) = match page.rewrite() {
             Node::Leaf(leaf) if leaf.len() < 2 => return None,
             Node::Inner(inner) if inner.children.len() < 4 => return None,
             Node::Leaf(leaf) => {
@@ -439,7 +508,7 @@ impl Tree {
     /// Takes the entry at this place out.
     pub(crate) fn remove(&mut self, pages: &mut dyn Pages, at: u64) -> Result<Entry, CommandError> {
         let entry = self.remove_below(pages, self.root, at)?;
-        self.count -= 1;
+        (self.count, self.edits) = (self.count - 1, self.edits + 1);
         self.lower(pages)?;
         Ok(entry)
     }
@@ -449,7 +518,7 @@ impl Tree {
         let form = self.form;
         loop {
             let root = self.load(pages, self.root)?;
-            let only = match &root.node {
+            let only = match &*root.node {
                 Node::Inner(inner) if inner.children.is_empty() => {
                     *root = Page::new(Node::Leaf(Leaf::new(form)));
                     return Ok(());
@@ -459,7 +528,7 @@ impl Tree {
             };
             self.load(pages, only)?;
             let Some(mut page) = self.drop_page(only) else { return Err(MISSING) };
-            page.changed = true;
+            page.change = Some(Change::Whole);
             self.pages.insert(self.root, page);
         }
     }
@@ -475,22 +544,21 @@ impl Tree {
         number: u32,
         at: u64,
     ) -> Result<Entry, CommandError> {
+        let is_noted = self.notes_edits;
         let page = self.load(pages, number)?;
-        page.changed = true;
-        let (child, inside) = match &mut page.node {
+        let (child, inside, below, left) = match &*page.node {
             Node::Leaf(leaf) if at as usize >= leaf.len() => return Err(MISSING),
             Node::Leaf(leaf) => {
-                page.bytes -= leaf.size(at as usize);
-                return Ok(leaf.remove(at as usize));
+                let entry = leaf.entry(at as usize);
+                page.edit(pages, (number, at as usize), Edit::Remove, is_noted);
+                return Ok(entry);
             }
             Node::Inner(inner) => {
                 let (child, inside) = inner.of_place(at);
-                inner.children[child].count -= 1;
-                (child, inside)
+                (child, inside, inner.children[child].page, inner.children[child].count - 1)
             }
         };
-        let Node::Inner(inner) = &page.node else { return Err(MISSING) };
-        let (below, left) = (inner.children[child].page, inner.children[child].count);
+        page.edit(pages, (number, child), Edit::Shrink, is_noted);
         let entry = self.remove_below(pages, below, inside)?;
         if left == 0 {
             self.drop_page(below);
@@ -503,9 +571,10 @@ impl Tree {
 
     fn forget_child(&mut self, number: u32, child: usize) {
         let Some(page) = self.pages.get_mut(&number) else { return };
-        if let Node::Inner(inner) = &mut page.node {
-            page.bytes -= inner.size(child);
+        if let Node::Inner(inner) = page.rewrite() {
+            let bytes = inner.size(child);
             inner.children.remove(child);
+            page.bytes -= bytes;
         }
     }
 
@@ -516,7 +585,7 @@ impl Tree {
         number: u32,
         child: usize,
     ) -> Result<(), CommandError> {
-        let Node::Inner(inner) = &self.load(pages, number)?.node else { return Ok(()) };
+        let Node::Inner(inner) = &*self.load(pages, number)?.node else { return Ok(()) };
         if inner.children.len() < 2 {
             return Ok(());
         }
@@ -536,14 +605,14 @@ impl Tree {
         }
         let Some(taken) = self.drop_page(b) else { return Ok(()) };
         let into = self.load(pages, a)?;
-        match (&mut into.node, &taken.node) {
+        match (into.rewrite(), &*taken.node) {
             (Node::Leaf(leaf), Node::Leaf(more)) => leaf.extend(more),
             (Node::Inner(inner), Node::Inner(more)) => inner.extend(more, &from),
             _ => return Err(MISSING),
         }
-        (into.bytes, into.changed) = (into.node.size(), true);
+        into.bytes = into.node.size();
         self.forget_child(number, right);
-        if let Some(Page { node: Node::Inner(inner), .. }) = self.pages.get_mut(&number) {
+        if let Some(Node::Inner(inner)) = self.pages.get_mut(&number).map(Page::rewrite) {
             inner.children[right - 1].count += count;
         }
         Ok(())
@@ -573,9 +642,8 @@ impl Tree {
         to: u64,
     ) -> Result<(), CommandError> {
         let page = self.load(pages, number)?;
-        page.changed = true;
         let (mut cut, mut whole) = (Vec::new(), Vec::new());
-        match &mut page.node {
+        match page.rewrite() {
             Node::Leaf(leaf) => leaf.drain(from as usize, to as usize),
             Node::Inner(inner) => {
                 let (mut start, leaves) = (0, inner.height == 1);

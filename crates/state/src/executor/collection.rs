@@ -9,6 +9,8 @@
 //!         | next page varint | count varint | second count varint | state blob
 //! ```
 //!
+//! A bit of the form says whether a large value may have a [journal](super::journal).
+//!
 //! A hash with fields that expire is stored like a stream, and ends with a [`Trailer`].
 //!
 //! Page 0 is the root of the first tree, and page 1 that of the second. A large sorted set uses the second
@@ -17,10 +19,11 @@
 //! would show.
 
 use super::btree::Tree;
+use super::journal::Journal;
 use super::page::{Entry, Form};
 use crate::keyspace::Bucket;
 use crate::keyspace::row::trailer::{HAS_TRAILER, Trailer};
-use crate::keyspace::row::{Kind, LARGE, LargeValue, Row};
+use crate::keyspace::row::{Kind, LARGE, LargeValue, MAY_HAVE_JOURNAL, Row};
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
 
@@ -39,6 +42,10 @@ pub(crate) struct Collection {
     pub(crate) trailer: Option<Trailer>,
     pub(crate) end: Option<u64>,
     pub(crate) large: Option<LargeValue>,
+    /// Whether it had a journal when it was last changed.
+    pub(crate) may_have_journal: bool,
+    /// That journal, once it has been read.
+    pub(crate) journal: Option<Journal>,
     pub(crate) first: Tree,
     pub(crate) second: Tree,
     /// The key's slot.
@@ -78,7 +85,10 @@ pub(crate) fn encoding(row: &Row) -> &'static str {
 impl Collection {
     pub(crate) fn new(kind: Kind, end: Option<u64>) -> Collection {
         let (first, second) = forms(kind);
-        let (first, second) = (Tree::new(first, 0), Tree::new(second, 1));
+        Collection::of(kind, end, Tree::new(first, 0), Tree::new(second, 1))
+    }
+
+    fn of(kind: Kind, end: Option<u64>, first: Tree, second: Tree) -> Collection {
         let (state, state_before) = (Bytes::new(), Bytes::new());
         Collection {
             kind,
@@ -88,6 +98,8 @@ impl Collection {
             trailer: None,
             end,
             large: None,
+            may_have_journal: false,
+            journal: None,
             first,
             second,
             slot: 0,
@@ -95,7 +107,9 @@ impl Collection {
     }
 
     pub(crate) fn decode(row: Row) -> Result<Collection, DecodeError> {
-        let mut of = Collection::new(row.kind, row.key_expiry());
+        let (first, second) = forms(row.kind);
+        let (empty, unused) = (Tree::kept(first, 0, 0), Tree::kept(second, 1, 0));
+        let mut of = Collection::of(row.kind, row.key_expiry(), empty, unused);
         of.trailer = Trailer::of(row.kind, &row.value);
         let body_bytes = row.value.len() - of.trailer.map_or(0, |_| Trailer::BYTES);
         let mut value = row.value;
@@ -103,12 +117,14 @@ impl Collection {
         let mut reader = Reader::new(value);
         let form = reader.u8()?;
         of.wide = form & WIDE != 0;
-        let (first, second) = forms(of.kind);
+        of.may_have_journal = form & MAY_HAVE_JOURNAL != 0;
         if form & LARGE == 0 {
-            if of.kind == Kind::Stream || of.trailer.is_some() {
+            of.second = if of.kind == Kind::Stream || of.trailer.is_some() {
                 of.state = reader.blob()?;
-                of.second = Tree::read_whole(second, 1, reader.blob()?)?;
-            }
+                Tree::read_whole(second, 1, reader.blob()?)?
+            } else {
+                Tree::new(second, 1)
+            };
             of.first = Tree::read_whole(first, 0, reader.rest())?;
         } else {
             of.large = Some(LargeValue::read(&mut reader)?);
@@ -125,7 +141,7 @@ impl Collection {
         let wide = if self.wide { WIDE } else { 0 };
         let form = wide | self.trailer.map_or(0, |_| HAS_TRAILER);
         if let Some(large) = &self.large {
-            out.u8(form | LARGE);
+            out.u8(form | LARGE | if self.may_have_journal { MAY_HAVE_JOURNAL } else { 0 });
             large.write(&mut out);
             out.varint(self.first.len());
             out.varint(self.second.len());

@@ -476,6 +476,10 @@ impl Executor<'_> {
                     row::orphan_check(check_ms, bucket, value_id, to),
                     Some(Bytes::new()),
                 );
+                if row.may_have_journal() {
+                    self.put_other(row::journal::index(bucket, value_id, from), None);
+                    self.put_other(row::journal::index(bucket, value_id, to), Some(Bytes::new()));
+                }
             }
             self.erase(bucket, from);
             self.put_value(bucket, to, (row.kind, row.value), row.expires_at_ms);

@@ -5,12 +5,20 @@
 //! inner   height u8 | children: page varint, count varint, length varint, first name
 //! ```
 //!
+//! A [journal](super::journal) holds the edits of a page like this:
+//!
+//! ```text
+//! edit    place * 8 + kind varint | if it inserts or sets an entry: name blob, value blob
+//! ```
+//!
 //! A command usually reads a few entries of a page and changes one. The entries therefore stay in the
 //! original bytes, the page stores only their offsets, and new entries are kept separately. Encoding
-//! copies each unchanged stretch at once.
+//! copies each unchanged stretch at once. A leaf of a large value is seldom in the processor's cache,
+//! so it has few pointers to follow, and none for each entry.
 
 use base::Bytes;
-use base::codec::{DecodeError, Reader, Writer};
+use base::codec::{DecodeError, Writer};
+use std::ops::Range;
 
 /// An element: what it is found by, and what is kept under it.
 pub(crate) type Entry = (Bytes, Bytes);
@@ -18,20 +26,28 @@ pub(crate) type Entry = (Bytes, Bytes);
 /// Which halves the entries of a tree have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
-    Names,
-    Values,
-    Both,
+    Names = 0,
+    Values = 1,
+    Both = 2,
 }
 
 /// Reads lengths out of bytes without taking them apart.
-struct Places<'a> {
+pub(super) struct Places<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
 impl Places<'_> {
+    pub(super) fn new(bytes: &[u8], at: usize) -> Places<'_> {
+        Places { bytes, at }
+    }
+
+    pub(super) fn is_at_end(&self) -> bool {
+        self.at == self.bytes.len()
+    }
+
     #[inline(always)]
-    fn varint(&mut self) -> Result<u64, DecodeError> {
+    pub(super) fn varint(&mut self) -> Result<u64, DecodeError> {
         let (value, bytes) = match self.bytes[self.at..] {
             [low @ ..128, ..] => (u64::from(low), 1),
             [low, high @ ..128, ..] => (u64::from(low & 127) | u64::from(high) << 7, 2),
@@ -59,7 +75,7 @@ impl Places<'_> {
 
     /// Where the next byte string lies.
     #[inline(always)]
-    fn blob(&mut self) -> Result<(u32, u32), DecodeError> {
+    pub(super) fn blob(&mut self) -> Result<(u32, u32), DecodeError> {
         let length = self.varint()? as usize;
         let (start, left) = (self.at, self.bytes.len() - self.at);
         if length > left {
@@ -75,77 +91,96 @@ fn room_for<T>(page: &[u8]) -> Vec<T> {
     Vec::with_capacity((4 + page.len() / 16).min(128))
 }
 
-/// An entry of a leaf: where it lies in the page's bytes, or what it is.
-#[derive(Clone, Debug)]
-struct Piece {
-    start: u32,
-    name: (u32, u32),
-    value: (u32, u32),
-    end: u32,
-    new: Option<Box<Entry>>,
-}
-
-impl Piece {
-    fn new(entry: Entry) -> Piece {
-        Piece { start: 0, name: (0, 0), value: (0, 0), end: 0, new: Some(Box::new(entry)) }
-    }
-}
+/// Marks an offset among a leaf's added bytes.
+const ADDED: u32 = 1 << 31;
+/// From this many added bytes on, a leaf drops those of replaced entries when they are the most.
+const ADDED_BYTES_MAX: usize = 16 << 10;
+const CACHE_LINE_BYTES: usize = 64;
+/// As much as a page has, unless it holds a large element.
+const WARM_BYTES_MAX: usize = 1536;
 
 /// Entries in order.
 #[derive(Clone, Debug)]
 pub(crate) struct Leaf {
     form: Form,
     raw: Bytes,
-    pieces: Vec<Piece>,
+    /// The entries that were put since it was read, encoded likewise.
+    added: Vec<u8>,
+    /// Where each entry begins.
+    starts: Vec<u32>,
+}
+
+/// An entry in the bytes that hold it.
+struct Parts<'a> {
+    bytes: &'a [u8],
+    name: Range<usize>,
+    value: Range<usize>,
+}
+
+impl Parts<'_> {
+    #[inline(always)]
+    fn read(form: Form, bytes: &[u8], start: usize) -> Result<Parts<'_>, DecodeError> {
+        let mut places = Places { bytes, at: start };
+        let mut next = |is_there: bool| match is_there {
+            true => places.blob().map(|(from, to)| from as usize..to as usize),
+            false => Ok(places.at..places.at),
+        };
+        Ok(Parts { bytes, name: next(form != Form::Values)?, value: next(form != Form::Names)? })
+    }
 }
 
 impl Leaf {
     pub(crate) fn new(form: Form) -> Leaf {
-        Leaf { form, raw: Bytes::new(), pieces: Vec::new() }
+        Leaf { form, raw: Bytes::new(), added: Vec::new(), starts: Vec::new() }
     }
 
-    pub(crate) fn read(form: Form, raw: Bytes, from: usize) -> Result<Leaf, DecodeError> {
-        let (mut places, mut pieces) = (Places { bytes: &raw, at: from }, room_for(&raw));
-        while places.at < raw.len() {
-            let start = places.at as u32;
-            let name = if form == Form::Values { (start, start) } else { places.blob()? };
-            let value = if form == Form::Names { (name.1, name.1) } else { places.blob()? };
-            pieces.push(Piece { start, name, value, end: places.at as u32, new: None });
+    pub(crate) fn read(form: Form, raw: Bytes, mut at: usize) -> Result<Leaf, DecodeError> {
+        let mut starts = room_for(&raw);
+        while at < raw.len() {
+            starts.push(at as u32);
+            at = Parts::read(form, &raw, at)?.value.end;
         }
-        Ok(Leaf { form, raw, pieces })
+        Ok(Leaf { form, raw, added: Vec::new(), starts })
+    }
+
+    #[inline(always)]
+    fn parts(&self, start: u32) -> Parts<'_> {
+        let bytes = if start & ADDED == 0 { &self.raw[..] } else { &self.added };
+        Parts::read(self.form, bytes, (start & !ADDED) as usize).expect("it was read before")
+    }
+
+    fn encoded(&self, start: u32) -> &[u8] {
+        let Parts { bytes, value, .. } = self.parts(start);
+        &bytes[(start & !ADDED) as usize..value.end]
     }
 
     pub(crate) fn write(&self, out: &mut Writer) {
-        let (mut from, mut to) = (0, 0);
-        for piece in &self.pieces {
-            if piece.new.is_none() && piece.start == to {
-                to = piece.end;
+        let mut unchanged = 0..0;
+        for &start in &self.starts {
+            let entry = self.encoded(start);
+            if start as usize == unchanged.end {
+                unchanged.end += entry.len();
                 continue;
             }
-            out.raw(&self.raw[from as usize..to as usize]);
-            (from, to) = (piece.start, piece.end);
-            if let Some(entry) = &piece.new {
-                if self.form != Form::Values {
-                    out.blob(&entry.0);
+            out.raw(&self.raw[unchanged]);
+            unchanged = match start & ADDED {
+                0 => start as usize..start as usize + entry.len(),
+                _ => {
+                    out.raw(entry);
+                    0..0
                 }
-                if self.form != Form::Names {
-                    out.blob(&entry.1);
-                }
-            }
+            };
         }
-        out.raw(&self.raw[from as usize..to as usize]);
+        out.raw(&self.raw[unchanged]);
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.pieces.len()
+        self.starts.len()
     }
 
     pub(crate) fn name(&self, at: usize) -> &[u8] {
-        let piece = &self.pieces[at];
-        match &piece.new {
-            Some(entry) => &entry.0,
-            None => &self.raw[piece.name.0 as usize..piece.name.1 as usize],
-        }
+        let Parts { bytes, name, .. } = self.parts(self.starts[at]);
+        &bytes[name]
     }
 
     pub(crate) fn names(&self) -> impl Iterator<Item = &[u8]> {
@@ -153,72 +188,83 @@ impl Leaf {
     }
 
     pub(crate) fn entry(&self, at: usize) -> Entry {
-        let piece = &self.pieces[at];
-        match &piece.new {
-            Some(entry) => (**entry).clone(),
-            None => {
-                let part = |(from, to): (u32, u32)| match from == to {
-                    true => Bytes::new(),
-                    false => self.raw.slice(from as usize..to as usize),
-                };
-                (part(piece.name), part(piece.value))
-            }
+        let Parts { name, value, .. } = self.parts(self.starts[at]);
+        (self.share(at, name), self.share(at, value))
+    }
+
+    pub(crate) fn value(&self, at: usize) -> Bytes {
+        self.share(at, self.parts(self.starts[at]).value)
+    }
+
+    fn share(&self, at: usize, part: Range<usize>) -> Bytes {
+        match self.starts[at] & ADDED {
+            _ if part.is_empty() => Bytes::new(),
+            0 => self.raw.slice(part),
+            _ => Bytes::copy_from_slice(&self.added[part]),
         }
     }
 
     /// How many names are less than `name`.
     pub(crate) fn place(&self, name: &[u8]) -> usize {
-        let (mut from, mut to) = (0, self.len());
-        while from < to {
-            let middle = from.midpoint(to);
-            match self.name(middle) < name {
-                true => from = middle + 1,
-                false => to = middle,
-            }
-        }
-        from
+        // Each step of the search would wait for memory by itself. These reads wait together.
+        let bytes = [&self.raw[..], &self.added].map(|it| &it[..it.len().min(WARM_BYTES_MAX)]);
+        let lines = bytes.into_iter().flat_map(|it| it.iter().step_by(CACHE_LINE_BYTES));
+        std::hint::black_box(lines.fold(0, |all, byte| all ^ byte));
+        self.starts.partition_point(|start| {
+            let Parts { bytes, name: other, .. } = self.parts(*start);
+            &bytes[other] < name
+        })
     }
 
-    /// About how many bytes an entry takes.
+    /// How many bytes an entry takes.
     pub(crate) fn size(&self, at: usize) -> usize {
-        match &self.pieces[at] {
-            Piece { new: Some(entry), .. } => entry.0.len() + entry.1.len() + 2,
-            piece => (piece.end - piece.start) as usize,
-        }
+        self.encoded(self.starts[at]).len()
     }
 
     pub(crate) fn size_of_all(&self) -> usize {
         (0..self.len()).map(|at| self.size(at)).sum()
     }
 
-    pub(crate) fn insert(&mut self, at: usize, entry: Entry) {
-        self.pieces.insert(at, Piece::new(entry));
-    }
-
-    pub(crate) fn set(&mut self, at: usize, entry: Entry) {
-        self.pieces[at] = Piece::new(entry);
-    }
-
-    pub(crate) fn remove(&mut self, at: usize) -> Entry {
-        let entry = self.entry(at);
-        self.pieces.remove(at);
-        entry
+    /// Adds an entry's bytes, and returns where they begin.
+    fn add(&mut self, (name, value): (&[u8], &[u8])) -> u32 {
+        if self.added.len() > ADDED_BYTES_MAX && self.added.len() > 2 * self.size_of_all() {
+            let mut out = Writer::new();
+            self.write(&mut out);
+            *self = Leaf::read(self.form, out.finish(), 0).expect("it was just written");
+        }
+        let (start, mut out) = (self.added.len() as u32, Writer::new());
+        std::mem::swap(out.buffer(), &mut self.added);
+        out.buffer().reserve(name.len() + value.len() + 8);
+        if self.form != Form::Values {
+            out.blob(name);
+        }
+        if self.form != Form::Names {
+            out.blob(value);
+        }
+        std::mem::swap(out.buffer(), &mut self.added);
+        start | ADDED
     }
 
     pub(crate) fn drain(&mut self, from: usize, to: usize) {
-        self.pieces.drain(from..to);
+        self.starts.drain(from..to);
     }
 
     pub(crate) fn split_off(&mut self, at: usize) -> Leaf {
-        Leaf { pieces: self.pieces.split_off(at), ..self.empty() }
-    }
-
-    fn empty(&self) -> Leaf {
-        Leaf { form: self.form, raw: self.raw.clone(), pieces: Vec::new() }
+        let (starts, raw) = (self.starts.split_off(at), self.raw.clone());
+        let mut right = Leaf { form: self.form, raw, added: Vec::new(), starts };
+        for start in right.starts.iter_mut().filter(|start| **start & ADDED != 0) {
+            let entry = self.encoded(*start);
+            *start = right.added.len() as u32 | ADDED;
+            right.added.extend_from_slice(entry);
+        }
+        right
     }
 
     pub(crate) fn extend(&mut self, other: &Leaf) {
-        self.pieces.extend((0..other.len()).map(|at| Piece::new(other.entry(at))));
+        for &start in &other.starts {
+            self.starts.push(self.added.len() as u32 | ADDED);
+            self.added.extend_from_slice(other.encoded(start));
+        }
     }
 }
 
@@ -335,6 +381,50 @@ impl Inner {
     }
 }
 
+/// A change of a page that leaves the tree's structure as it is.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Edit<'a> {
+    /// Puts a name and a value before the entry that is there.
+    Insert(&'a [u8], &'a [u8]),
+    Set(&'a [u8], &'a [u8]),
+    Remove,
+    /// A child has one entry more below it.
+    Grow,
+    /// One less.
+    Shrink,
+}
+
+impl<'a> Edit<'a> {
+    pub(crate) fn write(self, at: usize, out: &mut Writer) {
+        let (kind, entry) = match self {
+            Edit::Insert(name, value) => (0, Some((name, value))),
+            Edit::Set(name, value) => (1, Some((name, value))),
+            Edit::Remove => (2, None),
+            Edit::Grow => (3, None),
+            Edit::Shrink => (4, None),
+        };
+        out.varint((at as u64) << 3 | kind);
+        if let Some((name, value)) = entry {
+            out.blob(name);
+            out.blob(value);
+        }
+    }
+
+    fn read(places: &mut Places<'a>) -> Result<(usize, Edit<'a>), DecodeError> {
+        let (place_and_kind, bytes) = (places.varint()?, places.bytes);
+        let mut blob = || places.blob().map(|(from, to)| &bytes[from as usize..to as usize]);
+        let edit = match place_and_kind & 7 {
+            0 => Edit::Insert(blob()?, blob()?),
+            1 => Edit::Set(blob()?, blob()?),
+            2 => Edit::Remove,
+            3 => Edit::Grow,
+            4 => Edit::Shrink,
+            seen => return Err(DecodeError::unknown("edit of a page", seen)),
+        };
+        Ok(((place_and_kind >> 3) as usize, edit))
+    }
+}
+
 /// What is in a page.
 #[derive(Clone, Debug)]
 pub(crate) enum Node {
@@ -344,7 +434,7 @@ pub(crate) enum Node {
 
 impl Node {
     pub(crate) fn read(page: Bytes, form: Form) -> Result<Node, DecodeError> {
-        match Reader::new(page.clone()).u8()? {
+        match *page.first().ok_or(DecodeError::Short { wanted: 1, left: 0 })? {
             0 => Leaf::read(form, page, 1).map(Node::Leaf),
             height => Inner::read(height, page).map(Node::Inner),
         }
@@ -363,6 +453,39 @@ impl Node {
             }
         }
         out.finish()
+    }
+
+    /// Changes the entry or the child at a place.
+    pub(crate) fn edit(&mut self, at: usize, edit: Edit) {
+        match (self, edit) {
+            (Node::Leaf(leaf), Edit::Insert(name, value)) => {
+                let start = leaf.add((name, value));
+                leaf.starts.insert(at, start);
+            }
+            (Node::Leaf(leaf), Edit::Set(name, value)) => leaf.starts[at] = leaf.add((name, value)),
+            (Node::Leaf(leaf), Edit::Remove) => _ = leaf.starts.remove(at),
+            (Node::Inner(inner), Edit::Grow) => inner.children[at].count += 1,
+            (Node::Inner(inner), Edit::Shrink) => inner.children[at].count -= 1,
+            (node, _) => panic!("an edit does not fit a page of height {}", node.height()),
+        }
+    }
+
+    /// Makes the edits that were [written](Edit::write) one after the other.
+    pub(crate) fn replay(&mut self, edits: &[u8]) -> Result<(), DecodeError> {
+        let mut places = Places::new(edits, 0);
+        while !places.is_at_end() {
+            let (at, edit) = Edit::read(&mut places)?;
+            self.edit(at, edit);
+        }
+        Ok(())
+    }
+
+    /// The row that it was read from.
+    pub(crate) fn stored(&self) -> &[u8] {
+        match self {
+            Node::Leaf(leaf) => &leaf.raw,
+            Node::Inner(inner) => &inner.raw,
+        }
     }
 
     pub(crate) fn height(&self) -> u8 {

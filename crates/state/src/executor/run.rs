@@ -4,7 +4,9 @@
 //! later operation of the batch sees what an earlier one wrote. A batch that only the leader runs may
 //! write the same row many times, so its changes are taken from the overlay at the end.
 
-use super::collection::{Collection, OpenCollections};
+use super::cache::CollectionCache;
+use super::collection::OpenCollections;
+use super::fold::FOLDS_MAX;
 use crate::changes::{Change, Changes, RowKey, Space};
 use crate::keyspace::events::{self, Events};
 use crate::keyspace::limits::{APPLY_BYTES_MAX, LCS_CELLS_MAX};
@@ -67,6 +69,10 @@ pub(crate) struct Executor<'a> {
     pub(crate) waits: Option<Wait>,
     /// What commands have left open.
     pub(crate) open: OpenCollections,
+    /// See [`Executor::cache`].
+    pub(super) own_cache: CollectionCache,
+    /// How much of idle journals the batch may still fold.
+    pub(super) folds_left: usize,
     /// Seeds that were given out.
     seeds: u64,
     /// See [`Batch::add_salt`].
@@ -112,6 +118,8 @@ impl<'a> Executor<'a> {
             is_exhausted: false,
             waits: None,
             open: OpenCollections::default(),
+            own_cache: CollectionCache::default(),
+            folds_left: FOLDS_MAX,
             seeds: 0,
             salt: batch.salt(),
             undeclared: Undeclared::of(batch),
@@ -146,7 +154,7 @@ impl<'a> Executor<'a> {
         }
     }
 
-    fn look(&self, at: &RowKey) -> Option<Row> {
+    pub(super) fn look(&self, at: &RowKey) -> Option<Row> {
         crate::progress::note();
         if let Some(overlay) = &self.overlay {
             if let Some(row) = overlay.rows.get(at) {
@@ -247,17 +255,11 @@ impl<'a> Executor<'a> {
         self.page_bytes_left = APPLY_BYTES_MAX;
     }
 
-    /// The page of a large value; `None` if it is not there or more than the command may read.
-    pub(crate) fn page(&mut self, at: &RowKey) -> Option<Bytes> {
-        let page = self.other(at)?;
-        match self.page_bytes_left.checked_sub(page.len()) {
-            Some(left) => self.page_bytes_left = left,
-            None => {
-                self.page_bytes_left = 0;
-                return None;
-            }
-        }
-        Some(page)
+    /// Whether the command may read a page of so many bytes, which then count.
+    pub(crate) fn may_read(&mut self, bytes: usize) -> bool {
+        let left = self.page_bytes_left.checked_sub(bytes);
+        self.page_bytes_left = left.unwrap_or(0);
+        left.is_some()
     }
 
     /// Whether the command was stopped since it read too much.
@@ -563,45 +565,5 @@ impl<'a> Executor<'a> {
     pub(super) fn place_longer_than(&self, allowed: usize) -> Option<usize> {
         let written = self.overlay.iter().flat_map(|overlay| overlay.rows.keys());
         written.map(|at| at.key.len()).find(|it| *it > allowed)
-    }
-
-    /// Writes what commands have left open, since somebody is about to look at rows.
-    pub(crate) fn store_collections(&mut self) {
-        for (bucket, key, of) in std::mem::take(&mut self.open.values) {
-            self.store(bucket, &key, of);
-        }
-    }
-
-    pub(crate) fn store(&mut self, bucket: Bucket, key: &[u8], of: Collection) {
-        let changed = of.first.changed() || of.second.changed() || of.state != of.state_before;
-        if !changed {
-            return;
-        }
-        if of.is_empty() && of.kind != Kind::Stream {
-            return self.delete(bucket, key);
-        }
-        let end = of.trailer.map_or(of.end, Trailer::row_expiry);
-        self.put_value(bucket, key, (of.kind, of.encode()), end);
-        let Some(large) = &of.large else { return };
-        if large.is_new(self.now_ms()) {
-            let look = row::orphan_check(large.check_ms, bucket, large.value_id, key);
-            self.put_other(look, Some(Bytes::new()));
-        }
-        let place = |number| row::page(bucket, large.value_id, number);
-        for tree in [of.first, of.second] {
-            let (kept, gone, released) = tree.save();
-            for (number, page) in kept {
-                self.put_other(place(number), Some(page));
-            }
-            for number in gone {
-                self.put_other(place(number), None);
-            }
-            for number in released {
-                self.put_other(
-                    row::page_tombstone(bucket, large.value_id, number),
-                    Some(Bytes::new()),
-                );
-            }
-        }
     }
 }

@@ -8,6 +8,7 @@ use super::listing::{ListRequest, Listed};
 use crate::changes::{RowKey, Space};
 use base::codec::DecodeError;
 use base::{Bytes, Stamp};
+use std::any::Any;
 
 /// The rows a command declared, as they are when it is applied.
 pub trait Rows {
@@ -67,6 +68,12 @@ pub trait Rows {
     /// leader runs ask for it, before they store something in a new form.
     fn apply_level(&self) -> u32 {
         u32::MAX
+    }
+
+    /// The node's [`CollectionCache`](crate::kv::CollectionCache), whose type belongs to a higher
+    /// layer. Without it, pages are decoded for each batch and journals get no edits.
+    fn collection_cache(&self) -> Option<&dyn Any> {
+        None
     }
 
     /// How many clients of the cluster subscribe to a channel, or to a pattern that matches it.

@@ -22,6 +22,8 @@ pub mod scan;
 mod walk;
 
 pub use crate::executor::Budget;
+pub use crate::executor::cache::CollectionCache;
+pub use crate::executor::pages::JOURNALS_LEVEL;
 pub use crate::keyspace::limits::{APPLY_BYTES_MAX, COST_MAX, LCS_CELLS_MAX, READ_BYTES_MAX};
 pub use crate::keyspace::{
     Answer, BUCKETS, Batch, Bucket, BucketKind, Condition, Double, Expiry, ExpiryWhen, LcsWant, Op,

@@ -225,7 +225,7 @@ impl Machine {
     }
 
     /// Where rows lie that are past due at `now`; the leader's node scans there from time to time
-    /// and logs what [`Machine::sweep_command`] makes of them.
+    /// and logs what [`Machine::sweep_commands`] makes of them.
     pub fn due_spans(&self, now: Stamp) -> Vec<(Space, KeyRange)> {
         match self {
             Machine::Kv(_) => sweep::spans(now),
@@ -233,15 +233,12 @@ impl Machine {
         }
     }
 
-    /// The command that removes the rows found by a scan of [`Machine::due_spans`]: the keys, in
-    /// their space. Looks at the first [`SWEEP_ROWS_MAX`]; `None` if there are none.
-    pub fn sweep_command(
-        &self,
-        found: impl IntoIterator<Item = (Space, Bytes)>,
-    ) -> Option<Command> {
+    /// The commands that deal with the rows found by a scan of [`Machine::due_spans`]: the keys, in
+    /// their space. Looks at the first [`SWEEP_ROWS_MAX`].
+    pub fn sweep_commands(&self, found: impl IntoIterator<Item = (Space, Bytes)>) -> Vec<Command> {
         let shard = found.into_iter().filter(|(space, _)| *space == Space::SHARD);
         let index = shard.map(|(_, key)| key).take(SWEEP_ROWS_MAX).collect();
-        sweep::command(index, self.ledger().and_then(two_phase::Ledger::bounds).map(|it| &**it))
+        sweep::commands(index, self.ledger().and_then(two_phase::Ledger::bounds).map(|it| &**it))
     }
 }
 

@@ -9,20 +9,20 @@
 //! would be the orphan check of a value that has been renamed, which the leader leaves out.
 //!
 //! Expired hash fields lie in pages that a sweep cannot name in advance. The leader removes them with a
-//! command that only it runs, and logs the changed rows.
+//! command that only it runs, and logs the changed rows. It folds the journals of large values likewise.
 
 use super::Command;
 use crate::changes::{Change, Changes, RowKey, Space};
 use crate::executor::page;
 use crate::keyspace::row::{
-    self, LargeValue, ORPHAN_CHECK_MS, Row, TAG_EXPIRY, TAG_FIELD_EXPIRY, TAG_ORPHAN_CHECK,
-    TAG_PAGE_TOMBSTONE, TAG_SESSION_DUE,
+    self, LargeValue, ORPHAN_CHECK_MS, Row, TAG_EXPIRY, TAG_FIELD_EXPIRY, TAG_JOURNAL,
+    TAG_ORPHAN_CHECK, TAG_PAGE_TOMBSTONE, TAG_SESSION_DUE,
 };
 use crate::keyspace::{Batch, Op, Rows, events, session};
+use crate::redis::FOLD;
 use crate::redis::hash::PURGE;
 use crate::two_phase::{Bounds, position};
 use base::checksum::hash64;
-use base::key::prefix_end;
 use base::{Bytes, KeyRange, Stamp};
 
 /// Hash fields that one command removes at most: a few for each of [`crate::SWEEP_ROWS_MAX`]
@@ -36,17 +36,23 @@ pub(crate) fn spans(now: Stamp) -> Vec<(Space, KeyRange)> {
         end.extend((now.millis() + 1).to_be_bytes());
         (Space::SHARD, KeyRange { start: Bytes::from(vec![tag]), end: Some(end.into()) })
     };
-    let tombstones = KeyRange {
-        start: Bytes::from(vec![TAG_PAGE_TOMBSTONE]),
-        end: prefix_end(&[TAG_PAGE_TOMBSTONE]),
-    };
-    let (tombstones, fields) = ((Space::SHARD, tombstones), until(TAG_FIELD_EXPIRY));
-    vec![until(TAG_EXPIRY), until(TAG_SESSION_DUE), until(TAG_ORPHAN_CHECK), tombstones, fields]
+    let all = |tag: u8| (Space::SHARD, KeyRange::of_prefix(&[tag]));
+    let timed = [TAG_EXPIRY, TAG_SESSION_DUE, TAG_ORPHAN_CHECK].map(until);
+    [&timed[..], &[all(TAG_PAGE_TOMBSTONE), until(TAG_FIELD_EXPIRY), all(TAG_JOURNAL)]].concat()
 }
 
-/// The command that deals with these index rows, or with one kind of them. `bounds` are the
-/// shard's.
-pub(crate) fn command(index: Vec<Bytes>, bounds: Option<&Bounds>) -> Option<Command> {
+/// The commands that deal with these index rows. `bounds` are the shard's.
+pub(crate) fn commands(mut index: Vec<Bytes>, bounds: Option<&Bounds>) -> Vec<Command> {
+    let journals = index.extract_if(.., |row| row.first() == Some(&TAG_JOURNAL));
+    let fold =
+        |row: Bytes| Some((row::journal::of_index(&row)?.0, Op::Command(vec![FOLD.into(), row])));
+    let ops = Vec::from_iter(journals.filter_map(fold));
+    let folds = (!ops.is_empty()).then_some(Command::Kv(Batch { conditions: Vec::new(), ops }));
+    deletion(index, bounds).into_iter().chain(folds).collect()
+}
+
+/// The command that deletes what these index rows point at, or one kind of them.
+fn deletion(index: Vec<Bytes>, bounds: Option<&Bounds>) -> Option<Command> {
     let (mut hashes, mut others) = (Vec::new(), Vec::new());
     for due in index {
         let hash = row::of_field_expiry_index(&due).filter(|(_, bucket, key)| {

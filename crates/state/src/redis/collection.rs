@@ -3,15 +3,18 @@
 //! A command opens a key's [`Collection`], works on it by position or by name, and closes it. Pages of a
 //! large value are read on demand, and a value that outgrows its row moves to pages here.
 
-use super::Call;
 use super::call::changes_elements;
+use super::{Call, CommandResult};
 use crate::executor::btree::{self, Pages, Tree};
+use crate::executor::cache::Decoded;
 use crate::executor::collection::Collection;
-use crate::executor::page::{self, Entry};
+use crate::executor::journal::Journal;
+use crate::executor::page::{self, Entry, Form};
+use crate::executor::pages;
 use crate::executor::{CommandError, Executor};
-use crate::keyspace::Bucket;
 use crate::keyspace::cursor::slot;
 use crate::keyspace::row::{self, Kind, LargeValue, ORPHAN_CHECK_MS, Row, ValueId};
+use crate::keyspace::{Answer, Bucket};
 use base::Bytes;
 use base::checksum::hash64;
 use base::codec::{Reader, Writer};
@@ -34,13 +37,30 @@ pub(super) enum Side {
 struct Stored<'a, 't> {
     executor: &'a mut Executor<'t>,
     bucket: Bucket,
+    kind: Kind,
     large: &'a mut Option<LargeValue>,
+    journal: Option<&'a Journal>,
 }
 
 impl Pages for Stored<'_, '_> {
-    fn page(&mut self, number: u32) -> Option<Bytes> {
-        let large = self.large.as_ref()?;
-        self.executor.page(&row::page(self.bucket, large.value_id, number))
+    fn page(&mut self, number: u32, form: Form) -> Option<Decoded> {
+        let (bucket, id) = (self.bucket, self.large.as_ref()?.value_id);
+        let page = match pages::is_scattered(self.kind) {
+            true => self.executor.cached_page((bucket, id), self.journal, number, form)?,
+            false => pages::decode(
+                number,
+                form,
+                self.executor.other(&row::page(bucket, id, number))?,
+                None,
+            ),
+        };
+        self.executor.may_read(page.bytes).then_some(page)
+    }
+
+    fn release(&mut self, number: u32) {
+        if let Some(large) = &self.large {
+            self.executor.cache().release_page(large.value_id, number);
+        }
     }
 
     fn ask(&mut self, numbers: &[u32]) {
@@ -100,6 +120,9 @@ impl Collection {
         if !is_whole {
             return Err(btree::MISSING);
         }
+        if row.may_have_journal() {
+            on.executor.copy_journal((on.bucket, from.value_id), (bucket, value_id), key)?;
+        }
         let mut out = Writer::with_capacity(row.value.len());
         out.u8(row.value[0]);
         to.write(&mut out);
@@ -119,7 +142,8 @@ impl Collection {
             Side::First => &mut self.first,
             Side::Second => &mut self.second,
         };
-        work(tree, &mut Stored { executor: on.executor, bucket: on.bucket, large: &mut self.large })
+        let (kind, large, journal) = (self.kind, &mut self.large, self.journal.as_ref());
+        work(tree, &mut Stored { executor: on.executor, bucket: on.bucket, kind, large, journal })
     }
 
     pub(super) fn get(
@@ -136,7 +160,7 @@ impl Collection {
         on: &mut Call,
         side: Side,
         name: &[u8],
-    ) -> Result<(u64, Option<Entry>), CommandError> {
+    ) -> Result<(u64, Option<Bytes>), CommandError> {
         self.with(on, side, |tree, pages| tree.find(pages, name))
     }
 
@@ -242,8 +266,7 @@ impl Collection {
             let found = at.and_then(|at| self.first.entry(at)).map(|(_, value)| value);
             return Ok((at.map_or(self.len(), |at| at as u64), found));
         }
-        let (at, found) = self.find(on, side, &hashed(name))?;
-        Ok((at, found.map(|(_, value)| value)))
+        self.find(on, side, &hashed(name))
     }
 
     /// Keeps a value under a name. Says what was there before.
@@ -254,8 +277,13 @@ impl Collection {
         name: &Bytes,
         value: Bytes,
     ) -> Result<Option<Bytes>, CommandError> {
-        let (at, before) = self.locate(on, side, name)?;
-        let entry = (if self.is_small() { name.clone() } else { hashed(name) }, value);
+        let ((at, before), name) = if self.is_small() {
+            (self.locate(on, side, name)?, name.clone())
+        } else {
+            let name = hashed(name);
+            (self.find(on, side, &name)?, name)
+        };
+        let entry = (name, value);
         match before {
             Some(_) => self.replace(on, side, at, entry)?,
             None => self.insert(on, side, at, entry)?,
@@ -352,10 +380,12 @@ impl Call<'_, '_> {
         }
         let of = match self.find(key, kind)? {
             None => Collection::new(kind, None),
-            Some(row) => match Collection::decode(row) {
-                Ok(collection) => collection,
-                Err(error) => panic!("value of {key:?}: {error}"),
-            },
+            Some(row) => {
+                let (written, decoded) = (row.stamp, Collection::decode(row));
+                let mut of = decoded.unwrap_or_else(|error| panic!("value of {key:?}: {error}"));
+                self.executor.prepare(self.bucket, &mut of, written)?;
+                of
+            }
         };
         Ok(Collection { slot: slot(key), ..of })
     }
@@ -386,6 +416,14 @@ impl Call<'_, '_> {
             self.executor.store_collections();
         }
     }
+}
+
+/// The name of the internal command with which the leader folds a journal.
+pub(crate) const FOLD: &str = "\0fold";
+
+/// The internal command [`FOLD`], whose argument is a row of the index of journals.
+pub(super) fn fold(on: &mut Call) -> CommandResult {
+    on.executor.fold(&on.args[1]).map(|()| Answer::Done)
 }
 
 /// The score that begins `bytes`.

@@ -67,6 +67,7 @@ pub use args::Context;
 pub use as_user::as_user;
 pub use call::{Call, CommandResult};
 pub use call::{Plan, Run};
+pub(crate) use collection::FOLD;
 pub use hash::FIELD_EXPIRY_MS_MAX;
 pub use request::{
     blocks, changes_elements, draws, grows, is_script, keys, may_be_kept, only_waits, patience_ms,

@@ -5,8 +5,8 @@
 
 use super::call::Run;
 use super::{
-    bits, channel, function, geo, hash, hll, keys, list, lock, plain, script, session, set, sort,
-    sorted, stream, strings, users,
+    bits, channel, collection, function, geo, hash, hll, keys, list, lock, plain, script, session,
+    set, sort, sorted, stream, strings, users,
 };
 use crate::keyspace::spec::{
     ADMIN, BLOCKING, DENY_OOM, FAST, Group, LOADING, MOVABLE, NO_MANDATORY_KEYS, NO_SCRIPT, PUBSUB,
@@ -297,17 +297,22 @@ pub static COMMANDS: &[Spec<Run>] = &[
 
 /// Commands that gateways and leaders send. They are not among [`COMMANDS`], so clients cannot.
 #[rustfmt::skip]
-static INTERNAL: [Spec<Run>; 2] = [
+static INTERNAL: [Spec<Run>; 3] = [
     row(Underpin, session::OPEN, 3, WRITE | DENY_OOM | NO_SCRIPT, NO_KEYS, "", Data(session::open), ""),
     row(Hashes, hash::PURGE, 4, WRITE | NO_SCRIPT, KEY, "", Data(hash::purge), ""),
+    row(Generic, collection::FOLD, 2, WRITE | NO_SCRIPT, NO_KEYS, "", Data(collection::fold), ""),
 ];
 
 /// The command of that name, in letters of any case.
 pub fn command(name: &[u8]) -> Option<&'static Spec<Run>> {
-    let mut at = place(name);
+    let (word, mut at) = (word(name), place(name));
     while let Some(number) = PLACES[at].checked_sub(1) {
-        let spec = &COMMANDS[number as usize];
-        if name.eq_ignore_ascii_case(spec.name.as_bytes()) {
+        let (spec, short) = (&COMMANDS[number as usize], SHORT_NAMES[number as usize]);
+        let is_it = match short {
+            Some(short) => short == word && name.len() == spec.name.len(),
+            None => name.eq_ignore_ascii_case(spec.name.as_bytes()),
+        };
+        if is_it {
             return Some(spec);
         }
         at = (at + 1) % PLACES.len();
@@ -341,14 +346,35 @@ static PLACES: [u16; 1024] = {
     places
 };
 
+/// The [`word`] of each command whose name has at most eight bytes, all of them letters. A request is
+/// looked up a dozen times on its way, and most then take one comparison.
+static SHORT_NAMES: [Option<u64>; COMMANDS.len()] = {
+    let (mut words, mut number) = ([None; _], 0);
+    while number < COMMANDS.len() {
+        let (name, mut letters) = (COMMANDS[number].name.as_bytes(), 0);
+        while letters < name.len() && name[letters].is_ascii_lowercase() {
+            letters += 1;
+        }
+        if letters == name.len() && letters <= 8 {
+            words[number] = Some(word(name));
+        }
+        number += 1;
+    }
+    words
+};
+
+/// The last eight bytes of a name, with its letters in lower case.
+const fn word(mut name: &[u8]) -> u64 {
+    let mut word = 0;
+    while let [byte, rest @ ..] = name {
+        (word, name) = (word << 8 | (*byte | 0x20) as u64, rest);
+    }
+    word
+}
+
 /// Where a name stands in a table of 1024, in letters of any case.
 pub const fn place(name: &[u8]) -> usize {
-    let (mut hash, mut at) = (name.len(), 0);
-    while at < name.len() {
-        hash = hash.wrapping_mul(31) ^ (name[at] | 0x20) as usize;
-        at += 1;
-    }
-    hash % 1024
+    (word(name).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 54) as usize
 }
 
 #[cfg(test)]
@@ -361,6 +387,7 @@ mod tests {
             let found = command(spec.name.to_ascii_uppercase().as_bytes());
             assert_eq!(found.map(|found| found.name), Some(spec.name));
         }
+        assert!(command(b"\0get").is_none() && command(b"xsmembers").is_none());
         assert!(command(b"").is_none() && command(&[b'x'; 1000]).is_none());
     }
 }

@@ -94,7 +94,7 @@ impl Shard {
         let spans = self.machine.due_spans(self.now);
         let found: Vec<_> =
             spans.iter().flat_map(|(space, span)| self.scan(*space, span)).collect();
-        self.machine.sweep_command(found.into_iter().map(|(at, _)| (at.space, at.key)))
+        self.machine.sweep_commands(found.into_iter().map(|(at, _)| (at.space, at.key))).pop()
     }
 
     /// Rows of a span, in order.

@@ -78,7 +78,7 @@ impl Leader {
         let due = spans.iter().flat_map(|(space, span)| {
             self.rows.keys().filter(move |at| at.space == *space && span.contains(&at.key))
         });
-        let command = machine.sweep_command(due.map(|at| (at.space, at.key.clone())));
+        let command = machine.sweep_commands(due.map(|at| (at.space, at.key.clone()))).pop();
         command.map(|command| self.log(&command)).is_some()
     }
 }

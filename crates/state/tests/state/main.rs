@@ -6,6 +6,7 @@ mod common;
 mod data;
 mod delta;
 mod field_expiry;
+mod journal;
 mod large;
 mod model;
 mod redis;

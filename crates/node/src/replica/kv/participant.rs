@@ -94,7 +94,9 @@ impl Participant {
         !locks.are_none()
             && changes.iter().any(|change| match change {
                 Change::Put(key, _) | Change::Delete(key) => {
+                    // Folding a journal changes the pages of a key, though not its row.
                     row::is_key(key) && locks.blocks_write(key)
+                        || row::key_of_journal(key).is_some_and(|key| locks.blocks_write(&key))
                 }
                 Change::Reset(space) => {
                     locks.blocks_write(&RowKey { space: *space, key: Bytes::new() })

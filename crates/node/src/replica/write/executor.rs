@@ -12,6 +12,7 @@ use crate::replica::rows::{LeaderState, View};
 use base::{Bytes, Index, Stamp};
 use state::keyspace::computed;
 use state::keyspace::events::Events;
+use state::kv::CollectionCache;
 use state::{Changes, Command};
 use storage::engine::Engine;
 
@@ -101,7 +102,7 @@ impl Drafting<'_> {
         );
         let bounds = cx.data.bounds();
         run(
-            (cx.data, &mut cx.core.engine),
+            (cx.data, &mut cx.core.engine, &cx.core.collections),
             LeaderState { bounds, first_run, has_waited, ..lead },
             stamp,
             command,
@@ -131,7 +132,7 @@ impl Drafting<'_> {
                     (cx.core.apply_level, &cx.core.subscribers),
                 );
                 let ran = run(
-                    (cx.data, &mut cx.core.engine),
+                    (cx.data, &mut cx.core.engine, &cx.core.collections),
                     LeaderState { locks: None, ..lead },
                     Stamp(first.0 + at as u64),
                     command,
@@ -144,13 +145,13 @@ impl Drafting<'_> {
 }
 
 fn run(
-    (data, engine): (&mut Data, &mut Engine),
+    (data, engine, collections): (&mut Data, &mut Engine, &CollectionCache),
     lead: LeaderState,
     stamp: Stamp,
     command: &Command,
 ) -> Result<Executed, Vec<Bytes>> {
     let recent = (&data.history, &data.fetches.listings);
-    let view = View::new(&data.descriptor, recent, engine, Some(lead)).at(stamp);
+    let view = View::new(&data.descriptor, recent, (engine, collections), Some(lead)).at(stamp);
     let mut changes = Changes::new();
     let reply = data.machine.apply(stamp, command, &view, &mut changes);
     let logged = match command.is_computed() {

@@ -66,7 +66,7 @@ fn without_stale_checks(
             cx.core.events,
             (cx.core.apply_level, &cx.core.subscribers),
         ));
-        let rows = cx.data.view(&mut cx.core.engine, lead);
+        let rows = cx.data.view((&mut cx.core.engine, &cx.core.collections), lead);
         let counts = |at: &RowKey| !row::is_orphan_check(at) || rows.get(at).is_some();
         let left = index.iter().map(place).filter(counts).map(|at| at.key).collect();
         let missing = rows.missing();

@@ -11,6 +11,7 @@
 //! page tombstone   Space::SHARD:      07 | bucket u16 BE | value ID | page u32 BE, empty
 //! orphan check     Space::SHARD:      08 | when in ms u64 BE | bucket u16 BE | value ID | key, empty
 //! field expiries   Space::SHARD:      09 | first expiry in ms u64 BE | bucket u16 BE | key, empty
+//! journal index    Space::SHARD:      0A | bucket u16 BE | value ID | key, empty
 //! ```
 //!
 //! For example, `SET k v` at stamp 5 in bucket 0 stores the row `01 00 0500000000000000 76` at `01 .. 6b`
@@ -25,12 +26,14 @@
 //! overwrites, so it writes no tombstones. Instead, every large value has a periodic *orphan check*, which
 //! writes them if the key has another value by then.
 
+pub(crate) mod journal;
 mod large;
 pub(crate) mod trailer;
 mod value;
 
 pub use large::ValueId;
 pub(crate) use large::{LARGE, LargeValue, ORPHAN_CHECK_MS};
+pub(crate) use value::MAY_HAVE_JOURNAL;
 pub use value::{Kind, Row};
 
 use self::trailer::Trailer;
@@ -60,6 +63,8 @@ pub(crate) const TAG_PAGE_TOMBSTONE: u8 = 7;
 pub(crate) const TAG_ORPHAN_CHECK: u8 = 8;
 /// The first byte of a row that says when a field of a hash may have expired.
 pub(crate) const TAG_FIELD_EXPIRY: u8 = 9;
+/// The first byte of a row that says that a large value has a journal.
+pub(crate) const TAG_JOURNAL: u8 = 10;
 
 /// When a row's key ends, in milliseconds since the Unix epoch, if it is a key's and that ends.
 pub fn ends_ms(at: &RowKey, row: &[u8]) -> Option<u64> {
@@ -156,9 +161,19 @@ pub fn owner(at: &RowKey) -> Owner {
         (Space::SHARD, Some(&TAG_ORPHAN_CHECK)) => {
             of_orphan_check(&at.key).ok().map(|(_, bucket, _, key)| Owner::Key(bucket, key))
         }
+        (Space::SHARD, Some(&TAG_JOURNAL)) => {
+            journal::of_index(&at.key).map(|(bucket, _, key)| Owner::Key(bucket, key))
+        }
         (space, _) => bucket_of(space).and_then(of),
     };
     owner.unwrap_or(Owner::Shard)
+}
+
+/// The row of the key whose journal is listed at `at`, if that is a row of their index.
+pub fn key_of_journal(at: &RowKey) -> Option<RowKey> {
+    let is_listed = at.space == Space::SHARD && at.key.first() == Some(&TAG_JOURNAL);
+    let (bucket, _, key) = is_listed.then(|| journal::of_index(&at.key))??;
+    Some(place(bucket, &key))
 }
 
 /// Whether a row is an orphan check.

@@ -5,6 +5,9 @@ use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, Stamp};
 
 const FORMAT: u8 = 1;
+/// The bit of a collection's first byte which says that its last change left a journal. The row's flags
+/// repeat it, so that an earlier version refuses the row instead of reading pages without their edits.
+pub(crate) const MAY_HAVE_JOURNAL: u8 = 1 << 3;
 pub(super) const HAS_EXPIRY: u8 = 1 << 0;
 /// The value belongs to a transaction that is not decided yet. No version writes it so far.
 const INTENT: u8 = 1 << 1;
@@ -75,13 +78,19 @@ impl Row {
         self.expires_at_ms.is_none_or(|end| end > stamp.millis())
     }
 
+    pub(crate) fn may_have_journal(&self) -> bool {
+        self.kind != Kind::String
+            && self.value.first().is_some_and(|form| form & MAY_HAVE_JOURNAL != 0)
+    }
+
     /// The row's bytes.
     pub fn encode(&self) -> Bytes {
         let expiry = if self.expires_at_ms.is_some() { 8 } else { 0 };
         let mut out = Writer::with_capacity(10 + expiry + self.value.len());
         out.u8(FORMAT);
         let expires = if self.expires_at_ms.is_some() { HAS_EXPIRY } else { 0 };
-        out.u8(expires | (self.kind as u8) << KIND_SHIFT);
+        let journal = if self.may_have_journal() { MAY_HAVE_JOURNAL } else { 0 };
+        out.u8(expires | journal | (self.kind as u8) << KIND_SHIFT);
         out.u64(self.stamp.0);
         if let Some(end) = self.expires_at_ms {
             out.u64(end);
@@ -102,7 +111,7 @@ impl Row {
             return Err(DecodeError::Invalid("row: an intent, which this version never writes"));
         }
         let kind = Kind::of(flags >> KIND_SHIFT);
-        let (Some(kind), 0) = (kind, flags & 0xf & !HAS_EXPIRY) else {
+        let (Some(kind), 0) = (kind, flags & 0xf & !(HAS_EXPIRY | MAY_HAVE_JOURNAL)) else {
             return Err(DecodeError::unknown("row flags", flags));
         };
         Ok(Row {

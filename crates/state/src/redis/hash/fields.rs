@@ -134,7 +134,7 @@ impl Hash {
         if self.of.second_len() == 0 {
             return Ok(None);
         }
-        Ok(self.of.find(on, Second, &by_name(field))?.1.map(|(_, time)| time_of(&time)))
+        Ok(self.of.find(on, Second, &by_name(field))?.1.map(|time| time_of(&time)))
     }
 
     /// Gives a field a value and takes its expiry away. Returns whether the field is new.
@@ -237,7 +237,7 @@ impl Hash {
         self.of.prefetch(on, fields, |of, on, field| {
             let value = of.locate(on, First, field);
             if of.second_len() > 0
-                && let (_, Some((_, time))) = of.find(on, Second, &by_name(field))?
+                && let (_, Some(time)) = of.find(on, Second, &by_name(field))?
             {
                 of.find(on, Second, &by_time(time_of(&time), field))?;
             }

@@ -141,7 +141,7 @@ impl Stream {
     }
 
     fn get(&mut self, on: &mut Call, id: Id) -> Result<Option<Bytes>, CommandError> {
-        Ok(self.of.find(on, First, &id.name())?.1.map(|(_, value)| value))
+        Ok(self.of.find(on, First, &id.name())?.1)
     }
 
     fn range(
@@ -184,7 +184,7 @@ impl Stream {
     // ---- groups
 
     fn record(&mut self, on: &mut Call, name: &[u8]) -> Result<Option<Bytes>, CommandError> {
-        Ok(self.of.find(on, Second, name)?.1.map(|(_, value)| value))
+        Ok(self.of.find(on, Second, name)?.1)
     }
 
     fn keep(&mut self, on: &mut Call, name: Bytes, value: Bytes) -> Result<(), CommandError> {
