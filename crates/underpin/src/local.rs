@@ -274,7 +274,7 @@ impl Tuning {
         node.root_ranges_max = size("storage.root_shards");
         limits.capacity_bytes = set("storage.capacity_bytes");
         let sharing = Sharing::of(config.node, &config.peers, nodes);
-        let io_threads = set("limits.io_threads");
+        let io_threads = set(crate::sizing::IO_THREADS);
         limits.io_threads =
             io_threads.unwrap_or_else(|| crate::sizing::io_threads(sharing)) as usize;
         tuning.sized(Sizes::configured(set, sharing))

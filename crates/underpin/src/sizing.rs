@@ -11,6 +11,8 @@ const MIB: u64 = 1 << 20;
 pub const MEMORY: &str = "storage.memory_bytes";
 /// The derived setting that is not in the section of the others.
 pub const REQUESTS: &str = "limits.request_memory_bytes";
+/// The setting that is derived from the cores.
+pub const IO_THREADS: &str = "limits.io_threads";
 /// The least that `storage.memory_bytes` may be set to.
 const MEMORY_MIN: u64 = 64 * MIB;
 /// What is assumed where the system does not tell.

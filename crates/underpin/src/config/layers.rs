@@ -267,7 +267,7 @@ impl Loaded {
             let optional =
                 matches!(setting.section, "auth" | "tls" | "peer_tls" | "audit" | "traces")
                     || matches!(setting.section, "listen" | "storage")
-                    || setting.full_name == sizing::REQUESTS
+                    || matches!(setting.full_name, sizing::REQUESTS | sizing::IO_THREADS)
                     || matches!(setting.kind, Kind::List(_));
             if value.is_none() && !optional {
                 problems.push(self.missing(setting));
