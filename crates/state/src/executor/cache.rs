@@ -55,7 +55,7 @@ struct Journals {
 }
 
 impl CollectionCache {
-    /// One that takes about `bytes`, or one journal if that is more.
+    /// One that takes about `bytes`, and the journal that is in use.
     pub fn new(bytes: usize) -> CollectionCache {
         let chunks = vec![Vec::new(); (bytes / 2).div_ceil(SLOT_BYTES * CHUNK_SLOTS)];
         let (chunks, journals) = (RefCell::new(chunks), RefCell::default());
@@ -104,15 +104,15 @@ impl CollectionCache {
         segments
     }
 
-    /// Puts them back. Those that were used least recently make room.
+    /// Puts them back. If the others take more than the room, the least recently used of them go.
     pub(crate) fn keep_segments(&self, id: ValueId, segments: Arc<Segments>, now_ms: u64) {
         let Journals { by_value, bytes } = &mut *self.journals.borrow_mut();
-        *bytes += segments.memory_bytes();
         while *bytes > self.journal_bytes_max
             && let Some(oldest) = by_value.iter().min_by_key(|(_, it)| it.1).map(|(id, _)| *id)
         {
             *bytes -= by_value.remove(&oldest).map_or(0, |it| it.0.memory_bytes());
         }
+        *bytes += segments.memory_bytes();
         by_value.insert(id, (segments, now_ms));
     }
 

@@ -108,8 +108,8 @@ impl Collection {
 
     pub(crate) fn decode(row: Row) -> Result<Collection, DecodeError> {
         let (first, second) = forms(row.kind);
-        let (empty, unused) = (Tree::kept(first, 0, 0), Tree::kept(second, 1, 0));
-        let mut of = Collection::of(row.kind, row.key_expiry(), empty, unused);
+        let unread = (Tree::kept(first, 0, 0), Tree::kept(second, 1, 0));
+        let mut of = Collection::of(row.kind, row.key_expiry(), unread.0, unread.1);
         of.trailer = Trailer::of(row.kind, &row.value);
         let body_bytes = row.value.len() - of.trailer.map_or(0, |_| Trailer::BYTES);
         let mut value = row.value;

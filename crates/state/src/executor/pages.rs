@@ -11,7 +11,7 @@ use crate::keyspace::row::{self, Kind, ValueId};
 use base::{Bytes, Stamp};
 use std::sync::Arc;
 
-/// The apply level from which a value may have a journal. Earlier versions would overlook it.
+/// The apply level from which a value may have a journal. Earlier versions cannot read it.
 pub const JOURNALS_LEVEL: u32 = 20;
 
 /// A value is busy if its last change is no older than this.
