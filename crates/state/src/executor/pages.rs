@@ -92,7 +92,10 @@ impl Executor<'_> {
                 result = Err(MISSING);
                 break;
             };
-            assert_eq!(journal::hash_of(&row), hash, "the hash of segment {number} of a journal");
+            if journal::hash_of(&row) != hash {
+                result = Err(self.mismatch(format_args!("segment {number} of a journal")));
+                break;
+            }
             hash = journal::previous_hash(&row);
             rows.push(row);
         }
@@ -120,22 +123,30 @@ impl Executor<'_> {
         let stored = self.other(&row::page(bucket, id, page))?;
         let is_same = |it: &[u8]| std::ptr::eq(it, &stored[..]) || it == stored;
         cached.filter(|it| is_same(it.node.stored())).or_else(|| {
-            let decoded = decode(page, form, stored.clone(), pending);
+            let mut decoded = decode(page, form, stored.clone());
+            if let Some(edits) = pending {
+                let node = Arc::make_mut(&mut decoded.node);
+                let applied = edits.apply_to(node);
+                applied
+                    .map_err(|error| self.mismatch(format_args!("page {page}: {error}")))
+                    .ok()?;
+                decoded.bytes = node.size();
+            }
             self.cache().keep_page(version, decoded.clone());
             Some(decoded)
         })
     }
+
+    /// A value's rows do not fit each other. A node's own rows must. A transaction across shards that
+    /// has lost its lock may have rows of different times, and will be retried.
+    fn mismatch(&self, what: std::fmt::Arguments) -> CommandError {
+        assert!(self.nodes_cache().is_none(), "a large value is damaged: {what}");
+        MISSING
+    }
 }
 
-pub(crate) fn decode(
-    page: u32,
-    form: Form,
-    stored: Bytes,
-    pending: Option<journal::Pending>,
-) -> Decoded {
-    let node = Node::read(stored, form).and_then(|mut node| {
-        pending.map_or(Ok(()), |edits| edits.apply_to(&mut node)).map(|()| node)
-    });
+pub(crate) fn decode(page: u32, form: Form, stored: Bytes) -> Decoded {
+    let node = Node::read(stored, form);
     let node = node.unwrap_or_else(|error| panic!("page {page} of a value: {error}"));
     Decoded { bytes: node.size(), node: Arc::new(node) }
 }

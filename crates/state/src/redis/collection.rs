@@ -47,12 +47,9 @@ impl Pages for Stored<'_, '_> {
         let (bucket, id) = (self.bucket, self.large.as_ref()?.value_id);
         let page = match pages::is_scattered(self.kind) {
             true => self.executor.cached_page((bucket, id), self.journal, number, form)?,
-            false => pages::decode(
-                number,
-                form,
-                self.executor.other(&row::page(bucket, id, number))?,
-                None,
-            ),
+            false => {
+                pages::decode(number, form, self.executor.other(&row::page(bucket, id, number))?)
+            }
         };
         self.executor.may_read(page.bytes).then_some(page)
     }

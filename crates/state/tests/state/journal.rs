@@ -325,6 +325,21 @@ fn a_retry_after_lost_entries_does_not_see_their_changes() {
 }
 
 #[test]
+fn a_transaction_whose_rows_are_of_different_times_gets_an_error() {
+    let mut leader = Leader::new();
+    leader.fill_and_change(20);
+    let before = leader.rows.clone();
+    leader.sweep_all();
+    leader.rows.extend(before.into_iter().filter(|(at, _)| is_of_journal(at)));
+    leader.cache = None;
+    let lines = Vec::from_iter((0..100).map(|field| format!("HSET h {field} new")));
+    let (reply, _) = leader.compute(&Command::Kv(batch(&lines)));
+    let Reply::Kv(Outcome::Answers(answers)) = reply else { panic!("{reply:?}") };
+    assert!(answers.iter().any(|answer| matches!(answer, Answer::Error(_))));
+    assert!(!answers.iter().any(Answer::is_broken));
+}
+
+#[test]
 fn folding_waits_for_a_pause_and_leaves_the_keys_row_alone() {
     let mut leader = Leader::new();
     leader.fill_and_change(20);

@@ -489,6 +489,10 @@ impl Transactions {
         let has = |at: &RowKey| transaction.exclusive.contains(at);
         let shared: BTreeSet<RowKey> = shared.filter(|at| !has(at)).cloned().collect();
         if !shared.is_empty() {
+            // If a shared lock was lost meanwhile, its value's journal may have been folded.
+            if let Some(transaction) = self.open.get_mut(&id) {
+                transaction.rows.retain(|at, _| !matches!(row::owner(at), Owner::Value(..)));
+            }
             return self.lock(cx, id, shared, true);
         }
         match self.shares(cx, id, &changes) {
