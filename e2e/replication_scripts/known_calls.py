@@ -40,8 +40,6 @@ FORMS = {
     ("date_sub", 3): ["({} - INTERVAL {} {})"],
     ("->", 2): ["{}->{}"],
     ("->>", 2): ["{}->>{}"],
-    ("json_value as text", 2): [f"JSON_VALUE({{}}, {{}} RETURNING {it})" for it in values.RETURNED],
-    ("json_value as json", 2): ["JSON_VALUE({}, {} RETURNING JSON)"],
     ("member of", 2): ["({} MEMBER OF ({}))"],
 }
 NO_SUCH_CALL = [1064, 1305, 1582]

@@ -144,7 +144,6 @@ CASTS = {
     "T": ["TIME(1)"],
     "j": ["JSON"],
 }
-RETURNED = ["CHAR(40)", "SIGNED", "UNSIGNED", "DOUBLE", "DECIMAL(12,2)", "DATE"]
 
 
 def constants(name: str, at: int) -> list[str]:

@@ -872,7 +872,12 @@ const MYSQL: &[Case] = &[
     (
         "CREATE TABLE iso (j JSON, at DATETIME AS (JSON_VALUE(j, '$' RETURNING DATETIME)) VIRTUAL);
         INSERT INTO iso (j) VALUES ('\"2021-07-01T12:00:00\"')",
-        Stop("the server's own RETURNING()"),
+        Stop("the server's own JSON_VALUE"),
+    ),
+    (
+        "CREATE TABLE late (at DATETIME(6), t TIME(6) AS (TIME(at)) VIRTUAL);
+        INSERT INTO late (at) VALUES ('2021-01-31 23:59:59.999999')",
+        Stop("the server's own TIME()"),
     ),
     (
         "CREATE TABLE dawns (n INT, t TIMESTAMP NULL);

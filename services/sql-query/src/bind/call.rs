@@ -215,16 +215,11 @@ impl<'a> Binder<'a> {
             value = super::returned_form(value);
         }
         let mut function = Function::cast(&value.ty, cast, self.cx)?;
-        let mut recorded = "cast";
         if let Some((ast::RETURNING_JSON | ast::RETURNING_TEXT, _)) = value.as_call() {
-            // MySQL reads dates and times there by other rules than in a CAST.
-            if function.ty.is_temporal() || cast == Cast::Year {
-                recorded = "returning";
-            }
             function = function.returning();
         }
         let ty = self.as_of_connection(function.ty.clone());
-        self.record_conversion(recorded, &value, &ty);
+        self.record_conversion("cast", &value, &ty);
         let reading = cast_reading(&value, &ty);
         let value = deliver(value, reading);
         Ok(Expr::new(Op::Call("cast".into(), function), vec![value.read_as(&ty)], ty))

@@ -66,7 +66,9 @@ impl<'a> Binder<'a> {
         if literal.is_escape && !has_form_of(kind, text) {
             return Ok(self.constant(Value::from(text)));
         }
-        let fraction = text.rsplit_once('.').map_or("", |(_, fraction)| fraction);
+        // Pairs of dots may separate the parts of the date or the time.
+        let has_fraction = text.matches('.').count() % 2 == 1;
+        let fraction = text.rsplit('.').next().filter(|_| has_fraction).unwrap_or_default();
         let digits = fraction.bytes().take_while(u8::is_ascii_digit).count().min(6) as u8;
         let (cast, name) = match kind {
             "date" => (Cast::Date, "DATE"),

@@ -22,6 +22,9 @@ const ADAPTERS: [&str; 3] = ["as operand", "as exact", "is utf8"];
 /// In MySQL, the text of a FLOAT or DOUBLE that these return depends on the argument it comes from.
 const CONDITIONALS: [&str; 4] = ["case", "nullif", "greatest", "least"];
 
+/// Texts of an expression that bind as listed calls, but that MySQL reads otherwise, with their names.
+const FORMS: [(&str, &str); 3] = [("!!", "!!"), ("! !", "!!"), (" in ((", "in of rows")];
+
 /// MySQL computes a week for the zero date too.
 const WEEKS: [&str; 7] = ["WEEK", "%U", "%u", "%V", "%v", "%X", "%x"];
 
@@ -29,6 +32,8 @@ const WEEKS: [&str; 7] = ["WEEK", "%U", "%u", "%V", "%v", "%X", "%x"];
 pub fn calls(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<Vec<BoundCall>> {
     let Some(sql) = expression::of_column(column) else { return Ok(Vec::new()) };
     let mut calls = expression_calls(sql, table, cx)?;
+    let forms = FORMS.into_iter().filter(|(text, _)| sql.contains(text));
+    calls.extend(forms.map(|(_, name)| BoundCall { name: name.into(), arguments: Vec::new() }));
     let result = describe_expression(sql, table, cx)?.ty;
     let arguments = vec![result.into(), column.ty.clone().into()];
     calls.push(BoundCall { name: "store".into(), arguments });
@@ -74,8 +79,34 @@ pub fn unlisted(calls: &[BoundCall]) -> Option<String> {
         let mut signatures = SIGNATURES.get(&*call.name).into_iter().flat_map(|it| it.split(" | "));
         ADAPTERS.contains(&&*call.name) || signatures.any(|it| fits(call, it, is_in))
     };
-    let call = calls.iter().find(|call| !is_listed(call))?;
+    let call = calls.iter().find(|call| !is_listed(call) || is_excepted(call, calls))?;
     Some(format!("the server's own {}", describe(call)))
+}
+
+/// Whether MySQL computes this form of a listed call otherwise, among `all` calls of a definition.
+fn is_excepted(call: &BoundCall, all: &[BoundCall]) -> bool {
+    let text = |it: &Argument| it.constant.as_ref().and_then(Value::as_str).map(str::to_owned);
+    match (&*call.name, &call.arguments[..]) {
+        // It stores these as casts, which round to seconds.
+        ("time" | "timestamp", [of]) => !of.ty.is_temporal() || of.ty.scale > 0,
+        ("date_add" | "date_sub", [of, _, unit]) if of.ty.kind == Kind::Time => {
+            text(unit).is_some_and(|it| it.to_uppercase().starts_with("DAY_"))
+        }
+        ("strcmp", _) => {
+            all.iter().any(|it| it.arguments.iter().any(|it| it.ty.kind == Kind::Json))
+        }
+        ("like", [_, _, escape]) => text(escape).is_some_and(|it| it == "%" || it == "_"),
+        ("locate", [sought, _, _]) => text(sought).is_none_or(|it| it.is_empty()),
+        // It searches a longer list as if it were sorted.
+        ("interval", arguments) => arguments.len() > 8,
+        // A simple CASE compares the bits.
+        ("=", [a, b]) => [(a, b), (b, a)].iter().any(|(large, other)| {
+            large.ty.kind == Kind::BigInt
+                && large.ty.unsigned
+                && matches!(other.constant, Some(Value::Int(..0)))
+        }),
+        _ => false,
+    }
 }
 
 /// Whether each argument is in one of the classes of its word in a signature.
