@@ -32,7 +32,7 @@ pub fn template(set: &BTreeMap<&str, String>) -> String {
 
 fn shown_default(setting: &Setting) -> String {
     match setting.kind {
-        Kind::Number(..) => setting.default.to_owned(),
+        Kind::Number(..) if !setting.default.is_empty() => setting.default.to_owned(),
         Kind::List(_) => setting.default_value().map_or("[]".to_owned(), |list| list.to_string()),
         _ => quoted(setting.default),
     }
