@@ -490,8 +490,11 @@ impl Transactions {
         let shared: BTreeSet<RowKey> = shared.filter(|at| !has(at)).cloned().collect();
         if !shared.is_empty() {
             // If a shared lock was lost meanwhile, its value's journal may have been folded.
+            // Sharded buckets have no journals.
+            let may_be_stale =
+                |at: &RowKey| matches!(row::owner(at), Owner::Value(of, _) if !is_sharded(of));
             if let Some(transaction) = self.open.get_mut(&id) {
-                transaction.rows.retain(|at, _| !matches!(row::owner(at), Owner::Value(..)));
+                transaction.rows.retain(|at, _| !may_be_stale(at));
             }
             return self.lock(cx, id, shared, true);
         }
