@@ -880,6 +880,11 @@ const MYSQL: &[Case] = &[
         Stop("the server's own TIME()"),
     ),
     (
+        "CREATE TABLE eve (at DATETIME(6), d DATE AS (DATE(NULLIF(at, '1970-01-01'))) VIRTUAL);
+        INSERT INTO eve (at) VALUES ('2024-02-29 23:59:59.7')",
+        Stop("the server's own NULLIF()"),
+    ),
+    (
         "CREATE TABLE dawns (n INT, t TIMESTAMP NULL);
         INSERT INTO dawns VALUES (1, '2021-10-31 00:30:00+00:00'), (2, '2021-10-31 01:30:00+00:00');
         SET old_alter_table = ON;\nALTER TABLE dawns ADD KEY (n);\nSET old_alter_table = OFF;

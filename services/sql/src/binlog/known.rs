@@ -86,24 +86,28 @@ pub fn unlisted(calls: &[BoundCall]) -> Option<String> {
 /// Whether MySQL computes this form of a listed call otherwise, among `all` calls of a definition.
 fn is_excepted(call: &BoundCall, all: &[BoundCall]) -> bool {
     let text = |it: &Argument| it.constant.as_ref().and_then(Value::as_str).map(str::to_owned);
+    let has = |name: &str| all.iter().any(|it| it.name == name);
     match (&*call.name, &call.arguments[..]) {
+        // A conditional keeps the type of the branch that it has chosen.
+        ("timediff", _) => CONDITIONALS.into_iter().any(has),
         // It stores these as casts, which round to seconds.
         ("time" | "timestamp", [of]) => !of.ty.is_temporal() || of.ty.scale > 0,
         ("date_add" | "date_sub", [of, _, unit]) if of.ty.kind == Kind::Time => {
             text(unit).is_some_and(|it| it.to_uppercase().starts_with("DAY_"))
         }
         ("strcmp", _) => {
-            all.iter().any(|it| it.arguments.iter().any(|it| it.ty.kind == Kind::Json))
+            has("not") || all.iter().flat_map(|it| &it.arguments).any(|it| it.ty.kind == Kind::Json)
         }
-        ("like", [_, _, escape]) => text(escape).is_some_and(|it| it == "%" || it == "_"),
+        ("like", [_, _, escape]) => text(escape).is_none_or(|it| it == "%" || it == "_"),
         ("locate", [sought, _, _]) => text(sought).is_none_or(|it| it.is_empty()),
         // It searches a longer list as if it were sorted.
         ("interval", arguments) => arguments.len() > 8,
         // A simple CASE compares the bits.
         ("=", [a, b]) => [(a, b), (b, a)].iter().any(|(large, other)| {
-            large.ty.kind == Kind::BigInt
-                && large.ty.unsigned
-                && matches!(other.constant, Some(Value::Int(..0)))
+            let is_small = |it: &Argument| matches!(it.constant, Some(Value::Int(0..)));
+            let may_be_large = large.ty.kind == Kind::BigInt && large.ty.unsigned;
+            let may_be_negative = other.ty.is_integer() && !other.ty.unsigned;
+            has("case") && may_be_large && may_be_negative && !is_small(large) && !is_small(other)
         }),
         _ => false,
     }
