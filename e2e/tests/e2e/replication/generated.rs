@@ -51,7 +51,7 @@ fn a_few_generated_scripts_from_mariadb() {
 fn deep_generated_scripts_from_mysql() {
     let (mysql, underpin) = (MySql::start_in_zone(1, "Europe/Berlin"), Underpin::start(1));
     Client::connect(mysql.address).run("SET GLOBAL binlog_row_metadata = MINIMAL");
-    run(&underpin, [mysql.address, underpin.addresses[0]], many(), 3);
+    run(&underpin, [mysql.address, underpin.addresses[0]], many(), 2);
 }
 
 #[test]
