@@ -55,6 +55,7 @@ fn hold_alone(name: TransactionId, bucket: Bucket, key: &str) -> Step {
         name,
         since: u64::MAX,
         exclusive: true,
+        held: 0,
         rows: vec![row::place(bucket, key.as_bytes())],
     }
 }
@@ -99,7 +100,13 @@ fn hand_over(
 }
 
 fn hold(bucket: Bucket) -> Step {
-    Step::Lock { name: NAME, since: 1, exclusive: false, rows: vec![row::place(bucket, b"key")] }
+    Step::Lock {
+        name: NAME,
+        since: 1,
+        exclusive: false,
+        held: 0,
+        rows: vec![row::place(bucket, b"key")],
+    }
 }
 
 fn commit(others: Vec<ShardId>, gives: Option<KeyRange>) -> Step {
@@ -426,4 +433,59 @@ fn a_journal_is_not_folded_under_a_transaction_that_reads_its_value() {
     takes(&mut cluster, KV, Step::Release { name: NAME });
     cluster.run_until(cluster.now + SECOND);
     assert!(last(&cluster) > before);
+}
+
+#[test]
+fn a_later_round_gets_no_locks_once_one_of_an_earlier_round_is_lost() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let lock = |held, key: &[u8]| {
+        let rows = vec![row::place(bucket, key)];
+        Step::Lock { name: NAME, since: 1, exclusive: true, held, rows }
+    };
+    assert!(takes(&mut cluster, shard, lock(0, b"a")) && takes(&mut cluster, shard, lock(1, b"b")));
+    cluster.call(1, Call::Transfer { shard, to: None }).expect("another one leads");
+    cluster.run_until(cluster.now + 20 * MILLISECOND);
+    assert!(!takes(&mut cluster, shard, lock(2, b"a")));
+    assert!(takes(&mut cluster, shard, lock(0, b"c")), "it belongs to the first round");
+    assert!(!takes(&mut cluster, shard, lock(3, b"a")));
+}
+
+#[test]
+fn a_transaction_that_lost_its_shared_lock_does_not_write_back_the_pages_that_it_read() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let cluster = &mut cluster;
+    one(cluster, 1, bucket, command(&[&["RPUSH", "list"][..], &["old"; 2_000]].concat()));
+    let ops = vec![
+        (Bucket(0), Op::Add(text("count"), 1)),
+        (bucket, command(&["LLEN", "list"])),
+        (bucket, command(&["EVAL", "redis.call('LSET', 'list', 0, 'own')", "0"])),
+    ];
+    let leader = spans(cluster, 1)[0].leader.unwrap();
+    let (call, conn) = (Call::Kv(Batch { conditions: Vec::new(), ops }), ConnId(7));
+    let (deadline, consistency) = (Mono(cluster.now + 60 * SECOND), Consistency::Strong);
+    let request = Request { conn, seq: 1, deadline, consistency, call };
+    cluster.send(cluster.now, NodeId(1 + leader.0 % 3), Input::Client(FromConn::Request(request)));
+    // Its request for the exclusive lock is delayed, after it has read the pages.
+    let upgrade = |input: &Input| {
+        let Input::Peer(_, body) = input else { return None };
+        match underpin_node::step_in_message(body.clone())?.1 {
+            Step::Lock { name, exclusive: true, rows, .. } => {
+                rows.contains(&row::place(bucket, b"list")).then_some(name)
+            }
+            _ => None,
+        }
+    };
+    let delayed = (0..1_000).find_map(|_| {
+        cluster.run_until(cluster.now + DELAY / 2);
+        cluster.events.extract_if(.., |_, (_, input)| upgrade(input).is_some()).next()
+    });
+    let (_, (_, delayed)) = delayed.expect("it asks for the exclusive lock");
+    takes(cluster, shard, Step::Release { name: upgrade(&delayed).unwrap() });
+    one(cluster, leader.0, bucket, command(&["LSET", "list", "1", "other"]));
+    cluster.send(cluster.now, leader, delayed);
+    assert_eq!(answer(cluster, conn), Some(kv::Answer::Integer(1)));
+    for (index, element) in [("0", "own"), ("1", "other")] {
+        let found = one(cluster, 1, bucket, command(&["LINDEX", "list", index]));
+        assert_eq!(found, kv::Answer::Bytes(text(element)));
+    }
 }

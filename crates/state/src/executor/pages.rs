@@ -137,8 +137,9 @@ impl Executor<'_> {
         })
     }
 
-    /// A value's rows do not fit each other. A node's own rows must. A transaction across shards that
-    /// has lost its lock may have rows of different times, and will be retried.
+    /// A value's rows do not fit each other. A node's own rows must. Before apply level 21, a
+    /// transaction across shards that has lost its lock may have rows of different times. It will be
+    /// retried.
     fn mismatch(&self, what: std::fmt::Arguments) -> CommandError {
         assert!(self.nodes_cache().is_none(), "a large value is damaged: {what}");
         MISSING

@@ -20,6 +20,9 @@ pub enum Step {
         since: u64,
         /// Whether the locks are exclusive.
         exclusive: bool,
+        /// How many keys its earlier rounds have locked here. The shard votes no if it has lost one
+        /// of them. It is zero before apply level 21.
+        held: u32,
         /// The rows. One with an empty key stands for its whole space.
         rows: Vec<RowKey>,
     },
@@ -175,8 +178,13 @@ impl Step {
             encode_name(self.name(), out);
         };
         match self {
-            Step::Lock { since, exclusive, rows, .. } => {
-                head(0, out);
+            Step::Lock { since, exclusive, held, rows, .. } => {
+                if *held == 0 {
+                    head(0, out);
+                } else {
+                    head(11, out);
+                    out.u32(*held);
+                }
                 out.u64(*since);
                 out.bool(*exclusive);
                 encode_keys(rows, out);
@@ -231,9 +239,10 @@ impl Step {
         let tag = reader.u8()?;
         let name = decode_name(reader)?;
         Ok(match tag {
-            0 => {
+            0 | 11 => {
+                let held = if tag == 0 { 0 } else { reader.u32()? };
                 let (since, exclusive) = (reader.u64()?, reader.bool()?);
-                Step::Lock { name, since, exclusive, rows: decode_keys(reader)? }
+                Step::Lock { name, since, exclusive, held, rows: decode_keys(reader)? }
             }
             1 => Step::Check { name, reads: decode_keys(reader)? },
             2 => Step::Prepare {

@@ -276,6 +276,11 @@ impl KeyLocks {
         self.by_name.get(&name).is_some_and(|locks| stamp.millis() < locks.ends_ms && held(locks))
     }
 
+    /// How many keys it has locked.
+    pub fn count_of(&self, name: TransactionId) -> usize {
+        self.by_name.get(&name).map_or(0, |locks| locks.keys.len())
+    }
+
     /// Whether it has locked these keys exclusively.
     pub fn has_exclusive(
         &self,

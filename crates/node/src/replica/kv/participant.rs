@@ -130,7 +130,9 @@ impl Participant {
                 changes.iter().all(|it| is_past(it, stamp))
             }
             Step::Commit { name, gives: Some(range), .. } => locks.has_range(*name, range),
-            Step::Lock { name, since, exclusive, rows } => {
+            // Its earlier rows may have changed, and would not fit those that it asks for now.
+            Step::Lock { name, held, .. } if locks.count_of(*name) < *held as usize => false,
+            Step::Lock { name, since, exclusive, rows, .. } => {
                 return locks.admit(*name, *since, *exclusive, &keys(rows));
             }
             Step::Guard { name, since, prefix, .. } => {
@@ -159,7 +161,7 @@ impl Participant {
         let state::Reply::Kv(outcome) = reply else { return };
         let Some(vote) = Vote::of(outcome) else { return };
         match step {
-            Step::Lock { name, since, exclusive, rows } => {
+            Step::Lock { name, since, exclusive, rows, .. } => {
                 let Vote::Locked { rows: found, .. } = vote else { return };
                 let ends = rows.iter().zip(found).filter_map(|(at, row)| row::ends_ms(at, &row?));
                 let ends_ms = ends.min().unwrap_or(u64::MAX);

@@ -17,6 +17,7 @@
 //! If the request turns out to need more rows, these are locked too and it is executed again. If a
 //! shard has lost a lock, because its leader changed or an older transaction wants the key, all
 //! locks are released and the transaction is retried after a pause, until the client's time is up.
+//! Each round says how many keys it holds at the shard, so it never gets rows of different times.
 
 mod guards;
 mod known_rows;
@@ -25,7 +26,7 @@ mod recovery;
 pub(crate) use recovery::Recovery;
 
 use super::{Context, Purpose, gone, late};
-use crate::core::levels::RANGES_LEVEL;
+use crate::core::levels::{HELD_LOCKS_LEVEL, RANGES_LEVEL};
 use crate::core::shard_ids::KV;
 use crate::core::{Followup, Origin};
 use crate::router::streams::OUTCOME_PATIENCE;
@@ -308,8 +309,13 @@ impl Transactions {
                 share.extend(moves.then(Bounds::at));
             }
         }
-        for ((shard, exclusive), rows) in shares {
-            let step = Step::Lock { name, since, exclusive, rows: rows.clone() };
+        // The requests of one round may overtake each other, so only earlier rounds count.
+        let tells_held = cx.cluster.map.apply_level >= HELD_LOCKS_LEVEL;
+        let held_at = |shard| transaction.locked.get(shard).filter(|_| tells_held);
+        let held = shares.keys().map(|(shard, _)| held_at(shard).map_or(0, |it| it.len() as u32));
+        let held = Vec::from_iter(held);
+        for (((shard, exclusive), rows), held) in shares.into_iter().zip(held) {
+            let step = Step::Lock { name, since, exclusive, held, rows: rows.clone() };
             if let Some(transaction) = self.open.get_mut(&id) {
                 let keys = rows.iter().filter(|at| at.key.is_empty() || row::is_key(at));
                 transaction.locked.entry(shard).or_default().extend(keys.cloned());
@@ -489,11 +495,13 @@ impl Transactions {
         let has = |at: &RowKey| transaction.exclusive.contains(at);
         let shared: BTreeSet<RowKey> = shared.filter(|at| !has(at)).cloned().collect();
         if !shared.is_empty() {
-            // If a shared lock was lost meanwhile, its value's journal may have been folded.
-            // Sharded buckets have no journals.
+            // An earlier version does not notice that a shared lock was lost meanwhile, and its value's
+            // journal may have been folded. Sharded buckets have no journals.
             let may_be_stale =
                 |at: &RowKey| matches!(row::owner(at), Owner::Value(of, _) if !is_sharded(of));
-            if let Some(transaction) = self.open.get_mut(&id) {
+            if cx.cluster.map.apply_level < HELD_LOCKS_LEVEL
+                && let Some(transaction) = self.open.get_mut(&id)
+            {
                 transaction.rows.retain(|at, _| !may_be_stale(at));
             }
             return self.lock(cx, id, shared, true);
