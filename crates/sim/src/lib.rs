@@ -43,6 +43,7 @@
 //! | Raft alone, with its history checker | `raft/` |
 //! | checkers for serializability and consistency levels | `check/serial.rs`, `check/levels.rs` |
 //! | pipelining clients, and connections that break | `workload/pipeline.rs`, `world/wires.rs` |
+//! | large collections and their journals | `workload/collections.rs`, `check/collections.rs`, `world/journals.rs` |
 //! | clusters that grow | `world/growth.rs` |
 //! | faults aimed at one step of a transaction or a split | `world/targeted_faults.rs` |
 //! | the real LSM tree compared with the simulated one | `world/real_tables.rs` |
@@ -71,7 +72,7 @@ mod world;
 use executor::Program;
 pub use executor::{Hosted, Hosts, Layer, Service};
 pub use operator::{Operator, PlacedShard};
-pub use world::{RealTables, Totals, has_trees};
+pub use world::{COLLECTION_SEEDS, RealTables, SHARDED_SEEDS, Totals, has_trees};
 
 use mutant::Mutant;
 use script::Script;

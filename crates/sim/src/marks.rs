@@ -117,6 +117,12 @@ marks! {
     TreeRead "tree-read" "a client of the tree read what it is known that it must see"
     TreePair "tree-pair" "a client of the tree read two nodes that are written together"
     TreeEvent "tree-event" "a watch told a client of the tree of a change"
+    JournalWritten "journal-written" "a log entry began the journal of a collection"
+    JournalFolded "journal-folded" "a leader folded the rest of a journal into its pages"
+    JournalInherited "journal-inherited" "a leader folded a journal that began in an earlier term"
+    JournalInSnapshot "journal-in-snapshot" "a snapshot was installed while a collection had a journal"
+    JournalAtStart "journal-at-start" "a process started again while a collection had a journal"
+    JournalLocked "journal-locked" "a transaction across shards asked for a key that had a journal"
     RealTables "real-tables" "a world ran on lsm-tree"
 }
 

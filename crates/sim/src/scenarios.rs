@@ -42,6 +42,25 @@ impl Profile {
         self.make_clients_wait(random);
     }
 
+    /// Large collections change often. The limits leave room for their pages, which are far larger
+    /// than the rows of other worlds.
+    pub(crate) fn suit_collections(&mut self, random: &mut Random) {
+        self.suit_shards(random);
+        self.faults.retain(|fault| *fault != Fault::DiskFull);
+        self.faults.extend([Fault::PowerLoss, Fault::Transfer]);
+        self.think_ns_max = 400 * MILLISECOND;
+        self.wal.segment_bytes = 2 << 20;
+        let options = &mut self.options;
+        options.sweep_ns = options.sweep_ns.min(300 * MILLISECOND);
+        options.entry_whole_bytes_max = options.entry_whole_bytes_max.max(16 << 10);
+        options.entry_part_bytes = options.entry_part_bytes.max(2 << 10);
+        options.flush_log_bytes = options.flush_log_bytes.max(32 << 10);
+        options.move_bytes_per_second = options.flush_log_bytes * 16;
+        options.engine.memtable_bytes = options.engine.memtable_bytes.max(32 << 10);
+        options.memtables_bytes_max = options.engine.memtable_bytes * 32;
+        options.engine.cache_bytes = (32 << 10) << random.below(9);
+    }
+
     /// Nobody leads for long, and clients wait for what becomes of their requests.
     fn isolate_leaders(&mut self, random: &mut Random) {
         self.scenarios.cornered = random.between(40, 95);

@@ -1,6 +1,7 @@
 //! Whether what clients saw can be true.
 
 pub mod bank;
+pub mod collections;
 pub mod counter;
 pub mod expiry;
 pub mod ids;

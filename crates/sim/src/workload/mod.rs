@@ -6,6 +6,7 @@
 //! written down in true time, and judged when the run is over (`crate::check`).
 
 pub mod bank;
+pub mod collections;
 pub mod counter;
 pub mod expiry;
 pub mod filler;
@@ -26,6 +27,7 @@ pub mod tree;
 pub use final_reads::FinalReader;
 
 use crate::check::bank::Look;
+use crate::check::collections::{History, Kind};
 use crate::check::counter::Increment;
 use crate::check::expiry::Lifetime;
 use crate::check::ids::Taken;
@@ -152,6 +154,8 @@ pub struct Histories {
     pub looks: Vec<Look>,
     /// Of lists that are read and appended to.
     pub transactions: Vec<Transaction>,
+    /// Of each kind of large collections.
+    pub collections: BTreeMap<Kind, History>,
     /// Ids of each of [`ids::NAMES`].
     pub ids: [Vec<Taken>; ids::NAMES.len()],
     /// Of each client of the tree.
@@ -330,6 +334,20 @@ impl Client {
             Client::new("spread", work, None, random.fork())
         };
         (0..count).map(of).collect()
+    }
+
+    /// Those who keep large collections busy: three for each of one or two kinds.
+    pub fn draw_collections(random: &mut Random) -> Vec<Client> {
+        let (first, kinds) = (random.below(3) as usize, random.between(1, 2) as usize);
+        let mut clients = Vec::new();
+        for kind in Kind::ALL.into_iter().cycle().skip(first).take(kinds) {
+            let database = random.below(16);
+            for number in 0..3 {
+                let work = Box::new(collections::Collections::new(number, kind, database));
+                clients.push(Client::new("collections", work, None, random.fork()));
+            }
+        }
+        clients
     }
 
     /// Those who speak ZooKeeper's protocol.

@@ -13,6 +13,9 @@ impl World<'_> {
     /// The node wants something written.
     pub(super) fn log(&mut self, number: usize, ticket: u64, records: Vec<Record>) {
         self.observer.logged(number, ticket, &records);
+        if let Some(journals) = &mut self.journals {
+            journals.logged(&records, &mut self.totals.marks);
+        }
         let records = self.mutant.map_or(records.clone(), |mutant| mutant.written(records));
         if self.mutant == Some(Mutant::AcksBeforeDurable) {
             self.observer.durable(number, ticket);

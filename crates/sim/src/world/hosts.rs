@@ -295,6 +295,9 @@ impl World<'_> {
             Ok(node) => host.node = Some(node),
             Err(error) => return self.refused_start(number, &error),
         }
+        if let Some(journals) = self.journals.as_ref().filter(|_| !fresh) {
+            journals.restarted(&mut self.totals.marks);
+        }
         if torn {
             self.hit(Mark::TornTailCut);
         }

@@ -164,6 +164,9 @@ impl World<'_> {
 
     pub(super) fn send(&mut self, from: usize, to: usize, bulk: bool, body: Bytes) {
         self.fire_targeted_fault(from, to, &body);
+        if let Some(journals) = &self.journals {
+            journals.sent(&body, &mut self.totals.marks);
+        }
         let index = self.links.index(from, to, bulk);
         let link = &mut self.links.all[index];
         let is_jammed = self.now < link.jammed_until || !link.jammed.is_empty();

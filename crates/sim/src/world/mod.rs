@@ -16,6 +16,7 @@ mod full_disks;
 mod growth;
 mod helpers;
 mod hosts;
+mod journals;
 mod layer;
 mod links;
 mod observer;
@@ -44,6 +45,7 @@ use base::{Bytes, ClusterId, ConnId, Index, NodeId, Random};
 use fault_budget::FaultBudget;
 use faults::Faults;
 use hosts::{Host, HostInput};
+use journals::Journals;
 use links::Links;
 use node::FetchId;
 use observer::Observer;
@@ -78,7 +80,9 @@ const SERIAL: u64 = 0x7365_7269_616c;
 /// And these for clients of a bucket with shards of its own.
 const SPREAD: u64 = 0x7370_7265_6164;
 /// From this seed on, as many worlds have most of their clients in a bucket with shards of its own.
-const SHARDED_SEEDS: u64 = 1_000_000_000;
+pub const SHARDED_SEEDS: u64 = 1_000_000_000;
+/// From this seed on, as many worlds have busy large collections, which get journals.
+pub const COLLECTION_SEEDS: u64 = 2 * SHARDED_SEEDS;
 
 /// How many clients of the tree there are: in one of four worlds some.
 fn tree_clients(draw: &mut Random) -> u64 {
@@ -387,6 +391,8 @@ pub(crate) struct World<'a> {
     fault_budget: FaultBudget,
     plan: Plan,
     observer: Observer,
+    /// Only a world of large collections has them.
+    journals: Option<Journals>,
     pub trace: Trace<'a>,
     pub totals: Totals,
     /// No more faults; clients must get on.
@@ -425,6 +431,10 @@ impl<'a> World<'a> {
         let is_sharded = setup.seed / SHARDED_SEEDS == 1;
         if is_sharded {
             profile.suit_shards(&mut Random::new(setup.seed ^ SPREAD).fork());
+        }
+        let has_collections = setup.seed / SHARDED_SEEDS == COLLECTION_SEEDS / SHARDED_SEEDS;
+        if has_collections {
+            profile.suit_collections(&mut Random::new(setup.seed ^ SPREAD).fork());
         }
         if let Some(mutant) = setup.mutant {
             mutant.suit(&mut profile);
@@ -500,11 +510,15 @@ impl<'a> World<'a> {
         }
         let shards = draw.between(2, 7);
         clients.extend(Client::draw_spread(spread, shards, &mut draw));
+        if has_collections {
+            clients.truncate(usual);
+            clients.extend(Client::draw_collections(&mut draw));
+        }
         if plan.script.clients.iter().any(|part| part.work == levels::NAME) {
             clients = levels::draw(&mut random.clients);
         }
         let mut fault_budget = FaultBudget::new(setup.nodes as usize, setup.beyond);
-        if spread + agreed > 0 || setup.layer.is_some() {
+        if spread + agreed > 0 || has_collections || setup.layer.is_some() {
             fault_budget.has_small_shards();
         }
         let draw = Random::new(setup.seed ^ luck.rotate_left(17) ^ LAYERS);
@@ -521,6 +535,7 @@ impl<'a> World<'a> {
             fault_budget,
             plan,
             observer: Observer::default(),
+            journals: has_collections.then(Journals::default),
             trace: Trace::new(reader),
             totals: Totals::default(),
             peace: false,

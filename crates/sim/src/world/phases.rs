@@ -267,6 +267,12 @@ impl World<'_> {
             Ok(some) => self.totals.transactions += some,
             Err(wrong) => self.violated(wrong),
         }
+        for (kind, history) in &histories.collections {
+            match check::collections::check(*kind, history) {
+                Ok(some) => self.totals.transactions += some,
+                Err(wrong) => self.violated(format!("large collections ({kind:?}): {wrong}")),
+            }
+        }
         self.totals.walks += histories.walks;
         for ((name, _, strict), taken) in NAMES.into_iter().zip(&histories.ids) {
             match check::ids::check(taken, strict) {

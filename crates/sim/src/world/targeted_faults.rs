@@ -16,6 +16,7 @@ use super::{Event, World};
 use crate::marks::Mark;
 use base::time::MILLISECOND;
 use base::{Bytes, Random, ShardId};
+use state::keyspace::row;
 use state::two_phase::Step;
 
 /// What a targeted fault waits for.
@@ -26,12 +27,20 @@ enum Trigger {
     Settle,
     /// A new shard is asked to prepare a part of a split.
     Split,
+    /// A transaction that has locks asks for more rows, such as pages.
+    Pages,
+    /// It asks for the exclusive lock on a key that it has only read so far.
+    Upgrade,
 }
 
 impl Trigger {
     /// Commits twice: most can go wrong between the prepare record and the commit record.
     const ALL: [Trigger; 5] =
         [Trigger::Prepare, Trigger::Commit, Trigger::Commit, Trigger::Settle, Trigger::Split];
+
+    /// Those of a world of large collections.
+    const OF_COLLECTIONS: [Trigger; 5] =
+        [Trigger::Prepare, Trigger::Commit, Trigger::Pages, Trigger::Upgrade, Trigger::Upgrade];
 
     /// What a step is, and another shard that takes part.
     fn of(step: &Step, random: &mut Random) -> Option<(Trigger, Option<ShardId>)> {
@@ -42,6 +51,10 @@ impl Trigger {
             Step::Prepare { coordinator, .. } => Some((Trigger::Prepare, Some(*coordinator))),
             Step::Commit { others, .. } => Some((Trigger::Commit, Some(*random.pick(others)?))),
             Step::Resolve { committed: true, .. } => Some((Trigger::Settle, None)),
+            Step::Lock { held: 1.., rows, .. } if rows.iter().any(row::is_key) => {
+                Some((Trigger::Upgrade, None))
+            }
+            Step::Lock { held: 1.., .. } => Some((Trigger::Pages, None)),
             _ => None,
         }
     }
@@ -70,7 +83,8 @@ impl World<'_> {
     /// From now on one more lies at this node.
     pub(super) fn arm_targeted_fault(&mut self, host: usize) {
         let mut random = self.random.faults.fork();
-        let trigger = Trigger::ALL[random.below(Trigger::ALL.len() as u64) as usize];
+        let all = if self.journals.is_some() { Trigger::OF_COLLECTIONS } else { Trigger::ALL };
+        let trigger = all[random.below(all.len() as u64) as usize];
         self.say(format!("the next {trigger:?} from or to n{} is waited for", host + 1));
         self.faults.targeted.push(TargetedFault { host, trigger, random });
     }

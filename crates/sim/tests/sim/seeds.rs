@@ -6,7 +6,7 @@ use underpin_sim::marks::Mark;
 use underpin_sim::mutant::Mutant;
 use underpin_sim::script::Script;
 use underpin_sim::workload::levels;
-use underpin_sim::{Report, Run, replay, run};
+use underpin_sim::{COLLECTION_SEEDS, Report, Run, replay, run};
 
 fn worlds(seeds: std::ops::Range<u64>, seconds: u64, mutant: Option<Mutant>) -> Vec<Report> {
     seeds.map(|seed| run(Run { seconds, mutant, ..Run::of(seed) }, None)).collect()
@@ -76,6 +76,18 @@ fn worlds_of_shards_hold_though_their_transactions_are_ambushed() {
         sum.add(&report.totals);
     }
     assert!(sum.marks.count(Mark::Ambushed) > 5 && sum.transactions > 1_000, "{sum:?}");
+}
+
+#[test]
+fn large_collections_hold_though_faults_meet_their_journals() {
+    let mut sum = underpin_sim::Totals::default();
+    for report in worlds(COLLECTION_SEEDS + 1..COLLECTION_SEEDS + 9, 10, None) {
+        let (violation, tail) = (&report.violation, report.tail.join("\n"));
+        assert_eq!(*violation, None, "seed {}\n{tail}", report.seed);
+        sum.add(&report.totals);
+    }
+    let unseen = Vec::from_iter(sum.marks.unseen().filter(|it| it.name().starts_with("journal")));
+    assert!(unseen.is_empty() && sum.transactions > 1_000, "{unseen:?} in {sum:?}");
 }
 
 /// A world with clients of all levels, whose copies fall behind in one way after the other.
