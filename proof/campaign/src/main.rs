@@ -295,7 +295,7 @@ fn work(options: &Options, sum: &Mutex<Sum>, next: &BTreeMap<Kind, AtomicUsize>)
     let kind = sum.lock().expect("no thread panics with it").next_kind(raft, beyond);
     let draw = || {
         let count = next[&kind].fetch_add(1, Ordering::Relaxed);
-        Job { kind, seed: options.from + count as u64 }
+        Job { kind, seed: options.seed_of(kind, count as u64) }
     };
     let job = std::iter::repeat_with(draw).find(|job| options.wants(job));
     let job = job.expect("there is always one more");

@@ -9,7 +9,8 @@ cargo xtask sim [OPTIONS]
 
   --seeds N        so many worlds of whole nodes; default 1000
   --raft-seeds N   and so many of Raft alone; default 0
-  --from S         beginning with seed S; default 1. Worlds from 1000000000 on are mostly about shards
+  --from S         beginning with seed S; default 1. Worlds from 1000000000 on are mostly about shards,
+                   and those from 2000000000 on about large collections
   --seed S         one world, told event by event
   --raft-seed S    one of Raft alone
   --script FILE    a run that was written down
@@ -26,7 +27,8 @@ cargo xtask sim [OPTIONS]
   --hours H        a campaign: both worlds for so long, and on a machine that does other things besides
                    until each thread has had so much of a core. Tells now and then how far it is. What
                    fails is shrunk, and its script written to target/sim/failures; results are
-                   in target/sim/campaign.json, brought up to date every minute
+                   in target/sim/campaign.json, brought up to date every minute. From a seed below
+                   1000000000, one in eight worlds of nodes is about shards, and one about collections
   --raft-share P   so many percent of its time for Raft alone; default 20
   --beyond-share P and so many for worlds beyond the promise, which are counted apart; default 5
   --record         keeps its results in proof/campaign/results.md
@@ -96,6 +98,17 @@ impl Options {
     /// The kind of worlds of whole nodes.
     pub fn nodes(&self) -> Kind {
         if self.beyond { Kind::Beyond } else { Kind::Nodes }
+    }
+
+    /// The seed of a campaign's next world, after `count` others of its kind.
+    pub fn seed_of(&self, kind: Kind, count: u64) -> u64 {
+        let is_mixed = kind == Kind::Nodes && self.from < sim::SHARDED_SEEDS && !self.trees;
+        let first = match count % 8 {
+            3 if is_mixed => sim::SHARDED_SEEDS,
+            7 if is_mixed => sim::COLLECTION_SEEDS,
+            _ => 0,
+        };
+        first + self.from + count
     }
 
     /// Whether a world is one of those that are wanted.
