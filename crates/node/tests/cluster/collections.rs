@@ -306,6 +306,21 @@ fn a_batch_reads_the_large_value_that_it_has_just_made() {
 }
 
 #[test]
+fn a_batch_reads_its_copy_of_a_value_whose_journal_was_folded() {
+    let mut cluster = flushed();
+    for round in 1..=2 {
+        let members = (0..1_000).step_by(50).map(|n| format!(" {} {n:040}", n + round));
+        cluster.does(1, &format!("ZADD sorted{}", String::from_iter(members)));
+    }
+    cluster.run_until(cluster.now + 3 * SECOND);
+    let lines = ["COPY sorted copy", "ZRANGE copy 0 -1"];
+    let ops = lines.map(|line| (Bucket(0), Op::Command(line.split(' ').map(text).collect())));
+    let done = cluster.call(1, Call::Kv(Batch { conditions: Vec::new(), ops: ops.into() }));
+    let Ok(Reply::Kv(Outcome::Answers(answers))) = done else { panic!("{done:?}") };
+    assert_eq!(elements(&answers[1]).len(), 1_000);
+}
+
+#[test]
 fn a_large_value_keeps_its_pages_if_it_is_renamed_while_a_sweep_comes_to_look_at_it() {
     let (mut cluster, node) = (flushed(), NodeId(1));
     cluster.events.clear();

@@ -244,6 +244,7 @@ impl Executor<'_> {
         (bucket, id): (Bucket, ValueId),
         key: &[u8],
     ) -> Result<(), CommandError> {
+        self.note_copy(id);
         let Some(head) = self.journal_head(from.0, from.1)? else { return Ok(()) };
         let journal = self.journal(from.0, from.1, head)?;
         for (number, segment) in journal.rows() {

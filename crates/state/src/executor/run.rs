@@ -13,7 +13,7 @@ use crate::keyspace::limits::{APPLY_BYTES_MAX, LCS_CELLS_MAX};
 use crate::keyspace::listing::{ListRequest, Listed};
 use crate::keyspace::lock::{self, Lock};
 use crate::keyspace::row::trailer::Trailer;
-use crate::keyspace::row::{self, Kind, LargeValue, Row};
+use crate::keyspace::row::{self, Kind, LargeValue, Owner, Row, ValueId};
 use crate::keyspace::spec::Group;
 use crate::keyspace::undeclared::Undeclared;
 use crate::keyspace::{Answer, Batch, Bucket, Expiry, Op, Rows, Wait, channel};
@@ -41,6 +41,16 @@ struct Overlay {
     /// Rows that are not keys'.
     others: BTreeMap<RowKey, Option<Bytes>>,
     emptied: BTreeSet<Space>,
+    /// The large values that the batch has made as copies.
+    copies: BTreeSet<ValueId>,
+}
+
+impl Overlay {
+    /// Whether a row would belong to such a copy, so that no table can have it.
+    fn is_of_copy(&self, at: &RowKey) -> bool {
+        !self.copies.is_empty()
+            && matches!(row::owner(at), Owner::Value(_, id) if self.copies.contains(&id))
+    }
 }
 
 /// The state of one run of a batch.
@@ -250,6 +260,14 @@ impl<'a> Executor<'a> {
         }
     }
 
+    /// Notes that the batch makes this value as a copy. It may name rows that were not copied: the
+    /// head of a journal that has been folded, or a page that was removed after its last edit.
+    pub(crate) fn note_copy(&mut self, id: ValueId) {
+        if let Some(overlay) = &mut self.overlay {
+            overlay.copies.insert(id);
+        }
+    }
+
     /// A command begins: it may read as much as any other.
     pub(crate) fn renew(&mut self) {
         self.page_bytes_left = APPLY_BYTES_MAX;
@@ -273,7 +291,7 @@ impl<'a> Executor<'a> {
             if let Some(row) = overlay.others.get(at) {
                 return row.clone();
             }
-            if overlay.emptied.contains(&at.space) {
+            if overlay.emptied.contains(&at.space) || overlay.is_of_copy(at) {
                 return None;
             }
         }
@@ -283,8 +301,9 @@ impl<'a> Executor<'a> {
     /// These rows are about to be looked at.
     pub(crate) fn ask(&self, rows: &[RowKey]) {
         // Not for pages that the batch has made: each run names them differently, so it would never end.
-        let is_own =
-            |at: &RowKey| self.overlay.as_ref().is_some_and(|it| it.others.contains_key(at));
+        let is_own = |at: &RowKey| {
+            self.overlay.as_ref().is_some_and(|it| it.others.contains_key(at) || it.is_of_copy(at))
+        };
         rows.split(is_own).for_each(|rows| self.rows.ask(rows));
     }
 
