@@ -9,8 +9,9 @@ use crate::core::{Caller, Origin};
 use crate::tasks::failover::Verdict;
 use crate::tasks::{Purpose, snapshot_read};
 use api::failover::Notice;
-use api::{Answer, Reply};
+use api::{Answer, Call, Reply};
 use base::{ConnId, Failure, NotDone, Stamp};
+use state::two_phase::Vote;
 
 impl Node {
     /// Another node answers a request that was sent there.
@@ -55,7 +56,14 @@ impl Node {
     /// The node that these requests were sent to cannot be heard any more.
     pub(super) fn fail_sent(&mut self, lost: Vec<(ConnId, u64, Failure)>) {
         for (conn, seq, failure) in lost {
+            let sent = self.router.clients.sent(conn, seq);
+            let locks = matches!(sent, Some(Call::TwoPhase { step, .. }) if step.locks());
             match failure {
+                // The first request may still be answered, with locks that have been lost since. A
+                // second one would take them again and hide that, so the transaction starts over.
+                Failure::NotDone(_) if locks => {
+                    self.answer(Origin::Client(conn, seq), Ok(Reply::Kv(Vote::No.into())));
+                }
                 Failure::NotDone(_) => self.redo_or_fail(conn, seq, failure),
                 Failure::Unknown if self.doubt(conn, seq) => {}
                 failure => self.answer(Origin::Client(conn, seq), Err(failure)),

@@ -113,6 +113,24 @@ fn commit(others: Vec<ShardId>, gives: Option<KeyRange>) -> Step {
     Step::Commit { name: NAME, reads: Vec::new(), changes: Vec::new(), others, gives }
 }
 
+fn send_batch(cluster: &mut Cluster, node: NodeId, ops: Vec<(Bucket, Op)>) -> ConnId {
+    let (call, conn) = (Call::Kv(Batch { conditions: Vec::new(), ops }), ConnId(7));
+    let (deadline, consistency) = (Mono(cluster.now + 60 * SECOND), Consistency::Strong);
+    let request = Request { conn, seq: 1, deadline, consistency, call };
+    cluster.send(cluster.now, node, Input::Client(FromConn::Request(request)));
+    conn
+}
+
+/// Runs until such a message is on its way, and takes it out of the network.
+fn intercept(cluster: &mut Cluster, is_it: impl Fn(&Input) -> bool) -> Input {
+    let found = (0..1_000).find_map(|_| {
+        cluster.run_until(cluster.now + DELAY / 2);
+        cluster.events.extract_if(.., |_, (_, input)| is_it(input)).next()
+    });
+    let (_, (_, input)) = found.expect("the message is sent");
+    input
+}
+
 fn one_shard() -> (Cluster, Bucket, ShardId) {
     let mut cluster = Cluster::new(3, &Options::default());
     let bucket = make_ordered(&mut cluster, "bank", 64 << 20);
@@ -461,10 +479,7 @@ fn a_transaction_that_lost_its_shared_lock_does_not_write_back_the_pages_that_it
         (bucket, command(&["EVAL", "redis.call('LSET', 'list', 0, 'own')", "0"])),
     ];
     let leader = spans(cluster, 1)[0].leader.unwrap();
-    let (call, conn) = (Call::Kv(Batch { conditions: Vec::new(), ops }), ConnId(7));
-    let (deadline, consistency) = (Mono(cluster.now + 60 * SECOND), Consistency::Strong);
-    let request = Request { conn, seq: 1, deadline, consistency, call };
-    cluster.send(cluster.now, NodeId(1 + leader.0 % 3), Input::Client(FromConn::Request(request)));
+    let conn = send_batch(cluster, NodeId(1 + leader.0 % 3), ops);
     // Its request for the exclusive lock is delayed, after it has read the pages.
     let upgrade = |input: &Input| {
         let Input::Peer(_, body) = input else { return None };
@@ -475,11 +490,7 @@ fn a_transaction_that_lost_its_shared_lock_does_not_write_back_the_pages_that_it
             _ => None,
         }
     };
-    let delayed = (0..1_000).find_map(|_| {
-        cluster.run_until(cluster.now + DELAY / 2);
-        cluster.events.extract_if(.., |_, (_, input)| upgrade(input).is_some()).next()
-    });
-    let (_, (_, delayed)) = delayed.expect("it asks for the exclusive lock");
+    let delayed = intercept(cluster, |input| upgrade(input).is_some());
     takes(cluster, shard, Step::Release { name: upgrade(&delayed).unwrap() });
     one(cluster, leader.0, bucket, command(&["LSET", "list", "1", "other"]));
     cluster.send(cluster.now, leader, delayed);
@@ -488,4 +499,43 @@ fn a_transaction_that_lost_its_shared_lock_does_not_write_back_the_pages_that_it
         let found = one(cluster, 1, bucket, command(&["LINDEX", "list", index]));
         assert_eq!(found, kv::Answer::Bytes(text(element)));
     }
+}
+
+#[test]
+fn a_late_answer_does_not_count_for_a_lock_that_was_lost_with_its_link() {
+    let (mut cluster, bucket, _) = one_shard();
+    let cluster = &mut cluster;
+    let add = |amount| Op::Add(text("key"), amount);
+    one(cluster, 1, bucket, add(7_000));
+    let leader = spans(cluster, 1)[0].leader.unwrap();
+    let node = NodeId(1 + leader.0 % 3);
+    let conn = send_batch(cluster, node, vec![(bucket, add(1)), (Bucket(0), add(1))]);
+    let is_locked = |input: &Input| {
+        let Input::Peer(_, body) = input else { return false };
+        let text = underpin_node::describe_message(body.clone());
+        text.starts_with("Answered") && text.contains("Bytes(")
+    };
+    let late = intercept(cluster, is_locked);
+    cluster.send(cluster.now, leader, Input::PeerDown(node));
+    cluster.send(cluster.now, leader, Input::PeerUp(node));
+    assert_eq!(one(cluster, leader.0, bucket, add(10)), kv::Answer::Integer(7_010));
+    cluster.send(cluster.now, node, Input::PeerDown(leader));
+    cluster.send(cluster.now, node, Input::PeerUp(leader));
+    let fresh = intercept(cluster, is_locked);
+    [late, fresh].into_iter().for_each(|answer| cluster.send(cluster.now, node, answer));
+    assert_eq!(answer(cluster, conn), Some(kv::Answer::Integer(7_011)));
+}
+
+#[test]
+fn a_transaction_that_has_ended_does_not_get_the_lock_that_it_waited_for() {
+    let (mut cluster, bucket, shard) = one_shard();
+    let (cluster, other) = (&mut cluster, TransactionId(8, 8));
+    assert!(takes(cluster, shard, hold_alone(other, bucket, "key")));
+    let waits = ask(cluster, Call::TwoPhase { shard, step: Box::new(hold(bucket)) });
+    assert_eq!(answer(cluster, waits), None);
+    for name in [NAME, other] {
+        takes(cluster, shard, Step::Release { name });
+    }
+    let added = ask_for(cluster, bucket, Op::Add(text("key"), 1));
+    assert_eq!(answer(cluster, added), Some(kv::Answer::Integer(1)));
 }

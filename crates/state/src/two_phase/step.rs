@@ -129,6 +129,11 @@ impl Step {
         }
     }
 
+    /// Whether it asks for locks.
+    pub fn locks(&self) -> bool {
+        matches!(self, Step::Lock { .. } | Step::Guard { .. } | Step::LockRange { .. })
+    }
+
     /// Whether it may take space.
     pub fn grows(&self) -> bool {
         match self {
@@ -143,8 +148,7 @@ impl Step {
 
     /// Whether something may have changed once it was sent.
     pub fn writes(&self) -> bool {
-        let looks = matches!(self, Step::Lock { .. } | Step::Check { .. } | Step::Ask { .. });
-        !looks && !matches!(self, Step::LockRange { .. } | Step::Guard { .. })
+        !self.locks() && !matches!(self, Step::Check { .. } | Step::Ask { .. })
     }
 
     /// About how many bytes it takes.

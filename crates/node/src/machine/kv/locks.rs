@@ -389,6 +389,9 @@ impl KeyLocks {
 
     /// Takes some of the waiting commands.
     pub fn take_aside_if(&mut self, which: impl Fn(&Proposal) -> bool) -> VecDeque<Proposal> {
+        if !self.aside.iter().any(&which) {
+            return VecDeque::new();
+        }
         let (taken, left) = self.aside.drain(..).partition(which);
         self.aside = left;
         taken

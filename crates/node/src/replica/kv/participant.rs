@@ -11,7 +11,7 @@ use base::{Bytes, Index, Mono, NodeId, Stamp, Term};
 use state::keyspace::computed::RowChange;
 use state::keyspace::row;
 use state::kv::{self, BUCKETS, Bucket, Op};
-use state::two_phase::{Bounds, Step, Vote, changed_key};
+use state::two_phase::{Bounds, Step, TransactionId, Vote, changed_key};
 use state::{Change, Changes, Command, RowKey};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -196,6 +196,15 @@ impl Participant {
             // It will never be decided, since this is where it would be.
             Step::Ask { name } if vote == Vote::No => locks.abandon(*name),
             _ => {}
+        }
+    }
+
+    /// Refuses the waiting lock requests of a transaction that has ended. Nobody would release them.
+    pub fn refuse_lock_waiters_named(&mut self, core: &mut Core, name: TransactionId) {
+        let is_it =
+            |it: &Proposal| matches!(&it.command, Command::TwoPhase(step) if step.name() == name);
+        for waits in self.locks.take_aside_if(is_it) {
+            core.reply(waits.origin, Ok(refused()));
         }
     }
 

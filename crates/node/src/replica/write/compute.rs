@@ -22,6 +22,7 @@ use crate::replica::kv::participant;
 use crate::replica::waiters::Unlogged;
 use base::{Failure, NotDone, Refusal, Stamp};
 use state::kv::Outcome;
+use state::two_phase::Step;
 use state::{Change, Command};
 
 /// Bytes of rows that one command may change: it is carried out in one turn, and its log made in another.
@@ -51,6 +52,9 @@ pub(super) fn compute(cx: &mut Context, on: &mut Drafting, mut next: Proposal) {
     let first = cx.member.raft.next_stamp(cx.core.context());
     let stamp = Stamp(first.0 + place as u64);
     if let Command::TwoPhase(step) = &next.command {
+        if let Step::Release { name } = **step {
+            on.queue.participant.refuse_lock_waiters_named(cx.core, name);
+        }
         match on.queue.participant.admit(stamp, step, cx.data.bounds()) {
             // Keys that are on their way here are held until they have come.
             Admission::Free if cx.data.is_foreign_step(step) => {
