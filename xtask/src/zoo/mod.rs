@@ -49,6 +49,8 @@ const QUICK: &[(u32, u64)] = &[(9, 266), (11, 1), (15, 15), (19, 1), (99, 6), (1
 
 /// Where the simulator's worlds begin that are mostly about shards.
 const SHARDED_SEEDS: u64 = 1_000_000_000;
+/// Where those about large collections begin.
+const COLLECTION_SEEDS: u64 = 2_000_000_000;
 
 /// Seeds of the control, which must find nothing.
 const CONTROL_SEEDS: u64 = 300;
@@ -317,9 +319,13 @@ fn hunt(
     seeds: Option<u64>,
 ) -> Result<Hunt, String> {
     let mut command = Command::new(target().join("debug/underpin-zoo-mutants"));
-    let from = from + if world == World::Shards { SHARDED_SEEDS } else { 0 };
+    let from = match world {
+        World::Shards => from + SHARDED_SEEDS,
+        World::Collections => from + COLLECTION_SEEDS,
+        _ => from,
+    };
     let world = match world {
-        World::Shards | World::Node => "node",
+        World::Shards | World::Collections | World::Node => "node",
         World::Ids => "ids",
         World::Raft | World::Tests => "raft",
     };

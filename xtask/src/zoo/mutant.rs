@@ -32,6 +32,8 @@ pub enum World {
     Ids,
     /// Whole nodes, most of whose clients work on shards that move and are split.
     Shards,
+    /// Whole nodes whose clients keep large collections busy.
+    Collections,
     /// None: the tests of a crate.
     Tests,
 }
@@ -131,6 +133,7 @@ fn world(words: &str) -> Result<World, String> {
         "raft" => Ok(World::Raft),
         "node" => Ok(World::Node),
         "shards" => Ok(World::Shards),
+        "collections" => Ok(World::Collections),
         "ids" => Ok(World::Ids),
         "tests" => Ok(World::Tests),
         _ => Err(format!("{words}: there is no such world")),

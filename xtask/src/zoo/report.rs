@@ -127,6 +127,7 @@ pub fn table(mutants: &[Mutant], lines: &BTreeMap<u32, Line>) -> String {
             World::Raft => "Raft",
             World::Node => "nodes",
             World::Shards => "shards",
+            World::Collections => "collections",
             World::Ids => "ids",
             World::Tests => "none",
         };
