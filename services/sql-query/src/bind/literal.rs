@@ -66,10 +66,7 @@ impl<'a> Binder<'a> {
         if literal.is_escape && !has_form_of(kind, text) {
             return Ok(self.constant(Value::from(text)));
         }
-        // Pairs of dots may separate the parts of the date or the time.
-        let has_fraction = text.matches('.').count() % 2 == 1;
-        let fraction = text.rsplit('.').next().filter(|_| has_fraction).unwrap_or_default();
-        let digits = fraction.bytes().take_while(u8::is_ascii_digit).count().min(6) as u8;
+        let digits = fraction_digits(kind, text);
         let (cast, name) = match kind {
             "date" => (Cast::Date, "DATE"),
             "time" => (Cast::Time(digits), "TIME"),
@@ -109,6 +106,17 @@ impl<'a> Binder<'a> {
             return Ok(Expr::new(Op::SystemVariable(name, CacheId::new()), Vec::new(), ty));
         }
         Ok(Expr::constant(value, ty))
+    }
+}
+
+/// A dot may also separate the parts of a date or a time, so only one after the seconds counts.
+fn fraction_digits(kind: &str, text: &str) -> u8 {
+    let Some((before, fraction)) = text.rsplit_once('.') else { return 0 };
+    let numbers = || before.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty());
+    let is_packed = numbers().next().is_some_and(|first| first.len() > 4);
+    match kind == "time" || is_packed || numbers().count() == 6 {
+        true => fraction.bytes().take_while(u8::is_ascii_digit).count().min(6) as u8,
+        false => 0,
     }
 }
 

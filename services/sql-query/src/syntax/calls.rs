@@ -295,7 +295,7 @@ fn json_value(parser: &mut Parser) -> Result<Expr> {
     }
     let Some(target) = target else { return Ok(Expr::call("json_value", args)) };
     let name = match target.name {
-        "BINARY" | "CHAR" | "NCHAR" | "DATE" | "DATETIME" | "TIME" => tree::RETURNING_TEXT,
+        "BINARY" | "CHAR" | "NCHAR" => tree::RETURNING_TEXT,
         _ => tree::RETURNING_JSON,
     };
     Ok(Expr::call(name, args).cast(target))

@@ -9,7 +9,7 @@ use crate::types::check_precision;
 use crate::value::hex;
 use crate::work::each_piece;
 use crate::{Charset, Coercibility, Collation, Context, Decimal, Declaration, Error, Kind, Result};
-use crate::{Type, Value};
+use crate::{Json, SqlMode, Type, Value};
 use serde::{Deserialize, Serialize};
 
 /// The target of a CAST.
@@ -106,14 +106,36 @@ impl Function {
 }
 
 pub(super) fn or_null(c: &Call) -> Result<Value> {
+    if matches!(&c[0], Value::Json(json) if !is_returned_as(json, c.ty)) {
+        return Ok(Value::Null);
+    }
     let mut cx = c.cx.quiet();
+    cx.mode.0 |= SqlMode::TIME_TRUNCATE_FRACTIONAL.0;
     (cx.strict, cx.max_allowed_packet) = (true, c.cx.max_allowed_packet);
     let result = match (c.site.body)(&Call { cx: &cx, ..*c }) {
         Err(error) if error.is_interruption() => return Err(error),
         result => result.unwrap_or_default(),
     };
-    let has_wrapped = c.ty.is_integer() && result.to_i128(&cx) != c[0].to_i128(&cx);
+    let is_whole = c.ty.is_integer() || c.ty.kind == Kind::Year;
+    let has_wrapped = is_whole && result.to_i128(&cx) != c[0].to_i128(&cx);
     Ok(if has_wrapped { Value::Null } else { result })
+}
+
+/// JSON_VALUE accepts fewer forms than CAST.
+fn is_returned_as(json: &Json, ty: &Type) -> bool {
+    let Json::String(text) = json else {
+        return !ty.is_temporal()
+            || matches!(json, Json::Date(_) | Json::DateTime(_) | Json::Time(_));
+    };
+    let whole = text.rsplit_once('.').map_or(&**text, |it| it.0);
+    let has_time =
+        text.trim().contains(' ') || whole.bytes().all(|it| it.is_ascii_digit() || it == b'T');
+    match ty.kind {
+        Kind::DateTime => has_time,
+        Kind::Time => text.contains(':') && !text.contains('T') || has_time && text.len() >= 12,
+        Kind::Date | Kind::Decimal | Kind::Json => true,
+        _ => !text.ends_with(' '),
+    }
 }
 
 fn bits(c: &Call) -> Result<u64> {

@@ -152,7 +152,11 @@ impl Parser<'_> {
         }
         let text = String::from_utf8_lossy(&start[..start.len() - self.rest.len()]);
         let double = || (self.read_double)(text.as_bytes());
-        let integer = text.parse().map(Json::Int).or_else(|_| text.parse().map(Json::UInt));
+        // MySQL takes an integer for unsigned if it needs more than 32 bits.
+        let integer = match text.parse::<u64>() {
+            Ok(large) if large > u32::MAX.into() => Ok(Json::UInt(large)),
+            _ => text.parse().map(Json::Int),
+        };
         let number = integer.ok().or_else(|| double().map(Json::Double));
         number.ok_or_else(|| {
             self.rest = start;

@@ -47,6 +47,7 @@ fn typed(json: &Json) -> Option<String> {
         {
             format!("{double:e}")
         }
+        Json::Int(large) if *large > u32::MAX.into() => cast("SIGNED"),
         Json::UInt(_) => cast("UNSIGNED"),
         Json::Date(_) => cast("DATE"),
         Json::DateTime(_) => cast("DATETIME(6)"),
