@@ -12,7 +12,7 @@ use crate::syntax::change::{Change, Requirement};
 use crate::syntax::definition::Definition;
 use crate::text::quote_name;
 use replication::{Query, Setting};
-use sql_query::schema::{Column, Table, same_name};
+use sql_query::schema::{Column, Table};
 use sql_types::{Charset, Collation, Kind, Result, Type};
 use std::sync::Arc;
 
@@ -43,8 +43,8 @@ pub async fn adopt(
         let is_used = format!("LENGTH({0}) <> CHAR_LENGTH({0})", quote_name(name));
         if is_utf8
             && !ty.labels().concat().is_ascii()
-            && (is_dropped(name, changes)
-                || is_certain && !is_replaced(name, changes) && !finds_another(ty, target)
+            && !changes.iter().any(|it| it.discards(name))
+            && (is_certain && !finds_another(ty, target)
                 || count_to_two(session, &table, &is_used).await? == 0)
         {
             changes.insert(0, Change::GarbleLabels(name.clone()));
@@ -60,8 +60,7 @@ fn must_copy(table: &Table, changes: &[Change]) -> bool {
             && !matches!(it.ty.kind, Kind::Enum | Kind::Set)
             && it.ty.collation.charset() != Charset::Latin1
             && it.generated.is_none()
-            && !is_dropped(&it.name, changes)
-            && !is_replaced(&it.name, changes)
+            && !changes.iter().any(|change| change.discards(&it.name))
     };
     changes.iter().any(|it| matches!(it, Change::Requires(Requirement::Copy)))
         || table.columns.iter().any(is_converted)
@@ -75,14 +74,4 @@ fn finds_another(ty: &Type, target: Collation) -> bool {
         let label = String::from_iter(label.chars().map(storable));
         new.iter().any(|it| target.compare(it.as_bytes(), label.as_bytes()).is_eq())
     })
-}
-
-fn is_dropped(column: &str, changes: &[Change]) -> bool {
-    changes.iter().any(|it| matches!(it, Change::DropColumn(name) if same_name(name, column)))
-}
-
-fn is_replaced(column: &str, changes: &[Change]) -> bool {
-    changes
-        .iter()
-        .any(|it| matches!(it, Change::ReplaceColumn(name, ..) if same_name(name, column)))
 }

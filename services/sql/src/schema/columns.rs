@@ -43,7 +43,7 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
         match change {
             Change::DropColumn(name) => drop_column(draft, name)?,
             Change::GarbleLabels(name) => garble_labels(draft, name)?,
-            Change::Convert(_) => convert(draft)?,
+            Change::Convert(_) => convert(draft, changes)?,
             _ => {}
         }
     }
@@ -283,11 +283,14 @@ fn drop_column(draft: &mut Draft, name: &str) -> Result<()> {
 }
 
 /// CONVERT TO CHARACTER SET. A TEXT grows so that it holds as many characters as before.
-fn convert(draft: &mut Draft) -> Result<()> {
+fn convert(draft: &mut Draft, changes: &[Change]) -> Result<()> {
     let collation = draft.collation()?;
     draft.explicit_collations.clear();
     for column in draft.table.columns.iter_mut().filter(|column| column.ty.is_text()) {
         let old = &column.ty;
+        if !old.labels().is_empty() && changes.iter().any(|it| it.discards(&column.name)) {
+            continue;
+        }
         let wider = collation.charset().max_bytes() > old.collation.charset().max_bytes();
         let kind = match old.kind {
             Kind::TinyText if wider => Kind::Text,

@@ -51,6 +51,11 @@ pub enum Change {
 }
 
 impl Change {
+    /// Whether it drops or replaces the definition of a column.
+    pub fn discards(&self, column: &str) -> bool {
+        matches!(self, Change::DropColumn(name) | Change::ReplaceColumn(name, ..) if sql_query::schema::same_name(name, column))
+    }
+
     /// The column that gets a default, and that default.
     pub fn new_default(&self) -> Option<(&str, &DefaultSpec)> {
         match self {
