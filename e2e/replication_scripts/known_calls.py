@@ -174,7 +174,7 @@ def main() -> None:
     parser.add_argument("mysql_port", type=int)
     parser.add_argument("underpin_port", type=int)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--rows", type=int, default=24)
+    parser.add_argument("--rows", type=int, default=40)
     parser.add_argument("--draws", type=int, default=1)
     parser.add_argument("--only", nargs="*", help="the names of the calls to try")
     options = parser.parse_args()

@@ -36,9 +36,15 @@ def document(random: Random) -> str:
 SMALL = "0 1 -1 2 3 7 -3 12 100 127".split()
 INTEGERS = [*SMALL, "2147483647", "-2147483648", "20240229", "1711846799", "202402"]
 WORDS = quoted("|a|A|é|Straße |a,b| ab c|中😀|it''s|a\\\\b|a%|12|1.5x|a_|b|E")
+WORDS += quoted(" |a\\0b|a\\t|\\n7|İıǅȺﬁ|e\u0301|ÿµ€|ss|-0|1e3|.5|+ 1|1e|-|0x1A|1-2-3|99999999999999999999")
 DATES = quoted(
     "2024-02-29 23:59:59.9996|2024-03-31 01:30:00|1999-12-31|2038-01-01 12:00:00.5|"
-    "2021-01-03 00:00:01|1000-01-01|9999-12-31 10:00:00|0000-00-00|1970-01-02 03:04:05.678"
+    "2021-01-03 00:00:01|1000-01-01|9999-12-31 10:00:00|0000-00-00|1970-01-02 03:04:05.678|"
+    "2024-00-00|2024-05-00 01:00:00|0000-01-01|0099-03-01|9999-12-31 23:59:59.999999"
+)
+ODD_DATES = quoted(
+    "2024-01-02T03:04:05Z|2024-01-02T03:04:05.5+05:30|24/1/2 3.4.5|2024-02-30|2024-00-10|2024-01|"
+    " 2024-01-02 |2024-01-02 24:00:00|20240102030405.9999996|0001-01-01|2024-01-02 03:04 PM"
 )
 TIMES = quoted("00:00:00|12:34:56.789|-838:59:59|-00:00:00.5|100:00:01|23:59:59.995")
 ADDRESSES = quoted("10.0.0.1|::1|::ffff:1.2.3.4|6ccd780c-baba-1026-9564-5b8c656024db|4a6F|YWJj|1.2")
@@ -56,7 +62,7 @@ COLUMNS: dict[str, tuple[str, list[str] | Callable[[Random], str]]] = {
     "i4": ("INT", INTEGERS),
     "i8": ("BIGINT", [*INTEGERS, "9223372036854775807", "-9007199254740993"]),
     "u8": ("BIGINT UNSIGNED", ["0", "1", "5", "64", "4294967295", "18446744073709551615"]),
-    "z4": ("INT(5) ZEROFILL", ["0", "7", "123456"]),
+    "u4": ("INT UNSIGNED", ["0", "7", "123456", "4294967295"]),
     "d2": ("DECIMAL(10,2)", ["0", "1.5", "-2.5", "-12.35", "99999.99", "0.01", "7"]),
     "d14": ("DECIMAL(30,14)", lambda it: f"{it.uniform(-200, 200):.14f}"),
     "f4": ("FLOAT", real),
@@ -70,7 +76,7 @@ COLUMNS: dict[str, tuple[str, list[str] | Callable[[Random], str]]] = {
     "tb": ("TEXT COLLATE utf8mb4_bin", WORDS),
     "tl": ("CHAR(12) CHARSET latin1", WORDS),
     "tn": ("VARCHAR(60)", lambda it: f"'{it.choice([real(it), *SMALL, '2.50'])}'"),
-    "td": ("VARCHAR(40)", [*DATES, "'20240102'", "'12:34:56'", "''"]),
+    "td": ("VARCHAR(40)", [*DATES, "'20240102'", "'12:34:56'", "''", *ODD_DATES]),
     "tj": ("TEXT", document),
     "ta": ("VARCHAR(40)", [*ADDRESSES, "'+01:00'", "'-03:30'"]),
     "en": ("ENUM('b','a','12','é')", quoted("a|b|12|é")),
@@ -90,9 +96,8 @@ DEFINITIONS = ", ".join(f"{name} {ty}" for name, (ty, _) in COLUMNS.items())
 
 REALS = ["f4", "f8", "h8", "m8", "(f8 * 3)", "(- f4)", "7.6712252712e-13"]
 SAMPLES = {
-    "i": ["i1", "i4", "i8", "u8", "(i1 > 0)", "3"],
-    "I": ["i1", "i4", "i8", "3"],
-    "z": ["z4"],
+    "i": ["i1", "i4", "i8", "u4", "u8", "(i1 > 0)", "3"],
+    "I": ["i1", "i4", "i8", "u4", "3"],
     "W": ["f8", "h8", "m8", "(f8 * 3)", "IFNULL(h8, 0)"],
     "x": ["(f8 * 3)", "(m8 * m8)", "(- f4)"],
     "p": ["d2", "d14", "ROUND(d2, 1)", "ABS(d2)", "IF(id % 3, d2, 0)"],
@@ -100,20 +105,17 @@ SAMPLES = {
     "f": [*REALS, "IFNULL(f4, 0)", "IF(id % 3, f4, h8)"],
     "r": [*REALS, "(- m8)"],
     "t": ["tv", "tb", "tl", "tn", "td", "tj", "ta", "js->>'$.a'", "'a'"],
-    "k": ["tv", "tb", "tl", "tn", "td", "tj", "ta"],
-    "m": ["d2", "d14"],
     "e": ["en", "st"],
     "b": ["bv", "UNHEX(MD5(id))"],
     "D": ["dd", "dt", "ts", "(dt + INTERVAL 1 DAY)"],
+    "K": ["dd", "dt", "ts"],
     "T": ["t0", "t3"],
     "y": ["yr"],
     "B": ["bt"],
     "j": ["js", "js->'$.a'", "js->'$.c'", "js->'$.b[2]'"],
     "g": ["gp"],
     "n": ["0", "1", "2", "3", "6", "16", "256"],
-    "2": ["2"],
     "S": DATES[:5],
-    "C": quoted("12:34|00:00:00|12:34:56.789"),
 }
 UNITS = "MICROSECOND SECOND MINUTE HOUR DAY WEEK MONTH QUARTER YEAR".split()
 PATHS = quoted("$.a|$.b|$.b[1]|$.c|$.d.a|$[0]|$.new|$|$.b[*]")
@@ -155,16 +157,14 @@ def constants(name: str, at: int) -> list[str]:
             return [*UNITS, "YEAR_MONTH", "HOUR_MINUTE"]
         case ("timestampadd" | "timestampdiff", _):
             return UNITS
-        case ("json_search" | "json_contains_path", 1):
-            return quoted("one|all")
-        case ("json_search", 2) | ("json_object", _):
+        case ("json_object", _):
             return quoted("a|%2%|é")
         case _ if name.startswith(("json", "->")):
             return PATHS
-        case _ if name.startswith(("regexp", "rlike")):
-            return quoted("^a|[0-9]+|é.?|b$")
-        case _:
+        case _ if name.endswith("format"):
             return FORMATS
+        case _:
+            return quoted("|a|A|é|,| |a%|%b_|12|.|ss|0")
 
 
 def samples(name: str, at: int, letter: str) -> list[str]:

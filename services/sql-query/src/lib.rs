@@ -39,6 +39,7 @@ mod write;
 
 pub use bind::row::{
     ExpressionInfo, check_new_expression, describe_expression, expression_calls, may_use_zone,
+    unusual_form,
 };
 pub use bind::{BoundCall, expand_stored_view, expand_view, restate_view, variable_content};
 pub use bind::{native_name, with_stack};

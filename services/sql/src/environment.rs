@@ -225,7 +225,8 @@ impl sql_query::Session for Session {
         after: Option<&[Value]>,
     ) -> Result<()> {
         before.map_or(Ok(()), |row| binlog::cascades::check(&self.catalog, table, row))?;
-        binlog::for_changefeeds(self, transaction, table, (before, after))
+        binlog::for_changefeeds(self, transaction, table, (before, after))?;
+        after.map_or(Ok(()), |row| binlog::assertion::record(self, transaction, table, row))
     }
 }
 

@@ -21,19 +21,30 @@ fn run(underpin: &Underpin, ends: [SocketAddr; 2], scripts: u64, stops_percent_m
     assert!(command.status().unwrap().success());
 }
 
-/// The calls with which a replica trusts the other server to compute the same values.
-#[test]
-#[ignore = "deep tier"]
-fn deep_each_known_call_has_the_result_that_mysql_gives() {
+/// Runs a script that computes the same expressions on MySQL and here.
+fn compare_calls(script: &str) {
     let (mysql, underpin) = (MySql::start(1), Underpin::start(1));
     let servers = [mysql.address, underpin.addresses[0]];
     // This waits until both accept clients.
     drop(servers.map(Client::connect));
     let ports = servers.map(|it| it.port().to_string());
     let mut command = underpin.nodes.client(place::python());
-    command.arg("../replication_scripts/known_calls.py").args(ports);
+    command.arg(format!("../replication_scripts/{script}")).args(ports);
     command.arg(format!("--seed={}", place::number("UNDERPIN_SEED", 1)));
     assert!(command.status().unwrap().success());
+}
+
+/// The calls with which a replica trusts the other server to compute the same values.
+#[test]
+#[ignore = "deep tier"]
+fn deep_each_known_call_has_the_result_that_mysql_gives() {
+    compare_calls("known_calls.py");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_nested_calls_give_the_same_columns_or_fail_their_assertions() {
+    compare_calls("nested_calls.py");
 }
 
 fn many() -> u64 {
@@ -75,7 +86,7 @@ fn deep_an_import_reports_the_generated_columns_that_prevent_a_way_back() {
     let (mysql, underpin) = (MySql::start(1), Underpin::start(1));
     Client::connect(mysql.address).run(
         "CREATE DATABASE d;\nCREATE TABLE d.t (id INT PRIMARY KEY, f DOUBLE, deleted DATETIME, \
-         wave DOUBLE AS (SIN(f)), live CHAR(19) AS (COALESCE(deleted, '')))",
+         wave DOUBLE AS (SIN(f)), live BOOL AS (IF(deleted IS NULL, 1, NULL)))",
     );
     let (mut replica, port) = (Client::connect(underpin.addresses[0]), mysql.address.port());
     replica.run(&format!(

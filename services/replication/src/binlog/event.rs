@@ -17,7 +17,7 @@ pub const TABLE_MAP: u8 = 19;
 pub const WRITE_ROWS_V1: u8 = 23;
 pub const DELETE_ROWS_V1: u8 = 25;
 pub const HEARTBEAT: u8 = 27;
-/// It has no meaning to MySQL. Here it wraps an event that is only for changefeeds.
+/// It has no meaning to MySQL. Here it wraps an event that is only for changefeeds, or an assertion.
 pub const WRAPPER: u8 = 28;
 pub const ROWS_QUERY: u8 = 29;
 pub const WRITE_ROWS: u8 = 30;
@@ -158,6 +158,18 @@ impl Event {
     /// The inverse of [`Event::wrap`]. Other events stay as they are.
     pub fn unwrapped(self) -> Decoded<Event> {
         if self.kind == WRAPPER { Event::read(&mut self.reader(), true) } else { Ok(self) }
+    }
+
+    /// The statement that this event wraps, if any. It is padded with spaces to the same size, so
+    /// that it can take this event's place in a file.
+    pub fn assertion(&self) -> Option<Event> {
+        const KIND_OFFSET: usize = 4;
+        if self.kind != WRAPPER || self.body.get(KIND_OFFSET) != Some(&QUERY) {
+            return None;
+        }
+        let statement = self.clone().unwrapped().ok()?;
+        let body = [&statement.body[..], &[b' '; HEADER_BYTES + CHECKSUM_BYTES]].concat().into();
+        Some(Event { body, ..statement })
     }
 
     pub fn rotate(file: &str, position: u64) -> Event {

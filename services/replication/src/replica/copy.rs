@@ -68,8 +68,8 @@ pub trait Target: Send {
     -> BTreeMap<TableName, Error>;
     /// The table that a definition would create.
     fn inspect_table(&mut self, definition: &[u8]) -> Result<Arc<Table>>;
-    /// The generated columns of a definition that would stop a MySQL replica of this cluster at each
-    /// row, with the reasons.
+    /// The generated columns of a definition that a MySQL replica of this cluster may compute
+    /// otherwise, with the reasons.
     fn inspect_generated(&mut self, definition: &[u8]) -> Result<Vec<(String, String)>>;
     /// A number that rises with each change of a definition or a global variable here.
     fn catalog_generation(&mut self) -> BoxFuture<'_, Result<u64>>;

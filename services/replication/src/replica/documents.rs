@@ -22,6 +22,21 @@ pub fn types_of(column: &str) -> String {
     format!("REPLACE({all}, 'TIMESTAMP', 'DATETIME')")
 }
 
+/// What [`types_of`] gives for a document.
+pub fn types(document: &Json) -> String {
+    let (mut pending, mut items, mut members) = (vec![document], Vec::new(), Vec::new());
+    while let Some(json) = pending.pop() {
+        let (list, children) = match json {
+            Json::Array(all) => (&mut items, Vec::from_iter(all)),
+            Json::Object(all) => (&mut members, Vec::from_iter(all.iter().map(|it| &it.1))),
+            _ => continue,
+        };
+        list.extend(children.iter().map(|it| it.type_name()));
+        pending.extend(children.into_iter().rev());
+    }
+    format!("{};{};{}", document.type_name(), items.join(","), members.join(","))
+}
+
 /// Returns the document, unless SQL gives the same for its text.
 pub fn restore(text: &[u8], types: Option<&[u8]>) -> Result<Option<Json>> {
     let (text, types) = (String::from_utf8_lossy(text), types.map(String::from_utf8_lossy));

@@ -164,8 +164,9 @@ impl Report {
             for (column, call) in target.inspect_generated(&item.definition).unwrap_or_default() {
                 let name = format!("{}.{column}", dotted(&item.object.name));
                 let effect = format!(
-                    "after a switchover, the source would stop at each insert and update of this \
-                     table, because {name} depends on {call}; compute it in a trigger instead"
+                    "after a switchover, the source would stop at a row for which it computes another \
+                     value, and at each row if the table has no primary key, because {name} depends \
+                     on {call}"
                 );
                 self.add("WAY BACK", &name, effect);
             }

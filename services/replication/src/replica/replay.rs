@@ -99,6 +99,9 @@ pub fn summarize(
     let (mut definition, mut shape) = (None, None);
     let mut counts = BTreeMap::<String, [u64; 3]>::new();
     each_event(entry, rows, &mut |event| {
+        if event.assertion().is_some() {
+            return Ok(());
+        }
         // The rows of a cascade count too.
         let event = event.unwrapped().map_err(damaged)?;
         if event.kind == event::TABLE_MAP {

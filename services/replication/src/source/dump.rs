@@ -25,12 +25,15 @@ pub const COM_BINLOG_DUMP_GTID: u8 = 0x1e;
 const NON_BLOCKING: u16 = 1;
 const WAIT_WITHOUT_HEARTBEATS: Duration = Duration::from_secs(3600);
 
-/// What the client has said in user variables before it asked.
+/// What the client has said about itself before it asked.
 pub struct DumpSettings {
     /// `@source_heartbeat_period`, unless it is 0.
     pub heartbeat: Option<Duration>,
     /// `@source_binlog_checksum`.
     pub checksum: Option<String>,
+    /// Whether a MySQL server executes the events. Other clients get the
+    /// [assertions](super::Recorder::assertion) as events that they skip.
+    pub runs_assertions: bool,
 }
 
 /// A stream of events.
@@ -39,6 +42,7 @@ pub struct Dump {
     identity: Identity,
     heartbeat: Option<Duration>,
     is_blocking: bool,
+    runs_assertions: bool,
     client_id: u32,
     /// What the client already has, if it asked by GTIDs.
     known: Option<GtidSet>,
@@ -97,6 +101,7 @@ impl Dump {
             identity,
             heartbeat: settings.heartbeat,
             is_blocking,
+            runs_assertions: settings.runs_assertions,
             client_id: request.server_id,
             known: request.known,
             next_sequence,
@@ -209,6 +214,8 @@ impl Dump {
         self.position.offset = if sending.is_finished() { sending.end } else { next };
         if event.kind == event::XID {
             event = Event::xid(sending.entry.sequence);
+        } else if self.runs_assertions {
+            event = event.assertion().unwrap_or(event);
         }
         if event.time == 0 {
             event.time = sending.entry.time.as_secs() as u32;

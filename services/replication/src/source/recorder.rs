@@ -26,7 +26,7 @@ use std::sync::Arc;
 const ORIGIN: Bytes = Bytes::from_static(&[event::GTID]);
 const DEFINITION: Bytes = Bytes::from_static(&[event::QUERY]);
 const STATEMENT: Bytes = Bytes::from_static(&[event::QUERY, 0]);
-const NOTICE: Bytes = Bytes::from_static(&[event::WRAPPER]);
+const WRAPPED: Bytes = Bytes::from_static(&[event::WRAPPER]);
 /// Begins the statement with which an earlier version has named the tables of a cascade, whose
 /// rows it did not record.
 const CASCADE_NOTE: &str = "SAVEPOINT `cascade` /* ";
@@ -118,10 +118,23 @@ impl Recorder {
         append(txn, STATEMENT, query.to_event().encode())
     }
 
+    /// Records a statement that changes nothing, and fails on a MySQL server whose rows differ.
+    /// Only such servers [get it as a statement](super::DumpSettings::runs_assertions).
+    pub fn assertion(
+        txn: &Transaction,
+        database: &str,
+        text: String,
+        (zone, mode): (String, SqlMode),
+    ) -> Result<()> {
+        let (text, database, time_zone) = (text.into(), Some(database.into()), Some(zone));
+        let query = Query { text, database, time_zone, mode, ..Query::control("") };
+        append(txn, WRAPPED, query.to_event().wrap().encode())
+    }
+
     /// Records an effect of the transaction's definition.
     pub fn notice(txn: &Transaction, notice: &Notice) -> Result<()> {
         let event = Event::new(event::WRAPPER, |out| out.raw(&crate::encode(notice)));
-        append(txn, NOTICE, event.wrap().encode())
+        append(txn, WRAPPED, event.wrap().encode())
     }
 
     /// Notes that whatever the transaction records was replicated from elsewhere.
@@ -231,7 +244,7 @@ fn frame(changes: Changes) -> sql_store::Result<(Vec<Bytes>, Option<Bytes>)> {
         } else if heading == DEFINITION {
             definition = Some(data);
         } else {
-            has_rows |= heading == STATEMENT || heading != NOTICE && heading[1] != 1;
+            has_rows |= heading == STATEMENT || heading != WRAPPED && heading[1] != 1;
         }
     }
     let origin =
@@ -283,7 +296,7 @@ fn assemble(pieces: Events) -> EncodedEvents {
             match changes.next()? {
                 Err(error) => return Some(Err(error)),
                 Ok((heading, _)) if heading == ORIGIN || heading == DEFINITION => {}
-                Ok((heading, data)) if heading == NOTICE || heading == STATEMENT => {
+                Ok((heading, data)) if heading == WRAPPED || heading == STATEMENT => {
                     return Some(Ok(data));
                 }
                 Ok((heading, data)) => {

@@ -14,6 +14,7 @@ mod convertible;
 mod cte;
 mod expression;
 mod folding;
+mod forms;
 mod from;
 mod grouping;
 mod joined_update;

@@ -74,6 +74,12 @@ pub fn expression_calls(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<V
     Ok(bindings.seen.unwrap_or_default())
 }
 
+/// Names a part of such an expression that [`expression_calls`] does not describe, if it has one.
+pub fn unusual_form(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Option<&'static str>> {
+    let (syntax, neutral) = (parse_expression(sql.as_bytes(), SqlMode::default())?, neutral(cx));
+    Ok(row_binder(table, &neutral, &mut Bindings::default()).check_form(&syntax).err())
+}
+
 fn bind(
     sql: &str,
     table: &Arc<Table>,
@@ -81,16 +87,25 @@ fn bind(
     is_new: bool,
     bindings: &mut Bindings,
 ) -> Result<Expr> {
-    // What the expression means must not depend on the session that evaluates it.
+    let (syntax, neutral) = (parse_expression(sql.as_bytes(), SqlMode::default())?, neutral(cx));
+    let mut binder = row_binder(table, &neutral, bindings);
+    binder.is_new = is_new;
+    binder.expression(&syntax)
+}
+
+/// What an expression means must not depend on the session that evaluates it.
+fn neutral(cx: &Context) -> Context {
     let mut neutral = Context::new(cx.now_micros, 0);
     neutral.zone = cx.zone.clone();
-    let syntax = parse_expression(sql.as_bytes(), SqlMode::default())?;
+    neutral
+}
+
+fn row_binder<'a>(table: &Arc<Table>, cx: &'a Context, bindings: &'a mut Bindings) -> Binder<'a> {
     bindings.slots.allocate(table.columns.len());
-    let mut binder = Binder::new(None, &neutral, bindings);
-    binder.is_new = is_new;
+    let mut binder = Binder::new(None, cx, bindings);
     let fields = table_fields(table, &table.name.name, 0);
     binder.scopes.push(Scope { fields, ..Scope::new(Clause::Assignment) });
-    binder.expression(&syntax)
+    binder
 }
 
 /// Returns the generated columns by position, in the order in which they are computed.

@@ -65,7 +65,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         Err(error) if error.code == 3157 || error.is_interruption() => Err(error),
         parsed => Ok(parsed.is_ok().into()),
     }),
-    define("json_type", (1, 1), |_| text(17), |c| Ok(type_name(&*c.document(0)?).into())),
+    define("json_type", (1, 1), |_| text(17), |c| Ok(c.document(0)?.type_name().into())),
     define("json_depth", (1, 1), nullable_integer, |c| {
         Ok(Value::Int(c.document(0)?.depth() as i64))
     }),
@@ -222,25 +222,6 @@ fn unquote(c: &Call) -> Result<Value> {
             Ok(unquoted(&*c.document(0)?).into())
         }
         _ => Err(wrong_type(c)),
-    }
-}
-
-fn type_name(json: &Json) -> &'static str {
-    match json {
-        Json::Null => "NULL",
-        Json::Bool(_) => "BOOLEAN",
-        Json::Int(_) => "INTEGER",
-        Json::UInt(_) => "UNSIGNED INTEGER",
-        Json::Double(_) => "DOUBLE",
-        Json::Decimal(_) => "DECIMAL",
-        Json::String(_) => "STRING",
-        Json::Array(_) => "ARRAY",
-        Json::Object(_) => "OBJECT",
-        Json::Date(_) => "DATE",
-        Json::DateTime(_) => "DATETIME",
-        Json::Time(_) => "TIME",
-        Json::Opaque(16, _) => "BIT",
-        Json::Opaque(..) => "BLOB",
     }
 }
 

@@ -52,6 +52,26 @@ pub enum Json {
 }
 
 impl Json {
+    /// What JSON_TYPE returns.
+    pub fn type_name(&self) -> &'static str {
+        match self {
+            Json::Null => "NULL",
+            Json::Bool(_) => "BOOLEAN",
+            Json::Int(_) => "INTEGER",
+            Json::UInt(_) => "UNSIGNED INTEGER",
+            Json::Double(_) => "DOUBLE",
+            Json::Decimal(_) => "DECIMAL",
+            Json::String(_) => "STRING",
+            Json::Array(_) => "ARRAY",
+            Json::Object(_) => "OBJECT",
+            Json::Date(_) => "DATE",
+            Json::DateTime(_) => "DATETIME",
+            Json::Time(_) => "TIME",
+            Json::Opaque(16, _) => "BIT",
+            Json::Opaque(..) => "BLOB",
+        }
+    }
+
     /// An object in normal form. Of several members with one name, the last wins.
     pub fn object(mut members: Vec<(String, Json)>) -> Json {
         members.reverse();

@@ -33,7 +33,7 @@ pub fn unlisted_call(table: &Arc<Table>, column: &Column) -> Result<Option<Strin
     // The expression may have a date that only a lenient mode accepts.
     let mut cx = Context::default();
     cx.mode = SqlMode::ALLOW_INVALID_DATES;
-    Ok(known::unlisted(&known::calls(table, column, &cx)?))
+    known::unlisted(table, column, &cx)
 }
 
 pub fn zones(table: &Arc<Table>) -> Result<Zones> {

@@ -8,6 +8,7 @@ use super::doubts::{self, Zones};
 use crate::schema::expression;
 use crate::session::Session;
 use crate::session::replication::Generator;
+use replication::row_key;
 use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::{Isolation, Transaction};
@@ -17,7 +18,7 @@ use std::sync::Arc;
 
 /// No zone has this name, so a MySQL replica stops at it.
 const NO_ZONE: &str = "generated columns would differ";
-const UTC: &str = "+00:00";
+pub const UTC: &str = "+00:00";
 const NO_ZEROS: u64 = SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0;
 const DATE_MODES: [u64; 3] =
     [NO_ZEROS, SqlMode::ALLOW_INVALID_DATES.0, SqlMode::TIME_TRUNCATE_FRACTIONAL.0];
@@ -34,18 +35,15 @@ pub fn settings_to_log(
     table: &Arc<Table>,
     (before, after): (Option<&[Value]>, Option<&[Value]>),
 ) -> Result<Option<(String, SqlMode)>> {
-    // An import or a restore writes through a definition in which the stored columns are ordinary.
-    let is_import = session.replication.copies_rows && session.overlay.is_some();
-    let is_given = is_import || session.variables.keeps_generated;
-    let defined = is_given.then(|| session.catalog.table(&table.name)).flatten();
-    let table = defined.map(|it| &it.table).filter(|it| it.id == table.id).unwrap_or(table);
-    if table.columns.iter().all(|it| it.generated.is_none()) {
-        return Ok(None);
-    }
-    let (columns, has_dates) = (stored_columns(table), stores_dates(table));
-    let (table, row) = (Arc::clone(table), after.or(before).unwrap_or_default());
+    let Some(table) = definition(session, table) else { return Ok(None) };
+    let (columns, has_dates) = (stored_columns(&table), stores_dates(&table));
+    let (is_given, row) = (has_given_values(session), after.or(before).unwrap_or_default());
     let stop = after.map(|_| (NO_ZONE.into(), SqlMode(0)));
-    if after.is_some() && has_unlisted_call(session, &table)? {
+    // Without a key, each assertion would make the replica scan the table.
+    if after.is_some()
+        && row_key(&table).is_none()
+        && !unlisted_columns(session, &table)?.is_empty()
+    {
         return Ok(stop);
     } else if columns.is_empty() {
         return Ok(None);
@@ -71,18 +69,32 @@ pub fn settings_to_log(
     })
 }
 
-/// The answer is kept, because it takes binding each expression of the table.
-fn has_unlisted_call(session: &mut Session, table: &Arc<Table>) -> Result<bool> {
-    let judged = &mut session.replication.unlisted_calls;
+/// An import or a restore writes through a definition in which the stored columns are ordinary.
+fn has_given_values(session: &Session) -> bool {
+    let is_import = session.replication.copies_rows && session.overlay.is_some();
+    is_import || session.variables.keeps_generated
+}
+
+/// The definition that a replica has of a written table, if it has generated columns.
+pub fn definition(session: &Session, table: &Arc<Table>) -> Option<Arc<Table>> {
+    let defined = has_given_values(session).then(|| session.catalog.table(&table.name)).flatten();
+    let table = defined.map(|it| &it.table).filter(|it| it.id == table.id).unwrap_or(table);
+    table.columns.iter().any(|it| it.generated.is_some()).then(|| Arc::clone(table))
+}
+
+/// The positions of the generated columns that MySQL may compute otherwise. The answer is kept,
+/// because it takes binding each expression of the table.
+pub fn unlisted_columns(session: &mut Session, table: &Arc<Table>) -> Result<Vec<usize>> {
+    let judged = &mut session.replication.unlisted_columns;
     if let Some((_, answer)) = judged.iter().find(|it| Arc::ptr_eq(&it.0, table)) {
-        return Ok(*answer);
+        return Ok(answer.clone());
     }
-    let mut answer = false;
-    for column in &table.columns {
-        answer = answer || doubts::unlisted_call(table, column)?.is_some();
+    let mut answer = Vec::new();
+    for (at, column) in table.columns.iter().enumerate() {
+        answer.extend(doubts::unlisted_call(table, column)?.map(|_| at));
     }
     judged.truncate(TABLES_KEPT - 1);
-    judged.insert(0, (Arc::clone(table), answer));
+    judged.insert(0, (Arc::clone(table), answer.clone()));
     Ok(answer)
 }
 

@@ -1,12 +1,12 @@
 //! Which defaults and generated columns a MySQL server computes as this one does.
 //!
 //! Nothing is trusted unless `known.txt` lists it with the types of its arguments. The values of any
-//! other column are checked against the source's, or make a MySQL replica stop.
+//! other column are checked against the source's, by this cluster or by its MySQL replica.
 
 use super::repeatable;
 use crate::schema::expression;
 use sql_query::schema::{Column, Table};
-use sql_query::{BoundCall, describe_expression, expression_calls};
+use sql_query::{BoundCall, describe_expression, expression_calls, unusual_form};
 use sql_types::{Argument, Coercibility, Context, Kind, Result, Type, Value};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -22,9 +22,6 @@ const ADAPTERS: [&str; 3] = ["as operand", "as exact", "is utf8"];
 /// In MySQL, the text of a FLOAT or DOUBLE that these return depends on the argument it comes from.
 const CONDITIONALS: [&str; 4] = ["case", "nullif", "greatest", "least"];
 
-/// Texts of an expression that bind as listed calls, but that MySQL reads otherwise, with their names.
-const FORMS: [(&str, &str); 3] = [("!!", "!!"), ("! !", "!!"), (" in ((", "in of rows")];
-
 /// MySQL computes a week for the zero date too.
 const WEEKS: [&str; 7] = ["WEEK", "%U", "%u", "%V", "%v", "%X", "%x"];
 
@@ -32,16 +29,15 @@ const WEEKS: [&str; 7] = ["WEEK", "%U", "%u", "%V", "%v", "%X", "%x"];
 pub fn calls(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<Vec<BoundCall>> {
     let Some(sql) = expression::of_column(column) else { return Ok(Vec::new()) };
     let mut calls = expression_calls(sql, table, cx)?;
-    let forms = FORMS.into_iter().filter(|(text, _)| sql.contains(text));
-    calls.extend(forms.map(|(_, name)| BoundCall { name: name.into(), arguments: Vec::new() }));
     let result = describe_expression(sql, table, cx)?.ty;
     let arguments = vec![result.into(), column.ty.clone().into()];
     calls.push(BoundCall { name: "store".into(), arguments });
     Ok(calls)
 }
 
-/// What may give the calls of a column's expression another result on a MySQL server.
-pub fn dependency(calls: &[BoundCall]) -> Option<String> {
+/// What may give a column's expression another result on a MySQL server.
+pub fn dependency(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<Option<String>> {
+    let calls = calls(table, column, cx)?;
     let setting = |call: &BoundCall| match (&*call.name, &call.arguments[..]) {
         ("/", _) => Some("div_precision_increment"),
         ("week", [_]) => Some("default_week_format"),
@@ -54,11 +50,23 @@ pub fn dependency(calls: &[BoundCall]) -> Option<String> {
         _ => None,
     };
     let setting = calls.iter().find_map(setting).map(String::from);
-    setting.or_else(|| calls.iter().find_map(repeatable::dependency)).or_else(|| unlisted(calls))
+    match setting.or_else(|| calls.iter().find_map(repeatable::dependency)) {
+        None => unlisted(table, column, cx),
+        found => Ok(found),
+    }
 }
 
-/// Describes the first call that the list lacks.
-pub fn unlisted(calls: &[BoundCall]) -> Option<String> {
+/// Describes a part of a column's expression that the list does not cover.
+pub fn unlisted(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<Option<String>> {
+    let Some(sql) = expression::of_column(column) else { return Ok(None) };
+    let part = match unlisted_call(&calls(table, column, cx)?) {
+        None => unusual_form(sql, table, cx)?.map(String::from),
+        call => call,
+    };
+    Ok(part.map(|it| format!("the server's own {it}")))
+}
+
+fn unlisted_call(calls: &[BoundCall]) -> Option<String> {
     let chooses = |is_such: fn(&Type) -> bool| {
         let conditionals = calls.iter().filter(|call| CONDITIONALS.contains(&&*call.name));
         conditionals.flat_map(|call| &call.arguments).any(|it| is_such(&it.ty))
@@ -79,38 +87,15 @@ pub fn unlisted(calls: &[BoundCall]) -> Option<String> {
         let mut signatures = SIGNATURES.get(&*call.name).into_iter().flat_map(|it| it.split(" | "));
         ADAPTERS.contains(&&*call.name) || signatures.any(|it| fits(call, it, is_in))
     };
-    let call = calls.iter().find(|call| !is_listed(call) || is_excepted(call, calls))?;
-    Some(format!("the server's own {}", describe(call)))
+    calls.iter().find(|call| !is_listed(call) || mixes_collations(call)).map(describe)
 }
 
-/// Whether MySQL computes this form of a listed call otherwise, among `all` calls of a definition.
-fn is_excepted(call: &BoundCall, all: &[BoundCall]) -> bool {
-    let text = |it: &Argument| it.constant.as_ref().and_then(Value::as_str).map(str::to_owned);
-    let has = |name: &str| all.iter().any(|it| it.name == name);
-    match (&*call.name, &call.arguments[..]) {
-        // A conditional keeps the type of the branch that it has chosen.
-        ("timediff", _) => CONDITIONALS.into_iter().any(has),
-        // It stores these as casts, which round to seconds.
-        ("time" | "timestamp", [of]) => !of.ty.is_temporal() || of.ty.scale > 0,
-        ("date_add" | "date_sub", [of, _, unit]) if of.ty.kind == Kind::Time => {
-            text(unit).is_some_and(|it| it.to_uppercase().starts_with("DAY_"))
-        }
-        ("strcmp", _) => {
-            has("not") || all.iter().flat_map(|it| &it.arguments).any(|it| it.ty.kind == Kind::Json)
-        }
-        ("like", [_, _, escape]) => text(escape).is_none_or(|it| it == "%" || it == "_"),
-        ("locate", [sought, _, _]) => text(sought).is_none_or(|it| it.is_empty()),
-        // It searches a longer list as if it were sorted.
-        ("interval", arguments) => arguments.len() > 8,
-        // A simple CASE compares the bits.
-        ("=", [a, b]) => [(a, b), (b, a)].iter().any(|(large, other)| {
-            let is_small = |it: &Argument| matches!(it.constant, Some(Value::Int(0..)));
-            let may_be_large = large.ty.kind == Kind::BigInt && large.ty.unsigned;
-            let may_be_negative = other.ty.is_integer() && !other.ty.unsigned;
-            has("case") && may_be_large && may_be_negative && !is_small(large) && !is_small(other)
-        }),
-        _ => false,
-    }
+/// Whether a call must choose among the collations of its arguments.
+fn mixes_collations(call: &BoundCall) -> bool {
+    let texts = call.arguments.iter().filter(|it| it.ty.is_text() && it.constant.is_none());
+    let mut collations = texts.map(|it| it.ty.collation);
+    !matches!(&*call.name, "store" | "cast")
+        && collations.next().is_some_and(|first| collations.any(|it| it != first))
 }
 
 /// Whether each argument is in one of the classes of its word in a signature.
@@ -152,7 +137,7 @@ fn is_in(class: char, Argument { ty, constant }: &Argument) -> bool {
     match class {
         '-' => false,
         _ if ty.kind == Kind::Null => true,
-        _ if ty.zerofill && ty.is_numeric() => class == 'z',
+        _ if ty.zerofill && ty.is_numeric() => false,
         'i' => ty.is_integer(),
         'I' => ty.is_integer() && !(ty.kind == Kind::BigInt && ty.unsigned),
         'F' => ty.is_real() && !ty.is_fixed_float(),
@@ -161,22 +146,19 @@ fn is_in(class: char, Argument { ty, constant }: &Argument) -> bool {
         'd' => ty.kind == Kind::Decimal,
         'f' => ty.is_real(),
         't' => ty.is_text() && !has_labels,
-        'k' => ty.is_text() && !has_labels && !is_computed(ty),
-        'm' => ty.kind == Kind::Decimal && !is_computed(ty),
         'e' => has_labels,
         'b' => ty.is_string() && !ty.is_text() && !has_labels && !ty.is_spatial(),
         'D' => ty.has_date(),
+        'K' => ty.has_date() && (!is_computed(ty) || constant.is_some()),
         'T' => ty.kind == Kind::Time,
         'y' => ty.kind == Kind::Year,
         'B' => ty.kind == Kind::Bit,
         'j' => ty.kind == Kind::Json,
         'g' => ty.is_spatial(),
         'n' => matches!(constant, Some(Value::Int(0..=0x7FFF_FFFF))),
-        '2' => matches!(constant, Some(Value::Int(2))),
         'c' => text.is_some(),
         'w' => text.is_some_and(|text| !WEEKS.iter().any(|it| text.contains(it))),
         'S' => text.is_some_and(is_date),
-        'C' => text.is_some_and(is_time),
         _ => false,
     }
 }

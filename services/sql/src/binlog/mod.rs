@@ -1,5 +1,6 @@
 //! Records a session's changes for the binlog, and begins sending the binlog to a replica.
 
+pub mod assertion;
 pub mod cascades;
 pub mod comments;
 pub mod doubts;
@@ -47,7 +48,8 @@ pub fn row_changed(
         generated_under: generated::settings_to_log(session, txn, table, change)?,
         audience: Audience::All,
     };
-    session.replication.recorder.row_changed(txn, table, change, settings)
+    session.replication.recorder.row_changed(txn, table, change, settings)?;
+    change.1.map_or(Ok(()), |row| assertion::record(session, txn, table, row))
 }
 
 /// Records a change that replicas make themselves.
@@ -205,8 +207,9 @@ pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<
     let nanos = variable("heartbeat_period").and_then(|it| it.to_u64(&Context::default()).ok());
     let heartbeat = nanos.filter(|it| *it > 0).map(|it| Duration::from_nanos(it.max(1_000_000)));
     let checksum = variable("binlog_checksum").and_then(Value::as_str).map(String::from);
-    let (identity, settings) =
-        (session.engine.identity().await?, DumpSettings { heartbeat, checksum });
+    let runs_assertions = session.replication.feeds_mysql;
+    let settings = DumpSettings { heartbeat, checksum, runs_assertions };
+    let identity = session.engine.identity().await?;
     session.process.begin(Some(crate::process::BINLOG_DUMP.as_bytes()), None);
     Dump::begin(&session.engine.store, identity, (command, payload), settings).await
 }

@@ -103,7 +103,7 @@ pub fn has_uncertain_default(op: &Operation, old: &Table, new: &Table) -> Result
         let is_redefined =
             before.is_none_or(|it| expression::of_column(it) != expression::of_column(column));
         let is_uncertain = match column.generated {
-            None => is_new && known::dependency(&known::calls(new, column, op.cx)?).is_some(),
+            None => is_new && known::dependency(new, column, op.cx)?.is_some(),
             Some(_) if is_redefined => doubts::concern(new, column)?,
             Some(_) => {
                 conversion::is_affected(old, new, column)

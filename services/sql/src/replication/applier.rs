@@ -441,8 +441,7 @@ impl Applier {
         engines::ignore_keys(query, &mut definition);
         engines::add_default(query, &mut definition);
         labels::adopt(&mut self.session, query, &mut definition).await?;
-        let is_saved = self.session.replication.claim.as_ref().is_some_and(|it| it.0.is_saved());
-        if !is_saved || may_invent_values(&definition) {
+        if !self.session.replication.replays_saved() || may_invent_values(&definition) {
             definitions::check(&mut self.session, query, &definition, &tokens).await?;
         }
         check_local_times(&self.session, &cx)?;

@@ -107,7 +107,10 @@ pub async fn check(
             check_hex_defaults(query, Some(&*old.table), changes)?;
             partitions::check(session, query, (&old.table, &new.table), changes).await?;
             check_defaults(session, &old.table, &new.table).await?;
-            check_computed(session, query, &old.table, &new.table, changes).await?;
+            // A saved binlog is this cluster's own, and has no source that could be asked.
+            if !session.replication.replays_saved() {
+                check_computed(session, query, &old.table, &new.table, changes).await?;
+            }
             if query.text.ends_with(repeat::ROWS_FOLLOW) {
                 return Ok(());
             }

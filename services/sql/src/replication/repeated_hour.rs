@@ -32,9 +32,8 @@ pub async fn check(
         || [Setting::OtherEngine, Setting::OldAlterTable]
             .iter()
             .any(|it| query.settings.contains(it));
-    let is_saved = session.replication.claim.as_ref().is_some_and(|it| it.0.is_saved());
     // MariaDB keeps the instants.
-    if is_saved || query.is_mariadb && !may_move_downstream {
+    if session.replication.replays_saved() || query.is_mariadb && !may_move_downstream {
         return Ok(());
     }
     let renamed = changes.iter().rev().find_map(|change| match change {

@@ -89,7 +89,7 @@ pub fn column_dependency(
     cx: &Context,
 ) -> Result<Option<String>> {
     let calls = known::calls(table, column, cx)?;
-    let reason = known::dependency(&calls).or_else(|| {
+    let reason = known::dependency(table, column, cx)?.or_else(|| {
         let differing = mariadb::differing_call(&calls);
         differing.or_else(|| collations::default_comparison(&calls)).filter(|_| is_mariadb)
     });

@@ -38,8 +38,17 @@ pub struct ReplicationState {
     pub copies_rows: bool,
     /// For the tables whose generated columns were checked last.
     pub generators: Vec<Generator>,
-    /// For the tables that were written last, whether MySQL may compute a generated column otherwise.
-    pub unlisted_calls: Vec<(Arc<Table>, bool)>,
+    /// For the tables that were written last, the columns that MySQL may compute otherwise.
+    pub unlisted_columns: Vec<(Arc<Table>, Vec<usize>)>,
+    /// Whether the client is a MySQL replica, or `mysqlbinlog`.
+    pub feeds_mysql: bool,
+}
+
+impl ReplicationState {
+    /// Whether the applier's running statement comes from a binlog that an archive has saved.
+    pub fn replays_saved(&self) -> bool {
+        self.claim.as_ref().is_some_and(|it| it.0.is_saved())
+    }
 }
 
 /// What computes the generated columns of one table.

@@ -99,6 +99,8 @@ pub struct Login {
     pub database: Bytes,
     pub collation_id: u16,
     pub plugin: Bytes,
+    /// The attribute `program_name`, or empty.
+    pub program: Bytes,
 }
 
 /// What a client answers to the greeting.
@@ -131,7 +133,8 @@ impl Response {
         let mut optional = |flag| if asked.has(flag) { fields.terminated() } else { Bytes::new() };
         let database = optional(Capabilities::CONNECT_WITH_DB);
         let plugin = optional(Capabilities::PLUGIN_AUTH);
-        let login = Login { user, proof, database, collation_id, plugin };
+        let program = program_name(fields).unwrap_or_default();
+        let login = Login { user, proof, database, collation_id, plugin, program };
         Ok(Response::Login(Capabilities(asked.0 & Capabilities::SERVER), login))
     }
 }
@@ -143,7 +146,20 @@ impl Login {
         let proof = short_proof(&mut fields, agreed)?;
         let database = fields.terminated();
         let collation_id = if fields.is_empty() { 0 } else { fields.u16()? };
-        Ok(Login { user, proof, database, collation_id, plugin: fields.terminated() })
+        let plugin = fields.terminated();
+        let program = program_name(fields).unwrap_or_default();
+        Ok(Login { user, proof, database, collation_id, plugin, program })
+    }
+}
+
+/// Searches the attributes with which a login ends. They are optional, so a failure is no error.
+fn program_name(mut fields: Reader) -> Result<Bytes, Malformed> {
+    let mut attributes = Reader(fields.string()?);
+    loop {
+        let (name, value) = (attributes.string()?, attributes.string()?);
+        if name == "program_name" {
+            return Ok(value);
+        }
     }
 }
 

@@ -67,6 +67,7 @@ pub async fn open_session(
     }
     peer.client.keep_over_limit();
     session.variables.settings.found_rows = agreed.has(Capabilities::FOUND_ROWS);
+    session.replication.feeds_mysql = matches!(&login.program[..], b"mysqld" | b"mysqlbinlog");
     let (collation, is_stand_in) = client_collation(login.collation_id)?;
     session.variables.set_names(collation);
     session.variables.lacks_collation = is_stand_in;
