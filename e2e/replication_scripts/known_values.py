@@ -101,7 +101,7 @@ SAMPLES = {
     "W": ["f8", "h8", "m8", "(f8 * 3)", "IFNULL(h8, 0)"],
     "x": ["(f8 * 3)", "(m8 * m8)", "(- f4)"],
     "p": ["d2", "d14", "ROUND(d2, 1)", "ABS(d2)", "IF(id % 3, d2, 0)"],
-    "d": ["d2", "d14", "(i4 / 7)", "(d2 * i1)", "(d2 - d2)", "IF(id % 3, d2, 0)", "2.50"],
+    "d": ["d2", "d14", "(i4 * 0.7)", "(d2 * i1)", "(d2 - d2)", "IF(id % 3, d2, 0)", "2.50"],
     "f": [*REALS, "IFNULL(f4, 0)", "IF(id % 3, f4, h8)"],
     "r": [*REALS, "(- m8)"],
     "t": ["tv", "tb", "tl", "tn", "td", "tj", "ta", "js->>'$.a'", "'a'"],
@@ -119,13 +119,14 @@ SAMPLES = {
 }
 UNITS = "MICROSECOND SECOND MINUTE HOUR DAY WEEK MONTH QUARTER YEAR".split()
 PATHS = quoted("$.a|$.b|$.b[1]|$.c|$.d.a|$[0]|$.new|$|$.b[*]")
-FORMATS = quoted("%Y-%m-%d|%Y-%m-%d %H:%i:%s.%f|%y%j %U %u %v %x|%a %b %D %W %M|%h:%i %p|%T|%Y%m")
+FORMATS = quoted("%Y-%m-%d|%Y-%m-%d %H:%i:%s.%f|%y %c %e %k %S|%T|%Y%m")
 TARGETS = {
     "i": ["TINYINT", "INT UNSIGNED", "BIGINT"],
     "d": ["DECIMAL(12,2)", "DECIMAL(40,20)"],
     "f": ["FLOAT(9,1)", "DOUBLE(12,2)"],
     "F": ["FLOAT", "DOUBLE"],
     "t": ["CHAR(9)", "VARCHAR(200)", "TEXT"],
+    "L": ["VARCHAR(40)"],
     "e": ["ENUM('a','12','b')", "SET('b','a')"],
     "b": ["BINARY(16)", "BLOB"],
     "D": ["DATE", "DATETIME(3)", "TIMESTAMP NULL"],
@@ -168,9 +169,9 @@ def constants(name: str, at: int) -> list[str]:
 
 
 def samples(name: str, at: int, letter: str) -> list[str]:
-    if letter == "w":
-        return [it for it in constants(name, at) if "WEEK" not in it and "%U" not in it]
-    return constants(name, at) if letter == "c" else SAMPLES[letter]
+    if letter == "u":
+        return [it for it in constants(name, at) if it != "YEAR"]
+    return constants(name, at) if letter in "cw" else SAMPLES[letter]
 
 
 def rows(random: Random, count: int) -> list[str]:

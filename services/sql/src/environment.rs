@@ -226,7 +226,8 @@ impl sql_query::Session for Session {
     ) -> Result<()> {
         before.map_or(Ok(()), |row| binlog::cascades::check(&self.catalog, table, row))?;
         binlog::for_changefeeds(self, transaction, table, (before, after))?;
-        after.map_or(Ok(()), |row| binlog::assertion::record(self, transaction, table, row))
+        let Some(update) = before.zip(after) else { return Ok(()) };
+        binlog::assertion::record_cascade(self, transaction, table, update)
     }
 }
 

@@ -38,6 +38,20 @@ DELETE FROM `order` WHERE id = 12;
 COMMIT;
 ALTER TABLE child ADD roman TEXT AS (ELT(id, 'I', 'II')) STORED"#;
 
+/// Expressions that need the default collation, and a cascade that deletes a row which another
+/// has updated.
+const ORDINARY: &str =
+    "CREATE TABLE months (d DATE PRIMARY KEY, CHECK (DATE_FORMAT(d, '%d') = '01'),
+    is_low BOOL AS (CONCAT(DAY(d), '_') < '1a') STORED);
+INSERT INTO months (d) VALUES ('2020-01-01');
+CREATE TABLE people (id INT PRIMARY KEY);
+CREATE TABLE notes (id INT PRIMARY KEY, editor INT, owner INT, bits TEXT AS (BIN(editor)),
+    FOREIGN KEY (editor) REFERENCES people (id) ON DELETE SET NULL,
+    FOREIGN KEY (owner) REFERENCES people (id) ON DELETE CASCADE);
+INSERT INTO people VALUES (1);
+INSERT INTO notes (id, editor, owner) VALUES (1, 1, 1), (2, 1, NULL);
+DELETE FROM people";
+
 fn write_all(source: &mut Client) {
     source.run(&format!("{LEDGER};\nUSE shop;\n{CHANGES}"));
     for (number, (ty, rows)) in TYPES.iter().enumerate() {
@@ -81,6 +95,8 @@ fn only_forms_that_the_list_does_not_cover_are_asserted() {
         ("j BETWEEN 'a' AND 'b'", true),
         ("id AND s", true),
         ("!!id", true),
+        ("CONCAT(id, '_') < '1a'", true),
+        ("id / 7", true),
     ] {
         let before = count_assertions(&mut source);
         source.run(&format!(
@@ -92,11 +108,35 @@ fn only_forms_that_the_list_does_not_cover_are_asserted() {
 }
 
 #[test]
+fn a_statement_that_changes_the_inputs_of_such_a_column_is_followed_by_assertions() {
+    let underpin = Underpin::start(1);
+    let mut source = underpin.client(0);
+    source.run(
+        "CREATE DATABASE d;\nUSE d;\nSET sql_mode = '';
+        CREATE TABLE t (id INT PRIMARY KEY, n INT, m INT AS (n + 1), g TEXT AS (BIN(m)),
+            h TEXT DEFAULT (BIN(id)));
+        INSERT INTO t (id) VALUES (1)",
+    );
+    for (change, expected) in [
+        ("ADD other INT", 0),
+        ("MODIFY m INT AS (n + 2)", 1),
+        ("MODIFY n INT NOT NULL", 1),
+        ("MODIFY h TEXT AS (BIN(id)) STORED", 1),
+    ] {
+        let before = count_assertions(&mut source);
+        source.run(&format!("ALTER TABLE t {change}"));
+        assert_eq!(count_assertions(&mut source) - before, expected, "{change}");
+    }
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_mysql_follows_equal_columns_and_stops_at_the_first_that_differs() {
     let (underpin, mysql) = (Underpin::start(1), MySql::start_in_zone(1, "Europe/Berlin"));
     let (mut source, mut replica) = (underpin.client(0), Client::connect(mysql.address));
     write_all(&mut source);
+    source.run(ORDINARY);
+    source.book(1);
     replica.run("CHANGE REPLICATION FILTER REPLICATE_IGNORE_TABLE = (shop.ignored)");
     replica.follow(underpin.addresses[0], BY_GTID);
     replica.catch_up(&mut source);

@@ -872,7 +872,20 @@ const MYSQL: &[Case] = &[
     (
         "CREATE TABLE iso (j JSON, at DATETIME AS (JSON_VALUE(j, '$' RETURNING DATETIME)) VIRTUAL);
         INSERT INTO iso (j) VALUES ('\"2021-07-01T12:00:00\"')",
-        Stop("the server's own JSON_VALUE"),
+        Same("SELECT at FROM iso"),
+    ),
+    (
+        "CREATE TABLE owners (id INT PRIMARY KEY);\nINSERT INTO owners VALUES (1);
+        CREATE TABLE owned (id INT, bits TEXT AS (BIN(id)),
+            FOREIGN KEY (id) REFERENCES owners (id) ON UPDATE CASCADE);
+        INSERT INTO owned (id) VALUES (1);\nUPDATE owners SET id = 2",
+        Stop("a cascade that changes a virtual column"),
+    ),
+    (
+        "CREATE TABLE relabeled (e ENUM('a', 'é')) CHARSET latin1;
+        INSERT INTO relabeled VALUES ('é');
+        ALTER TABLE relabeled MODIFY e ENUM('é', 'a'), CONVERT TO CHARACTER SET utf8mb4",
+        Same("SELECT HEX(e), e + 0 FROM relabeled"),
     ),
     (
         "CREATE TABLE late (at DATETIME(6), t TIME(6) AS (TIME(at)) VIRTUAL);
@@ -924,7 +937,7 @@ const MYSQL: &[Case] = &[
         "CREATE TABLE chosen (id INT PRIMARY KEY, x FLOAT);\nINSERT INTO chosen VALUES (1, 0.1);
         ALTER TABLE chosen ADD v TEXT AS (CONCAT(GREATEST(x, x))) VIRTUAL,
             ADD g CHAR(32) AS (MD5(v)) STORED",
-        Stop("the server's own CONCAT() for (FLOAT) in the column v"),
+        Stop("the server's own GREATEST() for (FLOAT, FLOAT) in the column v"),
     ),
     (
         "SET sql_mode = '';\nCREATE TABLE stub (a VARCHAR(3), g VARCHAR(2) AS (a) STORED);

@@ -268,7 +268,7 @@ const NO_ZONE: &str = "generated columns would differ";
 /// replica without time zone tables then stops.
 const DOUBTS: &[(&str, Option<&str>)] = &[
     (
-        "CREATE TABLE sure (f DOUBLE, s CHAR(3), d DATETIME, a TEXT AS (CONCAT(f, ',')) STORED,
+        "CREATE TABLE sure (f DOUBLE, s CHAR(3) KEY, d DATETIME, a TEXT AS (CONCAT(f, ',')) STORED,
             b INT AS (s LIKE 'a%') STORED, c DATETIME AS (CONVERT_TZ(d, '+00:00', '+02:00')) STORED);
         INSERT INTO sure (f, s, d) VALUES (52.5, 'ab', '2024-01-01');
         CREATE TABLE tiny (f DOUBLE, g DOUBLE AS (f * 2) STORED);

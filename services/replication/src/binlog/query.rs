@@ -110,13 +110,14 @@ impl Query {
             mode: SqlMode(0),
             foreign_key_checks: true,
             client_collation: collation,
-            connection_collation: collation,
+            // A MySQL replica opens the tables of later row events with these settings, and binds
+            // their generated columns and checks with them.
+            connection_collation: Collation::DEFAULT.id(),
+            utf8mb4_collation: Collation::DEFAULT.id(),
             server_collation: collation,
             time_zone: None,
             now_micros: 0,
             auto_increment: (1, 1),
-            // The servers that do not log it have this default.
-            utf8mb4_collation: collation,
             is_mariadb: false,
             invoker: None,
             settings: Vec::new(),
@@ -181,10 +182,11 @@ impl Query {
         if !is_control {
             status.u8(13);
             status.little(self.now_micros.rem_euclid(1_000_000) as u64, 3);
-            // explicit_defaults_for_timestamp, and default_collation_for_utf8mb4.
-            status.raw(&[16, 1, 18]);
-            status.u16(self.utf8mb4_collation);
+            // explicit_defaults_for_timestamp.
+            status.raw(&[16, 1]);
         }
+        status.u8(18);
+        status.u16(self.utf8mb4_collation);
         let database = self.database.as_deref().unwrap_or_default();
         let event = Event::new(QUERY, |out| {
             // The thread and the execution time.
@@ -197,7 +199,8 @@ impl Query {
             out.u8(0);
             out.raw(&self.text);
         });
-        let flags = if is_control || self.adds_or_drops_database() { SUPPRESS_USE } else { 0 };
+        let needs_none = is_control && database.is_empty() || self.adds_or_drops_database();
+        let flags = if needs_none { SUPPRESS_USE } else { 0 };
         Event { time: (self.now_micros / 1_000_000) as u32, flags, ..event }
     }
 
@@ -224,6 +227,9 @@ impl Query {
         let mut status = Reader::new(input.prefixed(2)?);
         let now_micros = i64::from(event.time) * 1_000_000;
         let mut query = Query { now_micros, is_mariadb, ..Query::control("") };
+        // The servers that do not log these have this default.
+        [query.connection_collation, query.utf8mb4_collation] =
+            [Collation::Utf8mb4GeneralCi.id(); 2];
         query.note(Setting::ThreadSpecific, event.flags & THREAD_SPECIFIC != 0);
         query.note(Setting::NoTransactions, event.flags & NO_TRANSACTIONS != 0);
         query.note(Setting::MixedEngines, event.flags & MIXED_ENGINES != 0);

@@ -76,7 +76,8 @@ impl Parser<'_> {
         }
         let json = self.value(1)?;
         match self.peek() {
-            None => Ok(json),
+            // MySQL takes a NUL for the end of the text.
+            None | Some(0) => Ok(json),
             _ => Err(Failure::Invalid("The document root must not be followed by other values.")),
         }
     }

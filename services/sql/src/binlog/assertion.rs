@@ -5,6 +5,7 @@
 //! reads it back by its key, and fails if a value differs.
 
 use super::generated::{self, UTC};
+use crate::schema::expression;
 use crate::session::Session;
 use crate::text::{hex, quote_name, quote_string};
 use replication::replica::documents;
@@ -28,29 +29,73 @@ pub fn record(
 ) -> Result<()> {
     let Some(table) = generated::definition(session, table) else { return Ok(()) };
     let columns = generated::unlisted_columns(session, &table)?;
-    let Some(key) = row_key(&table).filter(|_| !columns.is_empty()) else { return Ok(()) };
+    if columns.is_empty() || row_key(&table).is_none() {
+        return Ok(());
+    }
+    write(session, txn, &table, row, &columns, &[])
+}
 
+/// The same for a row that a cascade has updated. The replica has run all cascades of an event by
+/// then, so the assertion also holds if a later one has deleted the row or changed the inputs again.
+pub fn record_cascade(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    (before, after): (&[Value], &[Value]),
+) -> Result<()> {
+    let inputs_of = |at: &usize| {
+        let sql = expression::of_column(&table.columns[*at]).unwrap_or_default();
+        let given = expression::inputs(table, sql).filter(|it| it.generated.is_none());
+        given.map(|it| table.position(it.id))
+    };
+    let mut columns = generated::unlisted_columns(session, table)?;
+    columns.retain(|column| inputs_of(column).any(|at| before[at] != after[at]));
+    if columns.is_empty() {
+        return Ok(());
+    }
+    session.replication.unchecked_cascade = Some(table.name.clone());
+    write(session, txn, table, after, &columns, &Vec::from_iter(columns.iter().flat_map(inputs_of)))
+}
+
+/// Asserts the values of `columns`. With `inputs`, that applies only if the row still has those.
+fn write(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    row: &[Value],
+    columns: &[usize],
+    inputs: &[usize],
+) -> Result<()> {
     // The replica computes virtual columns with the settings of the assertion.
     let virtuals = columns.iter().copied().filter(|at| table.columns[*at].is_virtual());
     let settings = match &Vec::from_iter(virtuals)[..] {
         [] => None,
-        virtuals => generated::find_settings(session, txn, &table, row, virtuals)?,
+        virtuals => generated::find_settings(session, txn, table, row, virtuals)?,
     };
     let (zone, mode) = settings.unwrap_or_else(|| (UTC.into(), SqlMode::ALLOW_INVALID_DATES));
     let mut cx = Context::default();
     cx.zone = TimeZone::parse(&zone)?;
 
-    let key = key.parts.iter().map(|part| table.position(part.column));
-    let finds = key.map(|at| equals(&table.columns[at], &row[at], &cx));
-    let holds = columns.iter().map(|at| is_identical(&table.columns[*at], &row[*at], &cx));
-    let finds = finds.collect::<Result<Vec<_>>>()?.join(" AND ");
-    let holds = holds.collect::<Result<Vec<_>>>()?.join(" AND ");
-    let name = quote_name(&table.name.name);
-    // UUID_TO_BIN fails with its argument in the message. With FOR UPDATE, the replica's filters
-    // treat the statement as they treat the table's rows.
+    let all = |test: fn(&Column, &Value, &Context) -> Result<String>, positions: &[usize]| {
+        let tests = positions.iter().map(|at| test(&table.columns[*at], &row[*at], &cx));
+        tests.collect::<Result<Vec<_>>>().map(|it| it.join(" AND "))
+    };
+    let parts = row_key(table).into_iter().flat_map(|key| &key.parts);
+    let key = Vec::from_iter(parts.map(|part| table.position(part.column)));
+    let (name, finds) = (quote_name(&table.name.name), all(equals, &key)?);
+    let (holds, applies) = (all(is_identical, columns)?, all(is_identical, inputs)?);
+    // With FOR UPDATE, the replica's filters treat the statement as they treat the table's rows.
+    let query = match (&key[..], inputs) {
+        ([], _) => format!("FALSE FROM {name} LIMIT 1"),
+        (_, []) => format!("{holds} FROM {name} t WHERE {finds}"),
+        _ => format!(
+            "COUNT(*) = 0 FROM {name} t WHERE {finds} AND {applies} AND ({holds}) IS NOT TRUE"
+        ),
+    };
+    let failure = if key.is_empty() { "need a primary key" } else { "differ from the source" };
+    // UUID_TO_BIN fails with its argument in the message.
     let text = format!(
-        "DO UUID_TO_BIN(IF((SELECT {holds} FROM {name} t WHERE {finds} FOR UPDATE), NULL, \
-         'generated columns differ from the source'))"
+        "DO UUID_TO_BIN(IF((SELECT {query} FOR UPDATE), NULL, 'generated columns {failure}'))"
     );
     Recorder::assertion(txn, &table.name.database, text, (zone, mode))
 }

@@ -22,8 +22,10 @@ const ADAPTERS: [&str; 3] = ["as operand", "as exact", "is utf8"];
 /// In MySQL, the text of a FLOAT or DOUBLE that these return depends on the argument it comes from.
 const CONDITIONALS: [&str; 4] = ["case", "nullif", "greatest", "least"];
 
-/// MySQL computes a week for the zero date too.
-const WEEKS: [&str; 7] = ["WEEK", "%U", "%u", "%V", "%v", "%X", "%x"];
+/// The letters of the fields that DATE_FORMAT shows without a calendar.
+const FIELDS: &str = "YymcdeHkisSfT";
+/// No DOUBLE has a longer text.
+const NUMBER_LENGTH_MAX: u32 = 40;
 
 /// The calls that make a column's default or generated value. The last is the `store` of the result.
 pub fn calls(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<Vec<BoundCall>> {
@@ -87,7 +89,14 @@ fn unlisted_call(calls: &[BoundCall]) -> Option<String> {
         let mut signatures = SIGNATURES.get(&*call.name).into_iter().flat_map(|it| it.split(" | "));
         ADAPTERS.contains(&&*call.name) || signatures.any(|it| fits(call, it, is_in))
     };
-    calls.iter().find(|call| !is_listed(call) || mixes_collations(call)).map(describe)
+    // A literal, a cast and a number's text have the collation of some session.
+    let casts_to_text = calls.iter().any(|it| it.name == "cast" && it.arguments[1].ty.is_text());
+    let is_fixed = |ty: &&Type| !casts_to_text && (!is_computed(ty) || ty.collation.is_exact());
+    let has_collation = |call: &BoundCall| {
+        let deciding = call.deciding_texts();
+        (deciding.is_empty() || deciding.iter().any(is_fixed)) && !mixes_collations(call)
+    };
+    calls.iter().find(|call| !is_listed(call) || !has_collation(call)).map(describe)
 }
 
 /// Whether a call must choose among the collations of its arguments.
@@ -157,7 +166,11 @@ fn is_in(class: char, Argument { ty, constant }: &Argument) -> bool {
         'g' => ty.is_spatial(),
         'n' => matches!(constant, Some(Value::Int(0..=0x7FFF_FFFF))),
         'c' => text.is_some(),
-        'w' => text.is_some_and(|text| !WEEKS.iter().any(|it| text.contains(it))),
+        'w' => text.is_some_and(|text| {
+            text.split('%').skip(1).all(|it| it.starts_with(|c| FIELDS.contains(c)))
+        }),
+        'u' => text.is_some_and(|unit| unit != "YEAR"),
+        'L' => ty.is_text() && !has_labels && (ty.is_blob() || ty.length >= NUMBER_LENGTH_MAX),
         'S' => text.is_some_and(is_date),
         _ => false,
     }

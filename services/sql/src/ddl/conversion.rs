@@ -137,6 +137,22 @@ pub fn is_affected(old: &Table, new: &Table, column: &Column) -> bool {
     })
 }
 
+/// Whether a generated column may get other values in any way: it or an input is new, or has
+/// another type or expression, loses its NULLs or gets ids.
+pub fn may_change(old: &Table, new: &Table, column: &Column) -> bool {
+    let sql = |it: &Column| it.generated.as_ref().map(|it| it.expression.clone());
+    let is_redefined = |now: &Column| {
+        old.columns.iter().find(|it| it.id == now.id).is_none_or(|before| {
+            is_retyped(old, now)
+                || sql(before) != sql(now)
+                || before.ty.nullable && !now.ty.nullable
+                || before.ty.zerofill != now.ty.zerofill
+                || before.auto_increment != now.auto_increment
+        })
+    };
+    sql(column).is_some_and(|sql| inputs(new, &sql).chain([column]).any(is_redefined))
+}
+
 fn is_retyped(old: &Table, Column { id, ty, .. }: &Column) -> bool {
     let before = old.columns.iter().find(|it| it.id == *id);
     before.is_some_and(|it| !holds_the_same(&it.ty, ty) || !holds_the_same(ty, &it.ty))

@@ -99,16 +99,9 @@ pub fn has_uncertain_default(op: &Operation, old: &Table, new: &Table) -> Result
     let new = &Arc::new(new.clone());
     for column in &new.columns {
         let is_new = is_added(old, column);
-        let before = old.columns.iter().find(|it| it.id == column.id);
-        let is_redefined =
-            before.is_none_or(|it| expression::of_column(it) != expression::of_column(column));
         let is_uncertain = match column.generated {
             None => is_new && known::dependency(new, column, op.cx)?.is_some(),
-            Some(_) if is_redefined => doubts::concern(new, column)?,
-            Some(_) => {
-                conversion::is_affected(old, new, column)
-                    && doubts::unlisted_call(new, column)?.is_some()
-            }
+            Some(_) => conversion::may_change(old, new, column) && doubts::concern(new, column)?,
         };
         if is_uncertain {
             return Ok(true);

@@ -155,6 +155,7 @@ impl replica::Session for Applier {
                 let environment = Environment { session, transaction: txn, context: &mut cx };
                 writer.apply_row(environment, before.as_deref(), after.as_deref(), finder).await?;
             }
+            computed::check_cascades(session).await?;
             if let Some(table) = empty {
                 table.confirm(session, txn).await?;
             }
@@ -181,7 +182,9 @@ impl replica::Session for Applier {
             let result = self.change_rows(txn, statement, &text, triggers).await;
             self.session.variables.settings.insert_id = None;
             crate::analyzer::note_changes(&mut self.session);
-            result.map_err(|error| within(&text, error))
+            result
+                .and(computed::check_cascades(&mut self.session).await)
+                .map_err(|error| within(&text, error))
         })
     }
 

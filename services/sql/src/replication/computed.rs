@@ -82,6 +82,23 @@ pub fn check_row(
     Ok(())
 }
 
+/// Fails if a cascade has changed such a column, because no event has the source's value. A saved
+/// binlog has no source, and another cluster computes the same.
+pub async fn check_cascades(session: &mut Session) -> Result<()> {
+    let Some(table) = session.replication.unchecked_cascade.take() else { return Ok(()) };
+    let replica = &session.engine.replication.replica;
+    if replica.source().await?.is_none()
+        || Probe::connect(replica, &table).await?.is_cluster().await
+    {
+        return Ok(());
+    }
+    Err(Error::unsupported(format!(
+        "a cascade that changes a virtual column of {}.{} which the source may compute otherwise; \
+         drop that column on both sides, or give it a simpler expression",
+        table.database, table.name
+    )))
+}
+
 /// Fails unless the source's table has rows, and all have in a column what its expression gives.
 pub async fn confirm(
     session: &mut Session,

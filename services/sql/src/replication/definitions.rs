@@ -309,13 +309,7 @@ async fn check_computed(
         Some(generated) if generated.stored => {
             copies || has_setting && alter::mysql_may_copy(old, new, changes)
         }
-        Some(generated) => {
-            let before = old.columns.iter().find(|it| it.id == column.id);
-            let before = before.and_then(|it| it.generated.as_ref());
-            !schema::columns::is_hidden(column)
-                && (before.is_none_or(|it| it.expression != generated.expression)
-                    || conversion::is_affected(old, new, column))
-        }
+        Some(_) => !schema::columns::is_hidden(column) && conversion::may_change(old, new, column),
         None => copies && is_added(old, column),
     };
     // A confirmation takes a column's inputs from the source, so virtual ones need their own.
