@@ -36,7 +36,7 @@ def document(random: Random) -> str:
 SMALL = "0 1 -1 2 3 7 -3 12 100 127".split()
 INTEGERS = [*SMALL, "2147483647", "-2147483648", "20240229", "1711846799", "202402"]
 WORDS = quoted("|a|A|é|Straße |a,b| ab c|中😀|it''s|a\\\\b|a%|12|1.5x|a_|b|E")
-WORDS += quoted(" |a\\0b|a\\t|\\n7|İıǅȺﬁ|e\u0301|ÿµ€|ss|-0|1e3|.5|+ 1|1e|-|0x1A|1-2-3|99999999999999999999")
+WORDS += quoted(" |a\\0b|a\\t|\\n7|İıǅȺﬁ|e\u0301|ÿµ€|ss|a---b|-0|1e3|.5|+ 1|1e|-|0x1A|1-2-3|99999999999999999999")
 DATES = quoted(
     "2024-02-29 23:59:59.9996|2024-03-31 01:30:00|1999-12-31|2038-01-01 12:00:00.5|"
     "2021-01-03 00:00:01|1000-01-01|9999-12-31 10:00:00|0000-00-00|1970-01-02 03:04:05.678|"
@@ -98,6 +98,7 @@ REALS = ["f4", "f8", "h8", "m8", "(f8 * 3)", "(- f4)", "7.6712252712e-13"]
 SAMPLES = {
     "i": ["i1", "i4", "i8", "u4", "u8", "(i1 > 0)", "3"],
     "I": ["i1", "i4", "i8", "u4", "3"],
+    "U": ["u4", "u8"],
     "W": ["f8", "h8", "m8", "(f8 * 3)", "IFNULL(h8, 0)"],
     "x": ["(f8 * 3)", "(m8 * m8)", "(- f4)"],
     "p": ["d2", "d14", "ROUND(d2, 1)", "ABS(d2)", "IF(id % 3, d2, 0)"],
@@ -165,7 +166,7 @@ def constants(name: str, at: int) -> list[str]:
         case _ if name.endswith("format"):
             return FORMATS
         case _:
-            return quoted("|a|A|é|,| |a%|%b_|12|.|ss|0")
+            return quoted("|a|A|é|,| |a%|%b_|12|.|ss|0|--")
 
 
 def samples(name: str, at: int, letter: str) -> list[str]:

@@ -42,7 +42,7 @@ ALTER TABLE child ADD roman TEXT AS (ELT(id, 'I', 'II')) STORED"#;
 /// has updated.
 const ORDINARY: &str =
     "CREATE TABLE months (d DATE PRIMARY KEY, CHECK (DATE_FORMAT(d, '%d') = '01'),
-    is_low BOOL AS (CONCAT(DAY(d), '_') < '1a') STORED);
+    is_low BOOL AS (CONCAT(DAY(d), '_') < '1a') STORED) COLLATE utf8mb4_0900_ai_ci;
 INSERT INTO months (d) VALUES ('2020-01-01');
 CREATE TABLE people (id INT PRIMARY KEY);
 CREATE TABLE notes (id INT PRIMARY KEY, editor INT, owner INT, bits TEXT AS (BIN(editor)),
@@ -122,6 +122,7 @@ fn a_statement_that_changes_the_inputs_of_such_a_column_is_followed_by_assertion
         ("MODIFY m INT AS (n + 2)", 1),
         ("MODIFY n INT NOT NULL", 1),
         ("MODIFY h TEXT AS (BIN(id)) STORED", 1),
+        ("ADD CHECK (id > 0)", 1),
     ] {
         let before = count_assertions(&mut source);
         source.run(&format!("ALTER TABLE t {change}"));

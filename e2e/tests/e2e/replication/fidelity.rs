@@ -882,6 +882,14 @@ const MYSQL: &[Case] = &[
         Stop("a cascade that changes a virtual column"),
     ),
     (
+        "CREATE TABLE shelves (id INT PRIMARY KEY);\nINSERT INTO shelves VALUES (1);
+        CREATE TABLE shelved (id INT, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED,
+            FOREIGN KEY (id) REFERENCES shelves (id) ON UPDATE CASCADE);
+        SET time_zone = '-11:00';
+        INSERT INTO shelved (id, at) VALUES (1, '2020-01-01 23:00');\nUPDATE shelves SET id = 2",
+        Same("SELECT id, day FROM shelved"),
+    ),
+    (
         "CREATE TABLE relabeled (e ENUM('a', 'é')) CHARSET latin1;
         INSERT INTO relabeled VALUES ('é');
         ALTER TABLE relabeled MODIFY e ENUM('é', 'a'), CONVERT TO CHARACTER SET utf8mb4",

@@ -298,7 +298,7 @@ const DOUBTS: &[(&str, Option<&str>)] = &[
         Some(NO_ZONE),
     ),
     (
-        "CREATE TABLE named (d DATETIME, g DATETIME AS (CONVERT_TZ(d, '+00:00', 'Asia/Tokyo')) STORED);
+        "CREATE TABLE named (id SERIAL, d DATETIME, g DATETIME AS (CONVERT_TZ(d, '+00:00', 'Asia/Tokyo')) STORED);
         INSERT INTO named (d) VALUES ('2024-01-01')",
         Some("UTC"),
     ),

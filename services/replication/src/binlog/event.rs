@@ -54,12 +54,14 @@ pub const MIXED_ENGINES: u16 = 0x4000;
 pub const INSIDE_TRANSACTION: u16 = 0x2000;
 /// Only in the relay log: MariaDB has shown the statement of the event's rows, and it is no REPLACE.
 pub const NO_REPLACE: u16 = 0x1000;
+/// Only in the relay log: a cluster has sent the event.
+pub const FROM_CLUSTER: u16 = 0x0800;
 
 pub const HEADER_BYTES: usize = 19;
 pub const CHECKSUM_BYTES: usize = 4;
 /// Where the format description at the start of a file ends.
 pub const FILE_HEADER_BYTES: u64 = 127;
-const SERVER_VERSION: &str = "8.4.0-Underpin";
+pub const SERVER_VERSION: &str = "8.4.0-Underpin";
 
 /// An event without its checksum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

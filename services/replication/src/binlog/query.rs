@@ -103,17 +103,17 @@ pub enum Setting {
 impl Query {
     /// `BEGIN` or `COMMIT`. It names a collation that MariaDB knows too.
     pub(crate) fn control(text: &'static str) -> Query {
-        let collation = Collation::Utf8mb4GeneralCi.id();
+        // A MySQL replica opens the tables of later row events with these collations, and binds
+        // their generated columns and checks with them.
+        let collation = Collation::DEFAULT.id();
         Query {
             text: text.into(),
             database: None,
             mode: SqlMode(0),
             foreign_key_checks: true,
             client_collation: collation,
-            // A MySQL replica opens the tables of later row events with these settings, and binds
-            // their generated columns and checks with them.
-            connection_collation: Collation::DEFAULT.id(),
-            utf8mb4_collation: Collation::DEFAULT.id(),
+            connection_collation: collation,
+            utf8mb4_collation: collation,
             server_collation: collation,
             time_zone: None,
             now_micros: 0,
@@ -228,8 +228,9 @@ impl Query {
         let now_micros = i64::from(event.time) * 1_000_000;
         let mut query = Query { now_micros, is_mariadb, ..Query::control("") };
         // The servers that do not log these have this default.
-        [query.connection_collation, query.utf8mb4_collation] =
-            [Collation::Utf8mb4GeneralCi.id(); 2];
+        let older = Collation::Utf8mb4GeneralCi.id();
+        [query.client_collation, query.connection_collation] = [older; 2];
+        [query.server_collation, query.utf8mb4_collation] = [older; 2];
         query.note(Setting::ThreadSpecific, event.flags & THREAD_SPECIFIC != 0);
         query.note(Setting::NoTransactions, event.flags & NO_TRANSACTIONS != 0);
         query.note(Setting::MixedEngines, event.flags & MIXED_ENGINES != 0);

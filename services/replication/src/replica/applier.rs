@@ -110,6 +110,8 @@ pub struct Changes {
     pub may_be_buffered: bool,
     /// Whether MariaDB has logged them.
     pub is_mariadb: bool,
+    /// Whether Underpin has logged them.
+    pub is_from_cluster: bool,
 }
 
 /// The step of the applier's position that goes with one statement.
@@ -127,6 +129,12 @@ impl Claim {
             return Err(Error::deadlock());
         }
         self.after.write(txn)
+    }
+
+    /// Whether the source has moved rows to or from a table's name since the statement.
+    pub async fn is_renamed_later(&self, replica: &Replica, table: &TableName) -> Result<bool> {
+        let source = replica.source().await?.ok_or_else(super::control::no_source)?;
+        renames::moves_rows_after(&source, self.after.coordinates.clone(), table).await
     }
 
     /// Whether the statement is from a [saved binlog](super::replay), which Underpin has written.
@@ -435,8 +443,8 @@ impl<'a> Applier<'a> {
                         self.tables.insert(name.clone(), table.map_err(|it| within(name, it))?);
                     }
                     let table = Arc::clone(&self.tables[name]);
-                    let (lacks_transactions, may_replace) =
-                        (rows.lacks_transactions, rows.may_replace);
+                    let (lacks_transactions, may_replace, is_from_cluster) =
+                        (rows.lacks_transactions, rows.may_replace, rows.is_from_cluster);
                     let is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
                     let may_be_buffered = is_mariadb && !foreign_key_checks && !rows.unique_checks;
                     let place = (relayed, segment);
@@ -460,6 +468,7 @@ impl<'a> Applier<'a> {
                         lacks_transactions,
                         may_be_buffered,
                         is_mariadb,
+                        is_from_cluster,
                     })
                 }
                 Action::Statement(statement) => {

@@ -32,6 +32,8 @@ const FORMAT_BYTES_MIN: usize = 81;
 
 pub struct Assembler {
     has_checksum: bool,
+    /// Whether Underpin has written the binlog.
+    pub is_from_cluster: bool,
     /// Where the last event outside a transaction, or the last transaction, ended.
     pub file: String,
     pub offset: u64,
@@ -98,6 +100,7 @@ impl Assembler {
     pub fn new(has_checksum: bool, file: String, offset: u64) -> Assembler {
         Assembler {
             has_checksum,
+            is_from_cluster: false,
             file,
             offset,
             open: None,
@@ -146,6 +149,8 @@ impl Assembler {
             }
             // It names its checksum in the byte before the four that it always has for one.
             self.has_checksum = bytes[bytes.len() - 5] != 0;
+            let version = &bytes[event::HEADER_BYTES + 2..];
+            self.is_from_cluster = version.starts_with(event::SERVER_VERSION.as_bytes());
         }
         let mut input = Reader::new(bytes);
         let event = Event::read(&mut input, self.has_checksum)?;
@@ -246,6 +251,9 @@ impl Assembler {
         };
         if open.has_begun && query.is_some() {
             event.flags |= event::INSIDE_TRANSACTION;
+        }
+        if self.is_from_cluster {
+            event.flags |= event::FROM_CLUSTER;
         }
         if let Some(update) = open.update.take() {
             open.update = update.mark(&mut event)?;

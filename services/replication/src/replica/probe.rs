@@ -43,13 +43,6 @@ impl Probe {
         found.map(|rows| !rows.is_empty())
     }
 
-    /// Whether the source is another cluster.
-    pub async fn is_cluster(self) -> bool {
-        let flavor = self.connection.flavor;
-        self.quit().await;
-        flavor == Flavor::Underpin
-    }
-
     /// Whether a condition holds that reads no table.
     pub async fn holds(mut self, condition: &str) -> Result<bool> {
         let found = self.connection.query(&format!("SELECT 1 FROM DUAL WHERE {condition}")).await;

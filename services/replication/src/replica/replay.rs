@@ -40,6 +40,7 @@ impl Replay {
     /// Takes the next transaction of the saved `rows`, and passes on the rows that are complete.
     pub fn add(&mut self, entry: &FeedEntry, rows: Scan<'_>, take: TakeRow<'_>) -> Done {
         let mut assembler = Assembler::new(true, FILE.into(), 0);
+        assembler.is_from_cluster = true;
         let mut relayed = Relayed { file: FILE.into(), offset: entry.sequence, ..<_>::default() };
         let mut writer = None;
         each_event(entry, rows, &mut |mut event| {

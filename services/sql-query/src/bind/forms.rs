@@ -96,7 +96,9 @@ fn is_ordinary(literal: &Literal) -> bool {
     match literal {
         Literal::Boolean(_) => true,
         Literal::Number(digits) => digits.len() <= NUMBER_LENGTH_MAX,
-        Literal::Text(text) => !text.contains(|it: char| it.is_control() || it.len_utf8() > 3),
+        Literal::Text(text) => {
+            !text.contains(|it: char| it.is_control() || it == '\\' || it.len_utf8() > 3)
+        }
         _ => false,
     }
 }

@@ -139,7 +139,11 @@ impl Run<'_> {
     /// Computes generated columns, in order.
     pub fn generate(&mut self, row: &mut Vec<Value>, columns: &[(usize, Expr)]) -> Result<()> {
         for (at, expr) in columns {
-            row[*at] = self.compute_on(row, expr)?;
+            row[*at] = match self.compute_on(row, expr)? {
+                // A statement that ignores errors has let this row in.
+                Value::Null if !expr.ty.nullable => expr.ty.zero(),
+                value => value,
+            };
         }
         Ok(())
     }

@@ -407,7 +407,7 @@ impl Cascade<'_> {
                 .filter(|value| column.ty.nullable || !value.is_null())
                 .ok_or_else(refusal)?;
         }
-        target.generate(&mut values, place, run)?;
+        target.generate_affected(&mut values, child.columns.clone(), place, run)?;
         Ok(Some((row, Some(Image::of_values(target, values, key, run)?))))
     }
 }

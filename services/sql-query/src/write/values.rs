@@ -203,6 +203,27 @@ impl Target {
         Ok(())
     }
 
+    /// Computes only the columns that read the `changed` ones. A cascade keeps the other stored
+    /// values, which may come from another time zone or server.
+    pub(super) fn generate_affected(
+        &self,
+        row: &mut Vec<Value>,
+        mut changed: Vec<usize>,
+        place: Place,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        for (at, expr) in &self.generated {
+            if changed.contains(at)
+                || crate::expr::slots_of([expr]).iter().any(|it| changed.contains(it))
+            {
+                let value = run.compute_on(row, expr)?;
+                row[*at] = self.reject_null(*at, value, place, run)?;
+                changed.push(*at);
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn check(&self, row: &mut Vec<Value>, run: &mut Run<'_>) -> Result<()> {
         for (name, condition) in &self.checks {
             if run.compute_on(row, condition)?.truth(run.cx)? == Some(false) {

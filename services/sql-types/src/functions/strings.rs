@@ -255,6 +255,16 @@ fn substring_index(c: &Call) -> Result<Value> {
     if wanted == 0 || delimiter.is_empty() {
         return c.string("");
     }
+    // Occurrences may overlap, and only with one byte a character does MySQL count from the end.
+    if wanted < 0 && c.ty.charset().max_bytes() == 1 {
+        for (number, at) in (wanted..0).rev().zip(memmem::rfind_iter(&text, &delimiter)) {
+            spend(20 + delimiter.len())?;
+            if number == wanted {
+                return c.string(text.slice(at + delimiter.len()..));
+            }
+        }
+        return c.string(text);
+    }
     let skipped = match wanted {
         1.. => wanted - 1,
         _ => count_occurrences(&text, &delimiter)? as i64 + wanted,

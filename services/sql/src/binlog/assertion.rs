@@ -5,7 +5,6 @@
 //! reads it back by its key, and fails if a value differs.
 
 use super::generated::{self, UTC};
-use crate::schema::expression;
 use crate::session::Session;
 use crate::text::{hex, quote_name, quote_string};
 use replication::replica::documents;
@@ -43,18 +42,15 @@ pub fn record_cascade(
     table: &Arc<Table>,
     (before, after): (&[Value], &[Value]),
 ) -> Result<()> {
-    let inputs_of = |at: &usize| {
-        let sql = expression::of_column(&table.columns[*at]).unwrap_or_default();
-        let given = expression::inputs(table, sql).filter(|it| it.generated.is_none());
-        given.map(|it| table.position(it.id))
-    };
-    let mut columns = generated::unlisted_columns(session, table)?;
-    columns.retain(|column| inputs_of(column).any(|at| before[at] != after[at]));
-    if columns.is_empty() {
-        return Ok(());
+    for (column, inputs) in generated::affected_by(table, |at| before[at] != after[at]) {
+        if session.replication.copies_rows {
+            session.replication.cascaded.insert((table.id, column), Arc::clone(table));
+        }
+        if generated::unlisted_columns(session, table)?.contains(&column) {
+            write(session, txn, table, after, &[column], &inputs)?;
+        }
     }
-    session.replication.unchecked_cascade = Some(table.name.clone());
-    write(session, txn, table, after, &columns, &Vec::from_iter(columns.iter().flat_map(inputs_of)))
+    Ok(())
 }
 
 /// Asserts the values of `columns`. With `inputs`, that applies only if the row still has those.

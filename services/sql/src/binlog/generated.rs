@@ -98,6 +98,17 @@ pub fn unlisted_columns(session: &mut Session, table: &Arc<Table>) -> Result<Vec
     Ok(answer)
 }
 
+/// The positions of the generated columns that read a changed column, each with those of all its
+/// inputs that are not generated.
+pub fn affected_by(table: &Table, is_changed: impl Fn(usize) -> bool) -> Vec<(usize, Vec<usize>)> {
+    let with_inputs = |(at, column): (usize, &Column)| {
+        let inputs = expression::inputs(table, &column.generated.as_ref()?.expression);
+        let given = inputs.filter(|it| it.generated.is_none()).map(|it| table.position(it.id));
+        Some((at, Vec::from_iter(given))).filter(|it| it.1.iter().any(|at| is_changed(*at)))
+    };
+    table.columns.iter().enumerate().filter_map(with_inputs).collect()
+}
+
 /// A time zone and a mode under which some generated columns get the values that a row has.
 pub fn find_settings(
     session: &mut Session,
@@ -175,8 +186,11 @@ pub async fn stale_among<'a>(
 
 /// The positions in `old` of the columns that [`stale_column`] looks at.
 pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
-    let mut columns =
-        if involves_dates(old) || divides(old) { stored_columns(old) } else { Vec::new() };
+    let mut columns = if involves_dates(old) || depends_on_session(old) {
+        stored_columns(old)
+    } else {
+        Vec::new()
+    };
     columns.retain(|at| new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
     columns
 }
@@ -193,13 +207,14 @@ pub fn may_be_padded(old: &Table, new: &Table) -> Vec<usize> {
     columns
 }
 
-/// Whether a generated column may depend on `div_precision_increment`.
-pub fn divides(table: &Table) -> bool {
-    table
-        .columns
-        .iter()
-        .filter_map(|it| it.generated.as_ref())
-        .any(|it| it.expression.contains('/'))
+/// Whether a generated column may depend on `div_precision_increment` or `NO_BACKSLASH_ESCAPES`.
+pub fn depends_on_session(table: &Table) -> bool {
+    doubts::matches_patterns(table)
+        || table
+            .columns
+            .iter()
+            .filter_map(|it| it.generated.as_ref())
+            .any(|it| it.expression.contains('/'))
 }
 
 /// Whether a table has stored generated columns that may depend on the time zone or the mode.

@@ -149,6 +149,7 @@ fn is_in(class: char, Argument { ty, constant }: &Argument) -> bool {
         _ if ty.zerofill && ty.is_numeric() => false,
         'i' => ty.is_integer(),
         'I' => ty.is_integer() && !(ty.kind == Kind::BigInt && ty.unsigned),
+        'U' => ty.is_integer() && ty.unsigned,
         'F' => ty.is_real() && !ty.is_fixed_float(),
         'W' => ty.kind == Kind::Double,
         'x' => ty.is_real() && is_computed(ty),

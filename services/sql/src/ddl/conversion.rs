@@ -110,7 +110,29 @@ pub fn retyped_input<'a>(old: &Table, new: &'a Table, column: &Column) -> Option
             },
         )
     };
-    inputs(new, &generated.expression).find(may_be_kept)
+    inputs(new, &generated.expression).find(may_be_kept).or_else(|| reread_input(old, new, column))
+}
+
+/// An input that gives an existing generated column something else, although its values stay: it
+/// has the name that another column had, other leading zeros, or a default that `DEFAULT()` reads.
+fn reread_input<'a>(old: &Table, new: &'a Table, column: &Column) -> Option<&'a Column> {
+    let sql = &column.generated.as_ref().filter(|_| column.id.0 < old.next_column_id)?.expression;
+    let mut involved = inputs(new, sql).chain([column]).filter_map(|it| it.generated.as_ref());
+    let reads_defaults = involved.any(|it| it.expression.contains("default("));
+    let padding = |it: &Column| it.ty.zerofill.then_some(it.ty.length);
+    let default = |it: &Column| match &it.default {
+        Some(sql_query::schema::ColumnDefault::Value(value)) if reads_defaults => {
+            Some(value.clone())
+        }
+        _ => None,
+    };
+    inputs(new, sql).find(|now| {
+        old.column_named(&now.name).map(|at| &old.columns[at]).is_some_and(|before| {
+            before.id != now.id
+                || padding(before) != padding(now)
+                || default(before) != default(now)
+        })
+    })
 }
 
 /// The generated column with a new type that a stored column is or reads. Whether the other server
@@ -125,15 +147,20 @@ pub fn retyped_generated<'a>(
     involved.find(|it| it.generated.is_some() && is_retyped(old, it))
 }
 
-/// Whether a generated column gets a new type, in which it may have other values.
+/// Whether a generated column gets a new type or reads something else, so that it may have other
+/// values.
 pub fn retypes_generated(old: &Table, new: &Table) -> bool {
-    new.columns.iter().any(|it| it.generated.is_some() && is_retyped(old, it))
+    new.columns.iter().any(|it| {
+        it.generated.is_some() && is_retyped(old, it) || reread_input(old, new, it).is_some()
+    })
 }
 
 /// Whether a column is generated, and a new type of its own or of an input may change its values.
 pub fn is_affected(old: &Table, new: &Table, column: &Column) -> bool {
     column.generated.as_ref().is_some_and(|generated| {
-        is_retyped(old, column) || inputs(new, &generated.expression).any(|it| is_retyped(old, it))
+        is_retyped(old, column)
+            || inputs(new, &generated.expression).any(|it| is_retyped(old, it))
+            || reread_input(old, new, column).is_some()
     })
 }
 
@@ -146,11 +173,11 @@ pub fn may_change(old: &Table, new: &Table, column: &Column) -> bool {
             is_retyped(old, now)
                 || sql(before) != sql(now)
                 || before.ty.nullable && !now.ty.nullable
-                || before.ty.zerofill != now.ty.zerofill
                 || before.auto_increment != now.auto_increment
         })
     };
     sql(column).is_some_and(|sql| inputs(new, &sql).chain([column]).any(is_redefined))
+        || reread_input(old, new, column).is_some()
 }
 
 fn is_retyped(old: &Table, Column { id, ty, .. }: &Column) -> bool {

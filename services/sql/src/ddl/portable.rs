@@ -5,7 +5,7 @@
 
 use super::alter::has_rows;
 use super::operation::Operation;
-use super::{conversion, defaults, numbering, switch};
+use super::{conversion, defaults, instants, numbering, switch};
 use crate::binlog::doubts::{self, Zones};
 use crate::binlog::known;
 use crate::restore::STAGED;
@@ -95,13 +95,21 @@ pub fn check_filled(op: &Operation, table: &Table) -> Result<()> {
 }
 
 /// Whether a replica may give the existing rows other values for a new or a recomputed column.
-pub fn has_uncertain_default(op: &Operation, old: &Table, new: &Table) -> Result<bool> {
-    let new = &Arc::new(new.clone());
+pub fn has_uncertain_default(
+    op: &Operation,
+    old: &Table,
+    new: &Table,
+    changes: &[Change],
+) -> Result<bool> {
+    let (may_copy, new) = (instants::may_convert(old, new, changes), &Arc::new(new.clone()));
     for column in &new.columns {
         let is_new = is_added(old, column);
-        let is_uncertain = match column.generated {
+        let is_uncertain = match &column.generated {
             None => is_new && known::dependency(new, column, op.cx)?.is_some(),
-            Some(_) => conversion::may_change(old, new, column) && doubts::concern(new, column)?,
+            Some(it) => {
+                (it.stored && may_copy || conversion::may_change(old, new, column))
+                    && doubts::concern(new, column)?
+            }
         };
         if is_uncertain {
             return Ok(true);

@@ -140,7 +140,10 @@ impl replica::Session for Applier {
             let mut uncertain = computed::uncertain_virtuals(changes, &cx)?;
             // An update leaves out the columns that it has not changed.
             let is_update = changes.rows.first().is_some_and(|it| it.before.is_some());
-            uncertain.retain(|(at, _)| !(is_update && changes.gaps.after.contains(at)));
+            let may_omit = is_update || changes.is_mariadb;
+            let omitted = Vec::from_iter(
+                uncertain.extract_if(.., |(at, _)| may_omit && changes.gaps.after.contains(at)),
+            );
             let empty = match changes.may_be_buffered && !is_update {
                 true => EmptyTable::find(session, txn, &changes.table).await?,
                 false => None,
@@ -149,13 +152,17 @@ impl replica::Session for Applier {
             for number in 0..changes.rows.len() {
                 let change = gaps::fill((session, txn, &mut cx), &writer, changes, number).await?;
                 let RowChange { before, after } = &*change;
+                computed::check_gaps(changes, &change, &omitted)?;
                 if let Some(row) = after {
                     computed::check_row(session, txn, &changes.table, row, &uncertain)?;
                 }
                 let environment = Environment { session, transaction: txn, context: &mut cx };
                 writer.apply_row(environment, before.as_deref(), after.as_deref(), finder).await?;
             }
-            computed::check_cascades(session).await?;
+            match changes.is_from_cluster {
+                true => session.replication.cascaded.clear(),
+                false => computed::check_cascades(session, changes.is_mariadb)?,
+            }
             if let Some(table) = empty {
                 table.confirm(session, txn).await?;
             }
@@ -183,7 +190,7 @@ impl replica::Session for Applier {
             self.session.variables.settings.insert_id = None;
             crate::analyzer::note_changes(&mut self.session);
             result
-                .and(computed::check_cascades(&mut self.session).await)
+                .and(computed::check_cascades(&mut self.session, statement.query.is_mariadb))
                 .map_err(|error| within(&text, error))
         })
     }

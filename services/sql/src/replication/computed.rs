@@ -9,12 +9,13 @@ use crate::binlog::generated;
 use crate::schema::expression;
 use crate::session::Session;
 use bytes::Bytes;
+use replication::RowChange;
 use replication::replica::documents;
 use replication::replica::{Changes, Probe};
-use sql_query::describe_expression;
 use sql_query::schema::{Column, Generated, Table, TableName};
+use sql_query::{BoundCall, describe_expression, expression_calls};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Error, Kind, Result, SqlMode, Value};
+use sql_types::{Context, Error, Kind, Result, SqlMode, Type, Value};
 use std::sync::Arc;
 
 /// The positions of the virtual columns that the source may compute otherwise, with the reasons.
@@ -31,16 +32,24 @@ pub fn uncertain_virtuals(changes: &Changes, cx: &Context) -> Result<Vec<(usize,
 
 /// A virtual column is computed when it is read. MariaDB then cuts off the fraction of a second that
 /// the column cannot hold, and MySQL rounds it.
-pub fn check_fractions(table: &Table, cx: &Context) -> Result<()> {
-    for column in table.columns.iter().filter(|it| it.is_virtual() && it.ty.is_temporal()) {
-        let Some(Generated { expression, .. }) = &column.generated else { continue };
-        let ty = describe_expression(expression, table, cx)?.ty;
-        let digits = match ty.is_string() {
-            true if column.ty.kind == Kind::Date => 0,
+pub fn check_fractions(table: &Arc<Table>, cx: &Context) -> Result<()> {
+    let cuts = |from: &Type, to: &Type| {
+        let digits = match from.is_string() {
+            true if to.kind == Kind::Date => 0,
             true => 6,
-            false => ty.scale.min(6),
+            false => from.scale.min(6),
         };
-        if digits > column.ty.scale {
+        to.is_temporal() && digits > to.scale
+    };
+    let is_cutting_cast = |call: &BoundCall| match (&*call.name, &call.arguments[..]) {
+        ("cast", [from, to]) => to.ty.kind != Kind::Date && cuts(&from.ty, &to.ty),
+        _ => false,
+    };
+    for column in table.columns.iter().filter(|it| it.is_virtual()) {
+        let Some(Generated { expression, .. }) = &column.generated else { continue };
+        if cuts(&describe_expression(expression, table, cx)?.ty, &column.ty)
+            || expression_calls(expression, table, cx)?.iter().any(is_cutting_cast)
+        {
             return Err(Error::unsupported(format!(
                 "the virtual column {}, whose fractions of a second MariaDB cuts off; give it all \
                  digits on the source, or make it a stored column",
@@ -82,25 +91,63 @@ pub fn check_row(
     Ok(())
 }
 
-/// Fails if a cascade has changed such a column, because no event has the source's value. A saved
-/// binlog has no source, and another cluster computes the same.
-pub async fn check_cascades(session: &mut Session) -> Result<()> {
-    let Some(table) = session.replication.unchecked_cascade.take() else { return Ok(()) };
-    let replica = &session.engine.replication.replica;
-    if replica.source().await?.is_none()
-        || Probe::connect(replica, &table).await?.is_cluster().await
-    {
-        return Ok(());
+/// MariaDB leaves virtual columns out of a partial image even if the change gives them new values.
+pub fn check_gaps(
+    changes: &Changes,
+    change: &RowChange,
+    omitted: &[(usize, String)],
+) -> Result<()> {
+    let is_checked = changes.is_mariadb && !omitted.is_empty();
+    let Some(after) = change.after.as_ref().filter(|_| is_checked) else { return Ok(()) };
+    let is_changed = |at: usize| change.before.as_ref().is_none_or(|it| it[at] != after[at]);
+    let affected = generated::affected_by(&changes.table, is_changed);
+    match omitted.iter().find(|(at, _)| affected.iter().any(|it| it.0 == *at)) {
+        Some((_, reason)) => Err(Error::unsupported(format!(
+            "a row without a virtual column that depends on {reason}; set binlog_row_image=FULL on \
+             the source"
+        ))),
+        None => Ok(()),
     }
-    Err(Error::unsupported(format!(
-        "a cascade that changes a virtual column of {}.{} which the source may compute otherwise; \
-         drop that column on both sides, or give it a simpler expression",
-        table.database, table.name
-    )))
 }
 
-/// Fails unless the source's table has rows, and all have in a column what its expression gives.
+/// Fails if a cascade has changed an uncertain column, because no event has the source's value.
+pub fn check_cascades(session: &mut Session, is_mariadb: bool) -> Result<()> {
+    for ((_, at), table) in std::mem::take(&mut session.replication.cascaded) {
+        let (column, cx) = (&table.columns[at], session.new_context());
+        if !crate::schema::columns::is_hidden(column)
+            && let Some(reason) = settings::column_dependency(is_mariadb, &table, column, &cx)?
+        {
+            return Err(Error::unsupported(format!(
+                "a cascade that changes a virtual column of {}, which depends on {reason}; drop that \
+                 column on both sides, or give it a simpler expression",
+                table.name.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Fails unless all rows that the source still has of a table have in a column what its expression
+/// gives.
 pub async fn confirm(
+    session: &mut Session,
+    name: &TableName,
+    table: &Table,
+    at: usize,
+) -> Result<()> {
+    const NO_SUCH_TABLE: [u16; 2] = [1049, 1146];
+    match compare_rows(session, name, table, at).await {
+        Err(error) if NO_SUCH_TABLE.contains(&error.code) => {}
+        result => result?,
+    }
+    let (claim, _) = session.replication.claim.as_ref().expect("a definition has a claim");
+    match claim.is_renamed_later(&session.engine.replication.replica, name).await? {
+        true => Err(Error::new(1412, "it has renamed the table since")),
+        false => Ok(()),
+    }
+}
+
+async fn compare_rows(
     session: &mut Session,
     name: &TableName,
     table: &Table,
@@ -119,7 +166,6 @@ pub async fn confirm(
     probe.begin_rows(&columns).await?;
     let (txn, mut cx) = (session.store.begin(Isolation::ReadCommitted), Context::new(0, 0));
     cx.mode = SqlMode::ALLOW_INVALID_DATES;
-    let mut result = Err(Error::new(1032, "its table is empty"));
     while let Some(texts) = probe.next_row().await? {
         let mut row = vec![Value::Null; table.columns.len()];
         for ((at, column), text) in positions.iter().zip(&columns).zip(texts) {
@@ -129,10 +175,9 @@ pub async fn confirm(
             let message = format!("it has the value {:.80}", row[at].to_sql(&cx));
             return Err(Error::new(1032, message));
         }
-        result = Ok(());
     }
     probe.quit().await;
-    result
+    Ok(())
 }
 
 fn read_value(text: Bytes, column: &Column, cx: &Context) -> Result<Value> {

@@ -107,17 +107,17 @@ pub async fn check(
             check_hex_defaults(query, Some(&*old.table), changes)?;
             partitions::check(session, query, (&old.table, &new.table), changes).await?;
             check_defaults(session, &old.table, &new.table).await?;
+            if query.text.ends_with(repeat::ROWS_FOLLOW) {
+                return Ok(());
+            }
             // A saved binlog is this cluster's own, and has no source that could be asked.
             if !session.replication.replays_saved() {
                 check_computed(session, query, &old.table, &new.table, changes).await?;
             }
-            if query.text.ends_with(repeat::ROWS_FOLLOW) {
-                return Ok(());
-            }
-            let may_divide_again = generated::divides(&old.table)
+            let may_compute_again = generated::depends_on_session(&old.table)
                 && alter::mysql_may_copy(&old.table, &new.table, changes);
             if query.time_zone.is_some()
-                || may_divide_again
+                || may_compute_again
                 || alter::copies(&old.table, &new.table, changes)
             {
                 check_generated(session, &old.table, &new.table).await?;
@@ -298,17 +298,13 @@ async fn check_computed(
     changes: &[Change],
 ) -> Result<()> {
     let (cx, copies) = (session.new_context(), alter::copies(old, new, changes));
-    let has_setting =
-        [Setting::Locale, Setting::PaddedChars].iter().any(|it| query.settings.contains(it));
     let renamed = changes.iter().rev().find_map(|change| match change {
         Change::Rename(name) => Some(session.resolve(name)),
         _ => None,
     });
     let name = renamed.transpose()?.unwrap_or_else(|| old.name.clone());
     let is_computed = |column: &&Column| match &column.generated {
-        Some(generated) if generated.stored => {
-            copies || has_setting && alter::mysql_may_copy(old, new, changes)
-        }
+        Some(generated) if generated.stored => copies || alter::mysql_may_copy(old, new, changes),
         Some(_) => !schema::columns::is_hidden(column) && conversion::may_change(old, new, column),
         None => copies && is_added(old, column),
     };

@@ -50,8 +50,6 @@ const SAME: &[(&str, &[&str])] = &[
     ("time,hour,minute,second,microsecond", &["DTSC"]),
     ("timestamp", &["Dt -"]),
     ("date_format", &["Dt t"]),
-    ("date_add,date_sub", &["DS idt t"]),
-    ("timestampadd", &["t id DS"]),
     ("datediff", &["DS"]),
     ("timestampdiff", &["t DS"]),
     ("extract", &["t D"]),

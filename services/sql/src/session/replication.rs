@@ -6,7 +6,7 @@ use replication::replica::{Claim, Coordinates};
 use replication::source::Recorder;
 use replication::{GtidSet, Identity};
 use sql_query::TableWriter;
-use sql_query::schema::{Table, TableName};
+use sql_query::schema::{Table, TableId};
 use sql_types::{Collation, Context, Error, Result, SqlMode};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,8 +40,8 @@ pub struct ReplicationState {
     pub generators: Vec<Generator>,
     /// For the tables that were written last, the columns that MySQL may compute otherwise.
     pub unlisted_columns: Vec<(Arc<Table>, Vec<usize>)>,
-    /// A table in which a cascade has changed an input of such a column. The applier takes it.
-    pub unchecked_cascade: Option<TableName>,
+    /// The positions of the generated columns whose inputs the applier's cascades have changed.
+    pub cascaded: BTreeMap<(TableId, usize), Arc<Table>>,
     /// Whether the client is a MySQL replica, or `mysqlbinlog`.
     pub feeds_mysql: bool,
 }
