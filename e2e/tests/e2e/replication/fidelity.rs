@@ -890,6 +890,12 @@ const MYSQL: &[Case] = &[
         Same("SELECT id, day FROM shelved"),
     ),
     (
+        "CREATE TABLE touched (id INT PRIMARY KEY, n INT, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED);
+        SET time_zone = '+08:00';\nINSERT INTO touched (id, at) VALUES (1, '2020-01-01 01:00');
+        SET binlog_format = STATEMENT;\nUPDATE touched SET n = 1",
+        Stop("computed in another time zone"),
+    ),
+    (
         "CREATE TABLE relabeled (e ENUM('a', 'é')) CHARSET latin1;
         INSERT INTO relabeled VALUES ('é');
         ALTER TABLE relabeled MODIFY e ENUM('é', 'a'), CONVERT TO CHARACTER SET utf8mb4",

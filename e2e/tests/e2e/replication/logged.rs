@@ -177,7 +177,9 @@ fn the_binlog_has_full_definitions_innodb_and_time_zones() {
         let has = |text: &str| events.windows(text.len()).any(|it| it == text.as_bytes());
         let found =
             [NO_ZONE, "UTC"].into_iter().find(|it| has(&format!("{}{it}", it.len() as u8 as char)));
-        assert_eq!(found, *zone, "{script}");
+        let listed = underpin.client(0).rows("SHOW BINLOG EVENTS");
+        let lacks_key = super::servers::text(&listed[listed.len() - 2][5]).contains(NO_KEY);
+        assert_eq!(found.or(lacks_key.then_some(NO_KEY)), *zone, "{script}");
     }
 }
 
@@ -263,9 +265,10 @@ fn deep_mysql_keeps_the_hidden_table_and_gets_the_same_rows() {
 }
 
 const NO_ZONE: &str = "generated columns would differ";
+const NO_KEY: &str = "generated columns need a primary key";
 
-/// Rows whose generated columns MySQL may compute otherwise, each with the time zone at which a
-/// replica without time zone tables then stops.
+/// Rows whose generated columns MySQL may compute otherwise, each with the time zone or the
+/// assertion at which a replica without time zone tables then stops.
 const DOUBTS: &[(&str, Option<&str>)] = &[
     (
         "CREATE TABLE sure (f DOUBLE, s CHAR(3) KEY, d DATETIME, a TEXT AS (CONCAT(f, ',')) STORED,
@@ -280,16 +283,16 @@ const DOUBTS: &[(&str, Option<&str>)] = &[
         INSERT INTO printed (f) VALUES (1e-7)",
         None,
     ),
-    ("ALTER TABLE tiny ADD h VARCHAR(99) AS (CONCAT(IFNULL(f, 0))) STORED", Some(NO_ZONE)),
+    ("ALTER TABLE tiny ADD h VARCHAR(99) AS (CONCAT(IFNULL(f, 0))) STORED", Some(NO_KEY)),
     (
         "CREATE TABLE waves (f DOUBLE, g DOUBLE AS (SIN(f)) VIRTUAL);
         INSERT INTO waves (f) VALUES (1)",
-        Some(NO_ZONE),
+        Some(NO_KEY),
     ),
     (
         "CREATE TABLE due (a DECIMAL(9,2), b DECIMAL(9,2), g VARCHAR(20) AS (a - b) STORED);
         INSERT INTO due (a, b) VALUES (19.99, 19.99)",
-        Some(NO_ZONE),
+        Some(NO_KEY),
     ),
     (
         r"CREATE TABLE matched (s CHAR(3), g INT AS (s LIKE 'a\\_') STORED);
@@ -328,7 +331,8 @@ fn deep_mysql_stops_at_rows_that_it_may_compute_otherwise() {
         super::wait_for(&mut replica, "Replica_SQL_Running", "No");
         let status = replica.status();
         assert!(
-            status["Last_SQL_Errno"] == "1298" && status["Last_SQL_Error"].contains(zone),
+            status["Last_SQL_Errno"] == if *zone == NO_KEY { "1411" } else { "1298" }
+                && status["Last_SQL_Error"].contains(zone),
             "{status:#?}"
         );
         let end = super::servers::text(&source.rows("SHOW BINARY LOG STATUS")[0][1]);

@@ -103,9 +103,7 @@ pub enum Setting {
 impl Query {
     /// `BEGIN` or `COMMIT`. It names a collation that MariaDB knows too.
     pub(crate) fn control(text: &'static str) -> Query {
-        // A MySQL replica opens the tables of later row events with these collations, and binds
-        // their generated columns and checks with them.
-        let collation = Collation::DEFAULT.id();
+        let collation = Collation::Utf8mb4GeneralCi.id();
         Query {
             text: text.into(),
             database: None,
@@ -113,7 +111,9 @@ impl Query {
             foreign_key_checks: true,
             client_collation: collation,
             connection_collation: collation,
-            utf8mb4_collation: collation,
+            // A MySQL replica opens the tables of later row events with it, and gives it to the
+            // literals of their generated columns and checks.
+            utf8mb4_collation: Collation::DEFAULT.id(),
             server_collation: collation,
             time_zone: None,
             now_micros: 0,
@@ -227,10 +227,8 @@ impl Query {
         let mut status = Reader::new(input.prefixed(2)?);
         let now_micros = i64::from(event.time) * 1_000_000;
         let mut query = Query { now_micros, is_mariadb, ..Query::control("") };
-        // The servers that do not log these have this default.
-        let older = Collation::Utf8mb4GeneralCi.id();
-        [query.client_collation, query.connection_collation] = [older; 2];
-        [query.server_collation, query.utf8mb4_collation] = [older; 2];
+        // The servers that do not log it have this default.
+        query.utf8mb4_collation = Collation::Utf8mb4GeneralCi.id();
         query.note(Setting::ThreadSpecific, event.flags & THREAD_SPECIFIC != 0);
         query.note(Setting::NoTransactions, event.flags & NO_TRANSACTIONS != 0);
         query.note(Setting::MixedEngines, event.flags & MIXED_ENGINES != 0);

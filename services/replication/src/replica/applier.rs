@@ -131,10 +131,10 @@ impl Claim {
         self.after.write(txn)
     }
 
-    /// Whether the source has moved rows to or from a table's name since the statement.
-    pub async fn is_renamed_later(&self, replica: &Replica, table: &TableName) -> Result<bool> {
+    /// Whether a column on the source [still shows](super::witness) what the statement has computed.
+    pub async fn has_witness(&self, replica: &Replica, column: (&TableName, &str)) -> Result<bool> {
         let source = replica.source().await?.ok_or_else(super::control::no_source)?;
-        renames::moves_rows_after(&source, self.after.coordinates.clone(), table).await
+        Ok(!super::witness::is_spoiled(&source, self.after.coordinates.clone(), column).await?)
     }
 
     /// Whether the statement is from a [saved binlog](super::replay), which Underpin has written.

@@ -113,35 +113,13 @@ pub async fn check_definition(db: &Database, relayed: &Relayed) -> Result<()> {
     Err(Error::new(1412, message))
 }
 
-/// Whether a later statement in the source's binlog gives a table's name to other rows, or its rows
-/// another name.
-pub async fn moves_rows_after(
-    source: &Source,
-    mut position: Coordinates,
-    table: &TableName,
-) -> Result<bool> {
-    let is_move = |verb: &str, next: &str| match verb {
-        "RENAME" => !matches!(next, "COLUMN" | "INDEX" | "KEY"),
-        _ => (verb, next) == ("EXCHANGE", "PARTITION"),
-    };
-    let (mut is_moved, mut has_ended) = (false, false);
-    while !is_moved && !has_ended {
-        let visit = |it: &Relayed, _: &mut _| is_moved |= tables_if(it, is_move).contains(table);
-        has_ended = tail::read(inventory::connect(source).await?, &mut position, visit).await?;
-    }
-    Ok(is_moved)
-}
-
 fn renamed(relayed: &Relayed) -> Vec<TableName> {
-    tables_if(relayed, |verb, next| {
-        matches!((verb, next), ("RENAME" | "CHANGE", _) | ("EXCHANGE", "PARTITION"))
-    })
-}
-
-/// The tables of a definition that has two such words in a row, in upper case.
-fn tables_if(relayed: &Relayed, are_such: fn(&str, &str) -> bool) -> Vec<TableName> {
     let Some(Subject::Tables(tables)) = Subject::of_definition(relayed) else { return Vec::new() };
-    let is_verb = |words: &[String]| are_such(&words[0].to_uppercase(), &words[1].to_uppercase());
+    let is_verb = |words: &[String]| match &*words[0].to_uppercase() {
+        "RENAME" | "CHANGE" => true,
+        "EXCHANGE" => words[1].eq_ignore_ascii_case("PARTITION"),
+        _ => false,
+    };
     let query = Query::from_event(&relayed.events[0], false);
     let renames = query.is_ok_and(|(query, _)| subject::names(&query).windows(2).any(is_verb));
     if renames { tables.names } else { Vec::new() }

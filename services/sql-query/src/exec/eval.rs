@@ -141,7 +141,7 @@ impl Run<'_> {
         for (at, expr) in columns {
             row[*at] = match self.compute_on(row, expr)? {
                 // A statement that ignores errors has let this row in.
-                Value::Null if !expr.ty.nullable => expr.ty.zero(),
+                Value::Null if !expr.ty.nullable => expr.ty.in_place_of_null(),
                 value => value,
             };
         }

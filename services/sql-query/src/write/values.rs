@@ -114,8 +114,7 @@ impl Target {
             return Err(Error::null_in_column(&column.name));
         }
         run.cx.warn(Error::null_in_column(&column.name))?;
-        // An ENUM gets the empty value of invalid input, and not its first label.
-        Ok(if column.ty.kind == Kind::Enum { Value::Enum(0, "".into()) } else { column.ty.zero() })
+        Ok(column.ty.in_place_of_null())
     }
 
     /// Returns the default of a column that is not an expression.

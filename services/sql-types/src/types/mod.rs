@@ -318,6 +318,12 @@ impl Type {
         }
     }
 
+    /// What a NOT NULL column gets for NULL where that is no error. An ENUM gets the empty value of
+    /// invalid input, and not its first label.
+    pub fn in_place_of_null(&self) -> Value {
+        if self.kind == Kind::Enum { Value::Enum(0, Bytes::new()) } else { self.zero() }
+    }
+
     /// The most bytes that a value takes in MySQL, for the limits of keys and rows.
     pub fn max_bytes(&self) -> u64 {
         let fraction = u64::from(self.scale).div_ceil(2);

@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// How much of the list of a document's types is compared. By default, MySQL cuts it off at 1,024.
 const TYPES_LENGTH_MAX: usize = 1000;
 
-/// Records the assertion about a row that has just been recorded, if it needs one and has a key.
+/// Records the assertion about a row that has just been recorded, if it needs one.
 pub fn record(
     session: &mut Session,
     txn: &Transaction,
@@ -28,7 +28,7 @@ pub fn record(
 ) -> Result<()> {
     let Some(table) = generated::definition(session, table) else { return Ok(()) };
     let columns = generated::unlisted_columns(session, &table)?;
-    if columns.is_empty() || row_key(&table).is_none() {
+    if columns.is_empty() {
         return Ok(());
     }
     write(session, txn, &table, row, &columns, &[])
@@ -42,8 +42,11 @@ pub fn record_cascade(
     table: &Arc<Table>,
     (before, after): (&[Value], &[Value]),
 ) -> Result<()> {
-    for (column, inputs) in generated::affected_by(table, |at| before[at] != after[at]) {
-        if session.replication.copies_rows {
+    let is_changed = |at: usize| before[at] != after[at];
+    // The assertion of an earlier cascade does not find a row that has moved.
+    let has_moved = key_positions(table).into_iter().any(is_changed);
+    for (column, inputs) in generated::affected_by(table, |at| has_moved || is_changed(at)) {
+        if session.replication.copies_rows && inputs.iter().any(|at| is_changed(*at)) {
             session.replication.cascaded.insert((table.id, column), Arc::clone(table));
         }
         if generated::unlisted_columns(session, table)?.contains(&column) {
@@ -76,12 +79,12 @@ fn write(
         let tests = positions.iter().map(|at| test(&table.columns[*at], &row[*at], &cx));
         tests.collect::<Result<Vec<_>>>().map(|it| it.join(" AND "))
     };
-    let parts = row_key(table).into_iter().flat_map(|key| &key.parts);
-    let key = Vec::from_iter(parts.map(|part| table.position(part.column)));
+    let key = key_positions(table);
     let (name, finds) = (quote_name(&table.name.name), all(equals, &key)?);
     let (holds, applies) = (all(is_identical, columns)?, all(is_identical, inputs)?);
     // With FOR UPDATE, the replica's filters treat the statement as they treat the table's rows.
     let query = match (&key[..], inputs) {
+        // Without a key, each assertion would make the replica scan the table.
         ([], _) => format!("FALSE FROM {name} LIMIT 1"),
         (_, []) => format!("{holds} FROM {name} t WHERE {finds}"),
         _ => format!(
@@ -94,6 +97,11 @@ fn write(
         "DO UUID_TO_BIN(IF((SELECT {query} FOR UPDATE), NULL, 'generated columns {failure}'))"
     );
     Recorder::assertion(txn, &table.name.database, text, (zone, mode))
+}
+
+fn key_positions(table: &Table) -> Vec<usize> {
+    let parts = row_key(table).into_iter().flat_map(|key| &key.parts);
+    parts.map(|part| table.position(part.column)).collect()
 }
 
 /// A condition for which MySQL can use an index.

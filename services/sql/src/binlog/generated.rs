@@ -8,11 +8,10 @@ use super::doubts::{self, Zones};
 use crate::schema::expression;
 use crate::session::Session;
 use crate::session::replication::Generator;
-use replication::row_key;
 use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Kind, Result, SqlMode, TimeZone, Value};
+use sql_types::{Context, Error, Kind, Result, SqlMode, TimeZone, Value};
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
@@ -39,13 +38,7 @@ pub fn settings_to_log(
     let (columns, has_dates) = (stored_columns(&table), stores_dates(&table));
     let (is_given, row) = (has_given_values(session), after.or(before).unwrap_or_default());
     let stop = after.map(|_| (NO_ZONE.into(), SqlMode(0)));
-    // Without a key, each assertion would make the replica scan the table.
-    if after.is_some()
-        && row_key(&table).is_none()
-        && !unlisted_columns(session, &table)?.is_empty()
-    {
-        return Ok(stop);
-    } else if columns.is_empty() {
+    if columns.is_empty() {
         return Ok(None);
     }
     let zones = doubts::zones(&table)?;
@@ -107,6 +100,21 @@ pub fn affected_by(table: &Table, is_changed: impl Fn(usize) -> bool) -> Vec<(us
         Some((at, Vec::from_iter(given))).filter(|it| it.1.iter().any(|at| is_changed(*at)))
     };
     table.columns.iter().enumerate().filter_map(with_inputs).collect()
+}
+
+/// Fails if an update has given a stored column another value for the same inputs. A source that
+/// has logged it as a statement may have kept the value, which came from other settings.
+pub fn check_kept(table: &Table, (before, after): (&[Value], &[Value])) -> Result<()> {
+    let is_changed = |at: usize| before[at] != after[at];
+    let is_affected = |at: usize| affected_by(table, is_changed).iter().any(|it| it.0 == at);
+    match stored_columns(table).into_iter().find(|at| is_changed(*at) && !is_affected(*at)) {
+        Some(at) => Err(Error::unsupported(format!(
+            "statement events for a row whose column {} was computed in another time zone or mode; \
+             set binlog_format=ROW on the source",
+            table.columns[at].name
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// A time zone and a mode under which some generated columns get the values that a row has.

@@ -180,9 +180,14 @@ pub fn may_change(old: &Table, new: &Table, column: &Column) -> bool {
         || reread_input(old, new, column).is_some()
 }
 
-fn is_retyped(old: &Table, Column { id, ty, .. }: &Column) -> bool {
+/// NOT NULL counts for a generated column, because it turns a computed NULL into a zero.
+fn is_retyped(old: &Table, Column { id, ty, generated, .. }: &Column) -> bool {
     let before = old.columns.iter().find(|it| it.id == *id);
-    before.is_some_and(|it| !holds_the_same(&it.ty, ty) || !holds_the_same(ty, &it.ty))
+    before.is_some_and(|it| {
+        !holds_the_same(&it.ty, ty)
+            || !holds_the_same(ty, &it.ty)
+            || generated.is_some() && it.ty.nullable != ty.nullable
+    })
 }
 
 /// Refuses to fill a new column with empty geometries, or with zero dates if the mode forbids them.

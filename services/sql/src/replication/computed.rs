@@ -141,9 +141,10 @@ pub async fn confirm(
         result => result?,
     }
     let (claim, _) = session.replication.claim.as_ref().expect("a definition has a claim");
-    match claim.is_renamed_later(&session.engine.replication.replica, name).await? {
-        true => Err(Error::new(1412, "it has renamed the table since")),
-        false => Ok(()),
+    let column = (name, &*table.columns[at].name);
+    match claim.has_witness(&session.engine.replication.replica, column).await? {
+        true => Ok(()),
+        false => Err(Error::new(1412, "a later statement has renamed or used them")),
     }
 }
 

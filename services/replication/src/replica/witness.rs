@@ -1,0 +1,79 @@
+//! Tells whether the source's table can still confirm the values that a definition has computed.
+//!
+//! The source has moved on since. That does no harm as long as the name means the same column of
+//! the same rows, and each row that has changed or gone there will do so here by a row event.
+
+use super::relay::Relayed;
+use super::state::Coordinates;
+use super::{Source, inventory, subject, tail};
+use crate::binlog::event::{self, Event};
+use crate::binlog::query::Query;
+use sql_query::schema::TableName;
+use sql_types::Result;
+
+/// Whether a statement after a position in the source's binlog may have ended that.
+pub async fn is_spoiled(
+    source: &Source,
+    mut position: Coordinates,
+    (table, column): (&TableName, &str),
+) -> Result<bool> {
+    let [database, table, column] = [&*table.database, &*table.name, column].map(str::to_uppercase);
+    let spoils = |event: &Event| {
+        let Ok((query, _)) = Query::from_event(event, false) else { return true };
+        let words = Vec::from_iter(subject::names(&query).iter().map(|it| it.to_uppercase()));
+        let is_default = query.database.is_some_and(|it| it.to_uppercase() == database);
+        words.contains(&table)
+            && (is_default || words.contains(&database))
+            && hides_values(&Vec::from_iter(words.iter().map(String::as_str)), &column)
+    };
+    let (mut found, mut has_ended) = (false, false);
+    while !found && !has_ended {
+        let visit = |relayed: &Relayed, _: &mut _| {
+            found |= relayed.events.iter().filter(|it| it.kind == event::QUERY).any(spoils);
+        };
+        has_ended = tail::read(inventory::connect(source).await?, &mut position, visit).await?;
+    }
+    Ok(found)
+}
+
+/// Whether a statement about the table renames it or the column, or may select rows by the column.
+/// The words are in upper case and without quotes.
+fn hides_values(words: &[&str], column: &str) -> bool {
+    let begins_clause = |rest: &[&str]| match rest {
+        ["RENAME", "COLUMN", name, "TO", ..]
+        | ["CHANGE", "COLUMN", name, ..]
+        | ["CHANGE", name, ..] => *name == column,
+        ["RENAME", "INDEX" | "KEY", _, "TO", ..] => false,
+        ["RENAME", ..]
+        | ["EXCHANGE" | "TRUNCATE" | "DROP" | "CONVERT", "PARTITION" | "TABLE", ..] => true,
+        _ => false,
+    };
+    match words.first() {
+        Some(&("DROP" | "TRUNCATE")) => false,
+        Some(&("ALTER" | "RENAME")) => (0..words.len()).any(|at| begins_clause(&words[at..])),
+        Some(&"CREATE") => words.contains(&"SELECT"),
+        _ => words.contains(&column) || words.contains(&"*"),
+    }
+}
+
+#[cfg(test)]
+#[test]
+fn only_renames_and_choices_by_the_column_hide_its_values() {
+    for (statement, expected) in [
+        ("RENAME TABLE T TO U", true),
+        ("ALTER TABLE T RENAME INDEX", true),
+        ("ALTER TABLE T RENAME INDEX A TO B", false),
+        ("ALTER TABLE T RENAME COLUMN G TO H", true),
+        ("ALTER TABLE T CHANGE A B INT", false),
+        ("ALTER TABLE T TRUNCATE PARTITION P", true),
+        ("DELETE FROM T WHERE G > 1", true),
+        ("DELETE FROM T WHERE A > 1", false),
+        ("DROP TABLE T", false),
+    ] {
+        assert_eq!(
+            hides_values(&Vec::from_iter(statement.split(' ')), "G"),
+            expected,
+            "{statement}"
+        );
+    }
+}
