@@ -225,7 +225,9 @@ impl sql_query::Session for Session {
         after: Option<&[Value]>,
     ) -> Result<()> {
         before.map_or(Ok(()), |row| binlog::cascades::check(&self.catalog, table, row))?;
-        binlog::for_changefeeds(self, transaction, table, (before, after))
+        binlog::for_changefeeds(self, transaction, table, (before, after))?;
+        let Some(update) = before.zip(after) else { return Ok(()) };
+        binlog::assertion::record_cascade(self, transaction, table, update)
     }
 }
 

@@ -40,6 +40,7 @@ impl Replay {
     /// Takes the next transaction of the saved `rows`, and passes on the rows that are complete.
     pub fn add(&mut self, entry: &FeedEntry, rows: Scan<'_>, take: TakeRow<'_>) -> Done {
         let mut assembler = Assembler::new(true, FILE.into(), 0);
+        assembler.is_from_cluster = true;
         let mut relayed = Relayed { file: FILE.into(), offset: entry.sequence, ..<_>::default() };
         let mut writer = None;
         each_event(entry, rows, &mut |mut event| {
@@ -99,6 +100,9 @@ pub fn summarize(
     let (mut definition, mut shape) = (None, None);
     let mut counts = BTreeMap::<String, [u64; 3]>::new();
     each_event(entry, rows, &mut |event| {
+        if event.assertion().is_some() {
+            return Ok(());
+        }
         // The rows of a cascade count too.
         let event = event.unwrapped().map_err(damaged)?;
         if event.kind == event::TABLE_MAP {

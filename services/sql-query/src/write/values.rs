@@ -114,8 +114,7 @@ impl Target {
             return Err(Error::null_in_column(&column.name));
         }
         run.cx.warn(Error::null_in_column(&column.name))?;
-        // An ENUM gets the empty value of invalid input, and not its first label.
-        Ok(if column.ty.kind == Kind::Enum { Value::Enum(0, "".into()) } else { column.ty.zero() })
+        Ok(column.ty.in_place_of_null())
     }
 
     /// Returns the default of a column that is not an expression.
@@ -199,6 +198,27 @@ impl Target {
         for (at, expr) in &self.generated {
             let value = run.compute_on(row, expr)?;
             row[*at] = self.reject_null(*at, value, place, run)?;
+        }
+        Ok(())
+    }
+
+    /// Computes only the columns that read the `changed` ones. A cascade keeps the other stored
+    /// values, which may come from another time zone or server.
+    pub(super) fn generate_affected(
+        &self,
+        row: &mut Vec<Value>,
+        mut changed: Vec<usize>,
+        place: Place,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        for (at, expr) in &self.generated {
+            if changed.contains(at)
+                || crate::expr::slots_of([expr]).iter().any(|it| changed.contains(it))
+            {
+                let value = run.compute_on(row, expr)?;
+                row[*at] = self.reject_null(*at, value, place, run)?;
+                changed.push(*at);
+            }
         }
         Ok(())
     }

@@ -76,7 +76,8 @@ impl Parser<'_> {
         }
         let json = self.value(1)?;
         match self.peek() {
-            None => Ok(json),
+            // MySQL takes a NUL for the end of the text.
+            None | Some(0) => Ok(json),
             _ => Err(Failure::Invalid("The document root must not be followed by other values.")),
         }
     }
@@ -152,7 +153,11 @@ impl Parser<'_> {
         }
         let text = String::from_utf8_lossy(&start[..start.len() - self.rest.len()]);
         let double = || (self.read_double)(text.as_bytes());
-        let integer = text.parse().map(Json::Int).or_else(|_| text.parse().map(Json::UInt));
+        // MySQL takes an integer for unsigned if it needs more than 32 bits.
+        let integer = match text.parse::<u64>() {
+            Ok(large) if large > u32::MAX.into() => Ok(Json::UInt(large)),
+            _ => text.parse().map(Json::Int),
+        };
         let number = integer.ok().or_else(|| double().map(Json::Double));
         number.ok_or_else(|| {
             self.rest = start;

@@ -11,13 +11,13 @@ use crate::session::replication::Generator;
 use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Kind, Result, SqlMode, TimeZone, Value};
+use sql_types::{Context, Error, Kind, Result, SqlMode, TimeZone, Value};
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 /// No zone has this name, so a MySQL replica stops at it.
 const NO_ZONE: &str = "generated columns would differ";
-const UTC: &str = "+00:00";
+pub const UTC: &str = "+00:00";
 const NO_ZEROS: u64 = SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0;
 const DATE_MODES: [u64; 3] =
     [NO_ZEROS, SqlMode::ALLOW_INVALID_DATES.0, SqlMode::TIME_TRUNCATE_FRACTIONAL.0];
@@ -34,20 +34,11 @@ pub fn settings_to_log(
     table: &Arc<Table>,
     (before, after): (Option<&[Value]>, Option<&[Value]>),
 ) -> Result<Option<(String, SqlMode)>> {
-    // An import or a restore writes through a definition in which the stored columns are ordinary.
-    let is_import = session.replication.copies_rows && session.overlay.is_some();
-    let is_given = is_import || session.variables.keeps_generated;
-    let defined = is_given.then(|| session.catalog.table(&table.name)).flatten();
-    let table = defined.map(|it| &it.table).filter(|it| it.id == table.id).unwrap_or(table);
-    if table.columns.iter().all(|it| it.generated.is_none()) {
-        return Ok(None);
-    }
-    let (columns, has_dates) = (stored_columns(table), stores_dates(table));
-    let (table, row) = (Arc::clone(table), after.or(before).unwrap_or_default());
+    let Some(table) = definition(session, table) else { return Ok(None) };
+    let (columns, has_dates) = (stored_columns(&table), stores_dates(&table));
+    let (is_given, row) = (has_given_values(session), after.or(before).unwrap_or_default());
     let stop = after.map(|_| (NO_ZONE.into(), SqlMode(0)));
-    if after.is_some() && has_unlisted_call(session, &table)? {
-        return Ok(stop);
-    } else if columns.is_empty() {
+    if columns.is_empty() {
         return Ok(None);
     }
     let zones = doubts::zones(&table)?;
@@ -71,19 +62,59 @@ pub fn settings_to_log(
     })
 }
 
-/// The answer is kept, because it takes binding each expression of the table.
-fn has_unlisted_call(session: &mut Session, table: &Arc<Table>) -> Result<bool> {
-    let judged = &mut session.replication.unlisted_calls;
+/// An import or a restore writes through a definition in which the stored columns are ordinary.
+fn has_given_values(session: &Session) -> bool {
+    let is_import = session.replication.copies_rows && session.overlay.is_some();
+    is_import || session.variables.keeps_generated
+}
+
+/// The definition that a replica has of a written table, if it has generated columns.
+pub fn definition(session: &Session, table: &Arc<Table>) -> Option<Arc<Table>> {
+    let defined = has_given_values(session).then(|| session.catalog.table(&table.name)).flatten();
+    let table = defined.map(|it| &it.table).filter(|it| it.id == table.id).unwrap_or(table);
+    table.columns.iter().any(|it| it.generated.is_some()).then(|| Arc::clone(table))
+}
+
+/// The positions of the generated columns that MySQL may compute otherwise. The answer is kept,
+/// because it takes binding each expression of the table.
+pub fn unlisted_columns(session: &mut Session, table: &Arc<Table>) -> Result<Vec<usize>> {
+    let judged = &mut session.replication.unlisted_columns;
     if let Some((_, answer)) = judged.iter().find(|it| Arc::ptr_eq(&it.0, table)) {
-        return Ok(*answer);
+        return Ok(answer.clone());
     }
-    let mut answer = false;
-    for column in &table.columns {
-        answer = answer || doubts::unlisted_call(table, column)?.is_some();
+    let mut answer = Vec::new();
+    for (at, column) in table.columns.iter().enumerate() {
+        answer.extend(doubts::unlisted_call(table, column)?.map(|_| at));
     }
     judged.truncate(TABLES_KEPT - 1);
-    judged.insert(0, (Arc::clone(table), answer));
+    judged.insert(0, (Arc::clone(table), answer.clone()));
     Ok(answer)
+}
+
+/// The positions of the generated columns that read a changed column, each with those of all its
+/// inputs that are not generated.
+pub fn affected_by(table: &Table, is_changed: impl Fn(usize) -> bool) -> Vec<(usize, Vec<usize>)> {
+    let with_inputs = |(at, column): (usize, &Column)| {
+        let inputs = expression::inputs(table, &column.generated.as_ref()?.expression);
+        let given = inputs.filter(|it| it.generated.is_none()).map(|it| table.position(it.id));
+        Some((at, Vec::from_iter(given))).filter(|it| it.1.iter().any(|at| is_changed(*at)))
+    };
+    table.columns.iter().enumerate().filter_map(with_inputs).collect()
+}
+
+/// Fails if an update has given a stored column another value for the same inputs. A source that
+/// has logged it as a statement may have kept the value, which came from other settings.
+pub fn check_kept(table: &Table, (before, after): (&[Value], &[Value])) -> Result<()> {
+    let is_changed = |at: usize| before[at] != after[at];
+    let is_affected = |at: usize| affected_by(table, is_changed).iter().any(|it| it.0 == at);
+    match stored_columns(table).into_iter().find(|at| is_changed(*at) && !is_affected(*at)) {
+        Some(at) => Err(Error::unsupported(format!(
+            "statement events for a row whose column {} was computed in another time zone or mode; \
+             set binlog_format=ROW on the source",
+            table.columns[at].name
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// A time zone and a mode under which some generated columns get the values that a row has.
@@ -163,8 +194,11 @@ pub async fn stale_among<'a>(
 
 /// The positions in `old` of the columns that [`stale_column`] looks at.
 pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
-    let mut columns =
-        if involves_dates(old) || divides(old) { stored_columns(old) } else { Vec::new() };
+    let mut columns = if involves_dates(old) || depends_on_session(old) {
+        stored_columns(old)
+    } else {
+        Vec::new()
+    };
     columns.retain(|at| new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
     columns
 }
@@ -181,13 +215,14 @@ pub fn may_be_padded(old: &Table, new: &Table) -> Vec<usize> {
     columns
 }
 
-/// Whether a generated column may depend on `div_precision_increment`.
-pub fn divides(table: &Table) -> bool {
-    table
-        .columns
-        .iter()
-        .filter_map(|it| it.generated.as_ref())
-        .any(|it| it.expression.contains('/'))
+/// Whether a generated column may depend on `div_precision_increment` or `NO_BACKSLASH_ESCAPES`.
+pub fn depends_on_session(table: &Table) -> bool {
+    doubts::matches_patterns(table)
+        || table
+            .columns
+            .iter()
+            .filter_map(|it| it.generated.as_ref())
+            .any(|it| it.expression.contains('/'))
 }
 
 /// Whether a table has stored generated columns that may depend on the time zone or the mode.

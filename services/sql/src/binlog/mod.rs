@@ -1,5 +1,6 @@
 //! Records a session's changes for the binlog, and begins sending the binlog to a replica.
 
+pub mod assertion;
 pub mod cascades;
 pub mod comments;
 pub mod doubts;
@@ -39,6 +40,9 @@ pub fn row_changed(
     }
     let kind = usize::from(change.0.is_some()) + usize::from(change.1.is_none());
     session.engine.statistics.rows_changed[kind].fetch_add(1, Relaxed);
+    if session.replication.applies_statement || session.replication.statement.is_some() {
+        change.0.zip(change.1).map_or(Ok(()), |update| generated::check_kept(table, update))?;
+    }
     if session.replication.statement.is_some() {
         return for_changefeeds(session, txn, table, change);
     }
@@ -47,7 +51,8 @@ pub fn row_changed(
         generated_under: generated::settings_to_log(session, txn, table, change)?,
         audience: Audience::All,
     };
-    session.replication.recorder.row_changed(txn, table, change, settings)
+    session.replication.recorder.row_changed(txn, table, change, settings)?;
+    change.1.map_or(Ok(()), |row| assertion::record(session, txn, table, row))
 }
 
 /// Records a change that replicas make themselves.
@@ -205,8 +210,9 @@ pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<
     let nanos = variable("heartbeat_period").and_then(|it| it.to_u64(&Context::default()).ok());
     let heartbeat = nanos.filter(|it| *it > 0).map(|it| Duration::from_nanos(it.max(1_000_000)));
     let checksum = variable("binlog_checksum").and_then(Value::as_str).map(String::from);
-    let (identity, settings) =
-        (session.engine.identity().await?, DumpSettings { heartbeat, checksum });
+    let runs_assertions = session.replication.feeds_mysql;
+    let settings = DumpSettings { heartbeat, checksum, runs_assertions };
+    let identity = session.engine.identity().await?;
     session.process.begin(Some(crate::process::BINLOG_DUMP.as_bytes()), None);
     Dump::begin(&session.engine.store, identity, (command, payload), settings).await
 }

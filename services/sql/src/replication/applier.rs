@@ -140,7 +140,10 @@ impl replica::Session for Applier {
             let mut uncertain = computed::uncertain_virtuals(changes, &cx)?;
             // An update leaves out the columns that it has not changed.
             let is_update = changes.rows.first().is_some_and(|it| it.before.is_some());
-            uncertain.retain(|(at, _)| !(is_update && changes.gaps.after.contains(at)));
+            let may_omit = is_update || changes.is_mariadb;
+            let omitted = Vec::from_iter(
+                uncertain.extract_if(.., |(at, _)| may_omit && changes.gaps.after.contains(at)),
+            );
             let empty = match changes.may_be_buffered && !is_update {
                 true => EmptyTable::find(session, txn, &changes.table).await?,
                 false => None,
@@ -149,11 +152,16 @@ impl replica::Session for Applier {
             for number in 0..changes.rows.len() {
                 let change = gaps::fill((session, txn, &mut cx), &writer, changes, number).await?;
                 let RowChange { before, after } = &*change;
+                computed::check_gaps(changes, &change, &omitted)?;
                 if let Some(row) = after {
                     computed::check_row(session, txn, &changes.table, row, &uncertain)?;
                 }
                 let environment = Environment { session, transaction: txn, context: &mut cx };
                 writer.apply_row(environment, before.as_deref(), after.as_deref(), finder).await?;
+            }
+            match changes.is_from_cluster {
+                true => session.replication.cascaded.clear(),
+                false => computed::check_cascades(session, changes.is_mariadb)?,
             }
             if let Some(table) = empty {
                 table.confirm(session, txn).await?;
@@ -178,10 +186,14 @@ impl replica::Session for Applier {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let text = decode(&statement.query);
+            self.session.replication.applies_statement = true;
             let result = self.change_rows(txn, statement, &text, triggers).await;
+            self.session.replication.applies_statement = false;
             self.session.variables.settings.insert_id = None;
             crate::analyzer::note_changes(&mut self.session);
-            result.map_err(|error| within(&text, error))
+            result
+                .and(computed::check_cascades(&mut self.session, statement.query.is_mariadb))
+                .map_err(|error| within(&text, error))
         })
     }
 
@@ -441,8 +453,7 @@ impl Applier {
         engines::ignore_keys(query, &mut definition);
         engines::add_default(query, &mut definition);
         labels::adopt(&mut self.session, query, &mut definition).await?;
-        let is_saved = self.session.replication.claim.as_ref().is_some_and(|it| it.0.is_saved());
-        if !is_saved || may_invent_values(&definition) {
+        if !self.session.replication.replays_saved() || may_invent_values(&definition) {
             definitions::check(&mut self.session, query, &definition, &tokens).await?;
         }
         check_local_times(&self.session, &cx)?;

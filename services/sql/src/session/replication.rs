@@ -6,7 +6,7 @@ use replication::replica::{Claim, Coordinates};
 use replication::source::Recorder;
 use replication::{GtidSet, Identity};
 use sql_query::TableWriter;
-use sql_query::schema::Table;
+use sql_query::schema::{Table, TableId};
 use sql_types::{Collation, Context, Error, Result, SqlMode};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,8 +38,21 @@ pub struct ReplicationState {
     pub copies_rows: bool,
     /// For the tables whose generated columns were checked last.
     pub generators: Vec<Generator>,
-    /// For the tables that were written last, whether MySQL may compute a generated column otherwise.
-    pub unlisted_calls: Vec<(Arc<Table>, bool)>,
+    /// For the tables that were written last, the columns that MySQL may compute otherwise.
+    pub unlisted_columns: Vec<(Arc<Table>, Vec<usize>)>,
+    /// Set while the applier runs a statement event that changes rows.
+    pub applies_statement: bool,
+    /// The positions of the generated columns whose inputs the applier's cascades have changed.
+    pub cascaded: BTreeMap<(TableId, usize), Arc<Table>>,
+    /// Whether the client is a MySQL replica, or `mysqlbinlog`.
+    pub feeds_mysql: bool,
+}
+
+impl ReplicationState {
+    /// Whether the applier's running statement comes from a binlog that an archive has saved.
+    pub fn replays_saved(&self) -> bool {
+        self.claim.as_ref().is_some_and(|it| it.0.is_saved())
+    }
 }
 
 /// What computes the generated columns of one table.
