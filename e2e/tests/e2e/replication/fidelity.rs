@@ -893,7 +893,7 @@ const MYSQL: &[Case] = &[
         "CREATE TABLE touched (id INT PRIMARY KEY, n INT, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED);
         SET time_zone = '+08:00';\nINSERT INTO touched (id, at) VALUES (1, '2020-01-01 01:00');
         SET binlog_format = STATEMENT;\nUPDATE touched SET n = 1",
-        Stop("computed in another time zone"),
+        Stop("in which stored columns were computed"),
     ),
     (
         "CREATE TABLE relabeled (e ENUM('a', 'é')) CHARSET latin1;

@@ -301,6 +301,12 @@ const DOUBTS: &[(&str, Option<&str>)] = &[
         Some(NO_ZONE),
     ),
     (
+        "CREATE TABLE zeroed (id SERIAL, a INT, g INT AS (a + 1) STORED NOT NULL);
+        INSERT IGNORE INTO zeroed (a) VALUES (NULL);
+        ALTER TABLE zeroed MODIFY g INT AS (a + 1) STORED NULL",
+        Some(NO_ZONE),
+    ),
+    (
         "CREATE TABLE named (id SERIAL, d DATETIME, g DATETIME AS (CONVERT_TZ(d, '+00:00', 'Asia/Tokyo')) STORED);
         INSERT INTO named (d) VALUES ('2024-01-01')",
         Some("UTC"),

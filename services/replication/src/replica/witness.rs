@@ -36,29 +36,35 @@ pub async fn is_spoiled(
     Ok(found)
 }
 
-/// Whether a statement about the table renames it or the column, or may select rows by the column.
-/// The words are in upper case and without quotes.
+/// Whether a statement about the table takes the name from it or from the column, derives something
+/// from the column, or changes rows without row events. The words are in upper case and unquoted.
 fn hides_values(words: &[&str], column: &str) -> bool {
+    let has_any = |wanted: &[&str]| words.iter().any(|it| wanted.contains(it));
     let begins_clause = |rest: &[&str]| match rest {
-        ["RENAME", "COLUMN", name, "TO", ..]
-        | ["CHANGE", "COLUMN", name, ..]
-        | ["CHANGE", name, ..] => *name == column,
+        ["CHANGE", "COLUMN", old, new, ..] | ["CHANGE", old, new, ..] => {
+            *old == column && new != old
+        }
+        ["RENAME", "COLUMN", name, "TO", ..] => *name == column,
         ["RENAME", "INDEX" | "KEY", _, "TO", ..] => false,
-        ["RENAME", ..]
-        | ["EXCHANGE" | "TRUNCATE" | "DROP" | "CONVERT", "PARTITION" | "TABLE", ..] => true,
+        ["RENAME" | "IGNORE", ..] => true,
+        ["EXCHANGE" | "TRUNCATE" | "DROP" | "CONVERT", "PARTITION" | "TABLE", ..] => true,
+        ["DROP", "COLUMN", name, ..] | ["DROP", name, ..] => *name == column,
+        ["AS" | "DEFAULT" | "FOREIGN", rest @ ..] => rest.contains(&column),
         _ => false,
     };
-    match words.first() {
-        Some(&("DROP" | "TRUNCATE")) => false,
-        Some(&("ALTER" | "RENAME")) => (0..words.len()).any(|at| begins_clause(&words[at..])),
-        Some(&"CREATE") => words.contains(&"SELECT"),
-        _ => words.contains(&column) || words.contains(&"*"),
+    match words {
+        ["ALTER" | "RENAME", ..] => {
+            has_any(&["TABLE", "TABLES"]) && (0..words.len()).any(|at| begins_clause(&words[at..]))
+        }
+        ["CREATE", "TABLE", ..] | ["INSERT", ..] => has_any(&["SELECT", "UPDATE", "IGNORE"]),
+        ["UPDATE" | "DELETE" | "REPLACE", ..] => true,
+        _ => false,
     }
 }
 
 #[cfg(test)]
 #[test]
-fn only_renames_and_choices_by_the_column_hide_its_values() {
+fn only_renames_and_uses_of_the_column_hide_its_values() {
     for (statement, expected) in [
         ("RENAME TABLE T TO U", true),
         ("ALTER TABLE T RENAME INDEX", true),
@@ -67,7 +73,10 @@ fn only_renames_and_choices_by_the_column_hide_its_values() {
         ("ALTER TABLE T CHANGE A B INT", false),
         ("ALTER TABLE T TRUNCATE PARTITION P", true),
         ("DELETE FROM T WHERE G > 1", true),
-        ("DELETE FROM T WHERE A > 1", false),
+        ("ALTER TABLE T ADD H INT AS ( G )", true),
+        ("ALTER TABLE T ADD FOREIGN KEY ( G ) REFERENCES P ( K )", true),
+        ("ALTER TABLE T CHANGE G G INT AS ( A / 2 )", false),
+        ("CREATE VIEW V AS SELECT G FROM T", false),
         ("DROP TABLE T", false),
     ] {
         assert_eq!(

@@ -11,7 +11,7 @@ use crate::session::replication::Generator;
 use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Error, Kind, Result, SqlMode, TimeZone, Value};
+use sql_types::{Context, Result, SqlMode, TimeZone, Value};
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
@@ -47,7 +47,9 @@ pub fn settings_to_log(
     if after.is_some() && uses_system {
         return Ok(stop);
     }
+    // A row that is repeated after ALTER TABLE has not been computed again.
     let may_differ = session.replication.copies_rows
+        || before == after
         || doubts::matches_patterns(&table)
             && session.variables.context(0).mode.has(SqlMode::NO_BACKSLASH_ESCAPES);
     if !has_dates && !is_given && !may_differ && zones == Zones::Offsets {
@@ -102,21 +104,6 @@ pub fn affected_by(table: &Table, is_changed: impl Fn(usize) -> bool) -> Vec<(us
     table.columns.iter().enumerate().filter_map(with_inputs).collect()
 }
 
-/// Fails if an update has given a stored column another value for the same inputs. A source that
-/// has logged it as a statement may have kept the value, which came from other settings.
-pub fn check_kept(table: &Table, (before, after): (&[Value], &[Value])) -> Result<()> {
-    let is_changed = |at: usize| before[at] != after[at];
-    let is_affected = |at: usize| affected_by(table, is_changed).iter().any(|it| it.0 == at);
-    match stored_columns(table).into_iter().find(|at| is_changed(*at) && !is_affected(*at)) {
-        Some(at) => Err(Error::unsupported(format!(
-            "statement events for a row whose column {} was computed in another time zone or mode; \
-             set binlog_format=ROW on the source",
-            table.columns[at].name
-        ))),
-        None => Ok(()),
-    }
-}
-
 /// A time zone and a mode under which some generated columns get the values that a row has.
 pub fn find_settings(
     session: &mut Session,
@@ -162,20 +149,16 @@ pub async fn stale_column<'a>(
     old: &'a Table,
     new: &Table,
 ) -> Result<Option<&'a Column>> {
-    stale_among(session, cx, old, may_be_stale(old, new)).await
-}
-
-/// The same for the columns at some positions.
-pub async fn stale_among<'a>(
-    session: &mut Session,
-    cx: &mut Context,
-    old: &'a Table,
-    columns: Vec<usize>,
-) -> Result<Option<&'a Column>> {
+    let columns = may_be_stale(old, new);
     if columns.is_empty() {
         return Ok(None);
     }
-    let (reader, mut after) = (isolated_writer(session, old, cx)?, None::<bytes::Bytes>);
+    // A column that becomes nullable may have zeros, of which a copy makes NULLs.
+    let mut table = old.clone();
+    for column in table.columns.iter_mut().filter(|it| it.generated.is_some()) {
+        column.ty.nullable |= new.columns.iter().any(|it| it.id == column.id && it.ty.nullable);
+    }
+    let (reader, mut after) = (isolated_writer(session, &table, cx)?, None::<bytes::Bytes>);
     loop {
         session.process.check()?;
         let transaction = &session.store.begin(Isolation::ReadCommitted);
@@ -194,35 +177,15 @@ pub async fn stale_among<'a>(
 
 /// The positions in `old` of the columns that [`stale_column`] looks at.
 pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
-    let mut columns = if involves_dates(old) || depends_on_session(old) {
-        stored_columns(old)
-    } else {
-        Vec::new()
-    };
+    let mut columns = stored_columns(old);
     columns.retain(|at| new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
     columns
 }
 
-/// The positions in `old` of the stored columns that another server may have computed under
-/// `PAD_CHAR_TO_FULL_LENGTH`, and that `new` has too.
-pub fn may_be_padded(old: &Table, new: &Table) -> Vec<usize> {
-    let expressions =
-        || old.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
-    let mut chars = old.columns.iter().filter(|it| it.ty.kind == Kind::Char && it.ty.is_text());
-    let reads = chars.any(|input| expressions().any(|it| expression::mentions(it, &input.name)));
-    let mut columns = stored_columns(old);
-    columns.retain(|at| reads && new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
-    columns
-}
-
-/// Whether a generated column may depend on `div_precision_increment` or `NO_BACKSLASH_ESCAPES`.
-pub fn depends_on_session(table: &Table) -> bool {
-    doubts::matches_patterns(table)
-        || table
-            .columns
-            .iter()
-            .filter_map(|it| it.generated.as_ref())
-            .any(|it| it.expression.contains('/'))
+/// Whether the stored values of a table may depend on the settings of the session that wrote them.
+/// Servers differ in which updates make them compute those again.
+pub fn depends_on_writer(table: &Table) -> bool {
+    stores_dates(table) || !stored_columns(table).is_empty() && doubts::matches_patterns(table)
 }
 
 /// Whether a table has stored generated columns that may depend on the time zone or the mode.

@@ -40,9 +40,6 @@ pub fn row_changed(
     }
     let kind = usize::from(change.0.is_some()) + usize::from(change.1.is_none());
     session.engine.statistics.rows_changed[kind].fetch_add(1, Relaxed);
-    if session.replication.applies_statement || session.replication.statement.is_some() {
-        change.0.zip(change.1).map_or(Ok(()), |update| generated::check_kept(table, update))?;
-    }
     if session.replication.statement.is_some() {
         return for_changefeeds(session, txn, table, change);
     }

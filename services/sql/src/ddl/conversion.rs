@@ -150,8 +150,12 @@ pub fn retyped_generated<'a>(
 /// Whether a generated column gets a new type or reads something else, so that it may have other
 /// values.
 pub fn retypes_generated(old: &Table, new: &Table) -> bool {
+    let mut parts = new.indexes.iter().flat_map(|it| &it.parts);
+    let indexes_virtual = parts.any(|it| new.columns[new.position(it.column)].is_virtual());
     new.columns.iter().any(|it| {
-        it.generated.is_some() && is_retyped(old, it) || reread_input(old, new, it).is_some()
+        indexes_virtual && shows_nulls(old, it)
+            || it.generated.is_some() && is_retyped(old, it)
+            || reread_input(old, new, it).is_some()
     })
 }
 
@@ -173,6 +177,7 @@ pub fn may_change(old: &Table, new: &Table, column: &Column) -> bool {
             is_retyped(old, now)
                 || sql(before) != sql(now)
                 || before.ty.nullable && !now.ty.nullable
+                || shows_nulls(old, now)
                 || before.auto_increment != now.auto_increment
         })
     };
@@ -180,14 +185,15 @@ pub fn may_change(old: &Table, new: &Table, column: &Column) -> bool {
         || reread_input(old, new, column).is_some()
 }
 
-/// NOT NULL counts for a generated column, because it turns a computed NULL into a zero.
-fn is_retyped(old: &Table, Column { id, ty, generated, .. }: &Column) -> bool {
+fn is_retyped(old: &Table, Column { id, ty, .. }: &Column) -> bool {
     let before = old.columns.iter().find(|it| it.id == *id);
-    before.is_some_and(|it| {
-        !holds_the_same(&it.ty, ty)
-            || !holds_the_same(ty, &it.ty)
-            || generated.is_some() && it.ty.nullable != ty.nullable
-    })
+    before.is_some_and(|it| !holds_the_same(&it.ty, ty) || !holds_the_same(ty, &it.ty))
+}
+
+/// Whether a virtual column becomes nullable. Until then, it has shown a computed NULL as a zero.
+fn shows_nulls(old: &Table, column: &Column) -> bool {
+    let was_not_null = |it: &Column| it.id == column.id && !it.ty.nullable;
+    column.is_virtual() && column.ty.nullable && old.columns.iter().any(was_not_null)
 }
 
 /// Refuses to fill a new column with empty geometries, or with zero dates if the mode forbids them.

@@ -186,9 +186,7 @@ impl replica::Session for Applier {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let text = decode(&statement.query);
-            self.session.replication.applies_statement = true;
             let result = self.change_rows(txn, statement, &text, triggers).await;
-            self.session.replication.applies_statement = false;
             self.session.variables.settings.insert_id = None;
             crate::analyzer::note_changes(&mut self.session);
             result

@@ -136,6 +136,16 @@ pub async fn confirm(
     at: usize,
 ) -> Result<()> {
     const NO_SUCH_TABLE: [u16; 2] = [1049, 1146];
+    // No event has the rows that a cascade finds by such a value.
+    let reads_it = |column: &Column| {
+        let sql = column.generated.as_ref().map_or("", |it| &it.expression);
+        expression::inputs(table, sql).chain([column]).any(|it| it.id == table.columns[at].id)
+    };
+    let cascading = table.foreign_keys.iter().filter(|it| it.changes_rows());
+    if cascading.flat_map(|it| &it.columns).any(|id| reads_it(&table.columns[table.position(*id)]))
+    {
+        return Err(Error::new(1412, "a cascading foreign key uses them"));
+    }
     match compare_rows(session, name, table, at).await {
         Err(error) if NO_SUCH_TABLE.contains(&error.code) => {}
         result => result?,

@@ -114,17 +114,14 @@ pub async fn check(
             if !session.replication.replays_saved() {
                 check_computed(session, query, &old.table, &new.table, changes).await?;
             }
-            let may_compute_again = generated::depends_on_session(&old.table)
-                && alter::mysql_may_copy(&old.table, &new.table, changes);
             if query.time_zone.is_some()
-                || may_compute_again
+                || alter::mysql_may_copy(&old.table, &new.table, changes)
                 || alter::copies(&old.table, &new.table, changes)
             {
                 check_generated(session, &old.table, &new.table).await?;
             }
             Box::pin(repeated_hour::check(session, query, (&old.table, &new.table), changes))
                 .await?;
-            check_padded(session, &old.table, &new.table, changes).await?;
             check_overflow(session, query, &old.table, &new.table, changes).await?;
             check_conversions(session, query, &old.table, &new.table).await?;
             check_numbering(session, query, &old, &new.table).await
@@ -375,21 +372,6 @@ pub async fn check_generated(session: &mut Session, old: &Table, new: &Table) ->
     let cx = &mut session.new_context();
     let Some(column) = generated::stale_column(session, cx, old, new).await? else { return Ok(()) };
     Err(stale(column))
-}
-
-/// The same for columns that the source has computed from padded CHAR values.
-async fn check_padded(
-    session: &mut Session,
-    old: &Table,
-    new: &Table,
-    changes: &[Change],
-) -> Result<()> {
-    if !alter::copies(old, new, changes) && !alter::mysql_may_copy(old, new, changes) {
-        return Ok(());
-    }
-    let (cx, columns) = (&mut session.new_context(), generated::may_be_padded(old, new));
-    let found = Box::pin(generated::stale_among(session, cx, old, columns)).await?;
-    found.map_or(Ok(()), |column| Err(stale(column)))
 }
 
 fn stale(column: &Column) -> Error {

@@ -4,7 +4,7 @@
 
 use super::determinism::{is_word, refuse};
 use super::{collations, mariadb};
-use crate::binlog::{comments, known};
+use crate::binlog::{comments, generated, known};
 use crate::schema::expression;
 use crate::syntax::cursor::is_string;
 use replication::{Query, Setting};
@@ -39,6 +39,13 @@ pub fn check_change(
         && types.any(|ty| ty.kind == Kind::Char && ty.is_text())
     {
         return refuse(Some("PAD_CHAR_TO_FULL_LENGTH".into()));
+    }
+    if tokens.iter().any(|it| is_word(it, "UPDATE") || is_word(it, "REPLACE"))
+        && tables
+            .iter()
+            .any(|(table, is_written)| *is_written && generated::depends_on_writer(table))
+    {
+        return refuse(Some("the time zone and mode in which stored columns were computed".into()));
     }
     // MariaDB's JSON is such a text, with a check that the definition here may lack.
     let may_be_json = |table: &Table, Column { name, ty, .. }: &Column| {

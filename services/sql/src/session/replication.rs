@@ -40,8 +40,6 @@ pub struct ReplicationState {
     pub generators: Vec<Generator>,
     /// For the tables that were written last, the columns that MySQL may compute otherwise.
     pub unlisted_columns: Vec<(Arc<Table>, Vec<usize>)>,
-    /// Set while the applier runs a statement event that changes rows.
-    pub applies_statement: bool,
     /// The positions of the generated columns whose inputs the applier's cascades have changed.
     pub cascaded: BTreeMap<(TableId, usize), Arc<Table>>,
     /// Whether the client is a MySQL replica, or `mysqlbinlog`.
