@@ -122,7 +122,8 @@ fn a_statement_that_changes_the_inputs_of_such_a_column_is_followed_by_assertion
         ("MODIFY m INT AS (n + 2)", 1),
         ("MODIFY n INT NOT NULL", 1),
         ("MODIFY h TEXT AS (BIN(id)) STORED", 1),
-        ("ADD CHECK (id > 0)", 1),
+        ("MODIFY other INT COMMENT 'no copy'", 0),
+        ("MODIFY other BIGINT", 1),
     ] {
         let before = count_assertions(&mut source);
         source.run(&format!("ALTER TABLE t {change}"));

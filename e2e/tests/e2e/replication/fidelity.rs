@@ -896,6 +896,11 @@ const MYSQL: &[Case] = &[
         Stop("in which stored columns were computed"),
     ),
     (
+        "CREATE TABLE dated (t TIME);\nINSERT INTO dated VALUES ('10:00');
+        ALTER TABLE dated MODIFY t DATE",
+        Stop("that the source may convert otherwise"),
+    ),
+    (
         "CREATE TABLE relabeled (e ENUM('a', 'é')) CHARSET latin1;
         INSERT INTO relabeled VALUES ('é');
         ALTER TABLE relabeled MODIFY e ENUM('é', 'a'), CONVERT TO CHARACTER SET utf8mb4",

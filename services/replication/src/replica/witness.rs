@@ -49,14 +49,25 @@ fn hides_values(words: &[&str], column: &str) -> bool {
         ["RENAME" | "IGNORE", ..] => true,
         ["EXCHANGE" | "TRUNCATE" | "DROP" | "CONVERT", "PARTITION" | "TABLE", ..] => true,
         ["DROP", "COLUMN", name, ..] | ["DROP", name, ..] => *name == column,
-        ["AS" | "DEFAULT" | "FOREIGN", rest @ ..] => rest.contains(&column),
+        ["AS" | "DEFAULT", "(", rest @ ..] => {
+            let mut depth = 1;
+            let mut inside = rest.iter().take_while(|it| {
+                depth += i32::from(**it == "(") - i32::from(**it == ")");
+                depth > 0
+            });
+            inside.any(|it| *it == column)
+        }
+        ["FOREIGN" | "REFERENCES", rest @ ..] => rest.contains(&column),
         _ => false,
     };
     match words {
         ["ALTER" | "RENAME", ..] => {
             has_any(&["TABLE", "TABLES"]) && (0..words.len()).any(|at| begins_clause(&words[at..]))
         }
-        ["CREATE", "TABLE", ..] | ["INSERT", ..] => has_any(&["SELECT", "UPDATE", "IGNORE"]),
+        ["CREATE", "TABLE", ..] => {
+            has_any(&["SELECT"]) || has_any(&["REFERENCES"]) && has_any(&[column])
+        }
+        ["INSERT", ..] => has_any(&["SELECT", "UPDATE", "IGNORE"]),
         ["UPDATE" | "DELETE" | "REPLACE", ..] => true,
         _ => false,
     }
@@ -77,6 +88,8 @@ fn only_renames_and_uses_of_the_column_hide_its_values() {
         ("ALTER TABLE T ADD FOREIGN KEY ( G ) REFERENCES P ( K )", true),
         ("ALTER TABLE T CHANGE G G INT AS ( A / 2 )", false),
         ("CREATE VIEW V AS SELECT G FROM T", false),
+        ("ALTER TABLE T ADD C INT DEFAULT ( 0 ) AFTER G", false),
+        ("CREATE TABLE C ( FOREIGN KEY ( K ) REFERENCES T ( G ) )", true),
         ("DROP TABLE T", false),
     ] {
         assert_eq!(

@@ -11,7 +11,7 @@ use crate::session::replication::Generator;
 use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Result, SqlMode, TimeZone, Value};
+use sql_types::{Context, Kind, Result, SqlMode, TimeZone, Value};
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
@@ -177,7 +177,8 @@ pub async fn stale_column<'a>(
 
 /// The positions in `old` of the columns that [`stale_column`] looks at.
 pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
-    let mut columns = stored_columns(old);
+    let is_at_risk = depends_on_writer(old) || gains_nulls(old, new);
+    let mut columns = if is_at_risk { stored_columns(old) } else { Vec::new() };
     columns.retain(|at| new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
     columns
 }
@@ -185,7 +186,22 @@ pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
 /// Whether the stored values of a table may depend on the settings of the session that wrote them.
 /// Servers differ in which updates make them compute those again.
 pub fn depends_on_writer(table: &Table) -> bool {
-    stores_dates(table) || !stored_columns(table).is_empty() && doubts::matches_patterns(table)
+    let is_padded = |it: &Column| it.ty.kind == Kind::Char && it.ty.is_text();
+    let mut expressions =
+        table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
+    !stored_columns(table).is_empty()
+        && (involves_dates(table)
+            || doubts::matches_patterns(table)
+            || expressions
+                .any(|it| it.contains('/') || expression::inputs(table, it).any(is_padded)))
+}
+
+/// Whether a generated column becomes nullable in a table with stored ones. Those may have values
+/// that come from its zeros.
+pub fn gains_nulls(old: &Table, new: &Table) -> bool {
+    let mut strict = old.columns.iter().filter(|it| it.generated.is_some() && !it.ty.nullable);
+    !stored_columns(old).is_empty()
+        && strict.any(|before| new.columns.iter().any(|it| it.id == before.id && it.ty.nullable))
 }
 
 /// Whether a table has stored generated columns that may depend on the time zone or the mode.
@@ -203,7 +219,13 @@ fn involves_dates(table: &Table) -> bool {
     let mut dates = table.columns.iter().filter(|column| column.ty.is_temporal());
     let expressions =
         || table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
-    expressions().any(|sql| DATE_WORDS.iter().any(|word| sql.contains(word)))
+    // The name of a column such as `updated_by` does not count.
+    let has_word = |sql: &String| {
+        let names = expression::columns(sql).into_iter().map(|it| crate::text::quote_name(&it));
+        let rest = names.fold(sql.clone(), |rest, name| rest.replace(&name, ""));
+        DATE_WORDS.iter().any(|word| rest.contains(word))
+    };
+    expressions().any(|sql| DATE_WORDS.iter().any(|word| sql.contains(word)) && has_word(sql))
         || dates.any(|date| {
             date.generated.is_some() || expressions().any(|it| expression::mentions(it, &date.name))
         })

@@ -225,6 +225,7 @@ async fn define(
             || !conversion::uncertain(&old.table, table, false).is_empty()
             || table.columns.iter().any(is_retyped)
             || has_instants && instants::may_convert(&old.table, table, changes)
+            || generated::gains_nulls(&old.table, table) && copies(&old.table, table, changes)
             || portable::has_uncertain_default(op, &old.table, table, changes)?;
     }
     if !op.session.catalog.objects.contains_key(&new_name) {

@@ -169,7 +169,8 @@ pub fn is_affected(old: &Table, new: &Table, column: &Column) -> bool {
 }
 
 /// Whether a generated column may get other values in any way: it or an input is new, or has
-/// another type or expression, loses its NULLs or gets ids.
+/// another type or expression, loses its NULLs or gets ids. MySQL also gives the table's collation
+/// to the texts that an expression makes.
 pub fn may_change(old: &Table, new: &Table, column: &Column) -> bool {
     let sql = |it: &Column| it.generated.as_ref().map(|it| it.expression.clone());
     let is_redefined = |now: &Column| {
@@ -182,6 +183,7 @@ pub fn may_change(old: &Table, new: &Table, column: &Column) -> bool {
         })
     };
     sql(column).is_some_and(|sql| inputs(new, &sql).chain([column]).any(is_redefined))
+        || old.collation != new.collation
         || reread_input(old, new, column).is_some()
 }
 

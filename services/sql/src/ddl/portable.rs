@@ -3,9 +3,9 @@
 //! Most checks hold only for a client's statement that is logged. An import, a replica and a restore
 //! must be able to make every table that exists elsewhere.
 
-use super::alter::has_rows;
+use super::alter::{copies, has_rows};
 use super::operation::Operation;
-use super::{conversion, defaults, instants, numbering, switch};
+use super::{conversion, defaults, numbering, switch};
 use crate::binlog::doubts::{self, Zones};
 use crate::binlog::known;
 use crate::restore::STAGED;
@@ -101,13 +101,13 @@ pub fn has_uncertain_default(
     new: &Table,
     changes: &[Change],
 ) -> Result<bool> {
-    let (may_copy, new) = (instants::may_convert(old, new, changes), &Arc::new(new.clone()));
+    let (is_copied, new) = (copies(old, new, changes), &Arc::new(new.clone()));
     for column in &new.columns {
         let is_new = is_added(old, column);
         let is_uncertain = match &column.generated {
             None => is_new && known::dependency(new, column, op.cx)?.is_some(),
             Some(it) => {
-                (it.stored && may_copy || conversion::may_change(old, new, column))
+                (it.stored && is_copied || conversion::may_change(old, new, column))
                     && doubts::concern(new, column)?
             }
         };

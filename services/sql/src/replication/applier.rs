@@ -458,10 +458,9 @@ impl Applier {
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }
 
-    /// OPTIMIZE TABLE may copy a table, and then computes its stored generated columns again. The
-    /// event has a time zone only if that was used.
+    /// OPTIMIZE TABLE may copy a table, and then computes its stored generated columns again.
     async fn check_optimize(&mut self, query: &Query, mut cursor: Cursor<'_>) -> Result<()> {
-        if query.time_zone.is_none() || cursor.take_any(&["TABLE", "TABLES"]).is_none() {
+        if cursor.take_any(&["TABLE", "TABLES"]).is_none() {
             return Ok(());
         }
         self.adopt(query).await?;

@@ -146,6 +146,14 @@ pub async fn confirm(
     {
         return Err(Error::new(1412, "a cascading foreign key uses them"));
     }
+    // A default has kept what it has read, also if the source has changed that since.
+    let others = table.columns.iter().filter(|it| it.generated.is_none());
+    if others
+        .filter_map(expression::of_column)
+        .any(|it| expression::mentions(it, &table.columns[at].name))
+    {
+        return Err(Error::new(1412, "the default of another column uses them"));
+    }
     match compare_rows(session, name, table, at).await {
         Err(error) if NO_SUCH_TABLE.contains(&error.code) => {}
         result => result?,

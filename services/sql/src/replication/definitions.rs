@@ -114,7 +114,12 @@ pub async fn check(
             if !session.replication.replays_saved() {
                 check_computed(session, query, &old.table, &new.table, changes).await?;
             }
+            let always_copies = old.has_other_engine
+                || is_reported
+                || query.settings.contains(&Setting::OldAlterTable);
             if query.time_zone.is_some()
+                || always_copies
+                || new.has_other_engine
                 || alter::mysql_may_copy(&old.table, &new.table, changes)
                 || alter::copies(&old.table, &new.table, changes)
             {
@@ -354,7 +359,16 @@ async fn check_conversions(
             .await?;
         }
     }
-    for (column, condition) in conversion::uncertain(old, new, query.is_mariadb) {
+    // A TIME gets the current date of the session's zone, which MySQL does not log for that.
+    let gets_today = |from: &&Column| {
+        let to = new.columns.iter().find(|it| it.id == from.id);
+        from.ty.kind == Kind::Time
+            && to.is_some_and(|it| it.ty.has_date() || it.ty.kind == Kind::Year)
+    };
+    let dated = old.columns.iter().filter(gets_today).filter(|_| query.time_zone.is_none());
+    let mut uncertain = conversion::uncertain(old, new, query.is_mariadb);
+    uncertain.extend(dated.map(|it| (it, format!("{} IS NOT NULL", quote_name(&it.name)))));
+    for (column, condition) in uncertain {
         if count_to_two(session, old, &condition).await? > 0 {
             return Err(Error::unsupported(format!(
                 "converting values of the column {} that the source may convert otherwise; run \
