@@ -42,7 +42,11 @@ fn hides_values(words: &[&str], column: &str) -> bool {
     let has_any = |wanted: &[&str]| words.iter().any(|it| wanted.contains(it));
     let begins_clause = |rest: &[&str]| match rest {
         ["CHANGE", "COLUMN", old, new, ..] | ["CHANGE", old, new, ..] => {
-            *old == column && new != old
+            *old == column && (new != old || !rest.contains(&"AS"))
+        }
+        // It may become an ordinary column, whose values no longer follow its inputs.
+        ["MODIFY", "COLUMN", name, ..] | ["MODIFY", name, ..] => {
+            *name == column && !rest.contains(&"AS")
         }
         ["RENAME", "COLUMN", name, "TO", ..] => *name == column,
         ["RENAME", "INDEX" | "KEY", _, "TO", ..] => false,
@@ -90,6 +94,7 @@ fn only_renames_and_uses_of_the_column_hide_its_values() {
         ("CREATE VIEW V AS SELECT G FROM T", false),
         ("ALTER TABLE T ADD C INT DEFAULT ( 0 ) AFTER G", false),
         ("CREATE TABLE C ( FOREIGN KEY ( K ) REFERENCES T ( G ) )", true),
+        ("ALTER TABLE T MODIFY G INT", true),
         ("DROP TABLE T", false),
     ] {
         assert_eq!(

@@ -22,8 +22,8 @@ const NO_ZEROS: u64 = SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0;
 const DATE_MODES: [u64; 3] =
     [NO_ZEROS, SqlMode::ALLOW_INVALID_DATES.0, SqlMode::TIME_TRUNCATE_FRACTIONAL.0];
 /// The name of each function or type of dates has one of these.
-const DATE_WORDS: [&str; 10] =
-    ["date", "time", "year", "quarter", "month", "week", "day", "hour", "minute", "second"];
+const DATE_WORDS: [&str; 11] =
+    ["date", "time", "year", "quarter", "month", "week", "day", "hour", "minute", "second", "_tz"];
 const TABLES_KEPT: usize = 8;
 const BATCH_ROWS: usize = 256;
 
@@ -149,7 +149,9 @@ pub async fn stale_column<'a>(
     old: &'a Table,
     new: &Table,
 ) -> Result<Option<&'a Column>> {
-    let columns = may_be_stale(old, new);
+    // Any value that a source has stored may be stale, for example after one of its triggers.
+    let columns =
+        if session.replication.copies_rows { kept(old, new) } else { may_be_stale(old, new) };
     if columns.is_empty() {
         return Ok(None);
     }
@@ -175,10 +177,17 @@ pub async fn stale_column<'a>(
     }
 }
 
-/// The positions in `old` of the columns that [`stale_column`] looks at.
+/// The positions in `old` of the columns that [`stale_column`] looks at for a client's statement.
 pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
-    let is_at_risk = depends_on_writer(old) || gains_nulls(old, new);
-    let mut columns = if is_at_risk { stored_columns(old) } else { Vec::new() };
+    let divides = |it: &Column| it.generated.as_ref().is_some_and(|it| it.expression.contains('/'));
+    let is_at_risk =
+        depends_on_writer(old) || old.columns.iter().any(divides) || gains_nulls(old, new);
+    if is_at_risk { kept(old, new) } else { Vec::new() }
+}
+
+/// The positions in `old` of the stored columns that `new` has too.
+fn kept(old: &Table, new: &Table) -> Vec<usize> {
+    let mut columns = stored_columns(old);
     columns.retain(|at| new.columns.iter().any(|kept| kept.id == old.columns[*at].id));
     columns
 }
@@ -192,8 +201,7 @@ pub fn depends_on_writer(table: &Table) -> bool {
     !stored_columns(table).is_empty()
         && (involves_dates(table)
             || doubts::matches_patterns(table)
-            || expressions
-                .any(|it| it.contains('/') || expression::inputs(table, it).any(is_padded)))
+            || expressions.any(|it| expression::inputs(table, it).any(is_padded)))
 }
 
 /// Whether a generated column becomes nullable in a table with stored ones. Those may have values

@@ -468,7 +468,17 @@ impl Applier {
         for name in cursor.list(Cursor::name)? {
             if let Ok(stored) = self.session.base_table(&self.session.resolve(&name)?) {
                 let (session, table) = (&mut self.session, &stored.table);
-                definitions::check_generated(session, table, table).await?;
+                // The event has a time zone only if a copy has used it.
+                if query.time_zone.is_some()
+                    || stored.has_other_engine
+                    || table.indexes.iter().any(|it| it.fulltext.is_some())
+                    || query
+                        .settings
+                        .iter()
+                        .any(|it| matches!(it, Setting::OtherEngine | Setting::OldAlterTable))
+                {
+                    definitions::check_generated(session, table, table).await?;
+                }
                 Box::pin(super::repeated_hour::check(session, query, (table, table), &[])).await?;
             }
         }

@@ -146,7 +146,7 @@ pub async fn confirm(
     {
         return Err(Error::new(1412, "a cascading foreign key uses them"));
     }
-    // A default has kept what it has read, also if the source has changed that since.
+    // Another column may keep what it has read, also if the source has changed that since.
     let others = table.columns.iter().filter(|it| it.generated.is_none());
     if others
         .filter_map(expression::of_column)
@@ -159,11 +159,14 @@ pub async fn confirm(
         result => result?,
     }
     let (claim, _) = session.replication.claim.as_ref().expect("a definition has a claim");
-    let column = (name, &*table.columns[at].name);
-    match claim.has_witness(&session.engine.replication.replica, column).await? {
-        true => Ok(()),
-        false => Err(Error::new(1412, "a later statement has renamed or used them")),
+    let replica = &session.engine.replication.replica;
+    for column in Vec::from_iter(table.columns.iter().filter(|it| reads_it(it)).map(|it| &*it.name))
+    {
+        if !claim.has_witness(replica, (name, column)).await? {
+            return Err(Error::new(1412, "a later statement has renamed or used them"));
+        }
     }
+    Ok(())
 }
 
 async fn compare_rows(

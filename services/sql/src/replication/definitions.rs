@@ -57,6 +57,7 @@ pub async fn check(
     tokens: &[TokenWithSpan],
 ) -> Result<()> {
     check_settings(query, definition, tokens)?;
+    check_typed_defaults(query, tokens)?;
     rounding::check_constants(query)?;
     collations::check_options(query, changes(definition))?;
     let is_fractional =
@@ -213,6 +214,21 @@ fn check_settings(query: &Query, definition: &Definition, tokens: &[TokenWithSpa
         _ => None,
     };
     query.settings.iter().find_map(matters).map_or(Ok(()), |what| Err(Error::unsupported(what)))
+}
+
+/// MariaDB converts `DEFAULT TIME'1:2'` as a time, where it is a string here.
+fn check_typed_defaults(query: &Query, tokens: &[TokenWithSpan]) -> Result<()> {
+    let is_typed = |pair: &[TokenWithSpan]| {
+        determinism::is_word(&pair[0], "DEFAULT")
+            && ["DATE", "TIME", "TIMESTAMP"].iter().any(|it| determinism::is_word(&pair[1], it))
+    };
+    if query.is_mariadb && tokens.windows(2).any(is_typed) {
+        return Err(Error::unsupported(
+            "a DATE, TIME or TIMESTAMP literal as a default; run the statement here with the \
+             default that the source shows, and skip it",
+        ));
+    }
+    Ok(())
 }
 
 /// MariaDB gives `DEFAULT (NOW())` the fractional digits of its column, and MySQL gives it none.
