@@ -86,10 +86,16 @@ pub(in crate::driver) async fn dial_for_calls(
         if normal.writer.borrow().is_none() {
             return Err(normal.trouble.borrow().clone());
         }
-        let link = normal.sibling(LinkKind::Calls);
-        let transport = tokio::select! {
-            connected = shared.connect(&link) => connected.map_err(|trouble| trouble.text)?,
-            () = normal.stopped.notified() => return Err("the way to it has changed".to_owned()),
+        let (link, transport) = loop {
+            let link = normal.sibling(LinkKind::Calls);
+            let transport = tokio::select! {
+                connected = shared.connect(&link) => connected.map_err(|trouble| trouble.text)?,
+                () = normal.stopped.notified() => return Err("the way to it has changed".to_owned()),
+            };
+            // If the link has left its tunnel meanwhile, nothing would retire this connection.
+            if link.via.get() == normal.via.get() {
+                break (link, transport);
+            }
         };
         shared.handover.detach((peer, link.incarnation.get()), true, transport, BytesMut::new())
     };
