@@ -12,13 +12,15 @@ impl Json {
         Json::parse_with(nearest_double, text.as_bytes(), 3140, "", "")
     }
 
-    /// Parses a document as SQL does, which may change the last digit of a double.
+    /// Parses a document as SQL does, which may change the last digit of a double, and ends at a NUL.
     pub fn parse_as_sql(text: &str) -> Result<Json> {
         Json::parse_in(text.as_bytes(), 3140, "", "")
     }
 
     /// The same. An error has the number `code`, and names its place `before` or `after` the reason.
     pub(crate) fn parse_in(text: &[u8], code: u16, before: &str, after: &str) -> Result<Json> {
+        // MySQL takes a NUL for the end of the text.
+        let text = std::ffi::CStr::from_bytes_until_nul(text).map_or(text, |it| it.to_bytes());
         Json::parse_with(super::number::read, text, code, before, after)
     }
 
@@ -76,8 +78,7 @@ impl Parser<'_> {
         }
         let json = self.value(1)?;
         match self.peek() {
-            // MySQL takes a NUL for the end of the text.
-            None | Some(0) => Ok(json),
+            None => Ok(json),
             _ => Err(Failure::Invalid("The document root must not be followed by other values.")),
         }
     }
