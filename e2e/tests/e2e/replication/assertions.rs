@@ -132,6 +132,27 @@ fn a_statement_that_changes_the_inputs_of_such_a_column_is_followed_by_assertion
 }
 
 #[test]
+fn mariadb_stops_at_the_first_assertion() {
+    let (underpin, maria) = (Underpin::start(1), MySql::start_mariadb(1));
+    let (mut source, mut replica) = (underpin.client(0), Client::connect(maria.address));
+    source.run(
+        "SET collation_connection = utf8mb4_general_ci, collation_server = utf8mb4_general_ci;
+        CREATE DATABASE d;\nCREATE TABLE d.plain (id INT PRIMARY KEY);\nINSERT INTO d.plain VALUES (1);
+        CREATE TABLE d.t (id INT PRIMARY KEY, g TEXT AS (BIN(id)));\nINSERT INTO d.t (id) VALUES (1)",
+    );
+    let port = underpin.addresses[0].port();
+    replica.run(&format!(
+        "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {port}, MASTER_USER = 'root';
+        START SLAVE"
+    ));
+    wait_for(&mut replica, "Slave_SQL_Running", "No");
+    let error = &replica.status()["Last_SQL_Error"];
+    assert!(error.contains("generated columns"), "{error}");
+    let counts = ["plain", "t"].map(|it| replica.value(&format!("SELECT COUNT(*) FROM d.{it}")));
+    assert_eq!(counts, ["1", "0"]);
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_mysql_follows_equal_columns_and_stops_at_the_first_that_differs() {
     let (underpin, mysql) = (Underpin::start(1), MySql::start_in_zone(1, "Europe/Berlin"));

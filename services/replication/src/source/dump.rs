@@ -31,7 +31,7 @@ pub struct DumpSettings {
     pub heartbeat: Option<Duration>,
     /// `@source_binlog_checksum`.
     pub checksum: Option<String>,
-    /// Whether a MySQL server executes the events. Other clients get the
+    /// Whether a MySQL or MariaDB server executes the events. Other clients get the
     /// [assertions](super::Recorder::assertion) as events that they skip.
     pub runs_assertions: bool,
 }
