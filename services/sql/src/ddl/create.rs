@@ -234,7 +234,7 @@ fn selected_column(table: &mut Table, result: &ResultColumn) -> Result<Column> {
             (source.ty.clone().with_nullable(result.ty.nullable), source.comment.clone());
         column.on_update_now = source.on_update_now;
         column.default = match &source.default {
-            _ if source.auto_increment.is_some() => Some(ColumnDefault::Value(source.ty.zero())),
+            None if source.auto_increment.is_some() => Some(ColumnDefault::Value(source.ty.zero())),
             Some(ColumnDefault::Expression(sql)) if !expression::columns(sql).is_empty() => None,
             default => default.clone(),
         };

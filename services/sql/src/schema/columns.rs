@@ -75,7 +75,7 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
     }
     check_names(draft)?;
     // An expression may name a column that comes later, so all columns must be there first.
-    for (id, spec) in defined {
+    for &(id, spec) in &defined {
         let position = draft.table.position(id);
         set_default(draft, position, spec.default.as_ref())?;
         set_generated(draft, position, spec)?;
@@ -92,7 +92,10 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
             _ => {}
         }
     }
-    Ok(())
+    // As in MySQL, only a later SET DEFAULT can give an AUTO_INCREMENT column a default.
+    let mut defined = defined.iter().map(|(id, _)| &draft.table.columns[draft.table.position(*id)]);
+    let invalid = defined.find(|it| it.auto_increment.is_some() && it.default.is_some());
+    invalid.map_or(Ok(()), |it| Err(invalid_default(&it.name)))
 }
 
 /// Checks the columns against each other, once the keys are known.
@@ -365,16 +368,22 @@ fn accepts_now(ty: &Type, digits: u64) -> bool {
     matches!(ty.kind, Kind::DateTime | Kind::Timestamp) && u64::from(ty.scale) == digits
 }
 
+fn invalid_default(column: &str) -> Error {
+    Error::new(1067, format!("Invalid default value for '{column}'"))
+}
+
 fn set_default(draft: &mut Draft, position: usize, spec: Option<&DefaultSpec>) -> Result<()> {
     let column = &draft.table.columns[position];
     let (name, ty) = (&column.name, &column.ty);
-    let invalid = || Error::new(1067, format!("Invalid default value for '{name}'"));
+    let invalid = || invalid_default(name);
     let default = match spec {
         None => None,
         Some(DefaultSpec::Literal(Value::Null, _)) if column.auto_increment.is_some() => None,
         Some(DefaultSpec::Literal(Value::Null, _)) if column.ty.nullable => None,
         Some(DefaultSpec::Literal(Value::Null, _)) => return Err(invalid()),
-        Some(_) if column.auto_increment.is_some() => return Err(invalid()),
+        Some(DefaultSpec::Expression(_)) if column.auto_increment.is_some() => {
+            return Err(invalid());
+        }
         Some(DefaultSpec::Now(digits)) if accepts_now(ty, *digits) => Some(ColumnDefault::Now),
         Some(DefaultSpec::Now(_)) => return Err(invalid()),
         Some(DefaultSpec::Expression(text)) => {

@@ -126,7 +126,9 @@ fn column_line(column: &Column, inherited: Collation, explicit: bool, cx: &Conte
         words.push(if column.ty.nullable { "NULL" } else { "NOT NULL" }.into());
     }
     words.extend(ty.spatial.and_then(|it| it.srid).map(|srid| format!("/*!80003 SRID {srid} */")));
-    words.extend(default_clause(column, cx).map(|default| format!("DEFAULT {default}")));
+    // A definition cannot have both.
+    let default = default_clause(column, cx).filter(|_| column.auto_increment.is_none());
+    words.extend(default.map(|default| format!("DEFAULT {default}")));
     words.extend(column.on_update_now.then(|| format!("ON UPDATE {}", now_text(ty))));
     words.extend(column.auto_increment.map(|ids| match ids {
         AutoIncrement::Sequential => "AUTO_INCREMENT".into(),
