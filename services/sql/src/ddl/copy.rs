@@ -41,9 +41,15 @@ impl Converter {
         if keeps_counter(old, new) {
             op.cx.mode = SqlMode::parse(&format!("{},NO_AUTO_VALUE_ON_ZERO", op.cx.mode))?;
         }
+        // MySQL converts some texts in place. If the source had made a copy, its strict statement
+        // would have failed at a date that the mode forbids.
+        let ignores_texts = op.session.replication.copies_rows
+            && op.cx.mode.is_strict()
+            && new.columns.iter().all(|it| crate::schema::expression::of_column(it).is_none());
         let is_in_place = |(&from, &to): (&usize, &usize)| {
             let (from, to) = (&old.columns[from].ty, &new.columns[to].ty);
-            holds_the_same(from, to) && (to.nullable || !from.nullable || op.cx.mode.is_strict())
+            (holds_the_same(from, to) || ignores_texts && from.is_text() && to.is_text())
+                && (to.nullable || !from.nullable || op.cx.mode.is_strict())
         };
         if sources.iter().zip(&targets).all(is_in_place) {
             // MySQL would not look at the values, so zero dates that are stored must not fail.

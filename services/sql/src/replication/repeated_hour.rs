@@ -44,14 +44,15 @@ pub async fn check(
     let is_system = query.settings.contains(&Setting::SystemZone) && !query.is_mariadb;
     for (from, to) in instants::at_risk(query.time_zone.as_deref().unwrap_or("SYSTEM"), old, new) {
         for is_later in [true, false] {
-            // An instant can also be rounded out of its hour.
-            let may_move =
-                to.ty.scale < from.ty.scale || is_later && (!is_system || may_move_downstream);
-            if !may_move && !is_system {
+            let may_move = is_later && (!is_system || may_move_downstream);
+            if !may_move && !is_system && to.ty.scale >= from.ty.scale {
                 continue;
             }
-            for instant in find_instants(session, old, from, is_later).await? {
-                if (may_move || !system_zone_keeps(session, &name, &instant).await)
+            for (instant, is_rounded) in find_instants(session, old, (from, to), is_later).await? {
+                // An instant can also be rounded out of its hour.
+                if (may_move
+                    || is_rounded
+                    || is_system && !system_zone_keeps(session, &name, &instant).await)
                     && (may_convert
                         || always_copies
                         || may_have_moved(session, (old, from), (&name, to), &instant).await?)
@@ -74,24 +75,25 @@ fn refusal(column: &Column) -> Error {
 }
 
 /// A column's values that are the later or the earlier of two instants with one local time. They
-/// are in Unix time, and there is one for each day.
+/// are in Unix time, and there is one for each day, with whether a value of that day loses digits.
 async fn find_instants(
     session: &mut Session,
     table: &Table,
-    column: &Column,
+    (column, to): (&Column, &Column),
     is_later: bool,
-) -> Result<Vec<String>> {
+) -> Result<Vec<(String, bool)>> {
     let instant = format!("UNIX_TIMESTAMP({})", quote_name(&column.name));
-    let name = path(&table.name);
+    let (name, scale) = (path(&table.name), to.ty.scale);
     let sign = if is_later { '-' } else { '+' };
     let twins = SHIFTS.map(|shift| format!("FROM_UNIXTIME({instant} {sign} {shift})")).join(", ");
     let query = format!(
-        "SELECT MIN({instant}) FROM {name} WHERE FROM_UNIXTIME({instant}) IN ({twins}) \
-         GROUP BY {instant} DIV 86400"
+        "SELECT MIN({instant}), MAX({instant} <> TRUNCATE({instant}, {scale})) FROM {name} \
+         WHERE FROM_UNIXTIME({instant}) IN ({twins}) GROUP BY {instant} DIV 86400"
     );
     let mut found = Collected::default();
     execution::collect(session, query.as_bytes(), &mut found).await?;
-    Ok(found.rows.iter().map(|row| row[0].to_text(&Context::default())).collect())
+    let cx = &Context::default();
+    Ok(found.rows.iter().map(|row| (row[0].to_text(cx), row[1].to_text(cx) != "0")).collect())
 }
 
 /// Whether the source is known to get an instant back from its local time.
