@@ -88,6 +88,8 @@ pub enum Setting {
     OtherDefaultEngine,
     /// The source's global `old_alter_table`, which no event has, is on.
     OldAlterTable,
+    /// The source is an Underpin cluster.
+    Cluster,
     /// The source has shown that the engine of the statement's table is not InnoDB.
     OtherEngine,
     /// The source did not show the statement's table when it was asked for the engine.
@@ -231,6 +233,7 @@ impl Query {
         query.utf8mb4_collation = Collation::Utf8mb4GeneralCi.id();
         query.note(Setting::ThreadSpecific, event.flags & THREAD_SPECIFIC != 0);
         query.note(Setting::NoTransactions, event.flags & NO_TRANSACTIONS != 0);
+        query.note(Setting::Cluster, event.flags & super::event::FROM_CLUSTER != 0);
         query.note(Setting::MixedEngines, event.flags & MIXED_ENGINES != 0);
         let database = text(&input.raw(database_bytes.into())?);
         query.database = Some(database).filter(|name| !name.is_empty());

@@ -131,10 +131,14 @@ impl Claim {
         self.after.write(txn)
     }
 
-    /// Whether a column on the source [still shows](super::witness) what the statement has computed.
-    pub async fn has_witness(&self, replica: &Replica, column: (&TableName, &str)) -> Result<bool> {
+    /// Whether the source's binlog has such a statement after this one.
+    pub async fn is_followed_by(
+        &self,
+        replica: &Replica,
+        is_such: impl Fn(&Query) -> bool + Send + Sync,
+    ) -> Result<bool> {
         let source = replica.source().await?.ok_or_else(super::control::no_source)?;
-        Ok(!super::witness::is_spoiled(&source, self.after.coordinates.clone(), column).await?)
+        super::tail::has_statement(&source, self.after.coordinates.clone(), is_such).await
     }
 
     /// Whether the statement is from a [saved binlog](super::replay), which Underpin has written.

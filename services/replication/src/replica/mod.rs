@@ -41,7 +41,6 @@
 //! | `switchover` | makes the source read-only, and waits for its last transaction |
 //! | `fence`, `unreplicated` | keeps the former source read-only, and finds what only it has |
 //! | `tail`, `renames` | reads the end of a binlog, and finds what is renamed during a copy |
-//! | `witness` | tells whether the source's table can still confirm a definition's values |
 //! | `upstream` | running clients' statements on the source |
 
 mod actions;
@@ -97,7 +96,6 @@ mod triggers;
 mod unreplicated;
 mod upstream;
 mod verifier;
-mod witness;
 mod xa;
 mod zone;
 

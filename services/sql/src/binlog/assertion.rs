@@ -27,11 +27,11 @@ pub fn record(
     row: &[Value],
 ) -> Result<()> {
     let Some(table) = generated::definition(session, table) else { return Ok(()) };
-    let columns = generated::unlisted_columns(session, &table)?;
+    let columns = &generated::analysis(session, &table)?.unlisted;
     if columns.is_empty() {
         return Ok(());
     }
-    write(session, txn, &table, row, &columns, &[])
+    write(session, txn, &table, row, columns, &[])
 }
 
 /// The same for a row that a cascade has updated. The replica has run all cascades of an event by
@@ -45,12 +45,13 @@ pub fn record_cascade(
     let is_changed = |at: usize| before[at] != after[at];
     // The assertion of an earlier cascade does not find a row that has moved.
     let has_moved = key_positions(table).into_iter().any(is_changed);
-    for (column, inputs) in generated::affected_by(table, |at| has_moved || is_changed(at)) {
+    let analysis = generated::analysis(session, table)?;
+    for (column, inputs) in analysis.affected_by(|at| has_moved || is_changed(at)) {
         if session.replication.copies_rows && inputs.iter().any(|at| is_changed(*at)) {
             session.replication.cascaded.insert((table.id, column), Arc::clone(table));
         }
-        if generated::unlisted_columns(session, table)?.contains(&column) {
-            write(session, txn, table, after, &[column], &inputs)?;
+        if analysis.unlisted.contains(&column) {
+            write(session, txn, table, after, &[column], inputs)?;
         }
     }
     Ok(())

@@ -4,20 +4,11 @@
 use super::known;
 use crate::schema::columns::is_hidden;
 use crate::schema::expression;
+use crate::session::replication::Zones;
 use sql_query::expression_calls;
 use sql_query::schema::{Column, Generated, Table};
 use sql_types::{Context, Result, SqlMode, Value};
 use std::sync::Arc;
-
-/// What the generated columns of a table need to know about time zones.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Zones {
-    Offsets,
-    /// A MySQL replica computes NULL unless its time zone tables are loaded.
-    Names,
-    /// Each server has its own.
-    System,
-}
 
 /// Whether the values of a generated column need the checks of this module.
 pub fn concern(table: &Arc<Table>, column: &Column) -> Result<bool> {

@@ -4,10 +4,10 @@
 //! dates depend on `time_zone` and `sql_mode`, and a row does not remember which it was written
 //! with. So settings are tried until some give its values, and the binlog carries these.
 
-use super::doubts::{self, Zones};
+use super::doubts;
 use crate::schema::expression;
 use crate::session::Session;
-use crate::session::replication::Generator;
+use crate::session::replication::{Analysis, Generator, Zones};
 use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::{Isolation, Transaction};
@@ -35,13 +35,13 @@ pub fn settings_to_log(
     (before, after): (Option<&[Value]>, Option<&[Value]>),
 ) -> Result<Option<(String, SqlMode)>> {
     let Some(table) = definition(session, table) else { return Ok(None) };
-    let (columns, has_dates) = (stored_columns(&table), stores_dates(&table));
+    let columns = stored_columns(&table);
     let (is_given, row) = (has_given_values(session), after.or(before).unwrap_or_default());
     let stop = after.map(|_| (NO_ZONE.into(), SqlMode(0)));
     if columns.is_empty() {
         return Ok(None);
     }
-    let zones = doubts::zones(&table)?;
+    let Analysis { zones, has_dates, .. } = *analysis(session, &table)?;
     let uses_system =
         zones == Zones::System || zones == Zones::Names && doubts::has_system_zone(&table, row);
     if after.is_some() && uses_system {
@@ -77,31 +77,26 @@ pub fn definition(session: &Session, table: &Arc<Table>) -> Option<Arc<Table>> {
     table.columns.iter().any(|it| it.generated.is_some()).then(|| Arc::clone(table))
 }
 
-/// The positions of the generated columns that MySQL may compute otherwise. The answer is kept,
-/// because it takes binding each expression of the table.
-pub fn unlisted_columns(session: &mut Session, table: &Arc<Table>) -> Result<Vec<usize>> {
-    let judged = &mut session.replication.unlisted_columns;
-    if let Some((_, answer)) = judged.iter().find(|it| Arc::ptr_eq(&it.0, table)) {
-        return Ok(answer.clone());
+/// Analyzes a table's generated columns. The result is kept, because it takes binding each
+/// expression of the table.
+pub fn analysis(session: &mut Session, table: &Arc<Table>) -> Result<Arc<Analysis>> {
+    let kept = &mut session.replication.analyses;
+    if let Some(found) = kept.iter().find(|it| Arc::ptr_eq(&it.table, table)) {
+        return Ok(Arc::clone(found));
     }
-    let mut answer = Vec::new();
+    let (mut unlisted, mut inputs) = (Vec::new(), Vec::new());
     for (at, column) in table.columns.iter().enumerate() {
-        answer.extend(doubts::unlisted_call(table, column)?.map(|_| at));
+        let Some(generated) = &column.generated else { continue };
+        unlisted.extend(doubts::unlisted_call(table, column)?.map(|_| at));
+        let given =
+            expression::inputs(table, &generated.expression).filter(|it| it.generated.is_none());
+        inputs.push((at, given.map(|it| table.position(it.id)).collect()));
     }
-    judged.truncate(TABLES_KEPT - 1);
-    judged.insert(0, (Arc::clone(table), answer.clone()));
-    Ok(answer)
-}
-
-/// The positions of the generated columns that read a changed column, each with those of all its
-/// inputs that are not generated.
-pub fn affected_by(table: &Table, is_changed: impl Fn(usize) -> bool) -> Vec<(usize, Vec<usize>)> {
-    let with_inputs = |(at, column): (usize, &Column)| {
-        let inputs = expression::inputs(table, &column.generated.as_ref()?.expression);
-        let given = inputs.filter(|it| it.generated.is_none()).map(|it| table.position(it.id));
-        Some((at, Vec::from_iter(given))).filter(|it| it.1.iter().any(|at| is_changed(*at)))
-    };
-    table.columns.iter().enumerate().filter_map(with_inputs).collect()
+    let zones = if has_stored(table) { doubts::zones(table)? } else { Zones::Offsets };
+    let (has_dates, table) = (involves_dates(table), Arc::clone(table));
+    kept.truncate(TABLES_KEPT - 1);
+    kept.insert(0, Arc::new(Analysis { table, unlisted, inputs, has_dates, zones }));
+    Ok(Arc::clone(&kept[0]))
 }
 
 /// A time zone and a mode under which some generated columns get the values that a row has.
@@ -121,7 +116,8 @@ pub fn find_settings(
         }
     };
     let mut found = None;
-    let others = candidates(&session.variables.context(0), involves_dates(table));
+    let own = session.variables.context(0);
+    let others = std::iter::once_with(|| candidates(&own, involves_dates(table))).flatten();
     for (zone, mode) in [generator.last.clone()].into_iter().chain(others) {
         let context = &mut Context::new(0, 0);
         (context.zone, context.mode) = (TimeZone::parse(&zone)?, mode);
@@ -141,14 +137,14 @@ pub fn find_settings(
     Ok(found)
 }
 
-/// A stored generated column of `old` that `new` has too, and in which a row's value is not what
-/// the settings of `cx` give. Nobody may write the table.
-pub async fn stale_column<'a>(
+/// The position of a stored generated column of `old` that `new` has too, and a row whose value there
+/// is not what the settings of `cx` give. Nobody may write the table.
+pub async fn stale_value(
     session: &mut Session,
     cx: &mut Context,
-    old: &'a Table,
+    old: &Table,
     new: &Table,
-) -> Result<Option<&'a Column>> {
+) -> Result<Option<(usize, Vec<Value>)>> {
     // Any value that a source has stored may be stale, for example after one of its triggers.
     let columns =
         if session.replication.copies_rows { kept(old, new) } else { may_be_stale(old, new) };
@@ -169,7 +165,7 @@ pub async fn stale_column<'a>(
         for row in &rows {
             let environment = Environment { session, transaction, context: cx };
             if let Some(at) = reader.first_stale(environment, &row.values, &columns) {
-                return Ok(Some(&old.columns[at]));
+                return Ok(Some((at, row.values.clone())));
             }
         }
         let Some(last) = rows.last() else { return Ok(None) };
@@ -177,7 +173,24 @@ pub async fn stale_column<'a>(
     }
 }
 
-/// The positions in `old` of the columns that [`stale_column`] looks at for a client's statement.
+/// Whether a value that is stale under a mode is right under the same mode in another time zone.
+pub fn is_of_other_zone(
+    session: &mut Session,
+    mode: SqlMode,
+    table: &Table,
+    row: &[Value],
+    at: usize,
+) -> Result<bool> {
+    let transaction = &session.store.begin(Isolation::ReadCommitted);
+    let found = find_settings(session, transaction, &Arc::new(table.clone()), row, &[at])?;
+    let Some((zone, _)) = found else { return Ok(false) };
+    let context = &mut session.new_context();
+    (context.zone, context.mode) = (TimeZone::parse(&zone)?, mode);
+    let writer = isolated_writer(session, table, context)?;
+    Ok(writer.first_stale(Environment { session, transaction, context }, row, &[at]).is_none())
+}
+
+/// The positions in `old` of the columns that [`stale_value`] looks at for a client's statement.
 pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
     let divides = |it: &Column| it.generated.as_ref().is_some_and(|it| it.expression.contains('/'));
     let is_at_risk =
@@ -193,28 +206,26 @@ fn kept(old: &Table, new: &Table) -> Vec<usize> {
 }
 
 /// Whether the stored values of a table may depend on the settings of the session that wrote them.
-/// Servers differ in which updates make them compute those again.
-pub fn depends_on_writer(table: &Table) -> bool {
+fn depends_on_writer(table: &Table) -> bool {
     let is_padded = |it: &Column| it.ty.kind == Kind::Char && it.ty.is_text();
     let mut expressions =
         table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
-    !stored_columns(table).is_empty()
-        && (involves_dates(table)
-            || doubts::matches_patterns(table)
-            || expressions.any(|it| expression::inputs(table, it).any(is_padded)))
+    involves_dates(table)
+        || doubts::matches_patterns(table)
+        || expressions.any(|it| expression::inputs(table, it).any(is_padded))
 }
 
 /// Whether a generated column becomes nullable in a table with stored ones. Those may have values
 /// that come from its zeros.
 pub fn gains_nulls(old: &Table, new: &Table) -> bool {
     let mut strict = old.columns.iter().filter(|it| it.generated.is_some() && !it.ty.nullable);
-    !stored_columns(old).is_empty()
+    has_stored(old)
         && strict.any(|before| new.columns.iter().any(|it| it.id == before.id && it.ty.nullable))
 }
 
-/// Whether a table has stored generated columns that may depend on the time zone or the mode.
-fn stores_dates(table: &Table) -> bool {
-    !stored_columns(table).is_empty() && involves_dates(table)
+/// Whether a table has stored generated columns.
+pub fn has_stored(table: &Table) -> bool {
+    table.columns.iter().any(|it| it.generated.as_ref().is_some_and(|it| it.stored))
 }
 
 fn stored_columns(table: &Table) -> Vec<usize> {

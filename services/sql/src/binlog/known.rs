@@ -53,15 +53,24 @@ pub fn dependency(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<O
     };
     let setting = calls.iter().find_map(setting).map(String::from);
     match setting.or_else(|| calls.iter().find_map(repeatable::dependency)) {
-        None => unlisted(table, column, cx),
+        None => unlisted_part(table, column, &calls, cx),
         found => Ok(found),
     }
 }
 
 /// Describes a part of a column's expression that the list does not cover.
 pub fn unlisted(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<Option<String>> {
+    unlisted_part(table, column, &calls(table, column, cx)?, cx)
+}
+
+fn unlisted_part(
+    table: &Arc<Table>,
+    column: &Column,
+    calls: &[BoundCall],
+    cx: &Context,
+) -> Result<Option<String>> {
     let Some(sql) = expression::of_column(column) else { return Ok(None) };
-    let part = match unlisted_call(&calls(table, column, cx)?) {
+    let part = match unlisted_call(calls) {
         None => unusual_form(sql, table, cx)?.map(String::from),
         call => call,
     };

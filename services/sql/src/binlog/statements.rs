@@ -90,8 +90,8 @@ fn obstacle(session: &Session, plan: &Plan) -> Option<&'static str> {
             Some("may generate ids")
         }
         () if session.catalog.cascades_from(&table.name) => Some("may cascade"),
-        () if super::generated::depends_on_writer(table) => {
-            Some("computes stored columns that may depend on the session")
+        () if super::generated::has_stored(table) => {
+            Some("changes a table with stored generated columns")
         }
         () => None,
     }

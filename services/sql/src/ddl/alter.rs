@@ -112,8 +112,8 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     if algorithm == Algorithm::InPlace {
         return build::start(op, &old, alteration.new).await.map(|()| operation::records(0, op.cx));
     }
-    let is_stale = may_be_stale
-        && generated::stale_column(op.session, op.cx, &old.table, new).await?.is_some();
+    let is_stale =
+        may_be_stale && generated::stale_value(op.session, op.cx, &old.table, new).await?.is_some();
     let (mut alteration, warnings, mut count) = (alteration, op.cx.warning_count(), 0);
     let mut findings = Findings { is_stale, ..Findings::default() };
     if is_copied {

@@ -6,10 +6,11 @@
 use super::alter::{copies, has_rows};
 use super::operation::Operation;
 use super::{conversion, defaults, numbering, switch};
-use crate::binlog::doubts::{self, Zones};
+use crate::binlog::doubts;
 use crate::binlog::known;
 use crate::restore::STAGED;
 use crate::schema::expression;
+use crate::session::replication::Zones;
 use crate::syntax::change::Change;
 use crate::syntax::column::{DefaultSpec, conflicting_charsets};
 use crate::syntax::cursor::Cursor;

@@ -13,7 +13,7 @@ use crate::session::replication::check_local_times;
 use crate::statements::replication::set_read_only;
 use crate::syntax::change::{Change, Requirement};
 use crate::syntax::column::DefaultSpec;
-use crate::syntax::cursor::Cursor;
+use crate::syntax::cursor::{Cursor, Name};
 use crate::syntax::definition::Definition;
 use crate::syntax::{self, Statement};
 use crate::text::quote_string;
@@ -152,7 +152,7 @@ impl replica::Session for Applier {
             for number in 0..changes.rows.len() {
                 let change = gaps::fill((session, txn, &mut cx), &writer, changes, number).await?;
                 let RowChange { before, after } = &*change;
-                computed::check_gaps(changes, &change, &omitted)?;
+                computed::check_gaps(session, changes, &change, &omitted)?;
                 if let Some(row) = after {
                     computed::check_row(session, txn, &changes.table, row, &uncertain)?;
                 }
@@ -416,10 +416,12 @@ impl Applier {
             let mut cx = self.adopt(query).await?;
 
             return programs::apply(&mut self.session, &mut cx, (query, text), header).await;
-        } else if cursor.take("OPTIMIZE") {
-            return self.check_optimize(query, cursor).await;
-        } else if cursor.take_any(MAINTENANCE).is_some() || maintains_partitions(&mut cursor) {
+        } else if cursor.take_any(&["OPTIMIZE TABLE", "OPTIMIZE TABLES"]).is_some() {
+            return self.check_optimize(query, &cursor.list(Cursor::name)?).await;
+        } else if cursor.take_any(MAINTENANCE).is_some() {
             return Ok(());
+        } else if let Some((name, may_copy)) = maintained_table(&mut cursor) {
+            return if may_copy { self.check_optimize(query, &[name]).await } else { Ok(()) };
         }
         settings::check_text(query)?;
         let (text, mut cx) = (definitions::translate(query, text)?, self.adopt(query).await?);
@@ -459,26 +461,13 @@ impl Applier {
     }
 
     /// OPTIMIZE TABLE may copy a table, and then computes its stored generated columns again.
-    async fn check_optimize(&mut self, query: &Query, mut cursor: Cursor<'_>) -> Result<()> {
-        if cursor.take_any(&["TABLE", "TABLES"]).is_none() {
-            return Ok(());
-        }
+    async fn check_optimize(&mut self, query: &Query, names: &[Name]) -> Result<()> {
         self.adopt(query).await?;
         self.session.refresh().await?;
-        for name in cursor.list(Cursor::name)? {
-            if let Ok(stored) = self.session.base_table(&self.session.resolve(&name)?) {
+        for name in names {
+            if let Ok(stored) = self.session.base_table(&self.session.resolve(name)?) {
                 let (session, table) = (&mut self.session, &stored.table);
-                // The event has a time zone only if a copy has used it.
-                if query.time_zone.is_some()
-                    || stored.has_other_engine
-                    || table.indexes.iter().any(|it| it.fulltext.is_some())
-                    || query
-                        .settings
-                        .iter()
-                        .any(|it| matches!(it, Setting::OtherEngine | Setting::OldAlterTable))
-                {
-                    definitions::check_generated(session, table, table).await?;
-                }
+                Box::pin(definitions::check_generated(session, query, table, table, &[])).await?;
                 Box::pin(super::repeated_hour::check(session, query, (table, table), &[])).await?;
             }
         }
@@ -494,15 +483,15 @@ fn may_invent_values(definition: &Definition) -> bool {
     })
 }
 
-/// Whether a statement is an ALTER TABLE that changes neither rows nor definitions.
-fn maintains_partitions(cursor: &mut Cursor) -> bool {
-    cursor.take("ALTER TABLE")
-        && cursor.name().is_ok()
-        && cursor.take_any(&["ANALYZE", "CHECK", "OPTIMIZE", "REBUILD", "REPAIR"]).is_some()
-        && cursor.sees("PARTITION")
+/// The table of an ALTER TABLE that only maintains partitions, and whether it may be copied for that.
+pub(super) fn maintained_table(cursor: &mut Cursor) -> Option<(Name, bool)> {
+    let name = cursor.take("ALTER TABLE").then(|| cursor.name())?.ok()?;
+    let verb = cursor.take_any(&["ANALYZE", "CHECK", "OPTIMIZE", "REBUILD", "REPAIR"])?;
+    cursor.sees("PARTITION").then_some((name, matches!(verb, "OPTIMIZE" | "REBUILD")))
 }
 
-fn decode(query: &Query) -> Cow<'_, [u8]> {
+/// The text of a statement in UTF-8.
+pub(super) fn decode(query: &Query) -> Cow<'_, [u8]> {
     let charset = Collation::from_id(query.client_collation).map(Collation::charset);
     let is_binary = query.connection_collation == Collation::Binary.id();
     let charset = charset.unwrap_or(Charset::Binary);

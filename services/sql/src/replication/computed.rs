@@ -4,7 +4,7 @@
 //! are read, and each must have the value that is computed here from its other columns. The source
 //! has moved on since the statement, but a row that it has changed is going to be changed here too.
 
-use super::settings;
+use super::{settings, witness};
 use crate::binlog::generated;
 use crate::schema::expression;
 use crate::session::Session;
@@ -93,6 +93,7 @@ pub fn check_row(
 
 /// MariaDB leaves virtual columns out of a partial image even if the change gives them new values.
 pub fn check_gaps(
+    session: &mut Session,
     changes: &Changes,
     change: &RowChange,
     omitted: &[(usize, String)],
@@ -100,7 +101,8 @@ pub fn check_gaps(
     let is_checked = changes.is_mariadb && !omitted.is_empty();
     let Some(after) = change.after.as_ref().filter(|_| is_checked) else { return Ok(()) };
     let is_changed = |at: usize| change.before.as_ref().is_none_or(|it| it[at] != after[at]);
-    let affected = generated::affected_by(&changes.table, is_changed);
+    let analysis = generated::analysis(session, &changes.table)?;
+    let affected = Vec::from_iter(analysis.affected_by(is_changed));
     match omitted.iter().find(|(at, _)| affected.iter().any(|it| it.0 == *at)) {
         Some((_, reason)) => Err(Error::unsupported(format!(
             "a row without a virtual column that depends on {reason}; set binlog_row_image=FULL on \
@@ -160,11 +162,10 @@ pub async fn confirm(
     }
     let (claim, _) = session.replication.claim.as_ref().expect("a definition has a claim");
     let replica = &session.engine.replication.replica;
-    for column in Vec::from_iter(table.columns.iter().filter(|it| reads_it(it)).map(|it| &*it.name))
-    {
-        if !claim.has_witness(replica, (name, column)).await? {
-            return Err(Error::new(1412, "a later statement has renamed or used them"));
-        }
+    let columns =
+        Vec::from_iter(table.columns.iter().filter(|it| reads_it(it)).map(|it| &*it.name));
+    if claim.is_followed_by(replica, |it| witness::is_spoiled_by(it, name, &columns)).await? {
+        return Err(Error::new(1412, "a later statement has renamed or used them"));
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::binlog::generated;
 use crate::catalog::StoredTable;
-use crate::ddl::{alter, conversion, numbering, repeat};
+use crate::ddl::{alter, conversion, instants, numbering, repeat};
 use crate::results::Collected;
 use crate::schema::draft::names_other_engine;
 use crate::schema::expression;
@@ -111,21 +111,7 @@ pub async fn check(
             if query.text.ends_with(repeat::ROWS_FOLLOW) {
                 return Ok(());
             }
-            // A saved binlog is this cluster's own, and has no source that could be asked.
-            if !session.replication.replays_saved() {
-                check_computed(session, query, &old.table, &new.table, changes).await?;
-            }
-            let always_copies = old.has_other_engine
-                || is_reported
-                || query.settings.contains(&Setting::OldAlterTable);
-            if query.time_zone.is_some()
-                || always_copies
-                || new.has_other_engine
-                || alter::mysql_may_copy(&old.table, &new.table, changes)
-                || alter::copies(&old.table, &new.table, changes)
-            {
-                check_generated(session, &old.table, &new.table).await?;
-            }
+            Box::pin(check_generated(session, query, &old.table, &new.table, changes)).await?;
             Box::pin(repeated_hour::check(session, query, (&old.table, &new.table), changes))
                 .await?;
             check_overflow(session, query, &old.table, &new.table, changes).await?;
@@ -322,7 +308,9 @@ async fn check_computed(
     });
     let name = renamed.transpose()?.unwrap_or_else(|| old.name.clone());
     let is_computed = |column: &&Column| match &column.generated {
-        Some(generated) if generated.stored => copies || alter::mysql_may_copy(old, new, changes),
+        Some(generated) if generated.stored => {
+            copies || alter::mysql_may_copy(old, new, changes) || may_hide_copy(query, changes)
+        }
         Some(_) => !schema::columns::is_hidden(column) && conversion::may_change(old, new, column),
         None => copies && is_added(old, column),
     };
@@ -398,10 +386,36 @@ async fn check_conversions(
 
 /// A server that copies a table computes its stored generated columns again, in the statement's
 /// time zone. The source may have chosen another way than this cluster does.
-pub async fn check_generated(session: &mut Session, old: &Table, new: &Table) -> Result<()> {
+pub async fn check_generated(
+    session: &mut Session,
+    query: &Query,
+    old: &Table,
+    new: &Arc<Table>,
+    changes: &[Change],
+) -> Result<()> {
+    // A saved binlog is this cluster's own, and has no source that could be asked.
+    if !session.replication.replays_saved() {
+        check_computed(session, query, old, new, changes).await?;
+    }
+    let shows_copy = query.time_zone.is_some() || instants::may_convert(old, new, changes);
+    if !shows_copy && !may_hide_copy(query, changes) {
+        return Ok(());
+    }
     let cx = &mut session.new_context();
-    let Some(column) = generated::stale_column(session, cx, old, new).await? else { return Ok(()) };
-    Err(stale(column))
+    let Some((at, row)) = generated::stale_value(session, cx, old, new).await? else {
+        return Ok(());
+    };
+    // A copy would have used the time zone for such a row, and the event would name that zone.
+    if !shows_copy && generated::is_of_other_zone(session, cx.mode, old, &row, at)? {
+        return Ok(());
+    }
+    Err(stale(&old.columns[at]))
+}
+
+/// Whether the source may have copied a table although the statement needs no copy. No event has
+/// MySQL's `old_alter_table` or MariaDB's `alter_algorithm`, and some engines always copy.
+fn may_hide_copy(query: &Query, changes: &[Change]) -> bool {
+    !query.settings.contains(&Setting::Cluster) && !matches!(changes, [Change::Rename(_)])
 }
 
 fn stale(column: &Column) -> Error {

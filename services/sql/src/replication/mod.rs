@@ -10,6 +10,7 @@
 //! | `settings` | refuses statements that depended on a setting that the applier lacks |
 //! | `local_times` | resolves or refuses the times of the hour that the clocks repeat |
 //! | `computed` | checks computed columns against the source's values |
+//! | `witness` | tells whether the source's table can still confirm a definition's values |
 //! | `engines` | refuses foreign keys and rollbacks that the source's engine ignores |
 //! | `cascades` | refuses what makes foreign keys change other rows than on the source |
 //! | `collations` | finds where the source would choose another collation |
@@ -42,6 +43,7 @@ mod renames;
 mod repeated_hour;
 mod rounding;
 mod settings;
+mod witness;
 
 use crate::engine::Engine;
 use std::sync::Arc;

@@ -40,12 +40,18 @@ pub fn check_change(
     {
         return refuse(Some("PAD_CHAR_TO_FULL_LENGTH".into()));
     }
+    let written = || tables.iter().filter(|(_, is_written)| *is_written).map(|(table, _)| &**table);
+    // Any stored value may be stale, and servers differ in which updates compute it again.
     if tokens.iter().any(|it| is_word(it, "UPDATE") || is_word(it, "REPLACE"))
-        && tables
-            .iter()
-            .any(|(table, is_written)| *is_written && generated::depends_on_writer(table))
+        && written().any(generated::has_stored)
     {
-        return refuse(Some("the time zone and mode in which stored columns were computed".into()));
+        return refuse(Some("when a server computes stored generated columns again".into()));
+    }
+    if written()
+        .flat_map(|it| &it.columns)
+        .any(|it| it.auto_increment.is_some() && it.default.is_some())
+    {
+        return refuse(Some("the default of an AUTO_INCREMENT column".into()));
     }
     // MariaDB's JSON is such a text, with a check that the definition here may lack.
     let may_be_json = |table: &Table, Column { name, ty, .. }: &Column| {
@@ -54,9 +60,7 @@ pub fn check_change(
     };
     if query.is_mariadb
         && tokens.iter().any(|it| is_word(it, "IGNORE"))
-        && tables.iter().any(|(table, is_written)| {
-            *is_written && table.columns.iter().any(|it| may_be_json(table, it))
-        })
+        && written().any(|table| table.columns.iter().any(|it| may_be_json(table, it)))
     {
         return refuse(Some("which rows IGNORE skips for invalid JSON".into()));
     }
@@ -95,11 +99,11 @@ pub fn column_dependency(
     column: &Column,
     cx: &Context,
 ) -> Result<Option<String>> {
-    let calls = known::calls(table, column, cx)?;
-    let reason = known::dependency(table, column, cx)?.or_else(|| {
-        let differing = mariadb::differing_call(&calls);
-        differing.or_else(|| collations::default_comparison(&calls)).filter(|_| is_mariadb)
-    });
+    let mut reason = known::dependency(table, column, cx)?;
+    if reason.is_none() && is_mariadb {
+        let calls = known::calls(table, column, cx)?;
+        reason = mariadb::differing_call(&calls).or_else(|| collations::default_comparison(&calls));
+    }
     Ok(reason.map(|it| format!("{it} in the column {}", column.name)))
 }
 

@@ -38,8 +38,8 @@ pub struct ReplicationState {
     pub copies_rows: bool,
     /// For the tables whose generated columns were checked last.
     pub generators: Vec<Generator>,
-    /// For the tables that were written last, the columns that MySQL may compute otherwise.
-    pub unlisted_columns: Vec<(Arc<Table>, Vec<usize>)>,
+    /// For the tables that were written last.
+    pub analyses: Vec<Arc<Analysis>>,
     /// The positions of the generated columns whose inputs the applier's cascades have changed.
     pub cascaded: BTreeMap<(TableId, usize), Arc<Table>>,
     /// Whether the client is a MySQL replica, or `mysqlbinlog`.
@@ -51,6 +51,38 @@ impl ReplicationState {
     pub fn replays_saved(&self) -> bool {
         self.claim.as_ref().is_some_and(|it| it.0.is_saved())
     }
+}
+
+/// What the expressions of a table's generated columns depend on.
+pub struct Analysis {
+    pub table: Arc<Table>,
+    /// The positions of the columns that MySQL may compute otherwise.
+    pub unlisted: Vec<usize>,
+    /// The position of each generated column, with those of its inputs that are not generated.
+    pub inputs: Vec<(usize, Vec<usize>)>,
+    pub has_dates: bool,
+    pub zones: Zones,
+}
+
+impl Analysis {
+    /// The generated columns that read a changed column, each with all its ordinary inputs.
+    pub fn affected_by(
+        &self,
+        is_changed: impl Fn(usize) -> bool,
+    ) -> impl Iterator<Item = (usize, &[usize])> {
+        let all = self.inputs.iter().map(|(at, inputs)| (*at, &inputs[..]));
+        all.filter(move |(_, inputs)| inputs.iter().any(|at| is_changed(*at)))
+    }
+}
+
+/// What the generated columns of a table need to know about time zones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Zones {
+    Offsets,
+    /// A MySQL replica computes NULL unless its time zone tables are loaded.
+    Names,
+    /// Each server has its own.
+    System,
 }
 
 /// What computes the generated columns of one table.
