@@ -19,8 +19,39 @@ type Case = (&'static str, Expected);
 
 /// A statement event that reads more than one table, or does more than search it.
 const WIDE: Expected = Stop("more than a search of one table");
+/// A statement event that updates a table with a stored generated column.
+const RECOMPUTED: Expected = Stop("computes stored generated columns again");
 
 const ANY_SOURCE: &[Case] = &[
+    (
+        "CREATE TABLE doubled (id INT PRIMARY KEY, n INT, g INT AS (id * 2) STORED);
+        SET binlog_format = STATEMENT;\nINSERT INTO doubled (id) VALUES (1), (2);
+        DELETE FROM doubled WHERE id = 2",
+        Same("SELECT * FROM doubled"),
+    ),
+    ("SET binlog_format = STATEMENT;\nUPDATE doubled SET n = 1", RECOMPUTED),
+    ("SET binlog_format = STATEMENT;\nREPLACE INTO doubled (id) VALUES (1)", RECOMPUTED),
+    (
+        "SET binlog_format = STATEMENT;
+        INSERT INTO doubled (id) VALUES (1) ON DUPLICATE KEY UPDATE n = 2",
+        RECOMPUTED,
+    ),
+    (
+        "CREATE TABLE local_days (t TIMESTAMP NULL, d DATE AS (DATE(t)) STORED);
+        SET time_zone = '+08:00';\nINSERT INTO local_days (t) VALUES ('2024-01-02 03:00:00');
+        ALTER TABLE local_days COMMENT 'no copy'",
+        Same("SELECT * FROM local_days"),
+    ),
+    (
+        "CREATE TABLE preset (n INT AUTO_INCREMENT UNIQUE, a INT);
+        ALTER TABLE preset ALTER n SET DEFAULT 7;\nSET binlog_row_image = MINIMAL;
+        INSERT INTO preset (a) VALUES (1);\nINSERT INTO preset VALUES (NULL, 2)",
+        Same("SELECT * FROM preset ORDER BY a"),
+    ),
+    (
+        "SET binlog_format = STATEMENT;\nINSERT INTO preset VALUES (NULL, 3)",
+        Stop("the default of an AUTO_INCREMENT column"),
+    ),
     (
         "CREATE TABLE masks (s SET('', 'a') PRIMARY KEY);\nSET binlog_format = ROW;
         CREATE TABLE masked (s SET('', 'a'), FOREIGN KEY (s) REFERENCES masks (s) ON UPDATE CASCADE);
@@ -491,7 +522,7 @@ const MARIADB: &[Case] = &[
     (
         "CREATE TABLE everyday (id BIGINT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(20) UNIQUE,
             n INT NOT NULL DEFAULT 0, price DECIMAL(18, 2), f FLOAT, state ENUM('new', 'paid'),
-            day DATE, at DATETIME, seen TIMESTAMP NULL, b BIT(1), twice INT AS (n * 2) STORED);
+            day DATE, at DATETIME, seen TIMESTAMP NULL, b BIT(1), twice INT AS (n * 2));
         SET binlog_format = MIXED;
         INSERT INTO everyday (name, n, price, f, state, day, at, b) VALUES
             ('é', '1', '10.50', 0.1, 'new', '2024-02-29', '2024-02-29 10:00:00.7', b'1'),
@@ -857,6 +888,51 @@ const MARIADB: &[Case] = &[
 
 const MYSQL: &[Case] = &[
     (
+        "SET old_alter_table = ON, time_zone = '+00:00';\nALTER TABLE local_days COMMENT 'copy'",
+        Stop("column d was computed in another time zone or mode"),
+    ),
+    (
+        "CREATE TABLE widths (id INT, c CHAR(5), n INT AS (LENGTH(c)) STORED) PARTITION BY HASH (id);
+        SET sql_mode = 'PAD_CHAR_TO_FULL_LENGTH';\nINSERT INTO widths (c) VALUES ('a');
+        SET sql_mode = DEFAULT, old_alter_table = ON;\nALTER TABLE widths ADD KEY (c)",
+        Stop("column n was computed in another time zone or mode"),
+    ),
+    ("SET old_alter_table = ON;\nOPTIMIZE TABLE widths", Stop("column n was computed")),
+    ("ALTER TABLE widths OPTIMIZE PARTITION p0", Stop("column n was computed")),
+    (
+        "CREATE TABLE sevenths (n INT, g DOUBLE AS (n / 7) STORED);
+        INSERT INTO sevenths (n) VALUES (1);
+        SET old_alter_table = ON, div_precision_increment = 12;\nALTER TABLE sevenths ADD KEY (n)",
+        Stop("div_precision_increment in the column g"),
+    ),
+    (
+        "CREATE TABLE undated (d DATE, s VARCHAR(9), e ENUM('a')) CHARSET utf8mb3;
+        INSERT IGNORE INTO undated VALUES ('0000-00-00', 'é', 'a');
+        ALTER TABLE undated CONVERT TO CHARACTER SET utf8mb4",
+        Same("SELECT * FROM undated"),
+    ),
+    (
+        "CREATE TABLE whole_seconds (t TIMESTAMP(6) NULL);
+        INSERT INTO whole_seconds VALUES ('2024-10-27 02:30:00');
+        ALTER TABLE whole_seconds MODIFY t TIMESTAMP(3) NULL",
+        Same("SELECT t FROM whole_seconds"),
+    ),
+    (
+        "INSERT INTO whole_seconds VALUES ('2024-10-27 02:59:59.9');
+        ALTER TABLE whole_seconds MODIFY t TIMESTAMP NULL",
+        Stop("an hour that the clocks repeat"),
+    ),
+    (
+        r"CREATE TABLE terminated_texts (j TEXT, s TEXT);
+        INSERT INTO terminated_texts VALUES ('[1]\0x', '[2] \0y');
+        ALTER TABLE terminated_texts MODIFY j JSON",
+        Same(
+            r#"SELECT j, JSON_VALID(s), CAST(s AS JSON), s->'$[0]', JSON_CONTAINS('[2]', s),
+            JSON_VALUE(s, '$[0]'), JSON_UNQUOTE('"a"\0"'), JSON_VALID('[1\0]'), b FROM terminated_texts,
+            JSON_TABLE('[1]\0x', '$[*]' COLUMNS (b JSON PATH '$.x' DEFAULT '3\0z' ON EMPTY)) items"#,
+        ),
+    ),
+    (
         "CREATE TABLE signs (d DOUBLE PRIMARY KEY);\nINSERT INTO signs VALUES (0);
         CREATE TABLE signed (d DOUBLE, FOREIGN KEY (d) REFERENCES signs (d) ON UPDATE CASCADE);
         INSERT INTO signed VALUES (0);\nUPDATE signs SET d = -0e0",
@@ -893,7 +969,7 @@ const MYSQL: &[Case] = &[
         "CREATE TABLE touched (id INT PRIMARY KEY, n INT, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED);
         SET time_zone = '+08:00';\nINSERT INTO touched (id, at) VALUES (1, '2020-01-01 01:00');
         SET binlog_format = STATEMENT;\nUPDATE touched SET n = 1",
-        Stop("in which stored columns were computed"),
+        RECOMPUTED,
     ),
     (
         "CREATE TABLE dated (t TIME);\nINSERT INTO dated VALUES ('10:00');
@@ -1072,6 +1148,27 @@ const MYSQL: &[Case] = &[
 /// These have run to their end when the replica receives them, so the source cannot be asked.
 const PAST: &[Case] = &[
     (
+        "CREATE TABLE witnessed (n INT, m INT);\nINSERT INTO witnessed VALUES (5, 1);
+        ALTER TABLE witnessed ADD g TEXT AS (BIN(n)) STORED;
+        ALTER TABLE witnessed CHANGE m `rename` INT, ADD c INT DEFAULT (0) AFTER g",
+        Same("SELECT * FROM witnessed"),
+    ),
+    (
+        "CREATE TABLE frozen (n INT);\nINSERT INTO frozen VALUES (5);
+        ALTER TABLE frozen ADD g TEXT AS (BIN(n)) STORED;
+        ALTER TABLE frozen MODIFY g TEXT, ADD h INT AS (n + 1)",
+        Stop("a later statement has renamed or used them"),
+    ),
+    // The DELETE is a statement event in the middle of a large transaction.
+    (
+        "CREATE TABLE thinned (n INT);\nCREATE TABLE ballast (b LONGBLOB);
+        INSERT INTO thinned VALUES (5);\nALTER TABLE thinned ADD g TEXT AS (BIN(n)) STORED;
+        SET binlog_format = MIXED;\nBEGIN;\nINSERT INTO ballast VALUES (REPEAT(UUID(), 20000));
+        DELETE FROM thinned WHERE g = '101';
+        INSERT INTO ballast VALUES (REPEAT(UUID(), 20000)), (REPEAT(UUID(), 20000));\nCOMMIT",
+        Stop("a later statement has renamed or used them"),
+    ),
+    (
         "CREATE TABLE top (id INT PRIMARY KEY);\nINSERT INTO top VALUES (1), (2), (3), (4);
         CREATE TABLE draft (a INT, FOREIGN KEY (a) REFERENCES top (id) ON DELETE CASCADE);
         INSERT INTO draft VALUES (1), (2);\nDELETE FROM top WHERE id = 1;
@@ -1143,6 +1240,22 @@ fn skip_to_the_end(source: &mut Client, replica: &mut Client) -> Vec<String> {
 fn a_replica_of_mariadb_has_the_same_rows_or_stops() {
     let maria = mariadb_in_zone("CST-8");
     check(maria.address, "SOURCE_AUTO_POSITION = 0", [ANY_SOURCE, MARIADB]);
+}
+
+#[test]
+fn a_text_of_mariadb_does_not_lose_its_end_in_a_json_column() {
+    let (maria, underpin) = (mariadb_in_zone("UTC"), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(&format!(
+        "CREATE DATABASE d;\nCREATE TABLE d.t (j LONGTEXT CHARSET utf8mb4);\n{LEDGER}"
+    ));
+    replica.follow(maria.address, "SOURCE_AUTO_POSITION = 0");
+    replica.await_total(&mut source);
+    replica.run("SET GLOBAL read_only = OFF;\nALTER TABLE d.t MODIFY j JSON");
+    source.run(r"INSERT INTO d.t VALUES ('[1]\0x')");
+    wait_for(&mut replica, "Replica_SQL_Running", "No");
+    let error = &replica.status()["Last_SQL_Error"];
+    assert!(error.contains("Invalid JSON text"), "{error}");
 }
 
 #[test]
