@@ -39,7 +39,7 @@ mod replica;
 mod router;
 mod tasks;
 
-pub use crate::core::effect::{Boot, Effect, Fetch, FetchId, Fetched, Input, Room};
+pub use crate::core::effect::{Boot, Effect, Fetch, FetchId, Fetched, Input, Link, Room};
 pub use crate::core::heartbeats::Heartbeats;
 pub use crate::core::options::Options;
 pub use crate::core::peer::{describe_message, is_heartbeat, rewrite_message, step_in_message};

@@ -60,7 +60,7 @@ pub struct ServerOptions {
 /// + connections with TLS * 128 KiB             two pipes, while they are full
 /// + with I/O threads: 8 MiB each, and connections * 16 KiB   output that sockets have not taken
 /// + input_bytes_all                            frames that a gateway leaves to the driver; RESP: none
-/// + (n - 1) * (link_bytes + link_bulk_bytes + 96 MiB)   what waits for other nodes
+/// + (n - 1) * (2 * link_bytes + link_bulk_bytes + 96 MiB)   what waits for other nodes
 /// + handshakes_max * 100 KiB                   handshakes on the peer port; without TLS 4 KiB each
 /// ```
 ///

@@ -22,7 +22,7 @@ pub const SEGMENTS_DIRECTORY: &str = "segments";
 const OPEN_FILES_MAX: usize = 128;
 /// A file is also synced whenever it has grown by this much. Otherwise the sync before a flush
 /// would occupy the disk for long, and the write-ahead log would wait behind it.
-const WRITEBACK_BYTES: u64 = 2 << 20;
+const WRITEBACK_BYTES: u64 = 512 << 10;
 
 /// The replica that a file belongs to.
 pub type Owner = (ShardId, ReplicaId);

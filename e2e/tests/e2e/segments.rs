@@ -91,6 +91,10 @@ fn catch_up(mut brokers: Brokers, known: u64, missed: u64) -> Brokers {
     topic(&brokers, &["create", "t", "--partitions", "1"]);
     produce(&brokers, known);
     await_equal_files(&brokers.servers);
+    wait::until("the leader's third link to each peer, for topics", wait::READY, || {
+        let metrics = Metrics::of(brokers.servers.http(leader(&brokers.servers))).ok()?;
+        (metrics.value("underpin_links_up") as u64 == 6).then_some(())
+    });
     brokers.servers.kill(2);
     produce(&brokers, missed);
     brokers.servers.start(2);

@@ -143,7 +143,7 @@ impl Cluster {
         let now = self.now();
         let member = &mut self.members[number];
         match effect {
-            Effect::Log { ticket, records } => member.line.take_up(ticket, records),
+            Effect::Log { ticket, lane, records } => member.line.take_up(lane, ticket, records),
             Effect::Peer { to, body, .. } => {
                 self.flying.push((to.0 as usize - 1, node_id(number), body));
             }

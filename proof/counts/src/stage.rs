@@ -53,7 +53,8 @@ fn turn(node: &mut Node, now: Time, inbox: &mut Vec<Input>, effects: &mut Vec<Ef
 /// What waits goes into the log and is synced; the last ticket that is durable then.
 #[inline(never)]
 pub fn log(line: &mut WriteQueue, wal: &mut Wal, now: Time) -> Option<u64> {
-    let ticket = line.write(wal, now.mono).expect("a log in memory takes everything");
+    // The loads use no topics.
+    let [ticket, _] = line.write(wal, now.mono).expect("a log in memory takes everything");
     if wal.needs_sync() {
         wal.sync().expect("so do its syncs");
     }

@@ -44,6 +44,18 @@ impl Boot {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FetchId(pub u64);
 
+/// One of the connections to a peer. Messages keep their order on each, but not between them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Link {
+    /// For votes, support, requests and the log entries of most shards.
+    Normal,
+    /// For snapshots and large answers.
+    Bulk,
+    /// For the log entries of topics. A driver may use the normal link instead, and may reorder
+    /// these messages when it changes between the two.
+    Topics,
+}
+
 /// Something that a node should know.
 #[derive(Debug)]
 pub enum Input {
@@ -61,14 +73,14 @@ pub enum Input {
     Backlog {
         /// The peer.
         peer: NodeId,
-        /// Whether it is the bulk link.
-        bulk: bool,
+        /// Which of its links.
+        link: Link,
         /// Bytes.
         bytes: usize,
     },
     /// A peer's message, in order per link: the body of one frame.
     Peer(NodeId, Bytes),
-    /// Everything up to this [`Effect::Log`] is durable.
+    /// This [`Effect::Log`] is durable, and so are the earlier ones of its lane.
     Logged {
         /// Its ticket.
         ticket: u64,
@@ -95,20 +107,22 @@ pub enum Input {
 /// Something that must be done for a node.
 #[derive(Debug)]
 pub enum Effect {
-    /// Append these records in one batch, sync, then answer [`Input::Logged`]. Tickets count up;
+    /// Append these records in order, sync, then answer [`Input::Logged`]. Tickets count up;
     /// several may be outstanding and be synced together.
     Log {
         /// To be returned.
         ticket: u64,
+        /// Batches keep their order only within a lane.
+        lane: storage::wal::Lane,
         /// What to append.
         records: Vec<storage::wal::Record>,
     },
-    /// Send to a peer; dropped if the link is down. Messages of one kind keep their order.
+    /// Send to a peer; dropped if the link is down.
     Peer {
         /// To whom.
         to: NodeId,
-        /// Over the bulk link (snapshots), so that votes and support never queue behind it.
-        bulk: bool,
+        /// On which link.
+        link: Link,
         /// The body of one frame.
         body: Bytes,
     },

@@ -7,6 +7,7 @@
 //! | `range_read` | a slice of a range read, as work for a fetch thread |
 //! | `origin`, `shard_ids`, `levels` | callers, well-known shards and apply levels |
 //! | `peer`, `outbox`, `raft_frames`, `heartbeats`, `roster` | messages to other nodes, and links |
+//! | `log_batches` | what a turn writes to the log |
 //! | `receipts` | records in the log that tell a node the outcome of a write that it forwarded |
 //! | `descriptor`, `segment_files` | where a replica's rows and batches are stored |
 //! | `client_cache`, `tree_action` | what applied commands mean for this node's connections |
@@ -17,6 +18,7 @@ pub mod descriptor;
 pub mod effect;
 pub mod heartbeats;
 pub mod levels;
+pub mod log_batches;
 pub mod options;
 mod origin;
 pub mod outbox;
@@ -44,8 +46,9 @@ use base::{
 };
 use client_cache::Cached;
 use descriptor::DataIds;
-use effect::{Boot, Effect, Fetch, FetchId, Room};
+use effect::{Boot, Effect, Fetch, FetchId, Link, Room};
 use levels::RAFT_FRAMES_LEVEL;
+use log_batches::LogBatches;
 use options::Options;
 use outbox::Outbox;
 use peer::{BlockMessage, Message};
@@ -55,6 +58,7 @@ use raft_frames::{FRAME_BYTES, RaftFrames};
 use receipts::Retained;
 use roster::Roster;
 use segment_files::Files;
+use state::ShardKind;
 use state::keyspace::events::Events;
 use state::kv::CollectionCache;
 use state::meta::ClusterMap;
@@ -62,7 +66,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::directory::Identity;
 use storage::engine::{Engine, FetchId as RowFetch, ViewId};
-use storage::wal::Record;
 use traces::Traces;
 use work::Work;
 
@@ -144,9 +147,7 @@ pub(crate) struct Core {
     /// What goes to other nodes for clients.
     pub outbox: Outbox,
     pub raft_frames: RaftFrames,
-    /// Log records of this turn, and the persist tickets that they fulfil.
-    pub records: Vec<Record>,
-    pub owed: Vec<(ShardId, u64)>,
+    pub log: LogBatches,
     pub replies: Vec<(Origin, bool, Result<Reply, Failure>)>,
     /// Answers to this node's forwarded writes that its replicas found in their logs.
     pub receipts: Vec<(ConnId, u64, Result<Reply, Failure>)>,
@@ -216,8 +217,7 @@ impl Core {
             effects: Vec::new(),
             outbox: Outbox::default(),
             raft_frames: RaftFrames::default(),
-            records: Vec::new(),
-            owed: Vec::new(),
+            log: LogBatches::default(),
             replies: Vec::new(),
             receipts: Vec::new(),
             retained: Retained::new(now.mono),
@@ -305,33 +305,42 @@ impl Core {
                 | Message::Piece(_)
                 | Message::Block(_, BlockMessage::Response(..))
         );
-        self.send_body(to, bulk, message.encode());
+        self.send_body(to, if bulk { Link::Bulk } else { Link::Normal }, message.encode());
     }
 
     /// The same, encoded already.
-    pub fn send_body(&mut self, to: NodeId, bulk: bool, body: Bytes) {
+    pub fn send_body(&mut self, to: NodeId, link: Link, body: Bytes) {
         assert_ne!(to, self.me, "{to} has nothing to say to itself");
-        self.outbox.note(to, bulk, body.len());
-        self.effects.push(Effect::Peer { to, bulk, body });
+        self.outbox.note(to, link, body.len());
+        self.effects.push(Effect::Peer { to, link, body });
     }
 
     /// Sends a Raft message of about `bytes`, in one frame with the others for that node.
     pub fn send_raft(&mut self, to: NodeId, message: &Message, bytes: usize) {
+        let link = match message {
+            // Also those without entries, which a follower would reject if they overtook the others.
+            Message::Raft { kind: ShardKind::Log, message, .. }
+                if matches!(message.body, raft::Body::Append { .. }) =>
+            {
+                Link::Topics
+            }
+            _ => Link::Normal,
+        };
         let is_alone = self.apply_level < RAFT_FRAMES_LEVEL || bytes > FRAME_BYTES;
         let frame = match is_alone {
-            true => self.raft_frames.take(to),
-            false => self.raft_frames.add(to, message, bytes),
+            true => self.raft_frames.take((to, link)),
+            false => self.raft_frames.add((to, link), message, bytes),
         };
-        frame.into_iter().for_each(|body| self.send_body(to, false, body));
+        frame.into_iter().for_each(|body| self.send_body(to, link, body));
         if is_alone {
-            self.send(to, message);
+            self.send_body(to, link, message.encode());
         }
     }
 
     /// Sends the Raft messages that have gathered.
     pub fn send_raft_frames(&mut self) {
-        while let Some((to, body)) = self.raft_frames.take_any() {
-            self.send_body(to, false, body);
+        while let Some(((to, link), body)) = self.raft_frames.take_any() {
+            self.send_body(to, link, body);
         }
     }
 

@@ -17,7 +17,7 @@
 //! request, larger than a frame            -> the outbox, too
 //! ```
 
-use crate::core::effect::Effect;
+use crate::core::effect::{Effect, Link};
 use crate::core::peer::Piece;
 use crate::core::peer::{Message, PART_BYTES};
 use api::{Answer, weight};
@@ -31,9 +31,6 @@ const NORMAL_BYTES_MAX: usize = 16 << 20;
 const BULK_BYTES_MAX: usize = 4 << 20;
 /// Bytes of answers that wait for one node's link. Beyond it the answer is "busy".
 const WAITING_BYTES_MAX: usize = 96 << 20;
-
-/// A link: a node, and whether it is the bulk one.
-type Link = (NodeId, bool);
 
 /// An answer or a large request, encoded, or what is left of it.
 #[derive(Debug)]
@@ -51,9 +48,9 @@ struct Late {
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     /// What links' queues held when the driver last said so.
-    backlog: BTreeMap<Link, usize>,
+    backlog: BTreeMap<(NodeId, Link), usize>,
     /// What was handed out since this turn began; the driver doesn't know of it yet.
-    sent: BTreeMap<Link, usize>,
+    sent: BTreeMap<(NodeId, Link), usize>,
     late: BTreeMap<NodeId, VecDeque<Late>>,
     late_bytes: BTreeMap<NodeId, usize>,
     /// Nodes that a request waits for.
@@ -62,16 +59,16 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     /// The driver has something new to say about a link.
-    pub fn told(&mut self, to: NodeId, bulk: bool, bytes: usize) {
+    pub fn told(&mut self, to: NodeId, link: Link, bytes: usize) {
         match bytes {
-            0 => self.backlog.remove(&(to, bulk)),
-            _ => self.backlog.insert((to, bulk), bytes),
+            0 => self.backlog.remove(&(to, link)),
+            _ => self.backlog.insert((to, link), bytes),
         };
     }
 
     /// A message is handed out.
-    pub fn note(&mut self, to: NodeId, bulk: bool, bytes: usize) {
-        *self.sent.entry((to, bulk)).or_default() += bytes;
+    pub fn note(&mut self, to: NodeId, link: Link, bytes: usize) {
+        *self.sent.entry((to, link)).or_default() += bytes;
     }
 
     /// The driver has everything that was handed out; it says so if it could not send it all.
@@ -80,15 +77,15 @@ impl Outbox {
     }
 
     /// Whether a link may get something more that need not go there.
-    pub fn has_room(&self, to: NodeId, bulk: bool) -> bool {
-        let of = |map: &BTreeMap<Link, usize>| map.get(&(to, bulk)).copied().unwrap_or(0);
-        let most = if bulk { BULK_BYTES_MAX } else { NORMAL_BYTES_MAX };
+    pub fn has_room(&self, to: NodeId, link: Link) -> bool {
+        let of = |map: &BTreeMap<(NodeId, Link), usize>| map.get(&(to, link)).copied().unwrap_or(0);
+        let most = if link == Link::Bulk { BULK_BYTES_MAX } else { NORMAL_BYTES_MAX };
         of(&self.backlog) + of(&self.sent) < most
     }
 
     /// Whether a request may go to this node now. If not, there is a turn once it may.
     pub fn takes_requests(&mut self, to: NodeId) -> bool {
-        let takes = self.has_room(to, false);
+        let takes = self.has_room(to, Link::Normal);
         if !takes {
             self.wanted.insert(to);
         }
@@ -97,7 +94,7 @@ impl Outbox {
 
     /// Whether requests that waited for room may go on; forgets that they waited.
     pub fn may_go_on(&mut self) -> bool {
-        let room = self.wanted.iter().any(|to| self.has_room(*to, false));
+        let room = self.wanted.iter().any(|to| self.has_room(*to, Link::Normal));
         if room {
             self.wanted.clear();
         }
@@ -106,8 +103,8 @@ impl Outbox {
 
     /// Whether there is something that could go out at once.
     pub fn is_busy(&self) -> bool {
-        self.late.keys().any(|to| self.has_room(*to, true))
-            || self.wanted.iter().any(|to| self.has_room(*to, false))
+        self.late.keys().any(|to| self.has_room(*to, Link::Bulk))
+            || self.wanted.iter().any(|to| self.has_room(*to, Link::Normal))
     }
 
     /// An answer for a connection of another node.
@@ -117,8 +114,8 @@ impl Outbox {
         let walk = matches!(answer.result, Ok(api::Reply::Walk(_)));
         // Not encoded before it is known to go somewhere: copying it may take a millisecond.
         let bytes = weight(&answer.result);
-        if !walk && bytes <= PART_BYTES && self.has_room(to, false) {
-            return self.send(to, false, Message::Answered(answer, at).encode(), effects);
+        if !walk && bytes <= PART_BYTES && self.has_room(to, Link::Normal) {
+            return self.send(to, Link::Normal, Message::Answered(answer, at).encode(), effects);
         }
         if self.refuses(to, bytes) {
             // A write may have been applied, so its client must not be told to send it again.
@@ -127,7 +124,7 @@ impl Outbox {
                 None => Failure::NotDone(NotDone::Busy { retry_after_ms: 100 }),
             };
             let answer = Answer { conn, seq, more: false, result: Err(failure) };
-            return self.send(to, false, Message::Answered(answer, at).encode(), effects);
+            return self.send(to, Link::Normal, Message::Answered(answer, at).encode(), effects);
         }
         let body = Message::Answered(answer, at).encode();
         *self.late_bytes.entry(to).or_default() += body.len();
@@ -161,12 +158,12 @@ impl Outbox {
     }
 
     fn send_late(&mut self, to: NodeId, effects: &mut Vec<Effect>) {
-        while self.has_room(to, true) {
+        while self.has_room(to, Link::Bulk) {
             let Some(body) = self.next_part(to) else {
                 self.forget(to);
                 return;
             };
-            self.send(to, true, body, effects);
+            self.send(to, Link::Bulk, body, effects);
         }
     }
 
@@ -194,9 +191,9 @@ impl Outbox {
         Some(body)
     }
 
-    fn send(&mut self, to: NodeId, bulk: bool, body: Bytes, effects: &mut Vec<Effect>) {
-        self.note(to, bulk, body.len());
-        effects.push(Effect::Peer { to, bulk, body });
+    fn send(&mut self, to: NodeId, link: Link, body: Bytes, effects: &mut Vec<Effect>) {
+        self.note(to, link, body.len());
+        effects.push(Effect::Peer { to, link, body });
     }
 
     /// The node can't be reached: nobody there waits any more.
@@ -225,7 +222,7 @@ mod tests {
     /// What goes out, as (bulk, bytes), until the links are full; nothing is taken by the peer.
     fn sent(effects: &mut Vec<Effect>) -> Vec<(bool, usize)> {
         let size = |effect| match effect {
-            Effect::Peer { bulk, body, .. } => (bulk, body.len()),
+            Effect::Peer { link, body, .. } => (link == Link::Bulk, body.len()),
             other => panic!("{other:?}"),
         };
         effects.drain(..).map(size).collect()
@@ -243,14 +240,14 @@ mod tests {
 
         // The driver could send nothing: nothing more goes out.
         outbox.handed_over();
-        outbox.told(PEER, true, first);
+        outbox.told(PEER, Link::Bulk, first);
         assert!(!outbox.is_busy());
         outbox.go_on(&mut effects);
         assert_eq!(sent(&mut effects), []);
         // It has sent everything: the rest follows, bit by bit, and nothing is lost.
         let mut all = first;
         for _ in 0..100 {
-            outbox.told(PEER, true, 0);
+            outbox.told(PEER, Link::Bulk, 0);
             outbox.handed_over();
             outbox.go_on(&mut effects);
             all += sent(&mut effects).iter().map(|(_, bytes)| bytes).sum::<usize>();
@@ -275,7 +272,7 @@ mod tests {
     fn requests_wait_for_room_and_have_a_turn_then() {
         let mut outbox = Outbox::default();
         assert!(outbox.takes_requests(PEER) && !outbox.may_go_on());
-        outbox.note(PEER, false, NORMAL_BYTES_MAX);
+        outbox.note(PEER, Link::Normal, NORMAL_BYTES_MAX);
         assert!(!outbox.takes_requests(PEER) && !outbox.is_busy());
         outbox.handed_over();
         assert!(outbox.is_busy() && outbox.may_go_on() && !outbox.may_go_on());

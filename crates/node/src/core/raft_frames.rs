@@ -3,6 +3,7 @@
 //! With hundreds of active shards, a turn has hundreds of small appends and acknowledgements for
 //! each peer. In one frame they share an allocation, a header and a checksum.
 
+use crate::core::effect::Link;
 use crate::core::peer::Message;
 use base::codec::Writer;
 use base::{Bytes, NodeId};
@@ -14,7 +15,7 @@ pub(crate) const FRAME_BYTES: usize = 32 << 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct RaftFrames {
-    open: BTreeMap<NodeId, Frame>,
+    open: BTreeMap<(NodeId, Link), Frame>,
 }
 
 #[derive(Debug)]
@@ -25,7 +26,7 @@ struct Frame {
 
 impl RaftFrames {
     /// Adds a message, and returns the frame if that is full now.
-    pub fn add(&mut self, to: NodeId, message: &Message, bytes: usize) -> Option<Bytes> {
+    pub fn add(&mut self, to: (NodeId, Link), message: &Message, bytes: usize) -> Option<Bytes> {
         let frame = self.open.entry(to).or_insert_with(|| {
             let mut body = Writer::with_capacity(128 + bytes);
             Message::begin_batch(&mut body);
@@ -36,11 +37,11 @@ impl RaftFrames {
         if frame.body.len() < FRAME_BYTES { None } else { self.take(to) }
     }
 
-    pub fn take(&mut self, to: NodeId) -> Option<Bytes> {
+    pub fn take(&mut self, to: (NodeId, Link)) -> Option<Bytes> {
         self.open.remove(&to).map(Frame::finish)
     }
 
-    pub fn take_any(&mut self) -> Option<(NodeId, Bytes)> {
+    pub fn take_any(&mut self) -> Option<((NodeId, Link), Bytes)> {
         self.open.pop_first().map(|(to, frame)| (to, frame.finish()))
     }
 }

@@ -105,7 +105,7 @@ impl Node {
             || !self.core.effects.is_empty()
             || !self.core.tree_actions.is_empty()
             || self.core.followups.iter().any(|wish| matches!(wish, Followup::List(..)))
-            || !self.core.records.is_empty()
+            || !self.core.log.is_empty()
     }
 
     /// Takes one input. What follows from it is done in the next [`Node::turn`], except for what
@@ -118,7 +118,7 @@ impl Node {
             Input::Client(from) => self.client(from),
             Input::PeerUp(node) => self.link_up(node),
             Input::PeerDown(node) => self.link_down(node),
-            Input::Backlog { peer, bulk, bytes } => core.outbox.told(peer, bulk, bytes),
+            Input::Backlog { peer, link, bytes } => core.outbox.told(peer, link, bytes),
             Input::Peer(from, body) => match Message::decode(body) {
                 Ok(message) => self.message(from, message),
                 Err(error) => core.unreadable(from, error.to_string()),

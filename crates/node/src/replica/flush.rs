@@ -27,6 +27,9 @@ const LOGS_RETAIN_BYTES: usize = 64 << 20;
 /// Segment files that are no longer needed wait at most this long for a flush to begin.
 const REMOVAL_DELAY: Duration = Duration::from_secs(5);
 
+/// Stands for the last log ticket of the present turn.
+const THIS_TURN: u64 = u64::MAX;
+
 /// Frozen memtables that are no tables yet.
 #[derive(Debug, Default)]
 pub(crate) struct Flush {
@@ -67,6 +70,9 @@ struct Frozen {
 impl Flush {
     pub fn logged_through(&mut self, ticket: u64) {
         self.emitted = ticket;
+        if let Some(Frozen { job: Some((after @ THIS_TURN, _)), .. }) = self.frozen.back_mut() {
+            *after = ticket;
+        }
     }
 
     pub fn durable_through(&mut self, core: &mut Core, ticket: u64) {
@@ -113,9 +119,9 @@ impl Flush {
         core.work.frozen += 1;
         shards.values_quietly().for_each(|shard| shard.applier.applied_bytes = 0);
         let applied = shards.iter().map(|(id, shard)| (*id, shard.applied())).collect();
-        // What this turn has gathered for the log goes out with the next ticket.
-        let gathered = !core.records.is_empty() || !core.owed.is_empty();
-        let ticket = self.emitted + u64::from(gathered);
+        // What this turn has gathered for the log goes out with the next tickets. Either lane
+        // may still get records, so those are known only at its end.
+        let ticket = if core.log.is_empty() { self.emitted } else { THIS_TURN };
         let (dead, mut installing) = (core.ids.dead().clone(), installing(shards));
         installing.retain(|shard| !self.frozen.iter().any(|f| f.installing.contains(shard)));
         let job = Some((ticket, job));

@@ -387,8 +387,9 @@ impl Replica {
     fn carry_out(&mut self, core: &mut Core, effect: raft::Effect) {
         match effect {
             raft::Effect::Persist { ticket, hard_state, entries, reset } => {
-                self.member.persist(core, hard_state, entries, reset);
-                core.owed.push((self.id, ticket));
+                let batch = core.log.of(self.data.descriptor.kind);
+                batch.persist(self.id, hard_state, entries, reset);
+                batch.owed.push((self.id, ticket));
             }
             raft::Effect::Send { to, message } => {
                 self.member.send(core, &self.data.descriptor, to, message)
@@ -405,7 +406,8 @@ impl Replica {
             raft::Effect::MembershipChanged(_) => core.followups.push(Followup::Routes(self.id)),
             raft::Effect::TimeSet(source) => self.time_set(core, source),
             raft::Effect::Compact { log_start } => {
-                core.records.push(Record::LogStart { shard: self.id, start: log_start });
+                let record = Record::LogStart { shard: self.id, start: log_start };
+                core.log.of(self.data.descriptor.kind).records.push(record);
             }
             raft::Effect::Truncated { from } => {
                 self.reader.cut_off(core, from);

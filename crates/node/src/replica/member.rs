@@ -4,11 +4,9 @@ use super::timed::Timed;
 use crate::core::Core;
 use crate::core::descriptor::Descriptor;
 use crate::core::peer::Message;
-use base::log::LogStart;
-use base::{Entry, Index, NodeId, NotDone, ReplicaId, ShardId};
+use base::{Index, NodeId, NotDone, ReplicaId, ShardId};
 use protocols::raft::{self, Raft};
 use std::collections::BTreeMap;
-use storage::wal::Record;
 
 #[derive(Debug)]
 pub(crate) struct Member {
@@ -42,25 +40,6 @@ impl Member {
     /// Whether this replica leads.
     pub fn leads(&self) -> bool {
         self.role == raft::Role::Leader
-    }
-
-    pub fn persist(
-        &self,
-        core: &mut Core,
-        hard_state: Option<base::HardState>,
-        entries: Vec<Entry>,
-        reset: Option<LogStart>,
-    ) {
-        let shard = self.id;
-        if let Some(log_start) = reset {
-            core.records.push(Record::Reset { shard, start: log_start });
-        }
-        if let Some(state) = hard_state {
-            core.records.push(Record::HardState { shard, state });
-        }
-        if !entries.is_empty() {
-            core.records.push(Record::Entries { shard, entries });
-        }
     }
 
     /// A replica's node. A replica that has just joined knows no membership yet, only who spoke.

@@ -115,8 +115,8 @@ impl Store {
     fn note_replica(&mut self, core: &mut Core, descriptor: &Descriptor, start: LogStart) {
         let (shard, replica) = (descriptor.shard, descriptor.replica);
         let about = Bytes::copy_from_slice(&[api::recover::kind_byte(descriptor.kind)]);
-        core.records.push(Record::Replica { shard, replica, about });
-        core.records.push(Record::Reset { shard, start });
+        let records = [Record::Replica { shard, replica, about }, Record::Reset { shard, start }];
+        core.log.of(descriptor.kind).records.extend(records);
     }
 
     /// Hosts a replica from now on.

@@ -110,13 +110,14 @@ impl Store {
         let (receiver, mut cx) = self.receiver(core);
         receiver.drop_incoming(&mut cx, id);
         self.sender.forget(core, &mut self.scans, id);
-        if replica.data.descriptor.kind == ShardKind::Log {
+        let kind = replica.data.descriptor.kind;
+        if kind == ShardKind::Log {
             self.transfers.forget(id);
             core.files.remove_later(Job::Retain(replica.data.owner(), u64::MAX, BTreeSet::new()));
         }
         replica.data.descriptor.spaces.into_values().for_each(|data| core.ids.release(data));
-        core.records.push(Record::Drop { shard: id });
-        self.journal.forget(core, id);
+        core.log.of(kind).records.push(Record::Drop { shard: id });
+        self.journal.forget(core, id, kind);
         self.flush.forget(id);
         self.flush.dropped.insert(id);
         true
@@ -277,9 +278,7 @@ impl Store {
         if !garbage.is_empty() {
             core.effects.push(Effect::Garbage(garbage));
         }
-        if let Some(ticket) = self.journal.write(core) {
-            self.flush.logged_through(ticket);
-        }
+        self.flush.logged_through(self.journal.write(core));
         self.replicas.rest(core);
     }
 
@@ -316,14 +315,14 @@ impl Store {
 
     // ---- the disk's completions
 
-    /// The write-ahead log is durable up to a ticket.
+    /// A lane of the write-ahead log is durable up to a ticket.
     pub fn logged(&mut self, core: &mut Core, ticket: u64) {
         for (id, ticket) in self.journal.durable(ticket) {
             if let Some(replica) = self.replicas.get_mut(&id) {
                 step_raft(core, replica, raft::Input::Persisted { ticket });
             }
         }
-        self.flush.durable_through(core, ticket);
+        self.flush.durable_through(core, self.journal.durable_through());
     }
 
     /// Rows have been read from the tables.

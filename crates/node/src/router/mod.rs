@@ -30,6 +30,7 @@ pub(crate) use clients::{Clients, Forwarding, Place};
 pub(crate) use routes::{Route, heir_before};
 
 use crate::cluster::{Cluster, View};
+use crate::core::effect::Link;
 use crate::core::levels::{RECEIPTS_LEVEL, TRACES_LEVEL};
 use crate::core::peer::{Forwarded, Message};
 use crate::core::receipts::Retention;
@@ -180,7 +181,7 @@ impl Router {
         let in_pieces = cx.core.parts_entries && Caller::of(conn).is_subrequest();
         match in_pieces && body.len() > cx.core.options.entry_whole_bytes_max {
             true => cx.core.outbox.ask(leader, alias, body, &mut cx.core.effects),
-            false => cx.core.send_body(leader, false, body),
+            false => cx.core.send_body(leader, Link::Normal, body),
         }
     }
 

@@ -229,14 +229,14 @@ impl Cluster {
     pub fn carry_out(&mut self, id: NodeId, effect: Effect) {
         let soon = self.now + DELAY;
         match effect {
-            Effect::Log { ticket, records } => {
+            Effect::Log { ticket, records, .. } => {
                 if let Some((_, wal)) = self.hosts.get_mut(&id).and_then(|host| host.log.as_mut()) {
                     wal.append(&records).unwrap();
                 }
                 self.send(soon.max(self.logs_from), id, Input::Logged { ticket });
             }
             Effect::Peer { to, .. } if !self.linked(id, to) || self.deaf == Some((id, to)) => {}
-            Effect::Peer { bulk: true, .. } if self.now < self.bulk_from => {}
+            Effect::Peer { link: underpin_node::Link::Bulk, .. } if self.now < self.bulk_from => {}
             Effect::Peer { to, body, .. } => {
                 self.messages += 1;
                 if let Some(heard) = &mut self.heard {

@@ -171,6 +171,8 @@ struct Inputs {
     normal: VecDeque<(NodeId, Bytes)>,
     /// From peers, over bulk links.
     bulk: VecDeque<(NodeId, Bytes)>,
+    /// From peers, over the links for topics.
+    topics: VecDeque<(NodeId, Bytes)>,
     /// From clients.
     clients: Vec<FromConn>,
     /// The same, as far as there was no time for it.
@@ -407,12 +409,12 @@ impl Shared {
         let metrics = &self.world.metrics;
         for effect in std::mem::take(&mut core.effects) {
             match effect {
-                Effect::Log { ticket, records } => {
+                Effect::Log { ticket, lane, records } => {
                     metrics.log_batches.one();
                     metrics.log_records.add(records.len() as u64);
-                    core.helpers.log(ticket, records);
+                    core.helpers.log(lane, ticket, records);
                 }
-                Effect::Peer { to, bulk, body } => self.send(core, to, bulk, body),
+                Effect::Peer { to, link, body } => self.send(core, to, link, body),
                 Effect::Unreadable { from, text } => self.end_incoming(core, from, &text),
                 Effect::Answer(answer) => self.answer(core, now, answer),
                 Effect::Push(push) => core.push(now, push),
@@ -574,6 +576,7 @@ impl Inputs {
             && self.heartbeats.is_empty()
             && self.normal.is_empty()
             && self.bulk.is_empty()
+            && self.topics.is_empty()
             && self.clients.is_empty()
             && self.waiting.is_empty()
     }
@@ -596,6 +599,10 @@ impl Core {
         let peers = Instant::now() + pace::PEERS.max(*turn_took);
         for queue in [&mut inputs.normal, &mut inputs.bulk] {
             some(queue, peers, |(from, body)| node.step(now, Input::Peer(from, body), effects));
+        }
+        if !inputs.topics.is_empty() {
+            let step = |(from, body)| node.step(now, Input::Peer(from, body), effects);
+            some(&mut inputs.topics, Instant::now() + pace::PEERS.max(*turn_took), step);
         }
         node.set_behind(!inputs.normal.is_empty());
         turn_timer.over(Part::Peers);

@@ -3,7 +3,8 @@
 //! While a sync runs, the node's turns go on and queue more batches; the next sync takes them all.
 //! So under load each sync carries more, and its cost is shared by whoever came in between.
 //!
-//! What happens on a full disk is decided by the [`WriteQueue`] that batches wait in.
+//! The [`WriteQueue`] that batches wait in decides when topics get a sync, and what happens on a
+//! full disk.
 
 use super::{Elapsed, Post, Report};
 use node::Room;
@@ -11,15 +12,19 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use storage::wal::queue::{WriteQueue, cost};
-use storage::wal::{Record, Wal, WalError};
+use storage::wal::{Lane, Record, Wal, WalError};
 
 /// Bytes of entries that share a sync: a larger pile would make its first batch wait too long.
 const SYNC_BYTES: usize = 4 << 20;
 /// How long the log is idle before it does what only idleness allows.
 const IDLE: Duration = Duration::from_millis(200);
+/// How often a busy log looks for housekeeping. Each look writes to the file, which would add a
+/// tenth to the processor time of a small sync.
+const HOUSEKEEPING: Duration = Duration::from_millis(10);
 
 /// A turn's records.
 pub(super) struct Job {
+    pub lane: Lane,
     pub ticket: u64,
     pub records: Vec<Record>,
 }
@@ -28,19 +33,24 @@ pub(super) struct Job {
 pub(super) fn run(wal: Wal, jobs: &Receiver<Job>, post: &Post) -> Result<(), String> {
     let mut log =
         Log { wal, post, queue: WriteQueue::default(), clock: Elapsed::start(), room: Room::Ample };
-    let mut tidy = false;
+    let (mut pause, mut housekeeping_at) = (Duration::ZERO, Instant::now());
     loop {
-        match jobs.recv_timeout(log.patience(tidy)) {
+        match jobs.recv_timeout(log.patience(pause)) {
             Ok(job) => log.take_up(job, jobs),
             Err(RecvTimeoutError::Timeout) => {}
-            // What still waits for room was promised to nobody.
-            Err(RecvTimeoutError::Disconnected) => return Ok(()),
+            // What still waits was promised to nobody.
+            Err(RecvTimeoutError::Disconnected) => return log.maintain_at_end(),
         }
         if post.killed() {
             return Ok(());
         }
         log.write()?;
-        tidy = !log.maintain()?;
+        let now = Instant::now();
+        (pause, housekeeping_at) = match () {
+            () if now < housekeeping_at => (HOUSEKEEPING, housekeeping_at),
+            () if log.maintain()? => (Duration::ZERO, now),
+            () => (IDLE, now + HOUSEKEEPING),
+        };
     }
 }
 
@@ -55,32 +65,37 @@ struct Log<'a> {
 
 impl Log<'_> {
     /// How long to wait for news before looking after something else.
-    fn patience(&self, tidy: bool) -> Duration {
+    fn patience(&self, pause: Duration) -> Duration {
         match self.queue.retry_at() {
             Some(at) => self.clock.until(at),
-            None if tidy => IDLE,
+            None if self.queue.is_empty() => pause,
             None => Duration::ZERO,
         }
     }
 
     /// Puts a job in line, and those behind it that may share its sync.
     fn take_up(&mut self, job: Job, jobs: &Receiver<Job>) {
-        let mut bytes = cost(&job.records);
-        let mut together = job;
-        while bytes < SYNC_BYTES
-            && let Ok(job) = jobs.try_recv()
-        {
-            bytes += cost(&job.records);
-            together.records.extend(job.records);
-            together.ticket = job.ticket;
+        let (mut bytes, mut last, mut together) = (0, None, Vec::new());
+        for Job { lane, ticket, mut records } in std::iter::once(job).chain(jobs.try_iter()) {
+            if lane == Lane::Topics {
+                self.queue.take_up(lane, ticket, records);
+                continue;
+            }
+            (bytes, last) = (bytes + cost(&records), Some(ticket));
+            together.append(&mut records);
+            if bytes >= SYNC_BYTES {
+                break;
+            }
         }
-        self.queue.take_up(together.ticket, together.records);
+        if let Some(ticket) = last {
+            self.queue.take_up(Lane::Normal, ticket, together);
+        }
     }
 
     /// Writes what waits, as far as there is room, and makes it durable.
     fn write(&mut self) -> Result<(), String> {
         let started = Instant::now();
-        let ticket = self.queue.write(&mut self.wal, self.clock.now()).map_err(stopped)?;
+        let written = self.queue.write(&mut self.wal, self.clock.now()).map_err(stopped)?;
         self.tell_room();
         if self.post.killed() {
             return Ok(());
@@ -90,7 +105,7 @@ impl Log<'_> {
             self.post.metrics.log_syncs.one();
             self.post.metrics.log_sync.observe(started.elapsed());
         }
-        if let Some(ticket) = ticket {
+        for ticket in written.into_iter().flatten() {
             self.post.report(Report::Logged(ticket));
         }
         Ok(())
@@ -102,6 +117,11 @@ impl Log<'_> {
         let more = self.queue.maintain(&mut self.wal, tight).map_err(stopped)?;
         self.tell_room();
         Ok(more)
+    }
+
+    /// Lets the log vouch for its last batch when the node stops.
+    fn maintain_at_end(&mut self) -> Result<(), String> {
+        if self.post.killed() { Ok(()) } else { self.maintain().map(drop) }
     }
 
     fn tell_room(&mut self) {

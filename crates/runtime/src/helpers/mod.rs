@@ -30,13 +30,13 @@ use std::time::{Duration, Instant};
 use storage::disk::Disk;
 use storage::engine::{FlushJob, FrozenMemtable};
 use storage::tables::Tables;
-use storage::wal::{Record, Wal};
+use storage::wal::{Lane, Record, Tickets, Wal};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// What a helper thread tells the node's thread.
 #[derive(Debug)]
 pub(crate) enum Report {
-    /// Everything up to this ticket is durable.
+    /// This ticket's lane is durable up to it.
     Logged(u64),
     /// How much room the log has.
     LogRoom(Room),
@@ -120,9 +120,7 @@ pub(crate) struct Helpers {
     fetch: mpsc::Sender<(FetchId, Fetch)>,
     upkeep: mpsc::Sender<upkeep::Job>,
     segments: segments::Queues,
-    /// The newest ticket given to the log, and the newest that is durable.
-    given: u64,
-    durable: u64,
+    tickets: Tickets,
     /// Flushes that wait until a ticket is durable.
     waiting: VecDeque<(u64, FlushJob)>,
     /// Bytes without which a blocked log can't go on.
@@ -162,8 +160,7 @@ impl Helpers {
             fetch,
             upkeep,
             segments,
-            given: 0,
-            durable: 0,
+            tickets: Tickets::default(),
             waiting: VecDeque::new(),
             segment_bytes,
             log_room: Room::Ample,
@@ -181,10 +178,9 @@ impl Helpers {
 
     // A thread that is gone has reported why, so a job for it may be lost.
 
-    pub(crate) fn log(&mut self, ticket: u64, records: Vec<Record>) {
-        assert!(ticket > self.given, "log ticket {ticket} after {}", self.given);
-        self.given = ticket;
-        let _ = self.log.send(log::Job { ticket, records });
+    pub(crate) fn log(&mut self, lane: Lane, ticket: u64, records: Vec<Record>) {
+        self.tickets.add(lane, ticket, ());
+        let _ = self.log.send(log::Job { lane, ticket, records });
     }
 
     pub(crate) fn fetch(&self, id: FetchId, fetch: Fetch) {
@@ -196,7 +192,7 @@ impl Helpers {
     }
 
     pub(crate) fn flush(&mut self, job: FlushJob) {
-        self.waiting.push_back((self.given, job));
+        self.waiting.push_back((self.tickets.newest(), job));
         self.release();
     }
 
@@ -214,8 +210,8 @@ impl Helpers {
         let before = self.room();
         match report {
             Report::Logged(ticket) => {
-                assert!(self.durable < ticket && ticket <= self.given, "ticket {ticket} came back");
-                self.durable = ticket;
+                let completed = self.tickets.complete(ticket);
+                assert!(!completed.is_empty(), "ticket {ticket} came back");
                 self.release();
                 return Ok(Some(Input::Logged { ticket }));
             }
@@ -245,7 +241,8 @@ impl Helpers {
 
     /// Sends on the flushes that need not wait for the log any more.
     fn release(&mut self) {
-        while let Some((_, job)) = self.waiting.pop_front_if(|(after, _)| *after <= self.durable) {
+        let durable = self.tickets.durable_through();
+        while let Some((_, job)) = self.waiting.pop_front_if(|(after, _)| *after <= durable) {
             let _ = self.upkeep.send(upkeep::Job::Flush(job));
         }
     }

@@ -66,7 +66,7 @@ impl Bench {
     pub fn give(&mut self, record: Record) -> u64 {
         self.ticket += 1;
         let ticket = self.ticket;
-        self.helpers().log(ticket, vec![record]);
+        self.helpers().log(Lane::Normal, ticket, vec![record]);
         ticket
     }
 
@@ -80,7 +80,9 @@ impl Bench {
         self.disk.set_capacity(Some(self.disk.used()));
         while self.helpers().room() != Room::None {
             let ticket = self.log(16 << 10);
-            while self.helpers().durable < ticket && self.helpers().room() != Room::None {
+            while self.helpers().tickets.durable_through() < ticket
+                && self.helpers().room() != Room::None
+            {
                 let report = self.report().expect("the log says nothing");
                 self.helpers().reported(report).unwrap();
             }
@@ -104,7 +106,7 @@ impl Bench {
 
     /// Takes reports in until everything up to `ticket` is durable.
     pub fn durable(&mut self, ticket: u64) {
-        while self.helpers().durable < ticket {
+        while self.helpers().tickets.durable_through() < ticket {
             let report = self.report().expect("the log says nothing");
             self.helpers().reported(report).unwrap();
         }
@@ -192,13 +194,13 @@ fn a_full_disk_is_told_and_so_is_its_end() {
 fn a_full_log_is_freed_by_the_mark_that_stands_behind_what_waits() {
     let mut bench = Bench::new();
     bench.blocked();
-    let (last, durable) = (bench.ticket, bench.helpers().durable);
+    let (last, durable) = (bench.ticket, bench.helpers().tickets.durable_through());
     assert!(durable < last);
     // All that is durable was flushed; ticket and index are the same number here.
     let start = base::LogStart { index: Index(durable), term: Term(1), ..Default::default() };
     let mark = bench.give(Record::LogStart { shard: ShardId(1), start });
     bench.durable(mark);
-    assert_eq!(bench.helpers().durable, mark);
+    assert_eq!(bench.helpers().tickets.durable_through(), mark);
     let disk = bench.disk.clone();
     bench.end();
     let (_, recovered) = Wal::open(Box::new(disk), Bench::options()).unwrap();

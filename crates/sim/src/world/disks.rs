@@ -5,46 +5,46 @@ use super::{Event, World};
 use crate::marks::Mark;
 use crate::mutant::Mutant;
 use crate::violation::Checker;
+use base::Mono;
 use base::time::MILLISECOND;
 use node::Input;
-use storage::wal::{Record, WAL_DIRECTORY, WalError};
+use storage::wal::queue::Written;
+use storage::wal::{Lane, Record, WAL_DIRECTORY, WalError};
 
 impl World<'_> {
     /// The node wants something written.
-    pub(super) fn log(&mut self, number: usize, ticket: u64, records: Vec<Record>) {
+    pub(super) fn log(&mut self, number: usize, (lane, ticket): (Lane, u64), records: Vec<Record>) {
         self.observer.logged(number, ticket, &records);
         if let Some(journals) = &mut self.journals {
             journals.logged(&records, &mut self.totals.marks);
         }
-        let records = self.mutant.map_or(records.clone(), |mutant| mutant.written(records));
+        let mut records = self.mutant.map_or(records.clone(), |mutant| mutant.written(records));
         if self.mutant == Some(Mutant::AcksBeforeDurable) {
             self.observer.durable(number, ticket);
             self.give(number, HostInput::Node(Input::Logged { ticket }));
         }
-        self.hosts[number].log_queue.push_back((ticket, records));
-        self.given(number, ticket);
+        if self.mutant == Some(Mutant::DropsWhenFull) && self.faults.filled.contains_key(&number) {
+            records.clear();
+        }
+        let host = &mut self.hosts[number];
+        host.tickets.add(lane, ticket, ());
+        host.log_queue.take_up(lane, ticket, records);
         self.write_log(number);
     }
 
-    /// Appends what waits, and begins a sync, unless one is under way.
-    fn write_log(&mut self, number: usize) {
-        if self.hosts[number].helpers.is_some() {
-            return self.write_line(number);
-        }
+    /// Appends what waits as far as there is room, and begins a sync, unless one is under way.
+    pub(super) fn write_log(&mut self, number: usize) {
         let host = &mut self.hosts[number];
-        if host.syncing.is_some() || host.log_queue.is_empty() {
-            return;
-        }
-        let wal = host.wal.as_mut().expect("a process that is up has its log");
-        let mut last = 0;
-        for (ticket, records) in std::mem::take(&mut host.log_queue) {
-            last = ticket;
-            if let Err(error) = wal.append(&records) {
-                return self.log_failed(number, &error);
+        let (Some(wal), None) = (&mut host.wal, host.syncing) else { return };
+        match host.log_queue.write(wal, Mono(self.now)) {
+            Err(error) => return self.log_failed(number, &error),
+            Ok([None, None]) if !wal.needs_sync() => {}
+            Ok(written) => {
+                host.syncing = Some(written);
+                self.plan_sync(number);
             }
         }
-        host.syncing = Some(last);
-        self.plan_sync(number);
+        self.log_has(number);
     }
 
     pub(super) fn plan_sync(&mut self, number: usize) {
@@ -82,17 +82,19 @@ impl World<'_> {
             let at = host.paused_until;
             return self.at(at, Event::Synced { host: number, life });
         }
-        let Some(ticket) = host.syncing.take() else { return };
+        let Some(written) = host.syncing.take() else { return };
         let wal = host.wal.as_mut().expect("a process that is up has its log");
         if let Err(error) = wal.sync() {
             return self.log_failed(number, &error);
         }
         self.note_synced(number);
-        if ticket > 0 && self.mutant != Some(Mutant::AcksBeforeDurable) {
+        let acks = self.mutant != Some(Mutant::AcksBeforeDurable);
+        for ticket in written.into_iter().flatten().filter(|_| acks) {
             self.note_logged(number, ticket);
-            self.observer.durable(number, ticket);
+            self.hosts[number].tickets.complete(ticket);
+            self.observer.durable(number, self.hosts[number].tickets.durable_through());
             self.give(number, HostInput::Node(Input::Logged { ticket }));
-            self.line_durable(number, ticket);
+            self.release_flushes(number);
         }
         self.write_log(number);
         self.plan_maintenance(number);
@@ -127,7 +129,7 @@ impl World<'_> {
         match wal.maintain() {
             Ok(more) => {
                 if wal.needs_sync() && more {
-                    host.syncing = Some(0);
+                    host.syncing = Some(Written::default());
                     self.plan_sync(number);
                 } else if more {
                     self.plan_maintenance(number);

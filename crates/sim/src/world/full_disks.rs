@@ -31,6 +31,7 @@ use storage::engine::FlushJob;
 use storage::tables::ModelTables;
 use storage::tables::upkeep::Done;
 use storage::wal::WalOptions;
+use storage::wal::queue::Written;
 
 /// How long a log is idle before it does what only idleness allows.
 const IDLE_NS: u64 = 200 * MILLISECOND;
@@ -104,48 +105,6 @@ impl World<'_> {
         }
     }
 
-    /// Something was given to the log.
-    pub(super) fn given(&mut self, number: usize, ticket: u64) {
-        if let Some(helpers) = &mut self.hosts[number].helpers {
-            helpers.given = ticket;
-        }
-    }
-
-    /// Appends what waits as far as there is room, and begins a sync, unless one is under way.
-    pub(super) fn write_line(&mut self, number: usize) {
-        let now = Mono(self.now);
-        let dropping =
-            self.mutant == Some(Mutant::DropsWhenFull) && self.faults.filled.contains_key(&number);
-        let host = &mut self.hosts[number];
-        let (Some(helpers), None) = (&mut host.helpers, host.syncing) else { return };
-        let mut dropped = None;
-        for (ticket, records) in std::mem::take(&mut host.log_queue) {
-            match dropping {
-                true => dropped = Some(ticket),
-                false => helpers.line.take_up(ticket, records),
-            }
-        }
-        let wal = host.wal.as_mut().expect("a process that is up has its log");
-        let written = helpers.line.write(wal, now);
-        let unsynced = wal.needs_sync();
-        match written {
-            Err(error) => return self.log_failed(number, &error),
-            Ok(None) if !unsynced && dropped.is_none() => {}
-            Ok(ticket) => {
-                host.syncing = Some(ticket.or(dropped).unwrap_or(0));
-                self.plan_sync(number);
-            }
-        }
-        self.log_has(number);
-    }
-
-    /// The log is durable up to a ticket.
-    pub(super) fn line_durable(&mut self, number: usize, ticket: u64) {
-        let Some(helpers) = &mut self.hosts[number].helpers else { return };
-        helpers.durable = helpers.durable.max(ticket);
-        self.release_flushes(number);
-    }
-
     /// Plans when the log does its next work.
     pub(super) fn plan_log(&mut self, number: usize, pause: u64) {
         let at = self.now + pause;
@@ -171,29 +130,30 @@ impl World<'_> {
             let pause = host.paused_until - now;
             return self.plan_log(number, pause);
         }
-        self.write_line(number);
+        self.write_log(number);
         let host = &mut self.hosts[number];
         let (Some(helpers), None) = (&mut host.helpers, host.syncing) else { return };
         let wal = host.wal.as_mut().expect("a process that is up has its log");
-        let more = match helpers.line.maintain(wal, helpers.tables_full) {
+        let more = match host.log_queue.maintain(wal, helpers.tables_full) {
             Ok(more) => more,
             Err(error) => return self.log_failed(number, &error),
         };
         if wal.needs_sync() {
-            host.syncing = Some(0);
+            host.syncing = Some(Written::default());
             self.plan_sync(number);
         } else {
-            let retry = helpers.line.retry_at().map_or(IDLE_NS, |at| at.since(Mono(now)));
+            let retry = host.log_queue.retry_at().map_or(IDLE_NS, |at| at.since(Mono(now)));
             self.plan_log(number, if more { idle } else { retry.clamp(1, IDLE_NS) });
         }
         self.log_has(number);
     }
 
     /// A log that is blocked, or no longer, is told to the upkeep, which may have room for it.
-    fn log_has(&mut self, number: usize) {
+    pub(super) fn log_has(&mut self, number: usize) {
         let segment_bytes = self.profile.wal.segment_bytes;
-        let Some(helpers) = &mut self.hosts[number].helpers else { return };
-        let (before, room) = (helpers.room(), helpers.line.room());
+        let host = &mut self.hosts[number];
+        let Some(helpers) = &mut host.helpers else { return };
+        let (before, room) = (helpers.room(), host.log_queue.room());
         let was = std::mem::replace(&mut helpers.log_room, room);
         if (was == Room::None) != (room == Room::None) {
             helpers.upkeep.log_needs(if room == Room::None { segment_bytes } else { 0 });
@@ -223,14 +183,14 @@ impl World<'_> {
 
     /// A memtable is to become a table, once the log is durable past its rows.
     pub(super) fn queue_flush(&mut self, number: usize, job: FlushJob) {
-        let Some(helpers) = &mut self.hosts[number].helpers else { return };
-        helpers.waiting.push_back((helpers.given, job));
+        let Host { helpers: Some(helpers), tickets, .. } = &mut self.hosts[number] else { return };
+        helpers.waiting.push_back((tickets.newest(), job));
         self.release_flushes(number);
     }
 
-    fn release_flushes(&mut self, number: usize) {
-        let Some(helpers) = &mut self.hosts[number].helpers else { return };
-        let durable = helpers.durable;
+    pub(super) fn release_flushes(&mut self, number: usize) {
+        let Host { helpers: Some(helpers), tickets, .. } = &mut self.hosts[number] else { return };
+        let durable = tickets.durable_through();
         while let Some((_, job)) = helpers.waiting.pop_front_if(|(after, _)| *after <= durable) {
             helpers.upkeep.flush(job);
         }

@@ -7,7 +7,6 @@ use state::kv::Op;
 use std::collections::{BTreeMap, VecDeque};
 use storage::engine::FlushJob;
 use storage::tables::upkeep::Upkeep;
-use storage::wal::queue::WriteQueue;
 
 /// What a table takes besides its rows.
 pub const TABLE_BYTES: u64 = storage::tables::RUN_BYTES;
@@ -22,11 +21,7 @@ pub enum FullDisks {
 
 /// What is done for a process beside its node's thread.
 pub struct Helpers {
-    pub line: WriteQueue,
     pub upkeep: Upkeep,
-    /// The newest ticket given to the log, and the newest that is durable.
-    pub given: u64,
-    pub durable: u64,
     /// Flushes that wait until a ticket is durable.
     pub waiting: VecDeque<(u64, FlushJob)>,
     pub log_room: Room,
@@ -45,10 +40,7 @@ pub struct Helpers {
 impl Helpers {
     pub fn new(now: u64) -> Helpers {
         Helpers {
-            line: WriteQueue::default(),
             upkeep: Upkeep::new(Mono(now), TABLE_BYTES),
-            given: 0,
-            durable: 0,
             waiting: VecDeque::new(),
             log_room: Room::Ample,
             tables_full: false,

@@ -21,18 +21,22 @@ use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, ConnId, Incarnation, NodeId};
 use gateway::resp::Resp;
 use gateway::zookeeper::{self, ZooKeeper};
-use node::{Boot, Effect, Fetch, FetchId, Fetched, Identity, Input, Node};
+use node::{Boot, Effect, Fetch, FetchId, Fetched, Identity, Input, Link, Node};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use storage::disk::{Crash, SimDisk};
 use storage::engine::FlushJob;
 use storage::tables::{ModelTables, Prepared, RangeLimit, Tables};
-use storage::wal::{Position, Record, Wal, WalError, WalOptions};
+use storage::wal::queue::{WriteQueue, Written};
+use storage::wal::{Position, Tickets, Wal, WalError, WalOptions};
 
 /// Connections of the world itself, which speak to the node without a gateway.
 pub const OWN_CONNS: u64 = 1 << 60;
 /// Connections to the tree.
 pub const TREE_CONNS: u64 = 1 << 59;
+
+/// So small that even the simulator's batches are cut and overtaken in the log's queue.
+const SLICE_BYTES: usize = 256;
 
 /// Something that reached a process.
 #[derive(Debug)]
@@ -72,8 +76,9 @@ pub struct Host {
     /// The log, and what waits for it.
     pub wal: Option<Wal>,
     pub wal_options: WalOptions,
-    pub log_queue: VecDeque<(u64, Vec<Record>)>,
-    pub syncing: Option<u64>,
+    pub log_queue: WriteQueue,
+    pub tickets: Tickets,
+    pub syncing: Option<Written>,
     pub maintaining: bool,
     /// Syncs take so many times longer, until then.
     pub slow: (u64, u64),
@@ -138,7 +143,8 @@ impl Host {
             wal: None,
             wal_options: WalOptions { owner: incarnation.0, ..profile.wal.clone() },
             incarnation,
-            log_queue: VecDeque::new(),
+            log_queue: WriteQueue::with_slices(SLICE_BYTES),
+            tickets: Tickets::default(),
             syncing: None,
             maintaining: false,
             slow: (1, 0),
@@ -407,8 +413,11 @@ impl World<'_> {
 
     fn carry_out(&mut self, number: usize, effect: Effect) {
         match effect {
-            Effect::Log { ticket, records } => self.log(number, ticket, records),
-            Effect::Peer { to, bulk, body } => self.send(number, to.0 as usize - 1, bulk, body),
+            Effect::Log { ticket, lane, records } => self.log(number, (lane, ticket), records),
+            // Topics share the bulk link here, which reorders them against other messages as well.
+            Effect::Peer { to, link, body } => {
+                self.send(number, to.0 as usize - 1, link != Link::Normal, body)
+            }
             Effect::Answer(answer) if answer.conn.0 >= SERVICE_CONNS => {
                 self.answer_service(number, answer);
             }
@@ -474,7 +483,8 @@ impl World<'_> {
         host.turn_at = None;
         host.paused_until = 0;
         host.doomed = None;
-        host.log_queue.clear();
+        host.log_queue = WriteQueue::with_slices(SLICE_BYTES);
+        host.tickets = Tickets::default();
         host.syncing = None;
         host.flushing = None;
         host.fetching.clear();

@@ -8,8 +8,9 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-/// Bytes of zeros written at a time.
-const ZEROS: usize = 256 << 10;
+/// Bytes of zeros written at a time. Linux caches them in folios of this size, and each later sync
+/// visits all blocks of a changed folio.
+const ZEROS: usize = 32 << 10;
 
 /// Files below a directory of the real file system. Handles are close-on-exec, as `std` opens them.
 #[derive(Debug)]

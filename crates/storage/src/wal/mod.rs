@@ -4,7 +4,7 @@
 //!
 //! A node hosts many shards; each must have votes and entries durable before it answers, and a sync
 //! costs a fraction of a millisecond whatever it covers. So one log serves all shards of the node:
-//! everything of one turn goes out in one write and one sync.
+//! everything of one turn goes out in one write and one sync. Only topics get [their own](queue).
 //!
 //! # Segments
 //!
@@ -70,6 +70,9 @@ mod recover;
 mod shards;
 #[cfg(test)]
 mod tests;
+mod tickets;
+
+pub use tickets::{Lane, Tickets};
 
 use crate::disk::{Disk, FileId, is_full};
 use base::codec::Reader;
@@ -101,7 +104,7 @@ pub struct WalOptions {
     pub spares: usize,
     /// Spares above this are deleted instead of kept; default 4.
     pub spares_max: usize,
-    /// Bytes that one call of [`Wal::maintain`] fills with zeros or copies; default 1 MiB.
+    /// Bytes that one call of [`Wal::maintain`] fills with zeros or copies at most; default 1 MiB.
     pub step_bytes: usize,
     /// Mixed into every checksum so that another directory's files are refused; the incarnation.
     pub owner: u64,
@@ -377,6 +380,9 @@ struct Spare {
 
 /// Calls of [`Wal::maintain`] between two tries to make a spare on a full disk.
 const FULL_PAUSE: u32 = 16;
+
+/// Zeros that one call of [`Wal::maintain`] writes and syncs at most, while appends wait.
+const FILL_BYTES_MAX: usize = 256 << 10;
 
 /// A spare being filled with zeros.
 #[derive(Debug)]
@@ -796,7 +802,7 @@ impl Wal {
         if self.spares.len() >= self.options.spares.min(self.spares_max()).max(1) {
             return Ok(false);
         }
-        self.fill(self.options.step_bytes as u64)
+        self.fill(self.options.step_bytes.min(FILL_BYTES_MAX) as u64)
     }
 
     /// Fills at most `bytes_max` of a spare with zeros; `false` if the disk is full.
@@ -817,6 +823,12 @@ impl Wal {
             Err(error) if is_full(&error) => return self.give_up_filling(),
             Err(error) => return self.poison_on(Err(error), || "filling a spare segment".into()),
         }
+        // Each step is synced, since appends would wait long for the sync of a whole segment.
+        match self.disk.sync_data(filling.file) {
+            // Delayed allocation: the file system found out only now.
+            Err(error) if is_full(&error) => return self.give_up_filling(),
+            synced => self.poison_on(synced, || "syncing a spare segment".into())?,
+        }
         if to == self.options.segment_bytes { self.finish_spare() } else { Ok(true) }
     }
 
@@ -834,14 +846,6 @@ impl Wal {
     fn finish_spare(&mut self) -> Result<bool, WalError> {
         let filling = self.filling.take().expect("a spare is being filled");
         let name = self.spare_name();
-        match self.disk.sync_data(filling.file) {
-            // Delayed allocation: the file system found out only now.
-            Err(error) if is_full(&error) => {
-                self.filling = Some(filling);
-                return self.give_up_filling();
-            }
-            synced => self.poison_on(synced, || format!("syncing {}", filling.name))?,
-        }
         let renamed = self.disk.rename(&filling.name, &name);
         self.poison_on(renamed, || format!("keeping {name}"))?;
         self.spares.push(Spare { name, file: filling.file });

@@ -1,5 +1,14 @@
-//! The queue of records that wait to be written to the log, and the rule by which a record may
-//! overtake others on a full disk.
+//! The queue of records that wait to be written to the log, and the rules by which a record may
+//! overtake others.
+//!
+//! # Topics
+//!
+//! Producers write megabytes at a time, and a small write that shared their sync would wait for all
+//! of it. So topics have a [`Lane`] of their own, which is written in slices. The two lanes take
+//! turns, each with its own sync. Only a little of the topics' records joins the other lane's sync,
+//! since that is faster for both than a second one.
+//!
+//! # A full disk
 //!
 //! What the node has taken up may use the log's reserve, and it takes up no more once it hears that
 //! the log is full. If even the reserve does not suffice, records wait here, in order, until there
@@ -20,7 +29,7 @@
 //!
 //! Whoever drives a [`WriteQueue`] brings the time: a thread of the runtime, or the simulator.
 
-use super::{Record, Space, Wal, WalError};
+use super::{Lane, Record, Space, Wal, WalError};
 use crate::disk::Room;
 use base::{Entry, Index, Mono, ShardId};
 use std::collections::{BTreeMap, VecDeque};
@@ -28,6 +37,12 @@ use std::time::Duration;
 
 /// Bytes of entries in one append; the log takes half a segment at most.
 const APPEND_BYTES: usize = 4 << 20;
+/// The usual size of a slice of the topics' lane.
+const SLICE_BYTES: usize = 128 << 10;
+/// A larger backlog is written in about so many slices, so that topics keep up on a slow disk.
+const SLICES: usize = 4;
+/// A backlog of up to this share of a slice needs no sync of its own.
+const LITTLE_SHARE: usize = 4;
 /// A pause between two attempts on a full disk.
 const FULL_PAUSE: Duration = Duration::from_millis(200);
 /// Pieces of housekeeping to do at once when the log needs room.
@@ -38,24 +53,57 @@ const ROOM_STEPS: usize = 64;
 struct Piece {
     records: Vec<Record>,
     /// The ticket that is fulfilled once this is durable, if a job ends here.
-    ticket: Option<u64>,
+    ticket: Option<(Lane, u64)>,
 }
 
+/// For each lane, the last ticket that is fulfilled once the log was synced.
+pub type Written = [Option<u64>; 2];
+
 /// What is not written yet, in order.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct WriteQueue {
     waiting: VecDeque<Piece>,
-    /// The first of it did not fit, and is tried again then.
+    /// Records of topics that have not had their turn yet, and their bytes.
+    topics: VecDeque<Piece>,
+    topics_bytes: usize,
+    slice_bytes: usize,
+    /// The last write has left them waiting for the other lane.
+    is_topics_turn: bool,
+    /// The first of `waiting` did not fit, and is tried again then.
     retry_at: Option<Mono>,
     room: Room,
 }
 
+impl Default for WriteQueue {
+    fn default() -> WriteQueue {
+        WriteQueue::with_slices(SLICE_BYTES)
+    }
+}
+
 impl WriteQueue {
-    /// Puts records in line; once they are durable, so is everything up to this ticket.
-    pub fn take_up(&mut self, ticket: u64, records: Vec<Record>) {
-        let pieces = parts(records).into_iter();
-        self.waiting.extend(pieces.map(|records| Piece { records, ticket: None }));
-        self.waiting.back_mut().expect("at least one part").ticket = Some(ticket);
+    /// One that writes the records of topics in slices of about so many bytes.
+    pub fn with_slices(slice_bytes: usize) -> WriteQueue {
+        let (waiting, topics, topics_bytes, is_topics_turn, retry_at, room) = Default::default();
+        WriteQueue { waiting, topics, topics_bytes, slice_bytes, is_topics_turn, retry_at, room }
+    }
+
+    /// Puts records in line; once they are durable, so is their lane up to this ticket.
+    pub fn take_up(&mut self, lane: Lane, ticket: u64, records: Vec<Record>) {
+        let (queue, bytes_max) = match lane {
+            Lane::Normal => (&mut self.waiting, APPEND_BYTES),
+            Lane::Topics => {
+                self.topics_bytes += cost(&records);
+                (&mut self.topics, self.slice_bytes)
+            }
+        };
+        let pieces = parts(records, bytes_max).into_iter();
+        queue.extend(pieces.map(|records| Piece { records, ticket: None }));
+        queue.back_mut().expect("at least one part").ticket = Some((lane, ticket));
+    }
+
+    /// Whether all records have been written.
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.topics.is_empty()
     }
 
     /// When to write again what did not fit.
@@ -68,24 +116,58 @@ impl WriteQueue {
         self.room
     }
 
-    /// Writes what waits, as far as there is room; the last ticket that is fulfilled once the log
-    /// was synced.
-    pub fn write(&mut self, wal: &mut Wal, now: Mono) -> Result<Option<u64>, WalError> {
-        let mut ticket = None;
-        loop {
-            ticket = self.write_in_order(wal, now)?.or(ticket);
-            if self.waiting.is_empty() || !self.let_marks_overtake(wal)? {
-                return Ok(ticket);
+    /// Writes what belongs into the next sync, as far as there is room.
+    pub fn write(&mut self, wal: &mut Wal, now: Mono) -> Result<Written, WalError> {
+        let (mut written, mut postponed) = (Written::default(), self.choose());
+        self.write_in_order(wal, now, &mut written)?;
+        let is_blocked = !self.waiting.is_empty();
+        self.waiting.append(&mut postponed);
+        if is_blocked {
+            // The marks that make room may be in either lane.
+            self.admit_topics(usize::MAX);
+            while !self.waiting.is_empty() && self.let_marks_overtake(wal)? {
+                self.retry_at = None;
+                self.write_in_order(wal, now, &mut written)?;
             }
-            self.retry_at = None;
+        }
+        Ok(written)
+    }
+
+    /// Leaves the pieces of the next sync in `waiting`, and returns those that it has displaced.
+    fn choose(&mut self) -> VecDeque<Piece> {
+        let is_topics_turn = std::mem::take(&mut self.is_topics_turn) || self.waiting.is_empty();
+        let mut postponed = VecDeque::new();
+        if self.retry_at.is_some() || self.topics_bytes <= self.slice_bytes / LITTLE_SHARE {
+            self.admit_topics(usize::MAX);
+        } else if is_topics_turn {
+            postponed = std::mem::take(&mut self.waiting);
+            self.admit_topics((self.topics_bytes / SLICES).clamp(self.slice_bytes, APPEND_BYTES));
+        } else {
+            self.is_topics_turn = true;
+        }
+        postponed
+    }
+
+    /// Moves at least so many bytes of the topics' lane behind what waits, if it has them.
+    fn admit_topics(&mut self, mut bytes: usize) {
+        while bytes > 0
+            && let Some(piece) = self.topics.pop_front()
+        {
+            let cost = cost(&piece.records);
+            (bytes, self.topics_bytes) = (bytes.saturating_sub(cost), self.topics_bytes - cost);
+            self.waiting.push_back(piece);
         }
     }
 
-    /// Appends pieces from the front until one does not fit; the last ticket among them.
-    fn write_in_order(&mut self, wal: &mut Wal, now: Mono) -> Result<Option<u64>, WalError> {
-        let mut ticket = None;
+    /// Appends pieces from the front until one does not fit.
+    fn write_in_order(
+        &mut self,
+        wal: &mut Wal,
+        now: Mono,
+        written: &mut Written,
+    ) -> Result<(), WalError> {
         if self.retry_at.is_some_and(|at| now < at) {
-            return Ok(ticket);
+            return Ok(());
         }
         self.retry_at = None;
         while let Some(piece) = self.waiting.pop_front() {
@@ -95,9 +177,11 @@ impl WriteQueue {
                 self.room = Room::None;
                 break;
             }
-            ticket = piece.ticket.or(ticket);
+            if let Some((lane, ticket)) = piece.ticket {
+                written[lane as usize] = Some(ticket);
+            }
         }
-        Ok(ticket)
+        Ok(())
     }
 
     /// Appends, or says that there is no room.
@@ -212,15 +296,17 @@ fn record_cost(record: &Record) -> usize {
     }
 }
 
-/// Cuts `records` into appends that fit the log, in their order. Mostly that is one.
-fn parts(records: Vec<Record>) -> Vec<Vec<Record>> {
-    if cost(&records) <= APPEND_BYTES {
+/// Cuts `records` into appends of about `bytes_max`, in their order. It cuts only before an entry,
+/// because the other records of a shard belong together.
+fn parts(records: Vec<Record>, bytes_max: usize) -> Vec<Vec<Record>> {
+    if cost(&records) <= bytes_max {
         return vec![records];
     }
     let (mut parts, mut part, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for record in records.into_iter().flat_map(split) {
+    for record in records.into_iter().flat_map(|record| split(record, bytes_max)) {
         let more = record_cost(&record);
-        if bytes + more > APPEND_BYTES && !part.is_empty() {
+        if bytes + more > bytes_max && !part.is_empty() && matches!(record, Record::Entries { .. })
+        {
             parts.push(std::mem::take(&mut part));
             bytes = 0;
         }
@@ -232,11 +318,11 @@ fn parts(records: Vec<Record>) -> Vec<Vec<Record>> {
 }
 
 /// Cuts a record of many entries into some of fewer.
-fn split(record: Record) -> Vec<Record> {
+fn split(record: Record, bytes_max: usize) -> Vec<Record> {
     let Record::Entries { shard, entries } = record else { return vec![record] };
     let (mut records, mut some, mut bytes) = (Vec::new(), Vec::new(), 0);
     for entry in entries {
-        if bytes + entry.cost() > APPEND_BYTES && !some.is_empty() {
+        if bytes + entry.cost() > bytes_max && !some.is_empty() {
             records.push(Record::Entries { shard, entries: std::mem::take(&mut some) });
             bytes = 0;
         }
@@ -250,6 +336,8 @@ fn split(record: Record) -> Vec<Record> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::disk::SimDisk;
+    use crate::wal::WalOptions;
     use base::{Bytes, EntryKind, HardState, LogStart, ReplicaId, Stamp, Term};
 
     const ONE: ShardId = ShardId(1);
@@ -271,11 +359,43 @@ mod tests {
         Record::LogStart { shard, start }
     }
 
+    fn empty_log() -> Wal {
+        let options = WalOptions { segment_bytes: 1 << 20, ..WalOptions::default() };
+        let mut disk = SimDisk::new();
+        Wal::create(&mut disk, &options).unwrap();
+        Wal::open(Box::new(disk), options).unwrap().0
+    }
+
+    #[test]
+    fn the_lanes_take_turns_and_topics_are_written_in_slices() {
+        let (mut queue, mut wal) = (WriteQueue::with_slices(10_000), empty_log());
+        queue.take_up(Lane::Topics, 1, vec![entries(TWO, 1, 10_000)]);
+        let mut syncs = Vec::new();
+        for ticket in 2..10 {
+            queue.take_up(Lane::Normal, ticket, vec![entries(ONE, 4 * ticket - 7, 10)]);
+            let before = wal.stats().written_bytes;
+            let written = queue.write(&mut wal, Mono(0)).unwrap();
+            syncs.push((written, (wal.stats().written_bytes - before) / 10_000));
+        }
+        let (small, slice) = (|ticket| ([Some(ticket), None], 0), ([None, None], 1));
+        let last = ([None, Some(1)], 1);
+        assert_eq!(syncs, [small(2), slice, small(4), slice, small(6), slice, small(8), last]);
+    }
+
+    #[test]
+    fn a_few_small_messages_share_the_other_lanes_sync() {
+        let (mut queue, mut wal) = (WriteQueue::default(), empty_log());
+        queue.take_up(Lane::Topics, 1, vec![entries(TWO, 1, 100)]);
+        queue.take_up(Lane::Normal, 2, vec![entries(ONE, 1, 10)]);
+        assert_eq!(queue.write(&mut wal, Mono(0)).unwrap(), [Some(2), Some(1)]);
+        assert!(queue.is_empty());
+    }
+
     #[test]
     fn a_pile_too_large_for_the_log_is_cut_and_keeps_its_order() {
         let records =
             vec![entries(ONE, 1, 100), entries(ONE, 5, 3 << 20), entries(ONE, 9, 5 << 20)];
-        let parts = parts(records);
+        let parts = parts(records, APPEND_BYTES);
         assert!(parts.iter().all(|part| part.len() == 1 || cost(part) <= APPEND_BYTES));
         let order: Vec<u64> = parts
             .iter()

@@ -83,7 +83,7 @@ impl fmt::Debug for Secret {
 /// What a link is for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LinkKind {
-    /// Everything but bulk.
+    /// Everything that has no link of its own.
     #[default]
     Normal,
     /// Snapshots.
@@ -94,6 +94,8 @@ pub enum LinkKind {
     /// with an empty message or a refusal, and from then on passes bytes on in both directions.
     /// Only for peers that speak version 2 of the protocol.
     Tunnel,
+    /// The log entries of topics. Only for peers that speak version 3 of the protocol.
+    Topics,
 }
 
 impl fmt::Display for LinkKind {
@@ -103,6 +105,7 @@ impl fmt::Display for LinkKind {
             LinkKind::Bulk => "bulk",
             LinkKind::Calls => "calls",
             LinkKind::Tunnel => "tunnel",
+            LinkKind::Topics => "topics",
         })
     }
 }
@@ -139,6 +142,7 @@ impl Hello {
             LinkKind::Bulk => 1,
             LinkKind::Calls => 2,
             LinkKind::Tunnel => 3,
+            LinkKind::Topics => 4,
         });
         out.raw(&self.nonce);
         out.finish()
@@ -165,6 +169,7 @@ impl Hello {
                 1 => LinkKind::Bulk,
                 2 => LinkKind::Calls,
                 3 => LinkKind::Tunnel,
+                4 => LinkKind::Topics,
                 seen => return Err(DecodeError::unknown("link kind", seen)),
             },
             nonce: *reader.raw(32)?.first_chunk().expect("32 bytes were read"),

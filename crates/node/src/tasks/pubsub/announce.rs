@@ -1,6 +1,7 @@
 //! Tells the other nodes how many subscribers this one has (`core/subscribers.rs`).
 
 use crate::core::Core;
+use crate::core::effect::Link;
 use crate::core::levels::SUBSCRIBERS_LEVEL;
 use crate::core::peer::Message;
 use crate::core::subscribers::Count;
@@ -39,7 +40,7 @@ impl Announcer {
                 Some(Some(last)) => Bound::Excluded(last.clone()),
                 None => Bound::Unbounded,
             };
-            if core.outbox.has_room(node, false) {
+            if core.outbox.has_room(node, Link::Normal) {
                 let reset = from == Bound::Unbounded;
                 let mut left = core.subscribers.of_node(core.me, from).peekable();
                 let counts = one_message(&mut left);
@@ -67,7 +68,7 @@ impl Announcer {
 /// Returns whether the link had room for all of them.
 fn send_changes(core: &mut Core, to: NodeId, changes: &[Count]) -> bool {
     let mut left = changes.iter().cloned();
-    while left.len() > 0 && core.outbox.has_room(to, false) {
+    while left.len() > 0 && core.outbox.has_room(to, Link::Normal) {
         core.send(to, &Message::Subscribers { reset: false, counts: one_message(&mut left) });
     }
     left.len() == 0

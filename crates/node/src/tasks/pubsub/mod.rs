@@ -19,7 +19,7 @@ mod subscriptions;
 pub use subscriptions::Channels;
 
 use super::{Context, disaster_recovery};
-use crate::core::effect::Effect;
+use crate::core::effect::{Effect, Link};
 use crate::core::levels::{COMPUTED_LEVEL, MULTICAST_LEVEL, TRACES_LEVEL};
 use crate::core::peer::Message;
 use crate::core::{Core, Origin, TRY_AGAIN};
@@ -213,10 +213,10 @@ impl PubSub {
         let mut missing = BTreeSet::new();
         for node in cx.core.roster.linked().collect::<Vec<_>>() {
             // What has no room on its way would cost the link, and Raft with it.
-            if !cx.core.outbox.has_room(node, false) {
+            if !cx.core.outbox.has_room(node, Link::Normal) {
                 continue;
             }
-            cx.core.send_body(node, false, body.clone());
+            cx.core.send_body(node, Link::Normal, body.clone());
             // Who was not heard of lately is told, and not waited for.
             if cx.core.hears(node) {
                 missing.insert(node);

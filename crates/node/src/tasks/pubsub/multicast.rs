@@ -4,6 +4,7 @@
 //! forwards and delivers what arrives, whatever its settings are.
 
 use crate::core::Core;
+use crate::core::effect::Link;
 use crate::core::peer::Message;
 use api::channel;
 use base::codec::{DecodeError, Reader, Writer};
@@ -51,7 +52,7 @@ impl Multicast {
 
     /// Whether the links to all neighbors can take another message.
     pub fn has_room(&self, core: &Core) -> bool {
-        self.neighbors.iter().all(|node| core.outbox.has_room(*node, false))
+        self.neighbors.iter().all(|node| core.outbox.has_room(*node, Link::Normal))
     }
 
     pub fn deadline(&self) -> Option<Mono> {
@@ -94,7 +95,7 @@ impl Multicast {
         for effect in effects {
             match effect {
                 // What does not fit on a link is announced later, and then fetched.
-                Effect::Send { to, .. } if !core.outbox.has_room(to, false) => {}
+                Effect::Send { to, .. } if !core.outbox.has_room(to, Link::Normal) => {}
                 Effect::Send { to, message } => core.send(to, &Message::Multicast(message)),
                 Effect::Deliver { payload, .. } => match decode(payload) {
                     Ok((sent, message)) if sent >= self.started => delivered.push(message),

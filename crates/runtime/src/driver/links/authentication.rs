@@ -11,9 +11,11 @@ use wire::peer::handshake::Refused;
 use wire::peer::{Handshake, Hello, Kind, LinkKind, Peer, Step, frame, handshake};
 
 /// The peer protocol's versions that this binary speaks.
-const PROTOCOL: (u16, u16) = (1, TUNNELS_PROTOCOL);
+const PROTOCOL: (u16, u16) = (1, TOPICS_PROTOCOL);
 /// The version from which on a node carries tunnels for others.
 pub(super) const TUNNELS_PROTOCOL: u16 = 2;
+/// From this version on, a node accepts a link for topics.
+pub(super) const TOPICS_PROTOCOL: u16 = 3;
 
 /// Nobody has longer than this to prove who they are, TLS included.
 pub(super) async fn in_time<T>(

@@ -212,6 +212,7 @@ impl Shared {
                     let queue = match peer.link {
                         _ if node::is_heartbeat(&frame.body) => &mut inputs.heartbeats,
                         LinkKind::Normal => &mut inputs.normal,
+                        LinkKind::Topics => &mut inputs.topics,
                         _ => &mut inputs.bulk,
                     };
                     queue.push_back((peer.node, frame.body));

@@ -8,6 +8,8 @@
 //! A message for a link that is down, or whose queue is full, is dropped: the protocols above send
 //! again, and a message that waits for minutes helps nobody.
 //!
+//! Topics have a third link ([`topics`]).
+//!
 //! If the way to a peer is broken, its links lead through a third node ([`routes`], [`tunnel`]).
 
 mod authentication;
@@ -16,6 +18,7 @@ mod handover;
 mod heartbeats;
 mod incoming;
 mod routes;
+mod topics;
 mod transport;
 mod tunnel;
 
@@ -121,6 +124,10 @@ impl Link {
         link
     }
 
+    fn is_up(&self) -> bool {
+        self.writer.borrow().is_some()
+    }
+
     fn wake(&self) {
         if let Some(waker) = self.waker.borrow_mut().take() {
             waker.wake();
@@ -189,7 +196,7 @@ impl Shared {
 
     fn dial(self: &Rc<Self>, link: Link) -> Rc<Link> {
         let bytes_max = match link.kind {
-            LinkKind::Normal => self.world.limits.link_bytes,
+            LinkKind::Normal | LinkKind::Topics => self.world.limits.link_bytes,
             _ => self.world.limits.link_bulk_bytes,
         };
         let link = Rc::new(Link { queue: RefCell::new(SendQueue::new(bytes_max)), ..link });
@@ -331,6 +338,7 @@ impl Shared {
         if link.writer.borrow_mut().take().is_some() && link.kind == LinkKind::Normal {
             core.inputs.own.push(Input::PeerDown(link.peer));
             self.relay.close_to(link.peer);
+            self.end_link_for_topics(core, link.peer);
             self.wake.notify_one();
         }
     }
@@ -407,9 +415,19 @@ impl Shared {
     }
 
     /// A message of the node for another one.
-    pub(super) fn send(&self, core: &mut Core, to: NodeId, bulk: bool, body: Bytes) {
-        let kind = if bulk { LinkKind::Bulk } else { LinkKind::Normal };
-        let link = core.links.get(&(to, kind)).filter(|link| link.writer.borrow().is_some());
+    pub(super) fn send(
+        self: &Rc<Self>,
+        core: &mut Core,
+        to: NodeId,
+        link: node::Link,
+        body: Bytes,
+    ) {
+        let kind = match link {
+            node::Link::Normal => LinkKind::Normal,
+            node::Link::Bulk => LinkKind::Bulk,
+            node::Link::Topics => self.link_for_topics(core, to),
+        };
+        let link = core.links.get(&(to, kind)).filter(|link| link.is_up());
         let Some(link) = link else {
             self.world.metrics.peer_messages_dropped.one();
             return;
@@ -441,10 +459,14 @@ impl Shared {
 
     /// Tells the node how much a link's queue holds, if that has changed.
     fn tell_backlog(&self, inputs: &mut Inputs, link: &Link) {
-        let bytes = link.queue.borrow().bytes();
+        let (peer, bytes) = (link.peer, link.queue.borrow().bytes());
         if link.backlog.replace(bytes) != bytes {
-            let bulk = link.kind == LinkKind::Bulk;
-            inputs.own.push(Input::Backlog { peer: link.peer, bulk, bytes });
+            let link = match link.kind {
+                LinkKind::Normal => node::Link::Normal,
+                LinkKind::Bulk => node::Link::Bulk,
+                _ => return, // Raft bounds what topics send.
+            };
+            inputs.own.push(Input::Backlog { peer, link, bytes });
             self.wake.notify_one();
         }
     }
@@ -468,11 +490,12 @@ impl Shared {
         let links: Vec<LinkStatus> = core
             .links
             .values()
+            .filter(|link| link.kind != LinkKind::Topics || link.is_up())
             .map(|link| LinkStatus {
                 peer: link.peer,
                 kind: link.kind,
                 address: link.address.clone(),
-                up: link.writer.borrow().is_some(),
+                up: link.is_up(),
                 tls: link.writer.borrow().as_ref().is_some_and(Writer::secure),
                 via: link.via.get(),
                 trouble: link.trouble.borrow().clone(),

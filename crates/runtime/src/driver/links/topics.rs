@@ -1,0 +1,35 @@
+//! The link for the log entries of topics, which small writes would otherwise wait behind.
+//!
+//! It is dialed when it is first needed, and ends with the peer's normal link. Whenever it is not up,
+//! its messages take the normal link: so they do to a peer of an earlier version, and through a tunnel.
+
+use super::Link;
+use super::authentication::TOPICS_PROTOCOL;
+use crate::driver::{Core, Shared};
+use base::NodeId;
+use std::rc::Rc;
+use wire::peer::LinkKind;
+
+impl Shared {
+    /// The link that takes a topic's entries to a peer now.
+    pub(super) fn link_for_topics(self: &Rc<Self>, core: &mut Core, peer: NodeId) -> LinkKind {
+        if let Some(link) = core.links.get(&(peer, LinkKind::Topics)) {
+            return if link.is_up() { LinkKind::Topics } else { LinkKind::Normal };
+        }
+        let allows = |normal: &&Rc<Link>| {
+            normal.is_up() && normal.via.get().is_none() && normal.protocol.get() >= TOPICS_PROTOCOL
+        };
+        if let Some(normal) = core.links.get(&(peer, LinkKind::Normal)).filter(allows) {
+            let link = self.dial(normal.sibling(LinkKind::Topics));
+            core.links.insert((peer, LinkKind::Topics), link);
+        }
+        LinkKind::Normal
+    }
+
+    pub(super) fn end_link_for_topics(&self, core: &mut Core, peer: NodeId) {
+        if let Some(link) = core.links.remove(&(peer, LinkKind::Topics)) {
+            link.stop();
+            self.down(core, &link);
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! Which of the batches that were given to the log are durable.
+
+use std::collections::VecDeque;
+
+/// The queue in which a batch waits for the log. All records of a shard use the same one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    /// For everything but topics. It overtakes the other one.
+    Normal,
+    /// For the partitions of topics.
+    Topics,
+}
+
+impl Lane {
+    /// Both, in the order of their numbers.
+    pub const ALL: [Lane; 2] = [Lane::Normal, Lane::Topics];
+}
+
+/// The batches that are not durable yet, each with its ticket and what waits for it.
+///
+/// Tickets count up across both lanes. That one is durable says the same of the earlier ones in its
+/// lane, and nothing of the other lane.
+#[derive(Debug, Default)]
+pub struct Tickets<T = ()> {
+    newest: u64,
+    lanes: [VecDeque<(u64, T)>; 2],
+}
+
+impl<T> Tickets<T> {
+    /// Notes a batch that was given to the log.
+    pub fn add(&mut self, lane: Lane, ticket: u64, waiter: T) {
+        assert!(ticket > self.newest, "log ticket {ticket} after {}", self.newest);
+        self.newest = ticket;
+        self.lanes[lane as usize].push_back((ticket, waiter));
+    }
+
+    /// The log has reported a ticket. Returns what waited for the batches that are durable now.
+    pub fn complete(&mut self, ticket: u64) -> Vec<T> {
+        let done = self.lanes.iter_mut().find_map(|lane| {
+            let last = lane.binary_search_by_key(&ticket, |(it, _)| *it).ok()?;
+            Some(lane.drain(..=last))
+        });
+        done.into_iter().flatten().map(|(_, waiter)| waiter).collect()
+    }
+
+    /// The last ticket that was added.
+    pub fn newest(&self) -> u64 {
+        self.newest
+    }
+
+    /// The ticket up to which the batches of both lanes are durable.
+    pub fn durable_through(&self) -> u64 {
+        let oldest = self.lanes.iter().filter_map(|lane| Some(lane.front()?.0)).min();
+        oldest.map_or(self.newest, |ticket| ticket - 1)
+    }
+
+    /// What waits for each batch.
+    pub fn waiters_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.lanes.iter_mut().flatten().map(|(_, waiter)| waiter)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ticket_completes_only_its_own_lane() {
+        let mut tickets = Tickets::default();
+        for (ticket, lane) in (1..=5).zip(Lane::ALL.into_iter().cycle()) {
+            tickets.add(lane, ticket, ticket);
+        }
+        assert_eq!((tickets.complete(5), tickets.durable_through()), (vec![1, 3, 5], 1));
+        assert_eq!((tickets.complete(2), tickets.durable_through()), (vec![2], 3));
+        assert_eq!((tickets.complete(4), tickets.durable_through()), (vec![4], 5));
+    }
+}
