@@ -127,6 +127,7 @@ fn main() -> ExitCode {
             "neighbours" => Timed::parse("neighbours", 1, rest).map(|it| neighbours::run(&it)),
             "sagas" => Timed::parse("sagas", 3, rest).map(|options| sagas::run(&options)),
             "redis" => options::Redis::parse(rest).map(|options| redis::run(&options)),
+            "account" => options::Redis::parse(rest).map(|options| redis::account::run(&options)),
             "shards" => options::Shards::parse(rest).map(|options| shards::run(&options)),
             "lock-holder" => Ok(locks::hold(rest)),
             "million" => return million(rest),

@@ -23,6 +23,7 @@ cargo xtask bench tls [OPTIONS]       a client with a password, with TLS and wit
 cargo xtask bench files [OPTIONS]     PUT, GET and listings of S3 beside MinIO, both syncing
 cargo xtask bench levels [OPTIONS]    each level of consistency, R and W of buckets without a leader, and Redis
 cargo xtask bench redis [OPTIONS]     one node beside Redis and Valkey: redis-benchmark's commands, a large sorted set
+cargo xtask bench account [OPTIONS]   where the time of a request goes, beside Redis; needs perf; options as redis
 cargo xtask bench scale [OPTIONS]     3, 5 and 9 nodes, and latency during rebalancing; options as ids
 cargo xtask bench cold [OPTIONS]      a node with ten times as much data as cache; options as ids
 cargo xtask bench topics [OPTIONS]    producing to a topic beside NATS JetStream, both syncing; options as ids

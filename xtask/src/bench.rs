@@ -59,7 +59,7 @@ fn peers<'a>(words: &[&'a str]) -> Vec<&'a str> {
         Some(&"kv") => value("--peers").unwrap_or("redis"),
         Some(&("tree" | "recipes")) => "zookeeper",
         Some(&"recovery") => value("--peers").unwrap_or("etcd,zookeeper"),
-        Some(&("redis" | "cold" | "levels" | "tls")) => "redis",
+        Some(&("redis" | "account" | "cold" | "levels" | "tls")) => "redis",
         Some(&"shards") => "redis,databases",
         Some(&"topics") => "nats-always",
         Some(&("sagas" | "sql-orders" | "sql-large" | "sql-scale")) => "databases",

@@ -4,6 +4,7 @@
 //! The servers take turns at each command, each time freshly started, since machines drift: ratios
 //! are taken within a round.
 
+pub mod account;
 pub mod cases;
 mod large;
 mod page;
