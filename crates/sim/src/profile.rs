@@ -364,6 +364,7 @@ fn draw_options(random: &mut Random) -> Options {
     }
     options.requests_max = log_between(random, 8, 65_536) as usize;
     options.turn_requests = log_between(random, 1, 512) as usize;
+    options.turn_proposers = 1 << ((options.engine.cache_seed >> 48) % 5);
     options.turn_commands = log_between(random, 1, 1024) as usize;
     options.turn_rows = log_between(random, 4, 2000) as usize;
     options.entry_commands_max = log_between(random, 1, 256) as usize;

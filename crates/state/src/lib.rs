@@ -12,6 +12,7 @@
 //! | module | responsibility |
 //! | --- | --- |
 //! | `progress`, `changes`, `hash` | rows, their changes and their hash, for every kind of shard |
+//! | `id_map` | a map by the numbers of pages or connections |
 //! | `keyspace` | what a `kv` shard stores: buckets, keys, locks and sessions; the operations on them |
 //! | `users` | users and their permissions |
 //! | `executor` | runs a batch of operations over rows; collections as B+ trees |
@@ -29,6 +30,7 @@ mod changes;
 mod executor;
 pub mod hash;
 pub mod id;
+mod id_map;
 pub mod keyspace;
 pub mod kv;
 pub mod leaderless;
@@ -42,6 +44,7 @@ pub mod two_phase;
 pub mod users;
 
 pub use changes::{Change, Changes, RowKey, Space};
+pub use id_map::IdMap;
 pub use keyspace::Rows;
 pub use machine::{Command, Loader, Machine, Reply, SWEEP_ROWS_MAX};
 pub use meta::ShardKind;

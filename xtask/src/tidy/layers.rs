@@ -17,6 +17,7 @@ const FOLDERS: [Layered; 4] = [
         prefix: "crate::",
         layers: &[
             "progress",
+            "id_map",
             "changes",
             "hash",
             "keyspace",
@@ -63,6 +64,7 @@ const FOLDERS: [Layered; 4] = [
             "instance",
             "status",
             "set",
+            "rotation",
             "journal",
             "flush",
             "disk_space",

@@ -169,7 +169,7 @@ impl Gateway for Resp {
     }
 
     fn close(&mut self, conn: ConnId, out: &mut Vec<FromConn>) {
-        if let Some(Some(gone)) = self.server.conns.by_id.remove(&conn) {
+        if let Some(Some(gone)) = self.server.conns.by_id.swap_remove(&conn) {
             self.server.conns.partial_bytes -= gone.partial_bytes();
             self.server.conns.memory_bytes -= gone.counted;
             self.server.monitors.remove(&conn);

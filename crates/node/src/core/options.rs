@@ -27,6 +27,9 @@ pub struct Options {
     /// Rows that commands may look at per turn and shard which a leader carries out before they enter
     /// the log. Default 4,096: about 1 ms of work.
     pub turn_computed: usize,
+    /// Shards of buckets that propose an entry per turn. Default 6: with 16 hardly any commands share
+    /// an entry, and with 2 too few entries share a sync.
+    pub turn_proposers: usize,
     /// Rows that scans visit per turn. Default 2,000: below 1 ms of work.
     pub turn_rows: usize,
     /// Bytes of large answers to reads per turn; further ones are the next turn's. Default 4 MiB: to
@@ -105,6 +108,7 @@ impl Default for Options {
             turn_requests: 256,
             turn_commands: 256,
             turn_computed: 4_096,
+            turn_proposers: 6,
             turn_rows: 2_000,
             turn_answer_bytes: 4 << 20,
             walks_max: 64,

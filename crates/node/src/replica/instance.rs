@@ -301,6 +301,16 @@ impl Replica {
             || self.writer.has_proposals(&self.member, &self.data, options)
     }
 
+    /// Whether commands could enter the log now, and the shard does not wait in the rotation yet.
+    pub(super) fn wants_to_propose(&self, options: &Options) -> bool {
+        !self.writer.is_in_rotation && self.writer.has_proposals(&self.member, &self.data, options)
+    }
+
+    /// Holds back commands that fill no entry, or lets them go.
+    pub(super) fn set_in_rotation(&mut self, waits: bool) {
+        self.writer.is_in_rotation = waits;
+    }
+
     /// Whether scans wait for nothing but room.
     pub fn has_walks(&self) -> bool {
         self.reader.has_walks(&self.data, self.applier.is_half_way())

@@ -18,6 +18,7 @@
 //! | files | responsibility |
 //! | --- | --- |
 //! | `store`, `open`, `set`, `status` | the node's replicas, their start, and which of them are idle |
+//! | `rotation` | which of many busy shards propose in a turn |
 //! | `journal`, `flush`, `disk_space` | the write-ahead log, memtables and full disks |
 //! | `scan/`, `snapshot/`, `segments/` | long reads, state transfer, and the files of topics |
 
@@ -39,6 +40,7 @@ mod member;
 mod multipart;
 mod open;
 mod read;
+mod rotation;
 mod rows;
 pub mod scan;
 mod segments;

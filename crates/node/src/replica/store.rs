@@ -5,6 +5,7 @@ use super::Walk;
 use super::disk_space::{self, DiskSpace, RoomCounts};
 use super::flush::Flush;
 use super::journal::Journal;
+use super::rotation::Rotation;
 use super::scan::{Found, Postponed, Scans, Wanted};
 use super::segments::{self, Scrubber, Transfers};
 use super::snapshot::{self, ChunkMessage};
@@ -37,6 +38,7 @@ pub(crate) struct Store {
     pub emptied_buckets: BTreeSet<u16>,
     pub(super) flush: Flush,
     journal: Journal,
+    rotation: Rotation,
     sender: snapshot::Sender,
     receiver: snapshot::Receiver,
     transfers: Transfers,
@@ -52,6 +54,7 @@ impl Store {
             emptied_buckets: BTreeSet::new(),
             flush: Flush::default(),
             journal: Journal::default(),
+            rotation: Rotation::default(),
             sender: snapshot::Sender::default(),
             receiver: snapshot::Receiver::default(),
             transfers: Transfers::default(),
@@ -153,12 +156,16 @@ impl Store {
 
     /// When [`Store::tick`] has something to do.
     pub fn deadline(&self, core: &Core) -> Option<Mono> {
+        if !self.rotation.is_empty() {
+            return Some(core.now.mono);
+        }
         self.replicas.deadline(core.now.mono).into_iter().chain(self.sender.deadline(core)).min()
     }
 
     /// Lets each replica that is awake propose, apply and answer, up to the turn's budget.
     pub fn run_replicas(&mut self, core: &mut Core) {
         let budget = core.share_of(core.options.turn_commands);
+        self.rotation.choose(core, &mut self.replicas);
         let scans = &mut self.scans;
         self.replicas.each_awake(|replica| {
             core.work.shards += 1;

@@ -24,6 +24,7 @@ use crate::core::receipts::{Attempt, Retention};
 use api::description::Retry;
 use api::{Call, Request};
 use base::{Bytes, ConnId, Failure, Mono, NodeId, NotDone, ShardId, Stamp, Term};
+use state::IdMap;
 use state::kv::Wait;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -168,7 +169,7 @@ impl Client {
 /// All connections of a node.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
-    clients: BTreeMap<ConnId, Client>,
+    clients: IdMap<ConnId, Client>,
     /// Connections that may have seen anything: up to this request, something was answered without a stamp.
     blind: BTreeMap<ConnId, u64>,
     /// Connections whose weak reads went to the leader, since this node had no replica of the databases.
@@ -630,7 +631,7 @@ impl Clients {
     pub fn close(&mut self, conn: ConnId) {
         self.blind.remove(&conn);
         self.ahead_of_replica.remove(&conn);
-        if let Some(client) = self.clients.remove(&conn) {
+        if let Some(client) = self.clients.swap_remove(&conn) {
             self.waiting -= client.queue.len() + client.in_flight.len();
             self.ready.retain(|ready| *ready != conn);
         }

@@ -106,3 +106,20 @@ fn the_appends_of_many_shards_share_a_frame() {
         assert!(most >= Some(5), "{most:?} times {kind} in one frame");
     }
 }
+
+#[test]
+fn the_commands_of_shards_that_wait_for_their_turn_share_entries() {
+    let entries = |turn_proposers| {
+        let options = Options { turn_proposers, turn_requests: 8, ..Options::default() };
+        let (mut cluster, node) = (Cluster::new(1, &options), NodeId(1));
+        let bucket = make(&mut cluster, "many", 100, 1);
+        cluster.hosts.get_mut(&node).unwrap().node.take_work();
+        let adds: Vec<_> = (10..410).map(|conn| (conn, format!("INCR key{conn}"))).collect();
+        send_together(&mut cluster, node, bucket, &adds);
+        let answers = answers(&mut cluster);
+        assert_eq!(answers.iter().filter(|(_, it)| *it == Value::Integer(1)).count(), adds.len());
+        cluster.hosts.get_mut(&node).unwrap().node.take_work().entries
+    };
+    let (in_turns, at_once) = (entries(1), entries(100));
+    assert!(3 * in_turns < 2 * at_once, "{in_turns} entries against {at_once}");
+}

@@ -222,7 +222,7 @@ impl Shared {
         poll_fn(|cx| self.poll_conn(cx, &conn, &mut read)).await;
         let core = &mut *self.core.borrow_mut();
         self.change_kept(core, &conn, |_, kept| *kept = BytesMut::new());
-        core.conns.remove(&conn.id);
+        core.conns.swap_remove(&conn.id);
         core.gateways[gateway_of(conn.id)].close(conn.id, &mut core.inputs.clients);
         self.world.metrics.connections.set(core.conns.len() as u64);
         self.wake.notify_one();

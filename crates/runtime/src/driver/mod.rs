@@ -72,6 +72,7 @@ use local_conns::LocalConns;
 use log_throttle::LogThrottle;
 use node::{Effect, Input, Node, Room};
 use pace::{Pace, Share, some};
+use state::IdMap;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -188,7 +189,7 @@ struct Core {
     /// The node's own work in the last turn.
     turn_took: Duration,
     helpers: Helpers,
-    conns: BTreeMap<ConnId, Rc<Conn>>,
+    conns: IdMap<ConnId, Rc<Conn>>,
     conn_next: u64,
     /// Bytes kept beyond `input_bytes` over all connections: of unfinished frames.
     held: usize,
@@ -235,7 +236,7 @@ async fn drive(setup: Setup) -> Exit {
         effects: Vec::new(),
         turn_took: Duration::ZERO,
         helpers,
-        conns: BTreeMap::new(),
+        conns: IdMap::default(),
         conn_next: 1,
         held: 0,
         grows_first: None,
@@ -407,7 +408,8 @@ impl Shared {
 
     fn carry_out(self: &Rc<Self>, core: &mut Core, now: Time) {
         let metrics = &self.world.metrics;
-        for effect in std::mem::take(&mut core.effects) {
+        let mut effects = std::mem::take(&mut core.effects);
+        for effect in effects.drain(..) {
             match effect {
                 Effect::Log { ticket, lane, records } => {
                     metrics.log_batches.one();
@@ -431,6 +433,7 @@ impl Shared {
                 Effect::Fatal(message) => core.exit = Some(Exit::Fatal(message)),
             }
         }
+        core.effects = effects;
     }
 
     /// Sends out what the turn gathered: a write per link, a write per connection.

@@ -19,9 +19,10 @@
 use super::CommandError;
 use super::cache::Decoded;
 use super::page::{Child, Edit, Entry, Form, Inner, Leaf, Node};
+use crate::id_map::IdMap;
 use base::Bytes;
 use base::codec::{DecodeError, Writer};
-use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -57,7 +58,7 @@ pub(crate) struct Tree {
     pub(crate) notes_edits: bool,
     /// How many entries it has put or removed one by one.
     pub(crate) edits: usize,
-    pages: BTreeMap<u32, Page>,
+    pages: IdMap<u32, Page>,
     /// Pages that are no more.
     gone: BTreeSet<u32>,
     /// Pages that are no more with all below them.
@@ -256,8 +257,8 @@ impl Tree {
     fn load(&mut self, pages: &mut dyn Pages, number: u32) -> Result<&mut Page, CommandError> {
         crate::progress::note();
         let place = match self.pages.entry(number) {
-            btree_map::Entry::Occupied(page) => return Ok(page.into_mut()),
-            btree_map::Entry::Vacant(place) => place,
+            indexmap::map::Entry::Occupied(page) => return Ok(page.into_mut()),
+            indexmap::map::Entry::Vacant(place) => place,
         };
         let Decoded { node, bytes } = pages.page(number, self.form).ok_or(MISSING)?;
         Ok(place.insert(Page { node, bytes, change: None }))
@@ -535,7 +536,7 @@ impl Tree {
 
     fn drop_page(&mut self, number: u32) -> Option<Page> {
         self.gone.insert(number);
-        self.pages.remove(&number)
+        self.pages.swap_remove(&number)
     }
 
     fn remove_below(

@@ -19,10 +19,11 @@
 //! applied rows and those that the leader has computed ahead.
 
 use super::page::{Form, Node, Places};
+use crate::id_map::IdMap;
 use base::Bytes;
 use base::checksum::hash64;
 use base::codec::{DecodeError, Reader, Writer};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -163,7 +164,7 @@ type Chunk = [Link; CHUNK_PAGES as usize];
 pub(crate) struct Segments {
     first: u64,
     all: VecDeque<Segment>,
-    last_sections: BTreeMap<u32, Box<Chunk>>,
+    last_sections: IdMap<u32, Box<Chunk>>,
     segment_bytes: usize,
 }
 

@@ -91,6 +91,14 @@ fn room_for<T>(page: &[u8]) -> Vec<T> {
     Vec::with_capacity((4 + page.len() / 16).min(128))
 }
 
+/// The first eight bytes of a name, followed by zeros. Names whose prefixes differ order as those do.
+#[inline(always)]
+fn prefix_of(name: &[u8]) -> u64 {
+    let short =
+        || (name.iter().zip(1..)).fold(0, |all, (it, at)| all | u64::from(*it) << (64 - 8 * at));
+    name.first_chunk().map_or_else(short, |bytes| u64::from_be_bytes(*bytes))
+}
+
 /// Marks an offset among a leaf's added bytes.
 const ADDED: u32 = 1 << 31;
 /// From this many added bytes on, a leaf drops those of replaced entries when they are the most.
@@ -210,9 +218,11 @@ impl Leaf {
         let bytes = [&self.raw[..], &self.added].map(|it| &it[..it.len().min(WARM_BYTES_MAX)]);
         let lines = bytes.into_iter().flat_map(|it| it.iter().step_by(CACHE_LINE_BYTES));
         std::hint::black_box(lines.fold(0, |all, byte| all ^ byte));
+        let prefix = prefix_of(name);
         self.starts.partition_point(|start| {
             let Parts { bytes, name: other, .. } = self.parts(*start);
-            &bytes[other] < name
+            let other = &bytes[other];
+            prefix_of(other).cmp(&prefix).then_with(|| other.cmp(name)).is_lt()
         })
     }
 
@@ -277,13 +287,16 @@ pub(crate) struct Child {
     start: u32,
     stored_count: u64,
     from: (u32, u32),
+    /// That of its first name, which spares a search most reads of the page's bytes.
+    prefix: u64,
     new: Option<Box<[u8]>>,
 }
 
 impl Child {
     /// No name below it is less than `from`, and all before it are; the first child's does not count.
     pub(crate) fn new(page: u32, count: u64, from: &[u8]) -> Child {
-        Child { page, count, start: 0, stored_count: 0, from: (0, 0), new: Some(from.into()) }
+        let (prefix, new) = (prefix_of(from), Some(from.into()));
+        Child { page, count, start: 0, stored_count: 0, from: (0, 0), prefix, new }
     }
 }
 
@@ -307,7 +320,16 @@ impl Inner {
             let (start, page) = (places.at as u32, places.varint()?);
             let page = u32::try_from(page).map_err(|_| DecodeError::Invalid("number of a page"))?;
             let (count, from) = (places.varint()?, places.blob()?);
-            children.push(Child { page, count, start, stored_count: count, from, new: None });
+            let prefix = prefix_of(&raw[from.0 as usize..from.1 as usize]);
+            children.push(Child {
+                page,
+                count,
+                start,
+                stored_count: count,
+                from,
+                prefix,
+                new: None,
+            });
         }
         Ok(Inner { height, raw, children })
     }
@@ -339,10 +361,11 @@ impl Inner {
 
     /// The child in which a name lies, or would.
     pub(crate) fn of_name(&self, name: &[u8]) -> usize {
-        let (mut from, mut to) = (1, self.children.len());
+        let (mut from, mut to, prefix) = (1, self.children.len(), prefix_of(name));
         while from < to {
             let middle = from.midpoint(to);
-            match self.from(middle) <= name {
+            let order = self.children[middle].prefix.cmp(&prefix);
+            match order.then_with(|| self.from(middle).cmp(name)).is_le() {
                 true => from = middle + 1,
                 false => to = middle,
             }
@@ -516,4 +539,27 @@ pub(crate) fn below(page: Bytes) -> Option<(Vec<u32>, bool)> {
     let height = *page.first().filter(|height| **height > 0)?;
     let inner = Inner::read(height, page).ok()?;
     Some((inner.children.iter().map(|child| child.page).collect(), height == 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_never_contradicts_the_order_of_names() {
+        let names: [&[u8]; _] = [
+            b"",
+            b"\0",
+            b"a",
+            b"a\0",
+            b"a\x01",
+            b"abcdefg",
+            b"abcdefgh",
+            b"abcdefghi",
+            b"b",
+            b"\xff",
+        ];
+        assert!(names.is_sorted() && names.map(prefix_of).is_sorted());
+        assert!(prefix_of(b"abcdefg") < prefix_of(b"abcdefgh"));
+    }
 }

@@ -15,7 +15,7 @@ use super::prefetch::Prefetcher;
 use super::script_keys::Scanner;
 use super::{Call, CommandResult, as_user};
 use crate::executor::CommandError;
-use crate::keyspace::row::Kind;
+use crate::keyspace::row::{Kind, Row};
 use crate::keyspace::spec::{NO_SCRIPT, PUBSUB, READ, WRITE};
 use crate::keyspace::{Answer, Bucket, lock};
 use base::Bytes;
@@ -267,21 +267,22 @@ fn run(on: &mut Call, source: &Bytes, read_only: bool) -> CommandResult {
 /// EVAL script numkeys [key ...] [arg ...]
 pub(super) fn eval(on: &mut Call) -> CommandResult {
     keys_and_args(on.args)?;
-    let source = on.args[1].clone();
-    if let Ok(sha) = with_engine(|engine| engine.check(&source)) {
-        keep_on(on, &sha, &source);
+    let source = &on.args[1];
+    if let Ok(sha) = with_engine(|engine| engine.check(source)) {
+        keep_on(on, &sha, source);
     }
-    run(on, &source, false)
+    run(on, source, false)
 }
 
 /// A script that is used is known for another day.
 fn keep_on(on: &mut Call, sha: &str, source: &Bytes) {
-    let now = on.executor.now_ms();
-    let known = on.executor.find(SCRIPTS, sha.as_bytes());
-    let stays = |end: Option<u64>| end.is_none_or(|end| end > now + KEPT_MS / 2);
-    if known.is_none_or(|row| !stays(row.expires_at_ms)) {
-        keep(on, sha, source, Some(now + KEPT_MS));
+    if on.executor.find(SCRIPTS, sha.as_bytes()).is_none_or(|row| ends_soon(on, &row)) {
+        keep(on, sha, source, Some(on.executor.now_ms() + KEPT_MS));
     }
+}
+
+fn ends_soon(on: &Call, script: &Row) -> bool {
+    script.expires_at_ms.is_some_and(|end| end <= on.executor.now_ms() + KEPT_MS / 2)
 }
 
 /// EVAL_RO, which writes nothing, not even that it was here.
@@ -293,24 +294,26 @@ fn keep(on: &mut Call, sha: &str, source: &Bytes, until: Option<u64>) {
     on.executor.put_value(SCRIPTS, sha.as_bytes(), (Kind::String, source.clone()), until);
 }
 
-fn by_sha(on: &mut Call) -> Result<Bytes, CommandError> {
+fn by_sha(on: &mut Call) -> Result<Row, CommandError> {
     let sha = on.args[1].to_ascii_lowercase();
     let row = on.executor.find(SCRIPTS, &sha);
-    Ok(row.ok_or("NOSCRIPT No matching script. Please use EVAL.")?.value)
+    Ok(row.ok_or("NOSCRIPT No matching script. Please use EVAL.")?)
 }
 
 /// EVALSHA sha1 numkeys [key ...] [arg ...]
 pub(super) fn evalsha(on: &mut Call) -> CommandResult {
     keys_and_args(on.args)?;
-    let source = by_sha(on)?;
-    let sha = String::from_utf8_lossy(&on.args[1]).to_ascii_lowercase();
-    keep_on(on, &sha, &source);
-    run(on, &source, false)
+    let script = by_sha(on)?;
+    if ends_soon(on, &script) {
+        let sha = String::from_utf8_lossy(&on.args[1]).to_ascii_lowercase();
+        keep_on(on, &sha, &script.value);
+    }
+    run(on, &script.value, false)
 }
 
 pub(super) fn evalsha_ro(on: &mut Call) -> CommandResult {
     keys_and_args(on.args)?;
-    let source = by_sha(on)?;
+    let source = by_sha(on)?.value;
     run(on, &source, true)
 }
 

@@ -14,6 +14,8 @@ pub(super) const VERSION_BYTES: usize = 192;
 const CHUNK_BYTES: usize = 64 << 10;
 /// Longer keys and values are kept as they came.
 pub(super) const COPY_BYTES_MAX: usize = 4 << 10;
+/// Longer values that the row cache has too, such as the pages of collections, share its memory.
+const CACHED_COPY_BYTES_MAX: usize = 256;
 
 /// Keys and values, many to an allocation. A table's rows are made one by one on the node's thread
 /// and dropped all at once on another: with an allocation each, giving back a hundred thousand of
@@ -22,8 +24,9 @@ pub(super) const COPY_BYTES_MAX: usize = 4 << 10;
 struct Arena(BytesMut);
 
 impl Arena {
-    fn keep(&mut self, bytes: Bytes) -> Bytes {
-        if bytes.is_empty() || bytes.len() > COPY_BYTES_MAX { bytes } else { self.copy(&bytes) }
+    fn keep(&mut self, bytes: Bytes, is_cached: bool) -> Bytes {
+        let most = if is_cached { CACHED_COPY_BYTES_MAX } else { COPY_BYTES_MAX };
+        if bytes.is_empty() || bytes.len() > most { bytes } else { self.copy(&bytes) }
     }
 
     fn copy(&mut self, bytes: &[u8]) -> Bytes {
@@ -147,7 +150,7 @@ impl Memtable {
         seq: u64,
         hash: Hash,
         key: &[u8],
-        value: Option<Bytes>,
+        (value, is_cached): (Option<Bytes>, bool),
         needed: impl Fn(u64, u64) -> bool,
     ) {
         if self.is_empty() {
@@ -159,7 +162,8 @@ impl Memtable {
         let Some(row) = self.find(hash, key) else {
             self.bytes += key_bytes;
             let key = self.arena.copy(key);
-            let latest = Version { seq, value: value.map(|value| self.arena.keep(value)) };
+            let latest =
+                Version { seq, value: value.map(|value| self.arena.keep(value, is_cached)) };
             let row = self.rows.push(Row { key, latest, older: Vec::new() });
             self.tables[hash.part()].insert(hash, row);
             self.order.insert(row, |row| &self.rows.get(row).key);

@@ -301,13 +301,13 @@ impl Engine {
     /// Adds a row to the write that was begun.
     pub fn put(&mut self, key: &[u8], value: Option<Bytes>) {
         let (hash, view_seqs) = (self.hash(key), &self.view_seqs);
-        self.cache.update(hash, key, &value);
+        let is_cached = self.cache.update(hash, key, &value);
         if !self.watched.is_empty()
             && let Some(watched) = self.watched.get_mut(key)
         {
             watched.value = Some(value.clone());
         }
-        self.active.write(self.seq, hash, key, value, |from, to| {
+        self.active.write(self.seq, hash, key, (value, is_cached), |from, to| {
             from < to && view_seqs.range(from..to).next().is_some()
         });
     }

@@ -99,6 +99,13 @@ fn pop(class: usize) -> Option<*mut u8> {
         // SAFETY: the stack owns the block, and `dealloc` has written a pointer at its aligned start.
         stack.top.set(unsafe { block.cast::<*mut u8>().read() });
         stack.room.set(stack.room.get() + 1);
+        // A block deep in the stack has left the processor's cache, and the next `pop` reads it.
+        #[cfg(target_arch = "x86_64")]
+        // SAFETY: a prefetch never faults, whatever the address.
+        unsafe {
+            use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+            _mm_prefetch::<_MM_HINT_T0>(stack.top.get().cast());
+        }
         Some(block)
     })
 }

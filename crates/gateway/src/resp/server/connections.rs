@@ -20,13 +20,13 @@
 use super::stats::Stats;
 use crate::resp::conn::Conn;
 use base::ConnId;
-use std::collections::BTreeMap;
+use state::IdMap;
 
 /// The connections, and the memory that they use.
 #[derive(Debug, Default)]
 pub struct Connections {
     /// The connection that is being served is taken out of its place, so that it can use the others.
-    pub by_id: BTreeMap<ConnId, Option<Box<Conn>>>,
+    pub by_id: IdMap<ConnId, Option<Box<Conn>>>,
     /// Those that have new output, or are closing.
     pub touched: Vec<ConnId>,
     /// The bytes of all incomplete requests.

@@ -26,6 +26,11 @@ pub(in crate::replica) struct Draft {
 }
 
 impl Draft {
+    pub fn with_capacity(count: usize) -> Draft {
+        let (origins, commands) = (Vec::with_capacity(count), Vec::with_capacity(count));
+        Draft { origins, commands, ..Draft::default() }
+    }
+
     pub fn takes(&self, next: &Command, options: &Options) -> bool {
         self.origins.is_empty()
             || (!self.closed

@@ -6,8 +6,8 @@
 use super::draft::Draft;
 use crate::core::{Core, Origin};
 use base::{ConnId, Entry, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
-use state::Command;
-use std::collections::{BTreeMap, VecDeque};
+use state::{Command, IdMap};
+use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
 pub(in crate::replica) struct InFlight {
@@ -18,7 +18,7 @@ pub(in crate::replica) struct InFlight {
     /// The last entry of the log when this replica was elected, and when that was.
     pub(super) inherited: Option<(Index, Mono)>,
     /// The index of each connection's newest write, as long as it may be unapplied.
-    last_of: BTreeMap<(NodeId, ConnId), Index>,
+    last_of: IdMap<(NodeId, ConnId), Index>,
     /// The newest entry that is applied over several turns.
     pub(super) large: Option<Index>,
 }

@@ -51,6 +51,8 @@ pub(super) struct Writer {
     executor: Executor,
     /// While an entry is logged in parts, nothing else enters the log.
     upload: Option<Upload>,
+    /// The shard waits in the node's [rotation](super::rotation).
+    pub is_in_rotation: bool,
 }
 
 impl Writer {
@@ -77,9 +79,9 @@ impl Writer {
         !self.queue.ready.is_empty() && !self.is_halted(data) && !self.gathers(member, options)
     }
 
-    /// Whether commands should wait for more, since entries are in flight and these would fill none.
+    /// Whether commands should wait for more, since they would fill no entry and others come first.
     fn gathers(&self, member: &Member, options: &Options) -> bool {
-        self.in_flight.pending.len() >= ENTRIES_AHEAD
+        (self.is_in_rotation || self.in_flight.pending.len() >= ENTRIES_AHEAD)
             && self.queue.ready.len() < options.entry_commands_max
             && self.queue.bytes < options.entry_bytes_max
             && member.raft.takes_proposals()
@@ -119,7 +121,9 @@ impl Writer {
             && self.upload.is_none()
             && budget > 0
         {
-            let mut draft = Draft::default();
+            let count = self.queue.ready.len().min(cx.core.options.entry_commands_max);
+            self.queue.warm(cx, count);
+            let mut draft = Draft::with_capacity(count);
             let Writer { queue, in_flight, executor, .. } = self;
             fill(
                 cx,

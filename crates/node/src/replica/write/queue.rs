@@ -16,9 +16,9 @@ use crate::replica::kv::participant::Participant;
 use api::failover::Notice;
 use api::{Call, Consistency, Reply, Request};
 use base::{Bytes, Failure, Index, Mono, NotDone, ShardId};
-use state::Command;
 use state::keyspace::row;
 use state::kv::{self, BUCKETS, Bucket, Op, Wait};
+use state::{Command, redis};
 use std::collections::VecDeque;
 use std::time::Duration;
 use storage::engine::Lookup;
@@ -84,6 +84,17 @@ impl Queue {
     ) {
         self.deferred.add(cx.core.me, commands, attempts, missing.clone());
         cx.data.fetches.ask(cx.core, cx.member.id, missing);
+    }
+
+    /// Has the processor fetch the rows that the next scripts declare, all at once.
+    pub(super) fn warm(&self, cx: &Context, count: usize) {
+        let is_script =
+            |(_, op): &(Bucket, Op)| matches!(op, Op::Command(it) if redis::is_script(it));
+        let scripts = self.ready.iter().take(count).map_while(|next| match &next.command {
+            Command::Kv(batch) if batch.ops.iter().any(is_script) => Some(batch),
+            _ => None,
+        });
+        cx.data.warm(&cx.core.engine, scripts, false);
     }
 
     /// Requests the rows for which the queue halts. The keys that later commands name are requested
