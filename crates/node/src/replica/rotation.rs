@@ -13,10 +13,6 @@ use base::ShardId;
 use state::ShardKind;
 use std::collections::VecDeque;
 
-/// A shard that had to wait tells its followers of a commit so many times later than usual. Its next
-/// entry will mostly tell them first, which saves half of its messages.
-const COMMIT_DELAYS: u64 = 20;
-
 #[derive(Debug, Default)]
 pub(crate) struct Rotation {
     waiting: VecDeque<ShardId>,
@@ -29,7 +25,7 @@ impl Rotation {
 
     /// Chooses the shards that propose in this turn, those that have waited longest first.
     pub fn choose(&mut self, core: &Core, replicas: &mut Replicas) {
-        let (places, commit_ns) = (core.options.turn_proposers, core.options.raft.commit_ns);
+        let places = core.options.turn_proposers;
         let waited = self.waiting.len().min(places);
         let mut left = places - waited;
         let takes_part =
@@ -40,9 +36,7 @@ impl Rotation {
             }
             if left > 0 {
                 left -= 1;
-                replica.member.raft.set_commit_delay(commit_ns);
             } else {
-                replica.member.raft.set_commit_delay(commit_ns * COMMIT_DELAYS);
                 replica.set_in_rotation(true);
                 self.waiting.push_back(replica.id);
             }

@@ -628,11 +628,6 @@ impl Raft {
         self.patience = patience;
     }
 
-    /// Changes [`Options::commit_ns`] for the entries that are committed from now on.
-    pub fn set_commit_delay(&mut self, ns: u64) {
-        self.options.commit_ns = ns;
-    }
-
     /// Gives the others a start when nobody leads yet: of those that begin together, as many as are before
     /// it ask for votes first.
     pub fn stand_back(&mut self, before: u32) {
