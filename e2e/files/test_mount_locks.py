@@ -47,8 +47,12 @@ def test_files_that_stay_open_are_stored_and_read_again(s3, bucket, mounts):
     for name in ["count", "log"]:
         s3.put_object(Bucket=bucket, Key=f"in/{name}", Body=b"")
     script = """if True:
-        import fcntl, os
+        import fcntl, glob, os, time
         count, log = os.open("count", os.O_RDWR), os.open("log", os.O_RDWR | os.O_APPEND)
+        # No lock guards `open`, which can fail while another mount keeps replacing the file.
+        os.mkdir(f"../opened-{os.getpid()}")
+        while len(glob.glob("../opened-*")) < 4:
+            time.sleep(0.01)
         for _ in range(5):
             fcntl.lockf(count, fcntl.LOCK_EX)
             number = int(os.pread(count, 9, 0) or 0)
