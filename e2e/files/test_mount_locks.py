@@ -51,7 +51,9 @@ def test_files_that_stay_open_are_stored_and_read_again(s3, bucket, mounts):
         count, log = os.open("count", os.O_RDWR), os.open("log", os.O_RDWR | os.O_APPEND)
         # No lock guards `open`, which can fail while another mount keeps replacing the file.
         os.mkdir(f"../opened-{os.getpid()}")
+        deadline = time.monotonic() + 300
         while len(glob.glob("../opened-*")) < 4:
+            assert time.monotonic() < deadline, "another program has not opened its files"
             time.sleep(0.01)
         for _ in range(5):
             fcntl.lockf(count, fcntl.LOCK_EX)

@@ -27,8 +27,8 @@ pub struct Options {
     /// Rows that commands may look at per turn and shard which a leader carries out before they enter
     /// the log. Default 4,096: about 1 ms of work.
     pub turn_computed: usize,
-    /// Shards of buckets that propose an entry per turn. Default 6: with 16 hardly any commands share
-    /// an entry, and with 2 too few entries share a sync.
+    /// Shards of buckets that propose an entry per turn. Default 6: with 300 busy shards, 4 to 8
+    /// took less processor time than 2 or 16.
     pub turn_proposers: usize,
     /// Rows that scans visit per turn. Default 2,000: below 1 ms of work.
     pub turn_rows: usize,

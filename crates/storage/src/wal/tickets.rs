@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 /// The queue in which a batch waits for the log. All records of a shard use the same one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
-    /// For everything but topics. It overtakes the other one.
+    /// For everything but topics. Either lane may overtake the other.
     Normal,
     /// For the partitions of topics.
     Topics,
@@ -18,8 +18,8 @@ impl Lane {
 
 /// The batches that are not durable yet, each with its ticket and what waits for it.
 ///
-/// Tickets count up across both lanes. That one is durable says the same of the earlier ones in its
-/// lane, and nothing of the other lane.
+/// Tickets count up across both lanes. When a batch is durable, so are the earlier ones of its lane,
+/// but not necessarily those of the other lane.
 #[derive(Debug, Default)]
 pub struct Tickets<T = ()> {
     newest: u64,
