@@ -279,6 +279,9 @@ impl Shared {
             None => dial_socket(&link.address).await?,
             Some(relay) => self.tunnel(relay, link.peer).await?,
         };
+        if link.kind == LinkKind::Topics {
+            topics::give_up_early(&stream).map_err(|error| LinkError::broken(&error))?;
+        }
         let (peer, transport) =
             in_time(self.introduce(link, stream, tls)).await.inspect_err(|it| {
                 if it.refused {

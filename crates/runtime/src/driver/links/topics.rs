@@ -8,7 +8,17 @@ use super::authentication::TOPICS_PROTOCOL;
 use crate::driver::{Core, Shared};
 use base::NodeId;
 use std::rc::Rc;
+use tokio::net::TcpStream;
 use wire::peer::LinkKind;
+
+/// Ends the connection when bytes have gone unacknowledged for a second. No heartbeat shows that it
+/// has gone silent, and a false alarm only moves its messages to the normal link for a moment.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+pub(super) fn give_up_early(stream: &TcpStream) -> std::io::Result<()> {
+    #[cfg(target_os = "linux")]
+    rustix::net::sockopt::set_tcp_user_timeout(stream, 1_000)?;
+    Ok(())
+}
 
 impl Shared {
     /// The link that takes a topic's entries to a peer now.
