@@ -118,11 +118,21 @@ impl Value {
 
     /// Like `to_datetime`, but also says whether there was a time of day.
     pub(crate) fn to_parsed_datetime(&self, cx: &Context) -> Result<Option<Parsed>> {
+        self.to_datetime_under(cx.mode, cx)
+    }
+
+    /// Like `to_datetime`, but the month or the day may be 0 in every `sql_mode`.
+    pub(crate) fn to_partial_datetime(&self, cx: &Context) -> Result<Option<DateTime>> {
+        let mode = SqlMode(cx.mode.0 & !SqlMode::NO_ZERO_IN_DATE.0);
+        Ok(self.to_datetime_under(mode, cx)?.map(|parsed| parsed.value))
+    }
+
+    fn to_datetime_under(&self, mode: SqlMode, cx: &Context) -> Result<Option<Parsed>> {
         let parsed = self.read_datetime(cx);
         if matches!(self, Value::Null | Value::Date(_) | Value::DateTime(_) | Value::Timestamp(_)) {
             return Ok(parsed);
         }
-        let parsed = parsed.filter(|parsed| parsed.value.is_allowed(cx.mode));
+        let parsed = parsed.filter(|parsed| parsed.value.is_allowed(mode));
         match &parsed {
             None => cx.warn(Error::incorrect("datetime", &self.to_bytes(cx)))?,
             Some(Parsed { has_garbage: true, has_time, .. }) => {

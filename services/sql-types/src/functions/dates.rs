@@ -20,7 +20,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     define("curtime,current_time,utc_time", (0, 1), clock_type, now).volatile(),
     Definition { volatile_up_to: Some(0), ..define("unix_timestamp", (0, 1), unix_type, to_unix) },
     define("from_unixtime", (1, 2), from_unix_type, from_unix),
-    define("date", (1, 1), date_type, |c| part(c, |date| Value::Date(date.midnight()))),
+    define("date", (1, 1), date_type, |c| {
+        Ok(c[0].to_datetime(c.cx)?.map(|date| Value::Date(date.midnight())).into())
+    }),
     define(
         "time",
         (1, 1),
@@ -67,13 +69,19 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         "monthname",
         (1, 1),
         |b| b.text(9),
-        |c| part(c, |date| format::format("%M", Some(date), date.time()).into()),
+        |c| {
+            let date = c[0].to_partial_datetime(c.cx)?;
+            Ok(date.and_then(|date| format::format("%M", Some(date), date.time())).into())
+        },
     ),
     define("last_day", (1, 1), date_type, |c| {
-        part(c, |DateTime { year, month, .. }| {
-            let last = DateTime::date(year, month, days_in_month(year, month));
-            (month != 0).then_some(Value::Date(last)).into()
-        })
+        let Some(DateTime { year, month, .. }) = c[0].to_partial_datetime(c.cx)? else {
+            return Ok(Value::Null);
+        };
+        if month == 0 {
+            return c.null_with(Error::incorrect("datetime", &c[0].to_bytes(c.cx)));
+        }
+        Ok(Value::Date(DateTime::date(year, month, days_in_month(year, month))))
     }),
     define("from_days", (1, 1), date_type, from_days),
     define("makedate", (2, 2), date_type, make_date),
@@ -221,16 +229,12 @@ fn micros(c: &Call, at: usize) -> Result<i64> {
     Value::from(c[at].to_decimal(c.cx)?.times(&SECOND.into())).to_i64(c.cx)
 }
 
-fn part(c: &Call, take: impl Fn(DateTime) -> Value) -> Result<Value> {
-    Ok(c[0].to_datetime(c.cx)?.map(take).into())
-}
-
 /// For the functions that only read fields, the number 0 is the zero date in every `sql_mode`.
 fn date_or_zero(c: &Call, at: usize) -> Result<Option<DateTime>> {
     let number = c.site.types[at].is_numeric().then(|| c[at].read_datetime(c.cx)).flatten();
     match number.map(|parsed| parsed.value).filter(DateTime::is_zero) {
         Some(zero) => Ok(Some(zero)),
-        None => c[at].to_datetime(c.cx),
+        None => c[at].to_partial_datetime(c.cx),
     }
 }
 
