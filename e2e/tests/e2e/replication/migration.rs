@@ -465,6 +465,30 @@ pub fn copy_during(
 }
 
 #[test]
+fn a_running_import_keeps_other_sessions_from_moving_the_replica() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(&format!("{LEDGER};\nCREATE TABLE shop.a (n INT);\nLOCK TABLES shop.a WRITE"));
+    replica.run(&format!("CHANGE REPLICATION SOURCE TO {}", source_options(maria.address)));
+    let refusals = std::thread::scope(|scope| {
+        scope.spawn(|| replica.run("COPY FROM REPLICATION SOURCE ACCEPT UNCERTAIN"));
+        let waits =
+            "SELECT 1 FROM information_schema.processlist WHERE state LIKE 'Waiting for t%'";
+        wait::until("the copy of the locked table", PATIENCE, || source.rows(waits).pop());
+        let attempts = ["START REPLICA", "RESET REPLICA ALL", "SET GLOBAL gtid_slave_pos = ''"]
+            .map(|statement| (underpin.client(0), statement))
+            .map(|(mut other, statement)| scope.spawn(move || other.0.query_drop(statement)));
+        let refusals = attempts.map(|it| format!("{:?}", it.join().unwrap()));
+        source.run("UNLOCK TABLES");
+        refusals
+    });
+    assert!(refusals.iter().all(|it| it.contains("An import is running")), "{refusals:?}");
+    source.book(1);
+    replica.run("START REPLICA");
+    replica.await_total(&mut source);
+}
+
+#[test]
 fn names_that_are_swapped_during_an_import_are_not_swapped_twice() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));

@@ -252,6 +252,7 @@ impl Replica {
     /// The same for an import. It forgets the other GTIDs of these servers, since its snapshot lacks
     /// their transactions.
     pub(super) async fn replace_gtids(&self, mut gtids: GtidSet, identity: Identity) -> Result<()> {
+        stopped(self.config().await?)?;
         gtids.remove_server(identity.uuid);
         self.change_applied(|applied| applied.coordinates.gtids.replace_servers(&gtids)).await
     }

@@ -25,11 +25,9 @@ use futures_util::future::BoxFuture;
 use handle::db::Database;
 use sql_query::schema::{Table, TableName};
 use sql_query::store_error;
-use sql_store::{Mode, Wait};
 use sql_types::{Collation, Error, Result, SqlMode, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// An INSERT takes further rows until it has this size.
 const STATEMENT_BYTES: usize = 256 << 10;
@@ -37,9 +35,6 @@ const STATEMENT_BYTES: usize = 256 << 10;
 const TRUNCATIONS: usize = 500;
 /// How often a snapshot is taken if definitions change meanwhile.
 const ATTEMPTS: u32 = 5;
-/// The named lock of the one copy that may run, and how long another waits for it.
-const OWNER_LOCK: &[u8] = b"import\0";
-const OWNER_WAIT: Wait = Wait::For(Duration::from_secs(30 * 86_400));
 
 /// Takes a row as the text protocol has it.
 pub type RowVisitor<'a> = &'a mut (dyn FnMut(&[Option<Bytes>]) + Send);
@@ -131,14 +126,15 @@ impl<'a> Copier<'a> {
     /// Copies what passes the filter, and sets the replica's position to the instant of the copy.
     /// What cannot be created here is left out, and added to the filter.
     pub async fn copy(&mut self, target: &mut dyn Target, own: Identity) -> Result<Vec<Copied>> {
-        let (db, session) = (&self.replica.db, self.replica.store.session());
+        let db = &self.replica.db;
         target.report("waiting for an earlier import to end".into());
-        let owner = session.lock_name(OWNER_LOCK, Mode::Exclusive, OWNER_WAIT).await;
-        let owner = owner.map_err(store_error)?;
+        let owner = self.replica.lock_for_import().await?;
         if self.replica.config().await?.is_some_and(|config| config.import_filter.is_some()) {
             self.replica.stop(Roles::BOTH).await?;
         }
         self.source = stopped(self.replica.config().await?)?.ok_or_else(no_source)?.source;
+        // The source may have been changed during the wait.
+        self.connection = inventory::connect(&self.source).await?;
         let mut import = self.earlier_import().await?;
         self.replica.skip(0).await?;
         let (mut plan, mut finished, mark) = self.begin(target, &mut import).await?;

@@ -68,14 +68,17 @@ pub async fn assign(session: &Session, name: &str, value: &Value) -> Result<bool
     match name {
         "gtid_purged" => {
             let gtids = text.trim_start().trim_start_matches('+').parse()?;
+            let _exclusion = replica.exclude_others().await?;
             replica.add_gtids(gtids, session.engine.identity().await?).await?;
             replica.trust_position().await?;
         }
         "gtid_slave_pos" => {
+            let _exclusion = replica.exclude_others().await?;
             replica.set_domains(text).await?;
             replica.trust_position().await?;
         }
         "sql_replica_skip_counter" | "sql_slave_skip_counter" => {
+            let _exclusion = replica.exclude_others().await?;
             replica.skip(value.to_u64(&Context::default())?).await?;
         }
         _ => return Ok(false),

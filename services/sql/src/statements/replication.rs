@@ -57,10 +57,10 @@ async fn execute(
     let engine = Arc::clone(&session.engine);
     let (replica, store) = (&engine.replication.replica, &engine.store);
     let _exclusion = match command {
-        Command::ChangeSource(_)
-        | Command::ChangeFilter(_)
-        | Command::Start(_)
-        | Command::Reset { .. } => Some(replica.exclude_others().await?),
+        Command::ChangeSource(_) | Command::ChangeFilter(_) => {
+            Some(replica.exclude_others_after_import().await?)
+        }
+        Command::Start(_) | Command::Reset { .. } => Some(replica.exclude_others().await?),
         _ => None,
     };
     match command {
