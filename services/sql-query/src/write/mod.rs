@@ -110,6 +110,8 @@ struct Target {
     written: bool,
     /// Whether an update may assign NULL to any column, because a trigger can still replace it.
     defers_nulls: bool,
+    /// The positions of the columns whose values are stored as they are given.
+    unconverted: Vec<usize>,
     /// The rebuild in whose change log each changed row is noted.
     rebuild: Option<TableId>,
     /// The partitions in which new rows must lie.
@@ -123,6 +125,12 @@ impl TableWriter {
     /// Prepares to write `table`.
     pub fn new(table: Arc<Table>, session: &mut dyn Session, cx: &Context) -> Result<TableWriter> {
         TableWriter::build(table, session, cx, true)
+    }
+
+    /// Stores the values of these columns as they are given, whatever the mode says about them.
+    /// They must have their columns' types.
+    pub fn skip_conversion(&mut self, columns: Vec<usize>) {
+        self.targets[OWN].unconverted = columns;
     }
 
     /// Returns the tables that a write may touch, each with whether it may be changed.
@@ -229,6 +237,7 @@ impl Target {
             children: Vec::new(),
             written: false,
             defers_nulls: false,
+            unconverted: Vec::new(),
             rebuild: session.rebuild_of(&table),
             partitions: Partitioner::new(&table)?.map(Arc::new),
             layout: Layout::new(table),

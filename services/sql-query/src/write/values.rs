@@ -65,6 +65,9 @@ impl Target {
         place: Place,
         run: &Run<'_>,
     ) -> Result<Value> {
+        if self.unconverted.contains(&at) {
+            return Ok(value);
+        }
         let column = &self.table().columns[at];
         Ok(match store(value, &column.ty, &column.name, place.number, run.cx)? {
             // The sum of both zeros is the positive one.

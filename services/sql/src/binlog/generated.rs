@@ -25,7 +25,7 @@ const DATE_MODES: [u64; 3] =
 const DATE_WORDS: [&str; 11] =
     ["date", "time", "year", "quarter", "month", "week", "day", "hour", "minute", "second", "_tz"];
 const TABLES_KEPT: usize = 8;
-const BATCH_ROWS: usize = 256;
+pub const BATCH_ROWS: usize = 256;
 
 /// The time zone and the mode that a MySQL replica needs for a change, if it needs any.
 pub fn settings_to_log(
@@ -251,7 +251,7 @@ fn involves_dates(table: &Table) -> bool {
 }
 
 /// A writer that is not bound to other tables.
-fn isolated_writer(session: &mut Session, table: &Table, cx: &Context) -> Result<TableWriter> {
+pub fn isolated_writer(session: &mut Session, table: &Table, cx: &Context) -> Result<TableWriter> {
     let table = Table { foreign_keys: Vec::new(), temporary: true, ..table.clone() };
     TableWriter::new(Arc::new(table), session, cx)
 }

@@ -14,8 +14,8 @@
 use super::operation::Operation;
 use super::switch::{self, Findings};
 use super::{
-    build, changefeeds, conversion, copy, create, defaults, field, instants, numbering, operation,
-    partitions, portable, rebuild, references,
+    build, changefeeds, conversion, copy, create, dates, defaults, field, instants, numbering,
+    operation, partitions, portable, rebuild, references,
 };
 use crate::binlog::generated;
 use crate::catalog::stored::{Alteration, Key, Record, RowWork};
@@ -219,12 +219,15 @@ async fn define(
             ));
         }
         let is_retyped = |it: &Column| conversion::retyped_input(&old.table, table, it).is_some();
+        let may_lose_dates = dates::needs_own_mode(table)
+            && !dates::at_risk(op.cx.mode, &old.table, table).is_empty();
         new.unlogged_defaults = defaults::added(&old.table, table);
         new.repeats_rows = !new.unlogged_defaults.is_empty()
             || numbering::may_differ(op, &old.table, table)
             || !conversion::uncertain(&old.table, table, false).is_empty()
             || table.columns.iter().any(is_retyped)
-            || has_instants && instants::may_convert(&old.table, table, changes)
+            || (has_instants || may_lose_dates)
+                && instants::may_convert(&old.table, table, changes)
             || generated::gains_nulls(&old.table, table) && copies(&old.table, table, changes)
             || portable::has_uncertain_default(op, &old.table, table, changes)?;
     }

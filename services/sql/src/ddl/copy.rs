@@ -1,10 +1,9 @@
 //! Converts rows to a new definition, and reads all rows of a locked table to copy or check them.
 
-use super::alter::holds_the_same;
 use super::batch_size::{BATCH_ROWS_FIRST, next_batch, next_written_batch};
 use super::operation::Operation;
 use super::switch::Findings;
-use super::{conversion, numbering};
+use super::{conversion, dates, numbering};
 use crate::schema::columns::garbled;
 use sql_query::schema::{Column, ColumnDefault, ColumnId, IndexId, Table};
 use sql_query::{OnDuplicate, StoredRow, TableWriter, layout, store_error};
@@ -41,23 +40,12 @@ impl Converter {
         if keeps_counter(old, new) {
             op.cx.mode = SqlMode::parse(&format!("{},NO_AUTO_VALUE_ON_ZERO", op.cx.mode))?;
         }
-        // MySQL converts some texts in place. If the source had made a copy, its strict statement
-        // would have failed at a date that the mode forbids.
-        let ignores_texts = op.session.replication.copies_rows
-            && op.cx.mode.is_strict()
-            && new.columns.iter().all(|it| crate::schema::expression::of_column(it).is_none());
-        let is_in_place = |(&from, &to): (&usize, &usize)| {
-            let (from, to) = (&old.columns[from].ty, &new.columns[to].ty);
-            (holds_the_same(from, to) || ignores_texts && from.is_text() && to.is_text())
-                && (to.nullable || !from.nullable || op.cx.mode.is_strict())
-        };
-        if sources.iter().zip(&targets).all(is_in_place) {
-            // MySQL would not look at the values, so zero dates that are stored must not fail.
-            op.cx.mode.0 &= !(SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0);
-            op.cx.mode.0 |= SqlMode::ALLOW_INVALID_DATES.0;
-        }
         op.session.overlay = Some(Arc::clone(new));
-        let writer = TableWriter::new(Arc::new(target), op.session, op.cx)?;
+        let mut writer = TableWriter::new(Arc::new(target), op.session, op.cx)?;
+        if dates::are_kept(op, old, new) {
+            let dated = targets.iter().copied().filter(|at| new.columns[*at].ty.has_date());
+            writer.skip_conversion(dated.collect());
+        }
         // A source's strict statement would have failed at such a label if it had made a copy.
         let keeps_numbers = op.session.replication.copies_rows && op.cx.mode.is_strict();
         let relabelled = sources.iter().zip(&targets).filter(|&(&from, &to)| {

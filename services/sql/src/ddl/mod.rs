@@ -22,6 +22,7 @@
 //! | `repeat` | logs the rows of an altered table, where a replica could compute others |
 //! | `defaults` | logs a new column whose default has another value each time |
 //! | `instants` | keeps a MySQL replica from moving the TIMESTAMPs of a repeated hour |
+//! | `dates` | decides what happens to stored dates that the statement's mode forbids |
 //! | `offsets` | refuses literals with an offset that a definition would read in another zone |
 //! | `clauses` | refuses combinations of clauses that a MySQL replica would refuse |
 //! | `portable` | refuses definitions that a MySQL replica would refuse or read otherwise |
@@ -38,6 +39,7 @@ mod clauses;
 pub mod conversion;
 mod copy;
 mod create;
+pub mod dates;
 mod defaults;
 mod drop;
 mod field;

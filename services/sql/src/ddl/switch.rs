@@ -3,14 +3,14 @@
 use super::alter::is_kept;
 use super::operation::Operation;
 use super::retry::OWNER_WAIT;
-use super::{build, changefeeds, conversion, defaults, references, repeat};
+use super::{build, changefeeds, conversion, dates, defaults, references, repeat};
 use crate::catalog::StoredTable;
 use crate::catalog::stored::Alteration;
 use crate::results::Collected;
 use crate::scratch;
 use crate::text::quote_name;
 use serde::{Deserialize, Serialize};
-use sql_query::schema::{ColumnDefault, Table};
+use sql_query::schema::Table;
 use sql_query::{layout, store_error};
 use sql_store::Mode;
 use sql_types::{Error, Result, SqlMode};
@@ -41,7 +41,9 @@ pub async fn run(
     is_converted: bool,
 ) -> Result<()> {
     let is_retyped = |it| conversion::retyped_generated(&old.table, &new.table, it).is_some();
-    let may_differ = is_stale || has_other_values && new.table.columns.iter().any(is_retyped);
+    let may_differ = is_stale
+        || has_other_values && new.table.columns.iter().any(is_retyped)
+        || has_warned && !dates::at_risk(op.cx.mode, &old.table, &new.table).is_empty();
     new.repeats_rows |= may_differ && may_repeat(op, &new.table);
     if let Some(next) = next_id {
         set_next_id(op, &new.table, next).await?;
@@ -71,7 +73,9 @@ pub async fn run(
             changefeeds::filled(op, table).await?;
         }
     }
-    replace(op, old, new).await
+    let (mode, is_lossy) = (op.cx.mode, has_warned && !op.cx.mode.is_strict());
+    let logged_mode = if is_lossy { mode } else { dates::logged_mode(mode, &new.table) };
+    replace(op, old, new, logged_mode).await
 }
 
 /// Whether the statement can log the table's rows. The applier leaves that to its source.
@@ -97,19 +101,13 @@ pub async fn set_next_id(op: &mut Operation<'_>, table: &Arc<Table>, next: u64) 
     txn.set_counter(&layout::auto_increment_counter(table.id), last).await.map_err(store_error)
 }
 
-/// A MySQL replica that copies a table checks all its dates again, and would stop at a zero that has
-/// stayed here. In a strict statement that has succeeded, only expressions depend on these modes.
-fn logged_mode(mode: SqlMode, table: &Table) -> SqlMode {
-    let computes = table.columns.iter().any(|it| {
-        it.generated.is_some() || matches!(it.default, Some(ColumnDefault::Expression(_)))
-    });
-    let zeros = SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0 | SqlMode::TRADITIONAL.0;
-    let has_dates = table.columns.iter().any(|it| it.ty.has_date());
-    if mode.is_strict() && has_dates && !computes { SqlMode(mode.0 & !zeros) } else { mode }
-}
-
 /// Puts the new definition in place of the old one, and has the data removed that only that had.
-async fn replace(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTable) -> Result<()> {
+async fn replace(
+    op: &mut Operation<'_>,
+    old: &StoredTable,
+    mut new: StoredTable,
+    logged_mode: SqlMode,
+) -> Result<()> {
     let (old_id, new_id) = (old.table.id, new.table.id);
     if old.table.temporary {
         op.session.discarded.retain(|id| *id != new_id);
@@ -142,8 +140,7 @@ async fn replace(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTable
     };
     references::store(&mut edit, Some(&old.table), new)?;
     let text = [&text[..], if repeats { repeat::ROWS_FOLLOW } else { b"" }].concat();
-    let mode = op.cx.mode;
-    op.cx.mode = logged_mode(mode, &table);
+    let mode = std::mem::replace(&mut op.cx.mode, logged_mode);
     let published = op.publish_text(edit, &text).await;
     op.cx.mode = mode;
     published?;

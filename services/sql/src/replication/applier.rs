@@ -468,6 +468,7 @@ impl Applier {
             if let Ok(stored) = self.session.base_table(&self.session.resolve(name)?) {
                 let (session, table) = (&mut self.session, &stored.table);
                 Box::pin(definitions::check_generated(session, query, table, table, &[])).await?;
+                Box::pin(super::invalid_dates::check(session, query, table, table)).await?;
                 Box::pin(super::repeated_hour::check(session, query, (table, table), &[])).await?;
             }
         }

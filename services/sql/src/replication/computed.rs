@@ -13,7 +13,7 @@ use replication::RowChange;
 use replication::replica::documents;
 use replication::replica::{Changes, Probe};
 use sql_query::schema::{Column, Generated, Table, TableName};
-use sql_query::{BoundCall, describe_expression, expression_calls};
+use sql_query::{BoundCall, Environment, describe_expression, expression_calls};
 use sql_store::{Isolation, Transaction};
 use sql_types::{Context, Error, Kind, Result, SqlMode, Type, Value};
 use std::sync::Arc;
@@ -130,12 +130,13 @@ pub fn check_cascades(session: &mut Session, is_mariadb: bool) -> Result<()> {
 }
 
 /// Fails unless all rows that the source still has of a table have in a column what its expression
-/// gives.
+/// gives. If the column `is_written` here, the statement's own time zone and mode must give that.
 pub async fn confirm(
     session: &mut Session,
     name: &TableName,
     table: &Table,
     at: usize,
+    is_written: bool,
 ) -> Result<()> {
     const NO_SUCH_TABLE: [u16; 2] = [1049, 1146];
     // No event has the rows that a cascade finds by such a value.
@@ -144,8 +145,13 @@ pub async fn confirm(
         expression::inputs(table, sql).chain([column]).any(|it| it.id == table.columns[at].id)
     };
     let cascading = table.foreign_keys.iter().filter(|it| it.changes_rows());
-    if cascading.flat_map(|it| &it.columns).any(|id| reads_it(&table.columns[table.position(*id)]))
-    {
+    let of_children = session.catalog.children(&table.name).flat_map(|it| &it.table.foreign_keys);
+    let referenced = of_children
+        .filter(|it| it.parent == table.name && it.changes_rows())
+        .flat_map(|it| &it.parent_columns)
+        .filter_map(|it| table.column_named(it));
+    let referring = cascading.flat_map(|it| &it.columns).map(|id| table.position(*id));
+    if referring.chain(referenced).any(|at| reads_it(&table.columns[at])) {
         return Err(Error::new(1412, "a cascading foreign key uses them"));
     }
     // Another column may keep what it has read, also if the source has changed that since.
@@ -156,7 +162,7 @@ pub async fn confirm(
     {
         return Err(Error::new(1412, "the default of another column uses them"));
     }
-    match compare_rows(session, name, table, at).await {
+    match compare_rows(session, name, table, at, is_written).await {
         Err(error) if NO_SUCH_TABLE.contains(&error.code) => {}
         result => result?,
     }
@@ -175,6 +181,7 @@ async fn compare_rows(
     name: &TableName,
     table: &Table,
     at: usize,
+    is_written: bool,
 ) -> Result<()> {
     let Some(sql) = expression::of_column(&table.columns[at]) else { return Ok(()) };
     // In this definition, the column is the only one that is computed.
@@ -189,12 +196,20 @@ async fn compare_rows(
     probe.begin_rows(&columns).await?;
     let (txn, mut cx) = (session.store.begin(Isolation::ReadCommitted), Context::new(0, 0));
     cx.mode = SqlMode::ALLOW_INVALID_DATES;
+    let context = &mut session.new_context();
+    let writer = generated::isolated_writer(session, &alone, context)?;
     while let Some(texts) = probe.next_row().await? {
         let mut row = vec![Value::Null; table.columns.len()];
         for ((at, column), text) in positions.iter().zip(&columns).zip(texts) {
             row[*at] = text.map_or(Ok(Value::Null), |text| read_value(text, column, &cx))?;
         }
-        if generated::find_settings(session, &txn, &alone, &row, &[at])?.is_none() {
+        let differs = if is_written {
+            let environment = Environment { session, transaction: &txn, context };
+            writer.first_stale(environment, &row, &[at]).is_some()
+        } else {
+            generated::find_settings(session, &txn, &alone, &row, &[at])?.is_none()
+        };
+        if differs {
             let message = format!("it has the value {:.80}", row[at].to_sql(&cx));
             return Err(Error::new(1032, message));
         }

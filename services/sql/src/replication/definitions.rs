@@ -1,8 +1,8 @@
 //! Makes a replicated definition give the source's table and rows, or refuses it.
 
 use super::{
-    cascades, collations, computed, determinism, engines, filled, partitions, renames,
-    repeated_hour, rounding, settings,
+    cascades, collations, computed, determinism, engines, filled, invalid_dates, partitions,
+    renames, repeated_hour, rounding, settings,
 };
 use crate::binlog::generated;
 use crate::catalog::StoredTable;
@@ -114,6 +114,9 @@ pub async fn check(
             Box::pin(check_generated(session, query, &old.table, &new.table, changes)).await?;
             Box::pin(repeated_hour::check(session, query, (&old.table, &new.table), changes))
                 .await?;
+            if may_hide_copy(query, changes) {
+                Box::pin(invalid_dates::check(session, query, &old.table, &new.table)).await?;
+            }
             check_overflow(session, query, &old.table, &new.table, changes).await?;
             check_conversions(session, query, &old.table, &new.table).await?;
             check_numbering(session, query, &old, &new.table).await
@@ -329,7 +332,8 @@ async fn check_computed(
             .or_else(|| retyped.map(|it| format!("the new definition of the column {}", it.name)));
         if let Some(reason) = reason
             && count_to_two(session, old, "TRUE").await? > 0
-            && let Err(error) = computed::confirm(session, &name, new, at).await
+            && let Err(error) =
+                computed::confirm(session, &name, new, at, copies && !column.is_virtual()).await
         {
             return Err(Error::unsupported(format!(
                 "computing values that depend on {reason}, unless the source confirms them: {}; \
@@ -415,7 +419,8 @@ pub async fn check_generated(
 /// Whether the source may have copied a table although the statement needs no copy. No event has
 /// MySQL's `old_alter_table` or MariaDB's `alter_algorithm`, and some engines always copy.
 fn may_hide_copy(query: &Query, changes: &[Change]) -> bool {
-    !query.settings.contains(&Setting::Cluster) && !matches!(changes, [Change::Rename(_)])
+    !query.settings.contains(&Setting::Cluster)
+        && (query.is_mariadb || !matches!(changes, [Change::Rename(_)]))
 }
 
 fn stale(column: &Column) -> Error {

@@ -5,6 +5,29 @@ use super::{Case, RECOMPUTED, WIDE};
 
 pub(super) const ANY_SOURCE: &[Case] = &[
     (
+        "SET sql_mode = 'ALLOW_INVALID_DATES';\nCREATE TABLE leap (id INT PRIMARY KEY, d DATE);
+        INSERT INTO leap VALUES (1, '2020-02-29'), (2, '0000-00-00');
+        SET sql_mode = 'NO_ZERO_DATE';\nALTER TABLE leap ADD CHECK (id > 0)",
+        Same("SELECT * FROM leap"),
+    ),
+    (
+        "SET sql_mode = 'ALLOW_INVALID_DATES';\nINSERT INTO leap VALUES (3, '2020-02-31');
+        SET sql_mode = '';\nALTER TABLE leap FORCE, ALGORITHM = COPY",
+        Stop("clears if it copies the table"),
+    ),
+    (
+        "CREATE TABLE read_dates (id INT PRIMARY KEY, s VARCHAR(30));
+        INSERT INTO read_dates VALUES (1, '2020-02-31'), (2, '2020-02-29');
+        SET sql_mode = '';\nALTER TABLE read_dates ADD d DATE AS (DATE(s)) STORED",
+        Same("SELECT * FROM read_dates"),
+    ),
+    (
+        "CREATE TABLE sevenths (id INT PRIMARY KEY, g DECIMAL(20, 4) AS (id / 7) STORED UNIQUE);
+        CREATE TABLE of_sevenths (g DECIMAL(20, 4), FOREIGN KEY (g) REFERENCES sevenths (g) ON DELETE CASCADE);
+        INSERT INTO sevenths (id) VALUES (7);\nALTER TABLE sevenths FORCE, ALGORITHM = COPY",
+        Stop("a cascading foreign key uses them"),
+    ),
+    (
         "CREATE TABLE doubled (id INT PRIMARY KEY, n INT, g INT AS (id * 2) STORED);
         SET binlog_format = STATEMENT;\nINSERT INTO doubled (id) VALUES (1), (2);
         DELETE FROM doubled WHERE id = 2",

@@ -1,0 +1,57 @@
+//! What ALTER TABLE does to stored dates that its mode forbids, such as `2020-02-31`.
+//!
+//! MySQL refuses or clears them if it copies the table, and keeps them otherwise. A MySQL replica
+//! may choose another algorithm than this cluster has.
+
+use super::alter::holds_the_same;
+use super::operation::Operation;
+use crate::schema::expression;
+use sql_query::schema::{Column, Table};
+use sql_types::{Charset, Kind, SqlMode};
+
+/// Whether MySQL could make the change without looking at the values.
+pub fn are_kept(op: &Operation, old: &Table, new: &Table) -> bool {
+    let is_strict = op.cx.mode.is_strict();
+    let is_in_place = |column: &Column| {
+        let Some(before) = old.columns.iter().find(|it| it.id == column.id) else { return true };
+        let (from, to) = (&before.ty, &column.ty);
+        // MySQL converts some texts in place. If a source had made a copy, its strict statement
+        // would have failed at such a date.
+        let keeps_text = match is_strict {
+            true => op.session.replication.copies_rows,
+            false => {
+                [from, to].map(|it| it.collation.charset()) == [Charset::Utf8mb3, Charset::Utf8mb4]
+            }
+        };
+        (holds_the_same(from, to) || keeps_text && from.is_text() && to.is_text())
+            && (to.nullable || !from.nullable || is_strict)
+    };
+    new.columns.iter().filter(|it| it.generated.is_none()).all(is_in_place)
+}
+
+/// The positions in `old` of the columns in which a copy under this mode could clear a date.
+pub fn at_risk(mode: SqlMode, old: &Table, new: &Table) -> Vec<usize> {
+    let forbids = mode.has(SqlMode::NO_ZERO_IN_DATE) || !mode.has(SqlMode::ALLOW_INVALID_DATES);
+    let stays = |from: &Column| {
+        let is_same =
+            |to: &Column| to.id == from.id && to.ty.kind == from.ty.kind && to.generated.is_none();
+        matches!(from.ty.kind, Kind::Date | Kind::DateTime) && new.columns.iter().any(is_same)
+    };
+    let all = 0..old.columns.len();
+    all.filter(|at| forbids && !mode.is_strict() && stays(&old.columns[*at])).collect()
+}
+
+/// Whether a table has expressions, whose results may depend on the modes for dates.
+pub fn needs_own_mode(table: &Table) -> bool {
+    table.columns.iter().any(|it| expression::of_column(it).is_some())
+}
+
+/// The mode to log for a statement that has cut or replaced no value. Under it, a MySQL replica
+/// keeps all dates even if it copies the table.
+pub fn logged_mode(mode: SqlMode, table: &Table) -> SqlMode {
+    if needs_own_mode(table) || !table.columns.iter().any(|it| it.ty.has_date()) {
+        return mode;
+    }
+    let zeros = SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0 | SqlMode::TRADITIONAL.0;
+    SqlMode(mode.0 & !zeros | SqlMode::ALLOW_INVALID_DATES.0)
+}
