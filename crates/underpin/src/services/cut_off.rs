@@ -1,8 +1,11 @@
-//! Sends RocketMQ's clients away from a node that is cut off from the majority.
+//! Sends the clients of the gRPC port away from a node that is cut off from the majority.
 //!
 //! They stay with an address for as long as they can connect to it, whatever its calls return. So
-//! their call fails with UNAVAILABLE, its connection is closed, and their host is refused for a
-//! while. The other gRPC services say in their own errors and health checks that the node is cut off.
+//! their call fails with UNAVAILABLE, its connection is closed, and their host is refused.
+//!
+//! RocketMQ's clients can do nothing here, and are refused for a while. Others may want weak reads
+//! or leaderless buckets, so they are refused once. If they come back, they have no other address,
+//! and may stay.
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -11,8 +14,8 @@ use axum::response::Response;
 use handle::db::Database;
 use kit::{Connection, StreamHandler};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -20,31 +23,39 @@ use tokio::sync::watch;
 const REFUSED_FOR: Duration = Duration::from_secs(5);
 /// How long the answers get to leave before their connection is closed.
 const LINGER: Duration = Duration::from_millis(100);
+/// How long a connection may stay that was opened while the node was cut off.
+const SPARED_FOR: Duration = Duration::from_secs(600);
+const UNAVAILABLE: &str = "14";
 const WHY: &str = "this node cannot reach a majority of the nodes; use another one";
 
 struct Guard {
     db: Database,
-    /// The connections that were sent away, and when.
-    dismissed: watch::Sender<BTreeMap<SocketAddr, Instant>>,
+    /// The connections on which a call has failed because the node is cut off.
+    failures: watch::Sender<BTreeMap<SocketAddr, Failure>>,
+    /// The hosts whose connections were closed for that.
+    dismissed: Mutex<Vec<(IpAddr, Failure)>>,
+}
+
+#[derive(Clone, Copy)]
+struct Failure {
+    at: Instant,
+    is_rocketmq: bool,
 }
 
 /// Serves the gRPC port with these routes.
 pub fn grpc_handler(db: &Database, routes: Router) -> StreamHandler {
-    let guard = Arc::new(Guard { db: db.clone(), dismissed: watch::Sender::default() });
+    let (failures, dismissed) = Default::default();
+    let guard = Arc::new(Guard { db: db.clone(), failures, dismissed });
     let serve = web::serve::grpc_handler(routes.layer(from_fn_with_state(guard.clone(), screen)));
     Arc::new(move |stream, connection| {
-        let (guard, client, opened_at) = (Arc::clone(&guard), connection.address, Instant::now());
-        let served = (!guard.refuses(client)).then(|| serve(stream, connection));
+        let (guard, client) = (Arc::clone(&guard), connection.address);
+        let served = (!guard.refuses(client.ip())).then(|| serve(stream, connection));
         Box::pin(async move {
             let Some(served) = served else { return };
-            let dismissed = async {
-                let mut all = guard.dismissed.subscribe();
-                drop(all.wait_for(|all| all.get(&client).is_some_and(|at| *at >= opened_at)).await);
-                tokio::time::sleep(LINGER).await;
-            };
             tokio::select! {
+                biased;
+                () = guard.dismissal(client) => {}
                 () = served => {}
-                () = dismissed => {}
             }
         })
     })
@@ -52,25 +63,48 @@ pub fn grpc_handler(db: &Database, routes: Router) -> StreamHandler {
 
 async fn screen(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
     let client = request.extensions().get::<Connection>().map(|connection| connection.address);
-    let Some(client) = client.filter(|_| guard.db.is_cut_off() && is_rocketmq(&request)) else {
-        return next.run(request).await;
+    let is_rocketmq = request.uri().path().starts_with("/apache.rocketmq.");
+    let response = match is_rocketmq && guard.db.is_cut_off() {
+        true => kit::http::failure(true, true, WHY),
+        false => next.run(request).await,
     };
-    guard.dismissed.send_modify(|all| {
-        all.retain(|_, at| at.elapsed() < REFUSED_FOR);
-        all.insert(client, Instant::now());
-    });
-    kit::http::failure(true, true, WHY)
-}
-
-fn is_rocketmq(request: &Request) -> bool {
-    request.uri().path().starts_with("/apache.rocketmq.")
+    let has_failed = response.headers().get("grpc-status").is_some_and(|it| it == UNAVAILABLE);
+    if let Some(client) = client.filter(|_| has_failed && guard.db.is_cut_off()) {
+        guard.failures.send_modify(|all| {
+            all.retain(|_, it| it.at.elapsed() < REFUSED_FOR);
+            all.insert(client, Failure { at: Instant::now(), is_rocketmq });
+        });
+    }
+    response
 }
 
 impl Guard {
-    fn refuses(&self, client: SocketAddr) -> bool {
-        let is_recent = |(other, at): (&SocketAddr, &Instant)| {
-            other.ip() == client.ip() && at.elapsed() < REFUSED_FOR
-        };
-        self.db.is_cut_off() && self.dismissed.borrow().iter().any(is_recent)
+    /// Returns when a connection that has just been opened is to be closed.
+    async fn dismissal(&self, client: SocketAddr) {
+        let (opened_at, mut failures) = (Instant::now(), self.failures.subscribe());
+        let spared_until = if self.db.is_cut_off() { opened_at + SPARED_FOR } else { opened_at };
+        let counts = |it: &Failure| it.at >= if it.is_rocketmq { opened_at } else { spared_until };
+        let found = failures.wait_for(|all| all.get(&client).is_some_and(counts));
+        let failure = found.await.expect("the guard has the sender")[&client];
+        self.recently_dismissed().push((client.ip(), failure));
+        tokio::time::sleep(LINGER).await;
+    }
+
+    fn refuses(&self, host: IpAddr) -> bool {
+        if !self.db.is_cut_off() {
+            return false;
+        }
+        let mut dismissed = self.recently_dismissed();
+        let Some(at) = dismissed.iter().position(|it| it.0 == host) else { return false };
+        if !dismissed[at].1.is_rocketmq {
+            dismissed.remove(at);
+        }
+        true
+    }
+
+    fn recently_dismissed(&self) -> MutexGuard<'_, Vec<(IpAddr, Failure)>> {
+        let mut dismissed = self.dismissed.lock().unwrap_or_else(PoisonError::into_inner);
+        dismissed.retain(|(_, failure)| failure.at.elapsed() < REFUSED_FOR);
+        dismissed
     }
 }

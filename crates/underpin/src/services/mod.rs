@@ -7,7 +7,7 @@
 //! | `users` | verifiers, access keys and changes of users |
 //! | `running`, `threads` | the listeners, and the threads that serve them |
 //! | `port`, `socket` | admit a listener's clients, and watch their streams |
-//! | `cut_off` | sends RocketMQ's clients away from a node without a majority |
+//! | `cut_off` | sends the gRPC port's clients away from a node without a majority |
 //! | `usage` | the metrics of memory, connections and panics |
 //! | `commands` | their commands on the command line |
 //! | `hooks` | their parts of `backup`, `restore` and `node remove` |
