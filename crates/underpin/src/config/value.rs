@@ -146,6 +146,12 @@ impl Value {
                 pair.split_once('=')
                     .ok_or_else(|| format!("`{pair}` is not of the form 1=host:port"))
             })),
+            Kind::List(_)
+                if ["[\"", "['"].iter().any(|it| text.replace(' ', "").starts_with(it)) =>
+            {
+                Err("the list has brackets and quotes, which only a file takes; write it as a,b,c"
+                    .into())
+            }
             Kind::List(check) => Value::list(
                 check,
                 text.split(',').map(str::trim).filter(|it| !it.is_empty()).map(Ok),
