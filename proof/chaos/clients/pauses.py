@@ -1,13 +1,15 @@
 """Writes through one protocol with default settings: `pauses.py PROTOCOL`.
 
 There is one client for each node, which begins there. A library that knows only one address gets
-the next node after an error, as it would from a pool or a balancer.
+the next node after an error, as it would from a pool or a balancer. The objects of PyMySQL and boto3
+are reused, because making one takes longer than a handover.
 """
 
 import contextlib
 import functools
 import itertools
 import sys
+import threading
 import time
 from collections.abc import Callable
 from typing import Any
@@ -20,6 +22,7 @@ from harness import s3 as s3_client
 
 Write = Callable[[], Any]
 PAUSE = 0.05
+of_thread = threading.local()
 
 
 def addresses(first: int, port: int) -> list[str]:
@@ -44,7 +47,13 @@ def zookeeper(node: int) -> Write:
 
 
 def mysql(node: int) -> Write:
-    cursor = mysql_connection(node).cursor()
+    if not hasattr(of_thread, "db"):
+        of_thread.db = mysql_connection(node, defer_connect=True)
+    if of_thread.db.open:
+        of_thread.db.close()
+    of_thread.db.host = HOSTS[node]
+    of_thread.db.connect()
+    cursor = of_thread.db.cursor()
     return lambda: cursor.execute("INSERT INTO pauses.t VALUES (UUID())")
 
 
@@ -54,6 +63,7 @@ def prepare_mysql() -> None:
         cursor.execute("CREATE TABLE IF NOT EXISTS pauses.t (id CHAR(36) PRIMARY KEY)")
 
 
+@functools.cache
 def s3(node: int) -> Write:
     client = s3_client(node)
     return lambda: client.put_object(Bucket="pauses", Key=str(node), Body=bytes(200_000))
