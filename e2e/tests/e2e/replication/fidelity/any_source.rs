@@ -22,9 +22,9 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         Same("SELECT * FROM read_dates"),
     ),
     (
-        "CREATE TABLE sevenths (id INT PRIMARY KEY, g DECIMAL(20, 4) AS (id / 7) STORED UNIQUE);
-        CREATE TABLE of_sevenths (g DECIMAL(20, 4), FOREIGN KEY (g) REFERENCES sevenths (g) ON DELETE CASCADE);
-        INSERT INTO sevenths (id) VALUES (7);\nALTER TABLE sevenths FORCE, ALGORITHM = COPY",
+        "CREATE TABLE quotients (id INT PRIMARY KEY, g DECIMAL(20, 4) AS (id / 7) STORED UNIQUE);
+        CREATE TABLE of_quotients (g DECIMAL(20, 4), FOREIGN KEY (g) REFERENCES quotients (g) ON DELETE CASCADE);
+        INSERT INTO quotients (id) VALUES (7);\nALTER TABLE quotients FORCE, ALGORITHM = COPY",
         Stop("a cascading foreign key uses them"),
     ),
     (
