@@ -234,20 +234,24 @@ fn stored_columns(table: &Table) -> Vec<usize> {
 }
 
 /// Whether a generated column may read or make a date.
-fn involves_dates(table: &Table) -> bool {
+pub fn involves_dates(table: &Table) -> bool {
     let mut dates = table.columns.iter().filter(|column| column.ty.is_temporal());
     let expressions =
         || table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
-    // The name of a column such as `updated_by` does not count.
-    let has_word = |sql: &String| {
-        let names = expression::columns(sql).into_iter().map(|it| crate::text::quote_name(&it));
-        let rest = names.fold(sql.clone(), |rest, name| rest.replace(&name, ""));
-        DATE_WORDS.iter().any(|word| rest.contains(word))
-    };
-    expressions().any(|sql| DATE_WORDS.iter().any(|word| sql.contains(word)) && has_word(sql))
+    expressions().any(|sql| has_date_word(sql))
         || dates.any(|date| {
             date.generated.is_some() || expressions().any(|it| expression::mentions(it, &date.name))
         })
+}
+
+/// Whether an expression may call a function of dates. A column such as `updated_by` does not count.
+pub fn has_date_word(sql: &str) -> bool {
+    let has_word = |text: &str| DATE_WORDS.iter().any(|word| text.contains(word));
+    let without_names = || {
+        let names = expression::columns(sql).into_iter().map(|it| crate::text::quote_name(&it));
+        names.fold(sql.to_owned(), |rest, name| rest.replace(&name, ""))
+    };
+    has_word(sql) && has_word(&without_names())
 }
 
 /// A writer that is not bound to other tables.

@@ -29,8 +29,12 @@ pub struct Converter {
 impl Converter {
     /// This gives the statement the mode in which the rows are to be written.
     pub fn new(op: &mut Operation, old: &Arc<Table>, new: &Arc<Table>) -> Result<Converter> {
-        let (sources, targets) = pairs(old, new, |column| column.generated.is_none());
         let mut target = Table { foreign_keys: Vec::new(), ..Table::clone(new) };
+        let keeps_dates = dates::are_kept(op, old, new);
+        if keeps_dates {
+            dates::keep_generated(old, &mut target);
+        }
+        let (sources, targets) = pairs(old, &target, |column| column.generated.is_none());
         for column in target.columns.iter_mut().filter(|it| it.id.0 >= old.next_column_id) {
             let has_none = column.ty.is_spatial() && !column.ty.nullable;
             if column.auto_increment.is_none() && column.generated.is_none() && !has_none {
@@ -42,7 +46,7 @@ impl Converter {
         }
         op.session.overlay = Some(Arc::clone(new));
         let mut writer = TableWriter::new(Arc::new(target), op.session, op.cx)?;
-        if dates::are_kept(op, old, new) {
+        if keeps_dates {
             let dated = targets.iter().copied().filter(|at| new.columns[*at].ty.has_date());
             writer.skip_conversion(dated.collect());
         }

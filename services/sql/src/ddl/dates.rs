@@ -4,12 +4,14 @@
 //! may choose another algorithm than this cluster has.
 
 use super::alter::holds_the_same;
+use super::conversion::may_change;
 use super::operation::Operation;
+use crate::binlog::generated;
 use crate::schema::expression;
 use sql_query::schema::{Column, Table};
 use sql_types::{Charset, Kind, SqlMode};
 
-/// Whether MySQL could make the change without looking at the values.
+/// Whether such dates stay as they are, as when MySQL makes the change without looking at them.
 pub fn are_kept(op: &Operation, old: &Table, new: &Table) -> bool {
     let is_strict = op.cx.mode.is_strict();
     let is_in_place = |column: &Column| {
@@ -27,6 +29,40 @@ pub fn are_kept(op: &Operation, old: &Table, new: &Table) -> bool {
             && (to.nullable || !from.nullable || is_strict)
     };
     new.columns.iter().filter(|it| it.generated.is_none()).all(is_in_place)
+        && (is_strict || !adds_computed(old, new))
+}
+
+/// Changes the definition through which rows are copied, so that the generated columns of a table
+/// with dates are not computed again without need. MySQL does not do that in place either.
+pub fn keep_generated(old: &Table, target: &mut Table) {
+    let table = &*target;
+    let changes = |it: &Column| it.generated.is_some() && may_change(old, table, it);
+    if !generated::involves_dates(table)
+        || adds_computed(old, table)
+        || generated::gains_nulls(old, table)
+        || table.columns.iter().any(changes)
+    {
+        return;
+    }
+    let is_needed = |column: &Column| {
+        !column.ty.nullable
+            || table.partitioning.is_some()
+            || table.indexes.iter().flat_map(|it| &it.parts).any(|it| it.column == column.id)
+            || table.checks.iter().any(|it| expression::mentions(&it.expression, &column.name))
+    };
+    let needs_virtuals = table.columns.iter().any(|it| it.is_virtual() && is_needed(it));
+    for column in &mut target.columns {
+        column.generated.take_if(|it| it.stored);
+        if let Some(unused) = column.generated.as_mut().filter(|_| !needs_virtuals) {
+            unused.expression = "NULL".into();
+        }
+    }
+}
+
+/// Whether a new column stores the results of an expression, for which MySQL copies the table.
+fn adds_computed(old: &Table, new: &Table) -> bool {
+    let mut added = new.columns.iter().filter(|it| it.id.0 >= old.next_column_id);
+    added.any(|it| !it.is_virtual() && expression::of_column(it).is_some())
 }
 
 /// The positions in `old` of the columns in which a copy under this mode could clear a date.
@@ -44,6 +80,7 @@ pub fn at_risk(mode: SqlMode, old: &Table, new: &Table) -> Vec<usize> {
 /// Whether a table has expressions, whose results may depend on the modes for dates.
 pub fn needs_own_mode(table: &Table) -> bool {
     table.columns.iter().any(|it| expression::of_column(it).is_some())
+        || table.checks.iter().any(|it| generated::has_date_word(&it.expression))
 }
 
 /// The mode to log for a statement that has cut or replaced no value. Under it, a MySQL replica

@@ -5,6 +5,13 @@ use super::{Case, RECOMPUTED, WIDE};
 
 pub(super) const MYSQL: &[Case] = &[
     (
+        "SET sql_mode = '';
+        CREATE TABLE zero_days (id INT PRIMARY KEY, n INT, t DATETIME, d DATE AS (DATE(t)) STORED, v DATETIME AS (t));
+        INSERT INTO zero_days (id, n, t) VALUES (1, 1, '0000-00-00');
+        SET sql_mode = DEFAULT;\nALTER TABLE zero_days MODIFY n INT NOT NULL",
+        Same("SELECT n, t, d FROM zero_days"),
+    ),
+    (
         "SET old_alter_table = ON, time_zone = '+00:00';\nALTER TABLE local_days COMMENT 'copy'",
         Stop("column d was computed in another time zone or mode"),
     ),
