@@ -32,7 +32,7 @@ impl Converter {
         let mut target = Table { foreign_keys: Vec::new(), ..Table::clone(new) };
         let keeps_dates = dates::are_kept(op, old, new);
         if keeps_dates {
-            dates::keep_generated(old, &mut target);
+            dates::keep_generated(op, old, &mut target);
         }
         let (sources, targets) = pairs(old, &target, |column| column.generated.is_none());
         for column in target.columns.iter_mut().filter(|it| it.id.0 >= old.next_column_id) {

@@ -3,11 +3,14 @@
 //! MySQL refuses or clears them if it copies the table, and keeps them otherwise. A MySQL replica
 //! may choose another algorithm than this cluster has.
 
-use super::alter::holds_the_same;
+use super::alter::{holds_the_same, mysql_may_copy};
 use super::conversion::may_change;
 use super::operation::Operation;
 use crate::binlog::generated;
 use crate::schema::expression;
+use crate::syntax::change::Change;
+use crate::syntax::definition::Definition;
+use crate::syntax::{self, Statement};
 use sql_query::schema::{Column, Table};
 use sql_types::{Charset, Kind, SqlMode};
 
@@ -34,11 +37,12 @@ pub fn are_kept(op: &Operation, old: &Table, new: &Table) -> bool {
 
 /// Changes the definition through which rows are copied, so that the generated columns of a table
 /// with dates are not computed again without need. MySQL does not do that in place either.
-pub fn keep_generated(old: &Table, target: &mut Table) {
+pub fn keep_generated(op: &Operation, old: &Table, target: &mut Table) {
     let table = &*target;
     let changes = |it: &Column| it.generated.is_some() && may_change(old, table, it);
     if !generated::involves_dates(table)
         || adds_computed(old, table)
+        || asks_for_copy(op, old, table)
         || generated::gains_nulls(old, table)
         || table.columns.iter().any(changes)
     {
@@ -57,6 +61,17 @@ pub fn keep_generated(old: &Table, target: &mut Table) {
             unused.expression = "NULL".into();
         }
     }
+}
+
+/// Whether MySQL copies the table for a clause other than those that redefine columns. A rebuild
+/// that another node has taken over has only the statement's text.
+fn asks_for_copy(op: &Operation, old: &Table, new: &Table) -> bool {
+    let mut changes = match syntax::parse(op.text, op.cx.mode) {
+        Ok(Statement::Definition(Definition::AlterTable(_, changes))) => changes,
+        _ => return true,
+    };
+    changes.retain(|it| !matches!(it, Change::ReplaceColumn(..)));
+    mysql_may_copy(old, new, &changes) || old.primary_key().is_some() && new.primary_key().is_none()
 }
 
 /// Whether a new column stores the results of an expression, for which MySQL copies the table.
