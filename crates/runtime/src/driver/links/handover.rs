@@ -85,6 +85,8 @@ pub(in crate::driver) async fn dial_for_calls(
         let normal = normal.ok_or("it is not a node of the cluster")?;
         if normal.writer.borrow().is_none() {
             return Err(normal.trouble.borrow().clone());
+        } else if shared.is_cut_off() && !shared.hears(peer) {
+            return Err("it is silent, and this node cannot reach a majority".to_owned());
         }
         let (link, transport) = loop {
             let link = normal.sibling(LinkKind::Calls);

@@ -34,7 +34,8 @@ const GRACE: Duration = Duration::from_millis(300);
 const RELAYS_AT_ONCE: usize = 3;
 /// How many direct probes in a row must succeed before a tunnel is left.
 const PROBES_TO_RETURN: u32 = 3;
-/// A relay that has been silent for so many periods is given up.
+/// A peer that has been silent for so many periods is given up as a relay. A node that is cut off
+/// also ends its calls to that peer.
 const SILENT_PERIODS_MAX: u32 = 5;
 /// How long a link may hold its messages back while it leaves a tunnel.
 const RETURN_MAX: Duration = Duration::from_secs(1);
@@ -51,6 +52,10 @@ pub(in crate::driver) async fn maintain(shared: Rc<Shared>) {
         let longer = |peer| (peer, silent_periods.get(&peer).map_or(1, |it| it.saturating_add(1)));
         silent_periods = silent.map(longer).collect();
         for link in links {
+            // A client's request would otherwise wait for its calls until TCP gives up.
+            if shared.is_cut_off() && silent_periods.get(&link.peer) > Some(&SILENT_PERIODS_MAX) {
+                shared.handover.close_dialed(link.peer);
+            }
             let has_failed = link.via.get().is_some_and(|relay| {
                 link.dial_failed.get()
                     || shared.direct_link(relay).is_none()
@@ -71,6 +76,10 @@ pub(in crate::driver) async fn maintain(shared: Rc<Shared>) {
 impl Shared {
     pub(super) fn hears(&self, peer: NodeId) -> bool {
         self.core.borrow().node.hears(peer, self.now())
+    }
+
+    pub(super) fn is_cut_off(&self) -> bool {
+        self.world.metrics.cut_off.get() > 0
     }
 
     pub(super) fn normal_link(&self, peer: NodeId) -> Option<Rc<Link>> {
