@@ -1,8 +1,8 @@
 """Writes through one protocol with default settings: `pauses.py PROTOCOL`.
 
 There is one client for each node, which begins there. A library that knows only one address gets
-the next node after an error, as it would from a pool or a balancer. The objects of PyMySQL and boto3
-are reused, because making one takes longer than a handover.
+the next node after an error, as it would from a pool or a balancer. The objects of PyMySQL and
+boto3 are reused, because making one takes longer than a handover.
 """
 
 import contextlib
