@@ -291,6 +291,12 @@ impl Expr {
         if converts { self.args[0].unconverted() } else { self }
     }
 
+    /// Whether it is a column or a variable whose date another column [takes as it
+    /// is](sql_types::copies_date).
+    pub fn is_copied_date(&self, to: &Type, mode: sql_types::SqlMode) -> bool {
+        matches!(self.op, Op::Slot(_) | Op::Local(_)) && sql_types::copies_date(&self.ty, to, mode)
+    }
+
     pub fn as_slot(&self) -> Option<Slot> {
         if let Op::Slot(slot) = self.op { Some(slot) } else { None }
     }

@@ -134,6 +134,9 @@ pub fn store_local(
     name: &str,
     cx: &Context,
 ) -> Result<Value> {
+    if sql_types::copies_date(from, to, cx.mode) {
+        return Ok(value);
+    }
     let value = match from.kind {
         Kind::Bit if !to.is_blob() => convert(value, &Type::unsigned_bigint(), cx)?,
         _ => recode(without_padding(value, from), from, to),

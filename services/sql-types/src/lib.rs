@@ -58,7 +58,7 @@ pub use functions::{Argument, Cast, Function};
 pub use geometry::{Geometry, Spatial};
 pub use json::{Json, JsonPath};
 pub use mode::SqlMode;
-pub use store::store;
+pub use store::{copies_date, store};
 pub use time::{DateTime, Time, TimeZone};
 pub use types::{Coercibility, Declaration, FLOATING, Kind, Type, Wire};
 pub use value::Value;

@@ -135,9 +135,8 @@ impl InsertPlan {
                 let Some(value) = value else { continue };
                 let evaluated = run.evaluate(value).await?;
                 check_field(target.table(), at, &evaluated)?;
-                let value = target.recode(at, evaluated, value);
                 let value = convert_for((target.table(), &[at]), run, |run| {
-                    target.convert(at, value, place, run)
+                    target.convert_from(at, (evaluated, value), place, run)
                 });
                 let value = given[at].insert(value?);
                 if let Some(first) = row_slot {
@@ -163,6 +162,8 @@ pub(super) struct Inserter<'w> {
     ids: Option<Ids>,
     /// How many rows the statement has, if that is known.
     pub row_count: Option<u64>,
+    /// The positions of the columns that take a query's dates without a check.
+    pub copied: Vec<usize>,
     pending: Vec<Pending>,
     /// The rows for a topic, in place of `pending`.
     messages: Messages,
@@ -196,6 +197,7 @@ impl<'w> Inserter<'w> {
             upsert,
             ids: Ids::new(writer.own().table()),
             row_count: None,
+            copied: Vec::new(),
             pending: Vec::new(),
             messages: Messages::default(),
             spare_ids: VecDeque::new(),
@@ -226,7 +228,7 @@ impl<'w> Inserter<'w> {
         let (target, place) = (self.target(), Place { number, refuses_null: false });
         let carried = values.split_off(columns.len().min(values.len()));
         let mut given = convert_for((target.table(), columns), run, |run| {
-            target.convert_row(columns, values, place, run)
+            target.convert_row(columns, values, &self.copied, place, run)
         })?;
         trim_fields(target.table(), columns, &mut given);
         self.push(given, carried, place, run).await

@@ -27,6 +27,11 @@ impl InsertPlan {
         let (mut cursor, mut waiting) = (Cursor::new(&query.node), Sorter::new(&run.memory, None));
         let (interleaves, mut number) = (self.interleaves(run), 0);
         let (wanted, mut found) = (run.positions(limit)?, 0);
+        for (output, &at) in query.outputs.iter().zip(&self.columns) {
+            if output.is_copied_date(&self.writer.table().columns[at].ty, run.cx.mode) {
+                inserter.copied.push(at);
+            }
+        }
         while cursor.next(run).await? {
             found += 1;
             if !wanted.contains(&(found - 1)) {

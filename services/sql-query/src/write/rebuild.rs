@@ -74,7 +74,8 @@ impl TableWriter {
         let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
         for (number, row) in (first_row..).zip(rows) {
             let place = Place { number, refuses_null: false };
-            let given = target.convert_row(columns, std::mem::take(&mut row.values), place, run)?;
+            let given =
+                target.convert_row(columns, std::mem::take(&mut row.values), &[], place, run)?;
             row.values = target.complete(given, place, run).await?;
             target.check(&mut row.values, run)?;
             run.pause().await?;

@@ -79,17 +79,36 @@ impl Target {
         })
     }
 
-    /// Converts the values of `columns`, and puts them at their positions.
+    /// Converts the value of `expr` for a column.
+    pub(super) fn convert_from(
+        &self,
+        at: usize,
+        (value, expr): (Value, &Expr),
+        place: Place,
+        run: &Run<'_>,
+    ) -> Result<Value> {
+        if expr.is_copied_date(&self.table().columns[at].ty, run.cx.mode) {
+            return Ok(value);
+        }
+        self.convert(at, self.recode(at, value, expr), place, run)
+    }
+
+    /// Converts the values of `columns`, and puts them at their positions. The `copied` columns take
+    /// theirs as they are.
     pub(super) fn convert_row(
         &self,
         columns: &[usize],
         values: Vec<Value>,
+        copied: &[usize],
         place: Place,
         run: &Run<'_>,
     ) -> Result<Vec<Option<Value>>> {
         let mut given = vec![None; self.table().columns.len()];
         for (value, &at) in values.into_iter().zip(columns) {
-            given[at] = Some(self.convert(at, value, place, run)?);
+            given[at] = Some(match copied.contains(&at) {
+                true => value,
+                false => self.convert(at, value, place, run)?,
+            });
         }
         Ok(given)
     }
@@ -148,8 +167,9 @@ impl Target {
         run: &mut Run<'_>,
     ) -> Result<Value> {
         if let Some(expr) = &self.defaults[at] {
-            let value = self.recode(at, run.evaluate_on(row, expr).await?, expr);
-            return self.reject_null(at, self.convert(at, value, place, run)?, place, run);
+            let value = run.evaluate_on(row, expr).await?;
+            let value = self.convert_from(at, (value, expr), place, run)?;
+            return self.reject_null(at, value, place, run);
         }
         if let Some(value) = self.constant_default(at, run) {
             return Ok(value);
@@ -255,9 +275,13 @@ impl Target {
         }
         for Assignment { column, value } in assignments {
             let value = match value {
-                Some(value) => {
-                    let value = self.recode(*column, run.evaluate(value).await?, value);
-                    match self.convert(*column, value, place, run)? {
+                // `SET d = d` keeps any date in every mode.
+                Some(expr) if expr.ty.has_date() && expr.as_slot() == Some(first + column) => {
+                    continue;
+                }
+                Some(expr) => {
+                    let value = run.evaluate(expr).await?;
+                    match self.convert_from(*column, (value, expr), place, run)? {
                         value if self.defers_nulls => value,
                         value => self.reject_null(*column, value, place, run)?,
                     }

@@ -112,8 +112,13 @@ fn add_time(c: &Call, sign: i64) -> Result<Value> {
         return Ok(Value::Null);
     };
     if c.ty.kind == Kind::DateTime || c.ty.kind != Kind::Time && with_date(c, 0).is_some() {
-        let interval = Interval::Micros((sign * amount.micros).into());
-        let sum = c.calendar_date(0)?.and_then(|date| interval.after(date));
+        let start = match with_date(c, 0) {
+            Some(date) if !date.is_complete() => Some(date),
+            _ => c.calendar_date(0)?,
+        };
+        let sum = start.and_then(|date| {
+            DateTime::from_micros(partial_micros(date) + sign * amount.micros, date.digits)
+        });
         // Unlike DATE_ADD, this has no result in the year 0.
         return Ok(sum.filter(|sum| sum.year > 0).map(|sum| date_result(c, sum, true)).into());
     }
@@ -130,20 +135,23 @@ fn add_time(c: &Call, sign: i64) -> Result<Value> {
     Ok(sum.clamped().to_string().into())
 }
 
-fn time_difference(c: &Call) -> Result<Value> {
-    // Beside a DATE, the other argument must be a date without a time of day.
-    let day = |at: usize| Some(c[at].read_datetime(c.cx).filter(|date| !date.has_time)?.value);
-    // The month 0 has 31 days and lies before January.
-    let total = |date: DateTime| match (date.year, date.month) {
+/// The place in time of a date that may have zeros. The month 0 has 31 days and lies before January.
+fn partial_micros(date: DateTime) -> i64 {
+    match (date.year, date.month) {
         (0, 0) => date.time().micros,
         (_, 0) => date.total_micros() - 31 * DAY,
         _ => date.total_micros(),
-    };
+    }
+}
+
+fn time_difference(c: &Call) -> Result<Value> {
+    // Beside a DATE, the other argument must be a date without a time of day.
+    let day = |at: usize| Some(c[at].read_datetime(c.cx).filter(|date| !date.has_time)?.value);
     let micros = match (with_date(c, 0), with_date(c, 1)) {
         _ if c.arguments.iter().any(|value| matches!(value, Value::Date(_))) => {
-            day(0).zip(day(1)).map(|(a, b)| total(a) - total(b))
+            day(0).zip(day(1)).map(|(a, b)| partial_micros(a) - partial_micros(b))
         }
-        (Some(a), Some(b)) => Some(total(a) - total(b)),
+        (Some(a), Some(b)) => Some(partial_micros(a) - partial_micros(b)),
         (None, None) => {
             c[0].to_time(c.cx)?.zip(c[1].to_time(c.cx)?).map(|(a, b)| a.micros - b.micros)
         }

@@ -129,9 +129,10 @@ impl Binding<'_> {
 }
 
 impl Call<'_> {
-    /// An argument as a date that has a month and a day.
+    /// An argument as a date that has a month and a day. A text or a number without them warns.
     pub(super) fn calendar_date(&self, at: usize) -> Result<Option<DateTime>> {
         match self[at].to_datetime(self.cx)? {
+            Some(date) if !date.is_complete() && self.site.types[at].has_date() => Ok(None),
             Some(date) if !date.is_complete() => {
                 self.cx.warn(Error::incorrect("datetime", &self.bytes(at))).map(|()| None)
             }

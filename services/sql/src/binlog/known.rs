@@ -7,7 +7,7 @@ use super::repeatable;
 use crate::schema::expression;
 use sql_query::schema::{Column, Table};
 use sql_query::{BoundCall, describe_expression, expression_calls, unusual_form};
-use sql_types::{Argument, Coercibility, Context, Kind, Result, Type, Value};
+use sql_types::{Argument, Coercibility, Context, Kind, Result, SqlMode, Type, Value};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
@@ -71,10 +71,19 @@ fn unlisted_part(
 ) -> Result<Option<String>> {
     let Some(sql) = expression::of_column(column) else { return Ok(None) };
     let part = match unlisted_call(calls) {
+        None if is_copy_of_date(calls) => Some("copy of a date".into()),
         None => unusual_form(sql, table, cx)?.map(String::from),
         call => call,
     };
     Ok(part.map(|it| format!("the server's own {it}")))
+}
+
+/// Whether an expression only names a date column of its own type. MySQL keeps or clears an invalid
+/// date there by the mode of the session that was the first to use the table since it was opened.
+fn is_copy_of_date(calls: &[BoundCall]) -> bool {
+    let [BoundCall { arguments, .. }] = calls else { return false };
+    let (from, to) = (&arguments[0].ty, &arguments[1].ty);
+    !is_computed(from) && sql_types::copies_date(from, to, SqlMode(0))
 }
 
 fn unlisted_call(calls: &[BoundCall]) -> Option<String> {
