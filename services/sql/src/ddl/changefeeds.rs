@@ -57,7 +57,6 @@ pub fn changes_values(old: &Table, new: &Table, has_warned: bool) -> bool {
                 || from.auto_increment.is_none() && to.auto_increment.is_some()
                 || to.generated.is_some() && expression(from) != expression(to)
                 || from.ty != to.ty && (has_warned || !keeps_values(&from.ty, &to.ty))
-                || has_warned && from.ty.has_date()
                 || from.ty != to.ty && rewrites_key(new, &from.ty, to)
                 || pads_otherwise(new, &from.ty, to)
         })

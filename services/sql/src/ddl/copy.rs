@@ -61,17 +61,22 @@ impl Converter {
         Ok(Converter { old, new, sources, targets, relabelled, recomputed, writer })
     }
 
-    /// Replaces the values of rows with those for the columns `targets`. Returns whether new types
-    /// give a generated column another value in one of them.
+    /// Replaces the values of rows with those for the columns `targets`.
     pub fn convert(
         &self,
         op: &mut Operation,
         txn: &Transaction,
         rows: &mut [StoredRow],
         first_row: u64,
-    ) -> Result<bool> {
+        findings: &mut Findings,
+    ) -> Result<()> {
         op.cx.strict = op.cx.mode.is_strict();
-        let (is_replicated, mut has_other_values) = (op.session.replication.copies_rows, false);
+        let (is_replicated, quiet) = (op.session.replication.copies_rows, op.cx.quiet());
+        for at in dates::at_risk(op.cx.mode, &self.old, &self.new) {
+            let is_cleared =
+                |row: &StoredRow| dates::is_cleared(&row.values[at], &self.old.columns[at], &quiet);
+            findings.has_invalid_date |= rows.iter().any(is_cleared);
+        }
         for (number, row) in (first_row..).zip(rows) {
             let cx = &*op.cx;
             let value = |(&from, &to): (&usize, &usize)| {
@@ -96,9 +101,10 @@ impl Converter {
             let values: Result<Vec<Value>> =
                 self.sources.iter().zip(&self.targets).map(value).collect();
             let before = std::mem::replace(&mut row.values, values?);
-            has_other_values = has_other_values || self.differs(op, txn, &before, &row.values);
+            findings.has_other_values =
+                findings.has_other_values || self.differs(op, txn, &before, &row.values);
         }
-        Ok(has_other_values)
+        Ok(())
     }
 
     /// Whether the converted values of a row give other generated values than it had `before`.
@@ -147,7 +153,7 @@ pub async fn rows(
     while let Some((txn, mut rows)) = batches.next(op).await? {
         let first_row = batches.count - rows.len() as u64 + 1;
         batches.size = next_written_batch(new, &rows);
-        findings.has_other_values |= converter.convert(op, &txn, &mut rows, first_row)?;
+        converter.convert(op, &txn, &mut rows, first_row, findings)?;
         let (Converter { writer, targets, .. }, environment) = (&converter, op.environment(&txn));
         let rows = rows.into_iter().map(|row| row.values).collect();
         let inserted = writer.insert(environment, targets, rows, OnDuplicate::Fail, first_row);

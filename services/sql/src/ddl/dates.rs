@@ -12,7 +12,7 @@ use crate::syntax::change::Change;
 use crate::syntax::definition::Definition;
 use crate::syntax::{self, Statement};
 use sql_query::schema::{Column, Table};
-use sql_types::{Charset, Kind, SqlMode};
+use sql_types::{Charset, Context, Kind, SqlMode, Value, store};
 
 /// Whether such dates stay as they are, as when MySQL makes the change without looking at them.
 pub fn are_kept(op: &Operation, old: &Table, new: &Table) -> bool {
@@ -90,6 +90,11 @@ pub fn at_risk(mode: SqlMode, old: &Table, new: &Table) -> Vec<usize> {
     };
     let all = 0..old.columns.len();
     all.filter(|at| forbids && !mode.is_strict() && stays(&old.columns[*at])).collect()
+}
+
+/// Whether a copy under the mode of `cx` clears a column's date. `cx` must be quiet.
+pub fn is_cleared(value: &Value, Column { ty, name, .. }: &Column, cx: &Context) -> bool {
+    !store(value.clone(), ty, name, 1, cx).is_ok_and(|stored| stored == *value)
 }
 
 /// Whether a table has expressions, whose results may depend on the modes for dates.

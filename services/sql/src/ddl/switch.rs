@@ -29,6 +29,9 @@ pub struct Findings {
     /// A new type has given a generated column another value.
     #[serde(default)]
     pub has_other_values: bool,
+    /// A converted row had a date that the statement's mode [forbids](dates::at_risk).
+    #[serde(default)]
+    pub has_invalid_date: bool,
 }
 
 /// Commits the statement. It holds its metadata locks, and all rows fit the new definition.
@@ -37,13 +40,15 @@ pub async fn run(
     op: &mut Operation<'_>,
     old: &StoredTable,
     Alteration { mut new, name, next_id, .. }: Alteration,
-    Findings { is_stale, has_warned, has_removed, has_other_values }: Findings,
+    Findings { is_stale, has_warned, has_removed, has_other_values, has_invalid_date }: Findings,
     is_converted: bool,
 ) -> Result<()> {
     let is_retyped = |it| conversion::retyped_generated(&old.table, &new.table, it).is_some();
+    let may_have_invalid_date = has_invalid_date
+        || !is_converted && !dates::at_risk(op.cx.mode, &old.table, &new.table).is_empty();
     let may_differ = is_stale
         || has_other_values && new.table.columns.iter().any(is_retyped)
-        || has_warned && !dates::at_risk(op.cx.mode, &old.table, &new.table).is_empty();
+        || has_warned && may_have_invalid_date;
     new.repeats_rows |= may_differ && may_repeat(op, &new.table);
     if let Some(next) = next_id {
         set_next_id(op, &new.table, next).await?;
@@ -54,6 +59,7 @@ pub async fn run(
         let is_refilled = old.name != table.name
             || has_removed
             || has_other_values
+            || has_warned && has_invalid_date
             || is_stale && is_converted
             || changefeeds::changes_values(old, table, has_warned)
             // Repeated rows bring the keys of a table that had none.

@@ -9,7 +9,7 @@ use replication::{Query, Setting};
 use sql_query::Environment;
 use sql_query::schema::{Column, Table};
 use sql_store::Isolation;
-use sql_types::{Error, Result, store};
+use sql_types::{Error, Result};
 
 /// Fails if a statement is not strict, and a row has a date that its mode forbids.
 pub async fn check(session: &mut Session, query: &Query, old: &Table, new: &Table) -> Result<()> {
@@ -28,9 +28,9 @@ pub async fn check(session: &mut Session, query: &Query, old: &Table, new: &Tabl
         let environment = Environment { session, transaction, context };
         let rows = reader.read_rows(environment, after.as_deref(), BATCH_ROWS, false).await?;
         for &at in &columns {
-            let Column { ty, name, .. } = &old.columns[at];
+            let column @ Column { name, .. } = &old.columns[at];
             for value in rows.iter().map(|row| &row.values[at]) {
-                if store(value.clone(), ty, name, 1, context)? != *value {
+                if dates::is_cleared(value, column, context) {
                     return Err(Error::unsupported(format!(
                         "altering a table with {} in the column {name}, which the source clears if \
                          it copies the table; run the statement here, skip it and COMPARE WITH \

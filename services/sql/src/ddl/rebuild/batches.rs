@@ -246,7 +246,7 @@ impl<'a> Worker<'a> {
         let Some(copier) = &self.copier else { return Ok(()) };
         if let Copier::Converting(converter) = copier {
             let (Converter { writer, targets, .. }, warnings) = (converter, op.cx.warning_count());
-            findings.has_other_values |= converter.convert(op, txn, &mut rows, first_row)?;
+            converter.convert(op, txn, &mut rows, first_row, findings)?;
             let completed =
                 writer.complete_rows(op.environment(txn), targets, &mut rows, first_row);
             completed.await.map_err(as_alter_error)?;
