@@ -20,6 +20,7 @@ pub struct Column {
     pub default: String,
     pub is_key: bool,
     pub is_virtual: bool,
+    pub is_stored_generated: bool,
     pub labels: Vec<String>,
     /// The positions of the labels in which a `?` may stand for a character of four bytes.
     pub unsure_labels: Vec<usize>,
@@ -82,6 +83,7 @@ impl Column {
             default: default.clone(),
             is_key: key == "PRI",
             is_virtual: extra.contains("VIRTUAL GENERATED"),
+            is_stored_generated: extra.contains("STORED GENERATED"),
             unsure_labels: (0..labels.len()).filter(is_unsure).collect(),
             labels,
         }

@@ -277,9 +277,13 @@ impl Report {
                 let what = "at statements on tables whose triggers the source hides; grant TRIGGER";
                 add("TRIGGER", &format!("{what} to the user, or {advice}"));
             }
-            for name in plan.tables().map(|it| &it.object.name) {
-                if triggers.known.iter().any(|it| it.table == *name) {
-                    let name = dotted(name);
+            for item in plan.tables() {
+                let name = dotted(&item.object.name);
+                if item.columns.iter().any(|it| it.is_stored_generated) {
+                    let why = "which has a stored generated column";
+                    add(&name, &format!("at statements that update {name}, {why}; {advice}"));
+                }
+                if triggers.known.iter().any(|it| it.table == item.object.name) {
                     add(&name, &format!("at statements that fire a trigger of {name}; {advice}"));
                 }
             }
