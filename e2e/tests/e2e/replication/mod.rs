@@ -8,6 +8,7 @@ mod generated;
 mod keyless;
 mod large;
 mod logged;
+mod lost_source;
 mod migration;
 mod parting;
 mod restored;

@@ -14,6 +14,7 @@ use std::time::Duration;
 pub const HEARTBEAT_MS_MAX: u64 = 250;
 const PAUSE: Duration = Duration::from_millis(2 * HEARTBEAT_MS_MAX);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const SLOW_LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub async fn watch(replica: &Replica, open_session: &OpenSession) {
     let (db, mut packets, mut failing_since) = (&replica.db, 0, None);
@@ -23,7 +24,10 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
         let earlier = std::mem::replace(&mut packets, replica.packets.load(Ordering::Relaxed));
         if !config.is_promoting {
             let probed_at = db.now();
-            if packets != earlier || !is_watched(&config) || answers(replica, &config).await {
+            if packets != earlier
+                || !is_watched(&config)
+                || answers(replica, &config, PROBE_TIMEOUT).await
+            {
                 failing_since = None;
                 continue;
             }
@@ -43,6 +47,26 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
     }
 }
 
+impl Replica {
+    /// Waits until the source answers, for an applier that must ask it something. Returns false if a
+    /// promotion has given it up.
+    pub async fn await_source(&self) -> Result<bool> {
+        let mut has_warned = false;
+        loop {
+            let config = self.config().await?.ok_or_else(super::control::no_source)?;
+            let timeout = if config.is_parting { PROBE_TIMEOUT } else { SLOW_LOGIN_TIMEOUT };
+            let answers = answers(self, &config, timeout).await;
+            if answers || config.is_parting {
+                return Ok(answers);
+            }
+            if !std::mem::replace(&mut has_warned, true) {
+                tracing::warn!("the SQL replica waits for its source to confirm computed values");
+            }
+            self.db.sleep(PAUSE).await;
+        }
+    }
+}
+
 /// A source that has never answered is more likely misspelled than dead. An import that
 /// runs the replica has only a part of the tables.
 fn is_watched(config: &Config) -> bool {
@@ -53,8 +77,8 @@ fn is_watched(config: &Config) -> bool {
         && config.import_filter.is_none()
 }
 
-async fn answers(replica: &Replica, config: &Config) -> bool {
-    match replica.db.within(PROBE_TIMEOUT, login::connect(&config.source, 0)).await {
+async fn answers(replica: &Replica, config: &Config, timeout: Duration) -> bool {
+    match replica.db.within(timeout, login::connect(&config.source, 0)).await {
         Some(Ok(connection)) => {
             connection.quit().await;
             true

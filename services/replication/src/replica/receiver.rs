@@ -57,6 +57,14 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
     let mut connection = login::connect(source, 0).await?;
     let (source_id, source_uuid, has_checksum) =
         introduce(&mut connection, source, &identity).await?;
+    // A promotion also fences a server that has refused its binlog.
+    let met = replica.report(config.receiver.run, |config| {
+        if config.source_id == 0 {
+            (config.source_id, config.source_uuid) = (source_id, source_uuid);
+            config.is_untried = true;
+        }
+    });
+    met.await?;
     let has_filter = !config.filter().is_empty();
     let facts = Facts::ask(&mut connection, has_filter).await?;
     let may_become_unfit = coverage::logs_only_own_changes(&mut connection).await?;

@@ -107,6 +107,17 @@ pub fn find_settings(
     row: &[Value],
     columns: &[usize],
 ) -> Result<Option<(String, SqlMode)>> {
+    find_settings_without(session, txn, table, (row, columns), SqlMode(0))
+}
+
+/// The same among the modes that have none of the `excluded` flags.
+pub fn find_settings_without(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    (row, columns): (&[Value], &[usize]),
+    excluded: SqlMode,
+) -> Result<Option<(String, SqlMode)>> {
     let known = &mut session.replication.generators;
     let mut generator = match known.iter().position(|it| Arc::ptr_eq(&it.table, table)) {
         Some(at) => known.remove(at),
@@ -119,6 +130,7 @@ pub fn find_settings(
     let own = session.variables.context(0);
     let others = std::iter::once_with(|| candidates(&own, involves_dates(table))).flatten();
     for (zone, mode) in [generator.last.clone()].into_iter().chain(others) {
+        let mode = SqlMode(mode.0 & !excluded.0);
         let context = &mut Context::new(0, 0);
         (context.zone, context.mode) = (TimeZone::parse(&zone)?, mode);
         let writer = match generator.writers.entry(zone.clone()) {

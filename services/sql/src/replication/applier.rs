@@ -154,7 +154,7 @@ impl replica::Session for Applier {
                 let RowChange { before, after } = &*change;
                 computed::check_gaps(session, changes, &change, &omitted)?;
                 if let Some(row) = after {
-                    computed::check_row(session, txn, &changes.table, row, &uncertain)?;
+                    computed::check_row(session, txn, changes, row, &uncertain)?;
                 }
                 let environment = Environment { session, transaction: txn, context: &mut cx };
                 writer.apply_row(environment, before.as_deref(), after.as_deref(), finder).await?;

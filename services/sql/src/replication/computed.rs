@@ -71,16 +71,34 @@ pub fn redefined_input<'a>(old: &Table, new: &'a Table, column: &Column) -> Opti
     })
 }
 
+/// The modes that cannot explain the source's value of a virtual column. MariaDB gives their results
+/// to readers without them, who would see other values here.
+pub fn excluded_modes(is_mariadb: bool) -> SqlMode {
+    let modes = SqlMode::ALLOW_INVALID_DATES.0 | SqlMode::TIME_TRUNCATE_FRACTIONAL.0;
+    SqlMode(if is_mariadb { modes } else { 0 })
+}
+
+/// The settings that must give the source's values here.
+#[derive(Clone, Copy)]
+pub enum Under {
+    /// Those of the statement, because it writes the values here.
+    Statement,
+    /// Any time zone, and any mode without these flags.
+    AnyWithout(SqlMode),
+}
+
 /// Checks these columns in the new row of an event.
 pub fn check_row(
     session: &mut Session,
     txn: &Transaction,
-    table: &Arc<Table>,
+    changes: &Changes,
     row: &[Value],
     uncertain: &[(usize, String)],
 ) -> Result<()> {
+    let (table, excluded) = (&changes.table, excluded_modes(changes.is_mariadb));
     for (at, reason) in uncertain {
-        if generated::find_settings(session, txn, table, row, &[*at])?.is_none() {
+        if generated::find_settings_without(session, txn, table, (row, &[*at]), excluded)?.is_none()
+        {
             let value = row[*at].to_sql(&Context::default());
             return Err(Error::unsupported(format!(
                 "a virtual column that is {value:.80} on the source and not here, because of \
@@ -130,13 +148,13 @@ pub fn check_cascades(session: &mut Session, is_mariadb: bool) -> Result<()> {
 }
 
 /// Fails unless all rows that the source still has of a table have in a column what its expression
-/// gives. If the column `is_written` here, the statement's own time zone and mode must give that.
+/// gives.
 pub async fn confirm(
     session: &mut Session,
     name: &TableName,
     table: &Table,
     at: usize,
-    is_written: bool,
+    under: Under,
 ) -> Result<()> {
     const NO_SUCH_TABLE: [u16; 2] = [1049, 1146];
     // No event has the rows that a cascade finds by such a value.
@@ -162,7 +180,7 @@ pub async fn confirm(
     {
         return Err(Error::new(1412, "the default of another column uses them"));
     }
-    match compare_rows(session, name, table, at, is_written).await {
+    match compare_rows(session, name, table, at, under).await {
         Err(error) if NO_SUCH_TABLE.contains(&error.code) => {}
         result => result?,
     }
@@ -181,7 +199,7 @@ async fn compare_rows(
     name: &TableName,
     table: &Table,
     at: usize,
-    is_written: bool,
+    under: Under,
 ) -> Result<()> {
     let Some(sql) = expression::of_column(&table.columns[at]) else { return Ok(()) };
     // In this definition, the column is the only one that is computed.
@@ -203,11 +221,15 @@ async fn compare_rows(
         for ((at, column), text) in positions.iter().zip(&columns).zip(texts) {
             row[*at] = text.map_or(Ok(Value::Null), |text| read_value(text, column, &cx))?;
         }
-        let differs = if is_written {
-            let environment = Environment { session, transaction: &txn, context };
-            writer.first_stale(environment, &row, &[at]).is_some()
-        } else {
-            generated::find_settings(session, &txn, &alone, &row, &[at])?.is_none()
+        let differs = match under {
+            Under::Statement => {
+                let environment = Environment { session, transaction: &txn, context };
+                writer.first_stale(environment, &row, &[at]).is_some()
+            }
+            Under::AnyWithout(modes) => {
+                generated::find_settings_without(session, &txn, &alone, (&row, &[at]), modes)?
+                    .is_none()
+            }
         };
         if differs {
             let message = format!("it has the value {:.80}", row[at].to_sql(&cx));

@@ -1,5 +1,6 @@
 //! Makes a replicated definition give the source's table and rows, or refuses it.
 
+use super::computed::Under;
 use super::{
     cascades, collations, computed, determinism, engines, filled, invalid_dates, partitions,
     renames, repeated_hour, rounding, settings,
@@ -310,10 +311,8 @@ async fn check_computed(
         _ => None,
     });
     let name = renamed.transpose()?.unwrap_or_else(|| old.name.clone());
-    let is_computed = |column: &&Column| match &column.generated {
-        Some(generated) if generated.stored => {
-            copies || alter::mysql_may_copy(old, new, changes) || may_hide_copy(query, changes)
-        }
+    let is_computed = |column: &Column, is_copied: bool| match &column.generated {
+        Some(generated) if generated.stored => is_copied,
         Some(_) => !schema::columns::is_hidden(column) && conversion::may_change(old, new, column),
         None => copies && is_added(old, column),
     };
@@ -322,19 +321,40 @@ async fn check_computed(
         let inputs = expression::of_column(column).map(|sql| expression::inputs(new, sql));
         inputs.into_iter().flatten().filter(|it| it.is_virtual()).chain([column])
     };
-    let computed = new.columns.iter().filter(is_computed).flat_map(inputs);
-    for at in BTreeSet::from_iter(computed.map(|it| new.position(it.id))) {
+    let positions = |is_copied: bool| {
+        let computed = new.columns.iter().filter(|it| is_computed(it, is_copied)).flat_map(inputs);
+        BTreeSet::from_iter(computed.map(|it| new.position(it.id)))
+    };
+    let may_copy = copies || alter::mysql_may_copy(old, new, changes);
+    let computed_here = positions(copies);
+    for at in positions(may_copy || may_hide_copy(query, changes)) {
         let column = &new.columns[at];
         let retyped = conversion::retyped_input(old, new, column)
             .or_else(|| conversion::retyped_generated(old, new, column))
             .or_else(|| computed::redefined_input(old, new, column).filter(|_| query.is_mariadb));
         let reason = settings::statement_dependency(query, new, column, &cx)?
             .or_else(|| retyped.map(|it| format!("the new definition of the column {}", it.name)));
-        if let Some(reason) = reason
-            && count_to_two(session, old, "TRUE").await? > 0
-            && let Err(error) =
-                computed::confirm(session, &name, new, at, copies && !column.is_virtual()).await
-        {
+        let Some(reason) = reason else { continue };
+        if count_to_two(session, old, "TRUE").await? == 0 {
+            break;
+        }
+        let is_given_up = !session.engine.replication.replica.await_source().await?;
+        if is_given_up && !computed_here.contains(&at) {
+            tracing::warn!(
+                database = name.database,
+                table = name.name,
+                column = column.name,
+                "the SQL replica is promoted with a column's values from before an ALTER TABLE; \
+                 its source may have computed them again, and cannot be asked"
+            );
+            continue;
+        }
+        let under = match column.is_virtual() {
+            true => Under::AnyWithout(computed::excluded_modes(query.is_mariadb)),
+            false if copies => Under::Statement,
+            false => Under::AnyWithout(SqlMode(0)),
+        };
+        if let Err(error) = computed::confirm(session, &name, new, at, under).await {
             return Err(Error::unsupported(format!(
                 "computing values that depend on {reason}, unless the source confirms them: {}; \
                  run the statement here, skip it and COMPARE WITH REPLICATION SOURCE",

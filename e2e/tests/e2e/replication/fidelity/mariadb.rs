@@ -5,6 +5,12 @@ use super::{Case, WIDE};
 
 pub(super) const MARIADB: &[Case] = &[
     (
+        "SET binlog_format = ROW;
+        CREATE TABLE last_second (id INT PRIMARY KEY, t DATETIME(6), n BIGINT AS (t));
+        INSERT INTO last_second (id, t) VALUES (1, '2020-01-01 23:59:59.7')",
+        Stop("a virtual column that is 20200101235959 on the source"),
+    ),
+    (
         "CREATE TABLE recoded (s SET('', 'a'));\nSET binlog_format = ROW;
         INSERT INTO recoded VALUES (3);\nALTER TABLE recoded MODIFY s SET('', 'a') CHARSET latin1",
         Stop("may convert otherwise"),
