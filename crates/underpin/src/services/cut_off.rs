@@ -30,8 +30,8 @@ const WHY: &str = "this node cannot reach a majority of the nodes; use another o
 
 struct Guard {
     db: Database,
-    /// The connections on which a call has failed because the node is cut off.
-    failures: watch::Sender<BTreeMap<SocketAddr, Failure>>,
+    /// For each open connection, the last call that has failed because the node is cut off.
+    failures: Mutex<BTreeMap<SocketAddr, watch::Sender<Option<Failure>>>>,
     /// The hosts whose connections were closed for that.
     dismissed: Mutex<Vec<(IpAddr, Failure)>>,
 }
@@ -41,6 +41,9 @@ struct Failure {
     at: Instant,
     is_rocketmq: bool,
 }
+
+/// Removes a connection from [`Guard::failures`] when it ends.
+struct Registration<'a>(&'a Guard, SocketAddr);
 
 /// Serves the gRPC port with these routes.
 pub fn grpc_handler(db: &Database, routes: Router) -> StreamHandler {
@@ -69,11 +72,10 @@ async fn screen(State(guard): State<Arc<Guard>>, request: Request, next: Next) -
         false => next.run(request).await,
     };
     let has_failed = response.headers().get("grpc-status").is_some_and(|it| it == UNAVAILABLE);
-    if let Some(client) = client.filter(|_| has_failed && guard.db.is_cut_off()) {
-        guard.failures.send_modify(|all| {
-            all.retain(|_, it| it.at.elapsed() < REFUSED_FOR);
-            all.insert(client, Failure { at: Instant::now(), is_rocketmq });
-        });
+    if let Some(client) = client.filter(|_| has_failed && guard.db.is_cut_off())
+        && let Some(last) = lock(&guard.failures).get(&client)
+    {
+        last.send_replace(Some(Failure { at: Instant::now(), is_rocketmq }));
     }
     response
 }
@@ -81,11 +83,12 @@ async fn screen(State(guard): State<Arc<Guard>>, request: Request, next: Next) -
 impl Guard {
     /// Returns when a connection that has just been opened is to be closed.
     async fn dismissal(&self, client: SocketAddr) {
-        let (opened_at, mut failures) = (Instant::now(), self.failures.subscribe());
+        let (opened_at, _registration) = (Instant::now(), Registration(self, client));
+        let mut failures = lock(&self.failures).entry(client).or_default().subscribe();
         let spared_until = if self.db.is_cut_off() { opened_at + SPARED_FOR } else { opened_at };
         let counts = |it: &Failure| it.at >= if it.is_rocketmq { opened_at } else { spared_until };
-        let found = failures.wait_for(|all| all.get(&client).is_some_and(counts));
-        let failure = found.await.expect("the guard has the sender")[&client];
+        let found = failures.wait_for(|last| last.as_ref().is_some_and(counts));
+        let failure = found.await.expect("the guard has the sender").expect("a call has failed");
         self.recently_dismissed().push((client.ip(), failure));
         tokio::time::sleep(LINGER).await;
     }
@@ -103,8 +106,22 @@ impl Guard {
     }
 
     fn recently_dismissed(&self) -> MutexGuard<'_, Vec<(IpAddr, Failure)>> {
-        let mut dismissed = self.dismissed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut dismissed = lock(&self.dismissed);
         dismissed.retain(|(_, failure)| failure.at.elapsed() < REFUSED_FOR);
         dismissed
     }
+}
+
+impl Drop for Registration<'_> {
+    fn drop(&mut self) {
+        let mut failures = lock(&self.0.failures);
+        // A new connection may already have the same address.
+        if failures.get(&self.1).is_some_and(watch::Sender::is_closed) {
+            failures.remove(&self.1);
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
