@@ -75,6 +75,11 @@ impl GtidSet {
         self.of(uuid).iter().map(shared).sum()
     }
 
+    /// How many GTIDs it has.
+    pub fn total(&self) -> u64 {
+        self.0.keys().map(|uuid| self.count(*uuid, 1, NUMBER_MAX)).fold(0, u64::saturating_add)
+    }
+
     /// Whether it has this GTID.
     pub fn contains(&self, uuid: Uuid, number: u64) -> bool {
         self.count(uuid, number, number) == 1

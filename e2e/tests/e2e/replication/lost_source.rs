@@ -32,7 +32,12 @@ fn a_dead_source_need_not_confirm_values_that_the_replica_keeps() {
 fn a_source_that_has_only_refused_its_binlog_is_fenced() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
-    replica.follow(maria.address, "SOURCE_LOG_FILE = 'purged.000001'");
+    source.run("CREATE DATABASE lost;\nFLUSH BINARY LOGS");
+    wait::until("the purge", PATIENCE, || {
+        source.run("PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY");
+        (source.rows("SHOW BINARY LOGS").len() == 1).then_some(())
+    });
+    replica.follow(maria.address, BY_GTID);
     wait::until("the refusal", PATIENCE, || {
         replica.status()["Last_IO_Error"].contains("1236").then_some(())
     });
@@ -40,4 +45,9 @@ fn a_source_that_has_only_refused_its_binlog_is_fenced() {
     wait::until("the fence", PATIENCE, || {
         (source.value("SELECT @@global.read_only") == "1").then_some(())
     });
+    let former = wait::until("the report", PATIENCE, || {
+        replica.rows("SHOW FORMER SOURCE").pop().filter(|row| text(&row[2]) == "read-only")
+    });
+    assert_eq!(former[3], None, "the number of lost transactions is unknown");
+    assert!(text(&former[7]).contains("is purged"));
 }

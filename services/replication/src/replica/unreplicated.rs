@@ -4,9 +4,9 @@ use super::connection::Connection;
 use super::relay::{Gtid, Relayed};
 use super::state::{Coordinates, place};
 use super::{Mark, tail};
-use crate::Identity;
+use crate::{GtidSet, Identity};
 use serde::{Deserialize, Serialize};
-use sql_types::Result;
+use sql_types::{Error, Result};
 
 /// What a former source has committed after the promotion's position.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +40,9 @@ impl Unreplicated {
             connection.quit().await;
             return Ok(());
         }
+        if self.found.file.is_empty() {
+            self.add_purged(&mut connection, own).await?;
+        }
         let Unreplicated { after, count, found } = self;
         let read = tail::read(connection, found, |relayed, found| {
             if is_missing(relayed, after, own) {
@@ -51,6 +54,27 @@ impl Unreplicated {
             }
         });
         read.await.map(drop)
+    }
+
+    /// Without a position, the search begins at the oldest file, and would miss those before it.
+    async fn add_purged(&mut self, connection: &mut Connection, own: &Identity) -> Result<()> {
+        if !connection.is_mariadb() {
+            let question = "SELECT @@global.gtid_mode, @@global.gtid_purged";
+            let [mode, purged] = connection.first_row(question).await?;
+            if let ("ON", Ok(purged)) = (&*mode, purged.parse::<GtidSet>()) {
+                let mut missing = purged.without(&self.after.gtids).without(&self.found.gtids);
+                missing.remove_server(own.uuid);
+                self.count = self.count.saturating_add(missing.total());
+                self.found.gtids.extend(&missing);
+                return Ok(());
+            }
+        }
+        let [oldest] = connection.first_row("SHOW BINARY LOGS").await?;
+        if oldest.ends_with(".000001") {
+            return Ok(());
+        }
+        let why = format!("Its binlog before {oldest} is purged, so what only it has is unknown");
+        Err(Error::new(1236, why))
     }
 }
 
