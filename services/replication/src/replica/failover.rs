@@ -4,6 +4,7 @@
 //! So it only starts probes, which are new connections. Any answer of the source, also a refused
 //! login, means that it is alive.
 
+use super::control::no_source;
 use super::state::{self, CONFIG, Config};
 use super::{Exclusion, OpenSession, Replica, fence, is_transient, login};
 use sql_types::Result;
@@ -14,7 +15,6 @@ use std::time::Duration;
 pub const HEARTBEAT_MS_MAX: u64 = 250;
 const PAUSE: Duration = Duration::from_millis(2 * HEARTBEAT_MS_MAX);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-const SLOW_LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub async fn watch(replica: &Replica, open_session: &OpenSession) {
     let (db, mut packets, mut failing_since) = (&replica.db, 0, None);
@@ -48,21 +48,29 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
 }
 
 impl Replica {
-    /// Waits until the source answers, for an applier that must ask it something. Returns false if a
-    /// promotion has given it up.
-    pub async fn await_source(&self) -> Result<bool> {
+    /// Waits until the source answers, for an applier that must ask it something.
+    pub async fn await_source(&self) -> Result<()> {
+        let config = self.config().await?.ok_or_else(no_source)?;
         let mut has_warned = false;
-        loop {
-            let config = self.config().await?.ok_or_else(super::control::no_source)?;
-            let timeout = if config.is_parting { PROBE_TIMEOUT } else { SLOW_LOGIN_TIMEOUT };
-            let answers = answers(self, &config, timeout).await;
-            if answers || config.is_parting {
-                return Ok(answers);
-            }
+        while !answers(self, &config, login::TIMEOUT).await {
             if !std::mem::replace(&mut has_warned, true) {
                 tracing::warn!("the SQL replica waits for its source to confirm computed values");
             }
             self.db.sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Returns when a promotion has begun and the source does not answer.
+    pub async fn source_is_given_up(&self) {
+        loop {
+            self.db.sleep(PAUSE).await;
+            if let Ok(Some(config)) = self.config().await
+                && config.is_parting
+                && !answers(self, &config, PROBE_TIMEOUT).await
+            {
+                return;
+            }
         }
     }
 }

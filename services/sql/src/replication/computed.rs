@@ -148,8 +148,36 @@ pub fn check_cascades(session: &mut Session, is_mariadb: bool) -> Result<()> {
 }
 
 /// Fails unless all rows that the source still has of a table have in a column what its expression
-/// gives.
+/// gives. It waits for a source that is unreachable, and returns `None` if a promotion gives that up.
 pub async fn confirm(
+    session: &mut Session,
+    name: &TableName,
+    table: &Table,
+    at: usize,
+    under: Under,
+) -> Option<Result<()>> {
+    const ATTEMPTS: usize = 3;
+    const CONNECTION_LOST: [u16; 3] = [1053, 2003, 2013];
+    let engine = Arc::clone(&session.engine);
+    let replica = &engine.replication.replica;
+    let attempts = async {
+        let mut result = Ok(());
+        for _ in 0..ATTEMPTS {
+            replica.await_source().await?;
+            result = Box::pin(try_to_confirm(session, name, table, at, under)).await;
+            if !result.as_ref().is_err_and(|error| CONNECTION_LOST.contains(&error.code)) {
+                break;
+            }
+        }
+        result
+    };
+    tokio::select! {
+        result = attempts => Some(result),
+        () = replica.source_is_given_up() => None,
+    }
+}
+
+async fn try_to_confirm(
     session: &mut Session,
     name: &TableName,
     table: &Table,

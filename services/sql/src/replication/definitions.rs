@@ -326,7 +326,7 @@ async fn check_computed(
         BTreeSet::from_iter(computed.map(|it| new.position(it.id)))
     };
     let may_copy = copies || alter::mysql_may_copy(old, new, changes);
-    let computed_here = positions(copies);
+    let evident = positions(may_copy);
     for at in positions(may_copy || may_hide_copy(query, changes)) {
         let column = &new.columns[at];
         let retyped = conversion::retyped_input(old, new, column)
@@ -338,29 +338,30 @@ async fn check_computed(
         if count_to_two(session, old, "TRUE").await? == 0 {
             break;
         }
-        let is_given_up = !session.engine.replication.replica.await_source().await?;
-        if is_given_up && !computed_here.contains(&at) {
-            tracing::warn!(
-                database = name.database,
-                table = name.name,
-                column = column.name,
-                "the SQL replica is promoted with a column's values from before an ALTER TABLE; \
-                 its source may have computed them again, and cannot be asked"
-            );
-            continue;
-        }
         let under = match column.is_virtual() {
             true => Under::AnyWithout(computed::excluded_modes(query.is_mariadb)),
             false if copies => Under::Statement,
             false => Under::AnyWithout(SqlMode(0)),
         };
-        if let Err(error) = computed::confirm(session, &name, new, at, under).await {
-            return Err(Error::unsupported(format!(
-                "computing values that depend on {reason}, unless the source confirms them: {}; \
-                 run the statement here, skip it and COMPARE WITH REPLICATION SOURCE",
-                error.message
-            )));
-        }
+        let why = match computed::confirm(session, &name, new, at, under).await {
+            Some(Ok(())) => continue,
+            Some(Err(error)) => error.message,
+            None if evident.contains(&at) => "it does not answer".into(),
+            None => {
+                tracing::warn!(
+                    database = name.database,
+                    table = name.name,
+                    column = column.name,
+                    "the SQL replica is promoted with a column's values from before an ALTER \
+                     TABLE; its source has computed them again if a setting made it copy the table"
+                );
+                continue;
+            }
+        };
+        return Err(Error::unsupported(format!(
+            "computing values that depend on {reason}, unless the source confirms them: {why}; run \
+             the statement here, skip it and COMPARE WITH REPLICATION SOURCE"
+        )));
     }
     Ok(())
 }
