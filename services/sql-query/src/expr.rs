@@ -293,8 +293,8 @@ impl Expr {
 
     /// Whether it is a column or a variable whose date another column [takes as it
     /// is](sql_types::copies_date).
-    pub fn is_copied_date(&self, to: &Type, mode: sql_types::SqlMode) -> bool {
-        matches!(self.op, Op::Slot(_) | Op::Local(_)) && sql_types::copies_date(&self.ty, to, mode)
+    pub fn is_copied_date(&self, to: &Type, cx: &sql_types::Context) -> bool {
+        matches!(self.op, Op::Slot(_) | Op::Local(_)) && sql_types::copies_date(&self.ty, to, cx)
     }
 
     pub fn as_slot(&self) -> Option<Slot> {

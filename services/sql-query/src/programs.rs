@@ -134,7 +134,7 @@ pub fn store_local(
     name: &str,
     cx: &Context,
 ) -> Result<Value> {
-    if sql_types::copies_date(from, to, cx.mode) {
+    if sql_types::copies_date(from, to, cx) {
         return Ok(value);
     }
     let value = match from.kind {

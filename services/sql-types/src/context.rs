@@ -27,6 +27,9 @@ pub struct Context {
     pub lacks_collation: bool,
     /// Whether warnings are errors: true for writes in strict mode without IGNORE.
     pub strict: bool,
+    /// Whether computing with a day that does not exist is an error. Servers disagree about the
+    /// results, so a replica sets this for statement events.
+    pub refuses_invalid_dates: bool,
     /// The longest string that a function may return.
     pub max_allowed_packet: usize,
     /// The longest result of GROUP_CONCAT, in bytes.
@@ -58,6 +61,7 @@ impl Context {
             collation: Collation::DEFAULT,
             lacks_collation: false,
             strict: false,
+            refuses_invalid_dates: false,
             max_allowed_packet: 64 << 20,
             group_concat_max_len: 1024,
             div_precision_increment: 4,
@@ -184,28 +188,32 @@ impl Serialize for Context {
             collation,
             lacks_collation,
             strict,
+            refuses_invalid_dates,
             max_allowed_packet,
             group_concat_max_len,
             div_precision_increment,
             state: _,
         } = self;
         let limits = (max_allowed_packet, group_concat_max_len, div_precision_increment);
-        (mode.0, zone.to_string(), now_micros, collation, lacks_collation, strict, limits)
+        let checks = (strict, refuses_invalid_dates);
+        (mode.0, zone.to_string(), now_micros, collation, lacks_collation, checks, limits)
             .serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Context {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Context, D::Error> {
-        let (mode, zone, now_micros, collation, lacks_collation, strict, limits) =
+        let (mode, zone, now_micros, collation, lacks_collation, checks, limits) =
             <(u64, String, _, _, _, _, _)>::deserialize(deserializer)?;
         let (max_allowed_packet, group_concat_max_len, div_precision_increment) = limits;
+        let (strict, refuses_invalid_dates) = checks;
         Ok(Context {
             mode: SqlMode(mode),
             zone: TimeZone::parse(&zone).map_err(serde::de::Error::custom)?,
             collation,
             lacks_collation,
             strict,
+            refuses_invalid_dates,
             max_allowed_packet,
             group_concat_max_len,
             div_precision_increment,

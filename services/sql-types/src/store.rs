@@ -41,11 +41,12 @@ pub fn store(value: Value, to: &Type, column: &str, row: u64, cx: &Context) -> R
 
 /// Whether a column's date goes into another column without a check, so that a day such as
 /// `2020-02-31` stays. MySQL does that between equal types, unless the mode forbids zeros.
-pub fn copies_date(from: &Type, to: &Type, mode: SqlMode) -> bool {
+pub fn copies_date(from: &Type, to: &Type, cx: &Context) -> bool {
     matches!(to.kind, Kind::Date | Kind::DateTime)
         && (from.kind, from.scale) == (to.kind, to.scale)
-        && !mode.has(SqlMode::NO_ZERO_DATE)
-        && !mode.has(SqlMode::NO_ZERO_IN_DATE)
+        && !cx.refuses_invalid_dates
+        && !cx.mode.has(SqlMode::NO_ZERO_DATE)
+        && !cx.mode.has(SqlMode::NO_ZERO_IN_DATE)
 }
 
 /// For ENUM and SET, dates, times and JSON are labels, and not numbers.

@@ -332,7 +332,7 @@ impl Run<'_> {
                 Ok(self.session.programs().map_or(Value::Null, |it| it.local_value(*at)))
             }
             Op::Convert => convert_keeping_bytes(first(), &expr.args[0].ty, &expr.ty, self.cx),
-            Op::Store(_) if expr.args[0].is_copied_date(&expr.ty, self.cx.mode) => Ok(first()),
+            Op::Store(_) if expr.args[0].is_copied_date(&expr.ty, self.cx) => Ok(first()),
             Op::Store(column) => store(recoded(), &expr.ty, column, 1, self.cx),
             Op::Fit(column) => {
                 let strict = self.cx.strict || self.cx.mode.is_strict();

@@ -28,7 +28,7 @@ impl InsertPlan {
         let (interleaves, mut number) = (self.interleaves(run), 0);
         let (wanted, mut found) = (run.positions(limit)?, 0);
         for (output, &at) in query.outputs.iter().zip(&self.columns) {
-            if output.is_copied_date(&self.writer.table().columns[at].ty, run.cx.mode) {
+            if output.is_copied_date(&self.writer.table().columns[at].ty, run.cx) {
                 inserter.copied.push(at);
             }
         }

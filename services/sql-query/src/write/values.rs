@@ -87,7 +87,7 @@ impl Target {
         place: Place,
         run: &Run<'_>,
     ) -> Result<Value> {
-        if expr.is_copied_date(&self.table().columns[at].ty, run.cx.mode) {
+        if expr.is_copied_date(&self.table().columns[at].ty, run.cx) {
             return Ok(value);
         }
         self.convert(at, self.recode(at, value, expr), place, run)
@@ -276,7 +276,11 @@ impl Target {
         for Assignment { column, value } in assignments {
             let value = match value {
                 // `SET d = d` keeps any date in every mode.
-                Some(expr) if expr.ty.has_date() && expr.as_slot() == Some(first + column) => {
+                Some(expr)
+                    if expr.ty.has_date()
+                        && !run.cx.refuses_invalid_dates
+                        && expr.as_slot() == Some(first + column) =>
+                {
                     continue;
                 }
                 Some(expr) => {

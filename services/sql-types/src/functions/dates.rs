@@ -7,7 +7,7 @@ use crate::time::parse::full_year;
 use crate::time::{DAY, HOUR, MINUTE, SECOND, days_in_month, format};
 use crate::types::check_precision;
 use crate::work::spend;
-use crate::{DateTime, Decimal, Error, Kind, Result, SqlMode, Time, Type, Value};
+use crate::{Coercibility, DateTime, Decimal, Error, Kind, Result, SqlMode, Time, Type, Value};
 
 const PATTERN_BYTES_MAX: usize = 16 << 10;
 
@@ -21,7 +21,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     Definition { volatile_up_to: Some(0), ..define("unix_timestamp", (0, 1), unix_type, to_unix) },
     define("from_unixtime", (1, 2), from_unix_type, from_unix),
     define("date", (1, 1), date_type, |c| {
-        Ok(c[0].to_datetime(c.cx)?.map(|date| Value::Date(date.midnight())).into())
+        Ok(c.date_under(0, c.cx.mode)?.map(|date| Value::Date(date.midnight())).into())
     }),
     define(
         "time",
@@ -129,10 +129,27 @@ impl Binding<'_> {
 }
 
 impl Call<'_> {
-    /// An argument as a date that has a month and a day. A text or a number without them warns.
-    pub(super) fn calendar_date(&self, at: usize) -> Result<Option<DateTime>> {
+    /// An argument as a date. With `refuses_invalid_dates`, it must be valid under `mode`.
+    fn date_under(&self, at: usize, mode: SqlMode) -> Result<Option<DateTime>> {
         match self[at].to_datetime(self.cx)? {
-            Some(date) if !date.is_complete() && self.site.types[at].has_date() => Ok(None),
+            Some(date) if self.cx.refuses_invalid_dates && !date.is_allowed(mode) => {
+                Err(Error::unsupported(format!(
+                    "statement events that compute with the date {}; set binlog_format=ROW on the \
+                     source",
+                    date.date_text()
+                )))
+            }
+            date => Ok(date),
+        }
+    }
+
+    /// An argument as a date that has a month and a day. Only a date column may lack them without a
+    /// warning.
+    pub(super) fn calendar_date(&self, at: usize) -> Result<Option<DateTime>> {
+        let ty = &self.site.types[at];
+        let is_column = ty.has_date() && ty.coercibility == Coercibility::Implicit;
+        match self.date_under(at, SqlMode::default())? {
+            Some(date) if !date.is_complete() && is_column => Ok(None),
             Some(date) if !date.is_complete() => {
                 self.cx.warn(Error::incorrect("datetime", &self.bytes(at))).map(|()| None)
             }
@@ -197,7 +214,10 @@ fn to_unix(c: &Call) -> Result<Value> {
     let micros = match c.arguments {
         [] => c.cx.now_micros,
         [Value::Timestamp(utc)] => utc.unix_micros(),
-        _ => c.calendar_date(0)?.map_or(0, |local| c.cx.zone.to_utc(local).unix_micros()),
+        _ => {
+            let local = c.calendar_date(0)?.filter(|date| date.is_allowed(SqlMode::default()));
+            local.map_or(0, |local| c.cx.zone.to_utc(local).unix_micros())
+        }
     };
     let micros = if (SECOND..=UNIX_MICROS_MAX).contains(&micros) { micros } else { 0 };
     Ok(match c.ty.scale {

@@ -7,7 +7,7 @@ use super::repeatable;
 use crate::schema::expression;
 use sql_query::schema::{Column, Table};
 use sql_query::{BoundCall, describe_expression, expression_calls, unusual_form};
-use sql_types::{Argument, Coercibility, Context, Kind, Result, SqlMode, Type, Value};
+use sql_types::{Argument, Coercibility, Context, Kind, Result, Type, Value};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
@@ -83,7 +83,9 @@ fn unlisted_part(
 fn is_copy_of_date(calls: &[BoundCall]) -> bool {
     let [BoundCall { arguments, .. }] = calls else { return false };
     let (from, to) = (&arguments[0].ty, &arguments[1].ty);
-    !is_computed(from) && sql_types::copies_date(from, to, SqlMode(0))
+    !is_computed(from)
+        && matches!(to.kind, Kind::Date | Kind::DateTime)
+        && (from.kind, from.scale) == (to.kind, to.scale)
 }
 
 fn unlisted_call(calls: &[BoundCall]) -> Option<String> {

@@ -273,7 +273,11 @@ async fn fill(
     let positions: Vec<usize> = names.filter_map(|name| table.column_named(name)).collect();
     op.session.overlay = Some(Arc::clone(table));
     op.session.replication.fills_table = true;
-    let writer = TableWriter::new(Arc::clone(table), op.session, op.cx)?;
+    let mut writer = TableWriter::new(Arc::clone(table), op.session, op.cx)?;
+    let copied = source.columns.iter().zip(&positions).filter(|&(from, &to)| {
+        from.origin.is_some() && sql_types::copies_date(&from.ty, &table.columns[to].ty, op.cx)
+    });
+    writer.skip_conversion(copied.map(|(_, &to)| to).collect());
     // The rows of a temporary table belong to the open transaction, like any others.
     let open = op.session.transactions.enclosing().filter(|_| table.temporary);
     let txn = open.clone().unwrap_or_else(|| op.txn.clone());

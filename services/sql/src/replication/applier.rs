@@ -331,6 +331,7 @@ impl Applier {
     ) -> Result<()> {
         settings::check_text(&statement.query)?;
         let mut cx = self.adopt(&statement.query).await?;
+        cx.refuses_invalid_dates = true;
         let parsed = sql_query::parse(text, cx.mode).map_err(determinism::advise)?;
         self.adopt_values(statement);
         self.session.planning = Default::default();
@@ -457,6 +458,8 @@ impl Applier {
             definitions::check(&mut self.session, query, &definition, &tokens).await?;
         }
         check_local_times(&self.session, &cx)?;
+        cx.refuses_invalid_dates =
+            matches!(&definition, Definition::CreateTable(it) if it.query.is_some());
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }
 

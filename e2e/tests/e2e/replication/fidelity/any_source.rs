@@ -5,6 +5,19 @@ use super::{Case, RECOMPUTED, WIDE};
 
 pub(super) const ANY_SOURCE: &[Case] = &[
     (
+        "SET sql_mode = 'ALLOW_INVALID_DATES', binlog_format = ROW;
+        CREATE TABLE no_days (id INT PRIMARY KEY, d DATETIME);
+        INSERT INTO no_days VALUES (1, '2020-02-31'), (2, '0000-00-00');
+        SET sql_mode = '', binlog_format = STATEMENT;
+        DELETE FROM no_days WHERE id = 1 AND d + INTERVAL 1 DAY < '2021-01-01'",
+        Stop("compute with the date 2020-02-31"),
+    ),
+    (
+        "SET sql_mode = 'NO_ZERO_DATE', binlog_format = STATEMENT;
+        DELETE FROM no_days WHERE id = 2 AND DATE(d) IS NULL",
+        Stop("compute with the date 0000-00-00"),
+    ),
+    (
         "SET sql_mode = 'ALLOW_INVALID_DATES';\nCREATE TABLE leap (id INT PRIMARY KEY, d DATE);
         INSERT INTO leap VALUES (1, '2020-02-29'), (2, '0000-00-00');
         SET sql_mode = 'NO_ZERO_DATE';\nALTER TABLE leap ADD CHECK (id > 0)",
