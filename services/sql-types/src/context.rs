@@ -27,9 +27,9 @@ pub struct Context {
     pub lacks_collation: bool,
     /// Whether warnings are errors: true for writes in strict mode without IGNORE.
     pub strict: bool,
-    /// Whether computing with a day that does not exist is an error. Servers disagree about the
-    /// results, so a replica sets this for statement events.
-    pub refuses_invalid_dates: bool,
+    /// The server whose statement event a replica runs. Computing with a day that does not exist is
+    /// then an error, because servers disagree about the results.
+    pub replicates: Option<Server>,
     /// The longest string that a function may return.
     pub max_allowed_packet: usize,
     /// The longest result of GROUP_CONCAT, in bytes.
@@ -37,6 +37,15 @@ pub struct Context {
     /// How many digits a division adds to the scale.
     pub div_precision_increment: u8,
     state: Mutex<State>,
+}
+
+/// A kind of server that has run a statement before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Server {
+    /// MySQL, or another cluster.
+    MySql,
+    /// MariaDB.
+    MariaDb,
 }
 
 #[derive(Debug)]
@@ -61,7 +70,7 @@ impl Context {
             collation: Collation::DEFAULT,
             lacks_collation: false,
             strict: false,
-            refuses_invalid_dates: false,
+            replicates: None,
             max_allowed_packet: 64 << 20,
             group_concat_max_len: 1024,
             div_precision_increment: 4,
@@ -188,14 +197,14 @@ impl Serialize for Context {
             collation,
             lacks_collation,
             strict,
-            refuses_invalid_dates,
+            replicates,
             max_allowed_packet,
             group_concat_max_len,
             div_precision_increment,
             state: _,
         } = self;
         let limits = (max_allowed_packet, group_concat_max_len, div_precision_increment);
-        let checks = (strict, refuses_invalid_dates);
+        let checks = (strict, replicates);
         (mode.0, zone.to_string(), now_micros, collation, lacks_collation, checks, limits)
             .serialize(serializer)
     }
@@ -206,14 +215,14 @@ impl<'de> Deserialize<'de> for Context {
         let (mode, zone, now_micros, collation, lacks_collation, checks, limits) =
             <(u64, String, _, _, _, _, _)>::deserialize(deserializer)?;
         let (max_allowed_packet, group_concat_max_len, div_precision_increment) = limits;
-        let (strict, refuses_invalid_dates) = checks;
+        let (strict, replicates) = checks;
         Ok(Context {
             mode: SqlMode(mode),
             zone: TimeZone::parse(&zone).map_err(serde::de::Error::custom)?,
             collation,
             lacks_collation,
             strict,
-            refuses_invalid_dates,
+            replicates,
             max_allowed_packet,
             group_concat_max_len,
             div_precision_increment,

@@ -50,7 +50,7 @@ pub use aggregate::{Accumulator, Aggregate, Merging, Partial};
 pub use alter::alter;
 pub use collation::{Charset, Collation, recode, recode_literal};
 pub use compare::Comparator;
-pub use context::Context;
+pub use context::{Context, Server};
 pub use convert::convert;
 pub use decimal::Decimal;
 pub use error::{Error, Level, Result, Signaled, Warning};

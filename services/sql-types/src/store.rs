@@ -44,7 +44,7 @@ pub fn store(value: Value, to: &Type, column: &str, row: u64, cx: &Context) -> R
 pub fn copies_date(from: &Type, to: &Type, cx: &Context) -> bool {
     matches!(to.kind, Kind::Date | Kind::DateTime)
         && (from.kind, from.scale) == (to.kind, to.scale)
-        && !cx.refuses_invalid_dates
+        && cx.replicates.is_none()
         && !cx.mode.has(SqlMode::NO_ZERO_DATE)
         && !cx.mode.has(SqlMode::NO_ZERO_IN_DATE)
 }

@@ -278,7 +278,7 @@ impl Target {
                 // `SET d = d` keeps any date in every mode.
                 Some(expr)
                     if expr.ty.has_date()
-                        && !run.cx.refuses_invalid_dates
+                        && run.cx.replicates.is_none()
                         && expr.as_slot() == Some(first + column) =>
                 {
                     continue;

@@ -74,7 +74,11 @@ fn add(c: &Call, date: usize, unit: usize, sign: i128) -> Result<Value> {
     let Some(start) = c.calendar_date(date)? else { return Ok(Value::Null) };
     let has_time =
         unit.last > Field::Day || c[date].read_datetime(c.cx).is_some_and(|parsed| parsed.has_time);
-    interval.after(start).map_or_else(overflow, |sum| Ok(date_result(c, sum, has_time)))
+    let Some(sum) = interval.after(start) else { return overflow() };
+    if sum.year == 0 {
+        c.refuse_if_replicated(sum)?;
+    }
+    Ok(date_result(c, sum, has_time))
 }
 
 fn date_result(c: &Call, date: DateTime, has_time: bool) -> Value {

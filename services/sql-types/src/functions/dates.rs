@@ -7,7 +7,9 @@ use crate::time::parse::full_year;
 use crate::time::{DAY, HOUR, MINUTE, SECOND, days_in_month, format};
 use crate::types::check_precision;
 use crate::work::spend;
-use crate::{Coercibility, DateTime, Decimal, Error, Kind, Result, SqlMode, Time, Type, Value};
+use crate::{
+    Coercibility, DateTime, Decimal, Error, Kind, Result, Server, SqlMode, Time, Type, Value,
+};
 
 const PATTERN_BYTES_MAX: usize = 16 << 10;
 
@@ -20,9 +22,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     define("curtime,current_time,utc_time", (0, 1), clock_type, now).volatile(),
     Definition { volatile_up_to: Some(0), ..define("unix_timestamp", (0, 1), unix_type, to_unix) },
     define("from_unixtime", (1, 2), from_unix_type, from_unix),
-    define("date", (1, 1), date_type, |c| {
-        Ok(c.date_under(0, c.cx.mode)?.map(|date| Value::Date(date.midnight())).into())
-    }),
+    define("date", (1, 1), date_type, day_of),
     define(
         "time",
         (1, 1),
@@ -129,18 +129,14 @@ impl Binding<'_> {
 }
 
 impl Call<'_> {
-    /// An argument as a date. With `refuses_invalid_dates`, it must be valid under `mode`.
-    fn date_under(&self, at: usize, mode: SqlMode) -> Result<Option<DateTime>> {
-        match self[at].to_datetime(self.cx)? {
-            Some(date) if self.cx.refuses_invalid_dates && !date.is_allowed(mode) => {
-                Err(Error::unsupported(format!(
-                    "statement events that compute with the date {}; set binlog_format=ROW on the \
-                     source",
-                    date.date_text()
-                )))
-            }
-            date => Ok(date),
-        }
+    /// Fails in a statement event, whose source may have computed something else with this date.
+    pub(super) fn refuse_if_replicated(&self, date: DateTime) -> Result<()> {
+        self.cx.replicates.map_or(Ok(()), |_| {
+            Err(Error::unsupported(format!(
+                "statement events that compute with the date {}; set binlog_format=ROW on the source",
+                date.date_text()
+            )))
+        })
     }
 
     /// An argument as a date that has a month and a day. Only a date column may lack them without a
@@ -148,7 +144,11 @@ impl Call<'_> {
     pub(super) fn calendar_date(&self, at: usize) -> Result<Option<DateTime>> {
         let ty = &self.site.types[at];
         let is_column = ty.has_date() && ty.coercibility == Coercibility::Implicit;
-        match self.date_under(at, SqlMode::default())? {
+        let date = self[at].to_datetime(self.cx)?;
+        if let Some(date) = date.filter(|it| it.year == 0 || !it.is_allowed(SqlMode::default())) {
+            self.refuse_if_replicated(date)?;
+        }
+        match date {
             Some(date) if !date.is_complete() && is_column => Ok(None),
             Some(date) if !date.is_complete() => {
                 self.cx.warn(Error::incorrect("datetime", &self.bytes(at))).map(|()| None)
@@ -171,6 +171,17 @@ pub(super) fn time_result(c: &Call, time: Option<Time>) -> Result<Value> {
 
 fn date_type(_: &mut Binding) -> Result<Type> {
     Ok(Type::new(Kind::Date))
+}
+
+fn day_of(c: &Call) -> Result<Value> {
+    let Some(date) = c[0].to_datetime(c.cx)? else { return Ok(Value::Null) };
+    // MariaDB applies the mode to any stored date, and MySQL only to a TIMESTAMP.
+    let is_checked =
+        c.cx.replicates == Some(Server::MariaDb) || matches!(c[0], Value::Timestamp(_));
+    if is_checked && !date.is_allowed(c.cx.mode) {
+        c.refuse_if_replicated(date)?;
+    }
+    Ok(Value::Date(date.midnight()))
 }
 
 fn year_type(_: &mut Binding) -> Result<Type> {

@@ -121,6 +121,12 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
         return filled;
     }
     let outcome = filled?;
+    if op.cx.replicates.is_some() && op.cx.warning_count() > 0 {
+        return Err(Error::unsupported(
+            "the event of a CREATE TABLE … SELECT that warns, since the source may have stored \
+             other values; set binlog_format=ROW on the source",
+        ));
+    }
     check_local_times(op.session, op.cx)?;
     let mut edit = op.edit().await?;
     stored.complete_since = edit.catalog().generation;

@@ -26,7 +26,7 @@ use sql_query::schema::{AutoIncrement, Table, TableId, TableName};
 use sql_query::syntax::TokenWithSpan;
 use sql_query::{Environment, Plan, RowFinder, TableWriter, store_error};
 use sql_store::{Mode, Transaction, Wait};
-use sql_types::{Charset, Collation, Context, Error, Result, SqlMode};
+use sql_types::{Charset, Collation, Context, Error, Result, Server, SqlMode};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -331,7 +331,7 @@ impl Applier {
     ) -> Result<()> {
         settings::check_text(&statement.query)?;
         let mut cx = self.adopt(&statement.query).await?;
-        cx.refuses_invalid_dates = true;
+        cx.replicates = Some(server_of(&statement.query));
         let parsed = sql_query::parse(text, cx.mode).map_err(determinism::advise)?;
         self.adopt_values(statement);
         self.session.planning = Default::default();
@@ -458,8 +458,9 @@ impl Applier {
             definitions::check(&mut self.session, query, &definition, &tokens).await?;
         }
         check_local_times(&self.session, &cx)?;
-        cx.refuses_invalid_dates =
-            matches!(&definition, Definition::CreateTable(it) if it.query.is_some());
+        if matches!(&definition, Definition::CreateTable(it) if it.query.is_some()) {
+            cx.replicates = Some(server_of(query));
+        }
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }
 
@@ -477,6 +478,10 @@ impl Applier {
         }
         Ok(())
     }
+}
+
+fn server_of(query: &Query) -> Server {
+    if query.is_mariadb { Server::MariaDb } else { Server::MySql }
 }
 
 /// Whether Underpin itself may give the rows other values when it runs a definition again.

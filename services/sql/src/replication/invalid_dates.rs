@@ -1,10 +1,13 @@
-//! Refuses a schema change that may have cleared dates on the source and not here, or the reverse.
+//! Finds the invalid dates with which a schema change may have had other results on the source.
 //!
-//! That depends on whether a server [copies the table](crate::ddl::dates), which no event shows.
+//! A server clears them if it [copies the table](crate::ddl::dates), which no event shows.
 
+use super::definitions::count_to_two;
 use crate::binlog::generated::{BATCH_ROWS, isolated_writer};
 use crate::ddl::dates;
+use crate::schema::expression;
 use crate::session::Session;
+use crate::text::quote_name;
 use replication::{Query, Setting};
 use sql_query::Environment;
 use sql_query::schema::{Column, Table};
@@ -43,4 +46,25 @@ pub async fn check(session: &mut Session, query: &Query, old: &Table, new: &Tabl
         let Some(last) = rows.last() else { return Ok(()) };
         after = Some(last.key.clone());
     }
+}
+
+/// An input of a computed column that may have a day which does not exist, or one of the year 0.
+/// MariaDB's functions treat these otherwise than MySQL's.
+pub async fn doubtful_input<'a>(
+    session: &mut Session,
+    (old, new): (&Table, &'a Table),
+    column: &Column,
+) -> Result<Option<&'a Column>> {
+    let Some(sql) = expression::of_column(column) else { return Ok(None) };
+    for input in Vec::from_iter(expression::inputs(new, sql).filter(|it| it.ty.has_date())) {
+        let is_same = |it: &&Column| it.id == input.id && it.ty == input.ty;
+        let Some(before) = old.columns.iter().find(is_same) else { return Ok(Some(input)) };
+        let d = quote_name(&before.name);
+        let condition =
+            format!("YEAR({d}) * MONTH({d}) * DAY({d}) = 0 OR DAY({d}) > DAY(LAST_DAY({d}))");
+        if count_to_two(session, old, &condition).await? > 0 {
+            return Ok(Some(input));
+        }
+    }
+    Ok(None)
 }

@@ -13,9 +13,11 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         Stop("compute with the date 2020-02-31"),
     ),
     (
-        "SET sql_mode = 'NO_ZERO_DATE', binlog_format = STATEMENT;
-        DELETE FROM no_days WHERE id = 2 AND DATE(d) IS NULL",
-        Stop("compute with the date 0000-00-00"),
+        "SET binlog_format = ROW;\nCREATE TABLE first_days (d DATE);
+        INSERT INTO first_days VALUES ('0001-01-01');
+        SET sql_mode = '', binlog_format = STATEMENT;
+        DELETE FROM first_days WHERE d - INTERVAL 1 DAY > '2021-01-01'",
+        Stop("compute with the date 0000-"),
     ),
     (
         "SET sql_mode = 'ALLOW_INVALID_DATES';\nCREATE TABLE leap (id INT PRIMARY KEY, d DATE);

@@ -5,6 +5,23 @@ use super::{Case, WIDE};
 
 pub(super) const MARIADB: &[Case] = &[
     (
+        "SET sql_mode = 'ALLOW_INVALID_DATES', binlog_format = ROW;
+        CREATE TABLE odd_days (id INT PRIMARY KEY, d DATETIME);
+        INSERT INTO odd_days VALUES (1, '2020-02-31'), (2, '0000-00-00');
+        SET sql_mode = '', binlog_format = STATEMENT;\nCREATE TABLE odd_copy SELECT * FROM odd_days",
+        Stop("a CREATE TABLE … SELECT that warns"),
+    ),
+    (
+        "DELETE FROM odd_days WHERE id = 1;
+        SET sql_mode = 'NO_ZERO_DATE', binlog_format = STATEMENT;
+        DELETE FROM odd_days WHERE DATE(d) < '2020-01-01'",
+        Stop("compute with the date 0000-00-00"),
+    ),
+    (
+        "SET sql_mode = 'NO_ZERO_DATE';\nALTER TABLE odd_days ADD g DATE AS (DATE(d)) STORED",
+        Stop("invalid dates in the column d"),
+    ),
+    (
         "SET binlog_format = ROW;
         CREATE TABLE last_second (id INT PRIMARY KEY, t DATETIME(6), n BIGINT AS (t));
         INSERT INTO last_second (id, t) VALUES (1, '2020-01-01 23:59:59.7')",
