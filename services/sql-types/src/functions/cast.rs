@@ -75,10 +75,10 @@ impl Function {
                 }
             }
             Cast::Date => (Type::new(Kind::Date), |c| {
-                Ok(c[0].to_datetime(c.cx)?.map(|date| Value::Date(date.midnight())).into())
+                Ok(c.cast_date()?.map(|date| Value::Date(date.midnight())).into())
             }),
             Cast::DateTime(count) => (Type::datetime(digits(count)?), |c| {
-                let time = c[0].to_datetime(c.cx)?;
+                let time = c.cast_date()?;
                 Ok(time.and_then(|t| t.round(c.ty.scale, c.cx.mode)).map(Value::DateTime).into())
             }),
             Cast::Time(count) => (Type::time(digits(count)?), |c| {

@@ -18,7 +18,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         (1, 2),
         |b| Ok(Type::datetime(fraction(b))),
         |c| match c.count() {
-            1 => Ok(c[0].to_datetime(c.cx)?.map(|date| date_result(c, date, true)).into()),
+            1 => Ok(c.cast_date()?.map(|date| date_result(c, date, true)).into()),
             _ => add_time(c, 1),
         },
     ),

@@ -22,7 +22,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     define("curtime,current_time,utc_time", (0, 1), clock_type, now).volatile(),
     Definition { volatile_up_to: Some(0), ..define("unix_timestamp", (0, 1), unix_type, to_unix) },
     define("from_unixtime", (1, 2), from_unix_type, from_unix),
-    define("date", (1, 1), date_type, day_of),
+    define("date", (1, 1), date_type, |c| {
+        Ok(c.cast_date()?.map(|date| Value::Date(date.midnight())).into())
+    }),
     define(
         "time",
         (1, 1),
@@ -139,6 +141,20 @@ impl Call<'_> {
         })
     }
 
+    /// The argument of a cast to a date. NO_ZERO_DATE makes a zero TIMESTAMP NULL without a warning,
+    /// but not a zero of the other types.
+    pub(super) fn cast_date(&self) -> Result<Option<DateTime>> {
+        let date = self[0].to_datetime(self.cx)?;
+        let is_timestamp = matches!(self[0], Value::Timestamp(_));
+        // MariaDB applies the mode to every type, and MySQL's COALESCE skips such a TIMESTAMP.
+        match date.filter(|date| !date.is_allowed(self.cx.mode)) {
+            Some(date) if is_timestamp || self.cx.replicates == Some(Server::MariaDb) => {
+                self.refuse_if_replicated(date).map(|()| None)
+            }
+            _ => Ok(date),
+        }
+    }
+
     /// An argument as a date that has a month and a day. Only a date column may lack them without a
     /// warning.
     pub(super) fn calendar_date(&self, at: usize) -> Result<Option<DateTime>> {
@@ -171,17 +187,6 @@ pub(super) fn time_result(c: &Call, time: Option<Time>) -> Result<Value> {
 
 fn date_type(_: &mut Binding) -> Result<Type> {
     Ok(Type::new(Kind::Date))
-}
-
-fn day_of(c: &Call) -> Result<Value> {
-    let Some(date) = c[0].to_datetime(c.cx)? else { return Ok(Value::Null) };
-    // MariaDB applies the mode to any stored date, and MySQL only to a TIMESTAMP.
-    let is_checked =
-        c.cx.replicates == Some(Server::MariaDb) || matches!(c[0], Value::Timestamp(_));
-    if is_checked && !date.is_allowed(c.cx.mode) {
-        c.refuse_if_replicated(date)?;
-    }
-    Ok(Value::Date(date.midnight()))
 }
 
 fn year_type(_: &mut Binding) -> Result<Type> {

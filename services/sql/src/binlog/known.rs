@@ -95,6 +95,7 @@ fn unlisted_call(calls: &[BoundCall]) -> Option<String> {
     };
     let (chooses_real, chooses_float) =
         (chooses(Type::is_real), chooses(|it| it.kind == Kind::Float));
+    let chooses_timestamp = chooses(|it| it.kind == Kind::Timestamp);
     let scales = calls.iter().any(|call| match &*call.name {
         "+" | "-" | "%" | "mod" => call.arguments.iter().any(|it| it.ty.kind == Kind::Decimal),
         name => matches!(name, "*" | "/"),
@@ -102,6 +103,7 @@ fn unlisted_call(calls: &[BoundCall]) -> Option<String> {
     let is_in = |class, argument: &Argument| match class {
         'r' => is_in('f', argument) && !(chooses_real && is_computed(&argument.ty)),
         'W' => is_in(class, argument) && !chooses_float,
+        'D' if chooses_timestamp => is_in('K', argument),
         'p' => is_in('d', argument) && !scales,
         _ => is_in(class, argument),
     };

@@ -96,6 +96,7 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
         // Without autocommit, the query has begun a transaction that could not see the new table.
         op.session.transactions.commit().await?;
     }
+    let query_warnings = op.cx.warning_count();
     let columns = source.as_ref().map_or(&[][..], |source| &source.columns);
     let mut stored = define(op, name, statement, columns)?;
     let strict = op.session.variables.settings.foreign_key_checks;
@@ -109,6 +110,7 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
     if statement.temporary {
         op.session.engine.scratch.mark(&op.session.store, id).await?;
     }
+    let definition_warnings = op.cx.warning_count() - query_warnings;
     let filled = match source.zip(statement.query.as_ref()) {
         Some((source, (_, on_duplicate))) => fill(op, &stored.table, source, *on_duplicate).await,
         None => Ok(Outcome::default()),
@@ -121,7 +123,7 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
         return filled;
     }
     let outcome = filled?;
-    if op.cx.replicates.is_some() && op.cx.warning_count() > 0 {
+    if op.cx.replicates.is_some() && op.cx.warning_count() > definition_warnings {
         return Err(Error::unsupported(
             "the event of a CREATE TABLE … SELECT that warns, since the source may have stored \
              other values; set binlog_format=ROW on the source",

@@ -57,6 +57,10 @@ pub async fn doubtful_input<'a>(
 ) -> Result<Option<&'a Column>> {
     let Some(sql) = expression::of_column(column) else { return Ok(None) };
     for input in Vec::from_iter(expression::inputs(new, sql).filter(|it| it.ty.has_date())) {
+        let is_plain = expression::of_column(input).is_none();
+        if input.id.0 >= old.next_column_id && is_plain && input.absent_value.is_null() {
+            continue;
+        }
         let is_same = |it: &&Column| it.id == input.id && it.ty == input.ty;
         let Some(before) = old.columns.iter().find(is_same) else { return Ok(Some(input)) };
         let d = quote_name(&before.name);
