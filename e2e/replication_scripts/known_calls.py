@@ -44,6 +44,7 @@ FORMS = {
 }
 NO_SUCH_CALL = [1064, 1305, 1582]
 CONDITIONALS = ["case", "nullif", "greatest", "least"]
+DATE_MODES = ["", "NO_ZERO_DATE,NO_ZERO_IN_DATE", "ALLOW_INVALID_DATES"]
 
 Rows = dict[int, tuple[bytes | None, ...]]
 
@@ -62,13 +63,15 @@ class Server:
         targets = [f"s{at} {ty}" for at, ty in enumerate(values.ALL_TARGETS)]
         for statement in [
             "SET NAMES utf8mb4 COLLATE utf8mb4_0900_ai_ci",
-            "SET sql_mode = '', time_zone = '+02:00', timestamp = 1711846799.5, sql_log_bin = 0",
+            "SET sql_mode = 'ALLOW_INVALID_DATES'",
+            "SET time_zone = '+02:00', timestamp = 1711846799.5, sql_log_bin = 0",
             "DROP DATABASE IF EXISTS known",
             "CREATE DATABASE known COLLATE utf8mb4_0900_ai_ci",
             "USE known",
             f"CREATE TABLE t (id INT PRIMARY KEY, {values.DEFINITIONS})",
             f"CREATE TABLE s (id INT PRIMARY KEY, {', '.join(targets)})",
             f"INSERT INTO t VALUES {', '.join(rows)}",
+            "SET sql_mode = ''",
         ]:
             self.cursor.execute(statement)
 
@@ -184,14 +187,18 @@ def main() -> None:
     for name, signatures in entries():
         if options.only and name not in options.only:
             continue
-        for words in signatures:
+        for words, mode in itertools.product(signatures, DATE_MODES):
+            if mode and not set("DK") & set("".join(words)):
+                continue
+            for server in servers:
+                server.cursor.execute(f"SET sql_mode = '{mode}'")
             random, compared = Random(f"{options.seed} {name} {words}"), 0
             for statements in trials(servers[0], random, name, words, options.draws):
                 count, difference = compare(servers, statements, options.rows)
                 compared += count
                 if difference:
                     faults += 1
-                    print(f"DIFFERENT {name}: {statements[0]}: {difference:.300}", flush=True)
+                    print(f"DIFFERENT ({mode}) {statements[0]}: {difference:.300}", flush=True)
             if not compared:
                 faults += 1
                 print(f"NOT TRIED {name}: {words}", flush=True)

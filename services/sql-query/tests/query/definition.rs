@@ -85,6 +85,8 @@ fn column(name: &str, item: &str, id: usize) -> Column {
         "DECIMAL" => Kind::Decimal,
         "VARCHAR" => Kind::VarChar,
         "DATE" => Kind::Date,
+        "DATETIME" => Kind::DateTime,
+        "TIMESTAMP" => Kind::Timestamp,
         "ENUM" => Kind::Enum,
         other => panic!("unknown type {other}"),
     };
