@@ -14,7 +14,7 @@ import struct
 from typing import Any
 
 import pymysql
-from clients import HOST, PATIENCE, Resp, Tree, basic, password
+from clients import HOST, PATIENCE, Resp, Tree, basic, password, until
 from protocols import (
     NODE,
     PORTS,
@@ -133,5 +133,6 @@ stream = binlog()
 admin.must("ACL SETUSER app -@all %S~sql:select:*")
 assert end_of(stream) == 1227
 
-admin.must("ACL SETUSER app maxconnections:1", "ACL USERS")
-assert not Kafka().finish(), "a Kafka connection counts from its login"
+admin.must("ACL SETUSER app maxconnections:1")
+# The limit holds once the node has read the users again.
+until("a Kafka connection to count from its login", lambda: not Kafka().finish())
