@@ -82,9 +82,11 @@ impl Executor<'_> {
                 let check = row::orphan_check(large.check_ms, bucket, large.value_id, key);
                 self.put_other(check, Some(Bytes::new()));
             }
-            let had_journal = of.journal.is_some();
+            // A renaming lists any value that may have a journal. If that row outlived the flag, the
+            // next renaming would leave it behind, and its fold would delete a later journal.
+            let (had_journal, may_be_listed) = (of.journal.is_some(), of.may_have_journal);
             of.may_have_journal = self.store_pages(bucket, &large, &mut of);
-            if of.may_have_journal != had_journal {
+            if of.may_have_journal != had_journal || of.may_have_journal != may_be_listed {
                 let index = row::journal::index(bucket, large.value_id, key);
                 self.put_other(index, of.may_have_journal.then(Bytes::new));
             }

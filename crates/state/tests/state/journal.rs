@@ -364,3 +364,37 @@ fn the_journal_of_a_value_that_is_gone_is_deleted() {
         assert_eq!(leader.cache.unwrap().journal_bytes(), 0);
     }
 }
+
+#[test]
+fn a_value_keeps_its_journal_after_any_renamings_writes_and_folds() {
+    const STEPS: u32 = 4;
+    let mut folded = Leader::new();
+    folded.fill_and_change(1);
+    folded.sweep_all();
+    for order in 0..4_u32.pow(STEPS) {
+        let mut leader = Leader { rows: folded.rows.clone(), now: folded.now, ..Leader::new() };
+        let (mut name, mut values) = ("h".to_owned(), vec![None; 10]);
+        for step in 0..STEPS {
+            match (order >> (2 * step)) & 3 {
+                0 => {
+                    leader.write(&[format!("RENAME {name} {name}h")]);
+                    name.push('h');
+                }
+                1 => leader.sweep_after(1_000),
+                kind => {
+                    // Only the larger batch goes to a journal.
+                    let (count, value) = (if kind == 2 { 1 } else { 10 }, format!("{step:x<40}"));
+                    let set = |field| format!("HSET {name} {field} {value}");
+                    leader.write(&Vec::from_iter((0..count).map(set)));
+                    values[..count].fill(Some(value));
+                }
+            }
+        }
+        leader.sweep_all();
+        assert_eq!(leader.journal_bytes(), 0);
+        for (field, value) in values.into_iter().flatten().enumerate() {
+            let found = leader.read(&leader.rows, &format!("HGET {name} {field}"));
+            assert_eq!(found, [value], "order {order}");
+        }
+    }
+}
