@@ -7,7 +7,7 @@
 
 use futures_util::future::BoxFuture;
 use sql_types::work::spend;
-use sql_types::{Context, Error, Function, Result, Type, Value, convert, recode, store};
+use sql_types::{Context, Error, Function, Result, SqlMode, Type, Value, convert, recode, store};
 
 use super::{Run, VALUE_WORK};
 use crate::bind::{check_charset, variable_content, without_padding};
@@ -186,7 +186,16 @@ impl Run<'_> {
             (Op::Call(_, function), [a, b]) => self.call_with_two(expr, function, [a, b]),
             (Op::Call(_, function), [_, _, _, ..]) => self.call_with_many(expr, function),
             (_, [a]) => {
-                let values = [self.compute(a)?];
+                let mut values = [self.compute(a)?];
+                if matches!(&values, [Value::DateTime(it) | Value::Timestamp(it)] if it.is_zero())
+                    && matches!(a.op, Op::Case | Op::Coalesce)
+                    && matches!(expr.as_call(), Some(("date" | "timestamp" | "cast", _)))
+                    && expr.ty.has_date()
+                    && !a.volatile
+                    && self.cx.mode.has(SqlMode::NO_ZERO_DATE)
+                {
+                    values = [self.without_zero_timestamps(a)?];
+                }
                 self.apply(expr, &values)
             }
             (_, [a, b]) => {
@@ -309,6 +318,30 @@ impl Run<'_> {
                 op if op.subquery().is_some() => Box::pin(self.subquery_value(expr, &values)).await,
                 _ => self.apply(expr, &values),
             }
+        })
+    }
+
+    /// Computes a conditional as a cast to a date does under NO_ZERO_DATE. A zero TIMESTAMP among
+    /// its results counts as NULL, so COALESCE skips it.
+    fn without_zero_timestamps(&mut self, expr: &Expr) -> Result<Value> {
+        crate::bind::with_stack(|| match expr.op {
+            Op::Case | Op::Coalesce if expr.ty.has_date() => {
+                let mut lazy = Lazy::default();
+                loop {
+                    let value = self.without_zero_timestamps(&expr.args[lazy.next])?;
+                    if let Some(result) = lazy.take(expr, value, self.cx)? {
+                        return Ok(result);
+                    }
+                }
+            }
+            Op::Convert => {
+                let values = [self.without_zero_timestamps(&expr.args[0])?];
+                self.apply(expr, &values)
+            }
+            _ => Ok(match self.compute(expr)? {
+                Value::Timestamp(time) if time.is_zero() => Value::Null,
+                value => value,
+            }),
         })
     }
 
