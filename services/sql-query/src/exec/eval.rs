@@ -328,7 +328,12 @@ impl Run<'_> {
             Op::Case | Op::Coalesce if expr.ty.has_date() => {
                 let mut lazy = Lazy::default();
                 loop {
-                    let value = self.without_zero_timestamps(&expr.args[lazy.next])?;
+                    let (at, last) = (lazy.next, expr.args.len() - 1);
+                    let is_result = matches!(expr.op, Op::Coalesce) || at % 2 == 1 || at == last;
+                    let value = match is_result {
+                        true => self.without_zero_timestamps(&expr.args[at])?,
+                        false => self.compute(&expr.args[at])?,
+                    };
                     if let Some(result) = lazy.take(expr, value, self.cx)? {
                         return Ok(result);
                     }

@@ -38,24 +38,6 @@ pub fn settings_to_log(
     let columns = stored_columns(&table);
     let (is_given, row) = (has_given_values(session), after.or(before).unwrap_or_default());
     let stop = after.map(|_| (NO_ZONE.into(), SqlMode(0)));
-    // A replica finds rows and duplicates by virtual columns too, and the mode decides what those
-    // make of a zero TIMESTAMP.
-    let is_zero = |it: &Value| matches!(it, Value::Timestamp(time) if time.is_zero());
-    let images = [before.filter(|_| columns.is_empty()), Some(row)];
-    if let Some(image) = images.into_iter().flatten().find(|it| it.iter().any(is_zero))
-        && table.columns.iter().any(Column::is_virtual)
-        && matches!(
-            *analysis(session, &table)?,
-            Analysis { zones: Zones::Offsets, has_dates: true, .. }
-        )
-    {
-        let all =
-            Vec::from_iter((0..image.len()).filter(|at| table.columns[*at].generated.is_some()));
-        let found = find_settings(session, txn, &table, image, &all)?;
-        if found.as_ref().is_some_and(|(zone, _)| zone.starts_with(['+', '-'])) {
-            return Ok(found);
-        }
-    }
     if columns.is_empty() {
         return Ok(None);
     }
