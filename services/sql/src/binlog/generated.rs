@@ -55,13 +55,26 @@ pub fn settings_to_log(
     if !has_dates && !is_given && !may_differ && zones == Zones::Offsets {
         return Ok(None);
     }
-    Ok(match find_settings(session, txn, &table, row, &columns)? {
+    let excluded = modes_that_damage_indexes(&table, before.into_iter().chain(after).flatten());
+    Ok(match find_settings_without(session, txn, &table, (row, &columns), excluded)? {
         Some((zone, mode)) if zones == Zones::Names => {
             doubts::zone_name(&zone).map(|name| (name, mode)).or(stop)
         }
         Some(settings) => has_dates.then_some(settings),
         None => stop,
     })
+}
+
+/// NO_ZERO_DATE changes what a virtual column makes of a zero TIMESTAMP. MySQL would miss the index
+/// entry that it has made without that mode, and go on showing a deleted row.
+fn modes_that_damage_indexes<'a>(
+    table: &Table,
+    mut values: impl Iterator<Item = &'a Value>,
+) -> SqlMode {
+    let mut parts = table.indexes.iter().flat_map(|it| &it.parts);
+    let is_at_risk = values.any(|it| matches!(it, Value::Timestamp(time) if time.is_zero()))
+        && parts.any(|it| table.columns[table.position(it.column)].is_virtual());
+    if is_at_risk { SqlMode::NO_ZERO_DATE } else { SqlMode(0) }
 }
 
 /// An import or a restore writes through a definition in which the stored columns are ordinary.
