@@ -186,16 +186,13 @@ impl Run<'_> {
             (Op::Call(_, function), [a, b]) => self.call_with_two(expr, function, [a, b]),
             (Op::Call(_, function), [_, _, _, ..]) => self.call_with_many(expr, function),
             (_, [a]) => {
-                let mut values = [self.compute(a)?];
-                if matches!(&values, [Value::DateTime(it) | Value::Timestamp(it)] if it.is_zero())
-                    && matches!(a.op, Op::Case | Op::Coalesce)
-                    && matches!(expr.as_call(), Some(("date" | "timestamp" | "cast", _)))
+                let skips_zeros = matches!(a.op, Op::Case | Op::Coalesce)
                     && expr.ty.has_date()
-                    && !a.volatile
-                    && self.cx.mode.has(SqlMode::NO_ZERO_DATE)
-                {
-                    values = [self.without_zero_timestamps(a)?];
-                }
+                    && matches!(expr.as_call(), Some(("date" | "timestamp" | "cast", _)))
+                    && self.cx.mode.has(SqlMode::NO_ZERO_DATE);
+                let value =
+                    if skips_zeros { self.without_zero_timestamps(a) } else { self.compute(a) };
+                let values = [value?];
                 self.apply(expr, &values)
             }
             (_, [a, b]) => {
