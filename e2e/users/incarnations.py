@@ -135,4 +135,6 @@ assert end_of(stream) == 1227
 
 admin.must("ACL SETUSER app maxconnections:1")
 # The limit holds once the node has read the users again.
-until("a Kafka connection to count from its login", lambda: not Kafka().finish())
+limit = 'underpin_quota_limit{user="app",quota="connections",'
+until("the new limit", lambda: limit in NODE.ask("GET /metrics", {}).text)
+assert not Kafka().finish(), "a Kafka connection counts from its login"
