@@ -81,6 +81,8 @@ pub(crate) enum Op {
     ValidIn(Charset, u16),
     /// Returns its argument, which need not depend on the grouping keys.
     AnyValue,
+    /// Returns its argument, in whose results the dates that the reader refuses count as NULL.
+    ReadDate(sql_types::DateReading),
     /// Returns its argument, and keeps it for `Kept`.
     Keep(CacheId),
     Kept(CacheId),
@@ -282,6 +284,25 @@ impl Expr {
         matches!(self.op, Op::Case) || matches!(self.as_call(), Some(("elt", _)))
     }
 
+    /// Returns whether a date among its [results](Self::is_result) reaches its reader as a date.
+    pub fn passes_dates(&self) -> bool {
+        match self.op {
+            Op::Coalesce | Op::AnyValue => self.ty.has_date(),
+            Op::Case | Op::Convert | Op::Retype => self.ty.has_date() || self.ty.is_string(),
+            _ => false,
+        }
+    }
+
+    /// Returns whether an argument is anything but a condition of CASE.
+    pub fn is_result(&self, at: usize) -> bool {
+        !matches!(self.op, Op::Case) || at % 2 == 1 || at + 1 == self.args.len()
+    }
+
+    /// Returns whether it is LEAST or GREATEST of dates.
+    pub fn is_extreme_date(&self) -> bool {
+        self.ty.has_date() && matches!(self.as_call(), Some(("least" | "greatest", _)))
+    }
+
     pub fn is_padded(&self) -> bool {
         matches!(self.as_call(), Some((PADDED, _)))
     }
@@ -369,6 +390,7 @@ impl Expr {
             (Op::UserVariable(a), Op::UserVariable(b)) | (Op::Session(a), Op::Session(b)) => a == b,
             (Op::IntegerVariableText(a), Op::IntegerVariableText(b)) => a == b,
             (Op::Match(a), Op::Match(b)) => (a.index.id, a.mode) == (b.index.id, b.mode),
+            (Op::ReadDate(a), Op::ReadDate(b)) => a == b,
             (Op::Local(a), Op::Local(b)) => a == b,
             (Op::SystemVariable(a, _), Op::SystemVariable(b, _)) => a == b,
             (Op::Fit(_), Op::Fit(_)) => same_type(),

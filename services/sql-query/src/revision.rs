@@ -12,7 +12,7 @@ use crate::syntax::{Token, tokenize};
 
 /// The revision of this evaluator. Raise it in a release that changes the result of an expression,
 /// and check [`STABLE_WORDS`].
-pub const REVISION: u32 = 14;
+pub const REVISION: u32 = 15;
 
 /// The functions and keywords that give the same results for text in every revision. Those of JSON
 /// do not, because the last digit of some doubles has changed.

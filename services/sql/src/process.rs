@@ -31,7 +31,7 @@ const LISTED_MAX: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// What a node answers when it is asked for its revision. It rises with each release that stores
 /// something which an earlier one must not meet. A new [`REVISION`] takes the next of these numbers.
-pub const RELEASE: u32 = 14;
+pub const RELEASE: u32 = 15;
 /// The first release with stored programs, FULLTEXT indexes, partitions, roles and topics as tables.
 pub const PROGRAMS_RELEASE: u32 = 7;
 /// The first release with spatial types.

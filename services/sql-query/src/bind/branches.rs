@@ -7,8 +7,9 @@
 //!
 //! COALESCE does convert its value. But its text becomes a number without a warning.
 
-use sql_types::{Cast, Coercibility, Context, Function, Kind, Type};
+use sql_types::{Cast, Coercibility, Context, DateReading, Function, Kind, Type};
 
+use super::date_readings::{is_null_if_of_date, marked};
 use super::readings::{Reading, reading};
 use crate::expr::{Expr, Op, PADDED};
 
@@ -41,7 +42,6 @@ pub(super) fn deliver(operand: Expr, reading: Reading) -> Expr {
     if !is_affected {
         return operand;
     }
-    let last = operand.args.len().saturating_sub(1);
     let branches = |is_result: &dyn Fn(usize) -> bool| {
         let args = operand.args.iter().enumerate();
         args.map(|(at, arg)| if is_result(at) { unconverted(arg, reading) } else { arg.clone() })
@@ -49,9 +49,7 @@ pub(super) fn deliver(operand: Expr, reading: Reading) -> Expr {
     };
     let is_number = matches!(reading, Reading::Double | Reading::Decimal | Reading::Integer);
     match &operand.op {
-        Op::Case => {
-            Expr::new(Op::Case, branches(&|at| at % 2 == 1 || at == last), operand.ty.clone())
-        }
+        Op::Case => Expr::new(Op::Case, branches(&|at| operand.is_result(at)), operand.ty.clone()),
         Op::Coalesce if (is_number || reading == Reading::Number) && operand.ty.is_text() => {
             number_part(operand, reading)
         }
@@ -159,7 +157,12 @@ fn as_date(operand: Expr) -> Expr {
         Some(false) => Type::new(Kind::Date),
         None => return extreme_number(&operand).unwrap_or(operand),
     };
-    Expr::new(Op::Convert, vec![operand], ty)
+    let date = if is_null_if_of_date(&operand) {
+        marked(operand, DateReading::TextAsDate)
+    } else {
+        operand
+    };
+    Expr::new(Op::Convert, vec![date], ty)
 }
 
 /// With a TIME among them, LEAST and GREATEST compare their arguments as the numbers that they are.

@@ -7,6 +7,7 @@ use sql_types::{
 use super::Binder;
 use super::branches::{as_key, branches_for_call, deliver, for_condition};
 use super::charsets::{require_text, unmix};
+use super::date_readings::{date_for_cast, dates_for_call};
 use super::expression::{column_path, without_json};
 use super::operands::{field_operands, known_value, lenient_dates};
 use super::readings::cast_reading;
@@ -127,7 +128,9 @@ impl<'a> Binder<'a> {
         // RAND(seed) keeps its generator in the function, so each run needs a new one.
         self.bindings.reads_variables |= volatile && !args.is_empty();
         let args = read_for_call(name, &ty, require_text(name, &ty, args));
-        let args = branches_for_call(name, &ty, args);
+        let args = dates_for_call(name, branches_for_call(name, &ty, args));
+        let gains_nulls = name != "<=>" && args.iter().any(|it| matches!(it.op, Op::ReadDate(_)));
+        let ty = Type { nullable: ty.nullable || gains_nulls, ..ty };
         let call = Expr::with_volatility(Op::Call(name.to_owned(), function), args, ty, volatile);
         self.without_invalid_matches(call)
     }
@@ -221,7 +224,7 @@ impl<'a> Binder<'a> {
         let ty = self.as_of_connection(function.ty.clone());
         self.record_conversion("cast", &value, &ty);
         let reading = cast_reading(&value, &ty);
-        let value = deliver(value, reading);
+        let value = date_for_cast(deliver(value, reading), &ty);
         Ok(Expr::new(Op::Call("cast".into(), function), vec![value.read_as(&ty)], ty))
     }
 

@@ -7,6 +7,7 @@ use sql_types::{Comparator, Error, Kind, Result, Type};
 use super::Binder;
 use super::branches::deliver;
 use super::charsets::{are_mixed, unmix};
+use super::date_readings::dates_for_call;
 use super::expression::wrong_width;
 use super::late::{is_late, lends_type};
 use super::operands::{adapts, lenient_dates};
@@ -105,6 +106,9 @@ impl<'a> Binder<'a> {
         if left.len() == 1 && values.iter().all(|value| value.ty.is_numeric()) {
             left = left.into_iter().map(|value| deliver(value, Reading::Double)).collect();
         }
+        for (value, item) in left.iter_mut().zip(&values) {
+            *value = dates_for_call("in", vec![value.clone(), item.clone()]).swap_remove(0);
+        }
         let nullable = left.iter().chain(&values).any(|operand| operand.ty.nullable);
         let list = Arc::new(InList { id: CacheId::new(), items: values, comparators, spelled_out });
         Ok(Expr::new(Op::InList(list), left, Type::boolean().with_nullable(nullable)))
@@ -158,7 +162,8 @@ impl<'a> Binder<'a> {
             let sides = self.any_operands([value.clone(), item.expr.clone()], is_joined)?;
             let sides = unmix(operator, sides)?;
             let sides = self.convertible(operator, sides)?;
-            let mut sides = lenient_dates(operator, self.without_time(sides)?);
+            let sides = lenient_dates(operator, self.without_time(sides)?);
+            let mut sides = dates_for_call(operator, sides);
             (*value, item.expr) = (sides.remove(0), sides.remove(0));
         }
         let pairs = left.iter().zip(&block.items).map(|(a, b)| (&a.ty, &b.expr.ty));

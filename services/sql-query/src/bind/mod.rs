@@ -12,6 +12,7 @@ mod charsets;
 mod compare;
 mod convertible;
 mod cte;
+mod date_readings;
 mod expression;
 mod folding;
 mod forms;

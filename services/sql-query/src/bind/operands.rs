@@ -137,7 +137,12 @@ impl Binder<'_> {
     pub(super) fn null_if(&mut self, a: Expr, b: Expr) -> Result<Expr> {
         let is_year =
             |value, column: &Expr| column.ty.kind == Kind::Year && adapts(value, column, self.cx);
-        if self.session.is_none() {
+        if super::date_readings::is_compared_otherwise(&[a.clone(), b.clone()]) && !a.volatile {
+            let test = self.adapted_comparison("=", vec![a.clone(), b])?;
+            let ty = a.ty.clone().with_nullable(true);
+            let same_if_equal = Expr::new(Op::Case, vec![test, a.clone(), Expr::null()], ty);
+            return self.function("nullif", vec![a, same_if_equal]);
+        } else if self.session.is_none() {
             return self.function("nullif", vec![a, b]);
         } else if is_year(&a, &b) {
             let test = self.adapted_comparison("=", vec![a.clone(), b])?;

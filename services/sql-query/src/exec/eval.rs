@@ -7,7 +7,7 @@
 
 use futures_util::future::BoxFuture;
 use sql_types::work::spend;
-use sql_types::{Context, Error, Function, Result, SqlMode, Type, Value, convert, recode, store};
+use sql_types::{Context, Error, Function, Result, Type, Value, convert, recode, store};
 
 use super::{Run, VALUE_WORK};
 use crate::bind::{check_charset, variable_content, without_padding};
@@ -185,14 +185,9 @@ impl Run<'_> {
             }
             (Op::Call(_, function), [a, b]) => self.call_with_two(expr, function, [a, b]),
             (Op::Call(_, function), [_, _, _, ..]) => self.call_with_many(expr, function),
+            (Op::ReadDate(reading), [a]) => self.compute_date(a, *reading),
             (_, [a]) => {
-                let skips_zeros = matches!(a.op, Op::Case | Op::Coalesce)
-                    && expr.ty.has_date()
-                    && matches!(expr.as_call(), Some(("date" | "timestamp" | "cast", _)))
-                    && self.cx.mode.has(SqlMode::NO_ZERO_DATE);
-                let value =
-                    if skips_zeros { self.without_zero_timestamps(a) } else { self.compute(a) };
-                let values = [value?];
+                let values = [self.compute(a)?];
                 self.apply(expr, &values)
             }
             (_, [a, b]) => {
@@ -271,6 +266,9 @@ impl Run<'_> {
 
     fn evaluate_waiting<'e>(&'e mut self, expr: &'e Expr) -> BoxFuture<'e, Result<Value>> {
         Box::pin(async move {
+            if let Op::ReadDate(reading) = expr.op {
+                return self.evaluate_date(&expr.args[0], reading).await;
+            }
             if let Op::And | Op::Or | Op::Case | Op::Coalesce = expr.op {
                 let mut lazy = Lazy::default();
                 loop {
@@ -318,36 +316,7 @@ impl Run<'_> {
         })
     }
 
-    /// Computes a conditional as a cast to a date does under NO_ZERO_DATE. A zero TIMESTAMP among
-    /// its results counts as NULL, so COALESCE skips it.
-    fn without_zero_timestamps(&mut self, expr: &Expr) -> Result<Value> {
-        crate::bind::with_stack(|| match expr.op {
-            Op::Case | Op::Coalesce if expr.ty.has_date() => {
-                let mut lazy = Lazy::default();
-                loop {
-                    let (at, last) = (lazy.next, expr.args.len() - 1);
-                    let is_result = matches!(expr.op, Op::Coalesce) || at % 2 == 1 || at == last;
-                    let value = match is_result {
-                        true => self.without_zero_timestamps(&expr.args[at])?,
-                        false => self.compute(&expr.args[at])?,
-                    };
-                    if let Some(result) = lazy.take(expr, value, self.cx)? {
-                        return Ok(result);
-                    }
-                }
-            }
-            Op::Convert => {
-                let values = [self.without_zero_timestamps(&expr.args[0])?];
-                self.apply(expr, &values)
-            }
-            _ => Ok(match self.compute(expr)? {
-                Value::Timestamp(time) if time.is_zero() => Value::Null,
-                value => value,
-            }),
-        })
-    }
-
-    fn apply(&mut self, expr: &Expr, values: &[Value]) -> Result<Value> {
+    pub(super) fn apply(&mut self, expr: &Expr, values: &[Value]) -> Result<Value> {
         if let Op::Call(_, function) = &expr.op {
             return function.call(values, self.cx).or_else(|error| {
                 let mut strings = expr.args.iter().filter(|arg| arg.ty.is_string());
@@ -482,14 +451,14 @@ impl Arguments {
 
 /// Decides which argument of AND, OR, CASE or COALESCE is evaluated next.
 #[derive(Default)]
-struct Lazy {
-    next: usize,
+pub(super) struct Lazy {
+    pub next: usize,
     saw_null: bool,
 }
 
 impl Lazy {
     /// Takes the value of argument `next`, and returns the result if that decides it.
-    fn take(&mut self, expr: &Expr, value: Value, cx: &Context) -> Result<Option<Value>> {
+    pub fn take(&mut self, expr: &Expr, value: Value, cx: &Context) -> Result<Option<Value>> {
         let (at, last) = (self.next, self.next + 1 == expr.args.len());
         self.next += 1;
         spend(VALUE_WORK + value.string_bytes())?;

@@ -67,7 +67,8 @@ impl Run<'_> {
     /// Computes an operation whose arguments are constants.
     fn value_of(&mut self, expr: &Expr) -> Option<Expr> {
         let is_pure = matches!(expr.op, Op::Call(..) | Op::And | Op::Or | Op::Case | Op::Coalesce)
-            || matches!(expr.op, Op::Convert | Op::Retype | Op::ValidText | Op::ValidIn(..));
+            || matches!(expr.op, Op::Convert | Op::Retype | Op::ValidText | Op::ValidIn(..))
+            || matches!(expr.op, Op::ReadDate(_));
         if !is_pure || expr.volatile || !expr.args.iter().all(|it| small_constant(it).is_some()) {
             return None;
         }

@@ -10,6 +10,7 @@
 
 mod aggregate;
 mod bulk;
+mod date_readings;
 mod eval;
 mod fold;
 mod fragment;

@@ -156,6 +156,8 @@ impl Matcher<'_> {
         if let Some(slot) = expr.as_slot() {
             return self.own.contains(&slot).then(|| slot - self.own.start);
         }
+        // As in MySQL, an index stands in for a conditional although it keeps its zero dates.
+        let expr = if let Op::ReadDate(_) = expr.op { &expr.args[0] } else { expr };
         let first = self.own.start;
         let mut shift =
             |part: &Expr| part.as_slot().map(|slot| Expr::slot(slot + first, part.ty.clone()));

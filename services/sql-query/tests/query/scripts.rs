@@ -100,4 +100,4 @@ macro_rules! scripts {
     )*};
 }
 
-scripts!(syntax grammar joins indexes paths grouping subqueries sets windows inserts changes foreign_keys rewrites second_plans);
+scripts!(syntax grammar joins indexes paths grouping subqueries sets windows inserts changes foreign_keys rewrites second_plans zero_dates);

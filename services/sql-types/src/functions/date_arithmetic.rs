@@ -4,7 +4,7 @@ use super::call::{Binding, Call, integer, nullable_integer};
 use super::dates::{UNIX_MICROS_MAX, time_result};
 use super::{Definition, define};
 use crate::time::interval::{Field, Interval, Unit};
-use crate::time::{DAY, SECOND, parse};
+use crate::time::{SECOND, parse};
 use crate::{DateTime, Error, Kind, Result, Time, TimeZone, Type, Value};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
@@ -76,7 +76,7 @@ fn add(c: &Call, date: usize, unit: usize, sign: i128) -> Result<Value> {
         unit.last > Field::Day || c[date].read_datetime(c.cx).is_some_and(|parsed| parsed.has_time);
     let Some(sum) = interval.after(start) else { return overflow() };
     if sum.year == 0 {
-        c.refuse_if_replicated(sum)?;
+        c.cx.refuse_if_replicated(sum)?;
     }
     Ok(date_result(c, sum, has_time))
 }
@@ -121,7 +121,7 @@ fn add_time(c: &Call, sign: i64) -> Result<Value> {
             _ => c.calendar_date(0)?,
         };
         let sum = start.and_then(|date| {
-            DateTime::from_micros(partial_micros(date) + sign * amount.micros, date.digits)
+            DateTime::from_micros(date.total_micros() + sign * amount.micros, date.digits)
         });
         // Unlike DATE_ADD, this has no result in the year 0.
         return Ok(sum.filter(|sum| sum.year > 0).map(|sum| date_result(c, sum, true)).into());
@@ -139,23 +139,21 @@ fn add_time(c: &Call, sign: i64) -> Result<Value> {
     Ok(sum.clamped().to_string().into())
 }
 
-/// The place in time of a date that may have zeros. The month 0 has 31 days and lies before January.
-fn partial_micros(date: DateTime) -> i64 {
-    match (date.year, date.month) {
-        (0, 0) => date.time().micros,
-        (_, 0) => date.total_micros() - 31 * DAY,
-        _ => date.total_micros(),
-    }
-}
-
 fn time_difference(c: &Call) -> Result<Value> {
+    for text in c.arguments {
+        let has_date =
+            text.as_bytes().is_some_and(|it| parse::full_datetime(it, &c.cx.zone).is_some());
+        if has_date && text.to_partial_datetime(&c.cx.quiet())?.is_none() {
+            return c.null_with(Error::truncated("time", &text.to_bytes(c.cx)));
+        }
+    }
     // Beside a DATE, the other argument must be a date without a time of day.
     let day = |at: usize| Some(c[at].read_datetime(c.cx).filter(|date| !date.has_time)?.value);
     let micros = match (with_date(c, 0), with_date(c, 1)) {
         _ if c.arguments.iter().any(|value| matches!(value, Value::Date(_))) => {
-            day(0).zip(day(1)).map(|(a, b)| partial_micros(a) - partial_micros(b))
+            day(0).zip(day(1)).map(|(a, b)| a.total_micros() - b.total_micros())
         }
-        (Some(a), Some(b)) => Some(partial_micros(a) - partial_micros(b)),
+        (Some(a), Some(b)) => Some(a.total_micros() - b.total_micros()),
         (None, None) => {
             c[0].to_time(c.cx)?.zip(c[1].to_time(c.cx)?).map(|(a, b)| a.micros - b.micros)
         }

@@ -131,25 +131,15 @@ impl Binding<'_> {
 }
 
 impl Call<'_> {
-    /// Fails in a statement event, whose source may have computed something else with this date.
-    pub(super) fn refuse_if_replicated(&self, date: DateTime) -> Result<()> {
-        self.cx.replicates.map_or(Ok(()), |_| {
-            Err(Error::unsupported(format!(
-                "statement events that compute with the date {}; set binlog_format=ROW on the source",
-                date.date_text()
-            )))
-        })
-    }
-
     /// The argument of a cast to a date. NO_ZERO_DATE makes a zero TIMESTAMP NULL without a warning,
     /// but not a zero of the other types.
     pub(super) fn cast_date(&self) -> Result<Option<DateTime>> {
         let date = self[0].to_datetime(self.cx)?;
         let is_timestamp = matches!(self[0], Value::Timestamp(_));
-        // MariaDB applies the mode to every type, and MySQL's COALESCE skips such a TIMESTAMP.
+        // MariaDB applies the mode to every type.
         match date.filter(|date| !date.is_allowed(self.cx.mode)) {
             Some(date) if is_timestamp || self.cx.replicates == Some(Server::MariaDb) => {
-                self.refuse_if_replicated(date).map(|()| None)
+                self.cx.refuse_if_replicated(date).map(|()| None)
             }
             _ => Ok(date),
         }
@@ -161,8 +151,8 @@ impl Call<'_> {
         let ty = &self.site.types[at];
         let is_column = ty.has_date() && ty.coercibility == Coercibility::Implicit;
         let date = self[at].to_datetime(self.cx)?;
-        if let Some(date) = date.filter(|it| it.year == 0 || !it.is_allowed(SqlMode::default())) {
-            self.refuse_if_replicated(date)?;
+        if let Some(date) = date.filter(DateTime::is_irregular) {
+            self.cx.refuse_if_replicated(date)?;
         }
         match date {
             Some(date) if !date.is_complete() && is_column => Ok(None),
@@ -268,7 +258,8 @@ fn micros(c: &Call, at: usize) -> Result<i64> {
 
 /// For the functions that only read fields, the number 0 is the zero date in every `sql_mode`.
 fn date_or_zero(c: &Call, at: usize) -> Result<Option<DateTime>> {
-    let number = c.site.types[at].is_numeric().then(|| c[at].read_datetime(c.cx)).flatten();
+    let is_number = c.site.types[at].is_numeric() || matches!(c[at], Value::Int(_));
+    let number = is_number.then(|| c[at].read_datetime(c.cx)).flatten();
     match number.map(|parsed| parsed.value).filter(DateTime::is_zero) {
         Some(zero) => Ok(Some(zero)),
         None => c[at].to_partial_datetime(c.cx),

@@ -31,6 +31,14 @@ impl DateTime {
     pub(crate) fn week(&self, mode: i64) -> (i64, i64) {
         let (day, year) = (self.day_number(), self.year);
         let start = |year| first_week(year, mode);
+        if self.month == 0 && day < start(year) {
+            // MySQL's count of days wraps around, as if the date lay at the end of the year.
+            let is_shared = start(year + 1) <= DateTime::date(year + 1, 1, 1).day_number();
+            return match mode & 2 != 0 && is_shared {
+                true => (i64::from(year) + 1, 1),
+                false => (year.into(), i64::from((day - start(year)) as u32 / 7 + 1)),
+            };
+        }
         let year = match mode & 2 {
             0 if day < start(year) => return (year.into(), 0),
             0 => year,

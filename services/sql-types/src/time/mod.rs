@@ -3,8 +3,10 @@
 pub(crate) mod format;
 pub(crate) mod interval;
 pub(crate) mod parse;
+mod reading;
 mod zone;
 
+pub use reading::DateReading;
 pub use zone::TimeZone;
 
 use crate::{Decimal, SqlMode};
@@ -109,7 +111,12 @@ impl DateTime {
         let before = i64::from(self.year.saturating_sub(1));
         let years = i64::from(self.year) * 365 + before / 4 - before / 100 + before / 400;
         let months: i64 = (1..self.month).map(|m| i64::from(days_in_month(self.year, m))).sum();
-        years + months + i64::from(self.day)
+        match (self.year, self.month) {
+            (0, 0) => 0,
+            // The month 0 has 31 days and lies before January.
+            (_, 0) => years - 31 + i64::from(self.day),
+            _ => years + months + i64::from(self.day),
+        }
     }
 
     pub(crate) fn total_micros(&self) -> i64 {

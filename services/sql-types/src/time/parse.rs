@@ -92,7 +92,8 @@ pub(crate) fn datetime_from_number(number: &Decimal) -> Option<Parsed> {
 pub(crate) fn time(text: &[u8], zone: &TimeZone) -> Option<(Time, bool)> {
     let text = text.trim_ascii();
     if let Some(parsed) = full_datetime(text, zone) {
-        return Some((parsed.value.time(), parsed.has_garbage));
+        let exists = parsed.value.is_allowed(crate::SqlMode(0));
+        return exists.then(|| (parsed.value.time(), parsed.has_garbage));
     }
     let (sign, text) = text.strip_prefix(b"-").map_or((1, text), |rest| (-1, rest));
     let (first, mut rest) = digits(text);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use sql_types::{Charset, Comparator, Function, Type, Value};
+use sql_types::{Charset, Comparator, DateReading, Function, Type, Value};
 
 use crate::expr::{CacheId, Expr, InList, Op, Slot};
 
@@ -28,6 +28,7 @@ enum Portable {
     ValidIn(Charset, u16),
     AnyValue,
     InList(Vec<Expr>, Vec<Comparator>),
+    ReadDate(DateReading),
 }
 
 /// An operation, the number of its arguments, and its type. It follows its arguments.
@@ -59,6 +60,7 @@ impl Portable {
             Op::ValidText => Portable::ValidText,
             Op::ValidIn(charset, code) => Portable::ValidIn(*charset, *code),
             Op::AnyValue => Portable::AnyValue,
+            Op::ReadDate(reading) => Portable::ReadDate(*reading),
             Op::InList(list)
                 if list.items.len() <= TERMS_MAX && list.items.iter().all(is_portable) =>
             {
@@ -84,6 +86,7 @@ impl Portable {
             Portable::ValidText => Op::ValidText,
             Portable::ValidIn(charset, code) => Op::ValidIn(charset, code),
             Portable::AnyValue => Op::AnyValue,
+            Portable::ReadDate(reading) => Op::ReadDate(reading),
             Portable::InList(items, comparators) => {
                 let id = CacheId::new();
                 Op::InList(Arc::new(InList { id, items, comparators, spelled_out: None }))
