@@ -283,6 +283,13 @@ const DOUBTS: &[(&str, Option<&str>)] = &[
         INSERT INTO printed (f) VALUES (1e-7)",
         None,
     ),
+    (
+        "SET sql_mode = 'NO_ZERO_DATE';
+        CREATE TABLE unset (id INT KEY, t TIMESTAMP NULL, s DATE AS (DATE(t)) STORED,
+            v DATE AS (DATE(t)), KEY (v));
+        INSERT INTO unset (id, t) VALUES (1, 0)",
+        Some("generated columns would differ"),
+    ),
     ("ALTER TABLE tiny ADD h VARCHAR(99) AS (CONCAT(IFNULL(f, 0))) STORED", Some(NO_KEY)),
     (
         "CREATE TABLE waves (f DOUBLE, g DOUBLE AS (SIN(f)) VIRTUAL);

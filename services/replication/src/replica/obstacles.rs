@@ -93,6 +93,7 @@ impl Copier<'_> {
         if connection.is_mariadb() {
             let effect = "MariaDB is not known to follow this cluster, so the way back is a dump";
             report.add("WAY BACK", "MariaDB", effect);
+            report.add_virtual_dates(&plan);
         } else if value("gtid_mode") != "ON" {
             let effect = "the source can follow this cluster only with gtid_mode=ON, so there is \
                           no way back until you turn that on";
@@ -169,6 +170,21 @@ impl Report {
                      on {call}"
                 );
                 self.add("WAY BACK", &name, effect);
+            }
+        }
+    }
+
+    fn add_virtual_dates(&mut self, plan: &Plan) {
+        for item in plan.tables().filter(|it| it.columns.iter().any(|it| it.is_virtual)) {
+            let mut given = item.columns.iter().filter(|it| !it.is_virtual);
+            if given.any(|it| it.ty.starts_with("date") || it.ty.starts_with("timestamp")) {
+                let name = dotted(&item.object.name);
+                let effect = format!(
+                    "if a virtual column of {name} reads a zero or invalid date, it may show another \
+                     value here, and replication stops when such a date is written; make it a \
+                     stored column, or use NULL for such dates"
+                );
+                self.add("COLUMN", &name, effect);
             }
         }
     }

@@ -133,6 +133,7 @@ impl replica::Session for Applier {
                 cascades::check_types(&self.session.catalog, &changes.table)?;
             }
             let (writer, session) = (self.writer(changes, &cx)?, &mut self.session);
+            session.replication.applies_mariadb = changes.is_mariadb;
             if changes.lacks_transactions {
                 engines::note_other(session, &changes.table).await?;
                 cascades::check_parent(&session.catalog, &changes.table)?;
@@ -332,6 +333,7 @@ impl Applier {
         settings::check_text(&statement.query)?;
         let mut cx = self.adopt(&statement.query).await?;
         cx.replicates = Some(server_of(&statement.query));
+        self.session.replication.applies_mariadb = statement.query.is_mariadb;
         let parsed = sql_query::parse(text, cx.mode).map_err(determinism::advise)?;
         self.adopt_values(statement);
         self.session.planning = Default::default();
@@ -460,6 +462,7 @@ impl Applier {
         check_local_times(&self.session, &cx)?;
         if matches!(&definition, Definition::CreateTable(it) if it.query.is_some()) {
             cx.replicates = Some(server_of(query));
+            self.session.replication.applies_mariadb = query.is_mariadb;
         }
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }

@@ -36,6 +36,8 @@ pub struct ReplicationState {
     pub variables: ReplicationVariables,
     /// Whether the session stores values of generated columns that another server has computed.
     pub copies_rows: bool,
+    /// Whether the applier's running event is from MariaDB.
+    pub applies_mariadb: bool,
     /// For the tables whose generated columns were checked last.
     pub generators: Vec<Generator>,
     /// For the tables that were written last.

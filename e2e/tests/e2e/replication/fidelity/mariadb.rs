@@ -22,6 +22,16 @@ pub(super) const MARIADB: &[Case] = &[
         Stop("invalid dates in the column d"),
     ),
     (
+        "SET sql_mode = '';\nALTER TABLE odd_days ADD v INT AS (YEAR(d))",
+        Stop("the virtual column v over a zero or invalid date in d"),
+    ),
+    (
+        "SET sql_mode = '', binlog_format = ROW;
+        CREATE TABLE unset (id INT PRIMARY KEY, t DATETIME, v DATE AS (DATE(t)));
+        INSERT INTO unset (id, t) VALUES (1, 0)",
+        Stop("the virtual column v over a zero or invalid date in t"),
+    ),
+    (
         "SET binlog_format = ROW;
         CREATE TABLE last_second (id INT PRIMARY KEY, t DATETIME(6), n BIGINT AS (t));
         INSERT INTO last_second (id, t) VALUES (1, '2020-01-01 23:59:59.7')",
