@@ -8,10 +8,12 @@ use crate::store::{Pin, Store};
 use crate::{Error, erasure, locked};
 use base::Random;
 use bytes::Bytes;
+use futures_util::future::{Either, select};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use handle::Task;
 use handle::db::Transaction;
 use std::collections::{BTreeSet, VecDeque};
+use std::pin::pin;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -20,6 +22,8 @@ use std::time::Duration;
 const WINDOW_BYTES: usize = 4 << 20;
 /// How long a chunk waits for its remaining nodes once it has a quorum.
 const GRACE: Duration = Duration::from_secs(2);
+/// How often it looks during that time whether they are still alive.
+const LIVENESS_POLL: Duration = Duration::from_millis(100);
 
 /// A blob that is being written. If it is dropped, the collector removes what it wrote.
 pub struct Writer {
@@ -161,6 +165,20 @@ impl Target {
         Target { store: store.clone(), id, row, quorum, is_short, lagging, _pin }
     }
 
+    /// Returns once no node is alive that has a slot besides the `stored` ones.
+    async fn failure_of_others(&self, stored: &BTreeSet<usize>) {
+        let is_awaited = |id: u64| {
+            let mut slots = self.row.nodes.iter().enumerate();
+            slots.any(|(slot, node)| *node == Some(id) && !stored.contains(&slot))
+        };
+        loop {
+            self.store.0.db.sleep(LIVENESS_POLL).await;
+            if !self.store.members().await.iter().any(|it| it.alive && is_awaited(it.id)) {
+                return;
+            }
+        }
+    }
+
     pub async fn write_chunk(&self, chunk: u32, bytes: Bytes) -> Result<(), Error> {
         let fragments = erasure::split(self.row.redundancy, bytes)?;
         assert_eq!(fragments.len(), self.row.nodes.len(), "each slot has one fragment of a chunk");
@@ -184,7 +202,11 @@ impl Target {
             let answer = if stored.len() < self.quorum {
                 calls.next().await
             } else {
-                self.store.0.db.within(GRACE, calls.next()).await.flatten()
+                let failure = pin!(self.failure_of_others(&stored));
+                match self.store.0.db.within(GRACE, select(calls.next(), failure)).await {
+                    Some(Either::Left((answer, _))) => answer,
+                    _ => None,
+                }
             };
             match answer {
                 None => break,
