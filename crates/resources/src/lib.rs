@@ -9,6 +9,7 @@
 //! | --- | --- |
 //! | `request` | a running request: its user, its text, and how it is interrupted |
 //! | `node` | a node's list of requests, and its clients |
+//! | `stop` | lets clients finish their requests before a planned stop |
 //! | [`compute`] | moves long work off the threads that serve sockets |
 //! | [`memory`] | the budget for whatever grows with a request |
 //! | [`connections`] | the pool from which all listeners take their connections |
@@ -19,10 +20,12 @@ pub mod connections;
 pub mod memory;
 mod node;
 mod request;
+mod stop;
 pub mod tasks;
 
 pub use node::{Client, Resources, Usage};
 pub use request::{Interrupt, Request, Running, Scoped};
+pub use stop::StopGuard;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

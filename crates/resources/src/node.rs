@@ -4,6 +4,7 @@ use crate::connections::{Extra, Slot};
 use crate::locked;
 use crate::memory::Ledger;
 use crate::request::{Interrupt, Request, Running, State};
+use crate::stop::Stop;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
@@ -24,6 +25,7 @@ pub(crate) struct Shared {
     /// The open connections, by their places in memory.
     connections: Mutex<BTreeMap<usize, Weak<Connection>>>,
     pub last_id: AtomicU64,
+    pub stop: Stop,
 }
 
 /// The figures of a node, for its metrics.
@@ -41,7 +43,7 @@ pub struct Usage {
 
 /// One connection's share of its node. The default belongs to no node, and has no limits.
 #[derive(Clone)]
-pub struct Client(Arc<Connection>);
+pub struct Client(pub(crate) Arc<Connection>);
 
 /// What the requests of a connection share. A request clones this one `Arc`, and so avoids the
 /// reference counts that all connections share.
@@ -70,6 +72,7 @@ impl Resources {
             ledger: Mutex::new(Ledger::new(budget_bytes, listeners)),
             connections: Mutex::default(),
             last_id: AtomicU64::new(0),
+            stop: Stop::default(),
         }))
     }
 

@@ -130,7 +130,8 @@ async fn serve(stream: Box<dyn Stream>, connection: Connection, router: Router, 
         builder.timer(TokioTimer::new()).header_read_timeout(HEAD_MAX);
         builder.max_header_size(HEAD_BYTES_MAX as usize);
         builder.keep_alive(!connection.client.is_over_limit());
-        return drop(builder.serve_connection(TokioIo::new(stream), service).with_upgrades().await);
+        let served = builder.serve_connection(TokioIo::new(stream), service).with_upgrades();
+        return connection.client.serve_until_stop(served, |it| it.graceful_shutdown()).await;
     }
     let mut builder = http2::Builder::new(TokioExecutor::new());
     builder.timer(TokioTimer::new()).keep_alive_interval(PING_AFTER).keep_alive_timeout(PING_AFTER);
@@ -144,8 +145,9 @@ async fn serve(stream: Box<dyn Stream>, connection: Connection, router: Router, 
             std::future::pending().await
         }
     };
+    let served = builder.serve_connection(TokioIo::new(stream), service);
     tokio::select! {
-        _ = builder.serve_connection(TokioIo::new(stream), service) => {}
+        () = connection.client.serve_until_stop(served, |it| it.graceful_shutdown()) => {}
         () = unused => {}
     }
 }

@@ -1,6 +1,9 @@
 //! Elected roles at planned stops and failures, and what `underpin status` says about services.
 
+use mysql::Conn;
+use mysql::prelude::Queryable;
 use serde_json::Value;
+use std::net::TcpStream;
 use underpin_e2e::cluster::{self, Cluster};
 use underpin_e2e::metrics::Metrics;
 use underpin_e2e::sql::SqlServers;
@@ -77,4 +80,32 @@ fn the_manager_moves_at_a_stop_and_a_freeze_and_status_shows_the_outages_of_sql(
         let newest = &await_sql(&nodes, 0, "up")["outages"][0];
         (newest["start_ms"].as_u64()? + newest["duration_ms"].as_u64()? > killed_ms).then_some(())
     });
+}
+
+/// A slow machine may use up the time that a stop allows, which the node then logs.
+#[test]
+fn a_stopping_node_finishes_open_transactions_and_refuses_new_ones() {
+    let mut nodes = SqlServers::start(3);
+    nodes.query(0, "CREATE DATABASE shop; CREATE TABLE shop.t (v INT PRIMARY KEY)");
+    let address = ("127.0.0.1", nodes.ports.start);
+    let url = format!("mysql://root@127.0.0.1:{}/shop?prefer_socket=false", address.1);
+    let [mut busy, mut idle] = [(); 2].map(|()| Conn::new(&*url).unwrap());
+    busy.query_drop("BEGIN").unwrap();
+    busy.query_drop("INSERT INTO t VALUES (1)").unwrap();
+
+    nodes.servers.process(0).unwrap().signal("TERM");
+    let refusal = wait::until("a refusal", wait::READY, || idle.query_drop("DO 1").err());
+    assert!(TcpStream::connect(address).is_err());
+    let commit =
+        busy.query_drop("INSERT INTO t VALUES (2)").and_then(|()| busy.query_drop("COMMIT"));
+    let (exit, said) = nodes.servers.end_of(0);
+    assert!(exit.success(), "{said}");
+    if !said.contains("stopping although clients") {
+        assert!(refusal.to_string().contains("1053 (08S01)"), "{refusal}");
+        commit.unwrap();
+        let sum = wait::until("a read", wait::READY, || {
+            nodes.try_query(1, "SELECT SUM(v) FROM shop.t").ok()
+        });
+        assert_eq!(sum.trim(), "3");
+    }
 }

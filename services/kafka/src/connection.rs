@@ -114,8 +114,9 @@ pub async fn serve(broker: Arc<Broker>, stream: Box<dyn Stream>, connection: Con
 impl Session {
     async fn run(&mut self) -> Result<std::convert::Infallible, Close> {
         let db = self.broker.db.clone();
-        let mut active_at = db.now();
+        let (mut active_at, mut stop_guard) = (db.now(), None);
         loop {
+            drop(stop_guard.take_if(|_| self.producing.is_empty()));
             let is_known = self.login.is_done();
             let user = self.login.caller().map(|caller| caller.user);
             let was_holding = self.frames.is_holding_memory();
@@ -136,6 +137,10 @@ impl Session {
                 frame = self.frames.advance(&mut self.stream, user.as_deref()), if has_room => {
                     match frame? {
                         Some(Frame { bytes, request }) => {
+                            let Some(guard) = self.connection.client.delay_stop() else {
+                                return self.pause().await.and(Err(Close::Quietly));
+                            };
+                            stop_guard = Some(guard);
                             request.scope(Box::pin(self.handle(bytes, &request))).await?;
                             request.interruption().map_or(Ok(()), Err)?;
                         }

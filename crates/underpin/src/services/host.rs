@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::task::JoinSet;
 use wire::visitor::{AnonymousAccess, Visitor};
 
 /// The place of the Redis gateway among a node's gateways.
@@ -29,6 +30,8 @@ pub(super) const LOGIN_MAX: Duration = Duration::from_secs(10);
 pub(super) const LOGIN_POLL: Duration = Duration::from_millis(5);
 /// How long the node may take to report its status.
 const STATUS_MAX: Duration = Duration::from_secs(5);
+/// How long a planned stop waits for the clients' requests and transactions.
+const DRAIN_MAX: Duration = Duration::from_secs(2);
 
 /// Who may connect to a node.
 #[derive(Clone, Debug)]
@@ -94,9 +97,16 @@ impl NodeHost {
         }
     }
 
-    /// Prepares a planned stop: the other nodes learn of it, and the services hand their work over.
-    pub async fn prepare_stop(&self) {
+    /// Prepares a planned stop: the other nodes learn of it, the `listeners` close, clients finish
+    /// their requests, and the services hand their work over.
+    pub async fn prepare_stop(&self, mut listeners: JoinSet<()>) {
         self.nodes.announce_stop().await;
+        listeners.shutdown().await;
+        if tokio::time::timeout(DRAIN_MAX, self.resources.drain()).await.is_err() {
+            tracing::info!(
+                "stopping although clients still have requests, streams or transactions"
+            );
+        }
         self.hooks.prepare_stop(&self.database).await;
     }
 

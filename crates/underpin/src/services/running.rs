@@ -12,7 +12,7 @@ use resources::connections::Pool;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use tokio::task::JoinSet;
 
 /// The listener of the web page and the HTTP API.
@@ -63,7 +63,7 @@ pub struct Start<'a> {
 /// threads, once no node uses those any more.
 pub struct Running {
     host: Arc<NodeHost>,
-    _listeners: JoinSet<()>,
+    listeners: Mutex<JoinSet<()>>,
     threads: Threads,
 }
 
@@ -74,13 +74,15 @@ impl Running {
         let entered = threads.handle().enter();
         let host = serve(start, &mut listeners)?;
         drop(entered);
-        Ok(Running { host, _listeners: listeners, threads })
+        Ok(Running { host, listeners: Mutex::new(listeners), threads })
     }
 
     /// Lets the services release what they hold and hand their roles over, while the node still
     /// runs. It takes a few seconds at most.
     pub fn prepare_stop(&self) {
-        self.threads.handle().block_on(self.host.prepare_stop());
+        let listeners =
+            std::mem::take(&mut *self.listeners.lock().unwrap_or_else(PoisonError::into_inner));
+        self.threads.handle().block_on(self.host.prepare_stop(listeners));
     }
 }
 

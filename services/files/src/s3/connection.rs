@@ -59,7 +59,8 @@ async fn serve(mut stream: Box<dyn Stream>, connection: Connection, front: Front
     builder.half_close(true).max_headers(256);
     // An error here is the client's: it broke off, or does not speak HTTP.
     let socket = TokioIo::new(Socket { stream: &mut stream, owed });
-    drop(builder.serve_connection(socket, service).await);
+    let served = builder.serve_connection(socket, service);
+    connection.client.serve_until_stop(served, |it| it.graceful_shutdown()).await;
     let linger = async {
         drop(stream.shutdown().await);
         tokio::io::copy(&mut stream, &mut tokio::io::sink()).await

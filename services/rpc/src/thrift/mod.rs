@@ -93,8 +93,12 @@ impl Connection {
                 Err(Unread::Closed(error)) => return Err(error),
                 Err(Unread::Refused(why)) => return self.refuse(why).await,
             };
-            if self.client.is_over_limit() {
-                let why = "the node has too many connections".into();
+            let stop_guard = self.client.delay_stop();
+            if stop_guard.is_none() || self.client.is_over_limit() {
+                let why = match stop_guard {
+                    None => "the node is stopping; use another one".into(),
+                    Some(_) => "the node has too many connections".into(),
+                };
                 let error =
                     session::application_exception(call.header, session::INTERNAL_ERROR, why);
                 self.queue(&error)?;

@@ -58,6 +58,8 @@ struct Connection {
     last_statement_id: u32,
     /// When a silent client is closed. Postponing a timer costs less than starting one.
     idle: Pin<Box<Sleep>>,
+    /// Held during a command, and while a transaction is open.
+    stop_guard: Option<kit::resources::StopGuard>,
 }
 
 /// Confirms the login, and serves commands until the connection ends.
@@ -79,6 +81,7 @@ pub async fn run(
         statements,
         last_statement_id,
         idle,
+        stop_guard: None,
     };
     connection.packets.input.charge_to(&connection.session.memory.account);
     connection.ok();
@@ -120,6 +123,9 @@ impl From<Malformed> for Error {
 impl Connection {
     /// Fails with what the client is told before the connection closes, if anything.
     async fn next_command(&mut self) -> Result<Bytes, Option<Error>> {
+        if self.session.transactions.open().is_none() {
+            self.stop_guard = None;
+        }
         self.packets.output.sequence = 0;
         let variables = &self.session.variables;
         self.idle.as_mut().reset(Instant::now() + variables.idle_timeout());
@@ -133,6 +139,10 @@ impl Connection {
     }
 
     async fn dispatch(&mut self, mut fields: Reader) -> Result<()> {
+        self.stop_guard = self.stop_guard.take().or_else(|| self.peer.client.delay_stop());
+        if self.stop_guard.is_none() {
+            return Err(self.fatal(Error::new(1053, "Server shutdown in progress")));
+        }
         match fields.u8()? {
             QUERY => return self.query(&fields.rest()).await,
             STMT_PREPARE => return self.prepare(&fields.rest()).await,
@@ -161,6 +171,7 @@ impl Connection {
                 return Ok(());
             }
             command @ (COM_BINLOG_DUMP | COM_BINLOG_DUMP_GTID) => {
+                self.stop_guard = None;
                 return Box::pin(self.dump(command, fields.rest())).await;
             }
             PING if self.session.engine.context.is_cut_off() => return Err(reply::cut_off()),
