@@ -82,6 +82,7 @@ pub(crate) enum Op {
     /// Returns its argument, which need not depend on the grouping keys.
     AnyValue,
     /// Returns its argument, in whose results the dates that the reader refuses count as NULL.
+    /// If its type is NOT NULL, the zero date takes the place of a NULL that remains.
     ReadDate(sql_types::DateReading),
     /// Returns its argument, and keeps it for `Kept`.
     Keep(CacheId),
@@ -288,7 +289,8 @@ impl Expr {
     pub fn passes_dates(&self) -> bool {
         match self.op {
             Op::Coalesce | Op::AnyValue => self.ty.has_date(),
-            Op::Case | Op::Convert | Op::Retype => self.ty.has_date() || self.ty.is_string(),
+            Op::Case | Op::Convert => self.ty.has_date() || self.ty.is_string(),
+            Op::Retype => self.ty.is_string(),
             _ => false,
         }
     }

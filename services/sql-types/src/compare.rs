@@ -225,6 +225,10 @@ pub(crate) fn exact(value: &Value, cx: &Context) -> Result<Decimal> {
 
 /// What is not a date sorts like the zero date.
 fn date(value: &Value, literal: Option<Kind>, cx: &Context) -> Result<u64> {
+    // `d = 0` finds the zero dates in every mode, without a warning.
+    if let Value::Int(0) | Value::UInt(0) = value {
+        return Ok(0);
+    }
     let (Some(kind), Some(text)) = (literal, value.as_bytes()) else {
         return Ok(value.to_datetime(cx)?.map_or(0, |date| date.packed()));
     };

@@ -129,7 +129,8 @@ fn written(value: Expr) -> Expr {
 
 /// A key of GROUP BY that a later clause reads from MySQL's temporary table, where it is converted.
 pub(super) fn as_kept(key: Expr) -> Expr {
-    if !key.chooses() || !may_differ(&key.ty) {
+    let is_date = key.ty.has_date() && (key.passes_dates() || key.is_extreme_date());
+    if !(is_date || key.chooses() && may_differ(&key.ty)) {
         return key;
     }
     let ty = key.ty.clone();

@@ -129,8 +129,6 @@ impl<'a> Binder<'a> {
         self.bindings.reads_variables |= volatile && !args.is_empty();
         let args = read_for_call(name, &ty, require_text(name, &ty, args));
         let args = dates_for_call(name, branches_for_call(name, &ty, args));
-        let gains_nulls = name != "<=>" && args.iter().any(|it| matches!(it.op, Op::ReadDate(_)));
-        let ty = Type { nullable: ty.nullable || gains_nulls, ..ty };
         let call = Expr::with_volatility(Op::Call(name.to_owned(), function), args, ty, volatile);
         self.without_invalid_matches(call)
     }

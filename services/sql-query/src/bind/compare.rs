@@ -163,7 +163,8 @@ impl<'a> Binder<'a> {
             let sides = unmix(operator, sides)?;
             let sides = self.convertible(operator, sides)?;
             let sides = lenient_dates(operator, self.without_time(sides)?);
-            let mut sides = dates_for_call(operator, sides);
+            // A refused date is not NULL for a subquery, just as for `<=>`.
+            let mut sides = dates_for_call("<=>", sides);
             (*value, item.expr) = (sides.remove(0), sides.remove(0));
         }
         let pairs = left.iter().zip(&block.items).map(|(a, b)| (&a.ty, &b.expr.ty));

@@ -26,9 +26,11 @@ pub(super) fn dates_for_call(name: &str, args: Vec<Expr>) -> Vec<Expr> {
         // `<=>` takes a refused date for what it is.
         Some(reading) if name == "<=>" && arg.ty.has_date() && is_affected(&arg, reading) => {
             let ty = arg.ty.clone();
-            Expr::new(Op::Coalesce, vec![marked(arg.clone(), reading), arg], ty)
+            Expr::new(Op::Coalesce, vec![read_date(arg.clone(), reading, false), arg], ty)
         }
-        Some(reading) if arg.ty.has_date() || is_beside_date => read_date(arg, reading),
+        Some(reading) if arg.ty.has_date() || is_beside_date => {
+            read_date(arg, reading, Function::is_about_dates(name))
+        }
         _ => arg,
     };
     args.into_iter().map(mark).collect()
@@ -41,8 +43,10 @@ pub(super) fn date_for_cast(value: Expr, to: &Type) -> Expr {
             marked(value, DateReading::TextAsNumber)
         }
         () if !value.ty.has_date() => value,
-        () if to.has_date() || to.kind == Kind::Json => read_date(value, DateReading::Allowed),
-        () => read_date(value, DateReading::Fields),
+        () if to.has_date() || to.kind == Kind::Json => {
+            read_date(value, DateReading::Allowed, to.has_date())
+        }
+        () => read_date(value, DateReading::Fields, to.is_temporal()),
     }
 }
 
@@ -72,8 +76,13 @@ pub(super) fn is_compared_otherwise(args: &[Expr]) -> bool {
     args[0].ty.has_date() && reading("nullif", args).is_some_and(|it| is_affected(&args[0], it))
 }
 
-fn read_date(value: Expr, reading: DateReading) -> Expr {
-    if is_affected(&value, reading) { marked(value, reading) } else { value }
+/// Only a function of dates `sees_null` in an argument whose type is NOT NULL.
+fn read_date(value: Expr, reading: DateReading, sees_null: bool) -> Expr {
+    if !is_affected(&value, reading) {
+        return value;
+    }
+    let ty = value.ty.clone().with_nullable(value.ty.nullable || sees_null);
+    Expr::new(Op::ReadDate(reading), vec![value], ty)
 }
 
 /// A function checks by itself a date that it gets directly.
@@ -102,7 +111,8 @@ fn may_change(value: &Expr, reading: DateReading) -> bool {
     }
 }
 
+/// Marks the text that NULLIF makes of a date.
 pub(super) fn marked(value: Expr, reading: DateReading) -> Expr {
-    let ty = value.ty.clone().with_nullable(true);
+    let ty = value.ty.clone();
     Expr::new(Op::ReadDate(reading), vec![value], ty)
 }

@@ -1,25 +1,68 @@
 //! Evaluates a conditional whose results are checked for [the function that reads it](DateReading).
 
 use futures_util::future::BoxFuture;
-use sql_types::{DateReading, Result, Value};
+use sql_types::{Context, DateReading, DateTime, Result, Type, Value};
 
 use super::Run;
 use super::eval::Lazy;
 use crate::bind::with_stack;
 use crate::expr::{Expr, Op};
 
+struct Reader {
+    reading: DateReading,
+    has_refused: bool,
+}
+
+impl Reader {
+    fn read(&mut self, expr: &Expr, value: Value, cx: &Context) -> Result<Value> {
+        let was_null = value.is_null();
+        let value = match expr.is_extreme_date() {
+            true => self.reading.of_extreme(value, cx)?,
+            false => self.reading.of_result(value, cx)?,
+        };
+        self.has_refused |= value.is_null() && !was_null;
+        Ok(value)
+    }
+
+    /// The zero date takes the place of a refused one if the type is NOT NULL.
+    fn finish(self, value: Value, ty: &Type) -> Value {
+        match value.is_null() && self.has_refused && !ty.nullable {
+            true if ty.has_date() => ty.zero(),
+            true => Value::DateTime(DateTime::default()),
+            false => value,
+        }
+    }
+}
+
 impl Run<'_> {
-    /// Evaluates an expression that does not wait.
-    pub(super) fn compute_date(&mut self, expr: &Expr, reading: DateReading) -> Result<Value> {
+    /// Evaluates an [`Op::ReadDate`] that does not wait.
+    pub(super) fn compute_date(&mut self, mark: &Expr, reading: DateReading) -> Result<Value> {
+        let mut reader = Reader { reading, has_refused: false };
+        let value = self.compute_result(&mark.args[0], &mut reader)?;
+        Ok(reader.finish(value, &mark.ty))
+    }
+
+    /// The same for one that waits.
+    pub(super) async fn evaluate_date(
+        &mut self,
+        mark: &Expr,
+        reading: DateReading,
+    ) -> Result<Value> {
+        let mut reader = Reader { reading, has_refused: false };
+        let value = self.evaluate_result(&mark.args[0], &mut reader).await?;
+        Ok(reader.finish(value, &mark.ty))
+    }
+
+    fn compute_result(&mut self, expr: &Expr, reader: &mut Reader) -> Result<Value> {
         if !expr.passes_dates() {
             let value = self.compute(expr)?;
-            return self.read_result(expr, value, reading);
+            return reader.read(expr, value, self.cx);
         }
         let mut lazy = Lazy::default();
         loop {
             let arg = &expr.args[lazy.next];
             let value = match expr.is_result(lazy.next) {
-                true => with_stack(|| self.compute_date(arg, reading))?,
+                true => with_stack(|| self.compute_result(arg, reader))?,
                 false => self.compute(arg)?,
             };
             if let Some(result) = self.pass_on(expr, value, &mut lazy)? {
@@ -28,23 +71,22 @@ impl Run<'_> {
         }
     }
 
-    /// The same for any expression.
-    pub(super) fn evaluate_date<'e>(
+    fn evaluate_result<'e>(
         &'e mut self,
         expr: &'e Expr,
-        reading: DateReading,
+        reader: &'e mut Reader,
     ) -> BoxFuture<'e, Result<Value>> {
         Box::pin(async move {
             if !expr.passes_dates() {
                 let value = self.evaluate(expr).await?;
-                return self.read_result(expr, value, reading);
+                return reader.read(expr, value, self.cx);
             }
             let mut lazy = Lazy::default();
             loop {
                 let arg = &expr.args[lazy.next];
                 let value = match expr.is_result(lazy.next) {
-                    true if arg.waits => self.evaluate_date(arg, reading).await?,
-                    true => self.compute_date(arg, reading)?,
+                    true if arg.waits => self.evaluate_result(arg, reader).await?,
+                    true => self.compute_result(arg, reader)?,
                     false => self.evaluate(arg).await?,
                 };
                 if let Some(result) = self.pass_on(expr, value, &mut lazy)? {
@@ -52,13 +94,6 @@ impl Run<'_> {
                 }
             }
         })
-    }
-
-    fn read_result(&self, expr: &Expr, value: Value, reading: DateReading) -> Result<Value> {
-        match expr.is_extreme_date() {
-            true => reading.of_extreme(value, self.cx),
-            false => reading.of_result(value, self.cx),
-        }
     }
 
     fn pass_on(&mut self, expr: &Expr, value: Value, lazy: &mut Lazy) -> Result<Option<Value>> {

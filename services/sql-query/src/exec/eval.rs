@@ -185,7 +185,7 @@ impl Run<'_> {
             }
             (Op::Call(_, function), [a, b]) => self.call_with_two(expr, function, [a, b]),
             (Op::Call(_, function), [_, _, _, ..]) => self.call_with_many(expr, function),
-            (Op::ReadDate(reading), [a]) => self.compute_date(a, *reading),
+            (Op::ReadDate(reading), _) => self.compute_date(expr, *reading),
             (_, [a]) => {
                 let values = [self.compute(a)?];
                 self.apply(expr, &values)
@@ -267,7 +267,7 @@ impl Run<'_> {
     fn evaluate_waiting<'e>(&'e mut self, expr: &'e Expr) -> BoxFuture<'e, Result<Value>> {
         Box::pin(async move {
             if let Op::ReadDate(reading) = expr.op {
-                return self.evaluate_date(&expr.args[0], reading).await;
+                return self.evaluate_date(expr, reading).await;
             }
             if let Op::And | Op::Or | Op::Case | Op::Coalesce = expr.op {
                 let mut lazy = Lazy::default();
