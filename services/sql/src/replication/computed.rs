@@ -4,7 +4,7 @@
 //! are read, and each must have the value that is computed here from its other columns. The source
 //! has moved on since the statement, but a row that it has changed is going to be changed here too.
 
-use super::{settings, witness};
+use super::{invalid_dates, settings, witness};
 use crate::binlog::generated;
 use crate::schema::expression;
 use crate::session::Session;
@@ -248,6 +248,11 @@ async fn compare_rows(
         let mut row = vec![Value::Null; table.columns.len()];
         for ((at, column), text) in positions.iter().zip(&columns).zip(texts) {
             row[*at] = text.map_or(Ok(Value::Null), |text| read_value(text, column, &cx))?;
+        }
+        if session.replication.applies_mariadb {
+            invalid_dates::check_inputs(table, &table.columns[at], |input| {
+                row[input].is_irregular_date()
+            })?;
         }
         let differs = match under {
             Under::Statement => {

@@ -334,9 +334,9 @@ async fn check_computed(
             .or_else(|| computed::redefined_input(old, new, column).filter(|_| query.is_mariadb));
         let mut reason = settings::statement_dependency(query, new, column, &cx)?
             .or_else(|| retyped.map(|it| format!("the new definition of the column {}", it.name)));
-        if query.is_mariadb && (reason.is_none() || column.is_virtual()) {
+        if reason.is_none() && query.is_mariadb {
             let input = invalid_dates::doubtful_input(session, (old, new), column).await?;
-            reason = reason.or(input.map(|it| format!("invalid dates in the column {}", it.name)));
+            reason = input.map(|it| format!("invalid dates in the column {}", it.name));
         }
         let Some(reason) = reason else { continue };
         if count_to_two(session, old, "TRUE").await? == 0 {

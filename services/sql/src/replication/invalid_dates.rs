@@ -3,7 +3,7 @@
 //! A server clears them if it [copies the table](crate::ddl::dates), which no event shows.
 
 use super::definitions::count_to_two;
-use crate::binlog::generated::{BATCH_ROWS, analysis, isolated_writer};
+use crate::binlog::generated::{BATCH_ROWS, isolated_writer};
 use crate::ddl::dates;
 use crate::schema::expression;
 use crate::session::Session;
@@ -13,7 +13,6 @@ use sql_query::Environment;
 use sql_query::schema::{Column, Table};
 use sql_store::Isolation;
 use sql_types::{Error, Result, Value};
-use std::sync::Arc;
 
 /// Fails if a statement is not strict, and a row has a date that its mode forbids.
 pub async fn check(session: &mut Session, query: &Query, old: &Table, new: &Table) -> Result<()> {
@@ -51,69 +50,57 @@ pub async fn check(session: &mut Session, query: &Query, old: &Table, new: &Tabl
 
 /// An input of a computed column that may have a day which does not exist, or one of the year 0.
 /// MariaDB's functions treat these otherwise than MySQL's.
-///
-/// Fails if the column is virtual and a row has such a date.
 pub async fn doubtful_input<'a>(
     session: &mut Session,
     (old, new): (&Table, &'a Table),
     column: &Column,
 ) -> Result<Option<&'a Column>> {
     let Some(sql) = expression::of_column(column) else { return Ok(None) };
-    let mut doubtful = None;
     for input in Vec::from_iter(expression::inputs(new, sql).filter(|it| it.ty.has_date())) {
         let is_plain = expression::of_column(input).is_none();
         if input.id.0 >= old.next_column_id && is_plain && input.absent_value.is_null() {
             continue;
         }
-        let before = old.columns.iter().find(|it| it.id == input.id && it.ty.has_date());
-        if before.is_none_or(|it| it.ty != input.ty) {
-            doubtful = Some(input);
-        }
-        let condition = match before.map(|it| quote_name(&it.name)) {
-            Some(d) => {
-                format!("YEAR({d}) * MONTH({d}) * DAY({d}) = 0 OR DAY({d}) > DAY(LAST_DAY({d}))")
-            }
-            None if is_plain
-                && input.default.is_none()
-                && !input.ty.nullable
-                && input.id.0 >= old.next_column_id =>
-            {
-                "TRUE".into()
-            }
-            None => continue,
-        };
+        let is_same = |it: &&Column| it.id == input.id && it.ty == input.ty;
+        let Some(before) = old.columns.iter().find(is_same) else { return Ok(Some(input)) };
+        let d = quote_name(&before.name);
+        let condition =
+            format!("YEAR({d}) * MONTH({d}) * DAY({d}) = 0 OR DAY({d}) > DAY(LAST_DAY({d}))");
         if count_to_two(session, old, &condition).await? > 0 {
-            return if column.is_virtual() {
-                Err(unreadable(column, input))
-            } else {
-                Ok(Some(input))
-            };
+            return Ok(Some(input));
         }
     }
-    Ok(doubtful)
+    Ok(None)
 }
 
 /// Fails if an event of MariaDB gives such a date to a virtual column. What the column then shows
 /// depends on the reader's mode, so no value in the event proves that both sides agree.
 pub fn check_row(
-    session: &mut Session,
-    table: &Arc<Table>,
+    session: &Session,
+    table: &Table,
     before: Option<&[Value]>,
     after: Option<&[Value]>,
 ) -> Result<()> {
-    let is_checked =
-        session.replication.applies_mariadb && table.columns.iter().any(Column::is_virtual);
-    let Some(row) = after.filter(|_| is_checked) else { return Ok(()) };
-    let is_new = |at: &&usize| {
-        row[**at].is_irregular_date() && before.is_none_or(|it| it[**at] != row[**at])
-    };
-    for (at, inputs) in &analysis(session, table)?.inputs {
-        if let Some(input) = inputs.iter().find(is_new).filter(|_| table.columns[*at].is_virtual())
-        {
-            return Err(unreadable(&table.columns[*at], &table.columns[*input]));
-        }
+    let Some(row) = after.filter(|_| session.replication.applies_mariadb) else { return Ok(()) };
+    let is_new =
+        |at: usize| row[at].is_irregular_date() && before.is_none_or(|it| it[at] != row[at]);
+    if !(0..row.len()).any(is_new) {
+        return Ok(());
     }
-    Ok(())
+    table.columns.iter().try_for_each(|column| check_inputs(table, column, is_new))
+}
+
+/// Fails if a column is virtual, and the date at the position of one of its inputs is irregular.
+pub fn check_inputs(
+    table: &Table,
+    column: &Column,
+    is_irregular: impl Fn(usize) -> bool,
+) -> Result<()> {
+    let Some(sql) = expression::of_column(column).filter(|_| column.is_virtual()) else {
+        return Ok(());
+    };
+    let found = expression::inputs(table, sql).find(|it| is_irregular(table.position(it.id)));
+    found.map_or(Ok(()), |input| Err(unreadable(column, input)))
 }
 
 fn unreadable(column: &Column, input: &Column) -> Error {

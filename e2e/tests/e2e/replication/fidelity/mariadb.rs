@@ -27,9 +27,16 @@ pub(super) const MARIADB: &[Case] = &[
     ),
     (
         "SET sql_mode = '', binlog_format = ROW;
-        CREATE TABLE unset (id INT PRIMARY KEY, t DATETIME, v DATE AS (DATE(t)));
-        INSERT INTO unset (id, t) VALUES (1, 0)",
+        CREATE TABLE zero_input (id INT PRIMARY KEY, t DATETIME, v DATE AS (DATE(t)));
+        INSERT INTO zero_input (id, t) VALUES (1, 0)",
         Stop("the virtual column v over a zero or invalid date in t"),
+    ),
+    (
+        "SET sql_mode = '', binlog_format = ROW;
+        CREATE TABLE zeroed_input (id INT PRIMARY KEY, d DATE, v DATE AS (DATE(d)));
+        INSERT INTO zeroed_input (id) VALUES (1);
+        ALTER TABLE zeroed_input MODIFY d DATE NOT NULL",
+        Stop("the virtual column v over a zero or invalid date in d"),
     ),
     (
         "SET binlog_format = ROW;
