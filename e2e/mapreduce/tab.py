@@ -19,5 +19,5 @@ with Browser() as browser:
     browser.js("document.querySelector('.view').focus()")
     browser.button("Cancel").click()
     browser.button("Yes", "//dialog").click()
-    browser.sees("running (cleanup)")
+    browser.sees("cancelled (cleanup)")
     assert browser.complaints() == []
