@@ -33,11 +33,14 @@ pub(crate) async fn safe_to_stop(
         let text = format!("got the node {node:?}, expected its number, such as 2\n");
         (StatusCode::BAD_REQUEST, text).into_response()
     })?;
+    // This comes first, so that a node which exits meanwhile counts either as stopping or as down.
+    let of_other_stops = risks_of_other_stops(&site, number).await;
     let command = words(["UNDERPIN.NODE", "RISKS", &number.to_string()]);
     let listed = one(&site, client, &login, command).await?;
     let mut risks: Vec<Value> = listed.items().unwrap_or_default().iter().map(object).collect();
     risks.iter_mut().for_each(|risk| risk["drainable"] = json!(risk["drainable"] == 1));
     risks.extend(site.nodes.iter().find_map(|cluster| risk_of_tunnels(cluster, number)));
+    risks.extend(of_other_stops);
     // The services read the database, which may take long if it is in trouble itself.
     if risks.iter().all(|risk| risk["drainable"] == true) && !awaits_a_founder(&site).await {
         risks.extend(risks_of_services(&site, number).await);
@@ -56,6 +59,15 @@ fn risk_of_tunnels(cluster: &Cluster, node: u64) -> Option<Value> {
     let reason = format!("the other nodes reach each other only through n{node}");
     (carries && peers.len() == 2)
         .then(|| json!({ "kind": "quorum", "reason": reason, "drainable": false }))
+}
+
+/// A node that is stopping still counts for its quorums, but not for much longer.
+async fn risks_of_other_stops(site: &Site, node: u64) -> Vec<Value> {
+    let Some(context) = &site.context else { return Vec::new() };
+    let nodes = context.peers().current_nodes().await;
+    let others = nodes.iter().filter(|it| it.alive && it.stopping && it.id != node);
+    let reasons = others.map(|it| format!("n{} is stopping; ask again when it has exited", it.id));
+    reasons.map(|why| json!({ "kind": "quorum", "reason": why, "drainable": false })).collect()
 }
 
 async fn risks_of_services(site: &Site, node: u64) -> Vec<Value> {

@@ -90,18 +90,20 @@ fn a_stopping_node_finishes_open_transactions_and_refuses_new_ones() {
     let address = ("127.0.0.1", nodes.ports.start);
     let url = format!("mysql://root@127.0.0.1:{}/shop?prefer_socket=false", address.1);
     let [mut busy, mut idle] = [(); 2].map(|()| Conn::new(&*url).unwrap());
-    busy.query_drop("BEGIN").unwrap();
+    busy.query_drop("XA START 'x'").unwrap();
     busy.query_drop("INSERT INTO t VALUES (1)").unwrap();
 
     nodes.servers.process(0).unwrap().signal("TERM");
     let refusal = wait::until("a refusal", wait::READY, || idle.query_drop("DO 1").err());
     assert!(TcpStream::connect(address).is_err());
-    let commit =
-        busy.query_drop("INSERT INTO t VALUES (2)").and_then(|()| busy.query_drop("COMMIT"));
+    let verdict = http::get(nodes.servers.http(2), "/v1/nodes/2/safe-to-stop").unwrap();
+    let rest = ["INSERT INTO t VALUES (2)", "XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'"];
+    let commit = rest.iter().try_for_each(|statement| busy.query_drop(statement));
     let (exit, said) = nodes.servers.end_of(0);
     assert!(exit.success(), "{said}");
     if !said.contains("stopping although clients") {
         assert!(refusal.to_string().contains("1053 (08S01)"), "{refusal}");
+        assert!(verdict.starts_with("HTTP/1.1 409"), "{verdict}");
         commit.unwrap();
         let sum = wait::until("a read", wait::READY, || {
             nodes.try_query(1, "SELECT SUM(v) FROM shop.t").ok()

@@ -24,6 +24,8 @@ pub struct Transactions {
     failed_commit: Option<Error>,
     /// Set from XA START until the branch is prepared or has ended.
     pub xa: Option<Box<xa::Attached>>,
+    /// Set from XA PREPARE until the session commits a prepared branch or rolls one back.
+    pub has_prepared: bool,
     /// What SET TRANSACTION has chosen for the next transaction.
     pub next_isolation: Option<Isolation>,
     pub next_read_only: Option<bool>,
@@ -93,6 +95,7 @@ impl Transactions {
             open: None,
             failed_commit: None,
             xa: None,
+            has_prepared: false,
             next_isolation: None,
             next_read_only: None,
             link: None,

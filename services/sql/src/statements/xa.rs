@@ -77,13 +77,16 @@ async fn prepare(session: &mut Session, xid: &Xid) -> Result<()> {
     let note = Note { format: xid.format, user: session.access.account_name() };
     let prepared = branch.prepare(stored::encode(&note)).await;
     session.transactions.rollback().await;
+    session.transactions.has_prepared = prepared.is_ok();
     prepared.map_err(commit_error).map_err(rolled_back)
 }
 
-async fn finish(session: &Session, xid: &Xid, commit: bool) -> Result<()> {
+async fn finish(session: &mut Session, xid: &Xid, commit: bool) -> Result<()> {
     if session.transactions.open().is_some() {
         return Err(wrong_state(None));
     }
+    session.transactions.has_prepared = false;
+    let session = &*session;
     let accepts = |note: &[u8]| {
         stored::decode(note)
             .is_ok_and(|note: Note| note.format == xid.format && sees(session, &note))

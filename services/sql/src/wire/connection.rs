@@ -58,7 +58,7 @@ struct Connection {
     last_statement_id: u32,
     /// When a silent client is closed. Postponing a timer costs less than starting one.
     idle: Pin<Box<Sleep>>,
-    /// Held during a command, and while a transaction is open.
+    /// Held during a command, and while the session has unfinished work.
     stop_guard: Option<kit::resources::StopGuard>,
 }
 
@@ -123,7 +123,7 @@ impl From<Malformed> for Error {
 impl Connection {
     /// Fails with what the client is told before the connection closes, if anything.
     async fn next_command(&mut self) -> Result<Bytes, Option<Error>> {
-        if self.session.transactions.open().is_none() {
+        if !has_unfinished_work(&self.session) {
             self.stop_guard = None;
         }
         self.packets.output.sequence = 0;
@@ -497,6 +497,15 @@ async fn receive_file(
     }
     session.process.kill(false);
     load.finish(session, Err(Error::new(1158, "Got an error reading communication packets"))).await
+}
+
+/// Whether the client still has to end a transaction or to release a lock.
+fn has_unfinished_work(session: &Session) -> bool {
+    let Session { transactions, locks, .. } = session;
+    transactions.open().is_some()
+        || transactions.has_prepared
+        || locks.has_tables()
+        || !locks.named.is_empty()
 }
 
 fn status(session: &Session) -> Status {
