@@ -291,6 +291,7 @@ impl Applier {
 
     /// Gives the session the settings that a statement had on the source.
     async fn adopt(&mut self, query: &Query) -> Result<Context> {
+        self.session.replication.applies_mariadb = query.is_mariadb;
         let collation = |id| quote_string(Collation::from_id(id).unwrap_or_default().name());
         let settings = format!(
             "SET sql_mode = '{}', collation_server = {}, collation_connection = {}, \
@@ -333,7 +334,6 @@ impl Applier {
         settings::check_text(&statement.query)?;
         let mut cx = self.adopt(&statement.query).await?;
         cx.replicates = Some(server_of(&statement.query));
-        self.session.replication.applies_mariadb = statement.query.is_mariadb;
         let parsed = sql_query::parse(text, cx.mode).map_err(determinism::advise)?;
         self.adopt_values(statement);
         self.session.planning = Default::default();
@@ -462,7 +462,6 @@ impl Applier {
         check_local_times(&self.session, &cx)?;
         if matches!(&definition, Definition::CreateTable(it) if it.query.is_some()) {
             cx.replicates = Some(server_of(query));
-            self.session.replication.applies_mariadb = query.is_mariadb;
         }
         ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }

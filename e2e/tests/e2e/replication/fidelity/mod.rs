@@ -140,6 +140,23 @@ fn a_time_of_the_repeated_hour_is_the_sources_instant_or_stops_the_replica() {
     check(maria.address, "SOURCE_AUTO_POSITION = 0", [CASES, &[]]);
 }
 
+#[test]
+fn a_virtual_column_over_a_zero_date_stops_a_replica_of_mariadb_after_each_start() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(
+        "SET binlog_format = ROW;\nCREATE DATABASE d;\nCREATE TABLE d.t (id INT KEY, d DATE);
+        INSERT INTO d.t VALUES (1, 0);\nALTER TABLE d.t ADD v DATE AS (DATE(d))",
+    );
+    replica.follow(maria.address, "SOURCE_AUTO_POSITION = 0");
+    for _ in 0..2 {
+        wait::until("the stop", PATIENCE, || {
+            replica.status()["Last_SQL_Error"].contains("over a zero or invalid date").then_some(())
+        });
+        replica.run("STOP REPLICA;\nSTART REPLICA");
+    }
+}
+
 fn import(underpin: &Underpin, source: SocketAddr) {
     let mut command = Command::new(place::underpin());
     command.args(["import", &format!("mysql://root@{source}"), "--endpoint"]);
