@@ -401,7 +401,7 @@ impl Expr {
             (Op::Convert, Op::Convert) | (Op::Retype, Op::Retype) => same_type(),
             (Op::ValidText, Op::ValidText) | (Op::ValidIn(..), Op::ValidIn(..)) => true,
             (Op::Keep(_), Op::Keep(_)) | (Op::Kept(_), Op::Kept(_)) => true,
-            (Op::And, Op::And) | (Op::Or, Op::Or) => true,
+            (Op::And, Op::And) | (Op::Or, Op::Or) | (Op::Present, Op::Present) => true,
             (Op::Coalesce, Op::Coalesce) | (Op::Grouping, Op::Grouping) => true,
             _ => false,
         };

@@ -7,7 +7,7 @@ use sql_types::{
 use super::Binder;
 use super::branches::{as_key, branches_for_call, deliver, for_condition};
 use super::charsets::{require_text, unmix};
-use super::date_readings::{date_for_cast, dates_for_call};
+use super::date_readings::date_for_cast;
 use super::expression::{column_path, without_json};
 use super::operands::{field_operands, known_value, lenient_dates};
 use super::readings::cast_reading;
@@ -128,8 +128,9 @@ impl<'a> Binder<'a> {
         // RAND(seed) keeps its generator in the function, so each run needs a new one.
         self.bindings.reads_variables |= volatile && !args.is_empty();
         let args = read_for_call(name, &ty, require_text(name, &ty, args));
-        let args = dates_for_call(name, branches_for_call(name, &ty, args));
+        let args = self.dates_for_function(name, branches_for_call(name, &ty, args));
         let call = Expr::with_volatility(Op::Call(name.to_owned(), function), args, ty, volatile);
+        let call = if name == "<=>" { self.unless_refused(call)? } else { call };
         self.without_invalid_matches(call)
     }
 

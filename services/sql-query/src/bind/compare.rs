@@ -7,7 +7,7 @@ use sql_types::{Comparator, Error, Kind, Result, Type};
 use super::Binder;
 use super::branches::deliver;
 use super::charsets::{are_mixed, unmix};
-use super::date_readings::dates_for_call;
+use super::date_readings::{dates_for_call, dates_without_nulls};
 use super::expression::wrong_width;
 use super::late::{is_late, lends_type};
 use super::operands::{adapts, lenient_dates};
@@ -163,8 +163,7 @@ impl<'a> Binder<'a> {
             let sides = unmix(operator, sides)?;
             let sides = self.convertible(operator, sides)?;
             let sides = lenient_dates(operator, self.without_time(sides)?);
-            // A refused date is not NULL for a subquery, just as for `<=>`.
-            let mut sides = dates_for_call("<=>", sides);
+            let mut sides = dates_without_nulls(operator, sides);
             (*value, item.expr) = (sides.remove(0), sides.remove(0));
         }
         let pairs = left.iter().zip(&block.items).map(|(a, b)| (&a.ty, &b.expr.ty));

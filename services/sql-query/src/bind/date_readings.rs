@@ -2,10 +2,60 @@
 //!
 //! The argument itself stays as it is, so that it still matches a key of GROUP BY or of an index.
 
-use sql_types::{DateReading, Function, Kind, Type};
+use sql_types::{DateReading, Function, Kind, Result, Type};
 
-use super::readings::compares;
+use super::Binder;
+use super::readings::{compares, text_arguments};
 use crate::expr::{Expr, Op};
+
+const OPERATORS: [&str; 7] = ["=", "<>", "<", "<=", ">", ">=", "<=>"];
+
+impl Binder<'_> {
+    /// Like [`dates_for_call`]. But in a query, MySQL casts a DATE that it compares with a column of
+    /// date-times, and no date becomes NULL there.
+    pub(super) fn dates_for_function(&self, name: &str, args: Vec<Expr>) -> Vec<Expr> {
+        let is_cast = |date: &Expr, other: &Expr| {
+            date.ty.kind == Kind::Date
+                && date.is_extreme_date()
+                && matches!(other.ty.kind, Kind::DateTime | Kind::Timestamp)
+                && !other.is_fixed()
+        };
+        let is_compared = self.session.is_some() && OPERATORS.contains(&name);
+        match &args[..] {
+            [a, b] if is_compared && (is_cast(a, b) || is_cast(b, a)) => {
+                dates_without_nulls(name, args)
+            }
+            _ => dates_for_call(name, args),
+        }
+    }
+
+    /// For `<=>`, a refused date equals nothing, not even NULL.
+    pub(super) fn unless_refused(&mut self, equality: Expr) -> Result<Expr> {
+        let mut conditions = vec![equality.clone()];
+        for mark in equality.args.iter().filter(|it| may_become_null(it)) {
+            let is_accepted =
+                Expr::new(Op::Present, vec![mark.clone()], Type::boolean().not_null());
+            let was_null = self.function("isnull", mark.args.clone())?;
+            conditions.push(Expr::logical(Op::Or, vec![is_accepted, was_null]));
+        }
+        Ok(if conditions.len() > 1 { Expr::logical(Op::And, conditions) } else { equality })
+    }
+}
+
+/// Marks the sides of a comparison in which a refused date is skipped by COALESCE, but otherwise
+/// stays what it is.
+pub(super) fn dates_without_nulls(name: &str, sides: Vec<Expr>) -> Vec<Expr> {
+    let keep = |side: Expr| match may_become_null(&side) {
+        true => Expr::new(Op::Coalesce, vec![side.clone(), side.args[0].clone()], side.ty.clone()),
+        false => side,
+    };
+    dates_for_call(name, sides).into_iter().map(keep).collect()
+}
+
+/// A volatile conditional does not count, since it must not be evaluated twice.
+fn may_become_null(mark: &Expr) -> bool {
+    matches!(mark.op, Op::ReadDate(_)) && mark.ty.nullable && mark.ty.has_date() && !mark.volatile
+}
 
 /// Marks the arguments of a function, an operator or an aggregate.
 pub(super) fn dates_for_call(name: &str, args: Vec<Expr>) -> Vec<Expr> {
@@ -16,17 +66,11 @@ pub(super) fn dates_for_call(name: &str, args: Vec<Expr>) -> Vec<Expr> {
     if name == "nullif" && is_compared_otherwise(&args) {
         return args;
     }
-    let is_beside_date =
-        matches!(name, "=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>" | "as operand")
-            && args.iter().any(|it| it.ty.has_date());
+    let is_beside_date = (OPERATORS.contains(&name) || name == "as operand")
+        && args.iter().any(|it| it.ty.has_date());
     let mark = |arg: Expr| match reading {
         _ if is_null_if_of_date(&arg) && Function::is_about_dates(name) => {
             marked(arg, DateReading::TextAsNumber)
-        }
-        // `<=>` takes a refused date for what it is.
-        Some(reading) if name == "<=>" && arg.ty.has_date() && is_affected(&arg, reading) => {
-            let ty = arg.ty.clone();
-            Expr::new(Op::Coalesce, vec![read_date(arg.clone(), reading, false), arg], ty)
         }
         Some(reading) if arg.ty.has_date() || is_beside_date => {
             read_date(arg, reading, Function::is_about_dates(name))
@@ -46,7 +90,8 @@ pub(super) fn date_for_cast(value: Expr, to: &Type) -> Expr {
         () if to.has_date() || to.kind == Kind::Json => {
             read_date(value, DateReading::Allowed, to.has_date())
         }
-        () => read_date(value, DateReading::Fields, to.is_temporal()),
+        () if to.is_string() => read_date(value, DateReading::Text, false),
+        () => read_date(value, DateReading::Fields, to.is_temporal() || to.kind == Kind::Year),
     }
 }
 
@@ -61,6 +106,7 @@ fn reading(name: &str, args: &[Expr]) -> Option<DateReading> {
         "least" | "greatest" | "as operand" => DateReading::Allowed,
         _ if name.starts_with("json_") => DateReading::Allowed,
         _ if compares(name) && name != "field" && !has_number() => DateReading::Allowed,
+        _ if text_arguments(name).is_some() => DateReading::Text,
         _ => DateReading::Fields,
     })
 }

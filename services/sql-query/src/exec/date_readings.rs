@@ -24,9 +24,10 @@ impl Reader {
         Ok(value)
     }
 
-    /// The zero date takes the place of a refused one if the type is NOT NULL.
+    /// The zero date or the empty text takes the place of a refused date if the type is NOT NULL.
     fn finish(self, value: Value, ty: &Type) -> Value {
         match value.is_null() && self.has_refused && !ty.nullable {
+            true if self.reading == DateReading::Text => "".into(),
             true if ty.has_date() => ty.zero(),
             true => Value::DateTime(DateTime::default()),
             false => value,

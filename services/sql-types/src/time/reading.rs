@@ -12,6 +12,8 @@ use crate::{Context, DateTime, Error, Result, SqlMode, Value};
 pub enum DateReading {
     /// Also those with zeros, as for YEAR.
     Fields,
+    /// The same for a function of strings.
+    Text,
     /// Those that `sql_mode` allows, as for comparisons and casts.
     Allowed,
     /// Those with a month and a day, as for arithmetic.
