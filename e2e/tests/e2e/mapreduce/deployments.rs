@@ -100,7 +100,7 @@ fn deep_users_with_only_the_documented_rules_run_jobs_over_tls() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_a_worker_first_takes_the_tasks_whose_input_is_on_its_node() {
-    let nodes = FileServers::start(3, "redundancy = \"1\"");
+    let nodes = FileServers::start(3, "redundancy = \"1\"\nrebalance_bytes_per_second = 0");
     let site = Site { nodes, folder: Folder::new("mapreduce") };
     let mut shell = site.shell(
         r#"
