@@ -31,6 +31,7 @@ NESTED_LENGTH_MAX = 70
 # The share of the columns without a difference whose assertions are tried too.
 ASSERTED_SHARE = 0.05
 ASSERTION_FAILED = 1411
+ALWAYS_FAILS = b"may differ for a zero or invalid date"
 
 
 class Expressions:
@@ -132,7 +133,9 @@ def judge(mysql: Server, underpin: Server, column: str, rows: int, is_asserted: 
         return "equal" if ours else "refused"
     if logged := assertions(underpin, column, sorted(ours)):
         pairs = zip(sorted(ours), logged, strict=True)
-        wrong = [id for id, it in pairs if holds(mysql, it) == (id in differing)]
+        wrong = [
+            id for id, it in pairs if holds(mysql, it) == (id in differing or ALWAYS_FAILS in it)
+        ]
         outcome, fault = "caught" if differing else "asserted equal", "WRONG ASSERTION"
     else:
         wrong, outcome, fault = differing, "equal", "DIFFERENT"

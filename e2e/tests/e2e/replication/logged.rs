@@ -265,6 +265,7 @@ fn deep_mysql_keeps_the_hidden_table_and_gets_the_same_rows() {
 }
 
 const NO_ZONE: &str = "generated columns would differ";
+const ZERO_DATE: &str = "may differ for a zero or invalid date";
 const NO_KEY: &str = "generated columns need a primary key";
 
 /// Rows whose generated columns MySQL may compute otherwise, each with the time zone or the
@@ -288,7 +289,13 @@ const DOUBTS: &[(&str, Option<&str>)] = &[
         CREATE TABLE unset (id INT KEY, t TIMESTAMP NULL, s DATE AS (DATE(t)) STORED,
             v DATE AS (DATE(t)), KEY (v));
         INSERT INTO unset (id, t) VALUES (1, 0)",
-        Some("generated columns would differ"),
+        Some(NO_ZONE),
+    ),
+    (
+        "SET sql_mode = '';
+        CREATE TABLE earliest (id INT KEY, d DATE, e DATE, v INT AS (LEAST(d, e) = d));
+        INSERT INTO earliest (id, d, e) VALUES (1, 0, '2021-01-01')",
+        Some(ZERO_DATE),
     ),
     ("ALTER TABLE tiny ADD h VARCHAR(99) AS (CONCAT(IFNULL(f, 0))) STORED", Some(NO_KEY)),
     (
@@ -344,7 +351,8 @@ fn deep_mysql_stops_at_rows_that_it_may_compute_otherwise() {
         super::wait_for(&mut replica, "Replica_SQL_Running", "No");
         let status = replica.status();
         assert!(
-            status["Last_SQL_Errno"] == if *zone == NO_KEY { "1411" } else { "1298" }
+            status["Last_SQL_Errno"]
+                == if [NO_KEY, ZERO_DATE].contains(zone) { "1411" } else { "1298" }
                 && status["Last_SQL_Error"].contains(zone),
             "{status:#?}"
         );

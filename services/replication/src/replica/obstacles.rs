@@ -176,8 +176,11 @@ impl Report {
 
     fn add_virtual_dates(&mut self, plan: &Plan) {
         for item in plan.tables().filter(|it| it.columns.iter().any(|it| it.is_virtual)) {
-            let mut given = item.columns.iter().filter(|it| !it.is_virtual);
-            if given.any(|it| it.ty.starts_with("date") || it.ty.starts_with("timestamp")) {
+            if item
+                .columns
+                .iter()
+                .any(|it| it.ty.starts_with("date") || it.ty.starts_with("timestamp"))
+            {
                 let name = dotted(&item.object.name);
                 let effect = format!(
                     "if a virtual column of {name} reads a zero or invalid date, it may show another \

@@ -58,12 +58,13 @@ fn may_become_null(mark: &Expr) -> bool {
 }
 
 /// Marks the arguments of a function, an operator or an aggregate.
-pub(super) fn dates_for_call(name: &str, args: Vec<Expr>) -> Vec<Expr> {
+pub(super) fn dates_for_call(name: &str, mut args: Vec<Expr>) -> Vec<Expr> {
     if !args.iter().any(|it| it.passes_dates() || it.is_extreme_date() || is_null_if_of_date(it)) {
         return args;
     }
     let reading = reading(name, &args);
     if name == "nullif" && is_compared_otherwise(&args) {
+        args[0] = read_date(args[0].clone(), DateReading::Text, false);
         return args;
     }
     let is_beside_date = (OPERATORS.contains(&name) || name == "as operand")

@@ -4,6 +4,7 @@
 //! [known](super::known) to give the same result there, the row is followed by a statement that
 //! reads it back by its key, and fails if a value differs.
 
+use super::doubts;
 use super::generated::{self, UTC};
 use crate::session::Session;
 use crate::text::{hex, quote_name, quote_string};
@@ -83,16 +84,21 @@ fn write(
     let key = key_positions(table);
     let (name, finds) = (quote_name(&table.name.name), all(equals, &key)?);
     let (holds, applies) = (all(is_identical, columns)?, all(is_identical, inputs)?);
+    // Without a key, each assertion would make the replica scan the table.
+    let mut obstacle = key.is_empty().then_some("need a primary key");
+    for at in columns {
+        let date = doubts::unverifiable_date(table, &table.columns[*at], row)?;
+        obstacle = obstacle.or(date.map(|_| "may differ for a zero or invalid date"));
+    }
     // With FOR UPDATE, the replica's filters treat the statement as they treat the table's rows.
-    let query = match (&key[..], inputs) {
-        // Without a key, each assertion would make the replica scan the table.
-        ([], _) => format!("FALSE FROM {name} LIMIT 1"),
+    let query = match (obstacle, inputs) {
+        (Some(_), _) => format!("FALSE FROM {name} LIMIT 1"),
         (_, []) => format!("{holds} FROM {name} t WHERE {finds}"),
         _ => format!(
             "COUNT(*) = 0 FROM {name} t WHERE {finds} AND {applies} AND ({holds}) IS NOT TRUE"
         ),
     };
-    let failure = if key.is_empty() { "need a primary key" } else { "differ from the source" };
+    let failure = obstacle.unwrap_or("differ from the source");
     // UUID_TO_BIN fails with its argument in the message.
     let text = format!(
         "DO UUID_TO_BIN(IF((SELECT {query} FOR UPDATE), NULL, 'generated columns {failure}'))"

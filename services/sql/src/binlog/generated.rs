@@ -128,8 +128,30 @@ pub fn find_settings_without(
     session: &mut Session,
     txn: &Transaction,
     table: &Arc<Table>,
-    (row, columns): (&[Value], &[usize]),
+    values: (&[Value], &[usize]),
     excluded: SqlMode,
+) -> Result<Option<(String, SqlMode)>> {
+    search(session, txn, table, values, &|mode| mode & !excluded.0)
+}
+
+/// Whether a row has these values only if dates with zeros are allowed, or only if they are not.
+pub fn depends_on_zeros(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    values: (&[Value], &[usize]),
+) -> Result<bool> {
+    Ok(search(session, txn, table, values, &|mode| mode | NO_ZEROS)?.is_none()
+        || search(session, txn, table, values, &|mode| mode & !NO_ZEROS)?.is_none())
+}
+
+/// Tries each candidate, after `adjust` has changed the flags of its mode.
+fn search(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    (row, columns): (&[Value], &[usize]),
+    adjust: &dyn Fn(u64) -> u64,
 ) -> Result<Option<(String, SqlMode)>> {
     let known = &mut session.replication.generators;
     let mut generator = match known.iter().position(|it| Arc::ptr_eq(&it.table, table)) {
@@ -143,7 +165,7 @@ pub fn find_settings_without(
     let own = session.variables.context(0);
     let others = std::iter::once_with(|| candidates(&own, involves_dates(table))).flatten();
     for (zone, mode) in [generator.last.clone()].into_iter().chain(others) {
-        let mode = SqlMode(mode.0 & !excluded.0);
+        let mode = SqlMode(adjust(mode.0));
         let context = &mut Context::new(0, 0);
         (context.zone, context.mode) = (TimeZone::parse(&zone)?, mode);
         let writer = match generator.writers.entry(zone.clone()) {

@@ -105,6 +105,9 @@ pub fn check_row(
                  {reason}; make it a stored column"
             )));
         }
+        if !changes.is_from_cluster {
+            invalid_dates::check_other_modes(session, txn, [table, table], row, *at)?;
+        }
     }
     Ok(())
 }
@@ -152,7 +155,7 @@ pub fn check_cascades(session: &mut Session, is_mariadb: bool) -> Result<()> {
 pub async fn confirm(
     session: &mut Session,
     name: &TableName,
-    table: &Table,
+    table: &Arc<Table>,
     at: usize,
     under: Under,
 ) -> Option<Result<()>> {
@@ -180,7 +183,7 @@ pub async fn confirm(
 async fn try_to_confirm(
     session: &mut Session,
     name: &TableName,
-    table: &Table,
+    table: &Arc<Table>,
     at: usize,
     under: Under,
 ) -> Result<()> {
@@ -225,13 +228,13 @@ async fn try_to_confirm(
 async fn compare_rows(
     session: &mut Session,
     name: &TableName,
-    table: &Table,
+    table: &Arc<Table>,
     at: usize,
     under: Under,
 ) -> Result<()> {
     let Some(sql) = expression::of_column(&table.columns[at]) else { return Ok(()) };
     // In this definition, the column is the only one that is computed.
-    let mut alone = table.clone();
+    let mut alone = Table::clone(table);
     alone.columns.iter_mut().for_each(|column| column.generated = None);
     alone.columns[at].generated = Some(Generated { expression: sql.into(), stored: true });
     let inputs = expression::columns(sql).into_iter().filter_map(|it| table.column_named(&it));
@@ -268,6 +271,7 @@ async fn compare_rows(
             let message = format!("it has the value {:.80}", row[at].to_sql(&cx));
             return Err(Error::new(1032, message));
         }
+        invalid_dates::check_other_modes(session, &txn, [table, &alone], &row, at)?;
     }
     probe.quit().await;
     Ok(())

@@ -126,10 +126,26 @@ fn divides(text: &str, table: &Table, cx: &Context) -> bool {
 
 /// The columns that an expression reads, directly or through generated columns.
 pub fn inputs<'a>(table: &'a Table, sql: &str) -> impl Iterator<Item = &'a Column> + use<'a> {
+    inputs_through(table, sql, |_| true)
+}
+
+/// Like [`inputs`], but without those that only a stored column has.
+pub fn inputs_when_read<'a>(
+    table: &'a Table,
+    sql: &str,
+) -> impl Iterator<Item = &'a Column> + use<'a> {
+    inputs_through(table, sql, Column::is_virtual)
+}
+
+fn inputs_through<'a>(
+    table: &'a Table,
+    sql: &str,
+    follows: fn(&Column) -> bool,
+) -> impl Iterator<Item = &'a Column> + use<'a> {
     let (mut pending, mut found) = (vec![sql], BTreeSet::new());
     while let Some(sql) = pending.pop() {
         for at in columns(sql).iter().filter_map(|name| table.column_named(name)) {
-            if found.insert(at) {
+            if found.insert(at) && follows(&table.columns[at]) {
                 pending.extend(table.columns[at].generated.as_ref().map(|it| &*it.expression));
             }
         }

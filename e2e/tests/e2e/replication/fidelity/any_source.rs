@@ -13,6 +13,12 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         Stop("compute with the date 2020-02-31"),
     ),
     (
+        "SET sql_mode = 'ALLOW_INVALID_DATES', binlog_format = ROW;
+        CREATE TABLE earliest (id INT PRIMARY KEY, d DATE, e DATE, v INT AS (LEAST(d, e) = d));
+        INSERT INTO earliest (id, d, e) VALUES (1, '2020-02-31', '2021-01-01')",
+        Stop("virtual column"),
+    ),
+    (
         "SET binlog_format = ROW;\nCREATE TABLE first_days (d DATE);
         INSERT INTO first_days VALUES ('0001-01-01');
         SET sql_mode = '', binlog_format = STATEMENT;

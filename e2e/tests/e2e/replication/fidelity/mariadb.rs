@@ -39,6 +39,12 @@ pub(super) const MARIADB: &[Case] = &[
         Stop("the virtual column v over a zero or invalid date in d"),
     ),
     (
+        "SET sql_mode = '', binlog_format = ROW;
+        CREATE TABLE zero_text (id INT PRIMARY KEY, s CHAR(10), v INT AS (YEAR(s)));
+        INSERT INTO zero_text (id, s) VALUES (1, '0000-00-00')",
+        Stop("a zero or invalid date in a text"),
+    ),
+    (
         "SET binlog_format = ROW;
         CREATE TABLE last_second (id INT PRIMARY KEY, t DATETIME(6), n BIGINT AS (t));
         INSERT INTO last_second (id, t) VALUES (1, '2020-01-01 23:59:59.7')",
