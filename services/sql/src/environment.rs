@@ -4,7 +4,6 @@
 use crate::access::{self, INFORMATION_SCHEMA};
 use crate::builtins::{functions, gtids, variables};
 use crate::engine::write_counts::{SMALL_ROWS, is_outdated};
-use crate::replication::invalid_dates;
 use crate::restore::STAGED;
 use crate::schema::system_tables;
 use crate::session::Session;
@@ -215,7 +214,7 @@ impl sql_query::Session for Session {
         before: Option<&[Value]>,
         after: Option<&[Value]>,
     ) -> Result<()> {
-        invalid_dates::check_row(self, table, before, after)?;
+        binlog::virtual_dates::check_mariadb_row(self, table, before, after)?;
         binlog::row_changed(self, transaction, table, (before, after))
     }
 
@@ -227,7 +226,7 @@ impl sql_query::Session for Session {
         after: Option<&[Value]>,
     ) -> Result<()> {
         before.map_or(Ok(()), |row| binlog::cascades::check(&self.catalog, table, row))?;
-        invalid_dates::check_row(self, table, before, after)?;
+        binlog::virtual_dates::check_mariadb_row(self, table, before, after)?;
         binlog::for_changefeeds(self, transaction, table, (before, after))?;
         let Some(update) = before.zip(after) else { return Ok(()) };
         binlog::assertion::record_cascade(self, transaction, table, update)

@@ -119,6 +119,19 @@ impl TableWriter {
         columns.iter().copied().find(|at| failed || is_stale(at))
     }
 
+    /// How many warnings it gives to compute some generated columns of a row. `None` after an error.
+    pub fn count_warnings(
+        &self,
+        environment: Environment<'_>,
+        row: &[Value],
+        columns: &[usize],
+    ) -> Option<usize> {
+        let run = &mut Run::new(environment, &[], 0);
+        let chosen = self.own().generated.iter().filter(|(at, _)| columns.contains(at));
+        run.generate(&mut row.to_vec(), &Vec::from_iter(chosen.cloned())).ok()?;
+        Some(run.cx.warning_count())
+    }
+
     /// Adds the keys that [`TableWriter::apply_row`] is likely to read for a row image.
     pub fn keys_read(&self, row: &[Value], keys: &mut Vec<Bytes>) {
         let layout = &self.own().layout;

@@ -4,8 +4,8 @@
 //! [known](super::known) to give the same result there, the row is followed by a statement that
 //! reads it back by its key, and fails if a value differs.
 
-use super::doubts;
 use super::generated::{self, UTC};
+use super::virtual_dates;
 use crate::session::Session;
 use crate::text::{hex, quote_name, quote_string};
 use replication::replica::documents;
@@ -87,8 +87,9 @@ fn write(
     // Without a key, each assertion would make the replica scan the table.
     let mut obstacle = key.is_empty().then_some("need a primary key");
     for at in columns {
-        let date = doubts::unverifiable_date(table, &table.columns[*at], row)?;
-        obstacle = obstacle.or(date.map(|_| "may differ for a zero or invalid date"));
+        if virtual_dates::is_unverifiable(session, txn, [table, table], row, *at)? {
+            obstacle.get_or_insert("may differ for a zero or invalid date");
+        }
     }
     // With FOR UPDATE, the replica's filters treat the statement as they treat the table's rows.
     let query = match (obstacle, inputs) {

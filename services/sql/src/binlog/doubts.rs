@@ -25,7 +25,7 @@ pub fn unlisted_call(table: &Arc<Table>, column: &Column) -> Result<Option<Strin
 }
 
 /// An expression may have a date that only a lenient mode accepts.
-fn binding_context() -> Context {
+pub fn binding_context() -> Context {
     let mut cx = Context::default();
     cx.mode = SqlMode::ALLOW_INVALID_DATES;
     cx
@@ -80,31 +80,4 @@ pub fn matches_patterns(table: &Table) -> bool {
 
 fn expressions(table: &Table) -> impl Iterator<Item = &String> {
     table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression))
-}
-
-/// An input whose zero or invalid date a virtual column may pass through a conditional. MySQL's result
-/// then depends on the reader's mode in many ways, so comparing it under one mode proves nothing. A
-/// conditional alone returns the zero date in every mode.
-pub fn unverifiable_date<'a>(
-    table: &'a Arc<Table>,
-    column: &Column,
-    row: &[Value],
-) -> Result<Option<&'a Column>> {
-    let is_at_risk = column.is_virtual() && row.iter().any(Value::is_irregular_date);
-    let Some(sql) = expression::of_column(column).filter(|_| is_at_risk) else { return Ok(None) };
-    let mut calls = expression_calls(sql, table, &binding_context())?;
-    for sql in expression::inputs_when_read(table, sql)
-        .filter(|it| it.is_virtual())
-        .filter_map(expression::of_column)
-    {
-        calls.extend(expression_calls(sql, table, &binding_context())?);
-    }
-    let chooses_dates = calls.iter().any(|call| {
-        matches!(&*call.name, "case" | "least" | "greatest" | "nullif")
-            && call.arguments.iter().any(|it| it.ty.has_date())
-    });
-    Ok(expression::inputs_when_read(table, sql).find(|input| {
-        let value = &row[table.position(input.id)];
-        chooses_dates && value.is_irregular_date() && (calls.len() > 1 || *value != input.ty.zero())
-    }))
 }

@@ -128,44 +128,15 @@ pub fn find_settings_without(
     session: &mut Session,
     txn: &Transaction,
     table: &Arc<Table>,
-    values: (&[Value], &[usize]),
+    (row, columns): (&[Value], &[usize]),
     excluded: SqlMode,
 ) -> Result<Option<(String, SqlMode)>> {
-    search(session, txn, table, values, &|mode| mode & !excluded.0)
-}
-
-/// Whether a row has these values only if dates with zeros are allowed, or only if they are not.
-pub fn depends_on_zeros(
-    session: &mut Session,
-    txn: &Transaction,
-    table: &Arc<Table>,
-    values: (&[Value], &[usize]),
-) -> Result<bool> {
-    Ok(search(session, txn, table, values, &|mode| mode | NO_ZEROS)?.is_none()
-        || search(session, txn, table, values, &|mode| mode & !NO_ZEROS)?.is_none())
-}
-
-/// Tries each candidate, after `adjust` has changed the flags of its mode.
-fn search(
-    session: &mut Session,
-    txn: &Transaction,
-    table: &Arc<Table>,
-    (row, columns): (&[Value], &[usize]),
-    adjust: &dyn Fn(u64) -> u64,
-) -> Result<Option<(String, SqlMode)>> {
-    let known = &mut session.replication.generators;
-    let mut generator = match known.iter().position(|it| Arc::ptr_eq(&it.table, table)) {
-        Some(at) => known.remove(at),
-        None => {
-            let last = (UTC.into(), SqlMode(0));
-            Generator { table: Arc::clone(table), writers: Default::default(), last }
-        }
-    };
+    let mut generator = take_generator(session, table);
     let mut found = None;
     let own = session.variables.context(0);
     let others = std::iter::once_with(|| candidates(&own, involves_dates(table))).flatten();
     for (zone, mode) in [generator.last.clone()].into_iter().chain(others) {
-        let mode = SqlMode(adjust(mode.0));
+        let mode = SqlMode(mode.0 & !excluded.0);
         let context = &mut Context::new(0, 0);
         (context.zone, context.mode) = (TimeZone::parse(&zone)?, mode);
         let writer = match generator.writers.entry(zone.clone()) {
@@ -179,9 +150,48 @@ fn search(
             break;
         }
     }
+    keep_generator(session, generator);
+    Ok(found)
+}
+
+/// Whether computing some generated columns of a row reads or makes a date that only a lenient mode
+/// accepts. The strictest mode then gives more warnings.
+pub fn meets_invalid_date(
+    session: &mut Session,
+    txn: &Transaction,
+    table: &Arc<Table>,
+    (row, columns): (&[Value], &[usize]),
+) -> Result<bool> {
+    let mut generator = take_generator(session, table);
+    let writer = match generator.writers.entry(UTC.into()) {
+        Entry::Occupied(entry) => entry.into_mut(),
+        Entry::Vacant(entry) => {
+            entry.insert(isolated_writer(session, table, &doubts::binding_context())?)
+        }
+    };
+    let [lenient, strict] = [SqlMode::ALLOW_INVALID_DATES, SqlMode(NO_ZEROS)].map(|mode| {
+        let context = &mut Context::new(0, 0);
+        context.mode = mode;
+        writer.count_warnings(Environment { session, transaction: txn, context }, row, columns)
+    });
+    keep_generator(session, generator);
+    Ok(strict > lenient)
+}
+
+fn take_generator(session: &mut Session, table: &Arc<Table>) -> Generator {
+    let known = &mut session.replication.generators;
+    match known.iter().position(|it| Arc::ptr_eq(&it.table, table)) {
+        Some(at) => known.remove(at),
+        None => {
+            let last = (UTC.into(), SqlMode(0));
+            Generator { table: Arc::clone(table), writers: Default::default(), last }
+        }
+    }
+}
+
+fn keep_generator(session: &mut Session, generator: Generator) {
     session.replication.generators.truncate(TABLES_KEPT - 1);
     session.replication.generators.insert(0, generator);
-    Ok(found)
 }
 
 /// The position of a stored generated column of `old` that `new` has too, and a row whose value there

@@ -8,6 +8,7 @@ pub mod generated;
 pub mod known;
 pub mod repeatable;
 pub mod statements;
+pub mod virtual_dates;
 
 use crate::access;
 use crate::session::Session;

@@ -4,8 +4,8 @@
 //! are read, and each must have the value that is computed here from its other columns. The source
 //! has moved on since the statement, but a row that it has changed is going to be changed here too.
 
-use super::{invalid_dates, settings, witness};
-use crate::binlog::generated;
+use super::{settings, witness};
+use crate::binlog::{generated, virtual_dates};
 use crate::schema::expression;
 use crate::session::Session;
 use bytes::Bytes;
@@ -105,8 +105,10 @@ pub fn check_row(
                  {reason}; make it a stored column"
             )));
         }
-        if !changes.is_from_cluster {
-            invalid_dates::check_other_modes(session, txn, [table, table], row, *at)?;
+        if !changes.is_from_cluster
+            && virtual_dates::is_unverifiable(session, txn, [table, table], row, *at)?
+        {
+            return Err(virtual_dates::unreadable(&table.columns[*at]));
         }
     }
     Ok(())
@@ -253,7 +255,7 @@ async fn compare_rows(
             row[*at] = text.map_or(Ok(Value::Null), |text| read_value(text, column, &cx))?;
         }
         if session.replication.applies_mariadb {
-            invalid_dates::check_inputs(table, &table.columns[at], |input| {
+            virtual_dates::check_inputs(table, &table.columns[at], |input| {
                 row[input].is_irregular_date()
             })?;
         }
@@ -271,7 +273,9 @@ async fn compare_rows(
             let message = format!("it has the value {:.80}", row[at].to_sql(&cx));
             return Err(Error::new(1032, message));
         }
-        invalid_dates::check_other_modes(session, &txn, [table, &alone], &row, at)?;
+        if virtual_dates::is_unverifiable(session, &txn, [table, &alone], &row, at)? {
+            return Err(virtual_dates::unreadable(&table.columns[at]));
+        }
     }
     probe.quit().await;
     Ok(())

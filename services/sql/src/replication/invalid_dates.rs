@@ -1,10 +1,9 @@
-//! Finds the invalid dates with which the source may have had other results.
+//! Finds the invalid dates with which a schema change may have had other results on the source.
 //!
 //! A server clears them if it [copies the table](crate::ddl::dates), which no event shows.
 
 use super::definitions::count_to_two;
-use crate::binlog::doubts;
-use crate::binlog::generated::{BATCH_ROWS, depends_on_zeros, isolated_writer};
+use crate::binlog::generated::{BATCH_ROWS, isolated_writer};
 use crate::ddl::dates;
 use crate::schema::expression;
 use crate::session::Session;
@@ -12,9 +11,8 @@ use crate::text::quote_name;
 use replication::{Query, Setting};
 use sql_query::Environment;
 use sql_query::schema::{Column, Table};
-use sql_store::{Isolation, Transaction};
-use sql_types::{Error, Result, Value};
-use std::sync::Arc;
+use sql_store::Isolation;
+use sql_types::{Error, Result};
 
 /// Fails if a statement is not strict, and a row has a date that its mode forbids.
 pub async fn check(session: &mut Session, query: &Query, old: &Table, new: &Table) -> Result<()> {
@@ -73,66 +71,4 @@ pub async fn doubtful_input<'a>(
         }
     }
     Ok(None)
-}
-
-/// Fails if an event of MariaDB gives such a date to a virtual column. What the column then shows
-/// depends on the reader's mode, so no value in the event proves that both sides agree.
-pub fn check_row(
-    session: &Session,
-    table: &Table,
-    before: Option<&[Value]>,
-    after: Option<&[Value]>,
-) -> Result<()> {
-    let Some(row) = after.filter(|_| session.replication.applies_mariadb) else { return Ok(()) };
-    let is_new =
-        |at: usize| row[at].is_irregular_date() && before.is_none_or(|it| it[at] != row[at]);
-    if !(0..row.len()).any(is_new) {
-        return Ok(());
-    }
-    table.columns.iter().try_for_each(|column| check_inputs(table, column, is_new))
-}
-
-/// Fails if a column is virtual, and the date at the position of one of its inputs is irregular.
-pub fn check_inputs(
-    table: &Table,
-    column: &Column,
-    is_irregular: impl Fn(usize) -> bool,
-) -> Result<()> {
-    let Some(sql) = expression::of_column(column).filter(|_| column.is_virtual()) else {
-        return Ok(());
-    };
-    let found =
-        expression::inputs_when_read(table, sql).find(|it| is_irregular(table.position(it.id)));
-    found.map_or(Ok(()), |input| Err(unreadable(column, &input.name)))
-}
-
-/// Checks a row of the source whose value in the uncertain column `at` some mode gives here too. If
-/// the column is virtual, that must be so for readers with other modes as well. `computed` is the
-/// definition by which the row's value is computed.
-pub fn check_other_modes(
-    session: &mut Session,
-    txn: &Transaction,
-    [table, computed]: [&Arc<Table>; 2],
-    row: &[Value],
-    at: usize,
-) -> Result<()> {
-    let column = &table.columns[at];
-    if let Some(input) = doubts::unverifiable_date(table, column, row)? {
-        return Err(unreadable(column, &input.name));
-    }
-    if session.replication.applies_mariadb
-        && column.is_virtual()
-        && depends_on_zeros(session, txn, computed, (row, &[at]))?
-    {
-        return Err(unreadable(column, "a text or a number"));
-    }
-    Ok(())
-}
-
-fn unreadable(column: &Column, input: &str) -> Error {
-    Error::unsupported(format!(
-        "the virtual column {} over a zero or invalid date in {input}, which the source may \
-         compute otherwise; make it a stored column, or use NULL for such dates",
-        column.name
-    ))
 }

@@ -20,7 +20,7 @@
 //! | `bulk` | reports the inserts that MariaDB has logged and then discarded |
 //! | `renames` | refuses MariaDB's renames of temporary tables |
 //! | `repeated_hour` | refuses a copy in which MySQL may have moved TIMESTAMPs |
-//! | `invalid_dates` | refuses a copy in which the source may have cleared dates, and MariaDB's virtual columns over them |
+//! | `invalid_dates` | refuses a copy in which the source may have cleared dates |
 //! | `rounding` | refuses what MariaDB may have rounded otherwise |
 //! | `programs` | applies the definitions of stored programs |
 //! | `definitions` | gives a schema change the meaning that it had on the source, or refuses it |
@@ -35,7 +35,7 @@ mod determinism;
 mod engines;
 mod filled;
 mod gaps;
-pub mod invalid_dates;
+mod invalid_dates;
 mod labels;
 mod local_times;
 mod mariadb;

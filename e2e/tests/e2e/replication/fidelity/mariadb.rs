@@ -23,26 +23,26 @@ pub(super) const MARIADB: &[Case] = &[
     ),
     (
         "SET sql_mode = '';\nALTER TABLE odd_days ADD v INT AS (YEAR(d))",
-        Stop("the virtual column v over a zero or invalid date in d"),
+        Stop("the virtual column v over a zero or invalid date"),
     ),
     (
         "SET sql_mode = '', binlog_format = ROW;
         CREATE TABLE zero_input (id INT PRIMARY KEY, t DATETIME, v DATE AS (DATE(t)));
         INSERT INTO zero_input (id, t) VALUES (1, 0)",
-        Stop("the virtual column v over a zero or invalid date in t"),
+        Stop("the virtual column v over a zero or invalid date"),
     ),
     (
         "SET sql_mode = '', binlog_format = ROW;
         CREATE TABLE zeroed_input (id INT PRIMARY KEY, d DATE, v DATE AS (DATE(d)));
         INSERT INTO zeroed_input (id) VALUES (1);
         ALTER TABLE zeroed_input MODIFY d DATE NOT NULL",
-        Stop("the virtual column v over a zero or invalid date in d"),
+        Stop("the virtual column v over a zero or invalid date"),
     ),
     (
         "SET sql_mode = '', binlog_format = ROW;
         CREATE TABLE zero_text (id INT PRIMARY KEY, s CHAR(10), v INT AS (YEAR(s)));
         INSERT INTO zero_text (id, s) VALUES (1, '0000-00-00')",
-        Stop("a zero or invalid date in a text"),
+        Stop("the virtual column v over a zero or invalid date"),
     ),
     (
         "SET binlog_format = ROW;
