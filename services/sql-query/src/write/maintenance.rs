@@ -119,17 +119,16 @@ impl TableWriter {
         columns.iter().copied().find(|at| failed || is_stale(at))
     }
 
-    /// How many warnings it gives to compute some generated columns of a row. `None` after an error.
-    pub fn count_warnings(
+    /// Computes some generated columns of a row only for the sake of their warnings and errors.
+    pub fn compute_again(
         &self,
         environment: Environment<'_>,
         row: &[Value],
         columns: &[usize],
-    ) -> Option<usize> {
+    ) -> Result<()> {
         let run = &mut Run::new(environment, &[], 0);
         let chosen = self.own().generated.iter().filter(|(at, _)| columns.contains(at));
-        run.generate(&mut row.to_vec(), &Vec::from_iter(chosen.cloned())).ok()?;
-        Some(run.cx.warning_count())
+        run.generate(&mut row.to_vec(), &Vec::from_iter(chosen.cloned()))
     }
 
     /// Adds the keys that [`TableWriter::apply_row`] is likely to read for a row image.

@@ -11,7 +11,7 @@ use crate::session::replication::{Analysis, Generator, Zones};
 use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Kind, Result, SqlMode, TimeZone, Value};
+use sql_types::{Context, Kind, Result, SqlMode, TimeZone, Value, Warning};
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
@@ -154,14 +154,14 @@ pub fn find_settings_without(
     Ok(found)
 }
 
-/// Whether computing some generated columns of a row reads or makes a date that only a lenient mode
-/// accepts. The strictest mode then gives more warnings.
+/// Whether computing some generated columns of a row reads or makes a date that the strictest mode
+/// refuses. `None` if they cannot be computed under that mode, as for `d = '0000-00-00'`.
 pub fn meets_invalid_date(
     session: &mut Session,
     txn: &Transaction,
     table: &Arc<Table>,
     (row, columns): (&[Value], &[usize]),
-) -> Result<bool> {
+) -> Result<Option<bool>> {
     let mut generator = take_generator(session, table);
     let writer = match generator.writers.entry(UTC.into()) {
         Entry::Occupied(entry) => entry.into_mut(),
@@ -172,10 +172,15 @@ pub fn meets_invalid_date(
     let [lenient, strict] = [SqlMode::ALLOW_INVALID_DATES, SqlMode(NO_ZEROS)].map(|mode| {
         let context = &mut Context::new(0, 0);
         context.mode = mode;
-        writer.count_warnings(Environment { session, transaction: txn, context }, row, columns)
+        let environment = Environment { session, transaction: txn, context };
+        writer.compute_again(environment, row, columns).ok().map(|()| context.take_warnings())
     });
     keep_generator(session, generator);
-    Ok(strict > lenient)
+    // A function names the date that it refuses. A conversion to a column may only say that it cuts.
+    let is_refusal = |it: &Warning| it.error.message.starts_with("Incorrect date");
+    Ok(lenient
+        .zip(strict)
+        .map(|(lenient, strict)| strict.len() > lenient.len() || strict.iter().any(is_refusal)))
 }
 
 fn take_generator(session: &mut Session, table: &Arc<Table>) -> Generator {

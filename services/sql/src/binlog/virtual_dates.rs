@@ -60,9 +60,12 @@ pub fn is_unverifiable(
         Vec::from_iter(expression::inputs_when_read(table, sql).map(|it| table.position(it.id)));
     let virtuals = inputs.iter().copied().filter(|at| table.columns[*at].is_virtual());
     let virtuals = Vec::from_iter(virtuals.chain([at]));
-    let irregular = Vec::from_iter(inputs.into_iter().filter(|at| row[*at].is_irregular_date()));
+    let irregular =
+        Vec::from_iter(inputs.iter().copied().filter(|at| row[*at].is_irregular_date()));
     if irregular.is_empty() {
-        if !generated::meets_invalid_date(session, txn, computed, (row, &virtuals))? {
+        let converts = || inputs.iter().any(|at| !table.columns[*at].ty.has_date());
+        let meets_one = generated::meets_invalid_date(session, txn, computed, (row, &virtuals))?;
+        if !meets_one.unwrap_or_else(|| session.replication.applies_mariadb || converts()) {
             return Ok(false);
         } else if session.replication.applies_mariadb {
             return Ok(true);
@@ -93,7 +96,7 @@ fn keeps_zeros(calls: &[BoundCall]) -> bool {
 pub fn unreadable(column: &Column) -> Error {
     Error::unsupported(format!(
         "the virtual column {} over a zero or invalid date, which the source may compute \
-         otherwise; make it a stored column, or use NULL for such dates",
+         otherwise; make it a stored column, or keep such dates out of its inputs and constants",
         column.name
     ))
 }

@@ -40,8 +40,8 @@ pub(super) const MARIADB: &[Case] = &[
     ),
     (
         "SET sql_mode = '', binlog_format = ROW;
-        CREATE TABLE zero_text (id INT PRIMARY KEY, s CHAR(10), v INT AS (YEAR(s)));
-        INSERT INTO zero_text (id, s) VALUES (1, '0000-00-00')",
+        CREATE TABLE zero_text (id INT PRIMARY KEY, s CHAR(20), v INT AS (YEAR(s)));
+        INSERT INTO zero_text (id, s) VALUES (1, '0000-00-00T00:00:00Z')",
         Stop("the virtual column v over a zero or invalid date"),
     ),
     (
