@@ -318,7 +318,11 @@ impl Run<'_> {
 
     pub(super) fn apply(&mut self, expr: &Expr, values: &[Value]) -> Result<Value> {
         if let Op::Call(_, function) = &expr.op {
-            return function.call(values, self.cx).or_else(|error| {
+            let result = function.call(values, self.cx);
+            if let (Some(seen), Ok(value)) = (&mut self.saw_irregular_date, &result) {
+                *seen |= value.is_irregular_date();
+            }
+            return result.or_else(|error| {
                 let mut strings = expr.args.iter().filter(|arg| arg.ty.is_string());
                 let is_excused = error.code == 1292
                     && error.message.starts_with("Truncated incorrect DOUBLE")

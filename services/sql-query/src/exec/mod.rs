@@ -81,6 +81,8 @@ pub(crate) struct Run<'a> {
     pub searches: Searches,
     /// While assignments change a row: its first slot, and its values before them.
     pub old_row: Option<(usize, Vec<Value>)>,
+    /// Whether a call has returned a zero or invalid date, if that is being watched.
+    pub saw_irregular_date: Option<bool>,
     pub interleaved: Option<Interleaved>,
     /// The first slots of the tables from which the statement deletes.
     pub deletes_from: Vec<Slot>,
@@ -152,6 +154,7 @@ impl<'a> Run<'a> {
             rows_examined: 0,
             searches: Searches::default(),
             old_row: None,
+            saw_irregular_date: None,
             interleaved: None,
             deletes_from: Vec::new(),
             has_changed_zone: false,

@@ -119,16 +119,19 @@ impl TableWriter {
         columns.iter().copied().find(|at| failed || is_stale(at))
     }
 
-    /// Computes some generated columns of a row only for the sake of their warnings and errors.
-    pub fn compute_again(
+    /// Computes some generated columns of a row with their warnings, and returns whether any call
+    /// in them gives a zero or invalid date.
+    pub fn makes_irregular_date(
         &self,
         environment: Environment<'_>,
         row: &[Value],
         columns: &[usize],
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let run = &mut Run::new(environment, &[], 0);
+        run.saw_irregular_date = Some(false);
         let chosen = self.own().generated.iter().filter(|(at, _)| columns.contains(at));
-        run.generate(&mut row.to_vec(), &Vec::from_iter(chosen.cloned()))
+        run.generate(&mut row.to_vec(), &Vec::from_iter(chosen.cloned()))?;
+        Ok(run.saw_irregular_date == Some(true))
     }
 
     /// Adds the keys that [`TableWriter::apply_row`] is likely to read for a row image.

@@ -169,13 +169,18 @@ pub fn meets_invalid_date(
             entry.insert(isolated_writer(session, table, &doubts::binding_context())?)
         }
     };
+    let mut makes_one = false;
     let [lenient, strict] = [SqlMode::ALLOW_INVALID_DATES, SqlMode(NO_ZEROS)].map(|mode| {
         let context = &mut Context::new(0, 0);
         context.mode = mode;
         let environment = Environment { session, transaction: txn, context };
-        writer.compute_again(environment, row, columns).ok().map(|()| context.take_warnings())
+        makes_one |= writer.makes_irregular_date(environment, row, columns).ok()?;
+        Some(context.take_warnings())
     });
     keep_generator(session, generator);
+    if makes_one {
+        return Ok(Some(true));
+    }
     // A function names the date that it refuses. A conversion to a column may only say that it cuts.
     let is_refusal = |it: &Warning| it.error.message.starts_with("Incorrect date");
     Ok(lenient

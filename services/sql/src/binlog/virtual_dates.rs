@@ -62,14 +62,14 @@ pub fn is_unverifiable(
     let virtuals = Vec::from_iter(virtuals.chain([at]));
     let irregular =
         Vec::from_iter(inputs.iter().copied().filter(|at| row[*at].is_irregular_date()));
-    if irregular.is_empty() {
-        let converts = || inputs.iter().any(|at| !table.columns[*at].ty.has_date());
-        let meets_one = generated::meets_invalid_date(session, txn, computed, (row, &virtuals))?;
-        if !meets_one.unwrap_or_else(|| session.replication.applies_mariadb || converts()) {
-            return Ok(false);
-        } else if session.replication.applies_mariadb {
-            return Ok(true);
-        }
+    let meets_one = match irregular[..] {
+        [] => generated::meets_invalid_date(session, txn, computed, (row, &virtuals))?,
+        _ => Some(true),
+    };
+    if meets_one == Some(false) {
+        return Ok(false);
+    } else if irregular.is_empty() && session.replication.applies_mariadb {
+        return Ok(true);
     }
     let mut calls = Vec::new();
     for sql in virtuals.iter().filter_map(|at| expression::of_column(&table.columns[*at])) {
@@ -77,7 +77,14 @@ pub fn is_unverifiable(
     }
     let is_zero = |at: &usize| row[*at] == table.columns[*at].ty.zero();
     let has_only_zeros = !irregular.is_empty() && irregular.iter().all(is_zero);
-    Ok(calls.iter().any(chooses_dates) && !(has_only_zeros && keeps_zeros(&calls)))
+    let may_meet_one = meets_one.unwrap_or_else(|| calls.iter().any(may_read_as_date));
+    Ok(may_meet_one && calls.iter().any(chooses_dates) && !(has_only_zeros && keeps_zeros(&calls)))
+}
+
+/// Whether a call has a varying text or number, other than the amount of an interval.
+fn may_read_as_date(BoundCall { name, arguments }: &BoundCall) -> bool {
+    let count = if matches!(&**name, "date_add" | "date_sub") { 1 } else { arguments.len() };
+    arguments[..count].iter().any(|it| !it.ty.has_date() && it.constant.is_none())
 }
 
 fn chooses_dates(call: &BoundCall) -> bool {

@@ -45,6 +45,12 @@ pub(super) const MARIADB: &[Case] = &[
         Stop("the virtual column v over a zero or invalid date"),
     ),
     (
+        "SET sql_mode = '', binlog_format = ROW;
+        CREATE TABLE day_one (id INT PRIMARY KEY, e DATE, v CHAR(20) AS (LEAST(FROM_DAYS(id), e)));
+        INSERT INTO day_one (id, e) VALUES (1, '2021-01-01')",
+        Stop("the virtual column v over a zero or invalid date"),
+    ),
+    (
         "SET binlog_format = ROW;
         CREATE TABLE last_second (id INT PRIMARY KEY, t DATETIME(6), n BIGINT AS (t));
         INSERT INTO last_second (id, t) VALUES (1, '2020-01-01 23:59:59.7')",
