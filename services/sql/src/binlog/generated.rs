@@ -11,7 +11,7 @@ use crate::session::replication::{Analysis, Generator, Zones};
 use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Context, Kind, Result, SqlMode, TimeZone, Value, Warning};
+use sql_types::{Context, Kind, Result, SqlMode, TimeZone, Value};
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
@@ -154,14 +154,25 @@ pub fn find_settings_without(
     Ok(found)
 }
 
-/// Whether computing some generated columns of a row reads or makes a date that the strictest mode
-/// refuses. `None` if they cannot be computed under that mode, as for `d = '0000-00-00'`.
-pub fn meets_invalid_date(
+/// The most doubtful date that an expression reads or makes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum DatesMet {
+    /// All of them exist.
+    Valid,
+    /// A text or a number is no date in any mode, or the expression fails under some mode, as
+    /// `d = '0000-00-00'` does.
+    Unreadable,
+    /// Only some modes accept one.
+    Invalid,
+}
+
+/// Computes some generated columns of a row under the most lenient mode and under the strictest.
+pub fn dates_met(
     session: &mut Session,
     txn: &Transaction,
     table: &Arc<Table>,
     (row, columns): (&[Value], &[usize]),
-) -> Result<Option<bool>> {
+) -> Result<DatesMet> {
     let mut generator = take_generator(session, table);
     let writer = match generator.writers.entry(UTC.into()) {
         Entry::Occupied(entry) => entry.into_mut(),
@@ -175,17 +186,18 @@ pub fn meets_invalid_date(
         context.mode = mode;
         let environment = Environment { session, transaction: txn, context };
         makes_one |= writer.makes_irregular_date(environment, row, columns).ok()?;
-        Some(context.take_warnings())
+        // A function names the date that it refuses. A conversion to a column may only say that it cuts.
+        let warnings = context.take_warnings();
+        let refusals = warnings.iter().filter(|it| it.error.message.starts_with("Incorrect date"));
+        Some((refusals.count(), warnings.len()))
     });
     keep_generator(session, generator);
-    if makes_one {
-        return Ok(Some(true));
-    }
-    // A function names the date that it refuses. A conversion to a column may only say that it cuts.
-    let is_refusal = |it: &Warning| it.error.message.starts_with("Incorrect date");
-    Ok(lenient
-        .zip(strict)
-        .map(|(lenient, strict)| strict.len() > lenient.len() || strict.iter().any(is_refusal)))
+    Ok(match lenient.zip(strict) {
+        _ if makes_one => DatesMet::Invalid,
+        Some((lenient, strict)) if strict > lenient => DatesMet::Invalid,
+        Some((_, (0, _))) => DatesMet::Valid,
+        _ => DatesMet::Unreadable,
+    })
 }
 
 fn take_generator(session: &mut Session, table: &Arc<Table>) -> Generator {

@@ -2,10 +2,10 @@
 //!
 //! What such a column shows depends on its reader's mode, so a value that both servers give under
 //! one mode proves nothing. With MariaDB that holds for every function of dates, and with MySQL for
-//! the conditionals.
+//! the calls that are not [known](super::known).
 
 use super::doubts::binding_context;
-use super::generated;
+use super::generated::{self, DatesMet};
 use crate::schema::expression;
 use crate::session::Session;
 use sql_query::schema::{Column, Table};
@@ -62,29 +62,28 @@ pub fn is_unverifiable(
     let virtuals = Vec::from_iter(virtuals.chain([at]));
     let irregular =
         Vec::from_iter(inputs.iter().copied().filter(|at| row[*at].is_irregular_date()));
-    let meets_one = match irregular[..] {
-        [] => generated::meets_invalid_date(session, txn, computed, (row, &virtuals))?,
-        _ => Some(true),
-    };
-    if meets_one == Some(false) {
-        return Ok(false);
-    } else if irregular.is_empty() && session.replication.applies_mariadb {
-        return Ok(true);
+    if irregular.is_empty() {
+        match generated::dates_met(session, txn, computed, (row, &virtuals))? {
+            DatesMet::Valid => return Ok(false),
+            DatesMet::Unreadable if !session.replication.applies_mariadb => {}
+            _ => return Ok(true),
+        }
     }
     let mut calls = Vec::new();
     for sql in virtuals.iter().filter_map(|at| expression::of_column(&table.columns[*at])) {
         calls.extend(expression_calls(sql, table, &binding_context())?);
     }
     let is_zero = |at: &usize| row[*at] == table.columns[*at].ty.zero();
-    let has_only_zeros = !irregular.is_empty() && irregular.iter().all(is_zero);
-    let may_meet_one = meets_one.unwrap_or_else(|| calls.iter().any(may_read_as_date));
-    Ok(may_meet_one && calls.iter().any(chooses_dates) && !(has_only_zeros && keeps_zeros(&calls)))
+    Ok(match irregular[..] {
+        [] => calls.iter().any(mixes_types),
+        _ => !(irregular.iter().all(is_zero) && keeps_zeros(&calls)),
+    })
 }
 
-/// Whether a call has a varying text or number, other than the amount of an interval.
-fn may_read_as_date(BoundCall { name, arguments }: &BoundCall) -> bool {
-    let count = if matches!(&**name, "date_add" | "date_sub") { 1 } else { arguments.len() };
-    arguments[..count].iter().any(|it| !it.ty.has_date() && it.constant.is_none())
+/// Whether a call chooses between a date and a varying text or number.
+fn mixes_types(call: &BoundCall) -> bool {
+    chooses_dates(call)
+        && call.arguments.iter().any(|it| !it.ty.has_date() && it.constant.is_none())
 }
 
 fn chooses_dates(call: &BoundCall) -> bool {
@@ -92,11 +91,12 @@ fn chooses_dates(call: &BoundCall) -> bool {
         && call.arguments.iter().any(|it| it.ty.has_date())
 }
 
-/// A conditional of dates with no other call treats the zero date alike in every mode, and so does
-/// `NULLIF(d, 0)`.
+/// Both servers treat the zero date alike in a single call on dates. It may have constants too,
+/// unless it can return one.
 fn keeps_zeros(calls: &[BoundCall]) -> bool {
-    let [BoundCall { name, arguments }] = calls else { return false };
-    arguments.iter().all(|it| it.ty.has_date() || name == "nullif" && it.constant.is_some())
+    let [call] = calls else { return calls.is_empty() };
+    let allows_constants = call.name == "nullif" || !chooses_dates(call);
+    call.arguments.iter().all(|it| it.ty.has_date() || allows_constants && it.constant.is_some())
 }
 
 /// The error with which a replica stops at such a column.

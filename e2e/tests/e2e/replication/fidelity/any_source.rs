@@ -19,6 +19,12 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         Stop("virtual column"),
     ),
     (
+        "SET sql_mode = '', binlog_format = ROW;
+        CREATE TABLE only_month (id INT PRIMARY KEY, s TEXT, v DATE AS (STR_TO_DATE(s, '%Y-%m')));
+        INSERT INTO only_month (id, s) VALUES (1, '2020-03')",
+        Stop("over a zero or invalid date"),
+    ),
+    (
         "SET binlog_format = ROW;\nCREATE TABLE first_days (d DATE);
         INSERT INTO first_days VALUES ('0001-01-01');
         SET sql_mode = '', binlog_format = STATEMENT;
