@@ -92,11 +92,15 @@ fn chooses_dates(call: &BoundCall) -> bool {
 }
 
 /// Both servers treat the zero date alike in a single call on dates. It may have constants too,
-/// unless it can return one.
+/// unless it can return one. STR_TO_DATE makes a new date of its argument's text.
 fn keeps_zeros(calls: &[BoundCall]) -> bool {
     let [call] = calls else { return calls.is_empty() };
     let allows_constants = call.name == "nullif" || !chooses_dates(call);
-    call.arguments.iter().all(|it| it.ty.has_date() || allows_constants && it.constant.is_some())
+    call.name != "str_to_date"
+        && call
+            .arguments
+            .iter()
+            .all(|it| it.ty.has_date() || allows_constants && it.constant.is_some())
 }
 
 /// The error with which a replica stops at such a column.
