@@ -178,8 +178,9 @@ fn the_binlog_has_full_definitions_innodb_and_time_zones() {
         let found =
             [NO_ZONE, "UTC"].into_iter().find(|it| has(&format!("{}{it}", it.len() as u8 as char)));
         let listed = underpin.client(0).rows("SHOW BINLOG EVENTS");
-        let lacks_key = super::servers::text(&listed[listed.len() - 2][5]).contains(NO_KEY);
-        assert_eq!(found.or(lacks_key.then_some(NO_KEY)), *zone, "{script}");
+        let assertion = super::servers::text(&listed[listed.len() - 2][5]);
+        let failure = [NO_KEY, ZERO_DATE].into_iter().find(|it| assertion.contains(it));
+        assert_eq!(found.or(failure), *zone, "{script}");
     }
 }
 
