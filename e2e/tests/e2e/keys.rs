@@ -55,7 +55,7 @@ fn a_killed_node_is_named_the_others_go_on_and_healing_brings_it_back() {
     let card = terminal.shows("q quit");
     let nodes = addresses(&card);
     assert_eq!(nodes.len(), 3, "{card}");
-    assert!(!terminal.sane(), "single keys are read");
+    wait::until("single keys to be read", wait::READY, || (!terminal.sane()).then_some(()));
     for node in &nodes {
         works(*node, "before");
     }
