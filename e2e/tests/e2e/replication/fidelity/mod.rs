@@ -151,7 +151,9 @@ fn a_virtual_column_over_a_zero_date_stops_a_replica_of_mariadb_after_each_start
     replica.follow(maria.address, "SOURCE_AUTO_POSITION = 0");
     for _ in 0..2 {
         wait::until("the stop", PATIENCE, || {
-            replica.status()["Last_SQL_Error"].contains("over a zero or invalid date").then_some(())
+            let status = replica.status();
+            let is_refused = status["Last_SQL_Error"].contains("over a zero or invalid date");
+            (is_refused && status["Replica_SQL_Running"] == "No").then_some(())
         });
         replica.run("STOP REPLICA;\nSTART REPLICA");
     }
