@@ -33,10 +33,12 @@ pub(crate) async fn safe_to_stop(
         let text = format!("got the node {node:?}, expected its number, such as 2\n");
         (StatusCode::BAD_REQUEST, text).into_response()
     })?;
-    // This comes first, so that a node which exits meanwhile counts either as stopping or as down.
+    let command = || words(["UNDERPIN.NODE", "RISKS", &number.to_string()]);
+    // Only a caller who may run the command gets to ask every node.
+    one(&site, client, &login, command()).await?;
+    // In this order, a node that exits meanwhile counts either as stopping or as down.
     let of_other_stops = risks_of_other_stops(&site, number).await;
-    let command = words(["UNDERPIN.NODE", "RISKS", &number.to_string()]);
-    let listed = one(&site, client, &login, command).await?;
+    let listed = one(&site, client, &login, command()).await?;
     let mut risks: Vec<Value> = listed.items().unwrap_or_default().iter().map(object).collect();
     risks.iter_mut().for_each(|risk| risk["drainable"] = json!(risk["drainable"] == 1));
     risks.extend(site.nodes.iter().find_map(|cluster| risk_of_tunnels(cluster, number)));
