@@ -86,6 +86,8 @@ pub struct Tuning {
     pub disk: DiskOptions,
     /// How long Redis clients may be silent; zero: for ever.
     pub timeout: Duration,
+    /// How long a planned stop waits for the clients' requests and transactions.
+    pub drain: Duration,
     /// One request in so many is traced; 0: none that does not ask for it.
     pub traced_one_in: u64,
     /// The memory budget of the services' requests.
@@ -108,7 +110,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let plain = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
     let plain: BTreeMap<&str, SocketAddr> = plain.collect();
     let https = setup.tls.as_ref().and_then(|tls| tls.listeners.get("http")).copied();
-    let Tuning { node, limits, disk, timeout, traced_one_in, request_memory_bytes } = setup.tuning;
+    let Tuning { node, limits, disk, timeout, drain, traced_one_in, request_memory_bytes } =
+        setup.tuning;
     let value_bytes_max = node.limits.value_bytes_max;
     let connections_max = setup.connections.grant(limits.connections_max);
     let pool = setup.connections.pool;
@@ -219,6 +222,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         connections_max,
         request_memory_bytes,
         keepalive_s: keepalive.as_secs(),
+        drain,
     })?;
     Ok(Local { server, services, _user_sync: user_sync })
 }
@@ -248,7 +252,7 @@ impl Tuning {
         let size = |name| usize::try_from(config.number(name)).unwrap_or(usize::MAX);
         let ns = |name| config.number(name) * MILLISECOND;
         let mut tuning = Tuning::default();
-        let Tuning { node, limits, disk, timeout, traced_one_in, .. } = &mut tuning;
+        let Tuning { node, limits, disk, timeout, drain, traced_one_in, .. } = &mut tuning;
         *traced_one_in = config.number("traces.one_in");
         node.limits.value_bytes_max = size("limits.value_bytes_max");
         node.multicast_channels =
@@ -258,6 +262,7 @@ impl Tuning {
         limits.client_bytes_max = size("limits.client_bytes_max");
         limits.keepalive_s = config.number("limits.keepalive_s");
         *timeout = Duration::from_secs(config.number("limits.timeout_s"));
+        *drain = Duration::from_secs(config.number("limits.drain_s"));
         disk.wal.segment_bytes = config.number("log.segment_bytes");
         node.raft.retain_bytes_max = size("log.retention_bytes");
         node.catch_up_bytes_max = size("log.catch_up_bytes");

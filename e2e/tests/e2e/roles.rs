@@ -82,10 +82,9 @@ fn the_manager_moves_at_a_stop_and_a_freeze_and_status_shows_the_outages_of_sql(
     });
 }
 
-/// A slow machine may use up the time that a stop allows, which the node then logs.
 #[test]
 fn a_stopping_node_finishes_open_transactions_and_refuses_new_ones() {
-    let mut nodes = SqlServers::start(3);
+    let mut nodes = SqlServers::start_with(3, "[limits]\ndrain_s = 3600\n");
     nodes.query(0, "CREATE DATABASE shop; CREATE TABLE shop.t (v INT PRIMARY KEY)");
     let address = ("127.0.0.1", nodes.ports.start);
     let url = format!("mysql://root@127.0.0.1:{}/shop?prefer_socket=false", address.1);
@@ -95,19 +94,15 @@ fn a_stopping_node_finishes_open_transactions_and_refuses_new_ones() {
 
     nodes.servers.process(0).unwrap().signal("TERM");
     let refusal = wait::until("a refusal", wait::READY, || idle.query_drop("DO 1").err());
+    assert!(refusal.to_string().contains("1053 (08S01)"), "{refusal}");
     assert!(TcpStream::connect(address).is_err());
     let verdict = http::get(nodes.servers.http(2), "/v1/nodes/2/safe-to-stop").unwrap();
-    let rest = ["INSERT INTO t VALUES (2)", "XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'"];
-    let commit = rest.iter().try_for_each(|statement| busy.query_drop(statement));
-    let (exit, said) = nodes.servers.end_of(0);
-    assert!(exit.success(), "{said}");
-    if !said.contains("stopping although clients") {
-        assert!(refusal.to_string().contains("1053 (08S01)"), "{refusal}");
-        assert!(verdict.starts_with("HTTP/1.1 409"), "{verdict}");
-        commit.unwrap();
-        let sum = wait::until("a read", wait::READY, || {
-            nodes.try_query(1, "SELECT SUM(v) FROM shop.t").ok()
-        });
-        assert_eq!(sum.trim(), "3");
+    assert!(verdict.starts_with("HTTP/1.1 409"), "{verdict}");
+    for statement in ["INSERT INTO t VALUES (2)", "XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'"] {
+        busy.query_drop(statement).unwrap();
     }
+    let (exit, said) = nodes.servers.end_of(0);
+    assert!(exit.success() && !said.contains("stopping although clients"), "{said}");
+    let sum = || nodes.try_query(1, "SELECT SUM(v) FROM shop.t").ok();
+    assert_eq!(wait::until("a read", wait::READY, sum).trim(), "3");
 }

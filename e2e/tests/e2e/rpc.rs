@@ -63,6 +63,12 @@ fn a_node_without_a_majority_is_unhealthy_and_unavailable() {
 }
 
 #[test]
+fn a_stopping_node_announces_it_and_finishes_its_calls() {
+    let nodes = RpcServers::start_with(3, "[limits]\ndrain_s = 3600\n");
+    run(&nodes, &mut pytest("e2e/rpc/test_stop.py"));
+}
+
+#[test]
 fn the_listeners_handle_users_tls_retries_and_bad_input() {
     let folder = Folder::new("rpc-tls");
     let mut create = Command::new(place::underpin());

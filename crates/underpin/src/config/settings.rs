@@ -545,6 +545,17 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "limits.drain_s",
+        section: "limits",
+        key: "drain_s",
+        kind: Kind::Number(0, 3_600),
+        default: "2",
+        about: &[
+            "On SIGTERM, wait up to this many seconds for clients to finish their requests and",
+            "transactions. The service manager must allow that time, and ten seconds more.",
+        ],
+    },
+    Setting {
         full_name: "limits.requests_max",
         section: "limits",
         key: "requests_max",

@@ -73,7 +73,11 @@ fn the_defaults_of_the_table_are_those_of_the_parts() {
     let said = |tuning: &Tuning| format!("{tuning:#?}");
     assert_eq!(
         said(&Tuning::of(&config)),
-        said(&Tuning { request_memory_bytes: 256 << 20, ..Tuning::default() })
+        said(&Tuning {
+            request_memory_bytes: 256 << 20,
+            drain: std::time::Duration::from_secs(2),
+            ..Tuning::default()
+        })
     );
 }
 

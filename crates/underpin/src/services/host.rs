@@ -30,8 +30,6 @@ pub(super) const LOGIN_MAX: Duration = Duration::from_secs(10);
 pub(super) const LOGIN_POLL: Duration = Duration::from_millis(5);
 /// How long the node may take to report its status.
 const STATUS_MAX: Duration = Duration::from_secs(5);
-/// How long a planned stop waits for the clients' requests and transactions.
-const DRAIN_MAX: Duration = Duration::from_secs(2);
 
 /// Who may connect to a node.
 #[derive(Clone, Debug)]
@@ -98,13 +96,14 @@ impl NodeHost {
     }
 
     /// Prepares a planned stop: the other nodes learn of it, the `listeners` close, clients finish
-    /// their requests, and the services hand their work over.
-    pub async fn prepare_stop(&self, mut listeners: JoinSet<()>) {
+    /// their requests within `drain`, and the services hand their work over.
+    pub async fn prepare_stop(&self, mut listeners: JoinSet<()>, drain: Duration) {
         self.nodes.announce_stop().await;
         listeners.shutdown().await;
-        if tokio::time::timeout(DRAIN_MAX, self.resources.drain()).await.is_err() {
+        if tokio::time::timeout(drain, self.resources.drain()).await.is_err() {
             tracing::info!(
-                "stopping although clients still have requests, streams or transactions"
+                "stopping although clients still have requests, streams or transactions; \
+                 raise limits.drain_s to wait longer"
             );
         }
         self.hooks.prepare_stop(&self.database).await;

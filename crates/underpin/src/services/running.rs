@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 use tokio::task::JoinSet;
 
 /// The listener of the web page and the HTTP API.
@@ -57,6 +58,8 @@ pub struct Start<'a> {
     pub request_memory_bytes: usize,
     /// Seconds of silence after which TCP asks whether a client is still there; 0 means never.
     pub keepalive_s: u64,
+    /// How long a planned stop waits for the clients' requests and transactions.
+    pub drain: Duration,
 }
 
 /// The running services of a node. Dropping it closes their ports. Their other tasks end with the
@@ -65,24 +68,25 @@ pub struct Running {
     host: Arc<NodeHost>,
     listeners: Mutex<JoinSet<()>>,
     threads: Threads,
+    drain: Duration,
 }
 
 impl Running {
     /// Starts every service, and serves the ports.
     pub fn start(start: Start) -> Result<Running, Failed> {
-        let (threads, mut listeners) = (start.threads.clone(), JoinSet::new());
+        let (threads, drain, mut listeners) = (start.threads.clone(), start.drain, JoinSet::new());
         let entered = threads.handle().enter();
         let host = serve(start, &mut listeners)?;
         drop(entered);
-        Ok(Running { host, listeners: Mutex::new(listeners), threads })
+        Ok(Running { host, listeners: Mutex::new(listeners), threads, drain })
     }
 
     /// Lets the services release what they hold and hand their roles over, while the node still
-    /// runs. It takes a few seconds at most.
+    /// runs. After the wait for clients, it takes a few seconds at most.
     pub fn prepare_stop(&self) {
         let listeners =
             std::mem::take(&mut *self.listeners.lock().unwrap_or_else(PoisonError::into_inner));
-        self.threads.handle().block_on(self.host.prepare_stop(listeners));
+        self.threads.handle().block_on(self.host.prepare_stop(listeners, self.drain));
     }
 }
 

@@ -1,9 +1,11 @@
 //! `grpc.health.v1.Health`. A node is serving if it can complete a strong read, so a balancer turns
-//! away from a node that is cut off from the majority. Probes need no login.
+//! away from a node that is cut off from the majority. A stopping node tells its watchers so, and
+//! ends their streams. Probes need no login.
 
 use axum::Router;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use handle::db::{Bucket, Database};
+use kit::Connection;
 use std::time::Duration;
 use tonic::{Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -59,17 +61,24 @@ impl health_server::Health for Health {
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let start = (self.clone(), request.into_inner().service, None);
-        let changes = stream::unfold(start, |(health, service, reported)| async move {
-            loop {
-                let status = health.status(&service).await;
-                if reported != Some(status) {
-                    let response = HealthCheckResponse { status: status.into() };
-                    return Some((Ok(response), (health, service, Some(status))));
+        let client = request.extensions().get::<Connection>().map(|it| it.client.clone());
+        let is_stopping = move || client.as_ref().is_some_and(|it| it.delay_stop().is_none());
+        let start = (self.clone(), request.into_inner().service, is_stopping, None);
+        let changes =
+            stream::unfold(start, |(health, service, is_stopping, reported)| async move {
+                loop {
+                    let status = match is_stopping() {
+                        true if reported == Some(ServingStatus::NotServing) => return None,
+                        true => ServingStatus::NotServing,
+                        false => health.status(&service).await,
+                    };
+                    if reported != Some(status) {
+                        let response = HealthCheckResponse { status: status.into() };
+                        return Some((Ok(response), (health, service, is_stopping, Some(status))));
+                    }
+                    tokio::time::sleep(WATCH_INTERVAL).await;
                 }
-                tokio::time::sleep(WATCH_INTERVAL).await;
-            }
-        });
+            });
         Ok(Response::new(changes.boxed()))
     }
 }
