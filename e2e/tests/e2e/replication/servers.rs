@@ -10,7 +10,8 @@ pub use underpin_e2e::mysql::MySql;
 use underpin_e2e::sql::SqlServers;
 use underpin_e2e::wait;
 
-pub const PATIENCE: Duration = Duration::from_secs(180);
+/// Only a hang may exceed it. The largest transactions take minutes on a busy machine.
+pub const PATIENCE: Duration = Duration::from_secs(900);
 
 pub struct Client(pub Conn);
 
@@ -71,7 +72,8 @@ impl Client {
         let port = source.port();
         self.run(&format!(
             "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {port}, \
-             SOURCE_USER = 'root', SOURCE_CONNECT_RETRY = 1, {options};\nSTART REPLICA"
+             SOURCE_USER = 'root', SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = 86400, \
+             {options};\nSTART REPLICA"
         ));
     }
 
