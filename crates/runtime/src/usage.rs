@@ -34,6 +34,8 @@ struct KeyCounts {
     by_bucket: Vec<(Bucket, u64)>,
     is_counting: bool,
     reuse_until: Option<Instant>,
+    /// How many counts in a row have run out of time.
+    timeouts: u32,
 }
 
 /// Disk space in bytes.
@@ -96,16 +98,22 @@ pub async fn key_counts(cluster: &Cluster, nodes: u32) -> Vec<(Bucket, u64)> {
 async fn recount(cluster: Cluster, nodes: u32) {
     let started = Instant::now();
     let mut by_bucket = Vec::new();
-    let mut took = Duration::ZERO;
+    let (mut took, mut timed_out) = (Duration::ZERO, false);
     for bucket in buckets(&cluster).await {
         let asked = Instant::now();
-        // The time spent waiting for a lost quorum is no work, and does not delay the next count.
-        let Some(count) = count(&cluster, bucket).await else { continue };
+        let Some(count) = count(&cluster, bucket).await else {
+            timed_out |= asked.elapsed() >= COUNT_MAX;
+            continue;
+        };
         took += asked.elapsed();
         by_bucket.push((bucket, count));
     }
-    let reuse_until = Some(started + REUSE_MIN.max(took * 100 * nodes));
-    *cluster.metrics().usage.keys() = KeyCounts { by_bucket, is_counting: false, reuse_until };
+    let mut keys = cluster.metrics().usage.keys();
+    // A timeout means either an outage, after which counts should resume soon, or a huge bucket.
+    let timeouts = if timed_out { keys.timeouts + 1 } else { 0 };
+    let backoff = COUNT_MAX * (2_u32.saturating_pow(timeouts) - 1).min(100 * nodes);
+    let reuse_until = Some(started + REUSE_MIN.max(took * 100 * nodes) + backoff);
+    *keys = KeyCounts { by_bucket, is_counting: false, reuse_until, timeouts };
 }
 
 /// The databases and the buckets that users have created.
