@@ -328,7 +328,9 @@ impl Reader {
             }
             let Some(mut walk) = self.unless_in_doubt(data, walk) else { continue };
             match bound_walk(data, &mut walk) {
-                Ok(()) => scans.begin(core, &data.descriptor, walk.origin, walk.request),
+                Ok(()) => {
+                    scans.begin(core, &data.descriptor, (walk.origin, walk.until), walk.request)
+                }
                 Err(moved) => core.reply(walk.origin, Err(Failure::NotDone(moved))),
             }
         }

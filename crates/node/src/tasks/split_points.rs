@@ -12,7 +12,7 @@ use crate::core::peer::Size;
 use crate::core::shard_ids::is_dynamic;
 use crate::replica::{Replica, Replicas};
 use api::{Call, Reply};
-use base::{Failure, Key, Mono, ShardId};
+use base::{ConnId, Failure, Key, Mono, ShardId};
 use state::keyspace::row;
 use state::keyspace::sharded::is_ordered;
 use state::kv::Bucket;
@@ -33,14 +33,16 @@ const MEASURED: u64 = 4 << 20;
 const STALE_FOR: Duration = Duration::from_secs(60);
 /// Shards that a node reads through at a time, to measure them.
 const MEASURED_AT_ONCE: usize = 4;
-/// How long measuring a shard may take.
-const MEASURE: Duration = Duration::from_secs(32);
+/// How long measuring a shard may take. One that needs longer is never split, so this must allow
+/// for the largest shard on a slow disk.
+const MEASURE: Duration = Duration::from_secs(24 * 3600);
 
 /// The sizes and request rates of the shards that this node leads.
 #[derive(Debug, Default)]
 pub(crate) struct SplitPoints {
-    /// Shards that are being measured, and how much had been written to each when it last was, and when.
-    measuring: BTreeSet<ShardId>,
+    /// Shards that are being measured, each with its subrequest.
+    measuring: BTreeMap<ShardId, ConnId>,
+    /// How much had been written to each shard when it was last measured, and when that was.
     measured: BTreeMap<ShardId, (u64, Mono)>,
     bytes: BTreeMap<ShardId, u64>,
     /// How much had been written to each at the last round.
@@ -76,6 +78,7 @@ impl SplitPoints {
     /// Measures the shards that were written to, and splits those that get too many requests.
     pub fn tend(&mut self, cx: &mut Context, round: &BTreeSet<ShardId>) {
         let now = cx.core.now.mono;
+        self.abandon_those_led_elsewhere(cx);
         let mut busy = Vec::new();
         let mut grown = Vec::new();
         let given = round.iter().filter(|id| is_dynamic(**id));
@@ -128,8 +131,8 @@ impl SplitPoints {
             };
             if is_due
                 && !cx.cluster.map.is_resizing(*id)
-                && self.measuring.len() < MEASURED_AT_ONCE
-                && self.measuring.insert(*id)
+                && self.measuring.len() + grown.len() < MEASURED_AT_ONCE
+                && !self.measuring.contains_key(id)
             {
                 self.measured.insert(*id, (shard.applier.written, now));
                 grown.push((*id, Bucket(span.bucket)));
@@ -137,11 +140,22 @@ impl SplitPoints {
         }
         for (shard, bucket) in grown {
             let call = Call::Walk(WalkRequest { bucket, walk: Walk::Measure });
-            cx.send(shard, now + MEASURE, call, Purpose::Measure);
+            self.measuring.insert(shard, cx.send(shard, now + MEASURE, call, Purpose::Measure));
         }
         for (shard, at) in busy {
             self.split(cx, shard, at);
         }
+    }
+
+    fn abandon_those_led_elsewhere(&mut self, cx: &mut Context) {
+        self.measuring.retain(|id, subrequest| {
+            let is_led = cx.store.replicas.get(id).is_some_and(Replica::leads);
+            if !is_led {
+                cx.cancel(*subrequest);
+                self.measured.remove(id);
+            }
+            is_led
+        });
     }
 
     /// A shard was measured.

@@ -25,6 +25,7 @@ mod ranges;
 mod recover;
 mod replicas;
 mod sharded;
+mod slow_scans;
 mod snapshot_reads;
 mod stopping;
 mod traces;

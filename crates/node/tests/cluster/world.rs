@@ -61,6 +61,8 @@ pub struct Cluster {
     pub late: Option<(NodeId, Option<(FetchId, Fetch)>)>,
     /// Questions about ranges so far.
     pub ranges: usize,
+    /// How much longer the tables take to answer a question for a range.
+    pub range_delay: u64,
     /// A node whose wall clock is behind by so much.
     pub behind: Option<(NodeId, u64)>,
     /// Nodes whose tables do not tell rows now, and what they were asked.
@@ -97,6 +99,7 @@ impl Cluster {
             oldest: BTreeMap::new(),
             late: None,
             ranges: 0,
+            range_delay: 0,
             behind: None,
             silent: BTreeMap::new(),
         };
@@ -255,9 +258,11 @@ impl Cluster {
                 self.silent.get_mut(&id).expect("just seen").push((fetch, asked));
             }
             Effect::Fetch(fetch, asked) => {
-                self.ranges += usize::from(matches!(asked, Fetch::Range { .. }));
+                let is_range = matches!(asked, Fetch::Range { .. });
+                self.ranges += usize::from(is_range);
                 let fetched = self.fetch(id, asked);
-                self.send(soon, id, Input::Fetched(fetch, fetched));
+                let at = if is_range { soon + self.range_delay } else { soon };
+                self.send(at, id, Input::Fetched(fetch, fetched));
             }
             Effect::Flush(job) => match self.slow.get_mut(&id) {
                 Some(waiting) => waiting.push(job),

@@ -12,7 +12,7 @@
 //!
 //! Clients may ask for more walks than a node can do in the time that they wait. So only some go on
 //! at once ([`Options::walks_max`](crate::Options)); the rest hold no view, wait at their shard, and
-//! are forgotten once nobody waits for them any more.
+//! are forgotten once nobody waits for them any more. One that has begun ends at its deadline too.
 
 mod range;
 mod value;
@@ -75,6 +75,8 @@ struct Scan {
     waits: bool,
     /// What they answered, not merged yet.
     arrived: Option<Arrived>,
+    /// When its client stops waiting.
+    deadline: Option<Mono>,
     purpose: Purpose,
 }
 
@@ -194,7 +196,8 @@ impl Scans {
     fn start(&mut self, view: ViewId, left: Vec<(Space, u64, KeyRange)>, purpose: Purpose) -> u64 {
         self.next += 1;
         let (left, slice_rows) = (left.into(), SLICE_ROWS);
-        let scan = Scan { view, left, slice_rows, waits: false, arrived: None, purpose };
+        let scan =
+            Scan { view, left, slice_rows, waits: false, arrived: None, deadline: None, purpose };
         self.scans.insert(self.next, scan);
         self.ready.push_back(self.next);
         self.next
@@ -205,7 +208,7 @@ impl Scans {
         &mut self,
         core: &mut Core,
         descriptor: &Descriptor,
-        origin: Origin,
+        client @ (origin, _): (Origin, Mono),
         wanted: Wanted,
     ) {
         let applied = descriptor.applied.stamp;
@@ -215,10 +218,10 @@ impl Scans {
             }
             Wanted::Walk(request) => {
                 let count = range_count(&request.walk);
-                self.walk(core, descriptor, origin, Walker::new(request, applied), count);
+                self.walk(core, descriptor, client, Walker::new(request, applied), count);
             }
             Wanted::Page(request, end) => {
-                self.walk(core, descriptor, origin, Walker::new(request, applied).until(end), None);
+                self.walk(core, descriptor, client, Walker::new(request, applied).until(end), None);
             }
             Wanted::Read(batch) => self.read(core, descriptor, origin, batch),
             Wanted::Version => {
@@ -232,7 +235,7 @@ impl Scans {
         &mut self,
         core: &mut Core,
         descriptor: &Descriptor,
-        origin: Origin,
+        (origin, deadline): (Origin, Mono),
         walker: Walker,
         range_count: Option<u64>,
     ) {
@@ -245,7 +248,8 @@ impl Scans {
             Some(count) => Purpose::Range(Box::new(Ranging::new(origin, *data, walker, count))),
             None => Purpose::Walk { origin, walker },
         };
-        self.start(core.engine.open_view(), left, purpose);
+        let id = self.start(core.engine.open_view(), left, purpose);
+        self.scans.get_mut(&id).expect("just started").deadline = Some(deadline);
     }
 
     fn read(&mut self, core: &mut Core, descriptor: &Descriptor, origin: Origin, batch: Batch) {
@@ -534,6 +538,9 @@ fn engine_range(data: u64, range: &KeyRange) -> KeyRange {
 
 impl Scan {
     fn go_on(&mut self, core: &mut Core, id: u64, out: &mut Vec<Found>) -> (usize, Next) {
+        if self.deadline.is_some_and(|it| it <= core.now.mono) {
+            return (0, Next::Over);
+        }
         let read = match &mut self.purpose {
             Purpose::Range(ranging) => Some(ranging.go_on(core, id, self.view, out)),
             Purpose::Read(reading) => Some(reading.go_on(core, id, self.view, &self.left, out)),

@@ -1,0 +1,37 @@
+//! Walks over a shard that take longer than requests usually may.
+
+use super::sharded::{keys, make_ordered, one, spans};
+use super::*;
+use base::{Failure, NotDone};
+use state::kv::scan::{Walk, WalkRequest};
+
+const SECOND: u64 = 1_000 * MILLISECOND;
+
+/// Reading 1,000 keys takes 8 s from now on, and the bucket has 6,000.
+fn fill_slow_tables(cluster: &mut Cluster, bucket: Bucket) {
+    cluster.range_delay = 8 * SECOND;
+    for some in keys(6_000).chunks(500) {
+        let pairs = some.iter().map(|key| (key.clone(), key.clone())).collect();
+        one(cluster, 1, bucket, Op::SetMany { pairs, absent: false });
+        // The memtable is flushed meanwhile.
+        cluster.run_until(cluster.now + 10 * MILLISECOND);
+    }
+}
+
+#[test]
+fn a_shard_is_split_however_long_it_takes_to_measure() {
+    let cluster = &mut Cluster::new(3, &small_memtables());
+    let bucket = make_ordered(cluster, "events", 100_000);
+    fill_slow_tables(cluster, bucket);
+    cluster.run_until(cluster.now + 120 * SECOND);
+    assert!(spans(cluster, 1).len() > 1);
+}
+
+#[test]
+fn a_walk_gives_up_its_place_at_its_deadline() {
+    let cluster = &mut Cluster::new(1, &Options { walks_max: 1, ..small_memtables() });
+    fill_slow_tables(cluster, Bucket(0));
+    let count = |bucket| Call::Walk(WalkRequest { bucket: Bucket(bucket), walk: Walk::Count });
+    assert_eq!(cluster.call(1, count(0)), Err(Failure::NotDone(NotDone::Deadline)));
+    cluster.call(1, count(1)).expect("the empty database is counted");
+}
