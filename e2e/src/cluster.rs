@@ -410,7 +410,13 @@ impl Servers {
         let binary = self.binaries.get(&node).map_or_else(|| place::underpin(), PathBuf::as_path);
         let mut command = Command::new(binary);
         command.args([verb, "--config", "underpin.toml"]).current_dir(self.home(node));
-        if !self.binaries.contains_key(&node) && !USES_ALL_MEMORY.load(Ordering::Relaxed) {
+        // The variable would override the file.
+        let config = fs::read_to_string(self.home(node).join("underpin.toml"));
+        let is_sized = config.is_ok_and(|it| it.contains("\nmemory_bytes ="));
+        if !is_sized
+            && !self.binaries.contains_key(&node)
+            && !USES_ALL_MEMORY.load(Ordering::Relaxed)
+        {
             command.env("UNDERPIN_STORAGE__MEMORY_BYTES", "512 MiB");
         }
         for setting in &self.settings {
