@@ -126,6 +126,7 @@ impl Node {
         tasks.splits.tend(cx);
         tasks.splits.shrunk.drain(..).for_each(|shard| tasks.split_points.remeasure(shard));
         tasks.split_points.tend(cx, &round);
+        cx.store.trim_histories(cx.core, &round);
         cx.store.tend_disk(cx.core, &round);
     }
 }

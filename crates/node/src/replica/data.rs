@@ -143,8 +143,12 @@ impl Data {
     pub(super) fn note(&mut self, core: &Core, stamp: Stamp, changes: &Changes) {
         self.fetches.listings.note(changes);
         self.history.note(stamp, changes);
-        self.history.trim(history::share(self.descriptor.shard, core.shards_here));
+        self.trim_history(core);
         self.machine.note(changes);
+    }
+
+    pub(super) fn trim_history(&mut self, core: &Core) {
+        self.history.trim(history::share(self.descriptor.shard, core.shards_here));
     }
 
     /// Forgets the history, since rows have changed that it has not seen.

@@ -99,6 +99,9 @@ impl History {
             self.bytes -= oldest.bytes();
             self.forgotten = oldest.at;
         }
+        if self.changes.capacity() > 4 * self.changes.len().max(bytes / CHANGE_BYTES) {
+            self.changes.shrink_to_fit();
+        }
     }
 
     /// Whether a key that begins with `prefix` changed after `since`, or may have: what is forgotten is

@@ -83,6 +83,11 @@ impl Replicas {
         Some(shard)
     }
 
+    /// One of them, for what concerns none of its deadlines.
+    pub fn get_quietly(&mut self, id: &ShardId) -> Option<&mut Replica> {
+        self.all.get_mut(id)
+    }
+
     /// All of them, for what concerns none of their deadlines.
     pub fn values_quietly(&mut self) -> impl Iterator<Item = &mut Replica> {
         self.all.values_mut()

@@ -300,6 +300,15 @@ impl Store {
         self.sender.tick(core, &mut self.scans);
     }
 
+    /// Each new shard makes the others' shares of history smaller, also of those that get no writes.
+    pub fn trim_histories(&mut self, core: &Core, round: &BTreeSet<ShardId>) {
+        for id in round {
+            if let Some(replica) = self.replicas.get_quietly(id) {
+                replica.data.trim_history(core);
+            }
+        }
+    }
+
     /// Looks after a full disk, and after the expired keys and batches of the shards in `round`.
     pub fn tend_disk(&mut self, core: &mut Core, round: &BTreeSet<ShardId>) {
         self.disk_space.transfer_leaderships(core, &mut self.replicas);

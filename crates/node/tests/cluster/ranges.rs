@@ -114,3 +114,18 @@ fn a_watcher_of_many_shards_waits_and_hears_of_a_split() {
     assert!(again.read_again && again.changes.is_empty());
     assert!(!seen(&mut cluster, 3, watch(bucket, Some(again.version), 30)).read_again);
 }
+
+#[test]
+fn an_idle_shard_gives_up_history_for_new_shards() {
+    let cluster = &mut Cluster::new(1, &Options::default());
+    let bucket = make(cluster, "idle", 1, 1);
+    let start = seen(cluster, 1, watch(bucket, None, 0)).version;
+    for _ in 0..8 {
+        let pairs = vec![(text("job:1"), Bytes::from(vec![0; 1 << 19]))];
+        one(cluster, 1, bucket, Op::SetMany { pairs, absent: false });
+    }
+    assert!(!seen(cluster, 1, watch(bucket, Some(start.clone()), 0)).read_again);
+    // Its share of 64 MiB is now less than those 4 MiB.
+    make(cluster, "new", 20, 1);
+    assert!(seen(cluster, 1, watch(bucket, Some(start), 0)).read_again);
+}

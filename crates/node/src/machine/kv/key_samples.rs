@@ -20,11 +20,13 @@ impl KeySamples {
         if !self.count.is_multiple_of(KeySamples::EACH) {
             return;
         }
+        // A clone would keep the whole request in memory, for as long as the shard then rests.
+        let key = Key::copy_from_slice(key);
         match self.some.len() < KeySamples::KEPT {
-            true => self.some.push(key.clone()),
+            true => self.some.push(key),
             false => {
                 let at = (self.count / KeySamples::EACH) as usize % KeySamples::KEPT;
-                self.some[at] = key.clone();
+                self.some[at] = key;
             }
         }
     }
@@ -39,5 +41,17 @@ impl KeySamples {
         some.sort_unstable();
         some.dedup();
         (some.len() > KeySamples::KEPT / 4).then(|| some.swap_remove(some.len() / 2))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sample_does_not_keep_its_request() {
+        let (mut samples, request) = (KeySamples::default(), Key::from_iter(0..=255));
+        (0..2_000).for_each(|n| samples.note(&request.slice(n % 255..)));
+        assert!(samples.middle().is_some() && request.is_unique());
     }
 }
