@@ -215,6 +215,7 @@ impl Node {
                 tasks.splits.shrunk.drain(..).for_each(|shard| tasks.split_points.remeasure(shard));
             }
             Purpose::Measure => tasks.split_points.measured(cx, shard, result),
+            Purpose::SplitPoint(of, at) => tasks.split_points.requested(of, at, &result),
             Purpose::StartIndex => match result {
                 Ok(Reply::Index(index)) => {
                     cx.cluster.start_index = StartIndex::Known(index);

@@ -3,7 +3,7 @@
 use super::{split, transaction};
 use crate::core::Origin;
 use api::failover::Inquiry;
-use base::{ConnId, ShardId};
+use base::{ConnId, Key, ShardId};
 use state::two_phase::TransactionId;
 
 /// The purpose of a request to a shard's leader. The numbers identify a job within its task.
@@ -25,6 +25,8 @@ pub(crate) enum Purpose {
     Split(ShardId, TransactionId, split::SplitStep),
     /// The size of a shard.
     Measure,
+    /// The `meta` shard is asked to split this shard at this key.
+    SplitPoint(ShardId, Key),
     /// An index of the `meta` shard's log that is newer than this process.
     StartIndex,
     /// The newest version of the map, for a client's question.

@@ -7,9 +7,11 @@
 //! Measuring a shard reads all of it. While writes go on, that is done seldom unless they can have
 //! brought the shard near its limit.
 
+use super::context::SHORT;
 use super::{Context, Purpose};
+use crate::core::Origin;
 use crate::core::peer::Size;
-use crate::core::shard_ids::is_dynamic;
+use crate::core::shard_ids::{META, is_dynamic};
 use crate::replica::{Replica, Replicas};
 use api::{Call, Reply};
 use base::{ConnId, Failure, Key, Mono, ShardId};
@@ -49,6 +51,8 @@ pub(crate) struct SplitPoints {
     written: BTreeMap<ShardId, u64>,
     /// For each shard: a time, its count of requests then, and its request rate before that.
     asked: BTreeMap<ShardId, (Mono, u64, u64)>,
+    /// The splits that the `meta` shard may not have heard of.
+    unconfirmed: BTreeMap<ShardId, Key>,
 }
 
 impl SplitPoints {
@@ -67,6 +71,7 @@ impl SplitPoints {
         self.measured.retain(|id, _| replicas.contains_key(id));
         self.bytes.retain(|id, _| replicas.contains_key(id));
         self.written.retain(|id, _| replicas.contains_key(id));
+        self.unconfirmed.retain(|id, _| replicas.contains_key(id));
         self.asked.retain(|id, _| replicas.contains_key(id));
     }
 
@@ -79,7 +84,7 @@ impl SplitPoints {
     pub fn tend(&mut self, cx: &mut Context, round: &BTreeSet<ShardId>) {
         let now = cx.core.now.mono;
         self.abandon_those_led_elsewhere(cx);
-        let mut busy = Vec::new();
+        let mut splits = Vec::new();
         let mut grown = Vec::new();
         let given = round.iter().filter(|id| is_dynamic(**id));
         for (id, shard) in given.filter_map(|id| Some((id, cx.store.replicas.get(id)?))) {
@@ -87,8 +92,10 @@ impl SplitPoints {
             if !shard.leads() || cx.cluster.map.moving.contains(id) {
                 self.asked.remove(id);
                 self.measured.remove(id);
+                self.unconfirmed.remove(id);
                 continue;
             }
+            splits.extend(self.unconfirmed.remove_entry(id));
             if let Some(partition) = shard.data.partition() {
                 self.bytes.insert(*id, partition.bounds().bytes);
                 self.asked.insert(*id, (now, 0, 0));
@@ -102,7 +109,7 @@ impl SplitPoints {
                 let rate = count.saturating_sub(before) * 1_000_000_000 / now.since(since).max(1);
                 self.asked.insert(*id, (now, count, rate));
                 let middle = shard.samples.middle().filter(|_| is_ordered && rate > BUSY);
-                busy.extend(middle.map(|key| (*id, key)));
+                splits.extend(middle.map(|key| (*id, key)));
             }
             let split_bytes =
                 cx.cluster.map.sharded.get(&span.bucket).map_or(0, |it| it.split_bytes);
@@ -142,7 +149,7 @@ impl SplitPoints {
             let call = Call::Walk(WalkRequest { bucket, walk: Walk::Measure });
             self.measuring.insert(shard, cx.send(shard, now + MEASURE, call, Purpose::Measure));
         }
-        for (shard, at) in busy {
+        for (shard, at) in splits {
             self.split(cx, shard, at);
         }
     }
@@ -152,6 +159,7 @@ impl SplitPoints {
             let is_led = cx.store.replicas.get(id).is_some_and(Replica::leads);
             if !is_led {
                 cx.cancel(*subrequest);
+                cx.store.scans.end_walk(Origin::Client(*subrequest, 1));
                 self.measured.remove(id);
             }
             is_led
@@ -179,7 +187,15 @@ impl SplitPoints {
     }
 
     fn split(&mut self, cx: &mut Context, shard: ShardId, at: Key) {
-        let command = meta::Command::SplitSpan { shard, at, nodes: Vec::new() };
-        cx.tell_meta(command);
+        let command = meta::Command::SplitSpan { shard, at: at.clone(), nodes: Vec::new() };
+        let (call, until) = (Call::Members(Box::new(command)), cx.core.now.mono + SHORT);
+        cx.send(META, until, call, Purpose::SplitPoint(shard, at));
+    }
+
+    /// A request for a split has ended. Repeating it is safe, since a split takes its key away.
+    pub fn requested(&mut self, shard: ShardId, at: Key, result: &Result<Reply, Failure>) {
+        if let Err(Failure::NotDone(_) | Failure::Unknown) = result {
+            self.unconfirmed.insert(shard, at);
+        }
     }
 }

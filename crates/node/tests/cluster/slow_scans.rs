@@ -1,6 +1,6 @@
 //! Walks over a shard that take longer than requests usually may.
 
-use super::sharded::{keys, make_ordered, one, spans};
+use super::sharded::{create, keys, make_ordered, one, spans, spread};
 use super::*;
 use base::{Failure, NotDone};
 use state::kv::scan::{Walk, WalkRequest};
@@ -25,6 +25,22 @@ fn a_shard_is_split_however_long_it_takes_to_measure() {
     fill_slow_tables(cluster, bucket);
     cluster.run_until(cluster.now + 120 * SECOND);
     assert!(spans(cluster, 1).len() > 1);
+}
+
+#[test]
+fn a_split_waits_for_the_meta_shard_to_return() {
+    let cluster = &mut Cluster::new(3, &small_memtables());
+    cluster.run_until(3 * SECOND);
+    let bucket = create(cluster, "events", true, 1, 100_000, 1);
+    let holder = (1..=3).find(|node| !spans(cluster, *node).is_empty()).map(NodeId).unwrap();
+    fill_slow_tables(cluster, bucket);
+    // It goes on leading its single replica, and finishes measuring it.
+    cluster.parted.insert(holder);
+    cluster.run_until(cluster.now + 120 * SECOND);
+    cluster.parted.clear();
+    cluster.mend(holder);
+    cluster.run_until(cluster.now + 10 * SECOND);
+    assert!(spread(cluster).iter().sum::<usize>() > 1);
 }
 
 #[test]

@@ -428,6 +428,15 @@ impl Scans {
         }
     }
 
+    /// Ends the walk of a request, as its deadline would.
+    pub fn end_walk(&mut self, request: Origin) {
+        for scan in self.scans.values_mut() {
+            if matches!(scan.purpose, Purpose::Walk { origin, .. } if origin == request) {
+                scan.deadline = Some(Mono(0));
+            }
+        }
+    }
+
     /// The tables answered a scan's question.
     pub fn sliced(
         &mut self,
