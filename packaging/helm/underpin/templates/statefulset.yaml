@@ -37,7 +37,7 @@ spec:
         {{- end }}
     spec:
       {{- include "underpin.pod" . | nindent 6 }}
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: {{ .Values.settings | default dict | dig "limits" "drain_s" 0 | add 10 | max 30 }}
       affinity:
         podAntiAffinity:
           {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "underpin.nodeLabels" . | fromYaml)) }}
