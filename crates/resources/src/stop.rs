@@ -41,6 +41,14 @@ impl Client {
         Some(StopGuard(self.clone())).filter(|_| !self.stop().has_begun.load(SeqCst))
     }
 
+    /// Returns when a planned stop has begun. A stream without an end of its own should end then.
+    pub async fn until_stop(&self) {
+        let begun = self.stop().begun.notified();
+        if !self.stop().has_begun.load(SeqCst) {
+            begun.await;
+        }
+    }
+
     /// Runs a connection that delays a planned stop. When one begins, `wind_down` is called, and must
     /// make the connection end after its running requests.
     pub fn serve_until_stop<'a, F: Future + Send + 'a>(
@@ -92,10 +100,12 @@ mod tests {
         let (request, (_sender, connection)) =
             (client.delay_stop(), tokio::sync::oneshot::channel::<()>());
         let mut served = pin!(client.serve_until_stop(connection, |mut it| it.close()));
-        assert!(!is_done(served.as_mut()));
+        let mut stream = pin!(client.until_stop());
+        assert!(!is_done(served.as_mut()) && !is_done(stream.as_mut()));
 
         let mut drain = pin!(node.drain());
         assert!(!is_done(drain.as_mut()) && client.delay_stop().is_none());
+        assert!(is_done(stream) && is_done(pin!(client.until_stop())));
         drop(request);
         assert!(!is_done(drain.as_mut()));
         assert!(is_done(served) && is_done(drain));

@@ -100,6 +100,14 @@ async fn finish(
     }
 }
 
+/// Completes when a planned stop begins on the node that serves the request with these extensions.
+pub fn until_stop(extensions: &Extensions) -> Later<()> {
+    match extensions.get::<crate::Connection>().map(|it| it.client.clone()) {
+        Some(client) => Box::pin(async move { client.until_stop().await }),
+        None => Box::pin(std::future::pending()),
+    }
+}
+
 /// Whether a request with these headers is a gRPC call.
 pub fn is_grpc(headers: &http::HeaderMap) -> bool {
     let kind = headers.get(header::CONTENT_TYPE);

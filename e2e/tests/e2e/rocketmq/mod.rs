@@ -33,6 +33,7 @@ impl Brokers {
         }
         let servers = servers
             .set("coordinator.allowed_hosts=127.0.0.1")
+            .set("limits.drain_s=3600")
             .set("rocketmq.check_after_ms=1000")
             .set("rocketmq.check_interval_ms=1000")
             .set("rocketmq.attempts=3")
@@ -67,6 +68,13 @@ impl Brokers {
 fn pythons_client_works_unchanged() {
     let brokers = Brokers::start(3);
     succeed(&mut brokers.command(place::python(), "clients.py"));
+}
+
+#[test]
+fn an_idle_producer_does_not_delay_a_planned_stop() {
+    let brokers = Brokers::start(3);
+    let node = brokers.servers.process(0).unwrap().id().to_string();
+    succeed(brokers.command(place::python(), "stop.py").arg(node));
 }
 
 #[test]

@@ -76,7 +76,8 @@ async fn dispatch(
     let call = Call { broker: broker.clone(), caller, client, namespace };
     let method = head.uri.path().rsplit('/').next().unwrap_or_default();
     if method == "Telemetry" {
-        return Ok(telemetry::open(call, input));
+        let stop = kit::http::until_stop(&head.extensions);
+        return Ok(telemetry::open(call, input).take_until(stop).boxed());
     }
     let bytes = input.message().await.map_err(|error| match error.code() {
         tonic::Code::OutOfRange => Code::MessageBodyTooLarge.because(format!(

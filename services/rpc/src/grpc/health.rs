@@ -5,7 +5,6 @@
 use axum::Router;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use handle::db::{Bucket, Database};
-use kit::Connection;
 use std::time::Duration;
 use tonic::{Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -61,24 +60,19 @@ impl health_server::Health for Health {
         &self,
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let client = request.extensions().get::<Connection>().map(|it| it.client.clone());
-        let is_stopping = move || client.as_ref().is_some_and(|it| it.delay_stop().is_none());
-        let start = (self.clone(), request.into_inner().service, is_stopping, None);
-        let changes =
-            stream::unfold(start, |(health, service, is_stopping, reported)| async move {
-                loop {
-                    let status = match is_stopping() {
-                        true if reported == Some(ServingStatus::NotServing) => return None,
-                        true => ServingStatus::NotServing,
-                        false => health.status(&service).await,
-                    };
-                    if reported != Some(status) {
-                        let response = HealthCheckResponse { status: status.into() };
-                        return Some((Ok(response), (health, service, is_stopping, Some(status))));
-                    }
-                    tokio::time::sleep(WATCH_INTERVAL).await;
+        let stop = kit::http::until_stop(request.extensions());
+        let start = (self.clone(), request.into_inner().service, None);
+        let changes = stream::unfold(start, |(health, service, reported)| async move {
+            loop {
+                let status = health.status(&service).await;
+                if reported != Some(status) {
+                    let response = HealthCheckResponse { status: status.into() };
+                    return Some((Ok(response), (health, service, Some(status))));
                 }
-            });
-        Ok(Response::new(changes.boxed()))
+                tokio::time::sleep(WATCH_INTERVAL).await;
+            }
+        });
+        let last = HealthCheckResponse { status: ServingStatus::NotServing.into() };
+        Ok(Response::new(changes.take_until(stop).chain(stream::iter([Ok(last)])).boxed()))
     }
 }
