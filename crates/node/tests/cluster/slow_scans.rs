@@ -1,6 +1,6 @@
 //! Walks over a shard that take longer than requests usually may.
 
-use super::sharded::{create, keys, make_ordered, one, spans, spread};
+use super::sharded::{create, keys, make_ordered, one, spans};
 use super::*;
 use base::{Failure, NotDone};
 use state::kv::scan::{Walk, WalkRequest};
@@ -18,13 +18,17 @@ fn fill_slow_tables(cluster: &mut Cluster, bucket: Bucket) {
     }
 }
 
+fn shards(cluster: &Cluster) -> usize {
+    BTreeSet::from_iter((1..=3).flat_map(|node| spans(cluster, node)).map(|it| it.shard)).len()
+}
+
 #[test]
 fn a_shard_is_split_however_long_it_takes_to_measure() {
     let cluster = &mut Cluster::new(3, &small_memtables());
     let bucket = make_ordered(cluster, "events", 100_000);
     fill_slow_tables(cluster, bucket);
     cluster.run_until(cluster.now + 120 * SECOND);
-    assert!(spans(cluster, 1).len() > 1);
+    assert!(shards(cluster) > 1);
 }
 
 #[test]
@@ -36,11 +40,13 @@ fn a_split_waits_for_the_meta_shard_to_return() {
     fill_slow_tables(cluster, bucket);
     // It goes on leading its single replica, and finishes measuring it.
     cluster.parted.insert(holder);
-    cluster.run_until(cluster.now + 120 * SECOND);
+    cluster.range_delay = SECOND;
+    cluster.run_until(cluster.now + 40 * SECOND);
+    assert_eq!(shards(cluster), 1);
     cluster.parted.clear();
     cluster.mend(holder);
     cluster.run_until(cluster.now + 10 * SECOND);
-    assert!(spread(cluster).iter().sum::<usize>() > 1);
+    assert!(shards(cluster) > 1);
 }
 
 #[test]
