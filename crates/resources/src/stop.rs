@@ -41,7 +41,7 @@ impl Client {
         Some(StopGuard(self.clone())).filter(|_| !self.stop().has_begun.load(SeqCst))
     }
 
-    /// Returns when a planned stop has begun. A stream without an end of its own should end then.
+    /// Returns when a planned stop has begun. A stream can end then, so as not to delay it.
     pub async fn until_stop(&self) {
         let begun = self.stop().begun.notified();
         if !self.stop().has_begun.load(SeqCst) {

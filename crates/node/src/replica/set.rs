@@ -83,7 +83,7 @@ impl Replicas {
         Some(shard)
     }
 
-    /// One of them, for what concerns none of its deadlines.
+    /// Returns a replica without waking it, so the caller must not change its deadlines.
     pub fn get_quietly(&mut self, id: &ShardId) -> Option<&mut Replica> {
         self.all.get_mut(id)
     }

@@ -300,7 +300,7 @@ impl Store {
         self.sender.tick(core, &mut self.scans);
     }
 
-    /// Each new shard makes the others' shares of history smaller, also of those that get no writes.
+    /// Trims the histories of idle shards too, since their shares shrink as the node gains shards.
     pub fn trim_histories(&mut self, core: &Core, round: &BTreeSet<ShardId>) {
         for id in round {
             if let Some(replica) = self.replicas.get_quietly(id) {

@@ -192,7 +192,8 @@ impl SplitPoints {
         cx.send(META, until, call, Purpose::SplitPoint(shard, at));
     }
 
-    /// A request for a split has ended. Repeating it is safe, since a split takes its key away.
+    /// Queues a failed request for a split again. A duplicate is refused, since its key then lies
+    /// outside the shard.
     pub fn requested(&mut self, shard: ShardId, at: Key, result: &Result<Reply, Failure>) {
         if let Err(Failure::NotDone(_) | Failure::Unknown) = result {
             self.unconfirmed.insert(shard, at);

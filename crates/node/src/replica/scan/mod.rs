@@ -12,7 +12,8 @@
 //!
 //! Clients may ask for more walks than a node can do in the time that they wait. So only some go on
 //! at once ([`Options::walks_max`](crate::Options)); the rest hold no view, wait at their shard, and
-//! are forgotten once nobody waits for them any more. One that has begun ends at its deadline too.
+//! are forgotten once nobody waits for them any more. A running count, scan or range read ends at
+//! its deadline. Reads of named keys and pages of copies are bounded, and run to their end.
 
 mod range;
 mod value;
