@@ -1,6 +1,7 @@
 //! The nodes that the manager knows, their holders, and the calls that wait for a lock.
 
 use super::granted::Owner;
+use super::inherited::{LOCK_BYTES_MAX, StoredLocks};
 use super::locks::LockTable;
 use super::spilled::Outlines;
 use crate::layout::HolderId;
@@ -123,6 +124,34 @@ impl Holders {
                 holder.last_number = outline.number;
                 self.outlines.set(id, holder.session, outline);
             }
+        }
+    }
+
+    /// The locks of a committing holder, unless they are too many for a record.
+    pub fn locks_to_store(&self, claim: Claim) -> Option<StoredLocks> {
+        let mut bytes_left = LOCK_BYTES_MAX;
+        let held = self.table.granted.of(claim.holder).into_iter().flat_map(|it| it.iter());
+        let locks = held.map(|(target, mode)| {
+            bytes_left = bytes_left.checked_sub(target.size())?;
+            Some((target, mode))
+        });
+        let outline = self.outlines.get(claim.holder).cloned();
+        Some(StoredLocks { claim, locks: locks.collect::<Option<_>>()?, outline })
+    }
+
+    /// Takes over a holder that has committed under an earlier manager, and is not published.
+    pub fn inherit(&mut self, StoredLocks { claim, locks, outline }: StoredLocks, now: Duration) {
+        // No late spill may change its locks.
+        let holder = Holder { last_number: u64::MAX, ..self.new_holder(&claim, now) };
+        let reclaimed = self.holders.insert(claim.holder, holder);
+        assert!(reclaimed.is_none(), "{:?} has committed, and was reclaimed", claim.holder);
+        self.change_phase(claim.holder, Phase::Open, Phase::Committing);
+        for (target, mode) in locks {
+            let owner = Owner { holder: claim.holder, session: claim.session };
+            self.table.granted.add(owner, target, mode);
+        }
+        if let Some(outline) = outline {
+            self.outlines.set(claim.holder, claim.session, outline);
         }
     }
 

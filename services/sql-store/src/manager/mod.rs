@@ -1,8 +1,8 @@
 //! The transaction manager. It hands out snapshots, locks, ids and timestamps from memory.
 //!
 //! A manager begins by raising the epoch in the bucket and fencing the lanes, after which no write
-//! that its predecessor has begun or allowed can succeed. It then finishes the large transactions
-//! that were left half applied, takes over the locks that the nodes report, and waits until its
+//! that its predecessor has begun or allowed can succeed. It then takes over the large transactions
+//! that were left half applied and the locks that the nodes report, and waits until its
 //! predecessor's lease has ended.
 //! Safety rests on this, not on the election.
 
@@ -12,6 +12,7 @@ mod earlier;
 mod expiry;
 mod granted;
 mod holders;
+mod inherited;
 mod intervals;
 mod large;
 mod locks;
@@ -210,8 +211,9 @@ impl Manager {
             queue_filled: Notify::new(),
             stop,
         });
+        let unpublished = inherited::load(&db, &head).await?;
         let mut writer = writer::Writer::new(Arc::clone(&manager), head);
-        let (reports, all_reported) = reclaim::gather(&manager, peers.as_ref()).await;
+        let (mut reports, all_reported) = reclaim::gather(&manager, peers.as_ref()).await;
         roster.is_upgraded |= all_reported;
         manager.state().is_upgraded = roster.is_upgraded;
         if let Some(peers) =
@@ -221,7 +223,10 @@ impl Manager {
             let all_answer = nodes::all_answer(peers, NodeRequest::KnowsLanes, timeout).await;
             manager.state().all_know_lanes = all_answer;
         }
-        writer.finish_inherited().await.map_err(|_| replaced())?;
+        writer.finish_unprotected(&unpublished).await.map_err(|_| replaced())?;
+        for report in &mut reports {
+            report.holders.retain(|it| !unpublished.contains_key(&it.claim.holder));
+        }
         if manager.epoch == 1 {
             roster.store(&db).await?;
         } else {
@@ -231,6 +236,7 @@ impl Manager {
             reclaim::restore(&manager, &mut roster, reports).await?;
             db.sleep(predecessor_ends.saturating_sub(db.now())).await;
         }
+        writer.inherit(unpublished);
         manager.announce_lease();
         manager.spawn("sql-writer", writer.run());
         manager.spawn("sql-batches", batches::watch(Arc::clone(&manager)));

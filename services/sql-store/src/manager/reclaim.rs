@@ -22,7 +22,7 @@ pub async fn gather(manager: &Manager, peers: Option<&Peers>) -> (Vec<Report>, b
     (answers.into_iter().filter_map(|(_, report)| report).collect(), is_complete)
 }
 
-/// Call this once every commit of the earlier managers is applied.
+/// Call this once the commits of the reported holders under earlier managers are published.
 pub async fn restore(
     manager: &Manager,
     roster: &mut Roster,

@@ -13,7 +13,7 @@ use base::codec::{Reader, Writer};
 use handle::db::{Bucket, Database, Transaction};
 
 /// Apart from the rows, since it describes the cluster and not its data.
-const ELECTIONS: Bucket = Bucket::system("_elections");
+pub const ELECTIONS: Bucket = Bucket::system("_elections");
 const ROSTER: &str = "election/sql/roster";
 /// With more clients than this, all tickets are revoked instead.
 const CLIENTS_MAX: usize = 10_000;

@@ -41,8 +41,12 @@ impl Outlines {
         self.0.remove(&holder);
     }
 
+    pub fn get(&self, holder: HolderId) -> Option<&Outline> {
+        self.0.get(&holder).map(|(_, outline, _)| outline)
+    }
+
     pub fn count(&self, holder: HolderId) -> u64 {
-        self.0.get(&holder).map_or(0, |(_, outline, _)| outline.count)
+        self.get(holder).map_or(0, |outline| outline.count)
     }
 
     /// The holders of other sessions that may have locked some targets, each with the number of its

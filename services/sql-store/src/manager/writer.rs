@@ -8,6 +8,7 @@
 //!
 //! While some node is of an earlier version, the writer also writes the [rows](super::earlier).
 
+use super::inherited::{self, StoredLocks};
 use super::large::{self, Large};
 use super::sequencer::Sequencer;
 use super::{Manager, batches, earlier, recovery};
@@ -16,7 +17,7 @@ use crate::batch::{Batch, STEPS_IN_BATCH};
 use crate::feed::runs::{Part, Run};
 use crate::lanes::{self, Lane, Summary};
 use crate::layout::{
-    self, BATCHES, BUCKET, FEED, FeedChunk, Field, HEAD, Head, Progress, Reserved, Staged,
+    self, BATCHES, BUCKET, FEED, FeedChunk, Field, HEAD, Head, HolderId, Progress, Reserved, Staged,
 };
 use crate::message::{Body, CommitRequest, Reply};
 use crate::staging::Stager;
@@ -25,7 +26,7 @@ use kit::resources::tasks::contain;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 /// A commit that waits for the writer.
 pub struct Queued {
@@ -62,14 +63,35 @@ impl Writer {
         while self.take_turn().await.is_ok() {}
     }
 
-    /// Finishes the large transactions of earlier managers, whose locks are gone.
-    pub async fn finish_inherited(&mut self) -> Result<(), Replaced> {
+    /// Finishes the large transactions of earlier managers, up to the last whose locks are gone.
+    pub async fn finish_unprotected(
+        &mut self,
+        stored: &BTreeMap<HolderId, StoredLocks>,
+    ) -> Result<(), Replaced> {
         earlier::finish_pending(self).await?;
-        while let Some(reserved) = self.head.reserved.first() {
-            large::write_all(&self.manager, *reserved).await?;
+        while self.head.reserved.iter().any(|it| !stored.contains_key(&it.holder)) {
+            large::write_all(&self.manager, self.head.reserved[0]).await?;
             self.publish().await?;
         }
         Ok(())
+    }
+
+    /// Continues the others as if they had committed under this manager.
+    pub fn inherit(&mut self, mut stored: BTreeMap<HolderId, StoredLocks>) {
+        for reserved in self.head.reserved.clone() {
+            let record = stored.remove(&reserved.holder).expect("the others are finished");
+            let request = CommitRequest {
+                claim: record.claim,
+                requires: Vec::new(),
+                body: Body::Staged(reserved.staged),
+                changes_catalog: reserved.changes_catalog,
+                destroys: Vec::new(),
+                branch: None,
+            };
+            self.manager.state().holders.inherit(record, self.manager.db.now());
+            let node_is_done = self.add_large(reserved, request, None);
+            self.write_rest(reserved, Some(node_is_done));
+        }
     }
 
     async fn take_turn(&mut self) -> Result<(), Replaced> {
@@ -211,6 +233,7 @@ impl Writer {
         time_ms: u64,
     ) -> Result<Reserved, Failure> {
         let staged = self.staged(request).await?;
+        inherited::store(&self.manager, request).await;
         let timestamp = {
             let mut state = self.manager.state();
             let last =
@@ -233,6 +256,7 @@ impl Writer {
             // After any other failure, it may have been written.
             Err(Failure::Refused(_)) => {
                 self.manager.state().sequencer.iter_mut().for_each(|it| it.cancel(timestamp));
+                inherited::discard(&self.manager.db, holder);
             }
             Err(Failure::Replaced) => {}
         }
@@ -245,17 +269,33 @@ impl Writer {
         reserved: Reserved,
         Queued { request, node_writes, caller }: Queued,
     ) {
-        let (manager, mut large) = (Arc::clone(&self.manager), Large::default());
-        let (timestamp, node_is_done) = (reserved.timestamp, Arc::clone(&large.node_is_done));
         let mut node = Some(caller);
-        large.caller = node.take_if(|_| !node_writes);
-        manager.state().large.insert(timestamp, large);
-        self.large.insert(timestamp, (request, Vec::new()));
+        let node_is_done = self.add_large(reserved, request, node.take_if(|_| !node_writes));
         let is_told = node.is_some_and(|node| node.send(Reply::Reserved(reserved)).is_ok());
+        self.write_rest(reserved, is_told.then_some(node_is_done));
+    }
+
+    /// Returns what is notified when the transaction's node has ended its steps.
+    fn add_large(
+        &mut self,
+        reserved: Reserved,
+        request: CommitRequest,
+        caller: Option<oneshot::Sender<Reply>>,
+    ) -> Arc<Notify> {
+        let large = Large { caller, ..Large::default() };
+        let node_is_done = Arc::clone(&large.node_is_done);
+        self.manager.state().large.insert(reserved.timestamp, large);
+        self.large.insert(reserved.timestamp, (request, Vec::new()));
+        node_is_done
+    }
+
+    /// Writes a transaction's remaining steps in the background, after its node if that may write.
+    fn write_rest(&self, reserved: Reserved, node_is_done: Option<Arc<Notify>>) {
+        let (manager, timestamp) = (Arc::clone(&self.manager), reserved.timestamp);
         self.manager.db.spawn(async move {
             let write = pin!(async {
-                if is_told {
-                    large::await_node(&manager, reserved, &node_is_done).await;
+                if let Some(node_is_done) = &node_is_done {
+                    large::await_node(&manager, reserved, node_is_done).await;
                 }
                 large::write_all(&manager, reserved).await
             });
@@ -316,6 +356,7 @@ impl Writer {
         }
         // If even this write is refused, the next manager tries it again.
         self.write(batch, head).await.map_err(|_| Replaced)?;
+        inherited::discard(&manager.db, holder);
         self.note_unknown_queues();
         let caller = manager.state().large.remove(&timestamp).and_then(|large| large.caller);
         if let Some((request, later)) = self.large.remove(&timestamp) {

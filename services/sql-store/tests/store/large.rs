@@ -1,17 +1,19 @@
 //! Large transactions beside other commits.
 
 use crate::clock::{database, run, sleep, slow_world, world};
+use crate::process::Process;
 use crate::transactions::{MINUTE, all, b, get, set, stored};
 use futures_util::FutureExt;
 use handle::Task;
-use handle::db::{Database, Memory};
+use handle::db::{Bucket, Database, Memory, Range};
 use handle::peers::{Network, Node, Peers};
 use std::sync::Arc;
 use std::time::Duration;
 use underpin_sql_store::Isolation::{ReadCommitted, RepeatableRead};
-use underpin_sql_store::{Committed, Options, Session, Store, View};
+use underpin_sql_store::{Committed, Error, Mode, Options, Session, Store, View, Wait};
 
 const ROWS: usize = 400;
+const ELECTIONS: Bucket = Bucket::system("_elections");
 
 fn options() -> Options {
     Options { step_bytes: 1_000, ..Options::default() }
@@ -121,6 +123,76 @@ fn a_session_that_does_not_await_its_large_commit_still_writes_after_it() {
         let later = write(&session, "t", 1, "later").await;
         assert!(large.await.timestamp < later.timestamp);
         assert_eq!(get(&store.begin(RepeatableRead), "t/0000").await, Some(b("later")));
+    });
+}
+
+/// Kills the manager while a large transaction is written, and returns a store that is left.
+async fn kill_manager_during_commit(options: Options, writer: usize) -> (Network, Store) {
+    let (memory, network) = (Arc::new(Memory::new(slow_world())), Network::default());
+    let mut nodes = Vec::from_iter((1..=3).map(|id| {
+        let process = Process::new(world());
+        let db = Database::new(Arc::new(process.clone()), memory.clone());
+        let transport = network.join(Node { id, alive: true, ..Node::default() }, &db);
+        let peers = Some(Peers::new(transport, "sql"));
+        (Store::new(db, peers, options.clone(), &Default::default()), process, id)
+    }));
+    write(&nodes[0].0.session(), "t", 20 * ROWS, "old").await;
+    write(&nodes[0].0.session(), "small", 1, "small").await;
+    nodes.sort_by_key(|(store, ..)| !store.is_manager());
+    let txn = nodes[writer].0.begin(RepeatableRead);
+    txn.lock_name(b"t", Mode::Shared, Wait::No).await.unwrap();
+    (0..20 * ROWS).for_each(|row| txn.put(b(format!("t/{row:04}")), b("new")).unwrap());
+    nodes[writer].0.database().spawn(async move { txn.commit().await.unwrap() });
+    until_applying(&nodes[2].0).await;
+    nodes[0].1.kill();
+    network.remove(nodes[0].2);
+    let left = nodes[2].0.clone();
+    database().spawn(async move {
+        sleep(60 * MINUTE).await;
+        drop(nodes);
+    });
+    (network, left)
+}
+
+async fn records_of_locks(store: &Store) -> Vec<bytes::Bytes> {
+    let found =
+        store.database().range(&ELECTIONS, &Range::prefix("local/sql/large/")).await.unwrap();
+    found.into_iter().map(|(key, _)| key).collect()
+}
+
+#[test]
+fn a_new_manager_serves_others_while_an_inherited_commit_keeps_its_locks() {
+    for (writer, spills) in [(0, false), (0, true), (1, false), (1, true)] {
+        run(async move {
+            let spill_directory = spills.then(std::env::temp_dir);
+            let options =
+                Options { spill_directory, key_lock_bytes: 10_000, step_rows: 1, ..options() };
+            let (_network, store) = kill_manager_during_commit(options, writer).await;
+            write(&store.session(), "small", 1, "passes").await;
+
+            let (txn, rows) = (store.begin(RepeatableRead), [b("t/0000"), b("t/7999")]);
+            assert_eq!(txn.get_many(&rows, View::Snapshot).await, Ok(vec![Some(b("old")); 2]));
+            for row in rows.chunks(1) {
+                assert_eq!(txn.lock(row, Mode::Shared, Wait::No).await, Err(Error::WouldWait));
+            }
+            assert_eq!(txn.lock_name(b"t", Mode::Exclusive, Wait::No).await, Err(Error::WouldWait));
+            txn.lock(&rows, Mode::Shared, Wait::For(30 * MINUTE)).await.unwrap();
+            assert_eq!(txn.get_many(&rows, View::Newest).await, Ok(vec![Some(b("new")); 2]));
+            txn.rollback().await;
+            sleep(MINUTE).await;
+            assert!(records_of_locks(&store).await.is_empty());
+        });
+    }
+}
+
+#[test]
+fn a_new_manager_first_finishes_a_commit_whose_locks_are_not_stored() {
+    run(async {
+        let options = Options { call_timeout: 30 * MINUTE, ..options() };
+        let (_network, store) = kill_manager_during_commit(options, 0).await;
+        let [record] = &records_of_locks(&store).await[..] else { panic!("not one record") };
+        store.database().delete(&ELECTIONS, record).await.unwrap();
+        assert_eq!(get(&store.begin(RepeatableRead), "t/7999").await, Some(b("new")));
     });
 }
 
