@@ -15,6 +15,7 @@ pub mod description;
 pub mod failover;
 pub mod leaderless;
 pub mod log;
+pub mod parsed;
 pub mod recover;
 pub mod trace;
 pub mod tree;
@@ -455,6 +456,23 @@ pub trait Gateway {
     /// onto `out`. Returns how many were consumed; the caller keeps the rest and offers it again,
     /// with or without more, after the connection's next answer and whenever its output was drained.
     fn receive(&mut self, now: Time, conn: ConnId, bytes: &[u8], out: &mut Vec<FromConn>) -> usize;
+
+    /// A parser for the I/O thread of one connection, if the protocol has one.
+    fn parse_ahead(&self) -> Option<parsed::ParseAhead> {
+        None
+    }
+
+    /// The same as [`Gateway::receive`], given what that parser has found in `bytes`.
+    fn receive_parsed(
+        &mut self,
+        now: Time,
+        conn: ConnId,
+        bytes: &[u8],
+        _parsed: parsed::ParsedRead<'_>,
+        out: &mut Vec<FromConn>,
+    ) -> usize {
+        self.receive(now, conn, bytes, out)
+    }
 
     /// An answer to one of the requests.
     fn answer(&mut self, now: Time, answer: Answer, out: &mut Vec<FromConn>);

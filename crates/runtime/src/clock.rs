@@ -40,14 +40,25 @@ impl Clock {
         Time { mono: self.drift(mono), wall: Wall(self.bend(mono, system_wall())) }
     }
 
+    /// The monotonic time alone.
+    pub(crate) fn mono(&self) -> Mono {
+        self.drift(mono())
+    }
+
     /// What a monotonic clock shows that was right when the node started.
     fn drift(&self, mono: Mono) -> Mono {
+        if self.test.mono_ppm == 0 {
+            return mono;
+        }
         let drift =
             i128::from(mono.since(self.started)) * i128::from(self.test.mono_ppm) / 1_000_000;
         Mono((i128::from(mono.0) + drift) as u64)
     }
 
     fn bend(&self, mono: Mono, wall: u64) -> u64 {
+        if self.test == ClockTest::default() {
+            return wall;
+        }
         let run = i128::from(mono.since(self.started));
         let offset = i128::from(self.test.offset_ms) * i128::from(MILLISECOND);
         let drift = run * i128::from(self.test.rate_ppm) / 1_000_000;

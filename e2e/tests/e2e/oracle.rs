@@ -1,7 +1,7 @@
 //! Underpin answers as Redis 7.0.15 does.
 
 use std::net::SocketAddr;
-use underpin_e2e::cluster::Dev;
+use underpin_e2e::cluster::{Dev, Servers};
 use underpin_e2e::oracle;
 use underpin_e2e::place::number;
 use underpin_e2e::redis::Redis;
@@ -9,6 +9,14 @@ use underpin_e2e::redis::Redis;
 #[test]
 fn oracle_finds_no_unexplained_difference() {
     compare(10_000);
+}
+
+#[test]
+fn oracle_finds_no_difference_with_io_threads() {
+    let servers = Servers::formatted(1).set("limits.io_threads=2").started();
+    let redis = Redis::start(&[]);
+    let report = oracle::compare(redis.address, servers.address(0), 1, 3_000).expect("both answer");
+    assert_eq!(report.different, 0, "{report}");
 }
 
 #[test]

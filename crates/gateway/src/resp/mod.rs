@@ -34,6 +34,7 @@ mod reply;
 mod server;
 mod table;
 
+use api::parsed::{ParseAhead, ParsedRead};
 use api::trace::Context;
 use api::{Answer, FromConn, Gateway, Push, Told, Unanswered};
 use base::{ConnId, Time};
@@ -108,7 +109,26 @@ impl Gateway for Resp {
     fn receive(&mut self, now: Time, conn: ConnId, bytes: &[u8], out: &mut Vec<FromConn>) -> usize {
         request::review(&mut self.server, now, None, out);
         self.server
-            .with(conn, |server, conn| input::receive(conn, server, now, bytes, out))
+            .with(conn, |server, conn| input::receive(conn, server, now, bytes, None, out))
+            .unwrap_or(bytes.len())
+    }
+
+    fn parse_ahead(&self) -> Option<ParseAhead> {
+        let options = &self.server.options;
+        options.has_io_threads.then(|| input::parse_ahead(options.limits))
+    }
+
+    fn receive_parsed(
+        &mut self,
+        now: Time,
+        conn: ConnId,
+        bytes: &[u8],
+        parsed: ParsedRead<'_>,
+        out: &mut Vec<FromConn>,
+    ) -> usize {
+        request::review(&mut self.server, now, None, out);
+        self.server
+            .with(conn, |server, conn| input::receive(conn, server, now, bytes, Some(parsed), out))
             .unwrap_or(bytes.len())
     }
 

@@ -4,6 +4,7 @@ mod beside;
 mod current;
 mod host;
 mod limits;
+mod parsed_ahead;
 mod runs;
 mod stories;
 mod zookeeper;

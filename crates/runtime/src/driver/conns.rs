@@ -15,6 +15,7 @@ use super::{Core, READ_BYTES, Shared, gateway_of};
 use crate::prepare_socket;
 use crate::server::Exit;
 use crate::streams::Accepted;
+use api::parsed::{Parsed, ParsedRead};
 use api::{Answer, FromConn, Reply};
 use base::{ConnId, Mono, Time};
 use bytes::{Buf, BytesMut};
@@ -157,18 +158,24 @@ impl Shared {
             }
         };
         let (id, visitor) = (core.conn_id(gateway), Visitor { address, ..Visitor::at(address) });
-        match self.halves(id, stream) {
+        match self.halves(core, id, stream) {
             Ok(halves) => self.open_conn(core, id, visitor, local, halves, slot),
             Err(error) => tracing::debug!(%address, %error, "a client's connection broke"),
         }
     }
 
-    fn halves(&self, id: ConnId, stream: TcpStream) -> io::Result<(ReadHalf, WriteHalf)> {
+    fn halves(
+        &self,
+        core: &Core,
+        id: ConnId,
+        stream: TcpStream,
+    ) -> io::Result<(ReadHalf, WriteHalf)> {
         if self.io.is_empty() {
             let (read, write) = stream.into_split();
             return Ok((ReadHalf::Socket(read), WriteHalf::Socket(write)));
         }
-        Ok((ReadHalf::Remote, WriteHalf::Remote(self.io.adopt(id, stream.into_std()?))))
+        let parser = core.gateways[gateway_of(id)].parse_ahead();
+        Ok((ReadHalf::Remote, WriteHalf::Remote(self.io.adopt(id, stream.into_std()?, parser))))
     }
 
     /// Takes a connection that another thread has accepted. Without such a gateway it is closed.
@@ -261,7 +268,7 @@ impl Shared {
                     let bytes = buffer.filled().len();
                     let scratch = std::mem::take(&mut core.scratch);
                     self.pace.working();
-                    self.received(core, self.now(), conn, &scratch[..bytes]);
+                    self.received(core, self.now(), conn, &scratch[..bytes], None);
                     core.scratch = scratch;
                     self.wake.notify_one();
                     if bytes == READ_BYTES {
@@ -282,12 +289,12 @@ impl Shared {
             return;
         }
         let (core, mut started) = (&mut *self.core.borrow_mut(), None);
-        self.io.collect(|event, bytes| {
+        self.io.collect(|event, bytes, parsed| {
             self.pace.working();
-            // The event was collected before this, so its bytes have arrived by then.
-            let now = self.now();
-            self.on_io_event(core, now, event, bytes);
-            match now.mono.since(*started.get_or_insert(now.mono)) < COLLECT_NS {
+            // The events were collected before this, so their bytes have arrived by then.
+            let now = *started.get_or_insert_with(|| self.now());
+            let is_quick = self.on_io_event(core, now, event, bytes, parsed);
+            match is_quick || self.world.clock.mono().since(now.mono) < COLLECT_NS {
                 true => ControlFlow::Continue(()),
                 false => ControlFlow::Break(()),
             }
@@ -296,32 +303,43 @@ impl Shared {
         self.io.flush();
     }
 
-    fn on_io_event(&self, core: &mut Core, now: Time, event: Event, batch: &[u8]) {
+    /// Returns whether it only took note of something, which takes less time than reading the clock.
+    fn on_io_event(
+        &self,
+        core: &mut Core,
+        now: Time,
+        event: Event,
+        batch: &[u8],
+        parsed: &mut Parsed,
+    ) -> bool {
         let open = |id| core.conns.get(&id).filter(|conn| !conn.over.get()).cloned();
         match event {
-            Event::Received(id, range) => {
-                let Some(conn) = open(id) else { return };
+            Event::Received { conn, range, requests } => {
+                let parsed = parsed.next_read(requests);
+                let Some(conn) = open(conn) else { return true };
                 conn.write.remote().expect("an I/O thread has it").received(range.len());
-                self.received(core, now, &conn, &batch[range]);
+                self.received(core, now, &conn, &batch[range], Some(parsed));
                 self.renew_credit(core, &conn);
             }
             Event::Sent { conn, bytes, is_full } => {
-                let Some(conn) = open(conn) else { return };
+                let Some(conn) = open(conn) else { return true };
                 conn.write.remote().expect("an I/O thread has it").sent(bytes, is_full);
                 if bytes > 0 {
                     conn.sent.set(now);
                 }
-                if is_full || conn.blocked.get() {
-                    self.serve_conn(core, now, &conn);
+                if !is_full && !conn.blocked.get() {
+                    return true;
                 }
+                self.serve_conn(core, now, &conn);
             }
             Event::Broken(id, error) => {
-                let Some(conn) = open(id) else { return };
+                let Some(conn) = open(id) else { return true };
                 tracing::debug!(conn = %id, %error, "a client's connection broke");
                 conn.end();
             }
             Event::Failed(why) => core.exit = Some(Exit::Fatal(why)),
         }
+        false
     }
 
     /// Lets a connection's I/O thread read on, if that is needed and allowed. Returns whether it did.
@@ -349,7 +367,14 @@ impl Shared {
     }
 
     /// `bytes` came from `conn`, no later than `now`; none: it will send no more.
-    fn received(&self, core: &mut Core, now: Time, conn: &Rc<Conn>, bytes: &[u8]) {
+    fn received(
+        &self,
+        core: &mut Core,
+        now: Time,
+        conn: &Rc<Conn>,
+        bytes: &[u8],
+        parsed: Option<ParsedRead<'_>>,
+    ) {
         self.world.metrics.client_bytes_received.add(bytes.len() as u64);
         conn.came.set(now);
         if bytes.is_empty() {
@@ -358,12 +383,19 @@ impl Shared {
             let from = core.inputs.clients.len();
             let Core { gateways, inputs, .. } = core;
             let gateway = &mut gateways[gateway_of(conn.id)];
-            let taken = gateway.receive(now, conn.id, bytes, &mut inputs.clients);
+            let taken = match parsed {
+                Some(parsed) => {
+                    gateway.receive_parsed(now, conn.id, bytes, parsed, &mut inputs.clients)
+                }
+                None => gateway.receive(now, conn.id, bytes, &mut inputs.clients),
+            };
             self.note_requests(core, now, from);
             if taken > 0 {
                 conn.taken.set(now);
             }
-            self.keep(core, conn, &bytes[taken..]);
+            if taken < bytes.len() {
+                self.keep(core, conn, &bytes[taken..]);
+            }
         } else {
             self.keep(core, conn, bytes);
             self.offer(core, now, conn);

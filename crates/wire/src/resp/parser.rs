@@ -162,13 +162,11 @@ impl Parser {
     /// Takes bytes from the front of `input` until a request is whole. `trusted`: the client has
     /// said who it is, or need not.
     pub fn next(&mut self, input: &mut &[u8], trusted: bool, limits: &Limits) -> Step {
-        if matches!(self.state, State::Start) {
-            self.args.clear();
-            self.args.shrink_to(1024);
-            if let Some(taken) = self.whole(input, trusted, limits) {
-                *input = &input[taken..];
-                return Step::Request(taken);
-            }
+        if self.begin_request().is_some()
+            && let Some(taken) = self.whole(input, trusted, limits)
+        {
+            *input = &input[taken..];
+            return Step::Request(taken);
         }
         loop {
             let offered = input.len();
@@ -188,6 +186,22 @@ impl Parser {
                 }
             }
         }
+    }
+
+    /// Parses a trusted client's request if it is an ordinary one and lies whole at the front of
+    /// `input`, and returns its length. Nothing is kept of any other input.
+    pub fn next_if_whole(&mut self, input: &[u8], limits: &Limits) -> Option<usize> {
+        self.begin_request()?;
+        self.whole(input, true, limits)
+    }
+
+    /// If the next byte begins a request, returns the empty list for its arguments.
+    pub fn begin_request(&mut self) -> Option<&mut Vec<Bytes>> {
+        matches!(self.state, State::Start).then(|| {
+            self.args.clear();
+            self.args.shrink_to(1024);
+            &mut self.args
+        })
     }
 
     /// The request's arguments, after [`Step::Request`] and until the next call.
@@ -212,6 +226,7 @@ impl Parser {
 
     /// The fast path: a whole, ordinary array request at the front of `input`. Anything else is
     /// left to the other one.
+    #[inline(always)]
     fn whole(&mut self, input: &[u8], trusted: bool, limits: &Limits) -> Option<usize> {
         let (b'*', mut at) = (*input.first()?, 1) else { return None };
         let count = short_number(input, &mut at)?;

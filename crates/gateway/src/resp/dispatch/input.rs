@@ -11,18 +11,37 @@ use crate::resp::reply::errors;
 use crate::resp::server::shared::Server;
 use crate::resp::server::{audit, monitor};
 use api::FromConn;
+use api::parsed::{ParseAhead, ParsedRead};
 use base::Time;
-use wire::resp::Step;
+use wire::resp::{Limits, Parser, Step};
 
 /// Seconds without a byte after which a request that is not whole is the first to be given up.
 const SILENCE_S: u64 = 10;
 
-/// Consumes what it may of `bytes`.
+/// How much of a read is parsed ahead. The arguments take memory that no limit counts.
+const AHEAD_BYTES_MAX: usize = 8 << 10;
+const AHEAD_ARGS_MAX: usize = 64;
+
+/// The parser of an I/O thread. It accepts nothing that `limits` refuse.
+pub fn parse_ahead(limits: Limits) -> ParseAhead {
+    let limits = Limits { args_max: limits.args_max.min(AHEAD_ARGS_MAX), ..limits };
+    let mut parser = Parser::default();
+    Box::new(move |bytes, parsed| {
+        let mut rest = &bytes[..bytes.len().min(AHEAD_BYTES_MAX)];
+        while let Some(length) = parser.next_if_whole(rest, &limits) {
+            parsed.push(length, parser.args());
+            rest = &rest[length..];
+        }
+    })
+}
+
+/// Consumes what it may of `bytes`, whose first requests may have been parsed ahead.
 pub fn receive(
     conn: &mut Conn,
     server: &mut Server,
     now: Time,
     bytes: &[u8],
+    mut ahead: Option<ParsedRead<'_>>,
     out: &mut Vec<FromConn>,
 ) -> usize {
     if conn.pipeline.closing {
@@ -33,7 +52,7 @@ pub fn receive(
     let mut rest = bytes;
     while may_consume(conn, server) && !rest.is_empty() {
         let before = conn.parser.held();
-        let step = conn.parser.next(&mut rest, conn.state.admitted, &server.options.limits);
+        let step = next_step(conn, &mut rest, &mut ahead, &server.options.limits);
         server.conns.partial_bytes = server.conns.partial_bytes + conn.parser.held() - before;
         if !matches!(step, Step::More) {
             conn.origin.asked();
@@ -65,6 +84,25 @@ pub fn receive(
         }
     }
     if conn.pipeline.closing { bytes.len() } else { bytes.len() - rest.len() }
+}
+
+/// Parses on. Once the connection's own parser has taken any bytes, `ahead` no longer matches them.
+fn next_step(
+    conn: &mut Conn,
+    rest: &mut &[u8],
+    ahead: &mut Option<ParsedRead<'_>>,
+    limits: &Limits,
+) -> Step {
+    if let Some(parsed) = ahead
+        && conn.state.admitted
+        && let Some(args) = conn.parser.begin_request()
+        && let Some(length) = parsed.take(args)
+    {
+        *rest = &rest[length..];
+        return Step::Request(length);
+    }
+    *ahead = None;
+    conn.parser.next(rest, conn.state.admitted, limits)
 }
 
 /// Whether it may take more input. It may wait for answers of the node, which come in any case and

@@ -3,6 +3,7 @@
 //! The receiver leaves a waker only when it is about to sleep, and takes it away when it looks for
 //! batches again. Posting to a thread that is busy therefore costs a lock and no system call.
 
+use api::parsed::Parsed;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard};
@@ -15,11 +16,13 @@ const BATCH_BYTES: usize = 256 << 10;
 pub(in crate::driver) struct Batch<T> {
     pub messages: VecDeque<T>,
     pub bytes: Vec<u8>,
+    /// The requests that were found in received bytes.
+    pub parsed: Parsed,
 }
 
 impl<T> Default for Batch<T> {
     fn default() -> Batch<T> {
-        Batch { messages: VecDeque::new(), bytes: Vec::new() }
+        Batch { messages: VecDeque::new(), bytes: Vec::new(), parsed: Parsed::default() }
     }
 }
 
@@ -117,7 +120,7 @@ mod tests {
         let (mailbox, wakes) = (Mailbox::default(), Arc::new(Wakes::default()));
         let (waker, mut taken) = (Waker::from(Arc::clone(&wakes)), VecDeque::new());
         let post = |message: u8, is_urgent| {
-            mailbox.post(&mut Batch { messages: [message].into(), bytes: Vec::new() }, is_urgent);
+            mailbox.post(&mut Batch { messages: [message].into(), ..Batch::default() }, is_urgent);
             wakes.0.load(Ordering::Relaxed)
         };
         assert!(mailbox.poll_urgent(&waker).is_pending());

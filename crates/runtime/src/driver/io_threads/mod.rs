@@ -1,8 +1,8 @@
 //! I/O threads, which make the system calls for clients' sockets in place of the node's thread.
 //!
 //! The node's thread accepts a connection and gives its socket to the I/O thread that has the fewest.
-//! It still decides everything about the connection (`conns.rs`), and the gateway still parses and
-//! encodes there, because how a request is parsed depends on the requests before it, such as `AUTH`.
+//! It still decides everything about the connection (`conns.rs`), and encodes the replies. The I/O
+//! thread [parses ahead](api::parsed), and the gateway uses that where it would have found the same.
 //!
 //! ```text
 //! sockets <--> I/O thread ── events: received, sent ──▶ node's thread <--> gateway
@@ -27,6 +27,7 @@ mod worker;
 
 use super::READ_BYTES;
 use crate::metrics::Metrics;
+use api::parsed::{ParseAhead, Parsed};
 use base::{ConnId, NodeId};
 use mailbox::{Batch, Mailbox};
 use std::cell::{Cell, RefCell};
@@ -48,7 +49,7 @@ const UNSENT_BYTES_MAX: usize = 8 << 20;
 
 /// What the node's thread tells an I/O thread. A range is a part of the batch's bytes.
 enum Order {
-    Open(ConnId, TcpStream),
+    Open(ConnId, TcpStream, Option<ParseAhead>),
     /// This many more bytes may be read.
     Read(ConnId, usize),
     Write(ConnId, Range<usize>),
@@ -62,7 +63,8 @@ enum Order {
 /// What an I/O thread tells the node's thread.
 pub(super) enum Event {
     /// These of the batch's bytes arrived. If there are none, the client will send no more.
-    Received(ConnId, Range<usize>),
+    /// So many of the batch's parsed requests are from their start.
+    Received { conn: ConnId, range: Range<usize>, requests: usize },
     /// The socket took this many bytes. If it is full, another such event follows when it takes more.
     Sent { conn: ConnId, bytes: usize, is_full: bool },
     /// The socket failed and was closed.
@@ -119,22 +121,28 @@ impl IoThreads {
     }
 
     /// Gives a non-blocking socket to the thread that has the fewest. There must be a thread.
-    pub fn adopt(&self, conn: ConnId, stream: TcpStream) -> RemoteSocket {
+    pub fn adopt(
+        &self,
+        conn: ConnId,
+        stream: TcpStream,
+        parser: Option<ParseAhead>,
+    ) -> RemoteSocket {
         let all = self.threads.iter().map(|(orders, _)| orders);
         let orders = Rc::clone(all.min_by_key(|it| it.sockets.get()).expect("there is a thread"));
         orders.sockets.set(orders.sockets.get() + 1);
-        orders.push(Order::Open(conn, stream));
+        orders.push(Order::Open(conn, stream, parser));
         let (credit, unsent, is_full) = Default::default();
         RemoteSocket { conn, orders, credit, unsent, is_full }
     }
 
-    /// Passes events to `handle` in their order, each with its batch's bytes, until it breaks.
-    pub fn collect(&self, mut handle: impl FnMut(Event, &[u8]) -> ControlFlow<()>) {
+    /// Passes events to `handle` in their order, each with its batch's contents, until it breaks.
+    /// All of them have happened before its first call.
+    pub fn collect(&self, mut handle: impl FnMut(Event, &[u8], &mut Parsed) -> ControlFlow<()>) {
         let backlog = &mut *self.backlog.borrow_mut();
         self.events.take(backlog);
         while let Some(batch) = backlog.front_mut() {
             while let Some(event) = batch.messages.pop_front() {
-                if handle(event, &batch.bytes).is_break() {
+                if handle(event, &batch.bytes, &mut batch.parsed).is_break() {
                     return;
                 }
             }

@@ -6,6 +6,7 @@ use crate::clock::thread_cpu;
 use crate::driver::READ_BYTES;
 use crate::helpers::panic_text;
 use crate::metrics::Metrics;
+use api::parsed::ParseAhead;
 use base::ConnId;
 use bytes::{Buf, BytesMut};
 use mio::net::TcpStream;
@@ -51,6 +52,7 @@ struct Outbox {
 struct Socket {
     conn: ConnId,
     stream: TcpStream,
+    parser: Option<ParseAhead>,
     /// Bytes that may still be read.
     credit: usize,
     /// A read may find something. The system reports only changes, so this is remembered.
@@ -98,10 +100,12 @@ impl Worker {
             if self.outbox.is_urgent {
                 self.outbox.post();
             }
-            for Batch { messages, bytes } in batches.drain(..) {
+            for Batch { messages, bytes, .. } in batches.drain(..) {
                 for order in messages {
                     match order {
-                        Order::Open(conn, stream) => self.open(conn, TcpStream::from_std(stream)),
+                        Order::Open(conn, stream, parser) => {
+                            self.open(conn, TcpStream::from_std(stream), parser);
+                        }
                         Order::Read(conn, credit) => self.with(conn, |socket, outbox, scratch| {
                             socket.credit += credit;
                             socket.read(outbox, scratch)
@@ -126,14 +130,21 @@ impl Worker {
         }
     }
 
-    fn open(&mut self, conn: ConnId, mut stream: TcpStream) {
+    fn open(&mut self, conn: ConnId, mut stream: TcpStream, parser: Option<ParseAhead>) {
         let (token, both) = (Token(conn.0 as usize), Interest::READABLE | Interest::WRITABLE);
         if let Err(error) = self.poll.registry().register(&mut stream, token, both) {
             return self.outbox.push(Event::Broken(conn, error), true);
         }
         let unsent = BytesMut::new();
-        let socket =
-            Socket { conn, stream, credit: 0, is_readable: false, is_ending: false, unsent };
+        let socket = Socket {
+            conn,
+            stream,
+            parser,
+            credit: 0,
+            is_readable: false,
+            is_ending: false,
+            unsent,
+        };
         self.sockets.insert(conn, socket);
     }
 
@@ -182,7 +193,12 @@ impl Socket {
                     self.is_readable = count == room || self.is_ending;
                     self.credit = if count == 0 { 0 } else { self.credit - count };
                     let range = outbox.batch.store(&scratch[..count]);
-                    outbox.push(Event::Received(self.conn, range), true);
+                    let before = outbox.batch.parsed.count();
+                    if let Some(parse) = &mut self.parser {
+                        parse(&scratch[..count], &mut outbox.batch.parsed);
+                    }
+                    let requests = outbox.batch.parsed.count() - before;
+                    outbox.push(Event::Received { conn: self.conn, range, requests }, true);
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.is_readable = false,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
