@@ -247,7 +247,12 @@ impl Holders {
     }
 
     /// Marks a holder as committing, if it still has its locks and the ones that it requires.
-    pub fn begin_commit(&mut self, claim: &Claim, requires: &[Claim]) -> Admission {
+    pub fn begin_commit(
+        &mut self,
+        claim: &Claim,
+        requires: &[Claim],
+        branch: Option<&BranchStep>,
+    ) -> Admission {
         // The holder is also gone if an earlier copy of this request has committed.
         if !self.is_valid(claim) || self.holders[&claim.holder].phase != Phase::Open {
             return Admission::Unknown;
@@ -256,6 +261,10 @@ impl Holders {
         self.wake();
         if requires.iter().all(|claim| self.is_valid(claim)) {
             self.change_phase(claim.holder, Phase::Open, Phase::Committing);
+            // A branch would take those locks over, and preparing it shows no write.
+            if !requires.is_empty() && !matches!(branch, Some(BranchStep::Prepare(_))) {
+                self.keep_session_locks(claim, requires);
+            }
             Admission::Admitted
         } else {
             self.change_phase(claim.holder, Phase::Open, Phase::Failed);
@@ -264,11 +273,11 @@ impl Holders {
     }
 
     /// The same for a commit in a batch. Locks do not keep the commits of one session apart.
-    pub fn admit_commit(&mut self, Intent { claim, requires, .. }: &Intent) -> Admission {
+    pub fn admit_commit(&mut self, Intent { claim, requires, branch, .. }: &Intent) -> Admission {
         let session = (claim.holder.client, claim.session);
         match self.committing.range((session, 0)..=(session, u64::MAX)).next() {
             Some(_) if self.is_valid(claim) => Admission::Postponed,
-            _ => self.begin_commit(claim, requires),
+            _ => self.begin_commit(claim, requires, branch.as_ref()),
         }
     }
 
@@ -292,6 +301,19 @@ impl Holders {
         self.change_phase(id, Phase::Committing, Phase::Open);
         branch.into_iter().for_each(|step| self.step_branch(id, step, now));
         self.remove(id);
+    }
+
+    /// Gives a committing holder the names that its session and the required holders have locked.
+    /// Those may end with their node, and whoever gets such a lock next must see the commit.
+    fn keep_session_locks(&mut self, claim: &Claim, requires: &[Claim]) {
+        let owner = Owner { holder: claim.holder, session: claim.session };
+        let granted = &mut self.table.granted;
+        let required = requires.iter().filter_map(|it| granted.of(it.holder));
+        let all = granted.of_session(owner.session_id()).chain(required);
+        let names = all.flat_map(|held| held.iter().take_while(|(target, _)| target.is_name()));
+        for (name, mode) in Vec::from_iter(names) {
+            granted.add(owner, name, mode);
+        }
     }
 
     fn change_phase(&mut self, id: HolderId, from: Phase, to: Phase) {

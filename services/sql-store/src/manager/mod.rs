@@ -492,7 +492,8 @@ impl Manager {
         let (caller, receiver) = oneshot::channel();
         {
             let mut state = self.state();
-            match state.holders.begin_commit(&request.claim, &request.requires) {
+            let CommitRequest { claim, requires, branch, .. } = &request;
+            match state.holders.begin_commit(claim, requires, branch.as_ref()) {
                 Admission::Admitted => {}
                 Admission::Lost => return Reply::Lost,
                 Admission::Postponed | Admission::Unknown => return Reply::Interrupted,

@@ -126,8 +126,9 @@ fn a_session_that_does_not_await_its_large_commit_still_writes_after_it() {
     });
 }
 
-/// Kills the manager while a large transaction is written, and returns a store that is left.
-async fn kill_manager_during_commit(options: Options, writer: usize) -> (Network, Store) {
+/// Kills a node while a large transaction is written, and returns a store that is left. Node 0 has
+/// the manager.
+async fn kill_during_commit(options: Options, writer: usize, victim: usize) -> (Network, Store) {
     let (memory, network) = (Arc::new(Memory::new(slow_world())), Network::default());
     let mut nodes = Vec::from_iter((1..=3).map(|id| {
         let process = Process::new(world());
@@ -139,13 +140,19 @@ async fn kill_manager_during_commit(options: Options, writer: usize) -> (Network
     write(&nodes[0].0.session(), "t", 20 * ROWS, "old").await;
     write(&nodes[0].0.session(), "small", 1, "small").await;
     nodes.sort_by_key(|(store, ..)| !store.is_manager());
-    let txn = nodes[writer].0.begin(RepeatableRead);
+    let session = nodes[writer].0.session();
+    let mutex = session.lock_name(b"mutex", Mode::Exclusive, Wait::No).await.unwrap();
+    let txn = session.begin(RepeatableRead);
+    txn.require(&mutex);
     txn.lock_name(b"t", Mode::Shared, Wait::No).await.unwrap();
     (0..20 * ROWS).for_each(|row| txn.put(b(format!("t/{row:04}")), b("new")).unwrap());
-    nodes[writer].0.database().spawn(async move { txn.commit().await.unwrap() });
+    nodes[writer].0.database().spawn(async move {
+        txn.commit().await.unwrap();
+        mutex.release().await;
+    });
     until_applying(&nodes[2].0).await;
-    nodes[0].1.kill();
-    network.remove(nodes[0].2);
+    nodes[victim].1.kill();
+    network.remove(nodes[victim].2);
     let left = nodes[2].0.clone();
     database().spawn(async move {
         sleep(60 * MINUTE).await;
@@ -167,7 +174,7 @@ fn a_new_manager_serves_others_while_an_inherited_commit_keeps_its_locks() {
             let spill_directory = spills.then(std::env::temp_dir);
             let options =
                 Options { spill_directory, key_lock_bytes: 10_000, step_rows: 1, ..options() };
-            let (_network, store) = kill_manager_during_commit(options, writer).await;
+            let (_network, store) = kill_during_commit(options, writer, 0).await;
             write(&store.session(), "small", 1, "passes").await;
 
             let (txn, rows) = (store.begin(RepeatableRead), [b("t/0000"), b("t/7999")]);
@@ -186,10 +193,26 @@ fn a_new_manager_serves_others_while_an_inherited_commit_keeps_its_locks() {
 }
 
 #[test]
+fn the_next_holder_of_a_dead_sessions_lock_sees_its_commit() {
+    for node in [0, 1] {
+        run(async move {
+            // The commit outlasts the locks of a silent node.
+            let client_timeout = Duration::from_secs(2);
+            let options = Options { step_rows: 1, client_timeout, ..options() };
+            let (_network, store) = kill_during_commit(options, node, node).await;
+            let (session, began) = (store.session(), store.database().now());
+            session.lock_name(b"mutex", Mode::Exclusive, Wait::For(30 * MINUTE)).await.unwrap();
+            assert_eq!(get(&session.begin(RepeatableRead), "t/0000").await, Some(b("new")));
+            assert!(store.database().now() - began > 2 * client_timeout);
+        });
+    }
+}
+
+#[test]
 fn a_new_manager_first_finishes_a_commit_whose_locks_are_not_stored() {
     run(async {
         let options = Options { call_timeout: 30 * MINUTE, ..options() };
-        let (_network, store) = kill_manager_during_commit(options, 0).await;
+        let (_network, store) = kill_during_commit(options, 0, 0).await;
         let [record] = &records_of_locks(&store).await[..] else { panic!("not one record") };
         store.database().delete(&ELECTIONS, record).await.unwrap();
         assert_eq!(get(&store.begin(RepeatableRead), "t/7999").await, Some(b("new")));
