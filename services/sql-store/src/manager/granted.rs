@@ -100,14 +100,12 @@ impl Granted {
 
     /// Whether a session has locked any part of a target.
     pub fn session_overlaps(&self, session: SessionId, target: &Target) -> bool {
-        self.of_session(session).any(|held| held.overlaps(target))
+        self.of_session(session).filter_map(|id| self.of(id)).any(|held| held.overlaps(target))
     }
 
-    pub fn of_session(&self, session: SessionId) -> impl Iterator<Item = &Held> {
+    pub fn of_session(&self, session: SessionId) -> impl Iterator<Item = HolderId> {
         let numbers = self.sessions.range((session, 0)..=(session, u64::MAX));
-        let holders =
-            numbers.map(move |(_, number)| HolderId { client: session.0, number: *number });
-        holders.filter_map(|holder| self.of(holder))
+        numbers.map(move |(_, number)| HolderId { client: session.0, number: *number })
     }
 
     pub fn holder_of(&self, point: Bytes) -> Option<HolderId> {

@@ -262,7 +262,7 @@ impl Holders {
         if requires.iter().all(|claim| self.is_valid(claim)) {
             self.change_phase(claim.holder, Phase::Open, Phase::Committing);
             // A branch would take those locks over, and preparing it shows no write.
-            if !requires.is_empty() && !matches!(branch, Some(BranchStep::Prepare(_))) {
+            if !matches!(branch, Some(BranchStep::Prepare(_))) {
                 self.keep_session_locks(claim, requires);
             }
             Admission::Admitted
@@ -308,8 +308,9 @@ impl Holders {
     fn keep_session_locks(&mut self, claim: &Claim, requires: &[Claim]) {
         let owner = Owner { holder: claim.holder, session: claim.session };
         let granted = &mut self.table.granted;
-        let required = requires.iter().filter_map(|it| granted.of(it.holder));
-        let all = granted.of_session(owner.session_id()).chain(required);
+        let required = requires.iter().map(|it| it.holder);
+        let others = granted.of_session(owner.session_id()).filter(|id| *id != claim.holder);
+        let all = others.chain(required).filter_map(|id| granted.of(id));
         let names = all.flat_map(|held| held.iter().take_while(|(target, _)| target.is_name()));
         for (name, mode) in Vec::from_iter(names) {
             granted.add(owner, name, mode);

@@ -143,7 +143,6 @@ async fn kill_during_commit(options: Options, writer: usize, victim: usize) -> (
     let session = nodes[writer].0.session();
     let mutex = session.lock_name(b"mutex", Mode::Exclusive, Wait::No).await.unwrap();
     let txn = session.begin(RepeatableRead);
-    txn.require(&mutex);
     txn.lock_name(b"t", Mode::Shared, Wait::No).await.unwrap();
     (0..20 * ROWS).for_each(|row| txn.put(b(format!("t/{row:04}")), b("new")).unwrap());
     nodes[writer].0.database().spawn(async move {
