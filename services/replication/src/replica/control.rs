@@ -122,6 +122,10 @@ impl Replica {
                            source's certificate on every node";
             return Err(Error::new(1210, message));
         }
+        if stopped(self.config().await?)?.is_some() {
+            // STOP REPLICA may still be waiting, or have died, while the last batch commits.
+            self.fence_applier().await?;
+        }
         let applied = self.applied().await?;
         // Epochs only grow, also across a reset, so that old segments come before all new ones.
         let received: Option<Received> = state::read(&self.db, RECEIVED).await?;
@@ -176,7 +180,7 @@ impl Replica {
             }))
         });
         stopped.await?;
-        if roles.applier { self.change_applied(|applied| applied.stops += 1).await } else { Ok(()) }
+        if roles.applier { self.fence_applier().await } else { Ok(()) }
     }
 
     /// Forgets the relay log and the position, and with `all` the source too. GTIDs stay,
@@ -328,6 +332,11 @@ impl Replica {
 
     pub(super) async fn applied(&self) -> Result<Applied> {
         Applied::read(&self.store.begin(Isolation::ReadCommitted), View::Snapshot).await
+    }
+
+    /// Returns when an applier whose run has ended can no longer move the position.
+    async fn fence_applier(&self) -> Result<()> {
+        self.change_applied(|applied| applied.stops += 1).await
     }
 
     async fn change_applied(&self, change: impl FnOnce(&mut Applied)) -> Result<()> {

@@ -143,7 +143,7 @@ pub struct Applied {
     pub coordinates: Coordinates,
     /// How many transactions an administrator has asked to skip.
     pub skip: u64,
-    /// Counts STOP REPLICA, which thereby fails the claim of a statement that is still running.
+    /// Counts stops and changes of the source, which thereby fail the claim of a running statement.
     pub stops: u64,
 }
 

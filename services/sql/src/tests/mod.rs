@@ -7,6 +7,7 @@ mod ids;
 mod lost_locks;
 mod planning;
 mod rebuilds;
+mod replica_control;
 mod staleness;
 mod statement_events;
 mod views;
