@@ -90,14 +90,18 @@ fn a_peer_whose_message_can_not_be_read_loses_its_links_and_dials_again() {
     client.ask_until("set k v", "[Done]");
     until("all links", || trio.servers[&NodeId(3)].metrics().links_up.get() == 4);
     let metrics = trio.servers[&NodeId(1)].metrics();
-    for times in 1..=3 {
+    // The real node dials again, and its link may replace this one before the message is read.
+    until("three unreadable messages", || {
+        let before = metrics.peer_messages_unreadable.get();
         let mut stream = pretend(&trio);
         let mut message = BytesMut::new();
         frame::encode(Kind::Message, b"\xffno message", &mut message);
         stream.write_all(&message).unwrap();
         assert!(closes(&mut stream, Duration::from_secs(8)));
-        assert_eq!(metrics.peer_messages_unreadable.get(), times);
-    }
+        let count = metrics.peer_messages_unreadable.get();
+        assert!(count <= before + 1, "one message was counted {} times", count - before);
+        count == 3
+    });
     until("the real links", || trio.servers[&NodeId(3)].metrics().links_up.get() == 4);
     client.ask_until("set k w", "[Done]");
     assert_eq!(client.ask("get k"), "w");
