@@ -365,7 +365,7 @@ static SHORT_NAMES: [Option<u64>; COMMANDS.len()] = {
 
 /// The last eight bytes of a name, with its letters in lower case.
 const fn word(mut name: &[u8]) -> u64 {
-    // Most names are two overlapping halves.
+    // A name of four to eight bytes is read with two loads, which may overlap.
     if let (Some(first), Some(last), 4..=8) = (name.first_chunk(), name.last_chunk(), name.len()) {
         const LOWER: u32 = 0x2020_2020;
         let (first, last) = (u32::from_be_bytes(*first) | LOWER, u32::from_be_bytes(*last) | LOWER);

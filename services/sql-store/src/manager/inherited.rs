@@ -4,7 +4,7 @@
 //! successor serves other transactions while such a one is written. Without it, it finishes that
 //! transaction first, which is always safe. So no failure to store or delete a record is an error.
 //!
-//! A [restore](crate::restore) relies on that second way, and leaves out the keys below `local/`.
+//! A [restore](crate::restore) needs them finished first, and leaves out the keys below `local/`.
 
 use super::Manager;
 use super::roster::ELECTIONS;
