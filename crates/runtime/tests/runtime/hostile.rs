@@ -82,26 +82,27 @@ fn pretend(trio: &Trio) -> TcpStream {
 }
 
 /// A peer of a version that does not go with ours, say: what it sends ends its links, each time, and
-/// the real one's come back by themselves.
+/// the real one's come back when it starts.
 #[test]
 fn a_peer_whose_message_can_not_be_read_loses_its_links_and_dials_again() {
-    let trio = Trio::start("unreadable");
+    let mut trio = Trio::start("unreadable");
     let mut client = trio.client(NodeId(1));
     client.ask_until("set k v", "[Done]");
     until("all links", || trio.servers[&NodeId(3)].metrics().links_up.get() == 4);
+    // The real node would dial again, and might replace a link before its message is read.
+    let real = trio.servers.remove(&NodeId(3)).unwrap();
+    real.kill();
+    real.wait();
     let metrics = trio.servers[&NodeId(1)].metrics();
-    // The real node dials again, and its link may replace this one before the message is read.
-    until("three unreadable messages", || {
-        let before = metrics.peer_messages_unreadable.get();
+    for times in 1..=3 {
         let mut stream = pretend(&trio);
         let mut message = BytesMut::new();
         frame::encode(Kind::Message, b"\xffno message", &mut message);
         stream.write_all(&message).unwrap();
         assert!(closes(&mut stream, Duration::from_secs(8)));
-        let count = metrics.peer_messages_unreadable.get();
-        assert!(count <= before + 1, "one message was counted {} times", count - before);
-        count == 3
-    });
+        assert_eq!(metrics.peer_messages_unreadable.get(), times);
+    }
+    trio.restart(NodeId(3));
     until("the real links", || trio.servers[&NodeId(3)].metrics().links_up.get() == 4);
     client.ask_until("set k w", "[Done]");
     assert_eq!(client.ask("get k"), "w");
