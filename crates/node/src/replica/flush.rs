@@ -27,6 +27,9 @@ const LOGS_RETAIN_BYTES: usize = 64 << 20;
 /// Segment files that are no longer needed wait at most this long for a flush to begin.
 const REMOVAL_DELAY: Duration = Duration::from_secs(5);
 
+/// Without flushes, a log that is kept for a follower is looked at again after this time.
+const CATCH_UP_CHECK: Duration = Duration::from_secs(1);
+
 /// Stands for the last log ticket of the present turn.
 const THIS_TURN: u64 = u64::MAX;
 
@@ -39,6 +42,9 @@ pub(crate) struct Flush {
     emitted: u64,
     durable: u64,
     frozen_at: Mono,
+    /// The shards that keep flushed entries for followers that catch up, as of `compacted_at`.
+    catching_up: Vec<ShardId>,
+    compacted_at: Mono,
     /// Freeze at the next chance, however little there is.
     pub forced: bool,
     /// Data ids that died before any descriptor referred to them. Unlike others their rows may go
@@ -143,6 +149,7 @@ impl Flush {
 
     /// A replica was dropped: flushes under way say nothing of the next one that its shard has here.
     pub fn forget(&mut self, id: ShardId) {
+        self.catching_up.retain(|shard| *shard != id);
         for frozen in &mut self.frozen {
             frozen.applied.retain(|(shard, _)| *shard != id);
         }
@@ -160,26 +167,47 @@ impl Flush {
         assert_eq!(flushed.id, id, "flushes end in order");
         core.engine.flushed(id, generation);
         core.effects.extend(flushed.removals.into_iter().map(Effect::Segments));
-        let is_log = |shard: &Replica| shard.data.descriptor.kind == ShardKind::Log;
-        let logs =
-            shards.values().filter(|it| is_log(it) && it.member.raft.log_bytes() > 0).count();
-        // A full disk needs the space of the log.
-        let mut spare = if core.disk_full() { 0 } else { core.options.catch_up_bytes_max };
-        for (shard, applied) in flushed.applied {
-            let Some(shard) = shards.get_mut(&shard) else { continue };
-            shard.flushed = shard.flushed.max(applied);
-            let to = shard.flushed;
-            let to = shard.catch_up.droppable(core, (shard.id, &shard.member.raft), to, &mut spare);
-            let before = shard.member.raft.log_bytes();
-            let budget = if is_log(shard) { LOGS_RETAIN_BYTES / logs.max(1) } else { usize::MAX };
-            shard.drive(core, |raft, _, effects| raft.compact_within(to, budget, effects));
-            core.work.dropped += before - shard.member.raft.log_bytes();
+        for (shard, applied) in &flushed.applied {
+            let Some(shard) = shards.get_mut(shard) else { continue };
+            shard.flushed = shard.flushed.max(*applied);
         }
+        self.compact_logs(core, shards, flushed.applied.iter().map(|(id, _)| *id).collect());
         installs_durable(core, shards, flushed.installing);
         self.unused.retain(|id| !flushed.dead.contains(id));
         self.dead = flushed.dead;
         self.merge_unused(core, scans);
         self.hand_out(core);
+    }
+
+    /// Drops the entries that were kept for followers that have since caught up or gone. An idle
+    /// node has no flush that would do so.
+    pub fn release_kept_logs(&mut self, core: &mut Core, shards: &mut Replicas) {
+        if !self.catching_up.is_empty() && self.compacted_at + CATCH_UP_CHECK <= core.now.mono {
+            self.compact_logs(core, shards, self.catching_up.clone());
+        }
+    }
+
+    /// Drops the flushed entries of these shards, except for those that are kept for followers.
+    fn compact_logs(&mut self, core: &mut Core, shards: &mut Replicas, ids: Vec<ShardId>) {
+        self.catching_up.clear();
+        self.compacted_at = core.now.mono;
+        let is_log = |shard: &Replica| shard.data.descriptor.kind == ShardKind::Log;
+        let logs =
+            shards.values().filter(|it| is_log(it) && it.member.raft.log_bytes() > 0).count();
+        // A full disk needs the space of the log.
+        let mut spare = if core.disk_full() { 0 } else { core.options.catch_up_bytes_max };
+        for id in ids {
+            let Some(shard) = shards.get_mut(&id) else { continue };
+            let to = shard.flushed;
+            let to = shard.catch_up.droppable(core, (shard.id, &shard.member.raft), to, &mut spare);
+            if to < shard.flushed {
+                self.catching_up.push(id);
+            }
+            let before = shard.member.raft.log_bytes();
+            let budget = if is_log(shard) { LOGS_RETAIN_BYTES / logs.max(1) } else { usize::MAX };
+            shard.drive(core, |raft, _, effects| raft.compact_within(to, budget, effects));
+            core.work.dropped += before - shard.member.raft.log_bytes();
+        }
     }
 
     /// Has tables merged, without the rows that nothing on the disk refers to, and no scan: one that

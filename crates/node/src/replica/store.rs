@@ -325,6 +325,7 @@ impl Store {
             }
         }
         self.flush.hasten_removals(core);
+        self.flush.release_kept_logs(core, &mut self.replicas);
         self.transfers.request_all(core, &self.replicas);
         self.scrubber.step(core, &self.replicas);
     }
