@@ -1,7 +1,7 @@
 //! The tables of hash joins and of common table expressions.
 //!
-//! A table that outgrows its memory becomes a sorted file with a sparse index. A lookup then reads
-//! one block of that file, so the join keeps streaming and keeps the order of its outer rows.
+//! A table that outgrows its memory becomes a [`SortedFile`]. A lookup then reads one block of
+//! that file, so the join keeps streaming and keeps the order of its outer rows.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -11,13 +11,13 @@ use bytes::Bytes;
 use sql_types::{Result, Value};
 
 use super::memory::{Memory, Reservation, row_bytes};
+use super::sorted_file::SortedFile;
 use super::sorter::Sorter;
-use super::spill::{self, SpillFile, SpillReader};
+use super::spill::{self, SpillReader};
 use super::{Advance, Cursor, Next, Run};
 use crate::expr::{Expr, Slot, Subquery};
 use crate::plan::{JoinKey, Keyed, Lookup, Node};
 
-const BLOCK_BYTES: usize = 4 << 10;
 /// Most keys fit into this.
 const KEY_BYTES: usize = 32;
 const USER: &str = "a hash join";
@@ -26,12 +26,9 @@ pub(super) struct RowTable {
     /// The positions in `buckets` by key.
     positions: HashMap<Vec<u8>, usize>,
     buckets: Vec<Vec<Vec<Value>>>,
-    spilled: Option<(SpillFile, Vec<Block>)>,
+    spilled: Option<SortedFile>,
     reservation: Reservation,
 }
-
-/// The first key and the offset of a part of a file.
-type Block = (Vec<u8>, u64);
 
 pub(super) struct Builder {
     table: RowTable,
@@ -69,19 +66,14 @@ impl Builder {
     pub async fn finish(self, run: &mut Run<'_>) -> Result<Arc<RowTable>> {
         let Builder { mut table, overflow } = self;
         if let (Some(sorter), Some(directory)) = (overflow, run.memory.directory.clone()) {
-            let (mut rows, mut file) = (sorter.finish()?, SpillFile::create(&directory)?);
-            let mut blocks: Vec<Block> = Vec::new();
+            let mut rows = sorter.finish()?;
+            let mut file = SortedFile::create(&directory, &run.memory)?;
             while let Some((key, row)) = rows.next()? {
-                let is_full = |(_, start): &(_, u64)| file.end() - start >= BLOCK_BYTES as u64;
-                if blocks.last().is_none_or(|last| is_full(last) && last.0 != key) {
-                    table.reservation.require(key.len() + 32, USER)?;
-                    blocks.push((key.to_vec(), file.end()));
-                }
                 file.append(&key, &row)?;
                 run.pause().await?;
             }
             file.flush()?;
-            table.spilled = Some((file, blocks));
+            table.spilled = Some(file);
         }
         Ok(Arc::new(table))
     }
@@ -89,12 +81,12 @@ impl Builder {
 
 impl RowTable {
     pub fn contains(self: &Arc<Self>, key: Vec<u8>) -> Result<bool> {
-        Ok(Matches::new(self.clone(), key).next()?.is_some())
+        Ok(Matches::new(self.clone(), key)?.next()?.is_some())
     }
 
     /// Returns every row, in no particular order.
     pub fn rows(&self) -> impl Iterator<Item = Result<Vec<Value>>> {
-        let mut reader = self.spilled.as_ref().map(|(it, _)| it.read(0..it.end(), 2 * BLOCK_BYTES));
+        let mut reader = self.spilled.as_ref().map(SortedFile::read_all);
         let spilled = std::iter::from_fn(move || reader.as_mut()?.next().transpose());
         let spilled = spilled.map(|record| spill::decode(&record?.1));
         self.buckets.iter().flatten().cloned().map(Ok).chain(spilled)
@@ -109,17 +101,14 @@ enum Matches {
 }
 
 impl Matches {
-    fn new(table: Arc<RowTable>, key: Vec<u8>) -> Matches {
-        if let Some((file, blocks)) = &table.spilled {
-            // Rows with the key may begin in the block before the first that starts with it.
-            let block = blocks.partition_point(|(first, _)| *first < key).saturating_sub(1);
-            let start = blocks.get(block).map_or(0, |(_, offset)| *offset);
-            return Matches::Disk { reader: file.read(start..file.end(), 2 * BLOCK_BYTES), key };
+    fn new(table: Arc<RowTable>, key: Vec<u8>) -> Result<Matches> {
+        if let Some(file) = &table.spilled {
+            return Ok(Matches::Disk { reader: file.read_near(&key)?, key });
         }
-        match table.positions.get(&key).copied() {
+        Ok(match table.positions.get(&key).copied() {
             Some(bucket) => Matches::Memory { table, bucket, position: 0 },
             None => Matches::None,
-        }
+        })
     }
 
     fn next(&mut self) -> Result<Option<Cow<'_, [Value]>>> {
@@ -157,7 +146,7 @@ impl<'p> LookupCursor<'p> {
             return Ok(Matches::None);
         };
         if let Some(table) = run.tables.get(lookup.id, &lookup.outer, &run.slots) {
-            return Ok(Matches::new(table.clone(), key));
+            return Matches::new(table.clone(), key);
         }
         // A stored program could change what the rows are between two keys.
         let table = match lookup.keyed.as_ref().filter(|_| run.has_fixed_settings) {
@@ -166,7 +155,7 @@ impl<'p> LookupCursor<'p> {
             }
             _ => Self::whole_table(lookup, run).await?,
         };
-        Ok(Matches::new(table, key))
+        Matches::new(table, key)
     }
 
     /// Builds the table of all keys, and keeps it.
@@ -223,7 +212,7 @@ impl Advance for LookupCursor<'_> {
                         value => key.comparator.hash_key(&value, run.cx, &mut bytes)?,
                     }
                 }
-                none.insert(Matches::new(table, bytes))
+                none.insert(Matches::new(table, bytes)?)
             }
         };
         Ok(Some(matches.next()?.map(|row| run.restore(saved, row.iter().cloned())).is_some()))
@@ -285,7 +274,7 @@ impl Advance for SharedCursor<'_> {
         Box::pin(async move {
             if self.rows.is_none() {
                 let table = Box::pin(Self::table(self.query, run)).await?;
-                self.rows = Some(Matches::new(table, Vec::new()));
+                self.rows = Some(Matches::new(table, Vec::new())?);
             }
             Ok(self.advance_now(run)? == Some(true))
         })

@@ -31,6 +31,7 @@ mod scan;
 mod second_plans;
 mod sets;
 mod simple;
+mod sorted_file;
 pub(crate) mod sorter;
 mod spill;
 mod spool;

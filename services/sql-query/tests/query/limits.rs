@@ -14,6 +14,10 @@ async fn spilling_changes_no_result() {
     for sql in [
         "SELECT id, s FROM t ORDER BY n % 7, s DESC",
         "SELECT a.id, b.s FROM t a LEFT JOIN t b ON b.n DIV 2 = a.n",
+        // With long keys, the index of the spilled rows has several levels on disk.
+        "SELECT a.id, b.id FROM t a LEFT JOIN t b ON LPAD(b.n DIV 7 * 2, 600, 0) = LPAD(a.n, 600, 0)",
+        "SELECT id, LPAD(n, 6000, 0) IN (SELECT LPAD(n * 3, 6000, 0) FROM t WHERE id < 40) \
+         FROM t WHERE id < 130",
         "SELECT n DIV 2 h, COUNT(*), MAX(s) FROM t GROUP BY h ORDER BY h",
         "SELECT DISTINCT n * 7 % 900 FROM t",
         "SELECT COUNT(DISTINCT n % 900), SUM(DISTINCT n % 900), COUNT(*) FROM t",
