@@ -101,6 +101,10 @@ class Comparison:
                 return reason
             self.explained[reason] += 1
             raise Diverged
+        # No generated program opens a cursor twice.
+        if expected.error == 1325 != seen.error:
+            self.explained["MySQL takes a handler's cursor for one of the interrupted block"] += 1
+            raise Diverged
         upserts_null = re.search(r"NULL.* ON DUPLICATE KEY UPDATE", statement)
         counts_nulls = 0 < expected.affected - seen.affected <= statement.count("NULL")
         is_otherwise_equal = expected == dataclasses.replace(seen, affected=expected.affected)

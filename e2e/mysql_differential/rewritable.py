@@ -292,7 +292,11 @@ class Generator(Conditions):
             second[0] = self.random.choice([*every[:4], Column("NULL", ""), Column("1", "")])
         operation = self.random.choice(["UNION ALL"] * 4 + ["UNION"] * 2 + ["INTERSECT", "EXCEPT"])
         where = where_all([self.any(every, 0)] * self.chance(0.3))
-        text = f"SELECT {named(shown)} {rest} {operation} SELECT {listed(second)} "
+        first, names = list(shown), [each[0].text.split(".")[-1] for each in (shown, second)]
+        # MySQL may match a NULL of the second query with a value of a NOT NULL column of the first.
+        if operation == "INTERSECT" and names[0] in ("id", "a") and names[1] not in ("id", "a"):
+            first[0] = Column(f"NULLIF({shown[0].text}, NULL)", shown[0].kind)
+        text = f"SELECT {named(first)} {rest} {operation} SELECT {listed(second)} "
         columns = shown if operation == "UNION ALL" else [column.merged() for column in shown]
         return f"{text}FROM {other.name} o{where}", columns, rows + other.rows
 
