@@ -465,6 +465,9 @@ impl<'w> Inserter<'w> {
         run.fill(upsert.new_slot, wanted.row.values.clone());
         run.restore(&upsert.carried, row.carried);
         let new = target.assign(&upsert.assignments, upsert.existing_slot, row.place, run).await?;
+        // MySQL counts one row for a change that a trigger takes back.
+        let is_counted = self.editor.writer.has_trigger(Timing::Before, TriggerEvent::Update)
+            && upsert.assignments.iter().any(|it| new[it.column] != old.row.values[it.column]);
         let new = self.editor.complete_update(
             (&old, new),
             &upsert.assignments,
@@ -473,7 +476,8 @@ impl<'w> Inserter<'w> {
         );
         let Some(new) = new.await? else { return Ok(()) };
         let Some(new) = new else {
-            self.outcome.affected_rows += u64::from(run.settings.found_rows);
+            self.outcome.affected_rows +=
+                u64::from(is_counted) + u64::from(run.settings.found_rows);
             self.duplicates += u64::from(run.settings.found_rows);
             return Ok(());
         };
