@@ -467,7 +467,7 @@ impl<'w> Inserter<'w> {
         let new = target.assign(&upsert.assignments, upsert.existing_slot, row.place, run).await?;
         // MySQL counts one row for a change that a trigger takes back.
         let is_counted = self.editor.writer.has_trigger(Timing::Before, TriggerEvent::Update)
-            && upsert.assignments.iter().any(|it| new[it.column] != old.row.values[it.column]);
+            && target.differs(&old.row.values, &new);
         let new = self.editor.complete_update(
             (&old, new),
             &upsert.assignments,
@@ -479,6 +479,7 @@ impl<'w> Inserter<'w> {
             self.outcome.affected_rows +=
                 u64::from(is_counted) + u64::from(run.settings.found_rows);
             self.duplicates += u64::from(run.settings.found_rows);
+            self.wrote |= is_counted;
             return Ok(());
         };
         if !self.editor.writer.passes_views(&new, ignores, run).await? {
