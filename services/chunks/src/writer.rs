@@ -13,6 +13,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use handle::Task;
 use handle::db::Transaction;
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 use std::pin::pin;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex};
@@ -20,6 +21,8 @@ use std::time::Duration;
 
 /// How many bytes of a blob may be on their way to the disks. At least two chunks are.
 const WINDOW_BYTES: usize = 4 << 20;
+/// A growing buffer skips these sizes, for each of which the allocator keeps 4 MiB on every thread.
+const SKIPPED_BYTES: Range<usize> = 64 << 10..1 << 20;
 /// How long a chunk waits for its remaining nodes once it has a quorum.
 const GRACE: Duration = Duration::from_secs(2);
 /// How often it looks during that time whether they are still alive.
@@ -81,6 +84,9 @@ impl Writer {
         self.size += bytes.len() as u64;
         while !bytes.is_empty() {
             let (now, later) = bytes.split_at(bytes.len().min(chunk_bytes - self.buffer.len()));
+            if SKIPPED_BYTES.contains(&(self.buffer.len() + now.len())) {
+                self.buffer.reserve_exact(SKIPPED_BYTES.end - self.buffer.len());
+            }
             self.buffer.extend_from_slice(now);
             bytes = later;
             if self.buffer.len() == chunk_bytes {

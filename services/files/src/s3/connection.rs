@@ -25,6 +25,9 @@ use tokio::time::timeout;
 /// How long a connection may be idle, or take to send the head of a request.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 const HEAD_BYTES_MAX: usize = 32 << 10;
+/// hyper's default buffers have up to 408 KiB. For each size between 84 and 512 KiB, the allocator
+/// keeps a page of 4 MiB on every thread that has served an upload.
+const BUFFER_BYTES_MAX: usize = 64 << 10;
 /// How long the rest of a refused upload is read. Closing at once would reset the connection, and
 /// the client would never see the refusal.
 const LINGER: Duration = Duration::from_secs(5);
@@ -55,6 +58,7 @@ async fn serve(mut stream: Box<dyn Stream>, connection: Connection, front: Front
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_header_size(HEAD_BYTES_MAX);
+    builder.max_buf_size(BUFFER_BYTES_MAX);
     // A client that half-closes after a short body must still get the refusal.
     builder.half_close(true).max_headers(256);
     // An error here is the client's: it broke off, or does not speak HTTP.
