@@ -164,3 +164,10 @@ INSERT INTO capped (id, n) VALUES (1, 0) ON DUPLICATE KEY UPDATE n = n + 1;
 INSERT INTO capped (id, n) VALUES (1, 0) ON DUPLICATE KEY UPDATE n = 3, g = DEFAULT;
 UPDATE capped SET n = n + 1;
 INSERT INTO capped (id, n) VALUES (1, 0) ON DUPLICATE KEY UPDATE n = n - 1;
+# Until the trigger has run, a NULL in a NOT NULL column counts as the type's zero.
+CREATE TABLE kept (id INT PRIMARY KEY, n INT NOT NULL, at DATETIME ON UPDATE CURRENT_TIMESTAMP);
+INSERT INTO kept (id, n) VALUES (1, 0), (2, 0), (3, 1);
+CREATE TRIGGER keep BEFORE UPDATE ON kept FOR EACH ROW SET NEW.n = OLD.n;
+INSERT INTO kept (id, n) VALUES (1, 0) ON DUPLICATE KEY UPDATE n = NULL;
+UPDATE kept SET n = NULL WHERE id > 1;
+SELECT id, n, at IS NULL FROM kept ORDER BY id;

@@ -320,10 +320,15 @@ impl Target {
         Ok(Some(new))
     }
 
-    /// Returns whether two rows differ in a column that is not generated.
+    /// Returns whether two rows differ in a column that is not generated. As in MySQL, a NULL that a
+    /// trigger has yet to replace counts as the zero of its type.
     pub(super) fn differs(&self, old: &[Value], new: &[Value]) -> bool {
         let mut columns = self.table().columns.iter().enumerate();
-        columns.any(|(at, column)| column.generated.is_none() && !is_identical(&old[at], &new[at]))
+        columns.any(|(at, column)| {
+            let is_deferred = self.defers_nulls && new[at].is_null() && !column.ty.nullable;
+            let new = if is_deferred { &column.ty.in_place_of_null() } else { &new[at] };
+            column.generated.is_none() && !is_identical(&old[at], new)
+        })
     }
 
     /// If a row has changed, sets its unassigned columns with ON UPDATE CURRENT_TIMESTAMP.
