@@ -481,15 +481,18 @@ pub struct Dev {
     folder: Folder,
     process: Process,
     card: Value,
+    /// How far its wall clock is behind.
+    lag: Duration,
 }
 
 impl Dev {
     /// Starts one with an empty folder and waits until it serves.
     pub fn start() -> Dev {
-        Dev::start_in(Folder::new("dev"))
+        Dev::start_in(Folder::new("dev"), Duration::ZERO)
     }
 
-    /// Starts one with the data of an earlier one, which this archive holds.
+    /// Starts one with the data of an earlier one, which this archive holds. By its clock, that
+    /// data is at most a day old.
     pub fn start_with(archive: &Path) -> Dev {
         let folder = Folder::new("dev");
         let unpacked = Command::new("tar")
@@ -500,7 +503,8 @@ impl Dev {
             .status()
             .expect("tar is there");
         assert!(unpacked.success(), "{} can't be unpacked", archive.display());
-        Dev::start_in(folder)
+        let lag = crate::past::lag_for(folder.path());
+        Dev::start_in(folder, lag)
     }
 
     /// Ends this one in good order and starts another with its data.
@@ -508,23 +512,24 @@ impl Dev {
         self.process.signal("TERM");
         let status = self.process.wait(wait::READY);
         assert!(status.success(), "underpin dev ended with {status}:\n{}", self.process.log());
-        let Dev { folder, process, .. } = self;
+        let Dev { folder, process, lag, .. } = self;
         drop(process);
         std::fs::remove_file(folder.join("log").with_extension("out")).expect("the old card");
-        Dev::start_in(folder)
+        Dev::start_in(folder, lag)
     }
 
-    fn start_in(folder: Folder) -> Dev {
+    fn start_in(folder: Folder, lag: Duration) -> Dev {
         let port = place::ports(4).to_string();
         let mut command = Command::new(place::underpin());
         command.args(["dev", "--json", "--resp-port", &port, "--data"]);
         command.arg(folder.join("data"));
+        crate::past::set_clock_back(&mut command, lag);
         let mut process = Process::start(&mut command, &folder.join("log"));
         let card = wait::until("the card of underpin dev", wait::READY, || {
             assert_eq!(process.ended(), None, "underpin dev ended");
             serde_json::Deserializer::from_str(&process.out()).into_iter().next()?.ok()
         });
-        let dev = Dev { folder, process, card };
+        let dev = Dev { folder, process, card, lag };
         for address in dev.addresses() {
             wait::until(&format!("{address} to serve"), wait::READY, || {
                 let reply = resp::ask(address, &["SET", "e2e:ready", "1"]).ok()?;

@@ -52,6 +52,7 @@ pub mod network;
 pub mod oracle;
 pub mod others;
 pub mod outage;
+mod past;
 pub mod place;
 pub mod process;
 pub mod redis;

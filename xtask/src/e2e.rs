@@ -83,6 +83,7 @@ const PROGRAMS: &[Package] = &[
     ("nft", &["--version"], "nftables"),
     ("dig", &["-v"], "bind9-dnsutils"),
     ("kcat", &["-V"], "kcat"),
+    ("sh", &["-c", "ls /usr/lib/*/faketime/libfaketimeMT.so.1"], "libfaketime"),
     ("rclone", &["version"], "rclone"),
     ("rsync", &["--version"], "rsync"),
     ("make", &["--version"], "make"),
