@@ -4,9 +4,11 @@ import shutil
 import tarfile
 import threading
 import urllib.request
+from datetime import UTC, datetime
 from pathlib import Path
 
 import sample
+import servers
 from servers import DEADLINE, FREE_BLOCKS, Background, Cluster, Proxy, points, underpin, until
 
 
@@ -43,7 +45,15 @@ def test_each_point_is_restored_and_costs_what_has_changed(tmp_path):
             assert "not of" in restored.run("archive", "run", *archive, "--once", code=5)
 
 
-def test_an_archive_of_the_first_format_is_restored_and_its_damage_is_named(tmp_path):
+def test_an_archive_of_the_first_format_is_restored_and_its_damage_is_named(tmp_path, monkeypatch):
+    # The clock is set back to the day after the archive, or retention would delete its records.
+    lag = datetime(2026, 12, 30, tzinfo=UTC) - datetime.now(UTC)
+    for name, value in {
+        "LD_PRELOAD": str(next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))),
+        "FAKETIME": f"{lag.total_seconds():+.0f}",
+        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+    }.items():
+        monkeypatch.setitem(servers.ENVIRONMENT, name, value)
     with tarfile.open(Path(__file__).with_name("format-1.tar.gz")) as stored:
         stored.extractall(tmp_path, filter="data")
     archive = [tmp_path / "archive", "--key-file", tmp_path / "key"]
