@@ -171,3 +171,12 @@ CREATE TRIGGER keep BEFORE UPDATE ON kept FOR EACH ROW SET NEW.n = OLD.n;
 INSERT INTO kept (id, n) VALUES (1, 0) ON DUPLICATE KEY UPDATE n = NULL;
 UPDATE kept SET n = NULL WHERE id > 1;
 SELECT id, n, at IS NULL FROM kept ORDER BY id;
+# But it changes the generated columns that read it.
+ALTER TABLE kept ADD other INT AS (id + 1) STORED;
+UPDATE kept SET n = NULL WHERE id = 1;
+ALTER TABLE kept ADD g INT AS (n + 1) STORED;
+UPDATE kept SET n = NULL WHERE id = 1;
+ALTER TABLE kept DROP g;
+ALTER TABLE kept ADD g INT AS (n + 1) VIRTUAL;
+UPDATE kept SET n = NULL WHERE id = 2;
+SELECT id, n, g, at IS NULL FROM kept ORDER BY id;

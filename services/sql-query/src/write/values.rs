@@ -321,12 +321,15 @@ impl Target {
     }
 
     /// Returns whether two rows differ in a column that is not generated. As in MySQL, a NULL that a
-    /// trigger has yet to replace counts as the zero of its type.
+    /// trigger has yet to replace counts as the zero of its type, unless a generated column reads it.
     pub(super) fn differs(&self, old: &[Value], new: &[Value]) -> bool {
         let mut columns = self.table().columns.iter().enumerate();
         columns.any(|(at, column)| {
-            let is_deferred = self.defers_nulls && new[at].is_null() && !column.ty.nullable;
-            let new = if is_deferred { &column.ty.in_place_of_null() } else { &new[at] };
+            let is_zero = self.defers_nulls
+                && new[at].is_null()
+                && !column.ty.nullable
+                && !self.generated.iter().any(|(_, expr)| expr.reads(|slot| slot == at));
+            let new = if is_zero { &column.ty.in_place_of_null() } else { &new[at] };
             column.generated.is_none() && !is_identical(&old[at], new)
         })
     }
