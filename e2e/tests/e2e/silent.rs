@@ -32,17 +32,14 @@ fn a_silent_shard_keeps_no_segments() {
 
     let mut conn = Conn::open(cluster.addresses()[0], Duration::from_secs(10)).unwrap();
     let value = vec![b'x'; VALUE];
-    let mut write = |n: usize| {
+    for n in 0..300 {
         let key = format!("key:{}", n % 8);
         assert_eq!(conn.repeated(&[b"SET", key.as_bytes(), &value]), Reply::Simple("OK".into()));
-    };
-    (0..300).for_each(&mut write);
-    // If a follower lagged, its entries were copied to later segments. These stay until the busy
-    // shard's last entries before them are flushed, so that shard goes on writing.
-    let few = || {
-        write(0);
-        cluster::caught_up(&cluster);
-        (0..3).all(|node| segments(&cluster, node) <= 3).then_some(())
-    };
+        // The entries kept for a follower that lags far would be copied, and fill further segments.
+        if n % 10 == 9 {
+            cluster::caught_up(&cluster);
+        }
+    }
+    let few = || (0..3).all(|node| segments(&cluster, node) <= 3).then_some(());
     wait::until("three segments of a log of 300 MiB", wait::READY, few);
 }

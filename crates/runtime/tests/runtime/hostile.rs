@@ -82,27 +82,31 @@ fn pretend(trio: &Trio) -> TcpStream {
 }
 
 /// A peer of a version that does not go with ours, say: what it sends ends its links, each time, and
-/// the real one's come back when it starts.
+/// the real one's come back by themselves.
 #[test]
 fn a_peer_whose_message_can_not_be_read_loses_its_links_and_dials_again() {
     let mut trio = Trio::start("unreadable");
     let mut client = trio.client(NodeId(1));
     client.ask_until("set k v", "[Done]");
     until("all links", || trio.servers[&NodeId(3)].metrics().links_up.get() == 4);
-    // The real node would dial again, and might replace a link before its message is read.
-    let real = trio.servers.remove(&NodeId(3)).unwrap();
-    real.kill();
-    real.wait();
-    let metrics = trio.servers[&NodeId(1)].metrics();
-    for times in 1..=3 {
-        let mut stream = pretend(&trio);
+    let send_unreadable = |trio: &Trio| {
+        let mut stream = pretend(trio);
         let mut message = BytesMut::new();
         frame::encode(Kind::Message, b"\xffno message", &mut message);
         stream.write_all(&message).unwrap();
         assert!(closes(&mut stream, Duration::from_secs(8)));
-        assert_eq!(metrics.peer_messages_unreadable.get(), times);
+        trio.servers[&NodeId(1)].metrics().peer_messages_unreadable.get()
+    };
+    // The real node would dial again, and might replace a link before its message is read.
+    let real = trio.servers.remove(&NodeId(3)).unwrap();
+    real.kill();
+    real.wait();
+    for times in 1..=3 {
+        assert_eq!(send_unreadable(&trio), times);
     }
     trio.restart(NodeId(3));
+    until("all links", || trio.servers[&NodeId(3)].metrics().links_up.get() == 4);
+    until("a message that ends the real links", || send_unreadable(&trio) == 4);
     until("the real links", || trio.servers[&NodeId(3)].metrics().links_up.get() == 4);
     client.ask_until("set k w", "[Done]");
     assert_eq!(client.ask("get k"), "w");
