@@ -22,8 +22,7 @@ mod queue;
 pub use deleted::{Deleted, deleted_stamp};
 pub use queue::{Cursor, cursor_before, log_of_queue, queue_name, queued};
 
-use crate::held::rows::{self, Timer};
-use crate::held::{self, State, Waiting};
+use crate::held;
 use crate::quota::{self, Stored};
 use crate::records::{Batch, Compression, Producer};
 use crate::{Error, Partition, Record, Result, TopicType, Topics};
@@ -49,7 +48,7 @@ pub struct Stamp {
 pub struct Admitted {
     /// The record, as a batch of one.
     pub batch: Batch,
-    /// When it is due, if the topic is of the type `delay`.
+    /// When it is due, if the topic is of the type `delay`. Zero means at once, by any clock.
     pub due_ms: Option<u64>,
 }
 
@@ -68,7 +67,9 @@ pub async fn admit(topics: &Topics, to: &Partition, record: &Record) -> Result<A
         (Batch::encode(std::slice::from_ref(record), Compression::None), &to.topic().config);
     to.admit(&batch).await?;
     let (what, due_ms) = if config.topic_type() == TopicType::Delay {
-        (Stored::Held, Some(held::due_ms(record, topics.now_ms().await?)?))
+        let now_ms = topics.now_ms().await?;
+        let due_ms = held::due_ms(record, now_ms)?;
+        (Stored::Held, Some(if due_ms > now_ms { due_ms } else { 0 }))
     } else if config.is_compacted() && record.value.is_none() {
         (Stored::Tombstones, None)
     } else {
@@ -105,21 +106,17 @@ pub async fn visit_stamps(
     visit_stamped(of, from..u64::MAX, &mut |batch| visit(batch.stamp, batch.count)).await
 }
 
-/// Stores an admitted message as a delayed one, as part of a transaction. Messages that are due at
-/// the same time enter their partition in the order of their ids.
-pub fn hold_in(txn: &Transaction, to: &Partition, id: u128, message: &Admitted, now_ms: u64) {
-    let waiting = Waiting {
-        id,
-        state: State::Delayed,
-        partition: to.index(),
-        stored_ms: now_ms,
-        due_ms: message.due_ms.unwrap_or(0).max(now_ms),
-        checks: 0,
-        check_url: String::new(),
-        bytes: message.batch.bytes().len() as u32,
-    };
-    rows::insert(txn, to.topic().id, &waiting);
-    Timer::of(to.topic().id, &waiting).set_body(txn, &message.batch);
+/// Stores admitted messages as delayed ones, as part of a transaction. Those that are due already
+/// enter their partition in the order in which they were stored, whatever `now_ms` each call names.
+pub async fn hold_in(
+    topics: &Topics,
+    txn: &Transaction,
+    to: &Partition,
+    messages: &[Admitted],
+    now_ms: u64,
+) -> Result<()> {
+    let messages = Vec::from_iter(messages.iter().map(|it| (it.due_ms.unwrap_or(0), &it.batch)));
+    held::order::store_in(txn, to, &messages, (now_ms, topics.database().random())).await
 }
 
 /// Tells a backup that its snapshot has the commits up to a timestamp. SQL resumes with the stamp

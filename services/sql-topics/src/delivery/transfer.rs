@@ -15,7 +15,7 @@ use topics::{Error, Groups, Offset, Offsets, Result, commits};
 /// Hands the messages of a topic of the type `delay` to its timers.
 pub async fn hold(worker: &Worker<'_>, log: LogId) -> Result<Infallible> {
     let (mut pages, mut after) = (worker.pages(), Position::default());
-    let (mut now_ms, mut count) = (0, worker.delivery.db().random() >> 1);
+    let topics = &worker.delivery.topics;
     loop {
         let page = pages.next(after).await?;
         let (to, mut rest) = (&worker.partition(log).await?, &page[..]);
@@ -23,17 +23,11 @@ pub async fn hold(worker: &Worker<'_>, log: LogId) -> Result<Infallible> {
             let step = take_step(&mut rest, STEP_BYTES);
             let messages = step.iter().map(|(_, message)| decode_message(message.clone()));
             let messages = &messages.collect::<Result<Vec<_>>>()?;
-            // Ids rise, so that messages which are due together keep the order of their commits.
-            now_ms = worker.delivery.topics.now_ms().await?.max(now_ms);
-            let first_id = u128::from(now_ms) << 64 | u128::from(count);
+            let now_ms = topics.now_ms().await?;
             let write = |txn: Transaction| async move {
-                for (id, message) in (first_id..).zip(messages) {
-                    commits::hold_in(&txn, to, id, message, now_ms);
-                }
-                Ok(())
+                commits::hold_in(topics, &txn, to, messages, now_ms).await
             };
             after = take(worker, step, write).await?;
-            count += step.len() as u64;
             worker.delivery.released.add(step.len() as u64);
         }
     }

@@ -73,6 +73,7 @@ impl Held {
             txn.delete(&BUCKET, timer.key(clock));
             rows::keys_of(timer.topic, timer.id).for_each(|key| txn.delete(&BUCKET, key));
             timer.delete_body(&txn);
+            txn.delete(&BUCKET, rows::key(rows::NEXT_IDS, timer.topic, timer.partition.into()));
             Ok(())
         };
         self.db().transact(discard).await

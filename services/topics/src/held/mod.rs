@@ -25,6 +25,7 @@
 //! | `snapshot` | keeps a backup from having a message both held and released |
 
 mod checks;
+pub(crate) mod order;
 mod recent;
 mod release;
 pub(crate) mod rows;

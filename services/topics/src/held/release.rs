@@ -32,9 +32,18 @@ pub(super) struct Release {
     pub batch: Vec<Timer>,
 }
 
+enum Claim {
+    Ours(Release),
+    /// Another release is under way, and must be finished first.
+    Other(Release),
+    /// A message that is due at this time must be released first.
+    Overlooked(u64),
+}
+
 impl Held {
-    /// Releases these due messages of one partition, in order.
-    pub(super) async fn release(&self, to: &Partition, mut due: &[Timer]) -> Result<()> {
+    /// Releases these due messages of one partition, in order. If that would overtake another
+    /// message, it stops and returns the time of that one.
+    pub(super) async fn release(&self, to: &Partition, mut due: &[Timer]) -> Result<Option<u64>> {
         while !due.is_empty() {
             let mut bytes = due[0].bytes;
             let more = due[1..].iter().take_while(|timer| {
@@ -42,7 +51,11 @@ impl Held {
                 bytes <= BATCH_BYTES
             });
             let (next, rest) = due.split_at(1 + more.count());
-            let (release, is_ours) = self.claim(to, next).await?;
+            let (release, is_ours) = match self.claim(to, next).await? {
+                Claim::Ours(release) => (release, true),
+                Claim::Other(release) => (release, false),
+                Claim::Overlooked(due_ms) => return Ok(Some(due_ms)),
+            };
             assert!(is_ours || !release.batch.is_empty(), "an empty release would block the rest");
             if !release.batch.is_empty() {
                 self.finish(to, &release).await?;
@@ -51,7 +64,7 @@ impl Held {
                 due = rest;
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// The producer whose id the next released batch of a partition will have, unless that is new.
@@ -61,7 +74,7 @@ impl Held {
     }
 
     /// Begins a release of those timers that still exist, unless another one is under way.
-    async fn claim(&self, to: &Partition, due: &[Timer]) -> Result<(Release, bool)> {
+    async fn claim(&self, to: &Partition, due: &[Timer]) -> Result<Claim> {
         let claim = |txn: Transaction| async move {
             let timers = due.iter().map(|timer| timer.key(Clock::Release));
             let delayed = due.iter().map(|it| rows::key(State::Delayed.tag(), it.topic, it.id));
@@ -72,9 +85,14 @@ impl Held {
                 None => self.new_producer(Vec::new()),
             };
             if !release.batch.is_empty() {
-                return Ok((release, false));
+                return Ok(Claim::Other(release));
             }
             let delayed = found.split_off(due.len());
+            if delayed.iter().any(Option::is_some)
+                && let Some(due_ms) = self.overlooked_ms(due).await?
+            {
+                return Ok(Claim::Overlooked(due_ms));
+            }
             for ((timer, exists), delayed) in due.iter().zip(found).zip(delayed) {
                 if exists.is_none() {
                     continue;
@@ -89,7 +107,7 @@ impl Held {
             if !release.batch.is_empty() {
                 txn.set(&BUCKET, key(to), release.encode());
             }
-            Ok((release, true))
+            Ok(Claim::Ours(release))
         };
         self.db().transact(claim).await
     }

@@ -8,6 +8,7 @@
 //! | `t`, time, id, topic | a timer: release this message |
 //! | `c`, time, id, topic | a timer: check this message |
 //! | `r`, topic, partition | the release that is under way in a partition |
+//! | `n`, topic, partition | the next ids for the messages of SQL |
 
 use super::{Decision, Outcome, State, Waiting};
 use crate::Result;
@@ -20,9 +21,10 @@ use std::time::Duration;
 
 pub const BUCKET: Bucket = Bucket::system("_held");
 pub const RELEASE: u8 = b'r';
+pub const NEXT_IDS: u8 = b'n';
 const DECIDED: u8 = b'd';
 pub const BODY: u8 = b'b';
-pub const TAGS_BY_TOPIC: [u8; 5] = [b'w', b'h', b'p', BODY, RELEASE];
+pub const TAGS_BY_TOPIC: [u8; 6] = [b'w', b'h', b'p', BODY, RELEASE, NEXT_IDS];
 pub const STATES: [State; 3] = [State::Delayed, State::Half, State::Parked];
 /// A record can be larger than a value.
 const PIECE_BYTES: usize = 1 << 20;

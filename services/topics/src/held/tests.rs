@@ -163,6 +163,40 @@ async fn messages_that_are_delivered_one_after_another_keep_their_order_whatever
     assert_eq!(keys(&to).await, ["a", "b", "c"]);
 }
 
+/// Holds a message as SQL's delivery does, on a node whose clock says `now_ms`.
+async fn hold(held: &Held, to: &Partition, key: &str, delay_ms: u64, now_ms: u64) {
+    let headers = vec![(DELAY_HEADER.into(), Some(delay_ms.to_string().into()))];
+    let (topics, record) = (&held.topics, Record { headers, ..record(key, "v", 0) });
+    let messages = &[crate::commits::admit(topics, to, &record).await.unwrap()];
+    let hold =
+        |txn| async move { crate::commits::hold_in(topics, &txn, to, messages, now_ms).await };
+    held.db().transact(hold).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn committed_messages_keep_their_order_when_the_clock_steps_back() {
+    let (topics, to) = partition(&[("message.type", "delay")]).await;
+    let (held, now_ms) = (Held::new(&topics), topics.now_ms().await.unwrap());
+    for (key, delay_ms, behind_ms) in [("c", 50, 10), ("a", 0, 20), ("d", 50, 30), ("b", 0, 40)] {
+        hold(&held, &to, key, delay_ms, now_ms - behind_ms).await;
+    }
+    releaser(&held).fire(0, now_ms - 20).await.unwrap();
+    assert_eq!(keys(&to).await, ["a", "b"]);
+    releaser(&held).fire(0, now_ms + 50).await.unwrap();
+    assert_eq!(keys(&to).await, ["a", "b", "c", "d"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scan_that_has_passed_a_committed_message_goes_back_for_it() {
+    let (topics, to) = partition(&[("message.type", "delay")]).await;
+    let (held, now_ms) = (Held::new(&topics), topics.now_ms().await.unwrap());
+    for (key, delay_ms, ahead_ms) in [("a", 0, 0), ("b", 0, 1), ("late", 900, 2), ("c", 0, 3)] {
+        hold(&held, &to, key, delay_ms, now_ms + ahead_ms).await;
+    }
+    assert_eq!(releaser(&held).fire(now_ms + 3, now_ms + 3).await, Ok(now_ms + 900));
+    assert_eq!(keys(&to).await, ["a", "b", "c"]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_release_that_stalls_or_dies_at_any_step_happens_once() {
     for (steps, resumes) in (0..).flat_map(|steps| [(steps, false), (steps, true)]) {

@@ -143,7 +143,17 @@ impl Scanner {
     }
 
     /// Handles the timers from one time to another. Returns the time of the earliest that is left.
-    pub async fn fire(&self, from_ms: u64, until_ms: u64) -> Result<u64> {
+    pub async fn fire(&self, mut from_ms: u64, until_ms: u64) -> Result<u64> {
+        loop {
+            match self.scan(from_ms, until_ms).await? {
+                // The watch has yet to report a message that others wait for.
+                left_ms if left_ms < from_ms => from_ms = left_ms,
+                left_ms => return Ok(left_ms),
+            }
+        }
+    }
+
+    async fn scan(&self, from_ms: u64, until_ms: u64) -> Result<u64> {
         let (db, clock) = (self.held.db(), self.clock);
         let mut range =
             Range::between(clock.key_at(from_ms), clock.key_at(until_ms + 1)).limit(PAGE);
@@ -163,10 +173,13 @@ impl Scanner {
             let mut results =
                 stream::iter(jobs.into_values()).map(run).buffer_unordered(CONCURRENCY);
             while let Some((first, result)) = results.next().await {
-                if let Err(error) = result {
+                let resume_ms = result.unwrap_or_else(|error| {
                     tracing::debug!(%error, "a held message is due, and will be tried again");
+                    Some(first.due_ms)
+                });
+                if let Some(resume_ms) = resume_ms {
                     failed.insert((first.topic, first.partition));
-                    left_ms = left_ms.min(first.due_ms);
+                    left_ms = left_ms.min(first.due_ms).min(resume_ms);
                 }
             }
             match page.last() {
@@ -180,15 +193,15 @@ impl Scanner {
         Ok(next.map_or(left_ms, |next| next.due_ms.min(left_ms)))
     }
 
-    /// Handles one check, or releases in one partition.
-    async fn handle(&self, due: &[Timer]) -> Result<()> {
+    /// Handles one check, or releases in one partition. The result is that of [`Held::release`].
+    async fn handle(&self, due: &[Timer]) -> Result<Option<u64>> {
         let (held, first) = (&self.held, due[0]);
         let topic = match held.topics.catalog().by_id(first.topic).await {
             Err(Error::NoSuchTopic(_)) => {
                 for timer in due {
                     held.discard(self.clock, *timer).await?;
                 }
-                return Ok(());
+                return Ok(None);
             }
             topic => topic?,
         };
@@ -196,7 +209,9 @@ impl Scanner {
             Clock::Release => {
                 held.release(&held.topics.partition(&topic, first.partition)?, due).await
             }
-            Clock::Check => held.check(&topic, first, &*self.checker, self.policy).await,
+            Clock::Check => {
+                held.check(&topic, first, &*self.checker, self.policy).await.map(|()| None)
+            }
         }
     }
 }
