@@ -230,8 +230,13 @@ impl Namespace {
         check(self.usage(name).await?.bytes)?;
         let added = async { self.db.add(&FILES, key(USED, name), more).await };
         let total = join(added, self.try_add(CHURN, name, churn)).await.0?;
-        reserved.store(growth, Relaxed);
-        check((total - more).max(0) as u64)
+        let verdict = check((total - more).max(0) as u64);
+        match verdict {
+            Ok(()) => reserved.store(growth, Relaxed),
+            // A transaction runs again if its reads were stale, and must not find this room reserved.
+            Err(_) => self.try_add(USED, name, -more).await,
+        }
+        verdict
     }
 
     /// If this fails, a later recount corrects the counter.

@@ -257,6 +257,28 @@ async fn the_used_bytes_follow_all_changes_and_never_exceed_the_quota() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_write_that_lost_the_last_room_is_refused_again_after_a_conflict() {
+    let (namespace, _, _cluster) = start(Versioning::Enabled).await;
+    let bucket = limit(&namespace, 10).await;
+    let db = &namespace.db;
+    let write = |key: &'static str| {
+        namespace.transact_in(&bucket, move |txn, tally| async move {
+            if txn.get(&FILES, key).await?.is_none() {
+                db.set(&FILES, key, "a conflict").await?;
+            }
+            // A single read is consistent by itself, so a refusal after it would not be repeated.
+            txn.get(&FILES, "other").await?;
+            txn.set(&FILES, key, "new");
+            tally.replace(0, 6);
+            Ok(())
+        })
+    };
+    let results = futures_util::future::join_all(["x", "y", "z"].map(write)).await;
+    let stored = results.iter().filter(|it| it.is_ok()).count();
+    assert_eq!((stored, used(&namespace).await), (1, 6));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_recount_finds_what_a_writer_without_the_quota_has_stored() {
     let (namespace, unaware, _cluster) = start(Versioning::Enabled).await;
     let bucket = limit(&namespace, 10).await;
