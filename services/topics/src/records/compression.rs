@@ -70,7 +70,8 @@ impl Compression {
                 zstd::Decoder::with_buffer(&*packed).and_then(|mut it| read(&mut it))
             }
         };
-        let plain = plain.map_err(|error| self.explain(error))?;
+        let mut plain = plain.map_err(|error| self.explain(error))?;
+        plain.shrink_to_fit();
         charge.shrink(charge.bytes().saturating_sub(plain.len()));
         charge.grow(plain.len() - charge.bytes()).map_err(BatchError::Interrupted)?;
         Ok(Bytes::from_owner(charge.attach(plain)))
@@ -95,6 +96,7 @@ fn read_bounded(decoder: &mut dyn Read, charge: &mut Charge) -> io::Result<Vec<u
     let mut decoder = decoder.take(SMALL_BYTES as u64);
     if decoder.read_to_end(&mut plain)? == SMALL_BYTES {
         charge.grow(DECOMPRESSED_BYTES_MAX).map_err(io::Error::other)?;
+        reserve_all(&mut plain);
         decoder.set_limit((DECOMPRESSED_BYTES_MAX - SMALL_BYTES) as u64);
         compute::run_regardless(LARGE_WORK, || decoder.read_to_end(&mut plain))?;
     }
@@ -103,6 +105,12 @@ fn read_bounded(decoder: &mut dyn Read, charge: &mut Charge) -> io::Result<Vec<u
         0 => Ok(plain),
         _ => Err(io::ErrorKind::FileTooLarge.into()),
     }
+}
+
+/// A buffer that kept doubling would leave its smaller copies with the allocator, and so take
+/// several times what it is charged. Room that is never written takes no further memory.
+fn reserve_all(plain: &mut Vec<u8>) {
+    plain.reserve_exact(DECOMPRESSED_BYTES_MAX - plain.len());
 }
 
 fn snappy(packed: &[u8], charge: &mut Charge) -> io::Result<Vec<u8>> {
@@ -127,6 +135,9 @@ fn snappy_block(block: &[u8], plain: &mut Vec<u8>, charge: &mut Charge) -> io::R
         return Err(io::ErrorKind::FileTooLarge.into());
     }
     charge.grow(length).map_err(io::Error::other)?;
+    if start >= SMALL_BYTES {
+        reserve_all(plain);
+    }
     compute::run_regardless(4 * length, || {
         plain.resize(start + length, 0);
         snap::raw::Decoder::new().decompress(block, &mut plain[start..])
