@@ -223,7 +223,10 @@ impl Held {
         let apply = &|txn: &Transaction, waiting: &Waiting| {
             rows::remove(txn, topic.id, waiting);
             rows::remember(txn, topic.id, waiting, decision);
-            let timer = Timer { due_ms: now_ms, ..Timer::of(topic.id, waiting) };
+            // A delayed message that is due already keeps its place.
+            let is_due = waiting.state == State::Delayed && waiting.due_ms < now_ms;
+            let due_ms = if is_due { waiting.due_ms } else { now_ms };
+            let timer = Timer { due_ms, ..Timer::of(topic.id, waiting) };
             match decision {
                 Decision::Commit => timer.set(txn, Clock::Release),
                 Decision::Rollback => timer.delete_body(txn),
@@ -287,8 +290,25 @@ impl Held {
         Ok(records.and_then(|mut records| records.pop()))
     }
 
-    /// Deletes the messages of a deleted topic. Their timers go when they are due.
+    /// Deletes the messages of a deleted topic. A merge that brings the topic back would take any
+    /// row that is left for newer state, and skip the messages of its backup.
     pub(crate) async fn purge(&self, topic: u128) -> Result<()> {
+        for state in [State::Delayed, State::Half] {
+            let mut range =
+                Range::prefix(rows::prefix(state.tag(), topic)).limit(MESSAGES_PER_COMMIT);
+            loop {
+                let page = &self.db().range(&BUCKET, &range).await?;
+                let Some((last, _)) = page.last() else { break };
+                let remove = |txn: Transaction| async move {
+                    for (_, row) in page {
+                        rows::remove(&txn, topic, &Waiting::decode(state, row.clone())?);
+                    }
+                    Result::Ok(())
+                };
+                self.db().transact(remove).await?;
+                range = range.after(last);
+            }
+        }
         for tag in rows::TAGS_BY_TOPIC {
             self.db().delete_range(&BUCKET, &Range::prefix(rows::prefix(tag, topic))).await?;
         }

@@ -6,7 +6,7 @@
 //!
 //! Messages that are due at once have a sequence of their own, which long delays do not interrupt.
 
-use super::rows::{self, BUCKET, NEXT_IDS, Timer};
+use super::rows::{self, BUCKET, Clock, NEXT_IDS, Timer};
 use super::{Held, State, Waiting, waiting};
 use crate::catalog::{decode_row, encode_row};
 use crate::records::Batch;
@@ -61,7 +61,12 @@ impl Held {
         for (head, row) in heads.iter().zip(self.db().get_many(&BUCKET, keys).await?) {
             let Some(row) = row else { continue };
             let previous = Waiting::decode(State::Delayed, row.value)?;
-            if previous.partition == head.partition && previous.due_ms <= head.due_ms {
+            // A restore can write a row after its timer has fired. Nothing must wait for such a row.
+            let timer = Timer::of(head.topic, &previous).key(Clock::Release);
+            if previous.partition == head.partition
+                && previous.due_ms <= head.due_ms
+                && self.db().get(&BUCKET, timer).await?.is_some()
+            {
                 times.push(previous.due_ms);
             }
         }

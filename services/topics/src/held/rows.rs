@@ -24,7 +24,7 @@ pub const RELEASE: u8 = b'r';
 pub const NEXT_IDS: u8 = b'n';
 const DECIDED: u8 = b'd';
 pub const BODY: u8 = b'b';
-pub const TAGS_BY_TOPIC: [u8; 6] = [b'w', b'h', b'p', BODY, RELEASE, NEXT_IDS];
+pub const TAGS_BY_TOPIC: [u8; 7] = [b'w', b'h', b'p', DECIDED, BODY, RELEASE, NEXT_IDS];
 pub const STATES: [State; 3] = [State::Delayed, State::Half, State::Parked];
 /// A record can be larger than a value.
 const PIECE_BYTES: usize = 1 << 20;

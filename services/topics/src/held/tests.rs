@@ -198,6 +198,44 @@ async fn a_scan_that_has_passed_a_committed_message_goes_back_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_row_that_is_restored_after_its_release_holds_nothing_up() {
+    let (topics, to) = partition(&[("message.type", "delay")]).await;
+    let (held, now_ms) = (Held::new(&topics), topics.now_ms().await.unwrap());
+    hold(&held, &to, "a", 0, now_ms).await;
+    let (key, row) = held.db().range(&BUCKET, &Range::prefix("w")).await.unwrap().remove(0);
+    releaser(&held).fire(0, now_ms).await.unwrap();
+    held.db().set(&BUCKET, key, row).await.unwrap();
+    hold(&held, &to, "b", 0, now_ms).await;
+    releaser(&held).fire(0, now_ms).await.unwrap();
+    assert_eq!(keys(&to).await, ["a", "b"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_due_message_keeps_its_place_when_it_is_committed() {
+    let (topics, to) = partition(&[("message.type", "delay")]).await;
+    let (held, now_ms) = (Held::new(&topics), topics.now_ms().await.unwrap());
+    hold(&held, &to, "a", 0, now_ms - 2).await;
+    hold(&held, &to, "b", 0, now_ms - 1).await;
+    let first = held.list(to.topic(), State::Delayed, None, 1).await.unwrap()[0].id;
+    assert_eq!(held.decide(to.topic(), first, Decision::Commit).await, Ok(Outcome::Done));
+    releaser(&held).fire(0, now_ms).await.unwrap();
+    assert_eq!(keys(&to).await, ["a", "b"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_purged_topic_leaves_no_timers_or_decisions() {
+    let (topics, to) = partition(&[("message.type", "delay")]).await;
+    let (held, now_ms) = (Held::new(&topics), topics.now_ms().await.unwrap());
+    for delay_ms in 0..2 + MESSAGES_PER_COMMIT as u64 {
+        hold(&held, &to, "a", delay_ms, now_ms).await;
+    }
+    held.prepare(&to, 1, &record("half", "v", 0), 1_000, "").await.unwrap();
+    releaser(&held).fire(0, now_ms).await.unwrap();
+    held.purge(to.topic().id).await.unwrap();
+    assert_eq!(held.db().range(&BUCKET, &Range::prefix("")).await.unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_release_that_stalls_or_dies_at_any_step_happens_once() {
     for (steps, resumes) in (0..).flat_map(|steps| [(steps, false), (steps, true)]) {
         let (topics, to) = partition(&[]).await;

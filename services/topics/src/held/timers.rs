@@ -174,7 +174,10 @@ impl Scanner {
                 stream::iter(jobs.into_values()).map(run).buffer_unordered(CONCURRENCY);
             while let Some((first, result)) = results.next().await {
                 let resume_ms = result.unwrap_or_else(|error| {
-                    tracing::debug!(%error, "a held message is due, and will be tried again");
+                    match error {
+                        Error::Unreadable(_) => tracing::warn!(%error, ?first, "a held message is stuck"),
+                        _ => tracing::debug!(%error, "a held message is due, and will be tried again"),
+                    }
                     Some(first.due_ms)
                 });
                 if let Some(resume_ms) = resume_ms {
