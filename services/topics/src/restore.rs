@@ -7,7 +7,7 @@ use crate::catalog::{TOPICS, Topic};
 use crate::compaction::{self, CHECKPOINTS};
 use crate::groups::{GROUPS, Group, STAGED};
 use crate::{held, queue};
-use kit::restore::{Choice, Conflicts, Difference, Mixed, Role, Rule};
+use kit::restore::{Choice, Conflicts, Difference, Mixed, Role, Rule, UNFINISHED};
 
 pub const RULES: &[Rule] = &[
     Rule::Mixed(Mixed {
@@ -29,7 +29,9 @@ pub const RULES: &[Rule] = &[
     // An older sequence number of releases would make the log drop later messages as repeats.
     Rule::Mixed(Mixed {
         bucket: held::BUCKET,
-        role: |_| Role::Auxiliary,
+        role: |key| {
+            if key.starts_with(UNFINISHED.as_bytes()) { Role::Local } else { Role::Auxiliary }
+        },
         conflicts: Some(Conflicts {
             what: "some topics' delayed and half messages",
             unit: topic_of_held,

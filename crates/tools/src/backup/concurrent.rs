@@ -16,7 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How many names the report has.
 const NAMES_MAX: usize = 20;
-const HELP: &str = "if you need it, restore into a new cluster, and start its clients afterwards";
+pub const HELP: &str =
+    "if you need it, restore into a new cluster, and start its clients afterwards";
 
 /// What clients have begun during the restore, although the backup has it too.
 #[derive(Default)]

@@ -189,6 +189,11 @@ impl Kept {
         combined.iter().try_for_each(store)
     }
 
+    /// What its service calls this unit, if the cluster keeps its own.
+    pub fn keeps(&self, bucket: &str, unit: &[u8]) -> Option<&'static str> {
+        self.0.get(bucket).filter(|kept| kept.units.contains(unit)).map(|kept| kept.conflicts.what)
+    }
+
     /// Whether the comparison has found this key with another value, and so has decided about it.
     pub fn has_compared(&self, bucket: &str, key: &[u8]) -> bool {
         self.0.get(bucket).is_some_and(|kept| kept.unmatched.contains(key))

@@ -25,6 +25,7 @@ pub(crate) mod mirror;
 mod once;
 mod only;
 mod only_keys;
+mod paused;
 mod remainder;
 mod restore;
 pub(crate) mod rows;

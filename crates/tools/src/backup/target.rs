@@ -5,6 +5,7 @@ use super::claim::Claim;
 use super::concurrent::Begun;
 use super::file::{Bucket, Key, Node, Part, count_keys};
 use super::merge::{Comparison, Kept};
+use super::paused::Paused;
 use super::rows::SystemBuckets;
 use super::{
     Hooks, Writing, batches, buckets, functions, ids, keys, rows, sliced, tree, tree_restore, users,
@@ -148,6 +149,7 @@ pub struct Target<'a> {
     /// The rows that must follow the services' blocks.
     deferred: BTreeMap<u32, Vec<Key>>,
     begun: Begun,
+    paused: Paused,
 }
 
 impl<'a> Target<'a> {
@@ -167,7 +169,7 @@ impl<'a> Target<'a> {
             _ => Comparison::begin(&options, hooks, origin)?,
         };
         let (client, session) = (Client::new(options.clone()), Session::new(options.clone()));
-        let (backup, claims, deferred, begun) = Default::default();
+        let (backup, claims, deferred, begun, paused) = Default::default();
         let target = Target {
             mode,
             origin,
@@ -181,6 +183,7 @@ impl<'a> Target<'a> {
             claims,
             deferred,
             begun,
+            paused,
         };
         Ok((target, comparison))
     }
@@ -247,6 +250,7 @@ impl<'a> Target<'a> {
         }
         if self.mode != Mode::Resume(Stage::Finishing) {
             self.write_deferred(&kinds, &kept)?;
+            refused.0.extend(self.paused.end(&mut self.writing, &kept)?);
             // An archive has its blocks in any order.
             nodes.sort_by(|a, b| a.path.cmp(&b.path));
             self.make_nodes(&nodes, &mut refused)?;
@@ -322,6 +326,7 @@ impl<'a> Target<'a> {
             rows.retain(|_| !is_repeated);
             return self.write_data(database, &format!("database {database}"), rows);
         };
+        self.paused.note(self.hooks, (database, &name), &rows);
         kept.remove_from(&name, &mut rows)?;
         if let Some(whole) = self.hooks.whole(&name) {
             if self.mode == Mode::Resume(Stage::Finishing)
@@ -366,6 +371,7 @@ impl<'a> Target<'a> {
                 && role.is_none_or(|role| role(key) == Role::Data)
         };
         if let Some(conflicts) = self.hooks.conflicts(name) {
+            Paused::begin(self.hooks, &mut self.writing, database, &rows)?;
             let new = rows.extract_if(.., |row| !kept.has_compared(name, &row.key)).collect();
             let replaces = self.replaces();
             let client = keys::client_of(&mut self.writing, database)?;

@@ -232,3 +232,36 @@ fn a_merge_does_not_overwrite_a_queue_that_is_begun_while_it_runs() {
     assert!(code == 5 && said.contains("some queues"), "{said}");
     assert_eq!(receive(), "second\n");
 }
+
+#[test]
+fn delayed_messages_wait_for_an_interrupted_restore_which_names_a_clients_change() {
+    const BODY: &str = "the-saved-body";
+    let old = Servers::start(1);
+    tell(&old, "topic create later --type delay");
+    let id = tell(&old, &format!("message send later {BODY} --delay-ms 3600000"));
+    let line = format!("restore {} --without-tree --timeout 10m", backup(&old, "all"));
+    for is_changed in [false, true] {
+        let new = Servers::start(1);
+        redis(&new, "FLUSHALL");
+        let gate = Gate::start(new.address(0), BODY);
+        let mut restore = Command::new(place::underpin());
+        restore.args(line.split(' ')).env("UNDERPIN_ENDPOINT", gate.address().to_string());
+        let mut restore = restore.spawn().unwrap();
+        wait::until(BODY, wait::READY * 3, || gate.is_reached().then_some(()));
+        restore.kill().and_then(|()| restore.wait()).unwrap();
+        if is_changed {
+            tell(&new, "message send later new --delay-ms 1");
+            let (_, said) = run(&new, "message receive later early --wait-ms 2000", b"");
+            assert_eq!(tell(&new, "topic consume later"), "", "{said}");
+        }
+        let (code, said) = run(&new, &line, b"");
+        if is_changed {
+            assert!(code == 5 && said.contains("restored only in part"), "{said}");
+        } else {
+            assert_eq!(code, 0, "{said}");
+            tell(&new, &format!("message commit later {}", id.trim()));
+        }
+        let received = tell(&new, "message receive later workers --wait-ms 30000");
+        assert_eq!(received.trim(), if is_changed { "new" } else { BODY });
+    }
+}

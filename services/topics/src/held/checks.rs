@@ -38,6 +38,7 @@ impl Held {
         checker: &dyn Checker,
         policy: CheckPolicy,
     ) -> Result<()> {
+        rows::check_restored(self.db().get(&BUCKET, rows::restore_mark(topic.id)).await?)?;
         let key = &rows::key(State::Half.tag(), topic.id, timer.id);
         let Some(row) = self.db().get(&BUCKET, key).await? else { return Ok(()) };
         let half = &Waiting::decode(State::Half, row.value.clone())?;

@@ -312,6 +312,10 @@ impl Held {
         for tag in rows::TAGS_BY_TOPIC {
             self.db().delete_range(&BUCKET, &Range::prefix(rows::prefix(tag, topic))).await?;
         }
+        // Writing would create the bucket in a cluster that has never held a message.
+        if self.db().get(&BUCKET, rows::restore_mark(topic)).await?.is_some() {
+            self.db().delete(&BUCKET, rows::restore_mark(topic)).await?;
+        }
         Ok(())
     }
 

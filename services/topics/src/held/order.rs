@@ -61,7 +61,7 @@ impl Held {
         for (head, row) in heads.iter().zip(self.db().get_many(&BUCKET, keys).await?) {
             let Some(row) = row else { continue };
             let previous = Waiting::decode(State::Delayed, row.value)?;
-            // A restore can write a row after its timer has fired. Nothing must wait for such a row.
+            // The restores of earlier versions could write a row after its timer had fired.
             let timer = Timer::of(head.topic, &previous).key(Clock::Release);
             if previous.partition == head.partition
                 && previous.due_ms <= head.due_ms

@@ -78,8 +78,10 @@ impl Held {
         let claim = |txn: Transaction| async move {
             let timers = due.iter().map(|timer| timer.key(Clock::Release));
             let delayed = due.iter().map(|it| rows::key(State::Delayed.tag(), it.topic, it.id));
-            let keys = timers.chain(delayed).chain([key(to)]).collect();
+            let keys =
+                timers.chain(delayed).chain([key(to), rows::restore_mark(to.topic().id)]).collect();
             let mut found = txn.get_many(&BUCKET, keys).await?;
+            rows::check_restored(found.pop().flatten())?;
             let mut release = match found.pop().flatten() {
                 Some(row) => Release::decode(row)?,
                 None => self.new_producer(Vec::new()),

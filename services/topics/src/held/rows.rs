@@ -9,6 +9,7 @@
 //! | `c`, time, id, topic | a timer: check this message |
 //! | `r`, topic, partition | the release that is under way in a partition |
 //! | `n`, topic, partition | the next ids for the messages of SQL |
+//! | `~restore`, topic | nothing: a restore has yet to write some of these rows, so timers wait |
 
 use super::{Decision, Outcome, State, Waiting};
 use crate::Result;
@@ -17,6 +18,7 @@ use crate::records::{Batch, Record};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use handle::db::{Bucket, Database, Transaction, Write};
+use kit::restore::{UNFINISHED, UNFINISHED_MESSAGE};
 use std::time::Duration;
 
 pub const BUCKET: Bucket = Bucket::system("_held");
@@ -153,6 +155,15 @@ pub fn prefix(tag: u8, topic: u128) -> Vec<u8> {
 
 pub fn key(tag: u8, topic: u128, id: u128) -> Bytes {
     [&prefix(tag, topic)[..], &id.to_be_bytes()].concat().into()
+}
+
+pub fn restore_mark(topic: u128) -> Bytes {
+    [UNFINISHED.as_bytes(), &topic.to_be_bytes()].concat().into()
+}
+
+/// Fails if a [`restore_mark`] was found.
+pub fn check_restored<T>(mark: Option<T>) -> Result<()> {
+    mark.map_or(Ok(()), |_| Err(handle::db::Error::NotDone(UNFINISHED_MESSAGE.into()).into()))
 }
 
 /// The keys that can say what became of a message. At most one of them exists.

@@ -223,6 +223,39 @@ async fn a_due_message_keeps_its_place_when_it_is_committed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn timers_change_nothing_until_their_topic_is_restored() {
+    let cluster = kit::testing::Cluster::new(2);
+    let (held, to, _) = running(&cluster).await;
+    let (db, mark, all) = (held.db(), rows::restore_mark(to.topic().id), Range::prefix(""));
+    db.set(&BUCKET, &mark, "").await.unwrap();
+    held.delay(&to, 1, &record("due", "v", 0), 0).await.unwrap();
+    held.prepare(&to, 2, &record("half", "v", 0), 1_000, "").await.unwrap();
+    let before = db.range(&BUCKET, &all).await.unwrap();
+    db.sleep(MINUTE).await;
+    assert_eq!(db.range(&BUCKET, &all).await.unwrap(), before);
+    db.delete(&BUCKET, mark).await.unwrap();
+    db.sleep(Duration::from_secs(1)).await;
+    assert_eq!(keys(&to).await, ["due"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_due_messages_of_a_deleted_topic_stay_until_it_is_purged() {
+    let cluster = kit::testing::Cluster::new(2);
+    let (held, to, _) = running(&cluster).await;
+    cluster.stop(2);
+    let (db, catalog, all) = (held.db(), held.topics.catalog(), Range::prefix(""));
+    let due_ms = held.topics.now_ms().await.unwrap() + 20_000;
+    held.delay(&to, 1, &record("due", "v", 0), due_ms).await.unwrap();
+    let before = db.range(&BUCKET, &all).await.unwrap();
+    catalog.delete("orders", None).await.unwrap();
+    db.sleep(MINUTE).await;
+    assert_eq!(db.range(&BUCKET, &all).await.unwrap(), before);
+    catalog.purge(to.topic().id).await.unwrap();
+    db.sleep(MINUTE).await;
+    assert_eq!(db.range(&BUCKET, &all).await.unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_purged_topic_leaves_no_timers_or_decisions() {
     let (topics, to) = partition(&[("message.type", "delay")]).await;
     let (held, now_ms) = (Held::new(&topics), topics.now_ms().await.unwrap());
