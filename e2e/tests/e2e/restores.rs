@@ -227,6 +227,19 @@ fn a_merge_keeps_what_topics_and_transactions_have_done_since_the_backup() {
 }
 
 #[test]
+fn a_restored_topic_without_records_can_be_saved_again() {
+    let mut servers = Servers::start(1);
+    tell(&servers, "topic create unused --partitions 2");
+    for _ in 0..2 {
+        let new = Servers::start(1);
+        redis(&new, "FLUSHALL");
+        tell(&new, &format!("restore {} --without-tree", backup(&servers, "all")));
+        servers = new;
+    }
+    assert!(tell(&servers, "topic list").contains("unused"));
+}
+
+#[test]
 fn kafka_clients_leave_a_cluster_empty_and_never_share_a_producer_id() {
     let (old, new) = (Brokers::start(1), Brokers::start(1));
     let start_producers = |brokers: &Brokers, count: usize| {

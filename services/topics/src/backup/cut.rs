@@ -112,6 +112,14 @@ impl AllBounds {
     }
 }
 
+/// Whether a partition exists and has never had a record. After a restore, such a one has no log
+/// until it is first used.
+fn is_unused(session: &dyn Session, topic: &Topic, log: LogId) -> Result<bool, Failed> {
+    let found = Page::read(session, &topic.name, log.partition, 0, true)?;
+    let is_same = |page: &Page| u128::from_str_radix(&page.id, 16) == Ok(topic.id);
+    Ok(found.is_some_and(|(page, _)| is_same(&page) && page.next == 0))
+}
+
 impl Cut {
     /// `before` was read before the snapshot was opened, and `after` afterwards.
     pub fn take(
@@ -146,7 +154,7 @@ impl Cut {
                 let bounds = match found {
                     Some((_, None | Some(0))) if is_new => continue,
                     Some((bounds, end)) => up_to(*bounds, end.unwrap_or(bounds.end)),
-                    None if topic.pending => continue,
+                    None if topic.pending || is_unused(session, topic, log)? => continue,
                     None => return Err(deleted(&topic.name)),
                 };
                 let stable = before.by_log.get(&log).map_or(0, |bounds| bounds.stable);
