@@ -144,6 +144,10 @@ impl MixedBucket {
         for (row, answer) in shared.into_iter().zip(self.client.pipeline(&gets)) {
             let found = answer.map_err(Failed::call)?.bytes().map(Bytes::copy_from_slice);
             let exists = found.is_some();
+            // Its service has deleted it since the keys were listed, so its unit has changed.
+            if !exists && row.ends_at_ms.is_none() && (self.conflicts.unit)(&row.key).is_some() {
+                continue;
+            }
             let Some(cluster) = found.filter(|value| *value != row.value) else {
                 self.equal.extend(self.unmatched.take(&row.key).filter(|_| exists));
                 continue;

@@ -2,7 +2,8 @@
 //!
 //! A continued restore would take that work for the cluster's own state, and skip the rest of the
 //! unit. So the unit has a mark meanwhile, whose key is [`UNFINISHED`] and its name. A service that
-//! heeds such marks says so by giving their keys the role [`Role::Local`].
+//! heeds such marks says so by giving their keys the role [`Role::Local`]. A restore's marks are empty.
+//! The service may set others itself, to wait for a restore that it expects.
 
 use super::file::Key;
 use super::merge::Kept;
@@ -10,7 +11,7 @@ use super::{Hooks, Writing, keys};
 use client::Command;
 use cmdline::Done;
 use kit::cli::report::{Exit, Failed};
-use kit::restore::{Role, UNFINISHED};
+use kit::restore::{Conflicts, Role, UNFINISHED};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The units of a backup that may have marks, by the numbers of their buckets.
@@ -18,15 +19,27 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Paused(BTreeMap<u32, BTreeSet<Vec<u8>>>);
 
 impl Paused {
-    /// Must see all rows, also those that an interrupted restore has stored.
-    pub fn note(&mut self, hooks: &Hooks, (database, bucket): (u32, &str), rows: &[Key]) {
-        let units = units(hooks, bucket, rows).into_iter().map(<[u8]>::to_vec);
+    /// Must see all rows, also those that an interrupted restore has stored. Fails with a conflict
+    /// if the backup itself has a unit that was partly restored.
+    pub fn note(&mut self, hooks: &Hooks, (database, bucket): (u32, &str), rows: &[Key]) -> Done {
+        let Some(Conflicts { what, unit, .. }) = rule(hooks, bucket) else { return Ok(()) };
+        let units = rows.iter().filter_map(|row| unit(&row.key)).map(<[u8]>::to_vec);
         self.0.entry(database).or_default().extend(units);
+        if rows.iter().any(|row| row.key.starts_with(UNFINISHED.as_bytes()) && row.value.is_empty())
+        {
+            let what =
+                format!("the backup was taken during a restore, and has only a part of {what}");
+            return Err(
+                Failed::new(Exit::Conflict, what).help("if you need them, use another backup")
+            );
+        }
+        Ok(())
     }
 
     /// Marks the units of rows that are about to be written.
     pub fn begin(hooks: &Hooks, writing: &mut Writing, database: u32, rows: &[Key]) -> Done {
-        for unit in units(hooks, &writing.buckets[&database].name, rows) {
+        let Some(rule) = rule(hooks, &writing.buckets[&database].name) else { return Ok(()) };
+        for unit in BTreeSet::from_iter(rows.iter().filter_map(|row| (rule.unit)(&row.key))) {
             let set = Command::repeatable(["SET"]).word(mark(unit)).word("");
             keys::client_of(writing, database)?.call(&set).map_err(Failed::call)?;
         }
@@ -38,9 +51,9 @@ impl Paused {
         let mut changed = None;
         for (database, units) in &self.0 {
             for unit in units {
-                let delete = Command::repeatable(["DEL"]).word(mark(unit));
+                let delete = Command::repeatable(["GETDEL"]).word(mark(unit));
                 let answer = keys::client_of(writing, *database)?.call(&delete);
-                if answer.map_err(Failed::call)?.integer() == Some(1) {
+                if answer.map_err(Failed::call)?.bytes().is_some_and(<[u8]>::is_empty) {
                     changed = changed.or(kept.keeps(&writing.buckets[database].name, unit));
                 }
             }
@@ -55,12 +68,10 @@ impl Paused {
     }
 }
 
-fn units<'a>(hooks: &Hooks, bucket: &str, rows: &'a [Key]) -> BTreeSet<&'a [u8]> {
-    let heeds_marks = hooks.role(bucket).is_some_and(|role| role(&mark(b"")) == Role::Local);
-    match hooks.conflicts(bucket).filter(|_| heeds_marks) {
-        Some(conflicts) => rows.iter().filter_map(|row| (conflicts.unit)(&row.key)).collect(),
-        None => BTreeSet::new(),
-    }
+/// A bucket's rule, if its service heeds marks.
+fn rule(hooks: &Hooks, bucket: &str) -> Option<Conflicts> {
+    let role = hooks.role(bucket)?;
+    hooks.conflicts(bucket).filter(|_| role(UNFINISHED.as_bytes()) == Role::Local)
 }
 
 fn mark(unit: &[u8]) -> Vec<u8> {

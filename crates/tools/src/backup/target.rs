@@ -326,7 +326,7 @@ impl<'a> Target<'a> {
             rows.retain(|_| !is_repeated);
             return self.write_data(database, &format!("database {database}"), rows);
         };
-        self.paused.note(self.hooks, (database, &name), &rows);
+        refused.defer(Exit::Conflict, self.paused.note(self.hooks, (database, &name), &rows))?;
         kept.remove_from(&name, &mut rows)?;
         if let Some(whole) = self.hooks.whole(&name) {
             if self.mode == Mode::Resume(Stage::Finishing)

@@ -9,7 +9,7 @@
 //! | `c`, time, id, topic | a timer: check this message |
 //! | `r`, topic, partition | the release that is under way in a partition |
 //! | `n`, topic, partition | the next ids for the messages of SQL |
-//! | `~restore`, topic | nothing: a restore has yet to write some of these rows, so timers wait |
+//! | `~restore`, topic | a mark: the topic's timers wait for a restore |
 
 use super::{Decision, Outcome, State, Waiting};
 use crate::Result;

@@ -243,13 +243,14 @@ async fn the_due_messages_of_a_deleted_topic_stay_until_it_is_purged() {
     let cluster = kit::testing::Cluster::new(2);
     let (held, to, _) = running(&cluster).await;
     cluster.stop(2);
-    let (db, catalog, all) = (held.db(), held.topics.catalog(), Range::prefix(""));
+    let (db, catalog, all) = (held.db(), held.topics.catalog(), Range::between("a", "z"));
     let due_ms = held.topics.now_ms().await.unwrap() + 20_000;
     held.delay(&to, 1, &record("due", "v", 0), due_ms).await.unwrap();
     let before = db.range(&BUCKET, &all).await.unwrap();
     catalog.delete("orders", None).await.unwrap();
     db.sleep(MINUTE).await;
     assert_eq!(db.range(&BUCKET, &all).await.unwrap(), before);
+    assert!(db.get(&BUCKET, rows::restore_mark(to.topic().id)).await.unwrap().is_some());
     catalog.purge(to.topic().id).await.unwrap();
     db.sleep(MINUTE).await;
     assert_eq!(db.range(&BUCKET, &all).await.unwrap(), []);

@@ -204,7 +204,7 @@ impl Scanner {
             Err(Error::NoSuchTopic(_))
                 if held.topics.catalog().awaits_purge(first.topic).await? =>
             {
-                return Ok(None);
+                return held.await_merge(first.topic).await.map(|()| None);
             }
             Err(Error::NoSuchTopic(_)) => {
                 for timer in due {
