@@ -486,11 +486,6 @@ impl Catalog {
         Ok(gone)
     }
 
-    /// Whether a topic was deleted, and has not been purged since.
-    pub(crate) async fn awaits_purge(&self, id: u128) -> Result<bool> {
-        Ok(self.db.get(&TOPICS, id_key("deleted", id)).await?.is_some())
-    }
-
     /// Deletes the logs of a deleted topic once more, since a slow node may have created them
     /// again, and then forgets the topic.
     pub(crate) async fn purge(&self, id: u128) -> Result<()> {

@@ -3,7 +3,7 @@
 //! does the rest.
 
 use crate::compaction::{self, CHECKPOINTS};
-use crate::held::Held;
+use crate::held;
 use crate::lag::Survey;
 use crate::lag_history::LagHistory;
 use crate::queue::Queues;
@@ -106,7 +106,7 @@ async fn tidy(topics: &Topics) -> Result<()> {
     }
     for id in deleted {
         topics.database().delete_range(&CHECKPOINTS, &Range::prefix(&id.to_be_bytes())).await?;
-        Held::new(topics).purge(id).await?;
+        held::purge::all(topics.database(), id).await?;
         Queues::new(topics).purge(id).await?;
         catalog.purge(id).await?;
     }

@@ -81,7 +81,7 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode, log: &Trans
     let mut source = PointSource::new(&archive, &state, hooks);
     (source.stopped_at, source.journal) = (stopped_at.unwrap_or_default(), Some(journal));
     let contents = Contents { buckets, has_users, size: size(&state), is_temporary: false };
-    target.load(&mut source, &contents, comparison.finish())?;
+    target.load(&mut source, &contents, comparison.finish()?)?;
     Saved::except(source.left_out).whole()
 }
 

@@ -38,6 +38,8 @@ struct MixedBucket {
     kept: BTreeSet<Bytes>,
     equal: BTreeSet<Bytes>,
     combined: BTreeSet<Bytes>,
+    /// The units that have lost a row since the keys were listed.
+    shrunk: BTreeSet<Vec<u8>>,
 }
 
 struct KeptRows {
@@ -99,22 +101,24 @@ impl Comparison {
     }
 
     /// Ends it, after the last row.
-    pub fn finish(self) -> Kept {
-        let finish = |MixedBucket { client, conflicts, unmatched, kept, equal, combined }| {
-            let units = unmatched.iter().filter_map(|key| (conflicts.unit)(key));
-            let units = units.map(<[u8]>::to_vec).collect();
-            KeptRows {
-                client,
-                conflicts,
-                keys: kept,
-                equal,
-                combined,
-                unmatched,
-                units,
-                has_warned: false,
-            }
-        };
-        Kept(self.mixed.into_iter().map(|(name, bucket)| (name, finish(bucket))).collect())
+    pub fn finish(mut self) -> Result<Kept, Failed> {
+        self.mixed.values_mut().try_for_each(MixedBucket::list_shrunk_again)?;
+        let finish =
+            |MixedBucket { client, conflicts, unmatched, kept, equal, combined, .. }| {
+                let units = unmatched.iter().filter_map(|key| (conflicts.unit)(key));
+                let units = units.map(<[u8]>::to_vec).collect();
+                KeptRows {
+                    client,
+                    conflicts,
+                    keys: kept,
+                    equal,
+                    combined,
+                    unmatched,
+                    units,
+                    has_warned: false,
+                }
+            };
+        Ok(Kept(self.mixed.into_iter().map(|(name, bucket)| (name, finish(bucket))).collect()))
     }
 }
 
@@ -131,8 +135,23 @@ impl MixedBucket {
             }
             false
         })?;
-        let (kept, equal, combined) = Default::default();
-        Ok(MixedBucket { client, conflicts, unmatched, kept, equal, combined })
+        let (kept, equal, combined, shrunk) = Default::default();
+        Ok(MixedBucket { client, conflicts, unmatched, kept, equal, combined, shrunk })
+    }
+
+    /// A service that has consumed a row leaves others, which show that it must not come back.
+    fn list_shrunk_again(&mut self) -> Result<(), Failed> {
+        if !self.shrunk.is_empty() {
+            any_key(&mut self.client, |key| {
+                let unit = (self.conflicts.unit)(key);
+                if unit.is_some_and(|unit| self.shrunk.contains(unit)) && !self.equal.contains(key)
+                {
+                    self.unmatched.insert(Bytes::copy_from_slice(key));
+                }
+                false
+            })?;
+        }
+        Ok(())
     }
 
     fn compare(&mut self, rows: &[Key]) -> Result<(), Failed> {
@@ -144,10 +163,8 @@ impl MixedBucket {
         for (row, answer) in shared.into_iter().zip(self.client.pipeline(&gets)) {
             let found = answer.map_err(Failed::call)?.bytes().map(Bytes::copy_from_slice);
             let exists = found.is_some();
-            // Its service has deleted it since the keys were listed, so its unit has changed.
-            if !exists && row.ends_at_ms.is_none() && (self.conflicts.unit)(&row.key).is_some() {
-                continue;
-            }
+            let unit = (self.conflicts.unit)(&row.key);
+            self.shrunk.extend(unit.filter(|_| !exists).map(<[u8]>::to_vec));
             let Some(cluster) = found.filter(|value| *value != row.value) else {
                 self.equal.extend(self.unmatched.take(&row.key).filter(|_| exists));
                 continue;

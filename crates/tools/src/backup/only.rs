@@ -283,7 +283,7 @@ fn fill(node: &TemporaryNode, source: &mut dyn Source, hooks: &Hooks) -> Result<
     let (target, comparison) =
         Target::open(options.clone(), hooks, (None, false), (Mode::Merge, Origin::File))?;
     let contents = Contents { is_temporary: true, ..Contents::default() };
-    target.load(source, &contents, comparison.finish()).map(|()| options)
+    target.load(source, &contents, comparison.finish()?).map(|()| options)
 }
 
 fn restore_subtree(

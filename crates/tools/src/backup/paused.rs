@@ -2,8 +2,7 @@
 //!
 //! A continued restore would take that work for the cluster's own state, and skip the rest of the
 //! unit. So the unit has a mark meanwhile, whose key is [`UNFINISHED`] and its name. A service that
-//! heeds such marks says so by giving their keys the role [`Role::Local`]. A restore's marks are empty.
-//! The service may set others itself, to wait for a restore that it expects.
+//! heeds such marks says so by giving their keys the role [`Role::Local`].
 
 use super::file::Key;
 use super::merge::Kept;
@@ -25,8 +24,7 @@ impl Paused {
         let Some(Conflicts { what, unit, .. }) = rule(hooks, bucket) else { return Ok(()) };
         let units = rows.iter().filter_map(|row| unit(&row.key)).map(<[u8]>::to_vec);
         self.0.entry(database).or_default().extend(units);
-        if rows.iter().any(|row| row.key.starts_with(UNFINISHED.as_bytes()) && row.value.is_empty())
-        {
+        if rows.iter().any(|row| row.key.starts_with(UNFINISHED.as_bytes())) {
             let what =
                 format!("the backup was taken during a restore, and has only a part of {what}");
             return Err(
@@ -51,9 +49,9 @@ impl Paused {
         let mut changed = None;
         for (database, units) in &self.0 {
             for unit in units {
-                let delete = Command::repeatable(["GETDEL"]).word(mark(unit));
+                let delete = Command::repeatable(["DEL"]).word(mark(unit));
                 let answer = keys::client_of(writing, *database)?.call(&delete);
-                if answer.map_err(Failed::call)?.bytes().is_some_and(<[u8]>::is_empty) {
+                if answer.map_err(Failed::call)?.integer() == Some(1) {
                     changed = changed.or(kept.keeps(&writing.buckets[database].name, unit));
                 }
             }

@@ -49,7 +49,7 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode) -> Done {
     if comparison.is_needed() {
         compare(&mut comparison, &mut open(path, hooks, file()?)?)?;
     }
-    target.load(&mut open(path, hooks, file()?)?.at(position), &contents, comparison.finish())
+    target.load(&mut open(path, hooks, file()?)?.at(position), &contents, comparison.finish()?)
 }
 
 fn restore_one(
@@ -103,7 +103,7 @@ fn restore_stream(args: &Restore, hooks: &Hooks, start: StartNode, mut stream: i
     let (target, mut comparison, position) = open_target(args, hooks, &head)?;
     if !comparison.is_needed() {
         let source = &mut open(path, hooks, stream)?.at(position);
-        return target.load(source, &contents, comparison.finish());
+        return target.load(source, &contents, comparison.finish()?);
     }
     let name = std::env::temp_dir().join(format!("underpin-restore-{}", uuid::Uuid::new_v4()));
     let unusable = |error| Failed::file("write", &name, &error);
@@ -113,7 +113,7 @@ fn restore_stream(args: &Restore, hooks: &Hooks, start: StartNode, mut stream: i
     compare(&mut comparison, &mut open(path, hooks, Tee { from: &mut stream, to: &mut copy })?)?;
     copy.rewind().map_err(unusable)?;
     let source = &mut open(path, hooks, copy.chain(stream))?.at(position);
-    target.load(source, &contents, comparison.finish())
+    target.load(source, &contents, comparison.finish()?)
 }
 
 /// Writes down what is read.

@@ -4,8 +4,7 @@ use super::rows::{self, BUCKET, Clock, Timer};
 use super::{Held, State, Waiting};
 use crate::{Record, Result, Topic};
 use futures_util::future::BoxFuture;
-use handle::db::{Transaction, Version, Write};
-use std::time::Duration;
+use handle::db::Transaction;
 
 /// How often a half message is checked.
 #[derive(Clone, Copy, Debug)]
@@ -67,17 +66,6 @@ impl Held {
             checker.parked(topic, next);
         }
         Ok(())
-    }
-
-    /// Keeps the due messages of a deleted topic from taking the offsets of its records while a merge
-    /// brings those back. The merge removes the mark, unless its backup has no held rows of the topic.
-    pub(super) async fn await_merge(&self, topic: u128) -> Result<()> {
-        const WAIT_MAX: Duration = Duration::from_secs(600);
-        let (mark, write) = (rows::restore_mark(topic), Write::set_with_ttl("deleted", WAIT_MAX));
-        match self.db().compare_and_set(&BUCKET, mark, Version::ABSENT, write).await {
-            Err(handle::db::Error::Conflict) => Ok(()),
-            result => Ok(result.map(drop)?),
-        }
     }
 
     /// Deletes a timer of a deleted topic, with the rows that may have been written since.

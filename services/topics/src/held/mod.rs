@@ -26,6 +26,7 @@
 
 mod checks;
 pub(crate) mod order;
+pub(crate) mod purge;
 mod recent;
 mod release;
 pub(crate) mod rows;
@@ -288,35 +289,6 @@ impl Held {
     pub async fn record(&self, topic: &Topic, waiting: &Waiting) -> Result<Option<Record>> {
         let records = rows::records(self.db(), &[Timer::of(topic.id, waiting)]).await?;
         Ok(records.and_then(|mut records| records.pop()))
-    }
-
-    /// Deletes the messages of a deleted topic. A merge that brings the topic back would take any
-    /// row that is left for newer state, and skip the messages of its backup.
-    pub(crate) async fn purge(&self, topic: u128) -> Result<()> {
-        for state in [State::Delayed, State::Half] {
-            let mut range =
-                Range::prefix(rows::prefix(state.tag(), topic)).limit(MESSAGES_PER_COMMIT);
-            loop {
-                let page = &self.db().range(&BUCKET, &range).await?;
-                let Some((last, _)) = page.last() else { break };
-                let remove = |txn: Transaction| async move {
-                    for (_, row) in page {
-                        rows::remove(&txn, topic, &Waiting::decode(state, row.clone())?);
-                    }
-                    Result::Ok(())
-                };
-                self.db().transact(remove).await?;
-                range = range.after(last);
-            }
-        }
-        for tag in rows::TAGS_BY_TOPIC {
-            self.db().delete_range(&BUCKET, &Range::prefix(rows::prefix(tag, topic))).await?;
-        }
-        // Writing would create the bucket in a cluster that has never held a message.
-        if self.db().get(&BUCKET, rows::restore_mark(topic)).await?.is_some() {
-            self.db().delete(&BUCKET, rows::restore_mark(topic)).await?;
-        }
-        Ok(())
     }
 
     /// The bytes of all records that wait in a topic.

@@ -239,24 +239,6 @@ async fn timers_change_nothing_until_their_topic_is_restored() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_due_messages_of_a_deleted_topic_stay_until_it_is_purged() {
-    let cluster = kit::testing::Cluster::new(2);
-    let (held, to, _) = running(&cluster).await;
-    cluster.stop(2);
-    let (db, catalog, all) = (held.db(), held.topics.catalog(), Range::between("a", "z"));
-    let due_ms = held.topics.now_ms().await.unwrap() + 20_000;
-    held.delay(&to, 1, &record("due", "v", 0), due_ms).await.unwrap();
-    let before = db.range(&BUCKET, &all).await.unwrap();
-    catalog.delete("orders", None).await.unwrap();
-    db.sleep(MINUTE).await;
-    assert_eq!(db.range(&BUCKET, &all).await.unwrap(), before);
-    assert!(db.get(&BUCKET, rows::restore_mark(to.topic().id)).await.unwrap().is_some());
-    catalog.purge(to.topic().id).await.unwrap();
-    db.sleep(MINUTE).await;
-    assert_eq!(db.range(&BUCKET, &all).await.unwrap(), []);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_purged_topic_leaves_no_timers_or_decisions() {
     let (topics, to) = partition(&[("message.type", "delay")]).await;
     let (held, now_ms) = (Held::new(&topics), topics.now_ms().await.unwrap());
@@ -265,7 +247,7 @@ async fn a_purged_topic_leaves_no_timers_or_decisions() {
     }
     held.prepare(&to, 1, &record("half", "v", 0), 1_000, "").await.unwrap();
     releaser(&held).fire(0, now_ms).await.unwrap();
-    held.purge(to.topic().id).await.unwrap();
+    purge::all(held.db(), to.topic().id).await.unwrap();
     assert_eq!(held.db().range(&BUCKET, &Range::prefix("")).await.unwrap(), []);
 }
 

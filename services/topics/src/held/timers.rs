@@ -1,7 +1,7 @@
 //! Finds the timers that are due.
 //!
 //! The live node with the lowest number does this. It sleeps until the earliest timer, and a watch
-//! wakes it if an earlier one is added. All nodes also look now and then for timers that are long
+//! wakes it if an earlier one is added. The other nodes look now and then for timers that are long
 //! overdue. It is safe for several nodes to handle a timer; the division only avoids wasted work.
 
 use super::rows::{BUCKET, Clock, Timer};
@@ -24,7 +24,7 @@ const PAGE: usize = 512;
 const CONCURRENCY: usize = 16;
 /// How often a node asks whether it is in charge, and how soon it tries again after a failure.
 const TICK: Duration = Duration::from_millis(500);
-/// How often all nodes look, and how overdue a timer must be then.
+/// How often the other nodes look, and how overdue a timer must be for them.
 const STANDBY_MS: u64 = 10_000;
 /// The longest sleep, after which the cluster's clock is read again.
 const SLEEP_MAX: Duration = Duration::from_secs(5);
@@ -87,7 +87,7 @@ impl Scanner {
         loop {
             future::select(pin!(self.stand_by()), pin!(until(true))).await;
             let alarm = Alarm::default();
-            let work = future::join3(self.follow(&alarm), self.serve(&alarm), self.stand_by());
+            let work = future::join(self.follow(&alarm), self.serve(&alarm));
             future::select(pin!(work), pin!(until(false))).await;
         }
     }
@@ -200,12 +200,6 @@ impl Scanner {
     async fn handle(&self, due: &[Timer]) -> Result<Option<u64>> {
         let (held, first) = (&self.held, due[0]);
         let topic = match held.topics.catalog().by_id(first.topic).await {
-            // A merge may still bring the topic back, and would then keep these rows as they are.
-            Err(Error::NoSuchTopic(_))
-                if held.topics.catalog().awaits_purge(first.topic).await? =>
-            {
-                return held.await_merge(first.topic).await.map(|()| None);
-            }
             Err(Error::NoSuchTopic(_)) => {
                 for timer in due {
                     held.discard(self.clock, *timer).await?;
