@@ -22,6 +22,8 @@
 //! | `timers` | finds what is due |
 //! | `release` | appends due messages to their partition, exactly once |
 //! | `checks` | check-back and parking |
+//! | `order` | keeps the messages of SQL in the order of their commits |
+//! | `purge` | deletes the rows of a deleted topic |
 //! | `snapshot` | keeps a backup from having a message both held and released |
 
 mod checks;
