@@ -210,6 +210,25 @@ fn a_merge_keeps_what_changes_in_topics_while_it_runs() {
 }
 
 #[test]
+fn a_merge_does_not_repeat_a_message_that_is_released_while_it_compares() {
+    let servers = Servers::start(1);
+    let receive = || tell(&servers, "message receive later workers --wait-ms 30000");
+    tell(&servers, "topic create later --type delay");
+    let id = tell(&servers, "message send later once --delay-ms 3600000");
+    let commit = || tell(&servers, &format!("message commit later {}", id.trim()));
+    let arguments = format!("{} --without-tree --merge", backup(&servers, "all"));
+    // The comparison has listed all keys when it asks for the first topic.
+    let (code, said) = restore_around(&servers, (&arguments, "name/later"), || {
+        commit();
+        assert_eq!(receive(), "once\n");
+    });
+    assert!(code == 0 && said.contains("delayed and half messages"), "{said}");
+    commit();
+    tell(&servers, "message send later next --delay-ms 1");
+    assert_eq!(receive(), "next\n");
+}
+
+#[test]
 fn a_merge_does_not_overwrite_a_queue_that_is_begun_while_it_runs() {
     let servers = Servers::start(1);
     let receive = || tell(&servers, "message receive work workers --wait-ms 1000");
@@ -250,6 +269,10 @@ fn delayed_messages_wait_for_an_interrupted_restore_which_names_a_clients_change
         wait::until(BODY, wait::READY * 3, || gate.is_reached().then_some(()));
         restore.kill().and_then(|()| restore.wait()).unwrap();
         if is_changed {
+            let (third, partial) = (Servers::start(1), backup(&new, "partial"));
+            redis(&third, "FLUSHALL");
+            let (code, said) = run(&third, &format!("restore {partial} --without-tree"), b"");
+            assert!(code == 5 && said.contains("taken during a restore"), "{said}");
             tell(&new, "message send later new --delay-ms 1");
             let (_, said) = run(&new, "message receive later early --wait-ms 2000", b"");
             assert_eq!(tell(&new, "topic consume later"), "", "{said}");
