@@ -6,6 +6,8 @@
 //! A service declares rules for such buckets. Their functions run in the command's process.
 
 use crate::backup::Row;
+use crate::cli::Session;
+use crate::cli::report::Failed;
 use base::Bytes;
 use base::codec::DecodeError;
 use handle::db::Bucket;
@@ -13,6 +15,9 @@ use std::time::Duration;
 
 /// The key that the first bucket of a [`Whole`] has while it is being restored. The service must
 /// give out no number while this key exists.
+///
+/// If a [`Mixed`] bucket gives this key the role [`Role::Local`], it is the prefix of marks instead.
+/// A [unit](Conflicts::unit)'s name follows it while that unit is only partly restored.
 pub const UNFINISHED: &str = "~restore";
 
 /// What a service tells its clients while [`UNFINISHED`] exists.
@@ -26,6 +31,27 @@ pub enum Rule {
     Mixed(Mixed),
     /// They cannot.
     Whole(Whole),
+    /// Some mixed rows outlive what they belong to.
+    Leftovers(Leftovers),
+}
+
+/// Things with random ids, such as topics, whose rows are purged some time after their deletion.
+///
+/// A restore that brings one back must not take those rows for newer state. If it finds any in a
+/// bucket with [`Conflicts`], it has them purged, and compares again. The catalog's rule must come
+/// first among the service's, and a purge must end with a row in the catalog.
+#[derive(Debug)]
+pub struct Leftovers {
+    /// What they are, for messages: `some topics`, for example.
+    pub what: &'static str,
+    /// The bucket that says which of them exist.
+    pub catalog: Bucket,
+    /// The id of the thing that this key and value of the catalog define.
+    pub defines: fn(&[u8], Bytes) -> Option<u128>,
+    /// The id of the thing to which another key belongs, given the name of its bucket.
+    pub owner: fn(&str, &[u8]) -> Option<u128>,
+    /// Purges those of these things that do not exist. No purge of them may go on afterwards.
+    pub purge: fn(&dyn Session, &[u128]) -> Result<(), Failed>,
 }
 
 /// A bucket whose keys mean the same in every cluster.

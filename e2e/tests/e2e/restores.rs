@@ -1,6 +1,7 @@
 //! Restores into clusters that have been used: what counts as empty, and what `--merge` may mix.
 
 mod concurrent;
+mod deleted;
 
 use crate::kafka::Brokers;
 use serde_json::{Value, json};

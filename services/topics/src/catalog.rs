@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `name/NAME` | the topic |
 //! | `id/ID` | its name |
-//! | `deleted/ID` | when a topic was deleted, until its logs and offsets are certainly gone |
+//! | `deleted/ID` | a [tombstone] with the time of a deletion, until the topic is purged |
 //! | `former/NAME` | nothing; for a week after a deletion, it shows that the name has been in use |
 //! | `sequence/ID…` | where [an older producer](crate::sequences) has begun in a topic |
 //! | `sent/ID…` | [messages of SQL](crate::commits::deleted) that a topic has had and deleted |
@@ -15,6 +15,7 @@
 //! settings, and a log refuses a lower version than it has seen.
 
 mod staged;
+pub(crate) mod tombstone;
 
 use crate::{Config, Error, Result};
 use base::codec::{DecodeError, Reader, Writer};
@@ -465,35 +466,6 @@ impl Catalog {
         let log = self.db.log(topic.log(partition)?);
         log.configure_at(topic.config_version, topic.log_config()).await?;
         Ok(true)
-    }
-
-    /// The ids of the topics that were deleted before a time, and that no restore has brought back.
-    pub(crate) async fn deleted_before(&self, time_ms: u64) -> Result<Vec<u128>> {
-        let mut ids = Vec::new();
-        for (key, row) in self.db.range(&TOPICS, &Range::prefix("deleted/")).await? {
-            if decode_row("a deleted topic's row", row, Reader::u64)? < time_ms {
-                ids.extend(key.last_chunk().copied().map(u128::from_be_bytes));
-            }
-        }
-        let mut gone = Vec::new();
-        for id in ids {
-            // The cache may be older than the restore.
-            match Catalog::new(self.db.clone()).by_id(id).await {
-                Err(Error::NoSuchTopic(_)) => gone.push(id),
-                found => drop(found?),
-            }
-        }
-        Ok(gone)
-    }
-
-    /// Deletes the logs of a deleted topic once more, since a slow node may have created them
-    /// again, and then forgets the topic.
-    pub(crate) async fn purge(&self, id: u128) -> Result<()> {
-        self.db.delete_logs(id).await?;
-        for kind in ["sequence", "sent"] {
-            self.db.delete_range(&TOPICS, &Range::prefix(id_key(kind, id))).await?;
-        }
-        Ok(self.db.delete(&TOPICS, id_key("deleted", id)).await?)
     }
 
     fn remember(&self, name: &str, changed: Option<Bytes>, topic: Option<Arc<Topic>>) {

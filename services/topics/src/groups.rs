@@ -273,13 +273,6 @@ impl Groups {
         Ok(())
     }
 
-    /// Deletes a group's offsets in topics that no longer exist.
-    pub(crate) async fn forget_topics(&self, name: &str, ids: &[u128]) -> Result<()> {
-        let offsets = self.offsets(name).await?;
-        let logs = &Vec::from_iter(offsets.into_keys().filter(|log| ids.contains(&log.set)));
-        self.db.transact(|txn| async move { Groups::forget_in(&txn, name, logs) }).await
-    }
-
     /// Sets the offsets of a group that has no members.
     pub async fn reset(&self, name: &str, offsets: &Offsets) -> Result<()> {
         let reset = |txn| async move {
@@ -479,6 +472,14 @@ fn keys<'a>(
 ) -> Result<Vec<Bytes>> {
     let prefix = prefix(kind, name)?;
     Ok(logs.into_iter().map(|log| [&prefix, &log.key()[..]].concat().into()).collect())
+}
+
+/// The partition that a key is about, if any.
+pub(crate) fn log_in_key(key: &[u8]) -> Option<LogId> {
+    let kinds = ["offset/", STAGED, PLACED];
+    let rest = kinds.iter().find_map(|kind| key.strip_prefix(kind.as_bytes()))?;
+    let (name_bytes, rest) = rest.split_first_chunk()?;
+    LogId::of_key(rest.get(usize::from(u16::from_be_bytes(*name_bytes))..)?)
 }
 
 fn offset_prefix(name: &str) -> Result<Vec<u8>> {

@@ -2,13 +2,10 @@
 //! no election. Each node compacts the logs that it leads, and the live node with the lowest number
 //! does the rest.
 
-use crate::compaction::{self, CHECKPOINTS};
-use crate::held;
+use crate::compaction;
 use crate::lag::Survey;
 use crate::lag_history::LagHistory;
-use crate::queue::Queues;
-use crate::{Result, Topics, quota};
-use handle::db::Range;
+use crate::{Result, Topics, purge, quota};
 use kit::Context;
 use kit::metrics::{Gauge, GaugeSet, Registry};
 use kit::resources::tasks::supervise;
@@ -19,8 +16,6 @@ use std::time::Duration;
 pub(crate) const PAUSE: Duration = Duration::from_secs(15);
 /// A cluster without logs has little to tidy, and reads the catalog only once in this many rounds.
 const IDLE_ROUNDS: u64 = 20;
-/// By this time after a topic's deletion, no node is still creating its logs.
-const DELETION_SETTLES_MS: u64 = 120_000;
 /// The most pairs of a group and a topic whose lag is reported. Those with the most lag come first.
 const LAG_SERIES_MAX: usize = 1_000;
 
@@ -96,20 +91,8 @@ async fn keep_compact(node: u64, topics: Topics) {
 
 /// Finishes the creations, changes and deletions that were interrupted.
 async fn tidy(topics: &Topics) -> Result<()> {
-    let (catalog, groups) = (topics.catalog(), topics.groups());
-    let settled_ms = topics.now_ms().await?.saturating_sub(DELETION_SETTLES_MS);
-    let deleted = catalog.deleted_before(settled_ms).await?;
-    if !deleted.is_empty() {
-        for (name, _) in groups.list().await? {
-            groups.forget_topics(&name, &deleted).await?;
-        }
-    }
-    for id in deleted {
-        topics.database().delete_range(&CHECKPOINTS, &Range::prefix(&id.to_be_bytes())).await?;
-        held::purge::all(topics.database(), id).await?;
-        Queues::new(topics).purge(id).await?;
-        catalog.purge(id).await?;
-    }
+    purge::settled(topics).await?;
+    let catalog = topics.catalog();
     for topic in catalog.list().await?.iter().filter(|topic| topic.pending) {
         catalog.provision(&topic.name).await?;
     }

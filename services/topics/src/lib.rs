@@ -21,6 +21,7 @@
 //! | `compaction` | keeping only the last record of each key |
 //! | `lag`, `lag_history` | how far groups are behind, now and over the last day |
 //! | `janitor` | what runs in the background: compaction, the metrics of lag, unfinished changes |
+//! | `purge` | deleting what a deleted topic has left behind |
 //! | `probe` | whether topics are available |
 //! | [`permissions`] | what users can be allowed |
 //! | `http`, `cli` | the HTTP API, and the commands that use it |
@@ -44,6 +45,7 @@ pub mod outbox;
 mod partition;
 pub mod permissions;
 mod probe;
+mod purge;
 pub mod queue;
 mod quota;
 pub mod records;

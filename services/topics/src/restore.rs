@@ -1,13 +1,17 @@
 //! How a restore treats the rows of topics in a cluster that has some.
 //!
 //! Topics have random ids, so the rows of different topics never meet. A topic that both sides have
-//! keeps its records, and with them whatever describes those records as they are now.
+//! keeps its records, and with them whatever describes those records as they are now. A topic
+//! that the cluster has deleted or replaced is purged first, and comes back as the backup has it.
 
 use crate::catalog::{TOPICS, Topic};
 use crate::compaction::{self, CHECKPOINTS};
-use crate::groups::{GROUPS, Group, STAGED};
-use crate::{held, queue};
-use kit::restore::{Choice, Conflicts, Difference, Mixed, Role, Rule, UNFINISHED};
+use crate::groups::{GROUPS, Group, STAGED, log_in_key};
+use crate::{held, purge, queue};
+use kit::cli::Session;
+use kit::cli::report::{Exit, Failed, say};
+use kit::restore::{Choice, Conflicts, Difference, Leftovers, Mixed, Role, Rule, UNFINISHED};
+use serde_json::json;
 
 pub const RULES: &[Rule] = &[
     Rule::Mixed(Mixed {
@@ -48,7 +52,46 @@ pub const RULES: &[Rule] = &[
             choose: |_| Choice::Replace,
         }),
     }),
+    Rule::Leftovers(Leftovers {
+        what: "some topics",
+        catalog: TOPICS,
+        defines: |key, row| Some(key.starts_with(b"name/").then(|| Topic::decode(row))?.ok()?.id),
+        owner,
+        purge: request_purge,
+    }),
 ];
+
+fn request_purge(session: &dyn Session, ids: &[u128]) -> Result<(), Failed> {
+    say("purging what deleted topics have left behind, before they are restored");
+    for some in ids.chunks(purge::IDS_MAX) {
+        let body = json!({"ids": Vec::from_iter(some.iter().map(|id| format!("{id:032x}")))});
+        let answer = session.json("POST", "/v1/topic-purges", Some(&body), purge::RESERVED);
+        if answer.as_ref().is_ok_and(|answer| answer.status == 404) {
+            let what = "the node is too old to purge them, and could lose their messages";
+            let help = "upgrade the cluster, or restore just their records with --only topic:NAME";
+            return Err(Failed::new(Exit::Conflict, what).help(help));
+        }
+        let note = |failed: Failed| failed.line("note", "the restore can be repeated");
+        answer.and_then(|answer| answer.json()).map_err(note)?;
+    }
+    Ok(())
+}
+
+/// The topic's id in a key.
+fn owner(bucket: &str, key: &[u8]) -> Option<u128> {
+    if bucket == GROUPS.name() {
+        return Some(log_in_key(key)?.set);
+    }
+    let from_id = if bucket == TOPICS.name() {
+        let kinds = ["id/", "deleted/", "sequence/", "sent/"];
+        kinds.iter().find_map(|kind| key.strip_prefix(kind.as_bytes()))
+    } else if bucket == held::BUCKET.name() {
+        topic_of_held(key)
+    } else {
+        [CHECKPOINTS, queue::BUCKET].iter().any(|it| it.name() == bucket).then_some(key)
+    };
+    from_id?.first_chunk().copied().map(u128::from_be_bytes)
+}
 
 /// Another row of the same topic would hide partitions, or have settings that delete the cluster's
 /// records. Its logs would also go on with settings that the topic no longer shows. Only the backup's
@@ -152,18 +195,5 @@ mod tests {
         let Choice::Combine(row) = choice else { panic!("{choice:?}") };
         let merged = Topic::decode(row).unwrap();
         assert_eq!((merged.partitions, merged.config, merged.pending), (3, live.config, true));
-    }
-
-    #[tokio::test]
-    async fn the_janitor_spares_a_deleted_topic_that_a_restore_has_brought_back() {
-        let (topics, partition) = partition(&[]).await;
-        let (db, catalog) = (topics.database(), topics.catalog());
-        let saved = db.range(&TOPICS, &Range::prefix("")).await.unwrap();
-        catalog.delete("orders", None).await.unwrap();
-        assert_eq!(catalog.deleted_before(u64::MAX).await.unwrap(), [partition.topic().id]);
-        for (key, value) in saved {
-            db.set(&TOPICS, key, value).await.unwrap();
-        }
-        assert!(catalog.deleted_before(u64::MAX).await.unwrap().is_empty());
     }
 }

@@ -71,17 +71,16 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode, log: &Trans
         Some(_) => Mode::Resume(Stage::Stored),
     };
     let rest = (args.connect.tree(&options)?, !args.connect.without_users);
-    let (target, mut comparison) = Target::open(options, hooks, rest, (mode, Origin::Archive))?;
-    if comparison.is_needed() {
-        compare(&mut comparison, &mut PointSource::new(&archive, &state, hooks))?;
-    }
+    let (mut target, comparison) = Target::open(options, hooks, rest, (mode, Origin::Archive))?;
+    let point = || PointSource::new(&archive, &state, hooks);
+    let kept = target.prepare(comparison, &mut |it| compare(it, &mut point()))?;
     let mut buckets = state.point.buckets.clone();
     buckets.retain(|bucket| !hooks.leaves_out(&bucket.name));
     let has_users = state.catalog.keys().any(|name| matches!(name, Name::Part { kind: USERS, .. }));
-    let mut source = PointSource::new(&archive, &state, hooks);
+    let mut source = point();
     (source.stopped_at, source.journal) = (stopped_at.unwrap_or_default(), Some(journal));
     let contents = Contents { buckets, has_users, size: size(&state), is_temporary: false };
-    target.load(&mut source, &contents, comparison.finish()?)?;
+    target.load(&mut source, &contents, kept)?;
     Saved::except(source.left_out).whole()
 }
 

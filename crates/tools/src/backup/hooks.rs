@@ -213,7 +213,7 @@ fn rules(services: &[Service]) -> impl Iterator<Item = &'static Rule> {
 fn as_whole(rule: &'static Rule) -> Option<&'static Whole> {
     match rule {
         Rule::Whole(whole) => Some(whole),
-        Rule::Mixed(_) => None,
+        Rule::Mixed(_) | Rule::Leftovers(_) => None,
     }
 }
 

@@ -10,6 +10,7 @@
 use super::claim::transact;
 use super::file::Key;
 use super::hooks::Hooks;
+use super::leftovers::Missing;
 use super::rows::{SystemBuckets, any_key, link};
 use super::target::Origin;
 use base::Bytes;
@@ -24,6 +25,7 @@ pub struct Comparison {
     /// Each with the name of the backup whose restore of it is unfinished.
     in_use: Vec<(&'static Whole, Option<Bytes>)>,
     mixed: BTreeMap<&'static str, MixedBucket>,
+    pub missing: Vec<Missing>,
     origin: Origin,
 }
 
@@ -61,6 +63,7 @@ impl Comparison {
     pub fn begin(options: &Options, hooks: &Hooks, origin: Origin) -> Result<Comparison, Failed> {
         let (buckets, mut in_use, mut mixed) =
             (SystemBuckets::list(options)?, Vec::new(), BTreeMap::new());
+        let mut catalogs = Vec::new();
         for rule in hooks.rules() {
             match rule {
                 Rule::Whole(whole) => {
@@ -75,10 +78,18 @@ impl Comparison {
                         mixed.insert(name, MixedBucket::read(client, conflicts, rule.role)?);
                     }
                 }
+                Rule::Leftovers(rule) => {
+                    catalogs.extend(buckets.open(rule.catalog.name()).map(|client| (rule, client)));
+                }
             }
         }
+        let keys = || {
+            mixed.iter().flat_map(|(name, bucket)| bucket.unmatched.iter().map(|key| (*name, key)))
+        };
+        let missing =
+            catalogs.into_iter().map(|(rule, client)| Missing::new(rule, client, keys())).collect();
         mixed.retain(|_, bucket| !bucket.unmatched.is_empty());
-        Ok(Comparison { in_use, mixed, origin })
+        Ok(Comparison { in_use, mixed, missing, origin })
     }
 
     /// Whether it must see the backup's rows.
@@ -97,7 +108,8 @@ impl Comparison {
                 return Err(refusal.line("note", NOTHING_CHANGED));
             }
         }
-        self.mixed.get_mut(bucket).map_or(Ok(()), |bucket| bucket.compare(rows))
+        self.mixed.get_mut(bucket).map_or(Ok(()), |bucket| bucket.compare(rows))?;
+        self.missing.iter_mut().try_for_each(|missing| missing.add(bucket, rows))
     }
 
     /// Ends it, after the last row.

@@ -20,6 +20,7 @@ pub(crate) mod journal;
 pub(crate) mod keys;
 mod leaderless;
 pub(crate) mod lease;
+mod leftovers;
 mod merge;
 pub(crate) mod mirror;
 mod once;

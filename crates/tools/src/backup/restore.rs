@@ -45,11 +45,10 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode) -> Done {
         let source = &mut open(path, hooks, file()?)?;
         return restore_one(args, hooks, start_node, &head, (source, Some(size)));
     }
-    let (target, mut comparison, position) = open_target(args, hooks, &head)?;
-    if comparison.is_needed() {
-        compare(&mut comparison, &mut open(path, hooks, file()?)?)?;
-    }
-    target.load(&mut open(path, hooks, file()?)?.at(position), &contents, comparison.finish()?)
+    let (mut target, comparison, position) = open_target(args, hooks, &head)?;
+    let kept =
+        target.prepare(comparison, &mut |it| compare(it, &mut open(path, hooks, file()?)?))?;
+    target.load(&mut open(path, hooks, file()?)?.at(position), &contents, kept)
 }
 
 fn restore_one(
@@ -100,7 +99,7 @@ fn restore_stream(args: &Restore, hooks: &Hooks, start: StartNode, mut stream: i
     if args.only.is_given() {
         return restore_one(args, hooks, start, &head, (&mut open(path, hooks, stream)?, None));
     }
-    let (target, mut comparison, position) = open_target(args, hooks, &head)?;
+    let (mut target, comparison, position) = open_target(args, hooks, &head)?;
     if !comparison.is_needed() {
         let source = &mut open(path, hooks, stream)?.at(position);
         return target.load(source, &contents, comparison.finish()?);
@@ -110,10 +109,12 @@ fn restore_stream(args: &Restore, hooks: &Hooks, start: StartNode, mut stream: i
     let copy = File::options().read(true).write(true).create_new(true).mode(0o600).open(&name);
     let mut copy = copy.map_err(unusable)?;
     std::fs::remove_file(&name).map_err(unusable)?;
-    compare(&mut comparison, &mut open(path, hooks, Tee { from: &mut stream, to: &mut copy })?)?;
-    copy.rewind().map_err(unusable)?;
-    let source = &mut open(path, hooks, copy.chain(stream))?.at(position);
-    target.load(source, &contents, comparison.finish()?)
+    let kept = target.prepare(comparison, &mut |comparison| {
+        let rest = Tee { from: &mut stream, to: &mut &copy };
+        compare(comparison, &mut open(path, hooks, (&copy).chain(rest))?)?;
+        copy.rewind().map_err(unusable)
+    })?;
+    target.load(&mut open(path, hooks, copy.chain(stream))?.at(position), &contents, kept)
 }
 
 /// Writes down what is read.

@@ -4,6 +4,7 @@ use super::absent::IfNoneMatch;
 use super::claim::Claim;
 use super::concurrent::Begun;
 use super::file::{Bucket, Key, Node, Part, count_keys};
+use super::leftovers::Missing;
 use super::merge::{Comparison, Kept};
 use super::paused::Paused;
 use super::rows::SystemBuckets;
@@ -150,6 +151,7 @@ pub struct Target<'a> {
     deferred: BTreeMap<u32, Vec<Key>>,
     begun: Begun,
     paused: Paused,
+    missing: Vec<Missing>,
 }
 
 impl<'a> Target<'a> {
@@ -169,7 +171,7 @@ impl<'a> Target<'a> {
             _ => Comparison::begin(&options, hooks, origin)?,
         };
         let (client, session) = (Client::new(options.clone()), Session::new(options.clone()));
-        let (backup, claims, deferred, begun, paused) = Default::default();
+        let (backup, claims, deferred, begun, paused, missing) = Default::default();
         let target = Target {
             mode,
             origin,
@@ -184,8 +186,30 @@ impl<'a> Target<'a> {
             deferred,
             begun,
             paused,
+            missing,
         };
         Ok((target, comparison))
+    }
+
+    /// Completes the comparison, for which `read` must [`compare`] the backup from its beginning.
+    /// If leftovers have to be purged, it starts again.
+    pub fn prepare(
+        &mut self,
+        mut comparison: Comparison,
+        read: &mut dyn FnMut(&mut Comparison) -> Done,
+    ) -> Result<Kept, Failed> {
+        let mut purged = BTreeSet::new();
+        while comparison.is_needed() {
+            read(&mut comparison)?;
+            self.missing = std::mem::take(&mut comparison.missing);
+            let before = purged.len();
+            self.missing.iter().try_for_each(|it| it.purge(&self.session, &mut purged))?;
+            if purged.len() == before {
+                break;
+            }
+            comparison = Comparison::begin(&self.writing.options, self.hooks, self.origin)?;
+        }
+        comparison.finish()
     }
 
     /// Whether what the cluster has is replaced.
@@ -327,6 +351,7 @@ impl<'a> Target<'a> {
             return self.write_data(database, &format!("database {database}"), rows);
         };
         refused.defer(Exit::Conflict, self.paused.note(self.hooks, (database, &name), &rows))?;
+        rows.retain(|row| !self.missing.iter().any(|missing| missing.is_stale(&name, &row.key)));
         kept.remove_from(&name, &mut rows)?;
         if let Some(whole) = self.hooks.whole(&name) {
             if self.mode == Mode::Resume(Stage::Finishing)
@@ -342,7 +367,13 @@ impl<'a> Target<'a> {
         let is_deferred =
             matches!(self.hooks.rows(&name), Some(Rows::AfterBlocks | Rows::Positions));
         if is_repeated && !is_deferred {
-            return Ok(());
+            for missing in &self.missing {
+                refused.defer(Exit::Conflict, missing.check_stored(&name, &rows))?;
+            }
+            rows.retain(|row| self.missing.iter().any(|missing| missing.owns(&name, &row.key)));
+            if rows.is_empty() {
+                return Ok(());
+            }
         }
         if let Some(role) = self.hooks.role(&name) {
             rows.retain(|row| role(&row.key) != Role::Local);

@@ -1,6 +1,6 @@
 //! Asks producers what became of their half messages, and parks those that nobody decides.
 
-use super::rows::{self, BUCKET, Clock, Timer};
+use super::rows::{self, BUCKET, Timer};
 use super::{Held, State, Waiting};
 use crate::{Record, Result, Topic};
 use futures_util::future::BoxFuture;
@@ -66,17 +66,5 @@ impl Held {
             checker.parked(topic, next);
         }
         Ok(())
-    }
-
-    /// Deletes a timer of a deleted topic, with the rows that may have been written since.
-    pub(super) async fn discard(&self, clock: Clock, timer: Timer) -> Result<()> {
-        let discard = |txn: Transaction| async move {
-            txn.delete(&BUCKET, timer.key(clock));
-            rows::keys_of(timer.topic, timer.id).for_each(|key| txn.delete(&BUCKET, key));
-            timer.delete_body(&txn);
-            txn.delete(&BUCKET, rows::key(rows::NEXT_IDS, timer.topic, timer.partition.into()));
-            Ok(())
-        };
-        self.db().transact(discard).await
     }
 }

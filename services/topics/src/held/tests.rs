@@ -1,5 +1,6 @@
 use super::timers::Scanner;
 use super::*;
+use crate::catalog::tombstone::Tombstone;
 use crate::tests::{partition, record};
 use futures_util::future::{self, BoxFuture};
 use std::sync::Arc;
@@ -239,6 +240,20 @@ async fn timers_change_nothing_until_their_topic_is_restored() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn due_messages_are_discarded_only_while_their_topic_is_gone() {
+    let (topics, to) = partition(&[]).await;
+    let held = Held::new(&topics);
+    held.delay(&to, 1, &record("due", "v", 0), 0).await.unwrap();
+    let waiting = || held.list(to.topic(), State::Delayed, None, 10);
+    let due = [Timer::of(to.topic().id, &waiting().await.unwrap()[0])];
+    purge::discard(held.db(), Clock::Release, &due).await.unwrap_err();
+    assert_eq!(waiting().await.unwrap().len(), 1);
+    topics.catalog().delete("orders", None).await.unwrap();
+    releaser(&held).fire(0, due[0].due_ms).await.unwrap();
+    assert_eq!(held.db().range(&BUCKET, &Range::prefix("")).await.unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_purged_topic_leaves_no_timers_or_decisions() {
     let (topics, to) = partition(&[("message.type", "delay")]).await;
     let (held, now_ms) = (Held::new(&topics), topics.now_ms().await.unwrap());
@@ -247,7 +262,9 @@ async fn a_purged_topic_leaves_no_timers_or_decisions() {
     }
     held.prepare(&to, 1, &record("half", "v", 0), 1_000, "").await.unwrap();
     releaser(&held).fire(0, now_ms).await.unwrap();
-    purge::all(held.db(), to.topic().id).await.unwrap();
+    topics.catalog().delete("orders", None).await.unwrap();
+    let deleted = Tombstone::before(held.db(), u64::MAX).await.unwrap();
+    purge::messages(&deleted[0]).await.unwrap();
     assert_eq!(held.db().range(&BUCKET, &Range::prefix("")).await.unwrap(), []);
 }
 

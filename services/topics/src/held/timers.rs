@@ -5,7 +5,7 @@
 //! overdue. It is safe for several nodes to handle a timer; the division only avoids wasted work.
 
 use super::rows::{BUCKET, Clock, Timer};
-use super::{CheckPolicy, Checker, Held};
+use super::{CheckPolicy, Checker, Held, purge};
 use crate::catalog::decode_row;
 use crate::{Error, Result};
 use futures_util::{StreamExt, future, stream};
@@ -201,10 +201,7 @@ impl Scanner {
         let (held, first) = (&self.held, due[0]);
         let topic = match held.topics.catalog().by_id(first.topic).await {
             Err(Error::NoSuchTopic(_)) => {
-                for timer in due {
-                    held.discard(self.clock, *timer).await?;
-                }
-                return Ok(None);
+                return purge::discard(held.db(), self.clock, due).await.map(|()| None);
             }
             topic => topic?,
         };

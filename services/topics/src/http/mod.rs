@@ -9,6 +9,7 @@
 //! | `batches` | a partition's batches with their offsets, for backups |
 //! | `sql_messages` | how far the messages of SQL have got in a partition, for backups |
 //! | `rounds` | restored batches that their senders must not send again |
+//! | `purges` | deleted topics that a restore is about to bring back |
 //! | `imported` | `…/imported-batches`: another cluster's records, for `underpin import` |
 //! | `groups` | `/v1/consumer-groups`: lag, resetting and importing offsets, deleting |
 
@@ -18,6 +19,7 @@ mod catalog;
 mod groups;
 mod imported;
 mod outbox;
+mod purges;
 mod records;
 mod rounds;
 mod sql_messages;
@@ -68,6 +70,7 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
             "/v1/topics/{topic}",
             get(catalog::show).patch(catalog::change).delete(catalog::delete),
         )
+        .route("/v1/topic-purges", post(purges::run))
         .route("/v1/topic-sizes", get(activity::sizes))
         .route("/v1/topics/{topic}/rates", get(activity::rates))
         .route("/v1/topics/{topic}/name", post(catalog::publish))

@@ -56,6 +56,8 @@ async fn records_keep_their_bytes_and_bad_requests_say_what_is_wrong() {
             400,
             "expected a text",
         ),
+        ("POST", "/v1/topic-purges", json!({"ids": ["orders"]}), 400, "hexadecimal"),
+        ("POST", "/v1/topic-purges", json!({"ids": vec!["0"; 10_001]}), 400, "at most"),
         ("DELETE", "/v1/consumer-groups/none", json!(0), 404, "no group"),
     ] {
         let answer = call(router, method, target, body).await;

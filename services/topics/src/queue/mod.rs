@@ -179,12 +179,6 @@ impl Queues {
         }
     }
 
-    /// Deletes the rows of a deleted topic.
-    pub(crate) async fn purge(&self, topic: u128) -> Result<()> {
-        let all = Range::prefix(topic.to_be_bytes().to_vec());
-        Ok(self.topics.database().delete_range(&BUCKET, &all).await.map(drop)?)
-    }
-
     fn tails(&self) -> std::sync::MutexGuard<'_, BTreeMap<u128, Weak<Tail>>> {
         self.tails.lock().unwrap_or_else(PoisonError::into_inner)
     }
