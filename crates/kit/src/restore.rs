@@ -46,6 +46,8 @@ pub struct Leftovers {
     pub what: &'static str,
     /// The bucket that says which of them exist.
     pub catalog: Bucket,
+    /// For how long nodes may go on using one that a restore has replaced. It waits for that.
+    pub cached_for: Duration,
     /// The id of the thing that this key and value of the catalog define.
     pub defines: fn(&[u8], Bytes) -> Option<u128>,
     /// The id of the thing to which another key belongs, given the name of its bucket.

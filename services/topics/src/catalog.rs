@@ -30,7 +30,7 @@ use std::time::Duration;
 pub(crate) const TOPICS: Bucket = Bucket::system("_topics");
 const FORMAT: u8 = 1;
 /// How long a node goes on using a topic's row without reading it again.
-const CACHE_LASTS: Duration = Duration::from_secs(2);
+pub(crate) const CACHE_LASTS: Duration = Duration::from_secs(2);
 /// How often a node that uses its cache looks whether any topic has changed.
 pub(crate) const CHANGES_NOTICED: Duration = Duration::from_millis(150);
 const CHANGED: &str = "changed";

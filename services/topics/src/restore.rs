@@ -4,7 +4,7 @@
 //! keeps its records, and with them whatever describes those records as they are now. A topic
 //! that the cluster has deleted or replaced is purged first, and comes back as the backup has it.
 
-use crate::catalog::{TOPICS, Topic};
+use crate::catalog::{CACHE_LASTS, TOPICS, Topic};
 use crate::compaction::{self, CHECKPOINTS};
 use crate::groups::{GROUPS, Group, STAGED, log_in_key};
 use crate::{held, purge, queue};
@@ -55,6 +55,7 @@ pub const RULES: &[Rule] = &[
     Rule::Leftovers(Leftovers {
         what: "some topics",
         catalog: TOPICS,
+        cached_for: CACHE_LASTS,
         defines: |key, row| Some(key.starts_with(b"name/").then(|| Topic::decode(row))?.ok()?.id),
         owner,
         purge: request_purge,

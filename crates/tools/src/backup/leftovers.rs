@@ -16,6 +16,8 @@ pub struct Missing {
     /// Reads the catalog.
     client: Client,
     ids: BTreeSet<u128>,
+    /// The ids of the things that have their names in the cluster.
+    replaced: BTreeSet<u128>,
     /// All ids that the backup defines.
     saved: BTreeSet<u128>,
     /// All ids to which some row of the cluster belongs.
@@ -30,7 +32,8 @@ impl Missing {
         keys: impl Iterator<Item = (&'a str, &'a Bytes)>,
     ) -> Missing {
         let owners = keys.filter_map(|(bucket, key)| (rule.owner)(bucket, key)).collect();
-        Missing { rule, client, ids: BTreeSet::new(), saved: BTreeSet::new(), owners }
+        let (ids, replaced, saved) = Default::default();
+        Missing { rule, client, ids, replaced, saved, owners }
     }
 
     /// Looks up what some rows of the backup define.
@@ -44,7 +47,9 @@ impl Missing {
         for ((row, id), answer) in defined.iter().zip(self.client.pipeline(&Vec::from_iter(gets))) {
             self.saved.insert(*id);
             let own = answer.map_err(Failed::call)?.bytes().map(Bytes::copy_from_slice);
-            if own.and_then(|value| (self.rule.defines)(&row.key, value)) != Some(*id) {
+            let own = own.and_then(|value| (self.rule.defines)(&row.key, value));
+            if own != Some(*id) {
+                self.replaced.extend(own);
                 self.ids.insert(*id);
             }
         }
@@ -66,7 +71,7 @@ impl Missing {
 
     /// Whether a row is one of the backup's own leftovers, of a thing that the cluster may have again.
     pub fn is_stale(&self, bucket: &str, key: &[u8]) -> bool {
-        let owner = (self.rule.owner)(bucket, key);
+        let owner = (self.rule.owner)(bucket, key).filter(|id| !self.replaced.contains(id));
         owner.is_some_and(|id| !self.saved.contains(&id) && self.owners.contains(&id))
     }
 
@@ -83,6 +88,13 @@ impl Missing {
         Err(Failed::new(Exit::Conflict, what)
             .line("first", format!("key `{}` in bucket {bucket}", row.key.escape_ascii()))
             .help("if you need them, repeat the restore with --merge"))
+    }
+
+    /// Waits until no node accepts writes for what the restore has replaced.
+    pub fn wait_for_caches(&self) {
+        if !self.replaced.is_empty() {
+            std::thread::sleep(self.rule.cached_for);
+        }
     }
 
     fn id_of(&self, bucket: &str, row: &Key) -> Option<u128> {

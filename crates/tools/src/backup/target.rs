@@ -272,6 +272,7 @@ impl<'a> Target<'a> {
         if !matches!(self.mode, Mode::Resume(_)) {
             refused.0.extend(restorers.values().flat_map(|restorer| restorer.conflicts()));
         }
+        self.missing.iter().for_each(Missing::wait_for_caches);
         if self.mode != Mode::Resume(Stage::Finishing) {
             self.write_deferred(&kinds, &kept)?;
             refused.0.extend(self.paused.end(&mut self.writing, &kept)?);

@@ -1,8 +1,9 @@
-//! Restores that bring back a topic whose rows the cluster has not purged yet.
+//! Restores that bring back a topic which the cluster has deleted or replaced.
 
 use super::{backup, redis, run, tell};
 use std::fs;
 use underpin_e2e::cluster::Servers;
+use underpin_e2e::wait;
 
 #[test]
 fn a_deleted_topic_comes_back_with_the_messages_and_queues_of_its_backup() {
@@ -39,4 +40,18 @@ fn a_deleted_topic_comes_back_with_the_messages_and_queues_of_its_backup() {
         tell(&format!("restore {leftovers} --without-tree --merge"));
         use_and_delete(body);
     }
+}
+
+#[test]
+fn a_message_that_follows_a_merge_does_not_go_to_the_replaced_topic() {
+    let [old, new] = [(); 2].map(|()| Servers::start(1));
+    for servers in [&old, &new] {
+        tell(servers, "topic create later --type delay");
+    }
+    let file = backup(&old, "all");
+    tell(&new, "message send later replaced --delay-ms 3600000");
+    tell(&new, &format!("restore {file} --without-tree --merge"));
+    tell(&new, "message send later new --delay-ms 1");
+    let has_arrived = || (tell(&new, "topic consume later") == "new\n").then_some(());
+    wait::until("the message", wait::READY, has_arrived);
 }
