@@ -16,7 +16,7 @@ pub struct Missing {
     /// Reads the catalog.
     client: Client,
     ids: BTreeSet<u128>,
-    /// The ids of the things that have their names in the cluster.
+    /// The ids of the cluster's things whose names they will take.
     replaced: BTreeSet<u128>,
     /// All ids that the backup defines.
     saved: BTreeSet<u128>,
@@ -71,7 +71,10 @@ impl Missing {
 
     /// Whether a row is one of the backup's own leftovers, of a thing that the cluster may have again.
     pub fn is_stale(&self, bucket: &str, key: &[u8]) -> bool {
-        let owner = (self.rule.owner)(bucket, key).filter(|id| !self.replaced.contains(id));
+        // The catalog's note of a deletion is true again if the restore replaces that thing.
+        let is_needed =
+            |id: &u128| bucket == self.rule.catalog.name() && self.replaced.contains(id);
+        let owner = (self.rule.owner)(bucket, key).filter(|id| !is_needed(id));
         owner.is_some_and(|id| !self.saved.contains(&id) && self.owners.contains(&id))
     }
 

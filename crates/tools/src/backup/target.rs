@@ -272,7 +272,6 @@ impl<'a> Target<'a> {
         if !matches!(self.mode, Mode::Resume(_)) {
             refused.0.extend(restorers.values().flat_map(|restorer| restorer.conflicts()));
         }
-        self.missing.iter().for_each(Missing::wait_for_caches);
         if self.mode != Mode::Resume(Stage::Finishing) {
             self.write_deferred(&kinds, &kept)?;
             refused.0.extend(self.paused.end(&mut self.writing, &kept)?);
@@ -281,7 +280,9 @@ impl<'a> Target<'a> {
             self.make_nodes(&nodes, &mut refused)?;
         }
         refused.0.extend(self.begun.failures());
+        let missing = std::mem::take(&mut self.missing);
         self.finish(source, &users)?;
+        missing.iter().for_each(Missing::wait_for_caches);
         if contents.is_temporary {
             progress.clear()
         } else {
