@@ -5,7 +5,7 @@ use crate::cluster::StartIndex;
 use crate::core::levels::{MEMBERS_LEVEL, PARTS_LEVEL, REASONS_LEVEL};
 use crate::core::receipts::Attempt;
 use crate::core::shard_ids::KV;
-use crate::core::{Caller, Origin};
+use crate::core::{BUSY, Caller, Origin};
 use crate::tasks::failover::Verdict;
 use crate::tasks::{Purpose, snapshot_read};
 use api::failover::Notice;
@@ -23,6 +23,7 @@ impl Node {
         let seq = match Attempt::from_wire(seq) {
             Some(attempt) if !self.router.clients.awaits(conn, attempt) => return,
             Some(attempt) => attempt.seq,
+            None if self.router.clients.is_repeated_read(conn, seq) => return,
             None => seq,
         };
         if let Ok(Reply::Notice(Notice::Blocked(args))) = result {
@@ -41,6 +42,10 @@ impl Node {
         match result {
             Err(failure @ Failure::NotDone(NotDone::LeaderChanged)) => {
                 self.redo_or_fail(conn, seq, failure);
+            }
+            // The leader had no room for the answer, and took the numbered attempt for a write.
+            Err(Failure::Unknown) if self.router.clients.is_repeated_read(conn, seq) => {
+                self.answer(Origin::Client(conn, seq), Err(BUSY));
             }
             Err(Failure::Unknown) if self.doubt(conn, seq) => {}
             result => self.answer_as_of(Origin::Client(conn, seq), more, result, at),
@@ -172,6 +177,7 @@ impl Node {
             Err(Failure::NotDone(NotDone::LeaderChanged)) => {
                 self.router.clients.undo(conn, seq, self.core.now.mono)
             }
+            Ok(_) if !more => self.router.clients.repeats_read(conn, seq, self.core.now.mono),
             _ => false,
         };
         if is_resent || !self.router.clients.answered(conn, seq, more, at) {

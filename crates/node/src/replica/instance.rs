@@ -174,6 +174,11 @@ impl Replica {
         self.inbox.add(waiter, consistency);
     }
 
+    /// Lets later reads of a connection wait for one that this replica will be given soon.
+    pub(super) fn expect_read(&mut self, core: &mut Core, origin: Origin, until: Mono) {
+        self.with_reader(core, |reader, cx, _| reader.order.begin(cx, origin, until));
+    }
+
     /// Answers a watcher, or lets it wait.
     pub fn watch(&mut self, core: &mut Core, origin: Origin, watch: Watch) {
         let applied = self.data.descriptor.applied.stamp;
@@ -321,6 +326,7 @@ impl Replica {
         let queue = &self.writer.queue;
         let own = [
             self.member.raft.rests_until(core),
+            self.reader.order.deadline(),
             queue.blocked.deadline(),
             self.data.history.watches_until(),
             queue.participant.locks.pause_ends_at(),

@@ -11,7 +11,7 @@
 //! | `Inbox` | `waiters` | the reads that have just arrived |
 //! | `Writer` | `write/`, `kv/` | commands on their way into the log, and key locks |
 //! | `Applier` | `apply/`, `multipart` | committed entries become rows and answers |
-//! | `Reader` | `read`, `cold_reads`, `inquiry` | reads and scans, and what they wait for |
+//! | `Reader` | `read`, `read_order`, `cold_reads`, `inquiry` | reads and scans, and what they wait for |
 //!
 //! The [`Store`] has all replicas of the node, and what they share:
 //!
@@ -40,6 +40,7 @@ mod member;
 mod multipart;
 mod open;
 mod read;
+mod read_order;
 mod rotation;
 mod rows;
 pub mod scan;

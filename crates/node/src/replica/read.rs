@@ -2,7 +2,8 @@
 //!
 //! A strong read runs at the leader, under its lease or after a round of ReadIndex. It waits until its read
 //! index and all earlier writes of its connection are applied. An eventual read runs at once on any replica.
-//! A read that misses a row runs again when the row has been fetched.
+//! A read that misses a row runs again when the row has been fetched. Later reads of its connection fetch
+//! their rows meanwhile, but are answered after it (`read_order`).
 
 use super::apply::Progress;
 use super::cold_reads::ColdReads;
@@ -11,6 +12,7 @@ use super::data::Data;
 use super::inquiry;
 use super::kv::snapshot_read;
 use super::member::not_done;
+use super::read_order::ReadOrder;
 use super::waiters::{Inbox, Read, Waiter, Walk};
 use super::write::Writer;
 use crate::core::{Core, Origin};
@@ -38,6 +40,8 @@ pub(super) struct Reader {
     open: Vec<Read>,
     /// Walks that may begin once there are few enough, and transactions of which it must be known.
     walks: VecDeque<(Walk, BTreeSet<TransactionId>)>,
+    /// Wait for earlier reads of their connections.
+    pub order: ReadOrder,
     pub counts: ReadCounts,
 }
 
@@ -50,7 +54,7 @@ pub(super) struct Log<'a> {
 impl Reader {
     /// Whether reads wait for nothing but a turn.
     pub fn has_late_reads(&self) -> bool {
-        !self.late.is_empty()
+        !self.late.is_empty() || self.order.has_ready()
     }
 
     /// Rows that reads waited for are here.
@@ -61,6 +65,7 @@ impl Reader {
                 None => self.read(cx, log, read),
             }
         }
+        self.run_queued(cx, log);
     }
 
     /// Finds out from which index on the turn's reads may run.
@@ -70,6 +75,14 @@ impl Reader {
             return;
         }
         let mut waiters = std::mem::take(&mut cx.inbox.waiters);
+        for (waiter, _) in &waiters {
+            if let Waiter::Unlogged(told) = waiter
+                && told.after > log.progress.reached
+                && let Some(stream) = told.origin.stream(cx.core.me)
+            {
+                log.writer.in_flight.has_seen(stream, told.after.min(cx.member.raft.last_index()));
+            }
+        }
         let parted = !log.writer.uploading().is_empty();
         if parted {
             let opens = |(waiter, _): &mut (Waiter, Consistency)| waiter.opens();
@@ -109,7 +122,10 @@ impl Reader {
                     self.counts.leased += 1;
                     self.run_at(cx, log, waiter, commit.max(own));
                 }
-                (_, None) => unconfirmed.push((waiter, own)),
+                (_, None) => {
+                    self.keep_place(cx, &waiter);
+                    unconfirmed.push((waiter, own));
+                }
             }
         }
         if !unconfirmed.is_empty() {
@@ -141,7 +157,7 @@ impl Reader {
             Ok(id) => self.confirming.entry(id).or_default().extend(waiters),
             Err(error) => {
                 for (waiter, _) in waiters {
-                    cx.core.reply(waiter.origin(), Err(Failure::NotDone(not_done(&error))));
+                    self.refuse(cx.core, waiter.origin(), not_done(&error));
                 }
             }
         }
@@ -151,14 +167,40 @@ impl Reader {
         if index <= log.progress.reached && cx.data.loading.is_none() && !log.progress.is_half_way {
             self.run(cx, log, waiter);
         } else {
+            self.keep_place(cx, &waiter);
             self.waiting.entry(index).or_default().push(waiter);
+        }
+    }
+
+    /// Lets no later read of its connection overtake a read or a walk that has to wait.
+    fn keep_place(&mut self, cx: &Context, waiter: &Waiter) {
+        if let Waiter::Read(Read { origin, until, .. }) | Waiter::Walk(Walk { origin, until, .. }) =
+            waiter
+        {
+            self.order.begin(cx, *origin, *until);
+        }
+    }
+
+    fn refuse(&mut self, core: &mut Core, origin: Origin, why: NotDone) {
+        self.order.end(origin);
+        core.reply(origin, Err(Failure::NotDone(why)));
+    }
+
+    /// Runs the reads that waited only for earlier ones of their connections.
+    fn run_queued(&mut self, cx: &mut Context, log: &mut Log) {
+        while let Some(waiter) = self.order.next_ready() {
+            self.run_at(cx, log, waiter, Index(0));
         }
     }
 
     fn run(&mut self, cx: &mut Context, log: &mut Log, waiter: Waiter) {
         match waiter {
             Waiter::Read(read) => self.read(cx, log, read),
+            Waiter::Walk(Walk { origin, until, .. }) if self.order.is_behind(origin) => {
+                self.order.queue(waiter, until);
+            }
             Waiter::Walk(walk) => {
+                self.order.begin(cx, walk.origin, walk.until);
                 let prepared_ids =
                     cx.data.machine.ledger().filter(|ledger| !ledger.has_no_prepare_records());
                 let after = prepared_ids.map(|ledger| ledger.prepared_ids()).unwrap_or_default();
@@ -184,13 +226,15 @@ impl Reader {
         }
     }
 
-    /// Runs reads whose answers were too much for an earlier turn.
+    /// Runs reads whose answers were too much for an earlier turn, and those behind them.
     pub fn run_late(&mut self, cx: &mut Context, log: &mut Log) {
         while !cx.core.answered_enough()
             && let Some(read) = self.late.pop_front()
         {
             self.read(cx, log, read);
         }
+        self.order.expire(cx.core);
+        self.run_queued(cx, log);
     }
 
     /// Runs what waited for an index that is applied now.
@@ -215,15 +259,17 @@ impl Reader {
     }
 
     fn read(&mut self, cx: &mut Context, log: &mut Log, read: Read) {
+        let Read { origin, until, .. } = read;
         if log.progress.is_half_way {
             // It began before, and waited for rows or for its turn.
             return self.waiting.entry(Index(0)).or_default().push(Waiter::Read(read));
         }
         if is_in_doubt(cx.data, &read) {
+            self.order.begin(cx, origin, until);
             return self.open.push(read);
         }
         if cx.data.is_foreign(&read.batch) {
-            return cx.core.reply(read.origin, Err(Failure::NotDone(NotDone::Moved)));
+            return self.refuse(cx.core, origin, NotDone::Moved);
         }
         let applied = cx.data.descriptor.applied.stamp;
         let now = match read.consistency {
@@ -238,14 +284,21 @@ impl Reader {
         if !missing.is_empty() {
             cx.data.fetches.ask(cx.core, cx.member.id, missing.clone());
             let read = Read { first_run: read.first_run.or(Some(now)), ..read };
+            self.order.begin(cx, origin, until);
             return self.missing.add(read, missing);
         }
         match outcome {
+            ReadOutcome::Done(_) if self.order.is_behind(origin) => {
+                self.order.queue(Waiter::Read(read), until);
+            }
             ReadOutcome::Done(outcome) => {
                 let result = Ok(Reply::Kv(outcome));
-                match cx.core.takes_answer(read.origin, api::weight(&result)) {
-                    true => cx.core.reply(read.origin, result),
-                    false => self.late.push_back(read),
+                if cx.core.takes_answer(origin, api::weight(&result)) {
+                    self.order.end(origin);
+                    cx.core.reply(origin, result);
+                } else {
+                    self.order.begin(cx, origin, until);
+                    self.late.push_back(read);
                 }
             }
             ReadOutcome::Due => self.stamp_first(cx, log, read),
@@ -254,29 +307,32 @@ impl Reader {
 
     /// A key is past due, but no committed stamp says so yet: commits one, then reads again.
     fn stamp_first(&mut self, cx: &mut Context, log: &mut Log, read: Read) {
+        self.order.begin(cx, read.origin, read.until);
         if !log.writer.uploading().is_empty() {
             return self.open.push(read); // Nothing comes between the parts of an entry.
         }
         match log.writer.log_stamp(cx) {
             Some(index) => self.waiting.entry(index).or_default().push(Waiter::Read(read)),
-            None => cx.core.reply(read.origin, Err(Failure::NotDone(NotDone::LeaderChanged))),
+            None => self.refuse(cx.core, read.origin, NotDone::LeaderChanged),
         }
     }
 
     /// The log ends before `from` now, and may never come there again.
     pub fn cut_off(&mut self, core: &mut Core, from: Index) {
         for waiter in self.waiting.split_off(&from).into_values().flatten() {
-            core.reply(waiter.origin(), Err(Failure::NotDone(NotDone::LeaderChanged)));
+            self.refuse(core, waiter.origin(), NotDone::LeaderChanged);
         }
     }
 
     /// The replica is no more: all who wait for reads ask elsewhere.
     pub fn abandon(&mut self, core: &mut Core, inbox: &mut Inbox) {
-        let Reader { confirming, waiting, missing, late, open, walks, .. } = std::mem::take(self);
+        let Reader { confirming, waiting, missing, late, open, walks, order, .. } =
+            std::mem::take(self);
         let waiters = std::mem::take(inbox).waiters.into_iter().map(|(waiter, _)| waiter);
         let waiters = waiters
             .chain(confirming.into_values().flatten().map(|(waiter, _)| waiter))
-            .chain(waiting.into_values().flatten());
+            .chain(waiting.into_values().flatten())
+            .chain(order.into_waiters());
         let reads = missing.into_reads().chain(late).chain(open).map(|read| read.origin);
         let walks = walks.into_iter().map(|(walk, _)| walk.origin);
         for origin in waiters.map(|waiter| waiter.origin()).chain(reads).chain(walks) {
@@ -306,7 +362,7 @@ impl Reader {
     pub fn unconfirmed(&mut self, core: &mut Core) {
         for (waiter, _) in std::mem::take(&mut self.confirming).into_values().flatten() {
             self.counts.refused += 1;
-            core.reply(waiter.origin(), Err(Failure::NotDone(NotDone::LeaderChanged)));
+            self.refuse(core, waiter.origin(), NotDone::LeaderChanged);
         }
     }
 
@@ -320,13 +376,16 @@ impl Reader {
     ) {
         while let Some(walk) = self.next_walk(data, is_half_way, scans.takes_walks(core)) {
             if core.now.mono >= walk.until {
+                self.order.end(walk.origin);
                 continue;
             }
             if let Some(name) = walk.opens() {
+                self.order.end(walk.origin);
                 snapshot_read::open_view(core, data, scans, walk.origin, name);
                 continue;
             }
             let Some(mut walk) = self.unless_in_doubt(data, walk) else { continue };
+            self.order.end(walk.origin);
             match bound_walk(data, &mut walk) {
                 Ok(()) => {
                     scans.begin(core, &data.descriptor, (walk.origin, walk.until), walk.request)

@@ -222,7 +222,8 @@ impl Store {
     /// Takes a strong scan of a client. A scan sees the keys as of the last applied entry, so a new
     /// stamp is committed first if a key has expired since.
     pub fn scan_keys(&mut self, core: &mut Core, scan: Postponed) {
-        let replica = &self.replicas[&scan.shard];
+        let replica = self.replicas.get_mut(&scan.shard).expect("the caller found it");
+        replica.expect_read(core, scan.origin, scan.until);
         let now = replica.member.raft.shard_time(core);
         if let Some((scan, needs_stamp)) =
             self.scans.postpone(core, &replica.data.descriptor, now, scan)

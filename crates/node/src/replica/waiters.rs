@@ -48,6 +48,8 @@ pub(crate) struct Read {
     pub origin: Origin,
     pub batch: Batch,
     pub consistency: Consistency,
+    /// Nobody waits for it any longer than this.
+    pub until: Mono,
     /// When it ran first, if it lacked rows then.
     pub first_run: Option<Stamp>,
     /// Its place among the reads that wait for rows.

@@ -19,6 +19,10 @@
 //! But a split changes which shard has a key: a request goes by new routes only when those before it that went by
 //! older ones are answered.
 
+mod reads;
+
+pub(crate) use reads::reads_keys;
+
 use super::consistency::{Seen, is_beyond_stamps};
 use crate::core::receipts::{Attempt, Retention};
 use api::description::Retry;
@@ -31,8 +35,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// Where a request in flight is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// On this node, not in a log: waiting for a leader, or a read.
+    /// On this node, not in a log: waiting for a leader, or a read of something other than keys.
     Here,
+    /// A read of keys at this node's replica.
+    Reading {
+        shard: ShardId,
+        /// Whether it is there because that replica led.
+        as_leader: bool,
+    },
     /// In this node's log or on the way there; in that of this shard, if it is only one.
     Logged(Option<ShardId>),
     /// On its way to another node, which may log it.
@@ -64,7 +74,7 @@ impl Place {
     /// The only shard that it concerns, as far as is known.
     fn shard(self) -> Option<ShardId> {
         match self {
-            Place::Sent { shard, .. } => Some(shard),
+            Place::Sent { shard, .. } | Place::Reading { shard, .. } => Some(shard),
             Place::Logged(shard) | Place::Undone(shard) => shard,
             Place::Here => None,
         }
@@ -86,12 +96,14 @@ struct InFlight {
     begun: bool,
     /// By which routes its shard was chosen, if that may be split.
     routed: Option<u64>,
-    /// The newest attempt to forward it with a receipt, and the term of the leader it went to.
+    /// The newest numbered attempt to forward it, and the term of the leader it went to.
     attempt: Option<(Attempt, Term)>,
     /// Whether the answer to that attempt may have been lost.
     in_doubt: bool,
     /// A receipt has shown that it was executed, but did not carry its answer.
     executed: bool,
+    /// It is a read of keys that has had to go again.
+    is_repeated_read: bool,
 }
 
 impl InFlight {
@@ -108,6 +120,7 @@ impl InFlight {
             attempt: None,
             in_doubt: false,
             executed: false,
+            is_repeated_read: false,
         }
     }
 }
@@ -127,7 +140,7 @@ struct Client {
     queue: VecDeque<Request>,
     /// In order of their numbers; answers mostly come to the first.
     in_flight: VecDeque<InFlight>,
-    /// The newest requests that may have changed something and are over, by their shards, as long as older
+    /// The newest requests that may have read or changed keys and are over, by their shards, as long as older
     /// ones are in flight.
     done: Vec<(Option<ShardId>, u64)>,
     seen: Seen,
@@ -152,7 +165,7 @@ impl Client {
         self.done.iter().any(|(of, done)| *done > seq && meets(*of))
     }
 
-    /// A request is over that may have changed something.
+    /// A request is over that may have read or changed keys.
     fn note_done(&mut self, seq: u64, shard: Option<ShardId>) {
         let first = self.in_flight.front().map_or(u64::MAX, |flight| flight.seq);
         self.done.retain(|(_, done)| *done > first);
@@ -289,14 +302,15 @@ impl Clients {
         term: Term,
         retention: Option<Retention>,
     ) -> u64 {
-        let Some(retention) = retention else { return seq };
         let Some(flight) = self.in_flight(conn, seq) else { return seq };
+        let of_read = flight.is_repeated_read.then_some(Retention::LogOnly);
+        let Some(retention) = retention.or(of_read) else { return seq };
         let attempt = Attempt::after(flight.attempt.map(|(last, _)| last), seq, retention);
         flight.attempt = attempt.map(|attempt| (attempt, term));
         attempt.map_or(seq, Attempt::to_wire)
     }
 
-    /// How a write was forwarded, if it is at another node and gets a receipt.
+    /// How a request was forwarded, if it is at another node under a numbered attempt.
     pub fn forwarding(&self, conn: ConnId, seq: u64) -> Option<Forwarding> {
         let client = self.clients.get(&conn)?;
         let flight = &client.in_flight[client.place_of(seq)?];
@@ -364,6 +378,7 @@ impl Clients {
                 Place::Sent { to, .. } => Some(to),
                 _ => None,
             };
+            flight.is_repeated_read |= flight.is_reading();
             flight.place = Place::Undone(shard);
             self.undone.insert(conn);
         }
@@ -435,7 +450,9 @@ impl Clients {
             Place::Sent { to, shard, .. } => {
                 (flight.in_doubt || leader(shard) != Some(to)).then_some(shard)
             }
-            Place::Logged(Some(shard)) => (leader(shard) != Some(me)).then_some(shard),
+            Place::Logged(Some(shard)) | Place::Reading { shard, as_leader: true } => {
+                (leader(shard) != Some(me)).then_some(shard)
+            }
             _ => None,
         };
         self.clients.values().flat_map(|client| &client.in_flight).filter_map(stray).collect()
@@ -460,7 +477,7 @@ impl Clients {
         self.undone.retain(|conn| {
             let Some(client) = clients.get_mut(conn) else { return false };
             // Who is answered later would else be behind those who came after it.
-            let away = |place| matches!(place, Place::Logged(_) | Place::Sent { .. });
+            let away = |place| !matches!(place, Place::Here | Place::Undone(_));
             if client.in_flight.iter().any(|flight| away(flight.place)) {
                 return true;
             }
@@ -523,9 +540,10 @@ impl Clients {
             self.waiting -= 1;
             let seen = if over.writes { &mut client.seen.wrote } else { &mut client.seen.read };
             *seen = at.max(*seen);
+            let has_read_ahead = place > 0 && over.is_reading();
             // A change of leader that is asked for changes no keys, so it overtakes nothing.
             let transfers = over.sent.is_some_and(|it| matches!(it.call, Call::Transfer { .. }));
-            if over.place.writes() && !transfers {
+            if over.place.writes() && !transfers || has_read_ahead {
                 client.note_done(seq, over.place.shard());
             }
         }
@@ -672,7 +690,9 @@ impl Clients {
             let is_stranded = match flight.place {
                 Place::Sent { to, shard, .. } => lacks_quorum(shard) && !is_heard(to),
                 Place::Logged(Some(shard)) => lacks_quorum(shard),
-                Place::Here | Place::Logged(None) | Place::Undone(_) => false,
+                Place::Here | Place::Reading { .. } | Place::Logged(None) | Place::Undone(_) => {
+                    false
+                }
             };
             is_stranded.then_some(match flight.place.writes() {
                 true => Failure::Unknown,
@@ -727,6 +747,10 @@ mod tests {
     fn request(seq: u64) -> Request {
         let call = Call::Kv(Batch::one(Bucket(0), Op::Add("k".into(), 1)));
         Request { conn: CONN, seq, deadline: Mono(9), consistency: Consistency::Strong, call }
+    }
+
+    fn read(seq: u64) -> Request {
+        Request { call: Call::Kv(Batch::one(Bucket(0), Op::Get("k".into()))), ..request(seq) }
     }
 
     /// Requests 4 to 7 went to the old leader; 4 is done, 5 and 6 came back.
@@ -801,10 +825,6 @@ mod tests {
 
     #[test]
     fn a_connection_reads_from_a_new_replica_once_that_has_what_the_leader_showed() {
-        let read = |seq| Request {
-            call: Call::Kv(Batch::one(Bucket(0), Op::Get("k".into()))),
-            ..request(seq)
-        };
         let mut clients = Clients::default();
         (1..3).for_each(|seq| clients.enqueue(read(seq)));
         clients.take(16, &mut Vec::new());
@@ -813,6 +833,46 @@ mod tests {
         assert!(clients.answered(CONN, 1, false, Stamp(9)));
         assert!(!clients.has_replica_caught_up(&read(2), Stamp(7)));
         assert!(clients.has_replica_caught_up(&read(2), Stamp(9)));
+    }
+
+    /// Request 1 and the read 2 are at the leader.
+    fn read_behind(first: &Request) -> Clients {
+        let mut clients = Clients::default();
+        for request in [first, &read(2)] {
+            let writes = request.call.describe().writes();
+            clients.enqueue(request.clone());
+            clients.take(16, &mut Vec::new());
+            clients.went(
+                request,
+                Place::Sent { to: NodeId(2), shard: ShardId(2), writes, since: NOW },
+            );
+        }
+        clients
+    }
+
+    #[test]
+    fn a_read_behind_a_refused_request_goes_again_with_it() {
+        for first in [read(1), request(1)] {
+            let mut clients = read_behind(&first);
+            assert!(clients.undo(CONN, 1, NOW) && clients.repeats_read(CONN, 2, NOW));
+            assert_eq!(clients.take_undone(), (vec![first, read(2)], vec![]));
+        }
+    }
+
+    #[test]
+    fn a_request_does_not_go_again_once_a_later_read_is_answered() {
+        for first in [read(1), request(1)] {
+            let mut clients = read_behind(&first);
+            assert!(!clients.repeats_read(CONN, 2, NOW));
+            assert!(clients.answered(CONN, 2, false, Stamp(0)));
+            assert!(!clients.undo(CONN, 1, NOW));
+
+            let mut clients = read_behind(&first);
+            assert!(clients.undo(CONN, 1, NOW));
+            assert!(!clients.repeats_read(CONN, 2, Mono(9)), "its time is up");
+            assert!(clients.answered(CONN, 2, false, Stamp(0)));
+            assert_eq!(clients.take_undone(), (vec![], vec![(CONN, 1)]));
+        }
     }
 
     #[test]

@@ -62,6 +62,11 @@ pub(crate) fn is_beyond_stamps(call: &Call) -> bool {
     }
 }
 
+/// Whether a weak level promises that a connection sees everything that it has read before.
+pub(crate) fn is_monotonic(level: Consistency) -> bool {
+    matches!(level, Consistency::Monotonic | Consistency::Session)
+}
+
 impl Levels {
     /// The leader of the keys answered a request that went there then.
     pub fn heard_from_leader(&mut self, asked: Mono, at: Stamp) {
@@ -117,7 +122,10 @@ impl Levels {
             }
         };
         // What it asked for before, it is to see, although nobody has told it yet that it is done.
-        id == KV && applied >= needed && !clients.writes_before(request.conn, request.seq)
+        id == KV
+            && applied >= needed
+            && !clients.writes_before(request.conn, request.seq)
+            && !(is_monotonic(request.consistency) && clients.is_behind_forwarded(request))
     }
 
     /// Those who want a token and had to wait for earlier answers.

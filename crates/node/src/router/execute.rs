@@ -103,7 +103,7 @@ pub(crate) fn execute(
             replica.wait(Waiter::Walk(Walk { origin, request, until }), consistency);
         }
         Call::Kv(batch) => {
-            let read = Read { origin, batch, consistency, first_run: None, ticket: None };
+            let read = Read { origin, batch, consistency, until, first_run: None, ticket: None };
             replica.wait(Waiter::Read(read), consistency);
         }
         Call::Walk(WalkRequest { walk: Sought::Snapshot { view, step }, bucket }) => match step {

@@ -53,10 +53,8 @@ pub(crate) fn execute(cx: &mut Context, origin: Origin, until: Mono, epoch: u64,
     match call {
         Call::LeaderlessStep(step) => shard.propose(origin, Command::Leaderless(step)),
         Call::Kv(batch) if !batch.writes() => {
-            shard.wait(
-                Waiter::Read(Read { origin, batch, consistency, first_run: None, ticket: None }),
-                consistency,
-            );
+            let read = Read { origin, batch, consistency, until, first_run: None, ticket: None };
+            shard.wait(Waiter::Read(read), consistency);
         }
         Call::Walk(request) => {
             let request = Wanted::Walk(request);

@@ -41,7 +41,8 @@ use api::description::Retry;
 use api::trace::Step;
 use api::{Answer, Call, Consistency, Reply, Request};
 use base::{ConnId, Failure, NodeId, NotDone, ShardId, Stamp};
-use consistency::Levels;
+use clients::reads_keys;
+use consistency::{Levels, is_monotonic};
 use execute::execute;
 use isolation::Isolation;
 use parked::Parked;
@@ -105,6 +106,9 @@ impl Router {
     fn route(&mut self, cx: &mut Context, id: ShardId, mut request: Request) {
         let reads = !request.call.describe().writes();
         let local = reads && self.levels.is_readable_here(cx, &mut self.clients, id, &request);
+        if reads && !local && is_monotonic(request.consistency) {
+            self.clients.await_local_reads(&request, id);
+        }
         // What is not answered by the copy here is answered by the leader, who has everything.
         request.consistency = if local { Consistency::Eventual } else { Consistency::Strong };
         if !local && self.clients.follows(&request, id) {
@@ -148,6 +152,9 @@ impl Router {
             }
             Some(to) if to == cx.core.me => {
                 let place = match reads {
+                    true if reads_keys(&request.call) => {
+                        Place::Reading { shard: id, as_leader: !local }
+                    }
                     true => Place::Here,
                     false => Place::Logged(Some(id)),
                 };

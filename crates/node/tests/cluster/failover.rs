@@ -44,7 +44,7 @@ fn values(cluster: &Cluster, conn: u64) -> Vec<Value> {
 }
 
 /// Breaks a node's links. Messages on their way from or to it are lost.
-fn break_links(cluster: &mut Cluster, node: NodeId) {
+pub fn break_links(cluster: &mut Cluster, node: NodeId) {
     cluster.events.retain(|_, (to, input)| match input {
         Input::Peer(from, _) => *from != node && *to != node,
         _ => true,

@@ -22,6 +22,7 @@ mod moves;
 mod parts;
 mod range_reads;
 mod ranges;
+mod read_order;
 mod recover;
 mod replicas;
 mod sharded;

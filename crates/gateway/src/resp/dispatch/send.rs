@@ -70,12 +70,13 @@ pub fn send(
         false => Consistency::Strong,
     };
     if conn.pipeline.logged_waiting > 0
+        && !conn.pipeline.reads_wait()
         && consistency == Consistency::Strong
         && let Call::Kv(batch) = &mut call
         && !batch.writes()
     {
         // Behind a write: its place among the writes is a place in the log. Deleting nothing is
-        // what takes it there.
+        // what takes it there. It would overtake a scan, though, which cannot go that way.
         batch.ops.push((conn.state.db, Op::Delete(Vec::new())));
     }
     if let Call::Kv(batch) = &mut call

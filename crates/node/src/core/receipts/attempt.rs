@@ -1,4 +1,4 @@
-//! One attempt to forward a write that needs a receipt.
+//! One attempt to forward a write that needs a receipt, or a read that has been forwarded before.
 //!
 //! A leader echoes the request number of a forwarded request in all that it sends back. An attempt
 //! travels in that number, so a late answer to an earlier attempt is recognized and dropped.

@@ -51,6 +51,13 @@ impl InFlight {
         self.last_of.get(&stream).copied()
     }
 
+    /// A connection's write changed nothing, but has seen the log up to `index`. Its later reads must
+    /// see as much.
+    pub fn has_seen(&mut self, stream: (NodeId, ConnId), index: Index) {
+        let last = self.last_of.entry(stream).or_default();
+        *last = index.max(*last);
+    }
+
     /// The role has changed. The log ends at `last`, and a leader was elected at `elected`.
     pub fn role_changed(&mut self, last: Index, elected: Option<Mono>) {
         self.inherited = elected.map(|at| (last, at));
