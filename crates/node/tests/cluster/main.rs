@@ -277,10 +277,10 @@ fn reads_with_large_answers_take_several_turns() {
     let mut effects = Vec::new();
     for seq in 1000..1011 {
         let deadline = now.mono + std::time::Duration::from_secs(1);
-        let key = if seq == 1010 { "small" } else { "k" };
+        let (conn, key) = if seq == 1010 { (ConnId(3), "small") } else { (ConnId(2), "k") };
         let call = Call::Kv(Batch::one(Bucket(0), Op::Get(text(key))));
         let consistency = Consistency::Strong;
-        let request = Request { conn: ConnId(2), seq, deadline, consistency, call };
+        let request = Request { conn, seq, deadline, consistency, call };
         node.step(now, Input::Client(FromConn::Request(request)), &mut effects);
     }
     let mut turns = Vec::new();
@@ -289,7 +289,7 @@ fn reads_with_large_answers_take_several_turns() {
         let answers = effects.drain(..).filter(|effect| matches!(effect, Effect::Answer(_)));
         turns.push(answers.count());
     }
-    assert_eq!(turns, [3, 2, 2, 2, 2], "the small one is in the first");
+    assert_eq!(turns, [3, 2, 2, 2, 2], "the small read of another connection is in the first");
 }
 
 /// A thousand keys are work for a turn, so one that names many times as many takes many turns. It sees
