@@ -7,20 +7,26 @@ use super::listings::Listings;
 use crate::core::effect::Fetch;
 use crate::core::{Core, FetchPurpose, Origin};
 use base::{Bytes, ShardId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use storage::engine::FetchId as RowFetch;
 
 /// Answered fetches whose rows are held while anybody waits; the rows of older ones are in the row
 /// cache, or are asked for again.
 const FETCHES_HELD: usize = 32;
+/// Up to this size, more are held for reads that are queued behind others of their connections. Those
+/// would fetch lost rows one after the other.
+const QUEUED_BYTES_MAX: usize = 16 << 20;
+/// About what holding a row takes besides its key and its value.
+const ROW_BYTES: usize = 256;
 
 /// What a shard has asked of the tables.
 #[derive(Debug, Default)]
 pub(super) struct Fetches {
     /// Keys asked for and not answered, so that nobody asks twice.
     asked: BTreeSet<Bytes>,
-    /// Answered fetches whose rows are still needed.
-    held: Vec<RowFetch>,
+    /// Answered fetches whose rows are still needed, with their sizes.
+    held: VecDeque<(RowFetch, usize)>,
+    held_bytes: usize,
     /// The first write and the first read that wait, and how many fetches came since each is the first. These
     /// are all held: a command that finds its rows one by one, more than the cache takes, would never end.
     first: [(Option<Origin>, usize); 2],
@@ -64,17 +70,28 @@ impl Fetches {
 
     /// Keeps the rows of an answered fetch, and releases those of old ones. `waiting` has the first
     /// write and the first read that wait for rows.
-    pub fn hold(&mut self, core: &mut Core, fetch: RowFetch, waiting: [Option<Origin>; 2]) {
-        self.held.push(fetch);
+    pub fn hold(
+        &mut self,
+        core: &mut Core,
+        (fetch, bytes): (RowFetch, usize),
+        waiting: [Option<Origin>; 2],
+        has_queued_reads: bool,
+    ) {
+        self.held.push_back((fetch, bytes));
+        self.held_bytes += bytes;
         let mut needed = FETCHES_HELD;
         for ((first, since), origin) in self.first.iter_mut().zip(waiting) {
             *since = if origin.is_some() && *first == origin { *since + 1 } else { 1 };
             *first = origin;
             needed = needed.max(*since);
         }
-        if !self.blocked {
-            let excess = self.held.len().saturating_sub(needed);
-            self.held.drain(..excess).for_each(|fetch| core.engine.fetch_ended(fetch));
+        while !self.blocked
+            && self.held.len() > needed
+            && (!has_queued_reads || self.held_bytes > QUEUED_BYTES_MAX)
+            && let Some((oldest, bytes)) = self.held.pop_front()
+        {
+            self.held_bytes -= bytes;
+            core.engine.fetch_ended(oldest);
         }
     }
 
@@ -98,11 +115,17 @@ impl Fetches {
 
     /// Releases all fetched rows and listings.
     pub fn release(&mut self, core: &mut Core) {
-        for fetch in self.held.drain(..) {
+        self.held_bytes = 0;
+        for (fetch, _) in self.held.drain(..) {
             core.engine.fetch_ended(fetch);
         }
         self.listings.clear();
     }
+}
+
+/// About how much memory it takes to hold these rows.
+pub(super) fn size_of_rows(keys: &[Bytes], rows: &[Option<Bytes>]) -> usize {
+    keys.len() * ROW_BYTES + keys.iter().chain(rows.iter().flatten()).map(Bytes::len).sum::<usize>()
 }
 
 fn next_awaited(asked: &BTreeSet<Bytes>, awaited: &mut Vec<Bytes>) -> Option<Bytes> {

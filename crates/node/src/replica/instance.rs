@@ -4,6 +4,7 @@ use super::apply::Applier;
 use super::catch_up::CatchUp;
 use super::context::Context;
 use super::data::Data;
+use super::fetches;
 use super::inquiry;
 use super::kv::snapshot_read;
 use super::listings;
@@ -339,12 +340,12 @@ impl Replica {
         let Parts { mut cx, writer, .. } = self.parts(core);
         writer.flush(&mut cx);
         self.with_reader(core, |reader, cx, log| {
-            reader.run_late(cx, log);
+            reader.run_late(cx, log, scans);
             reader.start_waiters(cx, log);
         });
         self.flush(core);
         let Parts { mut cx, writer, applier, reader } = self.parts(core);
-        let left = applier.apply(&mut cx, writer, reader.misses_rows(), budget);
+        let left = applier.apply(&mut cx, writer, reader.needs_rows(), budget);
         core.work.full |= left == 0;
         self.with_reader(core, Reader::run_waiting);
         let is_half_way = self.applier.is_half_way();
@@ -363,9 +364,11 @@ impl Replica {
         keys: &[Bytes],
         rows: Vec<Option<Bytes>>,
     ) {
+        let bytes = fetches::size_of_rows(keys, &rows);
         core.engine.fetched(fetch, rows);
         let first_write = self.writer.queue.ready.front().map(|next| next.origin);
-        self.data.fetches.hold(core, fetch, [first_write, self.reader.first_to_miss_rows()]);
+        let waiting = [first_write, self.reader.first_to_miss_rows()];
+        self.data.fetches.hold(core, (fetch, bytes), waiting, self.reader.order.has_queued());
         self.arrived(core, keys);
     }
 

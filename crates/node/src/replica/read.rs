@@ -42,6 +42,8 @@ pub(super) struct Reader {
     walks: VecDeque<(Walk, BTreeSet<TransactionId>)>,
     /// Wait for earlier reads of their connections.
     pub order: ReadOrder,
+    /// What those may still cost until the next turn.
+    queued_budget: usize,
     pub counts: ReadCounts,
 }
 
@@ -188,7 +190,12 @@ impl Reader {
 
     /// Runs the reads that waited only for earlier ones of their connections.
     fn run_queued(&mut self, cx: &mut Context, log: &mut Log) {
-        while let Some(waiter) = self.order.next_ready() {
+        while self.queued_budget > 0
+            && let Some(waiter) = self.order.next_ready()
+        {
+            let cost =
+                if let Waiter::Read(read) = &waiter { read.batch.cost() as usize } else { 0 };
+            self.queued_budget = self.queued_budget.saturating_sub(1 + cost / 2);
             self.run_at(cx, log, waiter, Index(0));
         }
     }
@@ -227,14 +234,18 @@ impl Reader {
     }
 
     /// Runs reads whose answers were too much for an earlier turn, and those behind them.
-    pub fn run_late(&mut self, cx: &mut Context, log: &mut Log) {
+    pub fn run_late(&mut self, cx: &mut Context, log: &mut Log, scans: &mut Scans) {
         while !cx.core.answered_enough()
             && let Some(read) = self.late.pop_front()
         {
             self.read(cx, log, read);
         }
         self.order.expire(cx.core);
-        self.run_queued(cx, log);
+        self.queued_budget = cx.core.share_of(cx.core.options.turn_requests);
+        while self.queued_budget > 0 && self.order.has_ready() {
+            self.run_queued(cx, log);
+            self.start_scans(cx.core, cx.data, log.progress.is_half_way, scans);
+        }
     }
 
     /// Runs what waited for an index that is applied now.
@@ -340,9 +351,9 @@ impl Reader {
         }
     }
 
-    /// Whether reads wait for rows.
-    pub fn misses_rows(&self) -> bool {
-        !self.missing.is_empty()
+    /// Whether reads wait for rows, or will need the fetched ones again.
+    pub fn needs_rows(&self) -> bool {
+        !self.missing.is_empty() || self.order.has_queued()
     }
 
     /// Whose read has waited for rows for longest.

@@ -23,6 +23,8 @@ pub(super) struct ReadOrder {
     pending: BTreeMap<Key, Pending>,
     /// Queued reads that have become the first of their connections.
     ready: VecDeque<Waiter>,
+    /// How many reads are queued or ready.
+    queued: usize,
     /// The earliest deadline of a read that may be holding up another.
     expiry: Option<Mono>,
 }
@@ -56,6 +58,7 @@ impl ReadOrder {
         let key = key_of(origin).expect("a read that is behind another has a connection");
         let pending = Pending { origin, until, queued: Vec::with_capacity(1) };
         self.pending.entry(key).or_insert(pending).queued.push(waiter);
+        self.queued += 1;
         self.advance(key.0);
     }
 
@@ -78,6 +81,7 @@ impl ReadOrder {
             return;
         }
         for (_, over) in self.pending.extract_if(.., |_, pending| pending.until <= now) {
+            self.queued -= over.queued.len();
             core.reply(over.origin, Err(Failure::NotDone(NotDone::Deadline)));
         }
         let queued = self.pending.iter().filter(|(_, pending)| !pending.queued.is_empty());
@@ -91,12 +95,16 @@ impl ReadOrder {
         self.expiry.filter(|_| !self.pending.is_empty())
     }
 
+    pub fn has_queued(&self) -> bool {
+        self.queued > 0
+    }
+
     pub fn has_ready(&self) -> bool {
         !self.ready.is_empty()
     }
 
     pub fn next_ready(&mut self) -> Option<Waiter> {
-        self.ready.pop_front()
+        self.ready.pop_front().inspect(|_| self.queued -= 1)
     }
 
     pub fn into_waiters(self) -> impl Iterator<Item = Waiter> {

@@ -146,6 +146,10 @@ struct Client {
     seen: Seen,
     /// None of its requests goes by older routes than these.
     routes: u64,
+    /// The newest request that has gone to another node, or is to.
+    last_forwarded: Option<u64>,
+    /// The newest weak read that the replica of the databases here was given.
+    last_local_read: Option<u64>,
 }
 
 /// A stamp that no replica has applied yet: only the leader will do.
@@ -287,11 +291,13 @@ impl Clients {
 
     /// Notes where a request went.
     pub fn went(&mut self, request: &Request, place: Place) {
-        if let Some(flight) = self.in_flight(request.conn, request.seq) {
-            flight.place = place;
-            flight.sent = Some(Box::new(request.clone()));
-            flight.in_doubt = false;
-        }
+        let Some(client) = self.clients.get_mut(&request.conn) else { return };
+        let Some(at) = client.place_of(request.seq) else { return };
+        client.note_place(request.seq, place);
+        let flight = &mut client.in_flight[at];
+        flight.place = place;
+        flight.sent = Some(Box::new(request.clone()));
+        flight.in_doubt = false;
     }
 
     /// Returns the number under which a request is forwarded now.

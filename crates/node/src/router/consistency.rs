@@ -63,7 +63,7 @@ pub(crate) fn is_beyond_stamps(call: &Call) -> bool {
 }
 
 /// Whether a weak level promises that a connection sees everything that it has read before.
-pub(crate) fn is_monotonic(level: Consistency) -> bool {
+fn is_monotonic(level: Consistency) -> bool {
     matches!(level, Consistency::Monotonic | Consistency::Session)
 }
 
@@ -125,7 +125,7 @@ impl Levels {
         id == KV
             && applied >= needed
             && !clients.writes_before(request.conn, request.seq)
-            && !(is_monotonic(request.consistency) && clients.is_behind_forwarded(request))
+            && !(is_monotonic(request.consistency) && clients.has_forwarded(request.conn))
     }
 
     /// Those who want a token and had to wait for earlier answers.

@@ -42,7 +42,7 @@ use api::trace::Step;
 use api::{Answer, Call, Consistency, Reply, Request};
 use base::{ConnId, Failure, NodeId, NotDone, ShardId, Stamp};
 use clients::reads_keys;
-use consistency::{Levels, is_monotonic};
+use consistency::Levels;
 use execute::execute;
 use isolation::Isolation;
 use parked::Parked;
@@ -106,16 +106,16 @@ impl Router {
     fn route(&mut self, cx: &mut Context, id: ShardId, mut request: Request) {
         let reads = !request.call.describe().writes();
         let local = reads && self.levels.is_readable_here(cx, &mut self.clients, id, &request);
-        if reads && !local && is_monotonic(request.consistency) {
-            self.clients.await_local_reads(&request, id);
+        let leads =
+            cx.store.replicas.get(&id).is_some_and(|shard| shard.member.raft.takes_proposals());
+        if reads && !local && !leads && id == KV {
+            self.clients.await_local_reads(&request);
         }
         // What is not answered by the copy here is answered by the leader, who has everything.
         request.consistency = if local { Consistency::Eventual } else { Consistency::Strong };
         if !local && self.clients.follows(&request, id) {
             return;
         }
-        let leads =
-            cx.store.replicas.get(&id).is_some_and(|shard| shard.member.raft.takes_proposals());
         let to = match cx.view().leader_of(id).map(|(leader, _)| leader) {
             _ if local || leads => Some(cx.core.me),
             Some(leader)

@@ -185,6 +185,35 @@ fn a_weak_read_does_not_overtake_one_that_went_to_the_leader() {
 }
 
 #[test]
+fn a_strong_read_does_not_overtake_a_weak_one_that_waits_at_a_follower() {
+    let (mut cluster, leader, follower) = with_cold_keys();
+    cluster.silent.insert(follower, Vec::new());
+    send_as(&mut cluster, follower, READER, Consistency::Session, read_with(&["cold"]));
+    send(&mut cluster, follower, read_with(&[]));
+    wait(&mut cluster, 20);
+    cluster.call(leader.0, increment()).unwrap();
+    wait(&mut cluster, 200);
+    answer_fetches(&mut cluster, follower);
+    assert_in_order(&mut cluster, 2);
+}
+
+#[test]
+fn queued_reads_keep_their_rows() {
+    let (mut cluster, leader, _) = with_cold_keys();
+    cluster.silent.insert(leader, Vec::new());
+    (0..200).for_each(|n| send(&mut cluster, leader, read_with(&[&format!("cold{n}")])));
+    wait(&mut cluster, 5);
+    let fetches = cluster.silent.get_mut(&leader).unwrap();
+    fetches.retain(|(_, fetch)| matches!(fetch, Fetch::Keys { .. }));
+    assert_eq!(fetches.len(), 200);
+    fetches.rotate_left(2);
+    cluster.take_runs();
+    answer_fetches(&mut cluster, leader);
+    assert_in_order(&mut cluster, 200);
+    assert!(cluster.take_runs() <= 400, "each runs when its rows come, and in its turn");
+}
+
+#[test]
 fn a_read_does_not_overtake_a_scan_that_looks_for_expired_keys() {
     let (mut cluster, leader, _) = with_cold_keys();
     cluster.does(1, "EXPIRE cold 1000");

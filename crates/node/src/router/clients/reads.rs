@@ -4,9 +4,13 @@
 //! answer the read behind it. That answer is dropped, and both go again. A read that goes again
 //! gets a new number on the wire, so that a late answer to its first attempt is dropped too.
 
-use super::{Clients, InFlight, Place};
+use super::{Client, Clients, InFlight, Place};
+use crate::core::shard_ids::KV;
 use api::{Call, Request};
-use base::{ConnId, Mono, ShardId};
+use base::{ConnId, Mono};
+
+/// Where a weak read of the databases is. Weak reads of other shards are eventual, and have no order.
+const LOCAL_READ: Place = Place::Reading { shard: KV, as_leader: false };
 
 /// Whether a call that changes nothing has a place in its connection's order.
 pub(crate) fn reads_keys(call: &Call) -> bool {
@@ -22,6 +26,18 @@ impl InFlight {
     }
 }
 
+impl Client {
+    pub(super) fn note_place(&mut self, seq: u64, place: Place) {
+        match place {
+            LOCAL_READ => self.last_local_read = Some(seq),
+            Place::Sent { .. } | Place::Undone(_) => {
+                self.last_forwarded = self.last_forwarded.max(Some(seq));
+            }
+            Place::Here | Place::Reading { .. } | Place::Logged(_) => {}
+        }
+    }
+}
+
 impl Clients {
     /// A request has its whole answer. Returns whether it is a read that goes again instead, because
     /// an earlier request to its shard does. If it cannot, that earlier request fails.
@@ -33,7 +49,8 @@ impl Clients {
             return false;
         };
         let (undone, refused_by) = (Place::Undone(read.place.shard()), self.refused_by);
-        let has_overtaken = self.before(conn, seq).any(|flight| flight.place == undone);
+        let mut before = self.clients[&conn].in_flight.iter().take_while(|flight| flight.seq < seq);
+        let has_overtaken = before.any(|flight| flight.place == undone);
         let repeats = has_overtaken && self.undo(conn, seq, now);
         self.refused_by = refused_by; // Nobody has refused this one.
         repeats
@@ -44,22 +61,19 @@ impl Clients {
         self.in_flight(conn, seq).is_some_and(|flight| flight.is_repeated_read)
     }
 
-    /// Whether an earlier request is at another node, which may show it more than the replica here has.
-    pub fn is_behind_forwarded(&self, request: &Request) -> bool {
-        self.before(request.conn, request.seq)
-            .any(|flight| matches!(flight.place, Place::Sent { .. } | Place::Undone(_)))
+    /// Whether a request may still be at another node, which can show it more than the replica here has.
+    pub fn has_forwarded(&self, conn: ConnId) -> bool {
+        let Some(client) = self.clients.get(&conn) else { return false };
+        client.in_flight.front().is_some_and(|first| Some(first.seq) <= client.last_forwarded)
     }
 
-    /// Makes a read for the leader [follow](Self::follows) those that wait at the replica here.
-    pub fn await_local_reads(&mut self, request: &Request, shard: ShardId) {
-        let local = Place::Reading { shard, as_leader: false };
-        if self.before(request.conn, request.seq).any(|flight| flight.place == local) {
+    /// Makes a read for another node [follow](Self::follows) those that wait at the replica here.
+    pub fn await_local_reads(&mut self, request: &Request) {
+        let Some(client) = self.clients.get(&request.conn) else { return };
+        let last = client.last_local_read.and_then(|seq| client.place_of(seq));
+        if last.is_some_and(|at| client.in_flight[at].place == LOCAL_READ) {
             self.undone.insert(request.conn);
+            self.may_try_any();
         }
-    }
-
-    fn before(&self, conn: ConnId, seq: u64) -> impl Iterator<Item = &InFlight> {
-        let flights = self.clients.get(&conn).into_iter().flat_map(|client| &client.in_flight);
-        flights.take_while(move |flight| flight.seq < seq)
     }
 }
