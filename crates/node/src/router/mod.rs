@@ -112,7 +112,9 @@ impl Router {
             self.clients.await_local_reads(&request);
         }
         // What is not answered by the copy here is answered by the leader, who has everything.
-        request.consistency = if local { Consistency::Eventual } else { Consistency::Strong };
+        if !local {
+            request.consistency = Consistency::Strong;
+        }
         if !local && self.clients.follows(&request, id) {
             return;
         }
@@ -160,7 +162,9 @@ impl Router {
                 };
                 self.clients.went(&request, place);
                 let origin = Origin::Client(request.conn, request.seq);
-                execute(cx, id, origin, request.consistency, request.deadline, request.call);
+                // The request keeps its own level, in case it has to go again.
+                let level = if local { Consistency::Eventual } else { Consistency::Strong };
+                execute(cx, id, origin, level, request.deadline, request.call);
             }
             Some(leader) => self.forward(cx, id, leader, request),
         }
