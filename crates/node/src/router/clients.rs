@@ -20,6 +20,8 @@
 //! older ones are answered.
 
 mod reads;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use reads::reads_keys;
 
@@ -64,11 +66,6 @@ impl Place {
     /// Whether it may change something where it is, or have done so.
     fn writes(self) -> bool {
         matches!(self, Place::Logged(_) | Place::Sent { writes: true, .. })
-    }
-
-    /// Whether it may be done on this shard without our knowing.
-    fn is_away_on(self, shard: ShardId) -> bool {
-        !matches!(self, Place::Here | Place::Undone(_)) && self.shard().is_none_or(|it| it == shard)
     }
 
     /// The only shard that it concerns, as far as is known.
@@ -121,6 +118,19 @@ impl InFlight {
             in_doubt: false,
             executed: false,
             is_repeated_read: false,
+        }
+    }
+
+    /// Its shard, if it may be done there without our knowing: by a former leader, or with a lost answer.
+    fn stray_of(&self, leader: impl Fn(ShardId) -> Option<NodeId>, me: NodeId) -> Option<ShardId> {
+        match self.place {
+            Place::Sent { to, shard, .. } => {
+                (self.in_doubt || leader(shard) != Some(to)).then_some(shard)
+            }
+            Place::Logged(Some(shard)) | Place::Reading { shard, as_leader: true } => {
+                (leader(shard) != Some(me)).then_some(shard)
+            }
+            _ => None,
         }
     }
 }
@@ -393,11 +403,20 @@ impl Clients {
 
     /// Whether requests before this one are to go again, or may have to, since a former leader of the shard
     /// has them. Then it follows them: at the new leader it would overtake them.
-    pub fn follows(&mut self, request: &Request, shard: ShardId) -> bool {
+    pub fn follows(
+        &mut self,
+        request: &Request,
+        shard: ShardId,
+        leader: Option<NodeId>,
+        me: NodeId,
+    ) -> bool {
         let undone = !self.undone.is_empty() && self.undone.contains(&request.conn);
         let strays = || {
             let before = |flight: &&InFlight| flight.seq < request.seq;
-            let away = |flight: &InFlight| flight.place.is_away_on(shard);
+            let away = |flight: &InFlight| {
+                flight.place == Place::Logged(None)
+                    || flight.stray_of(|_| leader, me) == Some(shard)
+            };
             let client = self.clients.get(&request.conn);
             client.is_some_and(|it| it.in_flight.iter().take_while(before).any(away))
         };
@@ -452,15 +471,7 @@ impl Clients {
         leader: impl Fn(ShardId) -> Option<NodeId>,
         me: NodeId,
     ) -> BTreeSet<ShardId> {
-        let stray = |flight: &InFlight| match flight.place {
-            Place::Sent { to, shard, .. } => {
-                (flight.in_doubt || leader(shard) != Some(to)).then_some(shard)
-            }
-            Place::Logged(Some(shard)) | Place::Reading { shard, as_leader: true } => {
-                (leader(shard) != Some(me)).then_some(shard)
-            }
-            _ => None,
-        };
+        let stray = |flight: &InFlight| flight.stray_of(&leader, me);
         self.clients.values().flat_map(|client| &client.in_flight).filter_map(stray).collect()
     }
 
@@ -546,6 +557,9 @@ impl Clients {
             self.waiting -= 1;
             let seen = if over.writes { &mut client.seen.wrote } else { &mut client.seen.read };
             *seen = at.max(*seen);
+            if over.has_logged_read() {
+                client.seen.read = at.max(client.seen.read);
+            }
             let has_read_ahead = place > 0 && over.is_reading();
             // A change of leader that is asked for changes no keys, so it overtakes nothing.
             let transfers = over.sent.is_some_and(|it| matches!(it.call, Call::Transfer { .. }));
@@ -737,157 +751,4 @@ impl Clients {
 /// tree has an order of its own, and what an operator asks for is theirs to repeat.
 fn goes_again(call: &Call) -> bool {
     call.describe().retry != Retry::Alone
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use api::Consistency;
-    use state::kv::{Batch, Bucket, Op};
-
-    const CONN: ConnId = ConnId(1);
-    const NOW: Mono = Mono(1);
-    const OLD: Place =
-        Place::Sent { to: NodeId(2), shard: ShardId(2), writes: true, since: Mono(0) };
-
-    fn request(seq: u64) -> Request {
-        let call = Call::Kv(Batch::one(Bucket(0), Op::Add("k".into(), 1)));
-        Request { conn: CONN, seq, deadline: Mono(9), consistency: Consistency::Strong, call }
-    }
-
-    fn read(seq: u64) -> Request {
-        Request { call: Call::Kv(Batch::one(Bucket(0), Op::Get("k".into()))), ..request(seq) }
-    }
-
-    /// Requests 4 to 7 went to the old leader; 4 is done, 5 and 6 came back.
-    fn changing() -> Clients {
-        let mut clients = Clients::default();
-        (4..8).for_each(|seq| clients.enqueue(request(seq)));
-        assert_eq!(clients.take(16, &mut Vec::new()), 4);
-        (4..8).for_each(|seq| clients.went(&request(seq), OLD));
-        assert!(clients.answered(CONN, 4, false, Stamp(0)));
-        assert!(clients.undo(CONN, 6, NOW) && clients.undo(CONN, 5, NOW));
-        assert_eq!(clients.take_undone(), (vec![], vec![]), "7 may be done yet");
-        clients
-    }
-
-    #[test]
-    fn what_comes_back_goes_again_in_its_order_and_takes_later_requests_along() {
-        let mut clients = changing();
-        clients.enqueue(request(8));
-        clients.take(16, &mut Vec::new());
-        assert!(clients.follows(&request(8), ShardId(2)));
-        assert!(clients.undo(CONN, 7, NOW));
-        assert_eq!(clients.take_undone(), ((5..9).map(request).collect(), vec![]));
-        assert_eq!(clients.take_undone(), (vec![], vec![]));
-        assert!(!clients.follows(&request(9), ShardId(2)));
-    }
-
-    #[test]
-    fn what_would_follow_a_later_request_is_not_done() {
-        let mut clients = changing();
-        assert!(clients.answered(CONN, 7, false, Stamp(0)));
-        assert_eq!(clients.take_undone(), (vec![], vec![(CONN, 5), (CONN, 6)]));
-        assert!(!clients.undo(CONN, 5, NOW));
-    }
-
-    #[test]
-    fn who_asks_for_another_leader_within_a_pipeline_loses_nothing_of_it() {
-        let mut clients = changing();
-        let call = Call::Transfer { shard: ShardId(2), to: None };
-        clients.went(&Request { call, ..request(7) }, OLD);
-        assert!(clients.answered(CONN, 7, false, Stamp(0)));
-        assert_eq!(clients.take_undone(), (vec![request(5), request(6)], vec![]));
-    }
-
-    #[test]
-    fn what_was_done_on_another_shard_is_in_nobodys_way() {
-        let mut clients = changing();
-        let shard = ShardId(9);
-        clients.went(&request(7), Place::Sent { to: NodeId(3), shard, writes: true, since: NOW });
-        assert!(clients.answered(CONN, 7, false, Stamp(0)));
-        assert_eq!(clients.take_undone(), (vec![request(5), request(6)], vec![]));
-        clients.went(&request(5), OLD);
-        clients.went(&request(6), Place::Logged(None));
-        assert!(clients.answered(CONN, 6, false, Stamp(0)));
-        assert!(!clients.undo(CONN, 5, NOW), "6 may have been about any shard");
-    }
-
-    #[test]
-    fn what_comes_while_a_former_leader_has_others_overtakes_none() {
-        let mut clients = Clients::default();
-        (4..6).for_each(|seq| clients.enqueue(request(seq)));
-        clients.take(16, &mut Vec::new());
-        clients.went(&request(4), OLD);
-        let strays = clients.strays(|_| Some(NodeId(3)), NodeId(1));
-        clients.note_strays(strays);
-        assert!(!clients.follows(&request(5), ShardId(9)), "another shard has its own order");
-        assert!(clients.follows(&request(5), ShardId(2)));
-        assert!(clients.undo(CONN, 4, NOW));
-        assert_eq!(clients.take_undone(), (vec![request(4), request(5)], vec![]));
-        let strays = clients.strays(|_| Some(NodeId(3)), NodeId(1));
-        assert!(strays.is_empty(), "all have come back");
-    }
-
-    #[test]
-    fn a_connection_reads_from_a_new_replica_once_that_has_what_the_leader_showed() {
-        let mut clients = Clients::default();
-        (1..3).for_each(|seq| clients.enqueue(read(seq)));
-        clients.take(16, &mut Vec::new());
-        clients.read_without_replica(CONN);
-        assert!(!clients.has_replica_caught_up(&read(2), Stamp(7)), "1 may see anything");
-        assert!(clients.answered(CONN, 1, false, Stamp(9)));
-        assert!(!clients.has_replica_caught_up(&read(2), Stamp(7)));
-        assert!(clients.has_replica_caught_up(&read(2), Stamp(9)));
-    }
-
-    /// Request 1 and the read 2 are at the leader.
-    fn read_behind(first: &Request) -> Clients {
-        let mut clients = Clients::default();
-        for request in [first, &read(2)] {
-            let writes = request.call.describe().writes();
-            clients.enqueue(request.clone());
-            clients.take(16, &mut Vec::new());
-            clients.went(
-                request,
-                Place::Sent { to: NodeId(2), shard: ShardId(2), writes, since: NOW },
-            );
-        }
-        clients
-    }
-
-    #[test]
-    fn a_read_behind_a_refused_request_goes_again_with_it() {
-        for first in [read(1), request(1)] {
-            let mut clients = read_behind(&first);
-            assert!(clients.undo(CONN, 1, NOW) && clients.repeats_read(CONN, 2, NOW));
-            assert_eq!(clients.take_undone(), (vec![first, read(2)], vec![]));
-        }
-    }
-
-    #[test]
-    fn a_request_does_not_go_again_once_a_later_read_is_answered() {
-        for first in [read(1), request(1)] {
-            let mut clients = read_behind(&first);
-            assert!(!clients.repeats_read(CONN, 2, NOW));
-            assert!(clients.answered(CONN, 2, false, Stamp(0)));
-            assert!(!clients.undo(CONN, 1, NOW));
-
-            let mut clients = read_behind(&first);
-            assert!(clients.undo(CONN, 1, NOW));
-            assert!(!clients.repeats_read(CONN, 2, Mono(9)), "its time is up");
-            assert!(clients.answered(CONN, 2, false, Stamp(0)));
-            assert_eq!(clients.take_undone(), (vec![], vec![(CONN, 1)]));
-        }
-    }
-
-    #[test]
-    fn what_comes_back_when_nobody_waits_any_more_is_not_done() {
-        let mut clients = changing();
-        assert!(!clients.undo(CONN, 7, Mono(9)));
-        let overdue = clients.overdue(Mono(9));
-        let not_done = Failure::NotDone(NotDone::Deadline);
-        assert_eq!(overdue[0], (CONN, 5, not_done.clone()));
-        assert_eq!(overdue[2], (CONN, 7, Failure::Unknown));
-    }
 }

@@ -115,10 +115,11 @@ impl Router {
         if !local {
             request.consistency = Consistency::Strong;
         }
-        if !local && self.clients.follows(&request, id) {
+        let leader = cx.view().leader_of(id).map(|(leader, _)| leader);
+        if !local && self.clients.follows(&request, id, leader, cx.core.me) {
             return;
         }
-        let to = match cx.view().leader_of(id).map(|(leader, _)| leader) {
+        let to = match leader {
             _ if local || leads => Some(cx.core.me),
             Some(leader)
                 if leader != cx.core.me

@@ -24,6 +24,14 @@ impl InFlight {
             && matches!(self.place, Place::Reading { .. } | Place::Sent { .. })
             && self.sent.as_ref().is_some_and(|sent| reads_keys(&sent.call))
     }
+
+    /// Whether it is a batch in which a read has gone through the log with a write.
+    pub(super) fn has_logged_read(&self) -> bool {
+        let Some(Request { call: Call::Kv(batch), .. }) = self.sent.as_deref() else {
+            return false;
+        };
+        self.writes && batch.ops.len() > 1 && batch.ops.iter().any(|(_, op)| !op.writes())
+    }
 }
 
 impl Client {
