@@ -59,6 +59,7 @@ const FOLDERS: [Layered; 4] = [
             "write",
             "apply",
             "cold_reads",
+            "read_order",
             "inquiry",
             "read",
             "instance",
