@@ -21,7 +21,7 @@ cargo xtask COMMAND
   deep [AREA…]     the deep tier, or some of its areas: simulation (250 clusters), zoo, raft (beside
                    raft-rs), chaos, counts, memcheck (unsafe code under valgrind), zookeeper (beside
                    a real one), and tests (the long tests and comparisons, named deep_…;
-                   `deep tests FILTER` runs some of them)
+                   `deep tests FILTER` runs some of them, and UNDERPIN_BIN chooses their server)
   tidy             only the repository's own rules: arrows between crates, map, status, leftovers
   sizes            lines by crate, and the long files
   sim ARGS…        the simulator; `cargo xtask sim --help` for its own options

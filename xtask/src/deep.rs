@@ -2,6 +2,7 @@
 
 use crate::steps::{Steps, ignored_tests};
 use crate::{bench, cargo, chaos, counts, debian, e2e, memcheck, root, target};
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 /// Runs the checks of one area.
@@ -103,14 +104,30 @@ fn zookeeper(steps: &mut Steps) {
 
 /// The ignored tests whose names begin with `deep_`, one at a time.
 fn tests(steps: &mut Steps, filter: &str) {
-    match test_programs().and_then(|()| e2e::prepare()) {
-        Ok(clients) => {
-            let mut command = ignored_tests("deep_", filter);
-            clients.tell(&mut command);
-            steps.run_tests("deep tests", &mut command);
-        }
+    match test_command(filter) {
+        Ok(mut command) => _ = steps.run_tests("deep tests", &mut command),
         Err(reason) => steps.fail("deep tests", &reason),
     }
+}
+
+/// `UNDERPIN_BIN` replaces the debug build of the server, for example with a release build.
+fn test_command(filter: &str) -> Result<Command, String> {
+    let server = std::env::var_os("UNDERPIN_BIN").map(|it| server_at(it.as_ref())).transpose()?;
+    test_programs()?;
+    let mut command = ignored_tests("deep_", filter);
+    e2e::prepare()?.tell(&mut command);
+    if let Some(server) = server {
+        eprintln!("the tests start {}", server.display());
+        command.env("UNDERPIN_BIN", server);
+    }
+    Ok(command)
+}
+
+/// The absolute path of a server, because each test runs in the folder of its crate.
+fn server_at(path: &Path) -> Result<PathBuf, String> {
+    path.canonicalize().ok().filter(|it| it.is_file()).ok_or_else(|| {
+        format!("UNDERPIN_BIN is {path:?}, which is not a file; build it, or unset the variable")
+    })
 }
 
 /// Installs what only the deep tests need.
