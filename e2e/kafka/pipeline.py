@@ -18,7 +18,9 @@ from confluent_kafka.admin import AdminClient, NewTopic
 PARTITIONS, KEYS, GROUP = 3, 7, "pipeline"
 # A node that is frozen keeps its sockets open, so the clients must give up on it by themselves.
 IMPATIENT = {"socket_timeout_ms": 5000, "socket_connection_setup_timeout_ms": 3000, "log_level": 2}
-# Without a timeout, librdkafka can wait for ever for a coordinator that has left the cluster.
+# When all brokers are down, librdkafka forgets them by default, but can then wait indefinitely for
+# the forgotten coordinator, whatever the timeout. It does so with its own mock cluster too.
+WRITER = {"metadata_recovery_strategy": "none", "transaction_timeout_ms": 15000, **IMPATIENT}
 OFFSETS_TIMEOUT = 20
 
 
@@ -26,9 +28,7 @@ def work(number):
     """Runs until an error that needs a restart, as a supervised service does."""
     options = {"session_timeout_ms": 6000, "heartbeat_interval_ms": 300, **IMPATIENT}
     reader = consumer(GROUP, enable_auto_commit=False, group_instance_id=f"w{number}", **options)
-    writer = ck.Producer(
-        settings(transactional_id=f"w{number}", transaction_timeout_ms=15000, **IMPATIENT)
-    )
+    writer = ck.Producer(settings(transactional_id=f"w{number}", **WRITER))
     writer.init_transactions()
     reader.subscribe(["input"])
     while True:

@@ -151,6 +151,33 @@ fn a_backup_restores_records_at_their_offsets_and_the_groups() {
     succeed(new.python("restored.py").arg("check"));
 }
 
+/// Kafka lists a dead broker until its session expires, and librdkafka's transactions rely on that.
+#[test]
+fn a_restarted_node_lists_a_broker_that_is_still_down() {
+    let mut brokers = Brokers::start(3);
+    let all = brokers.addresses.clone();
+    let mut program = brokers.python("listed.py");
+    program.env("UNDERPIN_KAFKA", all.split(',').next().unwrap());
+    let mut listed = || String::from_utf8(program.output().unwrap().stdout).unwrap();
+    let servers = &mut brokers.servers;
+    let file = servers.data(0).join("services/listeners.json");
+
+    // A damaged file is written again.
+    servers.kill(0);
+    fs::create_dir_all(file.parent().unwrap()).unwrap();
+    fs::write(&file, b"{\"2\":[\xff").unwrap();
+    Cluster::start(servers, 0);
+    wait::until("the saved addresses of both other brokers", wait::READY, || {
+        let is_saved =
+            || fs::read_to_string(&file).is_ok_and(|it| it.matches("kafka").count() == 2);
+        (listed().trim() == all && is_saved()).then_some(())
+    });
+
+    servers.kill_all();
+    (0..2).for_each(|node| Cluster::start(servers, node));
+    assert_eq!(listed().trim(), all);
+}
+
 #[test]
 fn a_pipeline_is_exactly_once_while_a_node_and_workers_are_killed() {
     pipeline(&[Fault::Kill]);

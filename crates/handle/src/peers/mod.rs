@@ -38,7 +38,7 @@ pub struct Node {
     /// Whether it has announced a planned stop. It still serves, but should be given no new work.
     pub stopping: bool,
     /// Where clients reach its listeners without TLS, by name, such as `http` or `kafka`. They are
-    /// unknown for a node that this one has not reached since it started.
+    /// unknown for a node that this one has never reached.
     pub listeners: BTreeMap<String, Address>,
     /// Where clients reach its listeners with TLS.
     pub tls_listeners: BTreeMap<String, Address>,

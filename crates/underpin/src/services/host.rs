@@ -81,7 +81,7 @@ impl NodeHost {
             logins: Logins::new(access.policy.clone(), &metrics),
             database: adapter::database(world, Arc::new(LocalNode(node.clone()))),
             users: NodeUsers::new(node.clone(), accounts.clone(), access.clone(), dev),
-            nodes: Nodes::start(node.clone(), listeners),
+            nodes: Nodes::start(node.clone(), listeners, &directory),
             node,
             metrics,
             resources,

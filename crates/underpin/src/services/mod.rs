@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `host` | the node as services see it: database, logins, permissions |
 //! | `nodes` | the other nodes with their listeners, and calls to them |
+//! | `address_book` | keeps those listeners' addresses across a restart |
 //! | `users` | verifiers, access keys and changes of users |
 //! | `running`, `threads` | the listeners, and the threads that serve them |
 //! | `port`, `socket` | admit a listener's clients, and watch their streams |
@@ -12,6 +13,7 @@
 //! | `commands` | their commands on the command line |
 //! | `hooks` | their parts of `backup`, `restore` and `node remove` |
 
+mod address_book;
 pub mod commands;
 mod cut_off;
 pub mod hooks;

@@ -1,9 +1,10 @@
 //! The nodes of the cluster as services see them, and the calls between services.
 //!
-//! Membership and liveness come from the node's status. The addresses of a node's listeners are
-//! stored nowhere: each node is asked for its own, and says whether it is about to stop. Nothing
-//! runs until a service wants the list.
+//! Membership and liveness come from the node's status. Each node is asked for the addresses of its
+//! listeners, and says whether it is about to stop. Until it answers, it keeps its last known
+//! addresses. Nothing runs until a service wants the list.
 
+use super::address_book::AddressBook;
 use base::{Bytes, NodeId};
 use handle::Later;
 use handle::peers::{Address, CallError, Handler, Node, Transport};
@@ -12,6 +13,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -57,6 +59,7 @@ pub struct Nodes(Arc<Shared>);
 struct Shared {
     node: runtime::Cluster,
     calls: ServiceCalls,
+    addresses: AddressBook,
     list: Mutex<Option<(Arc<[Node]>, Instant)>>,
     refreshing: Arc<tokio::sync::Mutex<()>>,
     is_stopping: Arc<AtomicBool>,
@@ -64,7 +67,7 @@ struct Shared {
 
 impl Nodes {
     /// Call it inside the services' runtime.
-    pub fn start(node: runtime::Cluster, listeners: &Listeners) -> Nodes {
+    pub fn start(node: runtime::Cluster, listeners: &Listeners, directory: &Path) -> Nodes {
         let calls = ServiceCalls::start(node.clone());
         let answers = [false, true].map(|is_stopping| listeners.encode(is_stopping));
         let is_stopping = Arc::new(AtomicBool::new(false));
@@ -72,7 +75,9 @@ impl Nodes {
         let describe = move || answers[usize::from(flag.load(SeqCst))].clone();
         calls.serve(LISTENERS, Arc::new(move |_, _| Box::pin(ready(describe()))));
         let (list, refreshing) = Default::default();
-        let nodes = Nodes(Arc::new(Shared { node, calls, list, refreshing, is_stopping }));
+        let addresses = AddressBook::open(directory);
+        let nodes =
+            Nodes(Arc::new(Shared { node, calls, addresses, list, refreshing, is_stopping }));
         let own = nodes.clone();
         let refresh = move |_, _| {
             let refreshed = own.current_nodes();
@@ -143,7 +148,8 @@ impl Nodes {
         let mut list = Vec::new();
         for (member, question) in members.into_iter().zip(questions) {
             let (id, alive, draining) = (member.node.0, member.live, member.draining);
-            let known = previous.iter().find(|node| node.id == id).cloned().unwrap_or_default();
+            let known = previous.iter().find(|node| node.id == id).cloned();
+            let known = known.unwrap_or_else(|| self.0.addresses.node(id));
             let mut node = Node { id, zone: member.zone, alive, draining, ..known };
             if let Some(question) = question
                 && let Ok(Ok(answer)) = question.await
@@ -157,6 +163,7 @@ impl Nodes {
             }
             list.push(node);
         }
+        self.0.addresses.replace(list.iter().filter(|node| node.id != self.node()));
         let list: Arc<[Node]> = list.into();
         *self.0.list() = Some((Arc::clone(&list), Instant::now()));
         list
