@@ -18,12 +18,19 @@ const LISTED_WHILE_DOWN: Duration = Duration::from_secs(15);
 pub struct Outages(Mutex<BTreeMap<u64, Duration>>);
 
 impl Outages {
+    /// Notes which nodes are down, and returns since when they have been.
+    pub fn observe(&self, nodes: &[Node], now: Duration) -> BTreeMap<u64, Duration> {
+        let mut began = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let down = nodes.iter().filter(|node| !node.is_up());
+        *began = down.map(|node| (node.id, *began.get(&node.id).unwrap_or(&now))).collect();
+        began.clone()
+    }
+
     /// The brokers that are down, but must still be listed.
     pub fn recent(&self, nodes: &[Node], now: Duration, tls: bool) -> Vec<BrokerMetadata> {
-        let mut began = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let down = || nodes.iter().filter(|node| !node.is_up());
-        *began = down().map(|node| (node.id, *began.get(&node.id).unwrap_or(&now))).collect();
-        let recent = down().filter(|node| now < began[&node.id] + LISTED_WHILE_DOWN);
+        let began = self.observe(nodes, now);
+        let down = nodes.iter().filter(|node| !node.is_up());
+        let recent = down.filter(|node| now < began[&node.id] + LISTED_WHILE_DOWN);
         recent.filter_map(|node| describe(node, tls)).collect()
     }
 }

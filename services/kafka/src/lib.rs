@@ -78,6 +78,8 @@ fn start(context: &Context) -> Result<Started, String> {
     let (db, one, other) = (context.database(), broker.clone(), broker.clone());
     db.spawn(supervise("kafka-transactions", move || sweeper::transactions(one.clone())));
     db.spawn(supervise("kafka-groups", move || sweeper::groups(other.clone())));
+    let observer = broker.clone();
+    db.spawn(supervise("kafka-outages", move || sweeper::outages(observer.clone())));
     let serve: StreamHandler =
         Arc::new(move |stream, client| Box::pin(connection::serve(broker.clone(), stream, client)));
     Ok(Started { streams: vec![(LISTENER.name, serve)], ..Started::default() })

@@ -11,6 +11,16 @@ const WHILE_OPEN: Duration = Duration::from_secs(1);
 const WHILE_USED: Duration = Duration::from_secs(3);
 /// How often a node looks for work that a dead node has left.
 const IDLE: Duration = Duration::from_secs(60);
+/// How often a node notes which brokers are down.
+const OUTAGE_CHECK: Duration = Duration::from_secs(1);
+
+/// Notes when outages begin and end. Requests alone would miss that a broker was back between two.
+pub async fn outages(broker: Arc<Broker>) {
+    loop {
+        broker.db.sleep(OUTAGE_CHECK).await;
+        broker.outages.observe(&broker.context.nodes().await, broker.db.now());
+    }
+}
 
 /// Ends the transactions whose time is over. While any is open, each node that has served a client
 /// checks each second. A node without clients only looks once a minute.

@@ -8,6 +8,7 @@ mod encoding;
 mod groups;
 mod input;
 mod migration;
+mod outages;
 mod reconciliation;
 mod records;
 mod transactions;
