@@ -18,6 +18,11 @@ const LISTED_WHILE_DOWN: Duration = Duration::from_secs(15);
 pub struct Outages(Mutex<BTreeMap<u64, Duration>>);
 
 impl Outages {
+    /// Whether all nodes were up when they were last observed.
+    pub fn is_empty(&self) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+    }
+
     /// Notes which nodes are down, and returns since when they have been.
     pub fn observe(&self, nodes: &[Node], now: Duration) -> BTreeMap<u64, Duration> {
         let mut began = self.0.lock().unwrap_or_else(PoisonError::into_inner);

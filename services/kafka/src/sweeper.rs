@@ -11,14 +11,17 @@ const WHILE_OPEN: Duration = Duration::from_secs(1);
 const WHILE_USED: Duration = Duration::from_secs(3);
 /// How often a node looks for work that a dead node has left.
 const IDLE: Duration = Duration::from_secs(60);
-/// How often a node notes which brokers are down.
+/// How often a node checks whether a broker that was down is back.
 const OUTAGE_CHECK: Duration = Duration::from_secs(1);
 
-/// Notes when outages begin and end. Requests alone would miss that a broker was back between two.
+/// Notes when outages end. Requests alone would miss that a broker was back between two. Listing
+/// the nodes sends messages, so an idle node only looks for new outages when it sweeps its groups.
 pub async fn outages(broker: Arc<Broker>) {
     loop {
         broker.db.sleep(OUTAGE_CHECK).await;
-        broker.outages.observe(&broker.context.nodes().await, broker.db.now());
+        if !broker.outages.is_empty() {
+            broker.outages.observe(&broker.context.nodes().await, broker.db.now());
+        }
     }
 }
 
@@ -54,9 +57,11 @@ pub async fn groups(broker: Arc<Broker>) {
 }
 
 async fn sweep_groups(broker: &Broker) -> Result<(), Code> {
-    if crate::brokers::coordinator(&broker.context.nodes().await, "").is_none() {
+    let nodes = broker.context.nodes().await;
+    if crate::brokers::coordinator(&nodes, "").is_none() {
         return Ok(());
     }
+    broker.outages.observe(&nodes, broker.db.now());
     for (name, group) in broker.topics.groups().list().await? {
         let is_kafkas = matches!(group.kind.as_str(), "classic" | "consumer");
         if !is_kafkas || !broker.groups.coordinates(&name).await {

@@ -14,7 +14,7 @@ async fn an_outage_is_timed_although_no_client_asks() {
         let answer: MetadataResponse = client.call(Api::Metadata, 1, request).await;
         Vec::from_iter(answer.brokers.iter().map(|broker| broker.id))
     };
-    stay(false, 20).await;
+    stay(false, 80).await;
     assert_eq!(listed().await, [1, 2]);
     stay(true, 20).await;
     stay(false, 10).await;
