@@ -105,7 +105,7 @@ fn zookeeper(steps: &mut Steps) {
 /// The ignored tests whose names begin with `deep_`, one at a time.
 fn tests(steps: &mut Steps, filter: &str) {
     match test_command(filter) {
-        Ok(mut command) => _ = steps.run_tests("deep tests", &mut command),
+        Ok(mut command) => steps.run_tests("deep tests", &mut command),
         Err(reason) => steps.fail("deep tests", &reason),
     }
 }
