@@ -11,7 +11,7 @@ ROLES = [
     *["sql-writer", "sql-collector", "sql-expiry", "sql-heartbeat", "sql-changefeeds"],
     *["kafka-transactions", "kafka-groups", "kafka-group", "topics-tidying", "topics-timers"],
     *["files-polling", "files-lifecycle", "coordinator", "monitor", "history", "overview"],
-    "kafka-presence",
+    *["kafka-presence", "kafka-outages"],
 ]
 
 

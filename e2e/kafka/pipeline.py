@@ -18,9 +18,11 @@ from confluent_kafka.admin import AdminClient, NewTopic
 PARTITIONS, KEYS, GROUP = 3, 7, "pipeline"
 # A node that is frozen keeps its sockets open, so the clients must give up on it by themselves.
 IMPATIENT = {"socket_timeout_ms": 5000, "socket_connection_setup_timeout_ms": 3000, "log_level": 2}
+WRITER = {"transaction_timeout_ms": 15000, **IMPATIENT}
 # When all brokers are down, librdkafka forgets them by default, but can then wait indefinitely for
 # the forgotten coordinator, whatever the timeout. It does so with its own mock cluster too.
-WRITER = {"metadata_recovery_strategy": "none", "transaction_timeout_ms": 15000, **IMPATIENT}
+if "UNDERPIN_KILLS_ALL" in os.environ:
+    WRITER["metadata_recovery_strategy"] = "none"
 OFFSETS_TIMEOUT = 20
 
 

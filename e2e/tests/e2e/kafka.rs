@@ -3,6 +3,7 @@
 use serde_json::Value;
 use std::fs;
 use std::process::{Command, Stdio};
+use std::time::Instant;
 use underpin_e2e::cluster::{self, Cluster, Servers, Setup};
 use underpin_e2e::process::Process;
 use underpin_e2e::{http, place, resp, wait};
@@ -157,28 +158,35 @@ fn a_restarted_node_lists_a_broker_that_is_still_down() {
     let mut brokers = Brokers::start(3);
     let all = brokers.addresses.clone();
     let mut program = brokers.python("listed.py");
-    program.env("UNDERPIN_KAFKA", all.split(',').next().unwrap());
-    let mut listed = || String::from_utf8(program.output().unwrap().stdout).unwrap();
+    let mut listed_by = |node| {
+        let address = all.split(',').nth(node).unwrap();
+        let output = program.env("UNDERPIN_KAFKA", address).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+    };
     let servers = &mut brokers.servers;
-    let file = servers.data(0).join("services/listeners.json");
+    let files = [0, 1].map(|node| servers.data(node).join("services/listeners.json"));
 
     // A damaged file is written again.
     servers.kill(0);
-    fs::create_dir_all(file.parent().unwrap()).unwrap();
-    fs::write(&file, b"{\"2\":[\xff").unwrap();
+    fs::create_dir_all(files[0].parent().unwrap()).unwrap();
+    fs::write(&files[0], b"{\"2\":[\xff").unwrap();
     Cluster::start(servers, 0);
-    wait::until("the saved addresses of both other brokers", wait::READY, || {
-        let is_saved =
-            || fs::read_to_string(&file).is_ok_and(|it| it.matches("kafka").count() == 2);
-        (listed().trim() == all && is_saved()).then_some(())
-    });
+    for (node, file) in files.iter().enumerate() {
+        let is_saved = || fs::read_to_string(file).is_ok_and(|it| it.matches("kafka").count() == 2);
+        wait::until("the saved addresses of both other brokers", wait::READY, || {
+            (listed_by(node) == all && is_saved()).then_some(())
+        });
+    }
 
-    servers.kill_all();
-    let restarted = std::time::Instant::now();
-    (0..2).for_each(|node| Cluster::start(servers, node));
-    // After 15 seconds, the broker is rightly left out.
-    let (listed, is_late) = (listed(), restarted.elapsed().as_secs() >= 15);
-    assert!(listed.trim() == all || is_late, "{listed}");
+    // After 15 seconds the broker may be left out, so a late answer without it proves nothing.
+    let listed = wait::until("a conclusive answer", 4 * wait::READY, || {
+        servers.kill_all();
+        let restarted = Instant::now();
+        (0..2).for_each(|node| Cluster::start(servers, node));
+        Some(listed_by(0)).filter(|it| *it == all || restarted.elapsed().as_secs() < 15)
+    });
+    assert_eq!(listed, all);
 }
 
 #[test]
@@ -205,8 +213,11 @@ enum Fault {
 fn pipeline(faults: &[Fault]) {
     let mut brokers = Brokers::start(3);
     let log = brokers.servers.home(0).join("pipeline.log");
-    let mut program =
-        Process::start_reading(&mut brokers.python("pipeline.py"), &log, Stdio::piped());
+    let mut command = brokers.python("pipeline.py");
+    if faults.iter().any(|fault| matches!(fault, Fault::KillAll)) {
+        command.env("UNDERPIN_KILLS_ALL", "1");
+    }
+    let mut program = Process::start_reading(&mut command, &log, Stdio::piped());
     let servers = &mut brokers.servers;
     await_progress(servers, 0, &mut program);
     for (round, fault) in faults.iter().enumerate() {
