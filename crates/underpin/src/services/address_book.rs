@@ -1,6 +1,6 @@
 //! The other nodes' listeners, kept in a file for those that are down when this node starts.
 //!
-//! Kafka's clients hang if a broker vanishes from the metadata at once. The file is only a cache:
+//! librdkafka can hang if a broker vanishes from the metadata at once. The file is only a cache:
 //! a node's own answer replaces its entry, and a file that cannot be read counts as empty.
 
 use handle::peers::{Address, Node};
@@ -60,6 +60,7 @@ async fn keep_saved(directory: PathBuf, mut changes: watch::Receiver<Entries>) {
         if let Ok(Err(error)) = saved {
             tracing::debug!(%error, "could not save the addresses of the other nodes");
             tokio::time::sleep(RETRY).await;
+            // The write is tried again, unless the address book has been dropped.
             if changes.has_changed().is_ok() {
                 changes.mark_changed();
             }
