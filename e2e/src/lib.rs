@@ -18,6 +18,7 @@
 //! | [`redis`] | Redis as the oracle |
 //! | [`busy`], [`same`] | a Redis that is full and written to; what differs between two servers |
 //! | [`database`] | MariaDB and PostgreSQL |
+//! | [`debian`] | applications that are unpacked instead of installed |
 //! | [`mysql`] | MySQL and MariaDB with a binlog |
 //! | [`writers`] | writers that remember what they were told |
 //! | [`oracle`] | random requests to Redis and to Underpin, compared byte by byte |
@@ -39,6 +40,7 @@ pub mod cluster;
 pub mod control;
 pub mod crowd;
 pub mod database;
+pub mod debian;
 pub mod files;
 pub mod gate;
 pub mod http;

@@ -8,7 +8,7 @@ use underpin_e2e::files::succeed;
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
 use underpin_e2e::sql::SqlServers;
-use underpin_e2e::wait;
+use underpin_e2e::{debian, wait};
 
 const LONG: Duration = Duration::from_secs(300);
 
@@ -188,13 +188,7 @@ fn deep_typeorm_migrates_and_queries() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_wordpress_installs_and_publishes() {
-    let folder = place::target().join("deep-wordpress");
-    if !folder.join("usr").exists() {
-        std::fs::create_dir_all(&folder).unwrap();
-        let unpack = "apt-get download wordpress wordpress-theme-twentytwentythree &&
-                      for package in *.deb; do dpkg -x $package .; done";
-        succeed(Command::new("sh").args(["-c", unpack]).current_dir(&folder));
-    }
+    let folder = debian::unpacked("wordpress", &["wordpress", "wordpress-theme-twentytwentythree"]);
     succeed(SqlServers::start(1).pytest("test_wordpress.py").env("UNDERPIN_WORDPRESS", folder));
 }
 

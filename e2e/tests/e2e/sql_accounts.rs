@@ -1,11 +1,10 @@
 //! Accounts, the catalogs about them, and the tools and applications of Debian that use them.
 
 use std::path::PathBuf;
-use std::process::Command;
 use underpin_e2e::cluster::Cluster;
 use underpin_e2e::files::succeed;
 use underpin_e2e::sql::SqlServers;
-use underpin_e2e::{place, wait};
+use underpin_e2e::{debian, wait};
 
 const ENFORCE: &str = "account_hosts = \"enforce\"";
 
@@ -66,16 +65,8 @@ fn deep_roundcube_powerdns_and_bacula_install_and_work() {
     succeed(enforcing().pytest("test_applications.py").env("UNDERPIN_DEBIAN", packages));
 }
 
-/// The folder with the packages of `applications/packages.txt`. Installing them would start servers.
+/// The folder with the packages of `applications/packages.txt`.
 fn unpacked() -> PathBuf {
-    static ONE_AT_A_TIME: std::sync::Mutex<()> = std::sync::Mutex::new(());
-    let (_turn, folder) = (ONE_AT_A_TIME.lock(), place::target().join("deep-sql-applications"));
-    if !folder.join("unpacked").exists() {
-        std::fs::create_dir_all(&folder).unwrap();
-        let unpack = "apt-get download \"$@\" && for it in *.deb; do dpkg -x $it . || exit; done &&
-                      touch unpacked";
-        let packages = include_str!("../../sql/applications/packages.txt").lines();
-        succeed(Command::new("sh").args(["-c", unpack, "sh"]).args(packages).current_dir(&folder));
-    }
-    folder
+    let packages = include_str!("../../sql/applications/packages.txt").lines();
+    debian::unpacked("sql-applications", &Vec::from_iter(packages))
 }

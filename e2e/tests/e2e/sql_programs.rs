@@ -1,14 +1,12 @@
 //! Stored procedures, functions, triggers and events. The clients' code is in `e2e/sql`.
 
 use std::net::TcpStream;
-use std::process::Command;
 use std::time::Duration;
 use underpin_e2e::cluster::{self, Cluster};
 use underpin_e2e::files::succeed;
 use underpin_e2e::mysql::MySql;
-use underpin_e2e::place::Folder;
 use underpin_e2e::sql::SqlServers;
-use underpin_e2e::wait;
+use underpin_e2e::{debian, wait};
 
 const LONG: Duration = Duration::from_secs(300);
 
@@ -121,9 +119,8 @@ fn deep_programs_are_dumped_imported_and_replicated_with_mysql() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_zabbix_and_pt_online_schema_change_use_triggers() {
-    let (folder, nodes) = (Folder::new("zabbix"), SqlServers::start(1));
-    let unpack = "apt-get download zabbix-server-mysql && dpkg -x zabbix-server-mysql*.deb .";
-    succeed(Command::new("sh").args(["-c", unpack]).current_dir(folder.path()));
+    let (folder, nodes) =
+        (debian::unpacked("zabbix", &["zabbix-server-mysql"]), SqlServers::start(1));
     let schema = folder.join("usr/share/zabbix-server-mysql/schema.sql.gz");
     succeed(nodes.pytest("test_programs_in_tools.py").env("ZABBIX_SCHEMA", schema));
 }

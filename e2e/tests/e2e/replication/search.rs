@@ -5,12 +5,11 @@ use super::servers::{Client, MySql, PATIENCE, Underpin, output, text};
 use super::{BY_GTID, LEDGER};
 use mysql::prelude::Queryable;
 use std::fs::File;
-use std::process::Command;
 use underpin_e2e::cluster::Cluster;
 use underpin_e2e::files::succeed;
-use underpin_e2e::place::{self, Folder};
+use underpin_e2e::place::Folder;
 use underpin_e2e::sql::SqlServers;
-use underpin_e2e::wait;
+use underpin_e2e::{debian, wait};
 
 const TABLES: &str = "USE shop;
 CREATE TABLE docs (id INT PRIMARY KEY, s TEXT, z TEXT, FULLTEXT (s)) ENCRYPTION = 'N';
@@ -189,12 +188,6 @@ fn deep_generated_searches_and_partitions_agree_with_mysql() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_mediawiki_installs_and_finds_a_page() {
-    let folder = place::target().join("deep-mediawiki");
-    if !folder.join("usr").exists() {
-        std::fs::create_dir_all(&folder).unwrap();
-        let unpack = "apt-get download mediawiki mediawiki-classes &&
-                      for package in *.deb; do dpkg -x $package .; done";
-        succeed(Command::new("sh").args(["-c", unpack]).current_dir(&folder));
-    }
+    let folder = debian::unpacked("mediawiki", &["mediawiki", "mediawiki-classes"]);
     succeed(SqlServers::start(1).pytest("test_mediawiki.py").env("UNDERPIN_MEDIAWIKI", folder));
 }
