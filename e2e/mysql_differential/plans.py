@@ -10,6 +10,7 @@ import dataclasses
 import re
 import sys
 from collections import Counter
+from datetime import UTC, datetime
 from random import Random
 
 import prepared
@@ -144,7 +145,7 @@ class Comparison:
         settings = choices[:1] if self.arguments.quick else choices
         plans = [(flags, self.run_with(flags, run, text)) for flags in settings]
         self.counts["plans given up"] += sum(each is None for _, each in plans)
-        settings, seen = zip(*(plan for plan in plans if plan[1] is not None), strict=True)
+        seen = [answers for _, answers in plans if answers is not None]
         self.counts["plans compared"] += len(seen)
         if all(each == expected for each in seen):
             return
@@ -152,7 +153,10 @@ class Comparison:
             self.counts["explained by MySQL's plan"] += 1
             return
         self.counts["differences"] += 1
-        flags = next(flags for flags, each in zip(settings, seen, strict=True) if each != expected)
+        flags, wrong = next(plan for plan in plans if plan[1] not in (None, expected))
+        # A fault that depends on timing does not repeat, so these answers are its only record.
+        print(f"\nDifference at {datetime.now(UTC):%T.%f} UTC in {self.place}: {text}{note}")
+        print_differences(expected, wrong)
         self.report(text, run, flags, note)
 
     def run_with(self, flags, run, text):
@@ -181,8 +185,11 @@ class Comparison:
             seen = self.run_with(flags, run, text)
             return seen not in (None, expected) and not self.is_plain_answer(run, text, seen)
 
+        if not differs(text):
+            print(f"  with {', '.join(flags)}; it does not repeat, or MySQL refuses it", flush=True)
+            return
         text = shrink(text, differs) if not note else text
-        print(f"\nDifference in {self.place}: {text}{note}")
+        print(f"  reduced to: {text}")
         if differs(text, []):
             print("  also with all flags off")
         else:
@@ -190,12 +197,15 @@ class Comparison:
             print(
                 f"  with {', '.join(flags)}; it needs {', '.join(needed) or 'none of them alone'}"
             )
-        answers = run(self.mysql, text), self.run_with(flags, run, text)
-        for expected, seen in zip(*answers, strict=False):
-            servers.print_difference("MySQL", expected, seen, 300)
+        print_differences(run(self.mysql, text), self.run_with(flags, run, text))
         for table in self.tables:
             if re.search(rf"\b{table.name}\b", text):
                 print(f"  {table}", flush=True)
+
+
+def print_differences(expected, seen):
+    for theirs, ours in zip(expected, seen, strict=False):
+        servers.print_difference("MySQL", theirs, ours, 300)
 
 
 def must(connection, statement):
