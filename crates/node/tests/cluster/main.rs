@@ -13,6 +13,7 @@ mod failover;
 mod groups;
 mod index;
 mod large;
+mod large_reads;
 mod leaderless;
 mod levels;
 mod many_shards;

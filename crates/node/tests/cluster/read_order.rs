@@ -64,7 +64,7 @@ fn count_keys() -> Call {
     Call::Walk(WalkRequest { bucket: Bucket(0), walk: Walk::Count })
 }
 
-fn answer_fetches(cluster: &mut Cluster, node: NodeId) {
+pub fn answer_fetches(cluster: &mut Cluster, node: NodeId) {
     let fetches = cluster.silent.remove(&node).unwrap();
     assert!(!fetches.is_empty(), "no read has waited for rows");
     for (id, fetch) in fetches {

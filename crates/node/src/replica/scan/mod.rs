@@ -93,7 +93,8 @@ struct Reading {
     applied: Stamp,
     /// The piece that waits for rows, with the engine's keys that were asked for.
     next: Option<(Batch, Vec<Bytes>)>,
-    /// Those rows.
+    /// All rows that were fetched for that piece. It needs further fetches if a flush, a write or an
+    /// eviction takes some of its other rows out of the cache meanwhile.
     rows: BTreeMap<Bytes, Option<Bytes>>,
 }
 
@@ -461,7 +462,7 @@ impl Scans {
         match self.scans.get_mut(&id).map(|scan| &mut scan.purpose) {
             Some(Purpose::Read(reading)) => {
                 let asked = reading.next.iter().flat_map(|(_, asked)| asked.iter().cloned());
-                reading.rows = asked.zip(rows).collect();
+                reading.rows.extend(asked.zip(rows));
             }
             Some(Purpose::Value(value)) => value.learn(rows),
             _ => {}
