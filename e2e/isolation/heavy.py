@@ -189,8 +189,9 @@ LOADS = {
     ),
     "SQL: a huge pattern": statement("SELECT 'a' REGEXP REPEAT('\\\\w', 30000000)"),
     "SQL: CONCAT": statement(f"SELECT CONCAT({', '.join(['REPEAT(7, 60000000)'] * 60)})"),
+    # Built ahead, because joining it in threads would hold the GIL and stall the other clients.
     "SQL: a long IN list": statement(
-        lambda: f"SELECT * FROM d.t WHERE id IN ({','.join(map(str, range(1_000_000)))})"
+        f"SELECT * FROM d.t WHERE id IN ({','.join(map(str, range(1_000_000)))})"
     ),
     "SQL: the largest packet": statement(lambda: f"SELECT LENGTH('{'a' * 63 * MIB}')"),
     "SQL: a packet too large": statement(lambda: f"SELECT LENGTH('{'a' * 65 * MIB}')"),
