@@ -62,7 +62,7 @@ pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
     }
     let mut spans = spans_of(&scan.layout, &scan.probes, run).await?;
     if !scan.tactics.narrowings.is_empty() {
-        spans = Box::pin(narrowed(scan, spans, |_| true, run)).await;
+        spans = Box::pin(narrowed(scan, spans, run)).await;
     }
     let locks = scan.lock.is_some() || run.transaction.isolation() == Isolation::Serializable;
     if locks && scan.layout.table.kind == TableKind::Offsets {
@@ -94,7 +94,7 @@ pub(super) async fn optional_scan_spans(scan: &Scan, run: &mut Run<'_>) -> Optio
         return None;
     }
     let spans = optional_spans(&scan.layout, &scan.probes, run).await?;
-    Some(narrowed(scan, spans, is_known, run).await)
+    Some(narrowed(scan, spans, run).await)
 }
 
 async fn spans_of(layout: &Layout, probes: &[Probe], run: &mut Run<'_>) -> Result<Vec<Span>> {
@@ -116,17 +116,10 @@ async fn spans_of(layout: &Layout, probes: &[Probe], run: &mut Run<'_>) -> Resul
     Ok(spans)
 }
 
-/// Cuts spans down to the keys that each of the scan's usable narrowings finds too.
-async fn narrowed(
-    scan: &Scan,
-    mut spans: Vec<Span>,
-    is_usable: fn(&Probe) -> bool,
-    run: &mut Run<'_>,
-) -> Vec<Span> {
+/// Cuts spans down to the keys that each of the scan's narrowings finds too.
+async fn narrowed(scan: &Scan, mut spans: Vec<Span>, run: &mut Run<'_>) -> Vec<Span> {
     for probes in &scan.tactics.narrowings {
-        if probes.iter().all(is_usable)
-            && let Some(allowed) = optional_spans(&scan.layout, probes, run).await
-        {
+        if let Some(allowed) = optional_spans(&scan.layout, probes, run).await {
             spans = within(&spans, allowed.into_iter().map(|span| span.range));
         }
     }

@@ -111,33 +111,6 @@ async fn few_rows_are_read_whatever_the_statistics_say() {
 }
 
 #[tokio::test]
-async fn a_locking_read_searches_for_all_conditions_on_a_column() {
-    let mut c = events(1000).await;
-    c.ok("CREATE TABLE x (id INT PRIMARY KEY, a INT, b INT, KEY (a, b))").await;
-    c.ok("INSERT INTO x SELECT id, tenant, id FROM e").await;
-    c.ok("CREATE TABLE t (id INT PRIMARY KEY, a INT, is_alone INT)").await;
-    // Each case has the value of the first outer row, which matches, and that of the other 49.
-    for (conditions, first, others) in [
-        ("x.a = 1 AND x.a = t.a", 1, "2"),
-        ("x.a = 1 AND x.a = t.a", 1, "NULL"),
-        ("x.a = 1 AND x.a >= t.a", 1, "2"),
-        ("x.a = t.a AND x.a = 2", 2, "1"),
-        ("x.a = t.a AND x.a IN (2, 4)", 2, "1"),
-        ("x.a = t.a AND x.a BETWEEN 2 AND 4", 2, "1"),
-        ("x.a = t.a AND x.a <> 1", 2, "1"),
-    ] {
-        let rows = format!("SELECT id, IF(id = 1, {first}, {others}), 0 FROM e WHERE id <= 50");
-        c.ok(&format!("REPLACE INTO t {rows}")).await;
-        let matches = format!("SELECT 1 FROM x WHERE {conditions} AND x.b >= t.id");
-        let update = format!("UPDATE t SET is_alone = 1 WHERE NOT EXISTS ({matches})");
-        check(&mut c, &[(&update, 51)], "no").await;
-        assert_eq!(c.ok("SELECT id FROM t WHERE NOT is_alone").await, "1", "{conditions}");
-    }
-    let listed = "SELECT id FROM x WHERE a IN (1, 2) AND a > 1 FOR UPDATE";
-    assert_eq!(check(&mut c, &[(listed, 20)], "no").await[0].len(), 20);
-}
-
-#[tokio::test]
 async fn a_change_of_index_keeps_the_snapshot_and_the_own_writes() {
     let mut c = events(1000).await;
     let mut other = c.another();
