@@ -146,6 +146,7 @@ class Comparison:
         plans = [(flags, self.run_with(flags, run, text)) for flags in settings]
         self.counts["plans given up"] += sum(each is None for _, each in plans)
         seen = [answers for _, answers in plans if answers is not None]
+        assert seen, f"even the plan without a limit was given up: {text}"
         self.counts["plans compared"] += len(seen)
         if all(each == expected for each in seen):
             return
