@@ -20,7 +20,8 @@ fn read_during(meanwhile: fn(&mut Cluster)) {
     let cluster = &mut Cluster::new(1, &options);
     cluster.set(1, "cached", "old");
     flush(cluster);
-    let mut expected = vec![cluster.get(1, "cached"); 2_000];
+    let mut expected = vec![kv::Answer::Bytes(text("old")); 2_000];
+    assert_eq!(cluster.get(1, "cached"), expected[0]); // This read fills the cache.
     let mut ops = vec![(Bucket(0), Op::Get(text("cached"))); expected.len()];
     (ops[0].1, expected[0]) = (Op::Get(text("absent")), kv::Answer::Nil);
 
