@@ -16,7 +16,8 @@ static int is_segment(int file) {
         return 0;
     }
     path[length] = 0;
-    return strstr(path, "/wal/") != NULL && strstr(path, "/spare-") == NULL;
+    const char *name = strrchr(path, '/');
+    return strstr(path, "/wal/") != NULL && strstr(name, ".log") != NULL;
 }
 
 static int sync_or_fail(const char *name, int file) {
