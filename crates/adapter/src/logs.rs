@@ -2,9 +2,13 @@
 
 use crate::{Link, unexpected};
 use api::{Call, Reply, log};
+use base::ShardId;
 use handle::Later;
 use handle::db::Error;
-use handle::db::log::{Answer, LogBackend, LogId, PARTITIONS_MAX, Placement, Query, Write};
+use handle::db::log::{
+    Answer, Generation, LogBackend, LogId, PARTITIONS_MAX, Placement, Query, Write,
+};
+use state::kv;
 use state::meta::{Command, Replicated};
 use std::time::Duration;
 
@@ -36,6 +40,25 @@ impl LogBackend for Link {
     fn delete(&self, set: u128, timeout: Duration) -> Later<Result<(), Error>> {
         let call = Call::Members(Box::new(Command::DropLogs { set }));
         self.later(|link| async move { link.call(call, timeout).await.map(drop) })
+    }
+
+    /// The generation of a set is the number of its newest shard.
+    fn compare_and_delete(
+        &self,
+        set: u128,
+        seen: Generation,
+        timeout: Duration,
+    ) -> Later<Result<Option<Generation>, Error>> {
+        let call = Call::Members(Box::new(Command::DropLogsUpTo { set, newest: ShardId(seen.0) }));
+        self.later(|link| async move {
+            let reply = link.call(call, timeout).await?;
+            if let Reply::Kv(kv::Outcome::Answers(answers)) = &reply
+                && let [kv::Answer::Integer(shard)] = answers[..]
+            {
+                return Ok(Some(Generation(shard as u64)));
+            }
+            if reply == Reply::Done { Ok(None) } else { Err(unexpected(&reply)) }
+        })
     }
 
     fn list(&self, set: Option<u128>, timeout: Duration) -> Later<Result<Vec<Placement>, Error>> {

@@ -26,6 +26,7 @@ use handle::db::{self, Bucket, Database, Range, Version, Write};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tombstone::Tombstone;
 
 pub(crate) const TOPICS: Bucket = Bucket::system("_topics");
 const FORMAT: u8 = 1;
@@ -378,13 +379,13 @@ impl Catalog {
             }
             txn.delete(&TOPICS, name_key(name));
             txn.delete(&TOPICS, id_key("id", topic.id));
-            txn.set(&TOPICS, id_key("deleted", topic.id), encode_row(|row| row.u64(now_ms)));
+            let tombstone = Tombstone::write(&self.db, &txn, topic.id, now_ms);
             let former = Write::set_with_ttl(encode_row(|_| {}), FORMER_NAME_LASTS);
             txn.write(&TOPICS, former_key(name), former);
             txn.set(&TOPICS, CHANGED, encode_row(|row| row.u64(self.db.random())));
-            Ok(topic)
+            Ok((topic, tombstone))
         };
-        let topic = match self.db.with_timeout(FIRST_TRY).transact(delete).await {
+        let (topic, tombstone) = match self.db.with_timeout(FIRST_TRY).transact(delete).await {
             Err(Error::Failed(error @ db::Error::NotDone(_))) => {
                 // A full disk refuses the row of the deleted topic, so the records must go first.
                 if error.is_disk_full() {
@@ -397,9 +398,9 @@ impl Catalog {
         self.remember(name, None, None);
         self.cache().all = None;
         let noticed_at = self.db.now() + CHANGES_NOTICED;
-        let deleted = self.db.delete_logs(topic.id).await;
+        let deleted = tombstone.complete_deletion().await;
         self.db.sleep(noticed_at.saturating_sub(self.db.now())).await;
-        Ok(deleted.map(|()| topic)?)
+        deleted.map(|()| topic)
     }
 
     /// Makes a topic's logs match its row. If the row changes meanwhile, it starts again.

@@ -30,6 +30,14 @@ pub trait LogBackend: Send + Sync {
     /// Deletes the logs of a set, if it has any.
     fn delete(&self, set: u128, timeout: Duration) -> Later<Result<(), Error>>;
 
+    /// Deletes the logs of a set, or returns its generation if that is later than `seen`.
+    fn compare_and_delete(
+        &self,
+        set: u128,
+        seen: Generation,
+        timeout: Duration,
+    ) -> Later<Result<Option<Generation>, Error>>;
+
     /// Where the logs of one set or of all sets are.
     fn list(&self, set: Option<u128>, timeout: Duration) -> Later<Result<Vec<Placement>, Error>>;
 
@@ -39,6 +47,11 @@ pub trait LogBackend: Send + Sync {
     /// Reads a log. The timeout begins after a read's waiting time.
     fn query(&self, log: LogId, query: Query, timeout: Duration) -> Later<Result<Answer, Error>>;
 }
+
+/// A number that grows whenever a set gains a log, also after all its logs were deleted. The default
+/// is earlier than that of any set with logs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Generation(pub u64);
 
 /// Where a log is, as far as this node knows. It may be slightly out of date.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,6 +111,24 @@ impl Database {
     pub fn delete_logs(&self, set: u128) -> Pending<'_, Result<(), Error>> {
         Box::pin(async move {
             self.repeat(|time_left| self.backend.logs().delete(set, time_left)).await
+        })
+    }
+
+    /// Like [`Database::delete_logs`], unless the set has a later generation than `seen`. In that case
+    /// it deletes nothing and returns that generation.
+    ///
+    /// Use it for a set that may be created again. Begin with the default generation, go on with each
+    /// that is returned, and check before every call that the set is still unwanted. However late a
+    /// request arrives, it then spares the logs that were created after its check. While some nodes
+    /// run a version without this request, `seen` is ignored.
+    pub fn compare_and_delete_logs(
+        &self,
+        set: u128,
+        seen: Generation,
+    ) -> Pending<'_, Result<Option<Generation>, Error>> {
+        Box::pin(async move {
+            let logs = self.backend.logs();
+            self.repeat(|time_left| logs.compare_and_delete(set, seen, time_left)).await
         })
     }
 

@@ -1,7 +1,9 @@
 //! The logs of [`Memory`](super::Memory): the real state machine, with its files in memory.
 
 use super::Error;
-use super::log::{Answer, LogBackend, LogId, PARTITIONS_MAX, Placement, Query, Rejection, Write};
+use super::log::{
+    Answer, Generation, LogBackend, LogId, PARTITIONS_MAX, Placement, Query, Rejection, Write,
+};
 use super::memory::{EPOCH, POLL};
 use crate::task::locked;
 use crate::world::{Later, World};
@@ -18,18 +20,20 @@ const MISSING: Answer = Answer::Rejected(Rejection::NoSuchLog);
 pub(super) struct MemoryLogs {
     world: Arc<dyn World>,
     logs: Arc<Mutex<Logs>>,
+    /// Of each set that has ever had a log.
+    generations: Arc<Mutex<BTreeMap<u128, Generation>>>,
 }
 
 impl MemoryLogs {
     pub fn new(world: Arc<dyn World>) -> MemoryLogs {
-        MemoryLogs { world, logs: Arc::default() }
+        MemoryLogs { world, logs: Arc::default(), generations: Arc::default() }
     }
 
     fn request<T>(
         &self,
         work: impl FnOnce(&mut Logs, u64) -> Result<T, Error> + Send + 'static,
     ) -> Later<Result<T, Error>> {
-        let MemoryLogs { world, logs } = self.clone();
+        let MemoryLogs { world, logs, .. } = self.clone();
         Box::pin(async move {
             world.sleep(Duration::ZERO).await;
             work(&mut locked(&logs), (EPOCH + world.now()).as_millis() as u64)
@@ -39,9 +43,13 @@ impl MemoryLogs {
 
 impl LogBackend for MemoryLogs {
     fn create(&self, set: u128, count: u32, _: Duration) -> Later<Result<(), Error>> {
+        let generations = self.generations.clone();
         self.request(move |logs, _| {
             if !(1..=PARTITIONS_MAX).contains(&count) {
                 return Err(Error::Refused(format!("a set has 1 to {PARTITIONS_MAX} logs")));
+            }
+            if !logs.contains_key(&LogId { set, partition: count - 1 }) {
+                locked(&generations).entry(set).or_default().0 += 1;
             }
             for partition in 0..count {
                 logs.entry(LogId { set, partition }).or_default();
@@ -62,6 +70,23 @@ impl LogBackend for MemoryLogs {
         })
     }
 
+    fn compare_and_delete(
+        &self,
+        set: u128,
+        seen: Generation,
+        _: Duration,
+    ) -> Later<Result<Option<Generation>, Error>> {
+        let generations = self.generations.clone();
+        self.request(move |logs, _| {
+            let current = locked(&generations).get(&set).copied();
+            if current > Some(seen) && logs.contains_key(&LogId { set, partition: 0 }) {
+                return Ok(current);
+            }
+            logs.retain(|log, _| log.set != set);
+            Ok(None)
+        })
+    }
+
     fn list(&self, set: Option<u128>, _: Duration) -> Later<Result<Vec<Placement>, Error>> {
         self.request(move |logs, _| {
             let wanted = logs.keys().filter(|log| set.is_none_or(|set| log.set == set));
@@ -76,7 +101,7 @@ impl LogBackend for MemoryLogs {
     }
 
     fn query(&self, log: LogId, query: Query, _: Duration) -> Later<Result<Answer, Error>> {
-        let MemoryLogs { world, logs } = self.clone();
+        let MemoryLogs { world, logs, .. } = self.clone();
         Box::pin(async move {
             world.sleep(Duration::ZERO).await;
             if let Query::Read(read) = query {

@@ -4,7 +4,7 @@
 //! level has reached the feature's.
 
 /// The apply level that this build supports: logs hold only what every node can apply.
-pub(crate) const APPLY_LEVEL: u32 = 21;
+pub(crate) const APPLY_LEVEL: u32 = 22;
 /// The apply level from which on logs may hold commands about ids.
 pub(crate) const IDS_LEVEL: u32 = 2;
 /// The apply level from which on logs may hold rows that a leader computed, and keys other types than
@@ -53,6 +53,8 @@ pub(crate) const CUTS_LEVEL: u32 = 18;
 pub(crate) const REVERSE_LEVEL: u32 = 19;
 /// The apply level from which on a request for locks says how many its transaction has already.
 pub(crate) const HELD_LOCKS_LEVEL: u32 = 21;
+/// The apply level from which on a deletion of logs may have a condition.
+pub(crate) const DROP_CONDITIONS_LEVEL: u32 = 22;
 
 /// The peer protocol's and the log's versions that this build speaks.
 pub(crate) const PROTOCOL: (u32, u32) = (1, 1);

@@ -2,8 +2,8 @@
 
 use super::Node;
 use crate::core::levels::{
-    COMPUTED_LEVEL, IDS_LEVEL, LEADERLESS_LEVEL, LOG_CONDITIONS_LEVEL, MEMBERS_LEVEL, PARTS_LEVEL,
-    RANGES_LEVEL, SHARDS_LEVEL, UNBLOCK_LEVEL, ZONES_LEVEL,
+    COMPUTED_LEVEL, DROP_CONDITIONS_LEVEL, IDS_LEVEL, LEADERLESS_LEVEL, LOG_CONDITIONS_LEVEL,
+    MEMBERS_LEVEL, PARTS_LEVEL, RANGES_LEVEL, SHARDS_LEVEL, UNBLOCK_LEVEL, ZONES_LEVEL,
 };
 use crate::core::peer::Message;
 use crate::core::shard_ids::{KV, META, is_dynamic};
@@ -267,6 +267,16 @@ impl Node {
             && let Some(result) = self.prepare_replicas(command)
         {
             return self.core.reply(origin, result);
+        }
+        // An earlier version could not apply the condition. A request without one is not sent in vain.
+        if self.cluster.map.apply_level < DROP_CONDITIONS_LEVEL
+            && let Call::Members(command) = &mut request.call
+            && let meta::Command::DropLogsUpTo { set, .. } = **command
+        {
+            if self.cluster.map.newest_log(set).is_none() {
+                return self.core.reply(origin, Ok(Reply::Done));
+            }
+            **command = meta::Command::DropLogs { set };
         }
         if let Call::Id(command) = &mut request.call
             && let Some(answer) = ids::admit(command, self.cluster.map.apply_level)

@@ -63,6 +63,8 @@ fn topics_and_sql_follow_the_default_and_metadata_has_five_replicas() {
     };
     let log = |set| Command::CreateLogs { set, nodes: vec![Vec::new()] };
     set(&mut cluster, Replicated::Logs(2), 1);
+    // A late deletion of an earlier life of the set does not take the setting away.
+    tell(&mut cluster, Command::DropLogsUpTo { set: 2, newest: base::ShardId(0) }).unwrap();
     for command in [create("_files", 3), create("_sql", 3), create("old", 0), log(1), log(2)] {
         tell(&mut cluster, command).unwrap();
     }

@@ -241,14 +241,31 @@ async fn scenario(clients: Vec<Client>) -> Result<(), String> {
     for partition in [KEPT, TRIMMED, COMPACTED] {
         client(partition).audit(partition).await?;
     }
-    while db.delete_logs(SET).await.is_err() {
-        db.sleep(Duration::from_millis(20)).await;
+    let seen = delete_seen(&db, Generation::default()).await.ok_or("unseen logs were deleted")?;
+    if let Some(later) = delete_seen(&db, seen).await {
+        return Err(format!("the generation rose from {seen:?} to {later:?} without a new log"));
     }
     let (last, log) = (client(1), client(1).log(KEPT));
     while last.answered(|| log.bounds()).await != Err(Rejection::NoSuchLog) {
         db.sleep(Duration::from_millis(20)).await;
     }
+    while db.create_logs(SET, 1).await.is_err() {
+        db.sleep(Duration::from_millis(20)).await;
+    }
+    delete_seen(&last.db, seen).await.ok_or("a late deletion has hit a new log")?;
+    while db.delete_logs(SET).await.is_err() {
+        db.sleep(Duration::from_millis(20)).await;
+    }
     Ok(())
+}
+
+async fn delete_seen(db: &Database, seen: Generation) -> Option<Generation> {
+    loop {
+        match db.compare_and_delete_logs(SET, seen).await {
+            Ok(later) => return later,
+            Err(_) => db.sleep(Duration::from_millis(20)).await,
+        }
+    }
 }
 
 fn world(seed: u64, bug: Option<Bug>, reader: &mut dyn FnMut(&str)) -> (Option<String>, Facts) {

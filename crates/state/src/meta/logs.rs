@@ -43,6 +43,11 @@ impl ClusterMap {
         shards.filter_map(|(_, shard)| self.spans.get(shard))
     }
 
+    /// The shard of the log that a set has gained last.
+    pub fn newest_log(&self, set: u128) -> Option<ShardId> {
+        self.logs(Some(set)).map(|span| span.shard).max()
+    }
+
     /// Creates those logs of a set that it does not have yet, each on its nodes.
     pub(super) fn create_logs(
         &mut self,
@@ -78,5 +83,21 @@ impl ClusterMap {
             self.remove_span(span, changes);
         }
         self.put_replicas(Scope::Logs(set), 0, changes);
+    }
+
+    /// Deletes all logs of a set or none, so that its partitions never have a gap.
+    pub(super) fn drop_logs_up_to(
+        &mut self,
+        set: u128,
+        newest: ShardId,
+        changes: &mut Changes,
+    ) -> Result<(), Answer> {
+        match self.newest_log(set) {
+            Some(shard) if shard > newest => return Err(Answer::NewerLog(shard)),
+            Some(_) => self.drop_logs(set, changes),
+            // Its number of replicas stays, since that may be meant for logs that are about to come.
+            None => {}
+        }
+        Ok(())
     }
 }

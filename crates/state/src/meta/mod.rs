@@ -256,6 +256,13 @@ pub enum Command {
         /// The set.
         set: u128,
     },
+    /// Deletes the logs of a set, unless one of them is newer than a shard.
+    DropLogsUpTo {
+        /// The set.
+        set: u128,
+        /// The shard. Numbers of shards only grow.
+        newest: ShardId,
+    },
     /// Sets how many replicas shards are to have.
     SetReplicas {
         /// Which shards.
@@ -299,7 +306,10 @@ impl Command {
 
     /// Whether it is about logs.
     pub fn is_of_logs(&self) -> bool {
-        matches!(self, Command::CreateLogs { .. } | Command::DropLogs { .. })
+        matches!(
+            self,
+            Command::CreateLogs { .. } | Command::DropLogs { .. } | Command::DropLogsUpTo { .. }
+        )
     }
 
     /// Whether it is about buckets with shards of their own.
@@ -324,6 +334,8 @@ pub enum Answer {
     Joined(NodeId),
     /// The number of a bucket that was made.
     Bucket(u16),
+    /// No log was deleted, because the set has one in this newer shard.
+    NewerLog(ShardId),
     /// There is a bucket of that name, with other settings.
     BucketTaken,
     /// There is no such bucket.
@@ -528,6 +540,7 @@ impl ClusterMap {
                 self.drop_logs(*set, changes);
                 Ok(())
             }
+            Command::DropLogsUpTo { set, newest } => self.drop_logs_up_to(*set, *newest, changes),
             Command::MoveBucket { number, epoch, next } => {
                 self.move_bucket(*number, *epoch, next, changes)
             }

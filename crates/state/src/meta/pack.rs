@@ -424,6 +424,11 @@ impl Command {
                 out.u8(16);
                 out.u128(*set);
             }
+            Command::DropLogsUpTo { set, newest } => {
+                out.u8(23);
+                out.u128(*set);
+                out.u64(newest.0);
+            }
             Command::EndMove { shard, epoch } => {
                 out.u8(14);
                 out.u64(shard.0);
@@ -508,6 +513,7 @@ impl Command {
             19 => Command::CreateMeta { split_bytes: reader.u64()?, nodes: decode_nodes(reader)? },
             20 => Command::EndFlush(Flush::decode(reader)?),
             22 => Command::SetReplicas { of: Replicated::decode(reader)?, count: reader.u8()? },
+            23 => Command::DropLogsUpTo { set: reader.u128()?, newest: ShardId(reader.u64()?) },
             seen => return Err(DecodeError::unknown("cluster command", seen)),
         })
     }

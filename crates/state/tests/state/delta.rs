@@ -10,7 +10,8 @@ fn draw(random: &mut Random, map: &ClusterMap) -> Command {
     let (name, at) = (format!("b{set}"), Bytes::from(vec![b'a' + random.below(20) as u8]));
     match random.below(14) {
         0 | 1 => Command::CreateLogs { set, nodes: vec![nodes; 1 + random.below(3) as usize] },
-        2 => Command::DropLogs { set },
+        2 if set < 2 => Command::DropLogs { set },
+        2 => Command::DropLogsUpTo { set, newest: shard },
         3 => Command::SetReplicas { of: Replicated::Logs(set), count: random.below(2) as u8 },
         4 | 5 => {
             let nodes = vec![nodes];

@@ -1,5 +1,6 @@
 //! Gives a topic that a restore has filled its real name, in place of any topic that has it.
 
+use super::tombstone::Tombstone;
 use super::{
     CHANGED, CHANGES_NOTICED, Catalog, TOPICS, Topic, encode_row, former_key, id_key, name_key,
     read,
@@ -24,13 +25,13 @@ impl Catalog {
         let rename = |txn: Transaction| async move {
             let topic = read(&txn, staged).await?;
             let old = txn.get(&TOPICS, name_key(name)).await?.map(Topic::decode).transpose()?;
-            if let Some(old) = &old {
-                if !replaces {
-                    return Err(Error::TopicExists(name.into()));
-                }
-                txn.delete(&TOPICS, id_key("id", old.id));
-                txn.set(&TOPICS, id_key("deleted", old.id), encode_row(|row| row.u64(now_ms)));
+            if old.is_some() && !replaces {
+                return Err(Error::TopicExists(name.into()));
             }
+            let old = old.map(|old| {
+                txn.delete(&TOPICS, id_key("id", old.id));
+                Tombstone::write(&self.db, &txn, old.id, now_ms)
+            });
             let is_recreated = old.is_some() || txn.get(&TOPICS, former_key(name)).await?.is_some();
             let topic = Topic { name: name.into(), is_recreated, ..topic };
             txn.delete(&TOPICS, name_key(staged));
@@ -45,7 +46,7 @@ impl Catalog {
         // No node may still have the old topic in its cache.
         self.db.sleep(CHANGES_NOTICED).await;
         if let Some(old) = old {
-            self.db.delete_logs(old.id).await?;
+            old.complete_deletion().await?;
         }
         Ok(topic)
     }

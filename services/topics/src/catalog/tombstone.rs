@@ -7,6 +7,7 @@ use super::{TOPICS, Topic, decode_row, encode_row, id_key, name_key, text};
 use crate::{Error, Result};
 use base::codec::Reader;
 use bytes::Bytes;
+use handle::db::log::Generation;
 use handle::db::{self, Bucket, Database, Range, Transaction};
 use std::time::Duration;
 
@@ -22,8 +23,16 @@ pub(crate) struct Tombstone {
 }
 
 impl Tombstone {
-    /// For how long after its check a purge may try to delete logs, which no transaction covers.
+    /// For how long after its check a purge may try to delete logs. Beside nodes of an earlier
+    /// version, only this keeps a late request from a restored topic.
     pub const CHECK_LASTS: Duration = Duration::from_secs(10);
+
+    /// Writes one with this time.
+    pub fn write(db: &Database, txn: &Transaction, topic: u128, time_ms: u64) -> Tombstone {
+        let row = encode_row(|row| row.u64(time_ms));
+        txn.set(&TOPICS, id_key("deleted", topic), row.clone());
+        Tombstone { db: db.clone(), topic, row }
+    }
 
     /// Those with an earlier time than this, unless their topics are back.
     pub async fn before(db: &Database, time_ms: u64) -> Result<Vec<Tombstone>> {
@@ -41,12 +50,8 @@ impl Tombstone {
 
     /// Writes one with this time, unless the topic exists. That stops the topic's other purges.
     pub async fn renew(db: &Database, topic: u128, time_ms: u64) -> Result<Option<Tombstone>> {
-        let row = &encode_row(|row| row.u64(time_ms));
         let renew = |txn: Transaction| async move {
-            Ok(is_gone(&txn, topic).await?.then(|| {
-                txn.set(&TOPICS, id_key("deleted", topic), row.clone());
-                Tombstone { db: db.clone(), topic, row: row.clone() }
-            }))
+            Ok(is_gone(&txn, topic).await?.then(|| Tombstone::write(db, &txn, topic, time_ms)))
         };
         db.transact(renew).await
     }
@@ -83,16 +88,38 @@ impl Tombstone {
         .await
     }
 
+    /// Deletes the topic's logs, or fails with a conflict if that is no longer permitted.
+    ///
+    /// No transaction covers logs. So each request names a generation that was seen before the last
+    /// check, and the logs of a topic that is restored after that check have a later one.
+    async fn delete_logs(&self) -> Result<()> {
+        let mut seen = Generation::default();
+        loop {
+            let deadline = self.db.now() + Self::CHECK_LASTS;
+            self.commit(&|_| Ok(())).await?;
+            let Some(time_left) = deadline.checked_sub(self.db.now()) else { continue };
+            match self.db.with_timeout(time_left).compare_and_delete_logs(self.topic, seen).await? {
+                Some(later) => seen = later,
+                None => return Ok(()),
+            }
+        }
+    }
+
+    /// Deletes the logs for the request that has written this tombstone. The topic is deleted by
+    /// then, so a failure must not say that nothing was done.
+    pub async fn complete_deletion(&self) -> Result<()> {
+        match self.delete_logs().await {
+            // The logs are now up to a purge, or belong to the restored topic.
+            Err(Error::Failed(db::Error::Conflict)) => Ok(()),
+            Err(Error::Failed(db::Error::NotDone(why))) => Err(db::Error::Unknown(why).into()),
+            result => result,
+        }
+    }
+
     /// Deletes any logs that the topic still has, or that a slow node has created again, and then
     /// forgets the topic.
     pub async fn finish(&self) -> Result<()> {
-        // Only its timeout keeps this request from reaching a restored topic, so it is not sent in vain.
-        if !self.db.list_logs(Some(self.topic)).await?.is_empty() {
-            let deadline = self.db.now() + Self::CHECK_LASTS;
-            self.commit(&|_| Ok(())).await?;
-            let time_left = deadline.checked_sub(self.db.now()).ok_or(db::Error::Conflict)?;
-            self.db.with_timeout(time_left).delete_logs(self.topic).await?;
-        }
+        self.delete_logs().await?;
         for kind in ["sequence", "sent", "deleted"] {
             self.delete_rows(&TOPICS, &id_key(kind, self.topic)).await?;
         }

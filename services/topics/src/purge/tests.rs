@@ -75,20 +75,31 @@ async fn the_janitor_spares_a_topic_that_came_back_without_a_purge() {
     assert_eq!(offsets(&to, 0, 10).await.0, [0]);
 }
 
+/// Polls a future so many times, and returns its result if it has ended by then.
+async fn run_steps<T>(future: &mut (impl Future<Output = T> + Unpin), steps: usize) -> Option<T> {
+    for _ in 0..steps {
+        if let Some(result) = (&mut *future).now_or_never() {
+            return Some(result);
+        }
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    None
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_janitor_that_stalls_at_any_step_deletes_nothing_of_a_restored_topic() {
     for steps in 0.. {
         let (topics, to) = used_topic().await;
         let saved = rows(&topics).await;
         topics.catalog().delete("orders", None).await.unwrap();
+        // The logs are left if a node dies during the deletion.
+        topics.database().create_logs(to.topic().id, 1).await.unwrap();
         tokio::time::sleep(Duration::from_millis(2 * DELETION_SETTLES_MS)).await;
         let mut janitor = Box::pin(settled(&topics));
-        for _ in 0..steps {
-            if let Some(result) = janitor.as_mut().now_or_never() {
-                assert!(steps > 20, "the janitor took only {steps} steps");
-                return result.unwrap();
-            }
-            tokio::task::yield_now().await;
+        if let Some(result) = run_steps(&mut janitor, steps).await {
+            assert!(steps > 20, "the janitor took only {steps} steps");
+            assert_eq!(topics.database().list_logs(None).await.unwrap(), []);
+            return result.unwrap();
         }
         before_restore(&topics, &[to.topic().id]).await.unwrap();
         restore(&topics, &to, saved).await;
@@ -96,5 +107,27 @@ async fn a_janitor_that_stalls_at_any_step_deletes_nothing_of_a_restored_topic()
         drop(janitor.await);
         assert_eq!(rows(&topics).await, restored, "after {steps} steps");
         assert_eq!(offsets(&to, 0, 10).await.0, [0], "after {steps} steps");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_that_stalls_at_any_step_spares_the_records_of_the_restored_topic() {
+    let mut restores = 0;
+    for steps in 0.. {
+        let (topics, to) = used_topic().await;
+        let saved = rows(&topics).await;
+        let mut deletion = Box::pin(topics.catalog().delete("orders", None));
+        if let Some(result) = run_steps(&mut deletion, steps).await {
+            assert!(restores > 3, "only {restores} restores overtook the deletion");
+            assert_eq!(topics.database().list_logs(None).await.unwrap(), []);
+            return result.map(drop).unwrap();
+        }
+        // The topic still exists during the first steps.
+        if before_restore(&topics, &[to.topic().id]).await.unwrap() == 1 {
+            restores += 1;
+            restore(&topics, &to, saved).await;
+            deletion.await.unwrap();
+            assert_eq!(offsets(&to, 0, 10).await.0, [0], "after {steps} steps");
+        }
     }
 }

@@ -61,10 +61,8 @@ pub(in crate::replica) fn api_reply(reply: state::Reply, index: Index) -> Result
         state::Reply::Log(answer, _) => Ok(Reply::Log(answer)),
         state::Reply::Id(answer) => Ok(Reply::Id(answer)),
         state::Reply::Meta(state::meta::Answer::Joined(node)) => Ok(Reply::Node(node)),
-        state::Reply::Meta(state::meta::Answer::Bucket(number)) => {
-            let answer = state::kv::Answer::Integer(i64::from(number));
-            Ok(Reply::Kv(state::kv::Outcome::Answers(vec![answer])))
-        }
+        state::Reply::Meta(state::meta::Answer::Bucket(number)) => Ok(integer(number.into())),
+        state::Reply::Meta(state::meta::Answer::NewerLog(shard)) => Ok(integer(shard.0 as i64)),
         state::Reply::Meta(state::meta::Answer::Stale) => Err(crate::core::TRY_AGAIN),
         state::Reply::Meta(answer) => match meta_failure(&answer) {
             None => Ok(Reply::Done),
@@ -75,12 +73,20 @@ pub(in crate::replica) fn api_reply(reply: state::Reply, index: Index) -> Result
     }
 }
 
+fn integer(number: i64) -> Reply {
+    Reply::Kv(state::kv::Outcome::Answers(vec![state::kv::Answer::Integer(number)]))
+}
+
 fn meta_failure(answer: &state::meta::Answer) -> Option<base::Refusal> {
     use base::{MetaRefusal, Refusal};
     use state::meta::Answer;
     let invalid = |reason| Some(Refusal::Invalid(reason));
     match answer {
-        Answer::Done | Answer::Joined(_) | Answer::Bucket(_) | Answer::Stale => None,
+        Answer::Done
+        | Answer::Joined(_)
+        | Answer::Bucket(_)
+        | Answer::NewerLog(_)
+        | Answer::Stale => None,
         Answer::BucketTaken => Some(Refusal::Meta(MetaRefusal::BucketExists)),
         Answer::UnknownBucket => Some(Refusal::Meta(MetaRefusal::UnknownBucket)),
         Answer::AddressTaken(_) => invalid(
