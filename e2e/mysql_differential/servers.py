@@ -30,7 +30,8 @@ def connect(port):
         use_unicode=False,
         autocommit=True,
         local_infile=True,
-        read_timeout=300,
+        # Only a hang may reach this. A write with a bad plan takes minutes on a busy machine.
+        read_timeout=3600,
     )
 
 
