@@ -4,6 +4,7 @@ import os
 import signal
 import socket
 import struct
+from pathlib import Path
 
 import confluent_kafka as ck
 from common import BROKERS, DEADLINE, consumer, main, name, produce, settings, take, topic, until
@@ -82,6 +83,15 @@ def error_in_answer(link):
     return int.from_bytes(link.recv(size, socket.MSG_WAITALL)[-2:], "big")
 
 
+def is_stopped(pid):
+    """On a busy machine, threads run on for a while after SIGSTOP has been sent."""
+    stats = Path(f"/proc/{pid}/task").glob("*/stat")
+    try:
+        return all(stat.read_text().rpartition(") ")[2].startswith("T") for stat in stats)
+    except (FileNotFoundError, ProcessLookupError):  # A thread has just ended.
+        return False
+
+
 def test_a_commit_that_waited_in_a_paused_coordinator_changes_nothing():
     orders, group, admin = topic(), name("group"), AdminClient(settings())
     brokers, steady = BROKERS.split(","), consumer(group)
@@ -106,6 +116,7 @@ def test_a_commit_that_waited_in_a_paused_coordinator_changes_nothing():
 
     os.kill(pid, signal.SIGSTOP)
     try:
+        until("the coordinator to stop", lambda: is_stopped(pid))
         send_commit(link, group, orders, 10)
         until("the first commit", lambda: commits_elsewhere(10), pause=0.1)
         until("the second commit", lambda: commits_elsewhere(500), pause=0.1)

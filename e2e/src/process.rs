@@ -62,11 +62,9 @@ impl Process {
         String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
     }
 
-    /// Sends a signal by name: `STOP`, `CONT`, `TERM`.
+    /// See [`signal`].
     pub fn signal(&self, name: &str) {
-        let kill = format!("kill -{name} {}", self.child.id());
-        let status = Command::new("sh").args(["-c", &kill]).status().expect("a shell");
-        assert!(status.success(), "{kill} failed");
+        signal(self.id(), name);
     }
 
     /// A number of `/proc/PID/status`: `VmHWM` and `VmRSS` are in kilobytes.
@@ -148,6 +146,24 @@ impl Drop for Process {
     }
 }
 
+/// Sends a signal by name: `STOP`, `CONT`, `TERM`. After `STOP`, it waits until all threads have
+/// stopped, because on a busy machine they can run on for long enough to answer a request.
+pub fn signal(id: u32, name: &str) {
+    let kill = format!("kill -{name} {id}");
+    let status = Command::new("sh").args(["-c", &kill]).status().expect("a shell");
+    assert!(status.success(), "{kill} failed");
+    if name == "STOP" {
+        wait::until(&format!("process {id} to stop"), wait::READY, || (!runs(id)).then_some(()));
+    }
+}
+
+/// Whether a thread of the process has neither stopped nor ended.
+fn runs(id: u32) -> bool {
+    let threads = fs::read_dir(format!("/proc/{id}/task")).into_iter().flatten().flatten();
+    let mut stats = threads.filter_map(|it| fs::read_to_string(it.path().join("stat")).ok());
+    stats.any(|stat| stat.rsplit_once(") ").is_some_and(|it| !it.1.starts_with(['T', 't', 'Z'])))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -167,7 +183,7 @@ mod tests {
         };
         let id = child.id();
         child.signal("STOP");
-        wait::until("a stop", wait::READY, || (state(id) == 'T').then_some(()));
+        assert_eq!(state(id), 'T');
         child.signal("CONT");
         wait::until("going on", wait::READY, || (state(id) != 'T').then_some(()));
         assert_eq!(child.ended(), None);

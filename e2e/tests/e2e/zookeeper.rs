@@ -6,7 +6,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 use underpin_e2e::cluster::{Cluster, Servers, caught_up, leader_of};
 use underpin_e2e::zookeeper::Server;
-use underpin_e2e::{place, wait};
+use underpin_e2e::{place, process, wait};
 
 fn hosts(cluster: &Servers) -> String {
     let hosts: Vec<String> = (0..3).map(|node| cluster.zookeeper(node).to_string()).collect();
@@ -190,8 +190,7 @@ impl Exercise {
     }
 
     fn signal(&self, name: &str) {
-        let status = Command::new("kill").args([name, &self.process.id().to_string()]).status();
-        assert!(status.is_ok_and(|status| status.success()), "kill {name}");
+        process::signal(self.process.id(), name);
     }
 }
 
@@ -289,13 +288,13 @@ fn what_a_former_holder_writes_is_refused_by_its_fence() {
     };
     let mut first = holder("first");
     let older = fence(&mut first);
-    first.signal("-STOP");
+    first.signal("STOP");
     first.go_on();
     let mut second = holder("second");
     assert!(fence(&mut second) > older);
     second.go_on();
     assert_eq!((second.next_line(), second.next_line()), ("wrote".into(), "second".into()));
-    first.signal("-CONT");
+    first.signal("CONT");
     assert_eq!((first.next_line(), first.next_line()), ("refused".into(), "second".into()));
 }
 
