@@ -188,5 +188,5 @@ fn deep_a_node_with_a_thousand_partitions_needs_little_memory() {
     let read = io.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() / 1_000_000;
     println!("the node read {read} MB to serve them");
     assert!(read < 5 * megabytes, "fetches read far more than they return");
-    assert!(peak < 600, "{peak} MB");
+    assert!(peak < 400, "{peak} MB");
 }

@@ -37,8 +37,6 @@ use worlds::{Job, Kind, Outcome};
 /// Worlds are made of small things that do not live long.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-/// `mi_option_purge_delay` of its version 3, whose binding has no name for it.
-const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
 
 /// A failure may take so long to shrink.
 const SHRINKING: Duration = Duration::from_secs(60);
@@ -57,7 +55,7 @@ thread_local! {
 fn keep_memory() {
     // SAFETY: sets a word of the allocator's own options, which it only reads. An option that it does
     // not know is ignored.
-    unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, -1) }
+    unsafe { libmimalloc_sys::mi_option_set(libmimalloc_sys::mi_option_purge_delay, -1) }
 }
 
 fn main() -> ExitCode {

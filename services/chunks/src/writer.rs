@@ -21,7 +21,7 @@ use std::time::Duration;
 
 /// How many bytes of a blob may be on their way to the disks. At least two chunks are.
 const WINDOW_BYTES: usize = 4 << 20;
-/// A growing buffer skips these sizes, for each of which the allocator keeps 4 MiB on every thread.
+/// A growing buffer skips these sizes, so that it does not leave a copy of each with the allocator.
 const SKIPPED_BYTES: Range<usize> = 64 << 10..1 << 20;
 /// How long a chunk waits for its remaining nodes once it has a quorum.
 const GRACE: Duration = Duration::from_secs(2);

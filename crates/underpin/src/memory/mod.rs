@@ -23,9 +23,8 @@ static ALLOCATOR: reuse::Reusing = reuse::Reusing;
 
 /// How often memory is given back.
 const EVERY: Duration = Duration::from_secs(10);
-/// `mi_option_purge_delay` of the allocator's version 3, whose binding has no name for it: after how
-/// many milliseconds any thread gives back what is free.
-const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
+/// The option that says after how many milliseconds any thread gives back what is free.
+const PURGE_DELAY: libmimalloc_sys::mi_option_t = libmimalloc_sys::mi_option_purge_delay;
 /// As good as for ever; the allocator adds the time of day to it.
 const NEVER_MS: c_long = c_long::MAX / 4;
 /// The delay for commands. A job's tasks free large buffers faster than once a second.
@@ -75,7 +74,11 @@ mod tests {
     use super::*;
     use mimalloc::MiMalloc;
     use std::alloc::{GlobalAlloc, Layout};
+    use std::sync::Mutex;
     use std::sync::atomic::AtomicPtr;
+
+    /// Each test measures the whole process.
+    static ALONE: Mutex<()> = Mutex::new(());
 
     /// Memory of this process, in MiB.
     fn resident_mib() -> usize {
@@ -107,6 +110,7 @@ mod tests {
     #[test]
     fn nobody_but_its_thread_gives_memory_back() {
         const MIB: usize = 128;
+        let _alone = ALONE.lock();
         keep();
         let before = resident_mib();
         use_kib(MIB << 10);
@@ -122,5 +126,30 @@ mod tests {
         give_back();
         let left = resident_mib();
         assert!(left < before + MIB / 2, "{left} MiB after {before}: not given back");
+    }
+
+    /// Batches of topics have such sizes. If they share pages, the few that stay keep all of them.
+    #[test]
+    #[allow(unsafe_code)]
+    fn large_blocks_are_given_back_although_their_neighbours_stay() {
+        const MIB: usize = 128;
+        let _alone = ALONE.lock();
+        keep();
+        let (before, layout) = (resident_mib(), Layout::new::<[u8; 256 << 10]>());
+        // SAFETY: the layout is not empty, and exactly its bytes are written.
+        let allocate = |_| unsafe {
+            let block = MiMalloc.alloc(layout);
+            assert!(!block.is_null());
+            block.write_bytes(1, layout.size());
+            block
+        };
+        // SAFETY: each block was allocated with this layout, and is freed once.
+        let free = |block: &*mut u8| unsafe { MiMalloc.dealloc(*block, layout) };
+        let blocks = Vec::from_iter((0..MIB * 4).map(allocate));
+        blocks.chunks(8).flat_map(|eight| &eight[1..]).for_each(free);
+        give_back();
+        let left = resident_mib();
+        blocks.iter().step_by(8).for_each(free);
+        assert!(left < before + MIB / 2, "{left} MiB after {before}, for {} MiB in use", MIB / 8);
     }
 }

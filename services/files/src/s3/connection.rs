@@ -25,8 +25,7 @@ use tokio::time::timeout;
 /// How long a connection may be idle, or take to send the head of a request.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 const HEAD_BYTES_MAX: usize = 32 << 10;
-/// hyper's default buffers have up to 408 KiB. For each size between 84 and 512 KiB, the allocator
-/// keeps a page of 4 MiB on every thread that has served an upload.
+/// With hyper's default, the buffers of each connection would grow to 408 KiB.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 /// How long the rest of a refused upload is read. Closing at once would reset the connection, and
 /// the client would never see the refusal.
