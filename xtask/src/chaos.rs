@@ -1,6 +1,6 @@
 //! Chaos: brings what the harness for real servers needs, and runs it.
 
-use crate::{cargo, debian, e2e, root, target};
+use crate::{cargo, debian, deep, e2e, root, target};
 use std::process::{Command, ExitCode};
 
 /// What the harness says by its exit code when a machine does not let it make namespaces.
@@ -63,7 +63,8 @@ fn start(words: &[&str]) -> Result<i32, String> {
     }
     let binaries = target().join("debug");
     let mut harness = Command::new(binaries.join("underpin-chaos"));
-    harness.args(words).env("UNDERPIN_BIN", binaries.join("underpin")).current_dir(root());
+    let server = deep::chosen_server()?.unwrap_or_else(|| binaries.join("underpin"));
+    harness.args(words).env("UNDERPIN_BIN", server).current_dir(root());
     if needs_real_clients(words) {
         harness.env("UNDERPIN_PYTHON", e2e::python()?);
     }

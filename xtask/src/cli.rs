@@ -37,6 +37,7 @@ cargo xtask COMMAND
                    redlock-py guard as many, while nodes are killed, and on a Redis that is killed
   chaos ARGS…      real servers in network namespaces, hurt on purpose, and judged by the
                    simulator's checkers; `cargo xtask chaos --help` for its own options
+                   (UNDERPIN_BIN chooses the server)
   opponent ARGS…   the same schedules through our Raft and through raft-rs, compared;
                    `cargo xtask opponent --help` for its own options
   tree ARGS…       the same random requests to a real ZooKeeper and to our coordination tree,

@@ -110,9 +110,8 @@ fn tests(steps: &mut Steps, filter: &str) {
     }
 }
 
-/// `UNDERPIN_BIN` replaces the debug build of the server, for example with a release build.
 fn test_command(filter: &str) -> Result<Command, String> {
-    let server = std::env::var_os("UNDERPIN_BIN").map(|it| server_at(it.as_ref())).transpose()?;
+    let server = chosen_server()?;
     test_programs()?;
     let mut command = ignored_tests("deep_", filter);
     e2e::prepare()?.tell(&mut command);
@@ -121,6 +120,11 @@ fn test_command(filter: &str) -> Result<Command, String> {
         command.env("UNDERPIN_BIN", server);
     }
     Ok(command)
+}
+
+/// `UNDERPIN_BIN` replaces the debug build of the server, for example with a release build.
+pub fn chosen_server() -> Result<Option<PathBuf>, String> {
+    std::env::var_os("UNDERPIN_BIN").map(|it| server_at(it.as_ref())).transpose()
 }
 
 /// The absolute path of a server, because each test runs in the folder of its crate.
