@@ -2,6 +2,7 @@
 
 load.py write REDUNDANCY   until stdin closes; prints each acknowledged key
 load.py verify KEY...      reads them all
+load.py arrive             uploads as soon as the first node takes connections, without a retry
 load.py delete             deletes the bucket with its objects and an open upload
 load.py stream MIB         uploads that much with one request, and reads it back
 load.py multipart MIB      the same in parts, as boto3 does by default
@@ -55,6 +56,15 @@ def verify(*keys):
     clients = [client(endpoint, retries={"max_attempts": 10}) for endpoint in ENDPOINTS]
     for s3, key in zip(itertools.cycle(clients), keys, strict=False):
         assert s3.get_object(Bucket=BUCKET, Key=key)["Body"].read() == body_of(key), key
+
+
+def arrive():
+    s3 = client(retries={"total_max_attempts": 1})
+    print("waiting", flush=True)
+    while True:
+        with contextlib.suppress(botocore.exceptions.EndpointConnectionError):
+            s3.put_object(Bucket=BUCKET, Key="2", Body=body_of("2"))
+            return
 
 
 def delete():

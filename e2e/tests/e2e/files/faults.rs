@@ -54,6 +54,22 @@ fn deep_six_nodes_serve_every_object_with_any_two_down() {
 }
 
 #[test]
+#[ignore = "deep tier"]
+fn deep_a_restarted_node_takes_its_first_upload() {
+    let (mut nodes, folder) = (FileServers::start(3, ""), Folder::new("files-restart"));
+    succeed(nodes.underpin().args(["fs", "mb", "s3://load"]));
+    for round in 0..10 {
+        nodes.servers.kill(0);
+        let log = folder.join(&format!("log{round}"));
+        let mut client = Process::start(nodes.python().args(["load.py", "arrive"]), &log);
+        wait::until("the client", wait::READY, || (!client.out().is_empty()).then_some(()));
+        nodes.servers.start(0);
+        assert!(client.wait(PATIENCE).success(), "{}", client.log());
+        cluster::ready(&nodes.servers);
+    }
+}
+
+#[test]
 fn uploads_are_readable_after_volumes_were_changed_under_a_running_node() {
     let (nodes, folder) = (FileServers::start(1, ""), Folder::new("files-volumes"));
     let (source, directory) = (folder.join("source"), nodes.servers.data(0).join("services/files"));
