@@ -99,7 +99,7 @@ def check(topic, count, suffix):
 
 
 def run():
-    admin, workers = AdminClient(settings(**IMPATIENT)), Workers()
+    admin, workers = AdminClient(settings()), Workers()
     for future in admin.create_topics(
         [NewTopic(name, PARTITIONS) for name in ("input", "output")]
     ).values():
