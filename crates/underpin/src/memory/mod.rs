@@ -4,7 +4,7 @@
 //! system's allocator (glibc's) puts those in order in one go, tens of milliseconds of a turn; this
 //! one does it page by page.
 //!
-//! Left to itself it also gives back what has been free for a second, all of it at once, on whichever
+//! Left to itself it also gives back what has been free for seconds, all of it at once, on whichever
 //! thread happens to need a page next: after a memtable is gone those are tens of megabytes and 4 to
 //! 11 ms of the processor in the middle of some turn. So it is told to wait for ever, and a thread of
 //! its own gives back what is free. That is not often: what a node frees it soon needs again, and
@@ -23,18 +23,14 @@ static ALLOCATOR: reuse::Reusing = reuse::Reusing;
 
 /// How often memory is given back.
 const EVERY: Duration = Duration::from_secs(10);
-/// The option that says after how many milliseconds any thread gives back what is free.
-const PURGE_DELAY: libmimalloc_sys::mi_option_t = libmimalloc_sys::mi_option_purge_delay;
 /// As good as for ever; the allocator adds the time of day to it.
 const NEVER_MS: c_long = c_long::MAX / 4;
 /// The delay for commands. A job's tasks free large buffers faster than once a second.
 const SOON_MS: c_long = 50;
 
 /// Returns freed memory to the system promptly, for a command that is not a server.
-#[allow(unsafe_code)]
 pub fn give_back_soon() {
-    // SAFETY: as in `keep`.
-    unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, SOON_MS) }
+    give_back_after(SOON_MS);
 }
 
 /// From now on memory is given back by a thread of its own only.
@@ -52,13 +48,25 @@ pub fn look_after() -> Result<(), Failed> {
 }
 
 /// Whoever allocates gives nothing back any more.
-#[allow(unsafe_code)]
 fn keep() {
+    give_back_after(NEVER_MS);
+    // By default, whoever frees a block of 32 MiB or more gives it back at once.
+    set(libmimalloc_sys::mi_option_arena_purge_immediate_size, c_long::MAX);
+    // What was freed before is due within seconds, and would take what is freed until then with it.
+    give_back();
+}
+
+/// Lets any thread give back what has been free for so many milliseconds.
+fn give_back_after(delay_ms: c_long) {
+    set(libmimalloc_sys::mi_option_purge_delay, delay_ms);
+    set(libmimalloc_sys::mi_option_arena_purge_mult, 1);
+}
+
+#[allow(unsafe_code)]
+fn set(option: libmimalloc_sys::mi_option_t, value: c_long) {
     // SAFETY: sets a word of the allocator's own options, which it only reads. An option that it does
     // not know is ignored.
-    unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, NEVER_MS) }
-    // What was freed before is due within a second, and would take what is freed until then with it.
-    give_back();
+    unsafe { libmimalloc_sys::mi_option_set(option, value) }
 }
 
 /// Gives back what is free.
@@ -87,11 +95,11 @@ mod tests {
         line.split_whitespace().nth(1).expect("a number").parse::<usize>().expect("kilobytes") >> 10
     }
 
-    /// Allocates and frees so many KiB, as memtables do: here and there.
+    /// Allocates and frees so many blocks of `KIB` KiB, as memtables do: here and there.
     /// It calls mimalloc directly, which is not the global allocator of unit tests.
     #[allow(unsafe_code)]
-    fn use_kib(count: usize) {
-        let layout = Layout::new::<[u8; 1 << 10]>();
+    fn use_blocks<const KIB: usize>(count: usize) {
+        let layout = Layout::new::<[[u8; 1 << 10]; KIB]>();
         // SAFETY: the layout is not empty, and exactly its bytes are written.
         let allocate = |at| unsafe {
             let block = MiMalloc.alloc(layout);
@@ -113,10 +121,10 @@ mod tests {
         let _alone = ALONE.lock();
         keep();
         let before = resident_mib();
-        use_kib(MIB << 10);
-        std::thread::sleep(Duration::from_millis(1_500)); // The allocator's own delay is 1,000.
+        use_blocks::<1>(MIB << 10);
+        std::thread::sleep(Duration::from_millis(1_500)); // The default of the delay is 1,000.
         for _ in 0..10 {
-            use_kib(1 << 10);
+            use_blocks::<1>(1 << 10);
         }
         let kept = resident_mib();
         assert!(
@@ -126,6 +134,17 @@ mod tests {
         give_back();
         let left = resident_mib();
         assert!(left < before + MIB / 2, "{left} MiB after {before}: not given back");
+    }
+
+    #[test]
+    fn freeing_a_huge_block_does_not_give_it_back() {
+        let _alone = ALONE.lock();
+        keep();
+        let before = resident_mib();
+        use_blocks::<{ 64 << 10 }>(1);
+        assert!(resident_mib() > before + 32);
+        give_back();
+        assert!(resident_mib() < before + 32);
     }
 
     /// Batches of topics have such sizes. If they share pages, the few that stay keep all of them.
