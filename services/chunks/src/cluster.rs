@@ -10,6 +10,10 @@ pub trait Cluster: Send + Sync + 'static {
     fn node(&self) -> u64;
     /// All nodes that have not been removed, or none while this node does not know them yet.
     fn members(&self) -> Later<Vec<Member>>;
+    /// Brings [`Cluster::members`] up to date, if it answers from a cache.
+    fn refresh(&self) -> Later<()> {
+        Box::pin(std::future::ready(()))
+    }
     /// Passes a request to [`Store::serve`](crate::Store::serve) on another node.
     fn call(&self, node: u64, request: Bytes, timeout: Duration) -> Later<Result<Bytes, String>>;
     /// Passes a request to [`Store::serve_unchecked`](crate::Store::serve_unchecked) on another

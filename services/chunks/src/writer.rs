@@ -27,6 +27,9 @@ const SKIPPED_BYTES: Range<usize> = 64 << 10..1 << 20;
 const GRACE: Duration = Duration::from_secs(2);
 /// How often it looks during that time whether they are still alive.
 const LIVENESS_POLL: Duration = Duration::from_millis(100);
+/// How long a write waits for enough nodes to count as alive, and how often it looks.
+const QUORUM_WAIT: Duration = Duration::from_millis(500);
+const QUORUM_POLL: Duration = Duration::from_millis(25);
 
 /// A blob that is being written. If it is dropped, the collector removes what it wrote.
 pub struct Writer {
@@ -63,6 +66,7 @@ impl Writer {
         redundancy: Redundancy,
     ) -> Result<Writer, Error> {
         store.write_marker().await?;
+        await_quorum(store, redundancy).await;
         let target = loop {
             let (nodes, mut row) = (candidates(store).await, Row::new(redundancy, 0));
             place(&nodes, &mut row, store.0.db.random())?;
@@ -231,6 +235,19 @@ impl Target {
         }
         Err(error.unwrap_or_else(|| Error::Unavailable("the blob has too few nodes".into())))
     }
+}
+
+/// Waits briefly if too few nodes count as alive. A node that has just started, or was frozen, has
+/// yet to hear from the others, and a cached list can miss a node that is back.
+async fn await_quorum(store: &Store, redundancy: Redundancy) {
+    let db = &store.0.db;
+    let wait = async {
+        while !store.has_quorum(redundancy).await && !db.is_cut_off() {
+            db.sleep(QUORUM_POLL).await;
+            store.0.cluster.refresh().await;
+        }
+    };
+    db.within(QUORUM_WAIT, wait).await;
 }
 
 /// The members, with statuses that are fresh enough to refuse an upload by.

@@ -59,6 +59,11 @@ impl Cluster for Links {
         })
     }
 
+    fn refresh(&self) -> Later<()> {
+        let nodes = self.0.current_nodes();
+        Box::pin(async { drop(nodes.await) })
+    }
+
     fn call(&self, node: u64, request: Bytes, timeout: Duration) -> Later<Result<Bytes, String>> {
         let answer = self.0.call(node, request, timeout);
         Box::pin(async { answer.await.map_err(|error| error.to_string()) })

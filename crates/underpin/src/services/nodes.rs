@@ -26,10 +26,6 @@ const REFRESH: &str = "node-refresh";
 const FRESH: Duration = Duration::from_millis(500);
 /// An older list is refreshed before it is returned.
 const USABLE: Duration = Duration::from_secs(3);
-/// How long a starting node waits to hear from the others, before it lists any of them as down.
-const STARTUP: Duration = Duration::from_secs(1);
-/// How often it refreshes the list meanwhile.
-const STARTUP_POLL: Duration = Duration::from_millis(10);
 /// How long a refresh waits for the status, and for the other nodes.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// How long it waits for a node whose answer is known already. A frozen node must not hold back
@@ -67,7 +63,6 @@ struct Shared {
     list: Mutex<Option<(Arc<[Node]>, Instant)>>,
     refreshing: Arc<tokio::sync::Mutex<()>>,
     is_stopping: Arc<AtomicBool>,
-    started: Instant,
 }
 
 impl Nodes {
@@ -81,9 +76,8 @@ impl Nodes {
         calls.serve(LISTENERS, Arc::new(move |_, _| Box::pin(ready(describe()))));
         let (list, refreshing) = Default::default();
         let addresses = AddressBook::open(directory);
-        let started = Instant::now();
-        let shared = Shared { node, calls, addresses, list, refreshing, is_stopping, started };
-        let nodes = Nodes(Arc::new(shared));
+        let nodes =
+            Nodes(Arc::new(Shared { node, calls, addresses, list, refreshing, is_stopping }));
         let own = nodes.clone();
         let refresh = move |_, _| {
             let refreshed = own.current_nodes();
@@ -99,7 +93,7 @@ impl Nodes {
     /// Tells all nodes that this one is about to stop. Those that are slow learn it a little later.
     pub async fn announce_stop(&self) {
         self.0.is_stopping.store(true, SeqCst);
-        let Ok(nodes) = tokio::time::timeout(REPEATED_ANSWER_MAX, self.recent()).await else {
+        let Ok(nodes) = tokio::time::timeout(REPEATED_ANSWER_MAX, self.nodes()).await else {
             return;
         };
         let tell = |node: &Node| self.call(node.id, REFRESH, Bytes::new(), REPEATED_ANSWER_MAX);
@@ -114,47 +108,21 @@ impl Nodes {
         list.as_ref().filter(|(_, at)| at.elapsed() <= age_max).map(|(it, _)| Arc::clone(it))
     }
 
-    /// Whether the cached list may show nodes as down only because this one had just started.
-    fn is_premature(&self) -> bool {
-        self.0.list().as_ref().is_some_and(|(list, at)| {
-            *at < self.0.started + STARTUP && list.iter().any(|node| !node.alive)
-        })
-    }
-
     async fn list(self) -> Arc<[Node]> {
-        loop {
-            let is_starting = self.0.started.elapsed() < STARTUP;
-            let list = match self.is_premature() {
-                true => self.no_older_than(STARTUP_POLL).await,
-                false => self.recent().await,
-            };
-            if !is_starting || list.iter().all(|node| node.alive) {
-                return list;
-            }
-            tokio::time::sleep(STARTUP_POLL).await;
-        }
-    }
-
-    async fn recent(&self) -> Arc<[Node]> {
         if let Some(list) = self.cached(FRESH) {
             return list;
         }
         if let Some(list) = self.cached(USABLE) {
             if let Ok(turn) = Arc::clone(&self.0.refreshing).try_lock_owned() {
-                let this = self.clone();
                 tokio::spawn(async move {
-                    this.refresh().await;
+                    self.refresh().await;
                     drop(turn);
                 });
             }
             return list;
         }
-        self.no_older_than(USABLE).await
-    }
-
-    async fn no_older_than(&self, age_max: Duration) -> Arc<[Node]> {
         let _turn = self.0.refreshing.lock().await;
-        match self.cached(age_max) {
+        match self.cached(USABLE) {
             Some(list) => list,
             None => self.refresh().await,
         }

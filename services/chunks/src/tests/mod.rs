@@ -123,6 +123,20 @@ fn four_plus_two_survives_any_two_nodes_and_no_third() {
 }
 
 #[test]
+fn a_write_waits_for_nodes_that_have_not_been_heard_from_yet() {
+    run(1, 3, async |db, cluster| {
+        let (store, data) = (cluster.store(1), bytes(1, 10_001));
+        (2..=3).for_each(|node| cluster.set_alive(node, false));
+        let hear = async {
+            db.sleep(Duration::from_millis(200)).await;
+            (2..=3).for_each(|node| cluster.set_alive(node, true));
+        };
+        let (extent, ()) = futures_util::future::join(put(&store, "3", &data), hear).await;
+        assert_eq!(get(&store, extent.unwrap()).await.unwrap(), data);
+    });
+}
+
+#[test]
 fn readers_shares_and_holds_keep_a_blob_and_then_its_space_returns() {
     run(1, 3, async |db, cluster| {
         let (store, data) = (&cluster.store(2), bytes(1, 50_000));
