@@ -122,7 +122,7 @@ mod tests {
         keep();
         let before = resident_mib();
         use_blocks::<1>(MIB << 10);
-        std::thread::sleep(Duration::from_millis(1_500)); // The default of the delay is 1,000.
+        std::thread::sleep(Duration::from_millis(4_500)); // The allocator's own delay is 4,000.
         for _ in 0..10 {
             use_blocks::<1>(1 << 10);
         }
