@@ -73,15 +73,36 @@ struct Step {
     line: usize,
 }
 
-#[test]
-fn every_block_of_the_guide_does_what_it_says() {
+/// Defines one test for each name. They share the pages, so that these run side by side.
+macro_rules! tests_of_pages {
+    ($($name:ident)*) => {
+        const TESTS: &[&str] = &[$(stringify!($name)),*];
+        $(
+            #[test]
+            fn $name() {
+                check_pages(stringify!($name));
+            }
+        )*
+    };
+}
+
+tests_of_pages! {
+    examples_01 examples_02 examples_03 examples_04 examples_05
+    examples_06 examples_07 examples_08 examples_09 examples_10
+    examples_11 examples_12 examples_13 examples_14 examples_15
+}
+
+/// Runs every n-th of the pages that have examples, from the test's place among the n tests.
+fn check_pages(test: &str) {
     // `GUIDE_PAGE=locks` runs only the pages with that in their name.
     let only = std::env::var("GUIDE_PAGE").unwrap_or_default();
+    let first = TESTS.iter().position(|it| *it == test).unwrap();
+    let pages = pages().into_iter().map(|page| (fs::read_to_string(&page).unwrap(), page));
+    let pages = pages.filter(|(text, _)| !steps(text).is_empty());
     let mut complaints = Vec::new();
-    for page in pages() {
+    for (text, page) in pages.skip(first).step_by(TESTS.len()) {
         let name = page.file_name().unwrap().to_string_lossy();
-        let text = fs::read_to_string(&page).unwrap();
-        if name.contains(&only) && !steps(&text).is_empty() {
+        if name.contains(&only) {
             complaints.extend(run(&text).iter().map(|complaint| format!("{name} {complaint}")));
         }
     }
