@@ -1,8 +1,8 @@
 //! Real processes: the `underpin` binary, real clients, `kill -9`.
 //!
 //! This crate knows no other crate of ours: it starts binaries, speaks RESP over sockets and looks
-//! at what comes back, as a user would. Its tests are one program, `tests/e2e`, and run one at
-//! a time, because they measure how long a cluster was away.
+//! at what comes back, as a user would. Its tests are one program, `tests/e2e`. Several run at
+//! once, so none may depend on the machine's speed.
 //!
 //! | module | what it gives |
 //! | --- | --- |

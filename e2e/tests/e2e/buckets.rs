@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 use underpin_e2e::cluster::{self, Cluster, Servers};
-use underpin_e2e::http;
 use underpin_e2e::resp::Conn;
+use underpin_e2e::{http, wait};
 
 #[test]
 fn buckets_come_and_go_over_http() {
@@ -17,7 +17,7 @@ fn buckets_come_and_go_over_http() {
     };
     let (code, made, page) = ask("PUT", "/orders", r#"{"shards": 3}"#);
     assert_eq!(code, 201, "{page}");
-    let mut conn = Conn::open(servers.addresses()[0], Duration::from_secs(10)).expect("a node");
+    let mut conn = Conn::open(servers.addresses()[0], wait::READY).expect("a node");
     conn.accepted(&["SELECT", &made["number"].to_string()]);
     conn.accepted(&["MSET", "a", "1", "b", "2", "c", "3"]);
     let (_, one, page) = ask("GET", "/orders", "");
@@ -33,7 +33,7 @@ fn buckets_come_and_go_over_http() {
 fn a_bucket_that_was_made_is_there_at_once_at_every_node() {
     let servers = Servers::start(3);
     cluster::registered(&servers);
-    let open = |address| Conn::open(address, Duration::from_secs(10)).expect("a node");
+    let open = |address| Conn::open(address, wait::READY).expect("a node");
     let mut conns: Vec<Conn> = servers.addresses().into_iter().map(open).collect();
     for round in 0..9 {
         let name = format!("orders{round}");

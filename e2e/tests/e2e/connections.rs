@@ -57,7 +57,10 @@ fn without_a_descriptor_clients_wait_at_the_door_and_nothing_spins() {
     let address = servers.addresses()[0];
     let process = servers.process(0).unwrap();
     let mut inside = open(address);
-    sleep(Duration::from_millis(300)); // Earlier clients are gone by then.
+    wait::until("earlier clients to be gone", wait::READY, || {
+        let clients = inside.call(&["CLIENT", "LIST"]).unwrap().text();
+        (clients.lines().count() == 1).then_some(())
+    });
     let next = process.next_descriptor();
     process.limit_descriptors(next);
 

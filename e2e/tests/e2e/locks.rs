@@ -110,16 +110,16 @@ fn all_have_a_lock_one_at_a_time_in_the_order_they_came_though_its_leader_is_kil
 }
 
 #[test]
-fn who_stood_still_for_three_leases_writes_no_more() {
+fn who_stood_still_beyond_its_lease_writes_no_more() {
     let cluster = Servers::start(3);
-    let mut conn = Conn::open(cluster.address(0), Duration::from_secs(10)).unwrap();
+    let mut conn = Conn::open(cluster.address(0), wait::READY).unwrap();
     let mut command = Command::new(place::underpin());
     command.env("UNDERPIN_ENDPOINT", cluster.address(0).to_string());
     command.args([
         "lock",
         "l",
         "--lease",
-        "1s",
+        "4s",
         "--",
         "sh",
         "-c",
@@ -131,9 +131,9 @@ fn who_stood_still_for_three_leases_writes_no_more() {
     let write = ["LOCK.FENCED", "l", &fence, "SET", "k", "slow"];
     assert_eq!(conn.accepted(&write).text(), "OK");
     holder.signal("STOP");
-    thread::sleep(Duration::from_secs(3));
-    let late = conn.call(&write).unwrap().text();
-    assert!(late.starts_with("FENCED"), "{late}");
+    wait::until("the lease to expire", wait::READY, || {
+        conn.call(&write).unwrap().text().starts_with("FENCED").then_some(())
+    });
     let next = conn.accepted(&["LOCK.ACQUIRE", "l", "next", "60000", "WAIT", "5000"]);
     assert!(next.items()[0].number() > fence.parse().ok());
     conn.accepted(&["LOCK.FENCED", "l", &next.items()[0].text(), "SET", "k", "next"]);

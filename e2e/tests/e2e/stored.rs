@@ -155,7 +155,6 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Conn};
 use underpin_e2e::{http, place, wait};
@@ -265,7 +264,7 @@ fn locks_acls_and_notifications_of_files_open_whole() {
 #[test]
 fn the_journals_of_format_13_open_whole() {
     let dev = opened("format-13.tar.gz", 2_006);
-    let mut conn = Conn::open(dev.addresses()[0], Duration::from_secs(10)).unwrap();
+    let mut conn = Conn::open(dev.addresses()[0], wait::READY).unwrap();
     let (changed, kept): (Vec<_>, Vec<_>) = (0..3_000).partition(|number| number % 50 < 20);
     let ranked = conn.accepted(&["ZRANGE", "busy-scores", "0", "-1"]);
     let members = kept.iter().chain(&changed).map(|number| format!("m{number}"));
@@ -290,7 +289,7 @@ fn restored_records_and_versioned_settings_of_format_12_open_whole() {
 fn the_meta_shard_of_format_11_finds_every_key() {
     let dev = opened("format-11.tar.gz", 2_004);
     for address in dev.addresses() {
-        let mut conn = Conn::open(address, Duration::from_secs(10)).unwrap();
+        let mut conn = Conn::open(address, wait::READY).unwrap();
         for (bucket, prefix, digits) in [("accounts", "a", 1), ("events", "e", 2)] {
             conn.accepted(&["SELECT", bucket]);
             for number in 0..100 {
@@ -307,7 +306,7 @@ fn the_meta_shard_of_format_11_finds_every_key() {
 #[test]
 fn a_merge_of_format_10_goes_on_and_loses_nothing() {
     let dev = opened("format-10.tar.gz", 2_004);
-    let mut conn = Conn::open(dev.addresses()[0], Duration::from_secs(10)).unwrap();
+    let mut conn = Conn::open(dev.addresses()[0], wait::READY).unwrap();
     wait::until("the end of the merge", wait::READY, || {
         let shards = conn.accepted(&["UNDERPIN.SHARD", "LIST"]);
         let is_merged =
@@ -340,7 +339,7 @@ fn topics_files_schemas_and_tables_of_format_9_open_whole() {
 fn field_expiry_service_rules_and_system_buckets_of_format_8_open_whole() {
     let dev = opened("format-8.tar.gz", 2_005);
     for address in dev.addresses() {
-        let mut conn = Conn::open(address, Duration::from_secs(10)).unwrap();
+        let mut conn = Conn::open(address, wait::READY).unwrap();
         let expiries = conn.accepted(&["HPEXPIRETIME", "hash", "FIELDS", "2", "a", "b"]);
         assert_eq!(expiries.text(), "4102444800000\n-1");
         wait::until("the stored user", wait::READY, || {
@@ -360,7 +359,7 @@ fn field_expiry_service_rules_and_system_buckets_of_format_8_open_whole() {
 fn a_shard_of_format_7_that_was_leaving_its_node_opens_whole() {
     let dev = opened("format-7.tar.gz", 2_004);
     for address in dev.addresses() {
-        let mut conn = Conn::open(address, Duration::from_secs(10)).unwrap();
+        let mut conn = Conn::open(address, wait::READY).unwrap();
         conn.accepted(&["SELECT", "moved"]);
         assert_eq!(conn.accepted(&["GET", "key"]).text(), "here");
     }
@@ -371,7 +370,7 @@ fn zones_split_slots_and_rules_about_buckets_of_format_6_open_whole() {
     let dev = opened("format-6.tar.gz", 2_004);
     let status = underpin_e2e::cluster::status(dev.addresses()[0]).unwrap();
     assert_eq!(status["nodes"][1]["zone"], "east");
-    let mut conn = Conn::open(dev.addresses()[0], Duration::from_secs(10)).unwrap();
+    let mut conn = Conn::open(dev.addresses()[0], wait::READY).unwrap();
     assert_eq!(conn.accepted(&["UNDERPIN.SHARD", "LIST"]).items().len(), 2);
     conn.accepted(&["AUTH", "alice", "secret"]);
     assert!(matches!(conn.call(&["GET", "text"]).unwrap(), resp::Reply::Error(_)));
@@ -385,7 +384,7 @@ fn zones_split_slots_and_rules_about_buckets_of_format_6_open_whole() {
 fn batches_in_parts_of_format_5_open_whole() {
     let dev = opened("format-5.tar.gz", 2_025);
     for address in dev.addresses() {
-        let mut conn = Conn::open(address, Duration::from_secs(10)).unwrap();
+        let mut conn = Conn::open(address, wait::READY).unwrap();
         assert_eq!(conn.call(&["GET", "large:count"]).unwrap().text(), "20");
         for number in 0..20 {
             let value = conn.call(&["GET", &format!("large:{number}")]).unwrap().text();
@@ -436,7 +435,7 @@ fn buckets_without_a_leader_and_users_of_format_3_open_whole() {
     let dev = opened("format-3.tar.gz", 2_004);
     for address in dev.addresses() {
         let ask = |bucket: &str, words: &[&str]| {
-            let mut conn = Conn::open(address, Duration::from_secs(10)).unwrap();
+            let mut conn = Conn::open(address, wait::READY).unwrap();
             assert_eq!(conn.call(&["SELECT", bucket]).unwrap().text(), "OK");
             conn.call(words).unwrap().text()
         };
@@ -448,12 +447,12 @@ fn buckets_without_a_leader_and_users_of_format_3_open_whole() {
         assert_eq!(ask("carts", &["HGET", "user", "name"]), "ann");
         assert_eq!(ask("seats", &["GET", "12A"]), "ann");
         assert_eq!(ask("seats", &["LINDEX", "l", "1"]), "b");
-        let mut alice = Conn::open(address, Duration::from_secs(10)).unwrap();
+        let mut alice = Conn::open(address, wait::READY).unwrap();
         assert_eq!(alice.call(&["AUTH", "alice", "secret"]).unwrap().text(), "OK");
         assert_eq!(alice.call(&["GET", "k7"]).unwrap().text(), "7".repeat(13));
         assert!(alice.call(&["GET", "text"]).unwrap().text().starts_with("NOPERM"));
     }
-    let mut first = Conn::open(dev.addresses()[0], Duration::from_secs(10)).unwrap();
+    let mut first = Conn::open(dev.addresses()[0], wait::READY).unwrap();
     assert_eq!(first.call(&["SELECT", "seats"]).unwrap().text(), "OK");
     assert_eq!(first.call(&["INCR", "n"]).unwrap().number(), Some(8));
 }
@@ -462,7 +461,7 @@ fn buckets_without_a_leader_and_users_of_format_3_open_whole() {
 fn buckets_over_many_shards_of_format_4_open_whole() {
     let dev = opened("format-4.tar.gz", 2_004);
     for address in dev.addresses() {
-        let mut accounts = Conn::open(address, Duration::from_secs(10)).unwrap();
+        let mut accounts = Conn::open(address, wait::READY).unwrap();
         let mut ask = |words: &[&str]| accounts.call(words).unwrap();
         assert_eq!(ask(&["SELECT", "accounts"]).text(), "OK");
         assert_eq!(ask(&["DBSIZE"]).number(), Some(42));
@@ -477,7 +476,7 @@ fn buckets_over_many_shards_of_format_4_open_whole() {
             assert_eq!(value, format!("{}{event}", "x".repeat(100)));
         }
     }
-    let mut first = Conn::open(dev.addresses()[0], Duration::from_secs(10)).unwrap();
+    let mut first = Conn::open(dev.addresses()[0], wait::READY).unwrap();
     assert_eq!(first.call(&["SELECT", "accounts"]).unwrap().text(), "OK");
     assert_eq!(first.call(&["RENAME", "account:1", "account:one"]).unwrap().text(), "OK");
     assert_eq!(first.call(&["GET", "account:one"]).unwrap().text(), "70");
@@ -493,7 +492,7 @@ fn opened(archive: &str, keys: i64) -> Dev {
         assert_eq!(ask(&["PEXPIRETIME", "ends"]).number(), Some(4_102_444_800_000));
         assert_eq!(ask(&["GET", "n"]).text(), "41");
         assert_eq!(ask(&["GET", "k1999"]).text(), "1999".repeat(13));
-        let mut other = Conn::open(address, Duration::from_secs(10)).unwrap();
+        let mut other = Conn::open(address, wait::READY).unwrap();
         assert_eq!(other.call(&["SELECT", "3"]).unwrap().text(), "OK");
         assert_eq!(other.call(&["GET", "other"]).unwrap().text(), "bucket");
         assert_eq!(other.call(&["DBSIZE"]).unwrap().number(), Some(1));
