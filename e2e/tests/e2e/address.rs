@@ -57,7 +57,8 @@ fn moves_to(net: &Net, name: &str, other: &str, within: Duration) -> Duration {
 }
 
 #[test]
-fn an_address_moves_when_its_balancer_stalls_or_stops() {
+#[ignore = "deep tier"]
+fn deep_an_address_moves_when_its_balancer_stalls_or_stops() {
     let Some(net) = Net::new(&["a", "b"]) else {
         println!("not tried: it needs root, to make networks of its own");
         return;

@@ -17,32 +17,53 @@ fn pytest(arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn an_archive_restores_a_cluster_and_finds_damage() {
+fn each_point_of_an_archive_is_restored() {
+    succeed(&mut pytest(&[
+        "test_archive.py::test_each_point_is_restored_and_costs_what_has_changed",
+    ]));
+}
+
+#[test]
+fn archives_of_earlier_releases_are_restored_and_verified() {
+    succeed(&mut pytest(&[
+        "test_archive.py::test_an_archive_of_the_first_format_is_restored_and_its_damage_is_named",
+        "test_archive.py::test_a_stored_mark_of_pruning_tells_its_gaps_from_lost_files",
+    ]));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_archive_restores_a_cluster_and_finds_damage() {
     succeed(&mut pytest(&["test_archive.py"]));
 }
 
 #[test]
-fn one_thing_is_restored_into_a_cluster_in_use() {
+#[ignore = "deep tier"]
+fn deep_one_thing_is_restored_into_a_cluster_in_use() {
     succeed(&mut pytest(&["test_only.py"]));
 }
 
 #[test]
-fn a_point_and_a_backup_are_one_cut_through_all_services() {
+#[ignore = "deep tier"]
+fn deep_a_point_and_a_backup_are_one_cut_through_all_services() {
     succeed(&mut pytest(&["test_cut.py"]));
 }
 
 #[test]
-fn tables_are_restored_to_just_before_a_transaction() {
+#[ignore = "deep tier"]
+fn deep_tables_are_restored_to_just_before_a_transaction() {
     succeed(&mut pytest(&["test_before.py"]));
 }
 
 #[test]
-fn an_interrupted_restore_from_a_backup_continues() {
+#[ignore = "deep tier"]
+fn deep_an_interrupted_restore_from_a_backup_continues() {
     succeed(&mut pytest(&["test_continued.py"]));
 }
 
 #[test]
-fn points_are_right_in_unusual_states_of_a_cluster() {
+#[ignore = "deep tier"]
+fn deep_points_are_right_in_unusual_states_of_a_cluster() {
     succeed(&mut pytest(&["test_points.py", "test_lease.py"]));
 }
 

@@ -219,7 +219,8 @@ fn has_everything(restored: &Servers) {
 }
 
 #[test]
-fn functions_come_back_and_so_do_collections_that_no_command_reads_whole() {
+#[ignore = "deep tier"]
+fn deep_functions_come_back_and_so_do_collections_that_no_command_reads_whole() {
     let servers = Servers::start(1);
     let mut conn = Conn::open(servers.address(0), Duration::from_secs(30)).unwrap();
     let element = |at: usize| format!("{at:4}").repeat(if at < 30 { 1 } else { 1 << 18 });

@@ -112,7 +112,8 @@ fn deep_the_proxy_agrees_with_nginx_or_haproxy_except_where_the_docs_say_why() {
 }
 
 #[test]
-fn a_browser_spreads_hosts_by_a_pac_file() {
+#[ignore = "deep tier"]
+fn deep_a_browser_spreads_hosts_by_a_pac_file() {
     let folder = Folder::new("pac");
     let port = place::ports(4);
     let [first, second, api, at] = [0, 1, 2, 3].map(|n| (port + n).to_string());

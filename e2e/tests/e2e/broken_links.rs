@@ -40,7 +40,8 @@ fn calls_everyone(servers: &Servers, node: usize) {
 }
 
 #[test]
-fn a_broken_link_is_bypassed_and_a_node_without_links_sends_its_clients_away() {
+#[ignore = "deep tier"]
+fn deep_a_broken_link_is_bypassed_and_a_node_without_links_sends_its_clients_away() {
     let (servers, wires) = wired();
     let leader = cluster::leader(&servers);
     let (other, third) = ((leader + 1) % 3, (leader + 2) % 3);

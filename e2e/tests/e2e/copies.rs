@@ -36,7 +36,8 @@ fn usable(cluster: &Servers, bucket: &str) {
 }
 
 #[test]
-fn two_of_five_nodes_take_writes_and_nothing_is_lost_when_all_are_back() {
+#[ignore = "deep tier"]
+fn deep_two_of_five_nodes_take_writes_and_nothing_is_lost_when_all_are_back() {
     let mut cluster = Servers::start(5);
     cluster.tell(0, &["bucket", "create", "carts"]);
     usable(&cluster, "carts");
@@ -112,7 +113,8 @@ fn copies_that_agree_hand_out_each_seat_once_while_nodes_are_killed() {
 }
 
 #[test]
-fn a_drained_node_may_be_killed_though_it_had_the_only_copies() {
+#[ignore = "deep tier"]
+fn deep_a_drained_node_may_be_killed_though_it_had_the_only_copies() {
     let mut cluster = Servers::start_of(1, 2);
     cluster.tell(0, &["bucket", "create", "carts", "--replicas", "1"]);
     usable(&cluster, "carts");

@@ -56,7 +56,8 @@ fn fill(cluster: &Servers) {
 }
 
 #[test]
-fn a_flipped_bit_stops_the_node_and_rebuild_brings_it_back() {
+#[ignore = "deep tier"]
+fn deep_a_flipped_bit_stops_the_node_and_rebuild_brings_it_back() {
     let mut cluster = Servers::start_with(3, &Setup { settings: SETTINGS, ..Setup::default() });
     fill(&cluster);
     let node = follower(&cluster);

@@ -209,7 +209,8 @@ fn a_leader_with_a_full_disk_hands_over_to_a_node_with_room() {
 }
 
 #[test]
-fn a_full_disk_refuses_writes_and_recovers_unaided() {
+#[ignore = "deep tier"]
+fn deep_a_full_disk_refuses_writes_and_recovers_unaided() {
     let Some(small) = Small::start() else { return };
     let keys = small.fill();
     for node in 0..3 {
@@ -235,7 +236,8 @@ fn a_full_disk_refuses_writes_and_recovers_unaided() {
 
 /// Not one memtable fits the disk, and all servers are killed half way through.
 #[test]
-fn deletes_on_a_disk_without_a_free_byte_lose_nothing_and_writes_go_on() {
+#[ignore = "deep tier"]
+fn deep_deletes_on_a_disk_without_a_free_byte_lose_nothing_and_writes_go_on() {
     let Some(mut small) = Small::start() else { return };
     let keys = small.fill_to_the_last_byte();
     let kept = keys / 10;
@@ -264,7 +266,8 @@ fn deletes_on_a_disk_without_a_free_byte_lose_nothing_and_writes_go_on() {
 }
 
 #[test]
-fn flushall_alone_frees_a_disk_without_a_free_byte() {
+#[ignore = "deep tier"]
+fn deep_flushall_alone_frees_a_disk_without_a_free_byte() {
     let Some(mut small) = Small::start() else { return };
     let keys = small.fill_to_the_last_byte();
     let mut conn = small.conn(2);

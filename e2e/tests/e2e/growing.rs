@@ -112,7 +112,8 @@ impl Pace {
 }
 
 #[test]
-fn whoever_works_while_nodes_come_and_go_notices_little() {
+#[ignore = "deep tier"]
+fn deep_whoever_works_while_nodes_come_and_go_notices_little() {
     let quiet = Duration::from_secs(number("UNDERPIN_GROWTH_SECONDS", 1));
     let mut cluster = Servers::start_of(1, 5);
     let all: Vec<_> = (0..5).map(|node| cluster.address(node)).collect();

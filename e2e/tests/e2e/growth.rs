@@ -19,7 +19,8 @@ fn votes(cluster: &Servers, at: usize, expected: usize) {
 }
 
 #[test]
-fn a_cluster_grows_to_five_nodes_and_shrinks_to_three_under_load() {
+#[ignore = "deep tier"]
+fn deep_a_cluster_grows_to_five_nodes_and_shrinks_to_three_under_load() {
     let mut cluster = Servers::start_of(1, 5);
     let all: Vec<_> = (0..5).map(|node| cluster.address(node)).collect();
     let load = Writers::start(&all, WRITERS);

@@ -152,7 +152,8 @@ fn mib(process: &Process, fact: &str) -> u64 {
 }
 
 #[test]
-fn strangers_cost_a_bounded_amount_and_a_client_among_them_is_served() {
+#[ignore = "deep tier"]
+fn deep_strangers_cost_a_bounded_amount_and_a_client_among_them_is_served() {
     raise_descriptors();
     let count = place::number("UNDERPIN_HELL_CROWD", 40) as usize;
     let ms = place::number("UNDERPIN_HELL_MS", 1_000);

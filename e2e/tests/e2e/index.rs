@@ -19,7 +19,8 @@ fn levels(cluster: &Servers, node: usize) -> Vec<String> {
 }
 
 #[test]
-fn the_index_moves_to_meta_and_survives_kills_and_a_backup() {
+#[ignore = "deep tier"]
+fn deep_the_index_moves_to_meta_and_survives_kills_and_a_backup() {
     let mut cluster = Servers::formatted(3).set("storage.root_shards=12").started();
     cluster::registered(&cluster);
     let create = |name| {

@@ -11,7 +11,8 @@ use underpin_e2e::{http, place, resp, wait};
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 #[test]
-fn confluent_kafka_produces_consumes_and_administers() {
+#[ignore = "deep tier"]
+fn deep_confluent_kafka_produces_consumes_and_administers() {
     succeed(&mut Brokers::start(3).python("with_confluent.py"));
 }
 
@@ -23,7 +24,8 @@ fn kafka_python_kcat_and_kafkajs_produce_consume_and_administer() {
 }
 
 #[test]
-fn consumers_reach_the_end_of_a_compacted_topic_and_its_settings_guard_records() {
+#[ignore = "deep tier"]
+fn deep_consumers_reach_the_end_of_a_compacted_topic_and_its_settings_guard_records() {
     succeed(Brokers::start(1).python("compacted.py").arg("quick"));
 }
 
@@ -56,7 +58,8 @@ fn committed_offsets_do_not_go_back() {
 }
 
 #[test]
-fn operators_have_schemas_commands_and_a_tab() {
+#[ignore = "deep tier"]
+fn deep_operators_have_schemas_commands_and_a_tab() {
     succeed(&mut Brokers::start(1).python("operators.py"));
 }
 
@@ -67,7 +70,8 @@ fn clients_log_in_with_sasl_and_tls_and_obey_the_rules_for_topics() {
 }
 
 #[test]
-fn an_import_logs_in_over_tls_and_refuses_a_source_with_another_history() {
+#[ignore = "deep tier"]
+fn deep_an_import_logs_in_over_tls_and_refuses_a_source_with_another_history() {
     let ((old, listener_and_authority), new) = (with_tls(), Brokers::start(1));
     let cluster = [new.servers.address(0).to_string(), new.addresses.clone()];
     succeed(old.python("import_faults.py").args(listener_and_authority).args(cluster));
@@ -121,7 +125,8 @@ fn deep_the_java_client_produces_consumes_administers_and_converts() {
 }
 
 #[test]
-fn an_import_under_load_resumes_after_a_kill_and_a_group_switches_over() {
+#[ignore = "deep tier"]
+fn deep_an_import_under_load_resumes_after_a_kill_and_a_group_switches_over() {
     import(1, "");
 }
 

@@ -33,8 +33,16 @@ enum Fault {
 
 #[test]
 fn a_leader_killed_or_frozen_under_load_loses_nothing() {
-    let kills = number("UNDERPIN_KILLS", 3) as usize;
-    let freezes = number("UNDERPIN_STOPS", 2) as usize;
+    kill_and_freeze(number("UNDERPIN_KILLS", 1) as usize, number("UNDERPIN_STOPS", 1) as usize);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_several_leaders_killed_or_frozen_under_load_lose_nothing() {
+    kill_and_freeze(3, 2);
+}
+
+fn kill_and_freeze(kills: usize, freezes: usize) {
     let mut faults = vec![Fault::Kill; kills];
     // Spread the freezes between the kills.
     for index in 0..freezes {

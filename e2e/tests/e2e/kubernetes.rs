@@ -142,7 +142,8 @@ fn documented(verb: &str) -> &'static str {
 }
 
 #[test]
-fn pods_with_lost_volumes_wait_for_the_documented_repair() {
+#[ignore = "deep tier"]
+fn deep_pods_with_lost_volumes_wait_for_the_documented_repair() {
     let mut set = StatefulSet::create();
     (0..3).for_each(|pod| set.start(pod));
     set.wait_until_ready();

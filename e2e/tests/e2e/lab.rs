@@ -16,7 +16,8 @@ fn every_scene_tells_the_same_story_twice_in_a_terminal() {
 }
 
 #[test]
-fn every_scene_is_played_by_keyboard_in_a_browser() {
+#[ignore = "deep tier"]
+fn deep_every_scene_is_played_by_keyboard_in_a_browser() {
     let folder = Folder::new("lab");
     let mut command = Command::new(place::underpin());
     let server =

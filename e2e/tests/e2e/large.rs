@@ -9,7 +9,8 @@ use underpin_e2e::place::{self, number};
 use underpin_e2e::resp::Conn;
 
 #[test]
-fn large_batches_are_whole_while_leaders_are_killed() {
+#[ignore = "deep tier"]
+fn deep_large_batches_are_whole_while_leaders_are_killed() {
     let mut cluster = Servers::start(3);
     cluster::registered(&cluster);
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/redis_py/large.py");
@@ -43,7 +44,8 @@ fn large_batches_are_whole_while_leaders_are_killed() {
 }
 
 #[test]
-fn a_script_that_never_ends_is_ended_by_the_leader_that_began_it() {
+#[ignore = "deep tier"]
+fn deep_a_script_that_never_ends_is_ended_by_the_leader_that_began_it() {
     let cluster = Servers::start(3);
     cluster::registered(&cluster);
     let leader = cluster.address(cluster::leader(&cluster));

@@ -236,7 +236,8 @@ fn in_underpin() {
 }
 
 #[test]
-fn a_lock_is_a_lock_in_every_server() {
+#[ignore = "deep tier"]
+fn deep_a_lock_is_a_lock_in_every_server() {
     let kinds: [(&str, fn()); 6] = [
         ("MariaDB", in_mariadb),
         ("PostgreSQL", in_postgres),
@@ -260,7 +261,8 @@ fn a_lock_is_a_lock_in_every_server() {
 }
 
 #[test]
-fn locks_of_other_libraries_work_here() {
+#[ignore = "deep tier"]
+fn deep_locks_of_other_libraries_work_here() {
     let servers = Servers::start(3);
     let trees: Vec<_> = (0..3).map(|node| servers.zookeeper(node)).collect();
     for library in Library::ALL {

@@ -148,7 +148,8 @@ fn rewrite(address: SocketAddr, old: Option<&str>, new: &str) {
 }
 
 #[test]
-fn the_cluster_survives_the_loss_of_a_process_with_all_its_nodes() {
+#[ignore = "deep tier"]
+fn deep_the_cluster_survives_the_loss_of_a_process_with_all_its_nodes() {
     let mut machines = Machines::started(&[2, 2, 2]);
     let zones = ["127.0.0.1", "127.0.0.1", "127.0.0.2", "127.0.0.2", "127.0.0.3", "127.0.0.3"];
     machines.await_zones(&zones);
@@ -176,7 +177,8 @@ fn the_cluster_survives_the_loss_of_a_process_with_all_its_nodes() {
 }
 
 #[test]
-fn single_nodes_beside_a_large_machine_are_failure_domains_too() {
+#[ignore = "deep tier"]
+fn deep_single_nodes_beside_a_large_machine_are_failure_domains_too() {
     let machines = Machines::started(&[3, 1, 1]);
     machines.create_bucket();
     machines.await_zones(&["127.0.0.1", "127.0.0.1", "127.0.0.1", "127.0.0.2", "127.0.0.3"]);
@@ -186,7 +188,8 @@ fn single_nodes_beside_a_large_machine_are_failure_domains_too() {
 }
 
 #[test]
-fn one_machine_holds_all_replicas_and_keeps_its_data_and_assigned_zones_over_a_kill() {
+#[ignore = "deep tier"]
+fn deep_one_machine_holds_all_replicas_and_keeps_its_data_and_assigned_zones_over_a_kill() {
     let mut machines = Machines::started(&[3]);
     machines.await_zones(&["127.0.0.1"; 3]);
     machines.create_bucket();

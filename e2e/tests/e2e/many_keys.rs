@@ -45,7 +45,8 @@ fn follower(cluster: &Servers) -> Conn {
 }
 
 #[test]
-fn scripts_find_the_keys_that_they_find_in_redis() {
+#[ignore = "deep tier"]
+fn deep_scripts_find_the_keys_that_they_find_in_redis() {
     let cluster = Servers::start_with(3, &Setup { settings: SMALL_MEMORY, ..Setup::default() });
     cluster::registered(&cluster);
     let redis = Redis::start(&[]);

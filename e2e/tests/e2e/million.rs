@@ -4,7 +4,8 @@
 use underpin_e2e::million::{self, Plan};
 
 #[test]
-fn many_keys_are_all_there_after_every_node_was_killed() {
+#[ignore = "deep tier"]
+fn deep_many_keys_are_all_there_after_every_node_was_killed() {
     let plan = Plan { keys: 100_000, connections: 12, pipeline: 64, ..Plan::default() };
     let report = million::run(&plan);
     println!("{report}");

@@ -33,7 +33,8 @@ fn expect_same(compare: Compare, one: SocketAddr, other: SocketAddr) {
 }
 
 #[test]
-fn a_redis_moves_while_it_is_written_to() {
+#[ignore = "deep tier"]
+fn deep_a_redis_moves_while_it_is_written_to() {
     move_there_and_back(4_000);
 }
 
@@ -118,7 +119,8 @@ fn move_there_and_back(keys: u64) {
 }
 
 #[test]
-fn one_database_of_a_replica_moves_and_outlives_it() {
+#[ignore = "deep tier"]
+fn deep_one_database_of_a_replica_moves_and_outlives_it() {
     let (folder, dev) = (Folder::new("moving"), Dev::start());
     let ours = dev.addresses()[0];
     let [primary, replica] = [(); 2].map(|()| Redis::start(&["--repl-diskless-sync-delay", "0"]));

@@ -38,7 +38,8 @@ fn copies_sent(cluster: &Servers, subscribers: &mut [Conn], channel: &str) -> f6
 }
 
 #[test]
-fn survivors_miss_nothing_and_the_publisher_sends_fewer_bytes() {
+#[ignore = "deep tier"]
+fn deep_survivors_miss_nothing_and_the_publisher_sends_fewer_bytes() {
     let mut cluster = Servers::start_with(7, &Setup { settings: SETTINGS, ..Setup::default() });
     cluster::registered(&cluster);
     let mut subscribers: Vec<Conn> = (0..7).map(|node| subscriber(&cluster, node)).collect();

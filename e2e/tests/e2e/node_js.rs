@@ -13,7 +13,8 @@ fn rounds_nothing(library: &str) {
 }
 
 #[test]
-fn node_redis_rounds_no_id_cursor_or_version() {
+#[ignore = "deep tier"]
+fn deep_node_redis_rounds_no_id_cursor_or_version() {
     rounds_nothing("node-redis");
 }
 

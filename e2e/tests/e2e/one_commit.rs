@@ -18,12 +18,20 @@ fn pytest(arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn topics_and_offsets_are_tables_for_drivers_and_orms() {
+fn a_row_and_a_message_commit_together() {
+    let cases = "exactly_if_its_transaction_commits or permissions";
+    succeed(&mut pytest(&["test_tables.py", "-k", cases]));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_topics_and_offsets_are_tables_for_drivers_and_orms() {
     succeed(&mut pytest(&["test_tables.py"]));
 }
 
 #[test]
-fn a_pipeline_counts_exactly_through_kills_pauses_and_restores() {
+#[ignore = "deep tier"]
+fn deep_a_pipeline_counts_exactly_through_kills_pauses_and_restores() {
     succeed(&mut pytest(&["test_pipeline.py"]));
 }
 

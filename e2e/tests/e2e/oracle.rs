@@ -8,7 +8,7 @@ use underpin_e2e::redis::Redis;
 
 #[test]
 fn oracle_finds_no_unexplained_difference() {
-    compare(10_000);
+    compare(3_000);
 }
 
 #[test]

@@ -8,7 +8,8 @@ use underpin_e2e::files::FileServers;
 use underpin_e2e::{http, place, wait};
 
 #[test]
-fn the_page_shows_and_changes_what_the_cluster_has() {
+#[ignore = "deep tier"]
+fn deep_the_page_shows_and_changes_what_the_cluster_has() {
     let mut servers = Servers::start(3);
     use_page(&servers, "exercise.py", &[]);
     servers.kill(2);
@@ -16,7 +17,8 @@ fn the_page_shows_and_changes_what_the_cluster_has() {
 }
 
 #[test]
-fn users_log_in_by_name_and_see_what_is_theirs() {
+#[ignore = "deep tier"]
+fn deep_users_log_in_by_name_and_see_what_is_theirs() {
     let password = "sésame: ouvre-toi";
     let mut servers = Servers::formatted(1).set(&format!("auth.password={password}"));
     servers.start(0);
@@ -27,7 +29,8 @@ fn users_log_in_by_name_and_see_what_is_theirs() {
 }
 
 #[test]
-fn every_view_shows_its_data() {
+#[ignore = "deep tier"]
+fn deep_every_view_shows_its_data() {
     use_page(&with_every_listener(3).servers, "tour.py", &["data", "every_view", "archive"]);
 }
 

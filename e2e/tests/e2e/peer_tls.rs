@@ -80,7 +80,8 @@ fn kept(cluster: &Servers, load: Writers) {
 }
 
 #[test]
-fn a_node_that_was_killed_is_back_over_tls_though_strangers_hold_the_port() {
+#[ignore = "deep tier"]
+fn deep_a_node_that_was_killed_is_back_over_tls_though_strangers_hold_the_port() {
     let setup = Setup { settings: &settings("require"), prepare: &certify, ..Setup::default() };
     let mut cluster = Servers::start_with(3, &setup);
     secured(&cluster);
@@ -140,7 +141,8 @@ fn who_has_no_certificate_of_the_authority_is_refused_until_it_has_one() {
 }
 
 #[test]
-fn a_running_cluster_changes_over_to_tls_and_grows() {
+#[ignore = "deep tier"]
+fn deep_a_running_cluster_changes_over_to_tls_and_grows() {
     let mut cluster = Servers::start_of(3, 4);
     let load = Writers::start(&cluster.addresses(), WRITERS);
     load.everyone(20);

@@ -32,7 +32,8 @@ fn until_done(conn: &mut Conn, words: &[&str]) -> Reply {
 }
 
 #[test]
-fn an_emptied_bucket_is_merged_into_one_shard_although_a_node_is_killed() {
+#[ignore = "deep tier"]
+fn deep_an_emptied_bucket_is_merged_into_one_shard_although_a_node_is_killed() {
     let mut cluster = Servers::formatted(3).set("storage.merge_after_s=2").started();
     cluster::registered(&cluster);
     let address = cluster.address(0);
@@ -62,7 +63,8 @@ fn an_emptied_bucket_is_merged_into_one_shard_although_a_node_is_killed() {
 }
 
 #[test]
-fn a_node_with_a_larger_disk_gets_more_shards_and_none_moves_back() {
+#[ignore = "deep tier"]
+fn deep_a_node_with_a_larger_disk_gets_more_shards_and_none_moves_back() {
     let mut cluster = Servers::formatted(3);
     for (node, gibibytes) in [(0, 10), (1, 10), (2, 40)] {
         let name = format!("storage.capacity_bytes={gibibytes} GiB");

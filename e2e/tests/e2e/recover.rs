@@ -63,7 +63,8 @@ fn serves(cluster: &Servers, node: usize, buckets: &[String; 2]) {
 }
 
 #[test]
-fn one_of_three_nodes_goes_on_when_the_others_are_lost() {
+#[ignore = "deep tier"]
+fn deep_one_of_three_nodes_goes_on_when_the_others_are_lost() {
     let mut cluster = Servers::start(3);
     cluster::registered(&cluster);
     let buckets = fill(&cluster);
@@ -136,7 +137,8 @@ fn one_of_three_nodes_goes_on_when_the_others_are_lost() {
 }
 
 #[test]
-fn buckets_lose_most_copies_of_some_shards_and_all_of_others() {
+#[ignore = "deep tier"]
+fn deep_buckets_lose_most_copies_of_some_shards_and_all_of_others() {
     let mut cluster = Servers::start(5);
     cluster::registered(&cluster);
     let create = |words: &[&str]| ask(&cluster, 0, words).number().expect("a bucket").to_string();

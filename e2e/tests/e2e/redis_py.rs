@@ -10,6 +10,16 @@ use underpin_e2e::suite::{self, Beside};
 
 #[test]
 fn redis_py_exercises_every_command() {
+    exercise(1);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_redis_py_exercises_every_command_on_every_node() {
+    exercise(3);
+}
+
+fn exercise(nodes: usize) {
     let python = place::python();
     let found = Command::new(&python).args(["-c", "import redis"]).output();
     assert!(
@@ -19,7 +29,7 @@ fn redis_py_exercises_every_command() {
     );
     let dev = Dev::start();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/redis_py/exercise.py");
-    for address in dev.addresses() {
+    for address in dev.addresses().into_iter().take(nodes) {
         let (host, port) = (address.ip().to_string(), address.port().to_string());
         let output = Command::new(&python).args([script, &host, &port]).output().expect("it runs");
         let said = String::from_utf8_lossy(&output.stdout);

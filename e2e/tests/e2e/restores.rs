@@ -169,7 +169,8 @@ fn an_interrupted_merge_of_tables_into_keys_can_be_repeated() {
 }
 
 #[test]
-fn every_node_says_that_an_abandoned_restore_blocks_sql() {
+#[ignore = "deep tier"]
+fn deep_every_node_says_that_an_abandoned_restore_blocks_sql() {
     let (old, new) = (SqlServers::start(1), SqlServers::start(3));
     old.query(0, SHOP);
     redis(&old.servers, "ID.CREATE orders SNOWFLAKE");
@@ -190,7 +191,8 @@ fn every_node_says_that_an_abandoned_restore_blocks_sql() {
 }
 
 #[test]
-fn a_merge_keeps_what_topics_and_transactions_have_done_since_the_backup() {
+#[ignore = "deep tier"]
+fn deep_a_merge_keeps_what_topics_and_transactions_have_done_since_the_backup() {
     let servers = Servers::start(1);
     let send = |body: &str| {
         let id = tell(&servers, &format!("message send later {body} --delay-ms 3600000"));

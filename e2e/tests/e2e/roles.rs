@@ -36,7 +36,26 @@ fn set(nodes: &SqlServers, node: usize, value: u32) {
 }
 
 #[test]
-fn the_manager_moves_at_a_stop_and_a_freeze_and_status_shows_the_outages_of_sql() {
+fn a_kill_of_the_manager_keeps_what_is_committed_and_rolls_back_the_rest() {
+    let mut nodes = SqlServers::start(3);
+    nodes.query(0, "CREATE DATABASE shop; CREATE TABLE shop.t (v INT PRIMARY KEY)");
+    let killed = manager(&nodes, 0);
+    let port = usize::from(nodes.ports.start) + killed;
+    let url = format!("mysql://root@127.0.0.1:{port}/shop?prefer_socket=false");
+    let mut conn = Conn::new(&*url).unwrap();
+    for statement in ["INSERT INTO t VALUES (1)", "BEGIN", "UPDATE t SET v = 2"] {
+        conn.query_drop(statement).unwrap();
+    }
+    nodes.servers.kill(killed);
+    let other = (killed + 1) % 3;
+    let read = || nodes.try_query(other, "SELECT v FROM shop.t FOR UPDATE").ok();
+    assert_eq!(wait::until("a locking read", wait::READY, read).trim(), "1");
+    set(&nodes, other, 3);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_the_manager_moves_at_a_stop_and_a_freeze_and_status_shows_the_outages_of_sql() {
     let mut nodes = SqlServers::start(3);
     nodes.query(0, "CREATE DATABASE shop; CREATE TABLE shop.t AS SELECT 0 AS v");
     await_sql(&nodes, 0, "up");

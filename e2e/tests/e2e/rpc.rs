@@ -63,7 +63,8 @@ fn a_node_without_a_majority_is_unhealthy_and_unavailable() {
 }
 
 #[test]
-fn a_stopping_node_announces_it_and_finishes_its_calls() {
+#[ignore = "deep tier"]
+fn deep_a_stopping_node_announces_it_and_finishes_its_calls() {
     let nodes = RpcServers::start_with(3, "[limits]\ndrain_s = 3600\n");
     run(&nodes, &mut pytest("e2e/rpc/test_stop.py"));
 }

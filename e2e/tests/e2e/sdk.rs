@@ -65,7 +65,8 @@ fn move_money(options: Options, seed: u64, until: Instant) -> (u64, u64) {
 }
 
 #[test]
-fn money_is_neither_made_nor_lost_and_a_watcher_misses_nothing() {
+#[ignore = "deep tier"]
+fn deep_money_is_neither_made_nor_lost_and_a_watcher_misses_nothing() {
     let mut cluster = Servers::start(3);
     let mut client = Client::new(options(&cluster));
     for account in 0..ACCOUNTS {

@@ -108,7 +108,8 @@ fn catch_up(mut brokers: Brokers, known: u64, missed: u64) -> Brokers {
 }
 
 #[test]
-fn a_replica_gets_only_what_it_missed_and_damaged_files_are_repaired() {
+#[ignore = "deep tier"]
+fn deep_a_replica_gets_only_what_it_missed_and_damaged_files_are_repaired() {
     let mut brokers = Brokers::formatted(3);
     for setting in ["log.retention_bytes=0", "storage.flush_log_bytes=1048576"] {
         brokers.servers = brokers.servers.set(setting);

@@ -173,7 +173,8 @@ fn options(addresses: &[SocketAddr]) -> Options {
 }
 
 #[test]
-fn transactions_of_fifty_clients_are_serializable_while_nodes_are_killed() {
+#[ignore = "deep tier"]
+fn deep_transactions_of_fifty_clients_are_serializable_while_nodes_are_killed() {
     let mut cluster = Servers::start(3);
     let clients = Clients::start("0", &cluster.addresses(), CLIENTS, Duration::ZERO);
     let until = Instant::now() + Duration::from_secs(number("UNDERPIN_SERIAL_SECONDS", 8));

@@ -41,7 +41,8 @@ fn assert_outage(servers: &mut Servers, down: &[usize], seconds: u64, node: usiz
 }
 
 #[test]
-fn losing_the_majority_or_all_nodes_shows_as_an_outage_of_that_length() {
+#[ignore = "deep tier"]
+fn deep_losing_the_majority_or_all_nodes_shows_as_an_outage_of_that_length() {
     let mut servers = Servers::formatted(3).started();
     assert_outage(&mut servers, &[0, 1], 4, 1);
     assert_outage(&mut servers, &[0, 1, 2], 2, 2);
@@ -50,7 +51,8 @@ fn losing_the_majority_or_all_nodes_shows_as_an_outage_of_that_length() {
 }
 
 #[test]
-fn bench_measures_every_workload_and_leaves_nothing_behind() {
+#[ignore = "deep tier"]
+fn deep_bench_measures_every_workload_and_leaves_nothing_behind() {
     let servers = Servers::formatted(3).started();
     let words = ["bench", "--rate", "20", "--clients", "2", "--timeout", "60s"];
     let report = json(&servers, 0, &words);

@@ -15,7 +15,8 @@ const BROWSERS: usize = 2;
 
 /// Each node is killed in turn, so also the leader and whichever an application is connected to.
 #[test]
-fn no_visit_fails_or_is_forgotten_while_nodes_are_killed() {
+#[ignore = "deep tier"]
+fn deep_no_visit_fails_or_is_forgotten_while_nodes_are_killed() {
     let mut servers = Servers::start(3);
     let folder = Folder::new("sessions");
     let (_balancer, store) = balancer(&servers, &folder);

@@ -20,7 +20,8 @@ fn segments(cluster: &Servers, node: usize) -> usize {
 /// Who took part in a shard's last words while another one was away hears nothing more of it: the
 /// shard of the cluster's own records is silent for weeks, and others write gigabytes meanwhile.
 #[test]
-fn a_silent_shard_keeps_no_segments() {
+#[ignore = "deep tier"]
+fn deep_a_silent_shard_keeps_no_segments() {
     let mut cluster = Servers::start_with(3, &Setup { settings: SETTINGS, ..Setup::default() });
     cluster::registered(&cluster);
     let leader = cluster::leader_of(&cluster, "meta");

@@ -39,7 +39,8 @@ fn until_installed(cluster: &dyn Cluster, node: usize, count: u64) {
 }
 
 #[test]
-fn a_node_that_was_away_for_longer_than_the_log_comes_back_by_snapshot() {
+#[ignore = "deep tier"]
+fn deep_a_node_that_was_away_for_longer_than_the_log_comes_back_by_snapshot() {
     let rows = number("UNDERPIN_SNAPSHOT_ROWS", 120_000);
     let mut cluster = Servers::start_with(3, &Setup { settings: SETTINGS, ..Setup::default() });
     let leader = cluster::leader(&cluster);

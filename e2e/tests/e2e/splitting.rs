@@ -102,7 +102,8 @@ fn shards(cluster: &Servers, at: usize) -> usize {
 }
 
 #[test]
-fn whoever_works_in_a_bucket_that_is_split_notices_little() {
+#[ignore = "deep tier"]
+fn deep_whoever_works_in_a_bucket_that_is_split_notices_little() {
     let quiet = Duration::from_secs(number("UNDERPIN_GROWTH_SECONDS", 1));
     let mut cluster = Servers::start(5);
     cluster::registered(&cluster);

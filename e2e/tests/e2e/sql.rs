@@ -13,7 +13,31 @@ use underpin_e2e::{debian, wait};
 const LONG: Duration = Duration::from_secs(300);
 
 #[test]
-fn pymysql_and_the_command_line_clients_work_on_three_nodes() {
+fn pymysql_and_the_shell_connect_query_and_obey_privileges() {
+    let cases = [
+        "test_a_definition_is_seen_on_every_node_at_once",
+        "test_several_statements_stop_at_the_first_error",
+        "test_a_user_has_only_what_was_granted",
+        "test_the_port_with_tls_requires_it",
+        "test_a_closed_connection_frees_its_locks",
+        "test_the_shell_keeps_its_session_between_statements",
+        "test_a_foreign_keys_error_names_only_tables_that_the_user_sees",
+        "test_a_cascade_does_not_show_the_duplicate_in_a_hidden_table",
+        "test_a_view_uses_its_tables_with_the_privileges_of_its_definer",
+    ];
+    succeed(SqlServers::start(3).pytest("test_server.py").args(["-k", &cases.join(" or ")]));
+}
+
+#[test]
+fn some_scripts_get_the_recorded_answers_of_mysql() {
+    let [first, rest @ ..] = ["values", "functions", "transactions"]
+        .map(|name| format!("test_server.py::test_a_script_is_answered_as_by_mysql[{name}]"));
+    succeed(SqlServers::start(1).pytest(&first).args(rest));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_pymysql_and_the_command_line_clients_work_on_three_nodes() {
     let nodes = SqlServers::start(3);
     succeed(nodes.pytest("test_server.py").args(["test_statistics.py", "-k", "not test_deep_"]));
 }
@@ -37,12 +61,14 @@ fn deep_digests_warn_of_a_dead_node() {
 }
 
 #[test]
-fn the_shell_loads_dumps_and_scripts() {
+#[ignore = "deep tier"]
+fn deep_the_shell_loads_dumps_and_scripts() {
     succeed(&mut SqlServers::start(1).pytest("test_shell.py"));
 }
 
 #[test]
-fn alembic_knex_and_sequelize_migrate_and_query() {
+#[ignore = "deep tier"]
+fn deep_alembic_knex_and_sequelize_migrate_and_query() {
     let nodes = SqlServers::start(1);
     succeed(&mut nodes.pytest("test_alembic.py"));
     succeed(nodes.client("node").arg("node_clients.cjs"));

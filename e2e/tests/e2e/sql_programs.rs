@@ -11,7 +11,14 @@ use underpin_e2e::{debian, wait};
 const LONG: Duration = Duration::from_secs(300);
 
 #[test]
-fn stored_programs_work_on_three_nodes() {
+fn stored_programs_have_only_the_privileges_that_mysql_gives_them() {
+    let cases = "definer or privilege or new_account or changed_account";
+    succeed(SqlServers::start(3).pytest("test_programs.py").args(["-k", cases]));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_stored_programs_work_on_three_nodes() {
     succeed(&mut SqlServers::start(3).pytest("test_programs.py"));
 }
 

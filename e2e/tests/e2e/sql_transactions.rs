@@ -8,22 +8,26 @@ use underpin_e2e::sql::SqlServers;
 use underpin_e2e::{place, wait};
 
 #[test]
-fn statements_that_have_waited_answer_as_in_mysql() {
+#[ignore = "deep tier"]
+fn deep_statements_that_have_waited_answer_as_in_mysql() {
     succeed(&mut pytest(&SqlServers::start(1), "test_waits.py"));
 }
 
 #[test]
-fn tables_are_altered_beside_writers() {
+#[ignore = "deep tier"]
+fn deep_tables_are_altered_beside_writers() {
     succeed(&mut SqlServers::start(1).pytest("test_online_alter.py"));
 }
 
 #[test]
-fn rows_that_are_written_in_batches_are_checked_one_by_one() {
+#[ignore = "deep tier"]
+fn deep_rows_that_are_written_in_batches_are_checked_one_by_one() {
     succeed(&mut SqlServers::start(1).pytest("test_bulk.py"));
 }
 
 #[test]
-fn a_transaction_may_be_larger_than_the_memory_for_requests_allows() {
+#[ignore = "deep tier"]
+fn deep_a_transaction_may_be_larger_than_the_memory_for_requests_allows() {
     let nodes = SqlServers::start_with(2, "[limits]\nrequest_memory_bytes = \"64 MiB\"\n");
     succeed(&mut nodes.pytest("test_large.py"));
 }

@@ -21,7 +21,8 @@ fn expect(servers: &Servers, node: usize, line: &str, code: i32, words: &str) {
 }
 
 #[test]
-fn the_last_copy_and_the_quorum_are_protected() {
+#[ignore = "deep tier"]
+fn deep_the_last_copy_and_the_quorum_are_protected() {
     let mut servers = Servers::start(3);
     expect(&servers, 0, "bucket create orders --shards 1 --copies 1", 0, "");
     let holder = wait::until("the bucket's leader", wait::READY, || {

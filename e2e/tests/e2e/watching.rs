@@ -159,7 +159,8 @@ fn change_leader(cluster: &mut Servers, kill: bool) {
 }
 
 #[test]
-fn every_watcher_sees_every_change_once_and_in_order_over_ten_changes_of_leader() {
+#[ignore = "deep tier"]
+fn deep_every_watcher_sees_every_change_once_and_in_order_over_ten_changes_of_leader() {
     let mut cluster = Servers::start(3);
     let mut client = Client::new(options(&cluster));
     let mut first = Watcher::prefix(options(&cluster), "n:");
@@ -211,7 +212,8 @@ fn every_watcher_sees_every_change_once_and_in_order_over_ten_changes_of_leader(
 }
 
 #[test]
-fn a_watcher_whose_node_dies_before_its_first_change_misses_nothing() {
+#[ignore = "deep tier"]
+fn deep_a_watcher_whose_node_dies_before_its_first_change_misses_nothing() {
     let mut servers = Servers::start(3);
     let leader = cluster::leader(&servers);
     let follower = (leader + 1) % 3;

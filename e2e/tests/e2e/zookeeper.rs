@@ -48,7 +48,8 @@ fn clients_are_known_by_name_and_http_tells_of_them() {
 }
 
 #[test]
-fn a_tree_moves_over_with_its_numbers_lists_and_quotas() {
+#[ignore = "deep tier"]
+fn deep_a_tree_moves_over_with_its_numbers_lists_and_quotas() {
     let old = Server::start("");
     let from = old.address.to_string();
     let mut filler = Exercise::new(script("move.py").args(["fill", &from]));
@@ -204,7 +205,8 @@ impl Drop for Exercise {
 /// The node that a client is connected to is killed. Its session goes on elsewhere, and with it the lock;
 /// whoever waits for that gets it only once it is let go.
 #[test]
-fn a_lock_outlives_the_node_that_its_holder_is_connected_to() {
+#[ignore = "deep tier"]
+fn deep_a_lock_outlives_the_node_that_its_holder_is_connected_to() {
     let mut cluster = Servers::start(3);
     let holder = |cluster: &Servers, name: &str| {
         Exercise::new(script("holder.py").args([&hosts(cluster)[..], name]))
@@ -233,7 +235,8 @@ fn a_lock_outlives_the_node_that_its_holder_is_connected_to() {
 /// The leader dies or stands still again and again while five clients want one lock. A client stops when
 /// it may have lost its session, and no two of them ever have the lock at once.
 #[test]
-fn one_at_a_time_has_a_lock_whatever_happens_to_leaders() {
+#[ignore = "deep tier"]
+fn deep_one_at_a_time_has_a_lock_whatever_happens_to_leaders() {
     let mut cluster = Servers::start(3);
     let user = |name| Exercise::new(script("user.py").args([&hosts(&cluster)[..], name]));
     let mut users = ["a", "b", "c", "d", "e"].map(user);
@@ -276,7 +279,8 @@ fn one_at_a_time_has_a_lock_whatever_happens_to_leaders() {
 /// A holder stands still until its session is over and another one has its lock. It can't know that when
 /// it goes on, but what it writes to does.
 #[test]
-fn what_a_former_holder_writes_is_refused_by_its_fence() {
+#[ignore = "deep tier"]
+fn deep_what_a_former_holder_writes_is_refused_by_its_fence() {
     let cluster = Servers::start(3);
     let holder = |name| {
         let store = Cluster::addresses(&cluster)[0].to_string();

@@ -4,7 +4,10 @@
 mod rust_sdk;
 mod transfers;
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::process::Command;
+use std::thread;
 use underpin_e2e::cluster::{Cluster, Servers};
 use underpin_e2e::database::{Database, Kind};
 use underpin_e2e::mysql::MySql;
@@ -14,7 +17,44 @@ use underpin_e2e::{http, place, resp, wait};
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 #[test]
-fn dtmcli_works_unchanged_and_operators_can_repair_transactions() {
+fn dtmcli_works_unchanged() {
+    let cases =
+        ["Sagas", "TwoPhases.test_tcc_confirms_and_cannot_be_aborted_afterwards", "Refusals"];
+    let servers = coordinators(3).started();
+    let other = servers.address(1).to_string();
+    succeed(python("wire.py", &servers, &[]).args(cases).env("UNDERPIN_OTHER_REDIS", other));
+}
+
+#[test]
+fn an_accepted_saga_is_finished_although_its_coordinator_is_killed() {
+    let mut servers = coordinators(3).started();
+    let participant = TcpListener::bind("127.0.0.1:0").unwrap();
+    let action = format!("http://{}/", participant.local_addr().unwrap());
+    wait::until("the saga to be accepted", wait::READY, || {
+        submit(&servers, "g", &action, "").starts_with("HTTP/1.1 200").then_some(())
+    });
+    // The participant answers only after the kill, so the saga cannot end before it.
+    servers.kill_all();
+    (1..3).for_each(|node| servers.start(node));
+    thread::spawn(move || {
+        for mut conn in participant.incoming().flatten() {
+            let lines = BufReader::new(&conn).lines().map_while(Result::ok);
+            lines.take_while(|line| !line.is_empty()).for_each(drop);
+            let _ = conn
+                .write_all(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+        }
+    });
+    wait::until("the saga to succeed", wait::READY, || {
+        let answer = http::get(servers.http(1), "/api/dtmsvr/query?gid=g").ok()?;
+        let found: serde_json::Value =
+            serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()?;
+        (found["transaction"]["status"] == "succeed").then_some(())
+    });
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_dtmcli_works_unchanged_and_operators_can_repair_transactions() {
     let servers = coordinators(3).set("coordinator.stuck_after_ms=1000").started();
     let other = servers.address(1).to_string();
     succeed(python("wire.py", &servers, &[]).env("UNDERPIN_OTHER_REDIS", other));
@@ -22,7 +62,8 @@ fn dtmcli_works_unchanged_and_operators_can_repair_transactions() {
 }
 
 #[test]
-fn participants_and_the_relay_work_in_both_databases() {
+#[ignore = "deep tier"]
+fn deep_participants_and_the_relay_work_in_both_databases() {
     let servers = coordinators(1).started();
     let mut databases = [Kind::MariaDb, Kind::Postgres].map(Database::start);
     succeed(&mut python("participants.py", &servers, &databases));

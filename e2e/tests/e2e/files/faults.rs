@@ -13,7 +13,15 @@ use underpin_e2e::{http, wait};
 const PATIENCE: Duration = Duration::from_secs(180);
 
 #[test]
-fn three_copies_survive_kills_a_lost_disk_and_flipped_bytes() {
+fn acknowledged_uploads_survive_kills() {
+    let mut nodes = FileServers::start(3, "");
+    let keys = write_during_kills(&mut nodes, "3");
+    succeed(nodes.python().args(["load.py", "verify"]).args(&keys));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_three_copies_survive_kills_a_lost_disk_and_flipped_bytes() {
     survive(3, "3", &[&[0, 1]]);
 }
 

@@ -12,7 +12,13 @@ const LIFECYCLE: &str = "lifecycle_interval_ms = 300\n";
 const PATIENCE: Duration = Duration::from_secs(180);
 
 #[test]
-fn forms_checksums_policies_and_sessions_follow_amazons_rules() {
+fn policies_and_sessions_follow_amazons_rules() {
+    succeed(&mut FileServers::start(1, "").pytest("test_policies.py"));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_forms_checksums_policies_and_sessions_follow_amazons_rules() {
     let tests = ["test_checksums.py", "test_policies.py", "test_kept_attributes.py"];
     succeed(FileServers::start(1, "").pytest("test_forms.py").args(tests));
 }
@@ -23,7 +29,8 @@ fn no_route_removes_a_locked_version() {
 }
 
 #[test]
-fn notifications_commit_with_their_objects() {
+#[ignore = "deep tier"]
+fn deep_notifications_commit_with_their_objects() {
     succeed(&mut FileServers::start(1, LIFECYCLE).pytest("test_notifications.py"));
 }
 

@@ -15,7 +15,8 @@ use underpin_e2e::wait;
 const PATIENCE: Duration = Duration::from_secs(300);
 
 #[test]
-fn use_converges_after_a_node_and_disks_are_added_and_a_disk_is_lost() {
+#[ignore = "deep tier"]
+fn deep_use_converges_after_a_node_and_disks_are_added_and_a_disk_is_lost() {
     grow(40, 40_000, 1);
 }
 

@@ -32,7 +32,8 @@ fn boto3_stores_objects_over_tls() {
 }
 
 #[test]
-fn wrong_requests_change_nothing_and_log_nothing() {
+#[ignore = "deep tier"]
+fn deep_wrong_requests_change_nothing_and_log_nothing() {
     let nodes = FileServers::start(1, "");
     succeed(&mut nodes.pytest("test_bodies.py"));
     let log = nodes.servers.process(0).unwrap().log();
@@ -59,12 +60,14 @@ fn buckets_have_versions_rules_and_permissions() {
 }
 
 #[test]
-fn versions_keep_their_order_and_no_part_of_a_request_is_dropped() {
+#[ignore = "deep tier"]
+fn deep_versions_keep_their_order_and_no_part_of_a_request_is_dropped() {
     succeed(FileServers::start(1, "").pytest("test_documents.py").arg("test_headers.py"));
 }
 
 #[test]
-fn a_quota_holds_on_every_route_that_writes() {
+#[ignore = "deep tier"]
+fn deep_a_quota_holds_on_every_route_that_writes() {
     let nodes = FileServers::start(3, "");
     let rules = ["ACL", "SETUSER", "tenant", "on", ">secret", "+info", "%S~files:*:test-*"];
     underpin_e2e::resp::ask_patiently(nodes.servers.address(0), &rules);
@@ -73,7 +76,8 @@ fn a_quota_holds_on_every_route_that_writes() {
 }
 
 #[test]
-fn rclone_synchronizes_a_tree() {
+#[ignore = "deep tier"]
+fn deep_rclone_synchronizes_a_tree() {
     succeed(&mut FileServers::start(1, "").pytest("test_tools.py::test_rclone"));
 }
 
@@ -84,7 +88,8 @@ fn deep_awscli_synchronizes_a_tree() {
 }
 
 #[test]
-fn programs_use_a_mounted_bucket() {
+#[ignore = "deep tier"]
+fn deep_programs_use_a_mounted_bucket() {
     if std::fs::File::open("/dev/fuse").is_err() {
         return println!("skipped: this machine has no FUSE");
     }

@@ -3,7 +3,19 @@
 use underpin_e2e::files::{FileServers, succeed};
 
 #[test]
-fn a_source_tree_is_built_on_a_mount_and_programs_share_it() {
+fn a_mount_reads_writes_and_locks_files() {
+    let tests = [
+        "test_mount.py::test_files_are_read_at_any_offset",
+        "test_mount.py::test_writes_appear_when_a_file_is_closed",
+        "test_mount.py::test_shell_tools",
+        "test_mount_locks.py::test_a_lock_file_guards_another_file",
+    ];
+    run(&tests, "6");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_source_tree_is_built_on_a_mount_and_programs_share_it() {
     run(&["test_mount_tools.py", "test_appends.py"], "6");
 }
 

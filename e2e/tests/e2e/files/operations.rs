@@ -16,7 +16,8 @@ fn large_text() -> String {
 }
 
 #[test]
-fn a_backup_has_the_bytes_of_files_and_fits_a_smaller_cluster() {
+#[ignore = "deep tier"]
+fn deep_a_backup_has_the_bytes_of_files_and_fits_a_smaller_cluster() {
     let (folder, text) = (Folder::new("files-backup"), large_text());
     fs::write(folder.join("large"), &text).unwrap();
     fs::write(folder.join("small"), "inline").unwrap();

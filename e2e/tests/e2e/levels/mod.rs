@@ -23,7 +23,8 @@ const CLIENTS: u64 = 4;
 const ROUNDS: usize = 6;
 
 #[test]
-fn each_level_excludes_what_it_says_and_the_next_one_does_not() {
+#[ignore = "deep tier"]
+fn deep_each_level_excludes_what_it_says_and_the_next_one_does_not() {
     let mut cluster = Servers::start(3);
     let words = ["bucket", "create", leaderless::BUCKET, "--read", "1", "--write", "1"];
     cluster.tell(0, &words);

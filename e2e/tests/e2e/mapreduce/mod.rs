@@ -93,7 +93,8 @@ fn ends(job: &Value, end: &str) -> usize {
 }
 
 #[test]
-fn jobs_give_what_coreutils_give() {
+#[ignore = "deep tier"]
+fn deep_jobs_give_what_coreutils_give() {
     Site::start(1).run(
         r#"
         run() { underpin job run "${@:2}" --output s3://data/$1 --split-size 200KB --memory 64KiB; }
@@ -130,7 +131,8 @@ fn jobs_give_what_coreutils_give() {
 }
 
 #[test]
-fn a_refused_failed_or_cancelled_job_leaves_nothing() {
+#[ignore = "deep tier"]
+fn deep_a_refused_failed_or_cancelled_job_leaves_nothing() {
     let site = Site::start(1);
     site.run(
         r#"

@@ -49,7 +49,8 @@ fn overlapping_and_colliding_transfers_lose_nothing() {
 }
 
 #[test]
-fn other_formats_and_failures_inside_a_pipe_fail_a_job() {
+#[ignore = "deep tier"]
+fn deep_other_formats_and_failures_inside_a_pipe_fail_a_job() {
     let script = r#"
         engine=builtin
         refuses text.bz2 bzip2; refuses text.xz xz; refuses text.deflate zlib

@@ -69,7 +69,8 @@ fn count_assertions(source: &mut Client) -> usize {
 }
 
 #[test]
-fn a_cluster_and_a_changefeed_skip_assertions() {
+#[ignore = "deep tier"]
+fn deep_a_cluster_and_a_changefeed_skip_assertions() {
     let clusters = [1, 1].map(Underpin::start);
     let [mut source, mut replica] = clusters.each_ref().map(|it| it.client(0));
     write_all(&mut source);

@@ -52,7 +52,8 @@ fn many() -> u64 {
 }
 
 #[test]
-fn a_few_generated_scripts_from_mariadb() {
+#[ignore = "deep tier"]
+fn deep_a_few_generated_scripts_from_mariadb() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     run(&underpin, [maria.address, underpin.addresses[0]], 12, 50);
 }

@@ -98,7 +98,8 @@ fn check_scans(rows: usize, filler_bytes: usize) {
 }
 
 #[test]
-fn a_large_transaction_takes_a_few_scans_and_not_one_for_each_piece() {
+#[ignore = "deep tier"]
+fn deep_a_large_transaction_takes_a_few_scans_and_not_one_for_each_piece() {
     check_scans(400, 10_000);
 }
 

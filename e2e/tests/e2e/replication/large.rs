@@ -46,7 +46,8 @@ fn cutting_proxy(server: SocketAddr, bytes_max: Arc<AtomicU64>) -> SocketAddr {
 }
 
 #[test]
-fn a_large_transaction_is_applied_whole_after_a_lost_connection_and_a_kill() {
+#[ignore = "deep tier"]
+fn deep_a_large_transaction_is_applied_whole_after_a_lost_connection_and_a_kill() {
     let (first, mut second) = (Underpin::start(1), Underpin::start(1));
     let (mut source, mut replica) = (first.client(0), second.client(0));
     source.run(&format!("{LEDGER};\n{WIDE};\nCREATE CHANGEFEED wide FOR shop.wide"));
@@ -90,7 +91,8 @@ fn a_large_transaction_is_applied_whole_after_a_lost_connection_and_a_kill() {
 }
 
 #[test]
-fn savepoints_xa_and_definitions_reach_across_the_pieces_of_a_transaction() {
+#[ignore = "deep tier"]
+fn deep_savepoints_xa_and_definitions_reach_across_the_pieces_of_a_transaction() {
     let (maria, underpin) = (mariadb(), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     let [one, two, three] = [0, ROWS, 2 * ROWS].map(|first| wide_rows(first, ROWS / 2));

@@ -158,7 +158,8 @@ fn deep_mysql_treats_temporary_tables_as_is_expected_of_underpin() {
 }
 
 #[test]
-fn the_binlog_has_full_definitions_innodb_and_time_zones() {
+#[ignore = "deep tier"]
+fn deep_the_binlog_has_full_definitions_innodb_and_time_zones() {
     let underpin = Underpin::start(1);
     let mut source = run_all(&underpin);
     let logged = logged_statements(underpin.addresses[0]).split_off(8);
@@ -243,7 +244,8 @@ fn a_statement_about_a_database_is_logged_with_that_database() {
 }
 
 #[test]
-fn a_cluster_keeps_the_hidden_table_and_stops_at_rows_that_it_has_numbered_otherwise() {
+#[ignore = "deep tier"]
+fn deep_a_cluster_keeps_the_hidden_table_and_stops_at_rows_that_it_has_numbered_otherwise() {
     let clusters = [1, 1].map(Underpin::start);
     let (_source, mut replica) = (run_all(&clusters[0]), clusters[1].client(0));
     replica.follow(clusters[0].addresses[0], BY_GTID);

@@ -243,7 +243,8 @@ fn an_import_keeps_missing_labels_compares_cascades_and_minds_the_case_of_names(
 }
 
 #[test]
-fn programs_and_views_are_compared_and_the_status_names_those_that_are_missing() {
+#[ignore = "deep tier"]
+fn deep_programs_and_views_are_compared_and_the_status_names_those_that_are_missing() {
     let maria = MySql::start_mariadb_with(1, &["--binlog-format=ROW"]);
     let underpin = Underpin::start(1);
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
@@ -327,7 +328,8 @@ fn programs_and_views_are_compared_and_the_status_names_those_that_are_missing()
 }
 
 #[test]
-fn a_former_source_that_comes_back_is_made_read_only_and_its_own_transactions_are_reported() {
+#[ignore = "deep tier"]
+fn deep_a_former_source_that_comes_back_is_made_read_only_and_its_own_transactions_are_reported() {
     let (mut maria, folder) = (mariadb(), Folder::new("fence"));
     let setting = format!("[sql]\nfence_command = [\"touch\", {:?}]", folder.join("{port}"));
     let underpin = Underpin::of(SqlServers::start_with(1, &setting));
@@ -356,7 +358,8 @@ fn a_former_source_that_comes_back_is_made_read_only_and_its_own_transactions_ar
 }
 
 #[test]
-fn the_report_names_what_is_left_out_or_stops_the_replica_and_its_remedies_work() {
+#[ignore = "deep tier"]
+fn deep_the_report_names_what_is_left_out_or_stops_the_replica_and_its_remedies_work() {
     let maria = MySql::start_mariadb_with(1, &["--binlog-format=ROW"]);
     let underpin = Underpin::start(1);
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
@@ -465,7 +468,8 @@ pub fn copy_during(
 }
 
 #[test]
-fn a_running_import_keeps_other_sessions_from_moving_the_replica() {
+#[ignore = "deep tier"]
+fn deep_a_running_import_keeps_other_sessions_from_moving_the_replica() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     source.run(&format!("{LEDGER};\nCREATE TABLE shop.a (n INT);\nLOCK TABLES shop.a WRITE"));
@@ -489,7 +493,8 @@ fn a_running_import_keeps_other_sessions_from_moving_the_replica() {
 }
 
 #[test]
-fn names_that_are_swapped_during_an_import_are_not_swapped_twice() {
+#[ignore = "deep tier"]
+fn deep_names_that_are_swapped_during_an_import_are_not_swapped_twice() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     source.run("CREATE DATABASE gone;\nCREATE FUNCTION gone.f() RETURNS INT NO SQL RETURN 1");
@@ -565,7 +570,8 @@ fn a_replica_stops_at_a_rename_that_its_import_could_not_look_for() {
 }
 
 #[test]
-fn prepared_xa_transactions_stop_a_switchover_and_are_never_applied_with_other_rows() {
+#[ignore = "deep tier"]
+fn deep_prepared_xa_transactions_stop_a_switchover_and_are_never_applied_with_other_rows() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     let prepare = |source: &mut Client, statement: &str| {

@@ -12,7 +12,8 @@ use underpin_e2e::sql::SqlServers;
 use underpin_e2e::wait;
 
 #[test]
-fn a_position_belongs_to_its_rows_and_forwarded_writes_survive_a_switchover() {
+#[ignore = "deep tier"]
+fn deep_a_position_belongs_to_its_rows_and_forwarded_writes_survive_a_switchover() {
     let maria = MySql::start_mariadb_with(1, &["--innodb-rollback-on-timeout"]);
     let underpin = Underpin::start(1);
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
@@ -190,7 +191,8 @@ fn deep_a_comparison_notices_each_part_of_a_definition() {
 }
 
 #[test]
-fn the_fence_command_spares_a_shared_source_and_does_not_hold_up_read_only() {
+#[ignore = "deep tier"]
+fn deep_the_fence_command_spares_a_shared_source_and_does_not_hold_up_read_only() {
     let (maria, folder) = (MySql::start_mariadb(1), Folder::new("hook"));
     let (started, released) = (folder.join("started"), folder.join("released"));
     let script = "touch $0; until [ -e $1 ]; do sleep 0.1; done";
@@ -233,7 +235,8 @@ fn the_fence_command_spares_a_shared_source_and_does_not_hold_up_read_only() {
 }
 
 #[test]
-fn what_may_give_other_results_stops_an_import_and_a_switchover_until_it_is_accepted() {
+#[ignore = "deep tier"]
+fn deep_what_may_give_other_results_stops_an_import_and_a_switchover_until_it_is_accepted() {
     let maria = MySql::start_mariadb_with(1, &["--innodb-ft-min-token-size=2"]);
     let underpin = Underpin::start(1);
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));

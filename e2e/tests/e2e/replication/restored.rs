@@ -83,7 +83,8 @@ fn only_the_replica_behind_the_backup_follows(mut behind: Client, mut ahead: Cli
 }
 
 #[test]
-fn a_restored_source_does_not_use_gtids_or_positions_again() {
+#[ignore = "deep tier"]
+fn deep_a_restored_source_does_not_use_gtids_or_positions_again() {
     let (behind, ahead) = (Underpin::start(1), Underpin::start(1));
     only_the_replica_behind_the_backup_follows(behind.client(0), ahead.client(0));
 }
@@ -122,7 +123,8 @@ pub fn repair_written_changefeed(cluster: &Underpin) -> bool {
 }
 
 #[test]
-fn a_restored_changefeed_stops_if_its_topic_is_ahead_of_its_tables() {
+#[ignore = "deep tier"]
+fn deep_a_restored_changefeed_stops_if_its_topic_is_ahead_of_its_tables() {
     let original = Underpin::start(1);
     let mut source = original.client(0);
     source.run(LEDGER);

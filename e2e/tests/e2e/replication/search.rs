@@ -60,12 +60,14 @@ fn answers(client: &mut Client, database: &str) -> Vec<String> {
 }
 
 #[test]
-fn searches_and_partitions_work_under_writes() {
+#[ignore = "deep tier"]
+fn deep_searches_and_partitions_work_under_writes() {
     succeed(&mut SqlServers::start(1).pytest("test_search.py"));
 }
 
 #[test]
-fn indexes_and_partitions_reach_a_replica_and_come_back_from_a_backup() {
+#[ignore = "deep tier"]
+fn deep_indexes_and_partitions_reach_a_replica_and_come_back_from_a_backup() {
     let [first, second] = [1, 1].map(Underpin::start);
     let (mut source, mut replica) = (first.client(0), second.client(0));
     source.run(&format!("{LEDGER};\n{TABLES}"));

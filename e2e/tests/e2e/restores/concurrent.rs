@@ -174,7 +174,8 @@ fn an_interrupted_restore_exposes_no_znode_and_a_repeat_ends_with_the_right_acls
 }
 
 #[test]
-fn a_merge_keeps_what_changes_in_topics_while_it_runs() {
+#[ignore = "deep tier"]
+fn deep_a_merge_keeps_what_changes_in_topics_while_it_runs() {
     let servers = Servers::start(1);
     let send = |body: &str| {
         tell(&servers, &format!("message send later {body} --delay-ms 1"));
@@ -253,7 +254,8 @@ fn a_merge_does_not_overwrite_a_queue_that_is_begun_while_it_runs() {
 }
 
 #[test]
-fn delayed_messages_wait_for_an_interrupted_restore_which_names_a_clients_change() {
+#[ignore = "deep tier"]
+fn deep_delayed_messages_wait_for_an_interrupted_restore_which_names_a_clients_change() {
     const BODY: &str = "the-saved-body";
     let old = Servers::start(1);
     tell(&old, "topic create later --type delay");

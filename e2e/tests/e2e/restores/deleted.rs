@@ -6,7 +6,8 @@ use underpin_e2e::cluster::Servers;
 use underpin_e2e::wait;
 
 #[test]
-fn a_deleted_topic_comes_back_with_the_messages_and_queues_of_its_backup() {
+#[ignore = "deep tier"]
+fn deep_a_deleted_topic_comes_back_with_the_messages_and_queues_of_its_backup() {
     let servers = Servers::start(1);
     let tell = |line: &str| tell(&servers, line).trim().to_owned();
     let receive = |topic| tell(&format!("message receive {topic} workers --wait-ms 30000"));

@@ -95,7 +95,8 @@ fn the_command_line_acknowledges_only_what_it_has_printed_unchanged() {
 }
 
 #[test]
-fn nodes_client_works_unchanged() {
+#[ignore = "deep tier"]
+fn deep_nodes_client_works_unchanged() {
     let brokers = Brokers::start(1_000);
     for kind in ["normal", "fifo", "delay", "transaction"] {
         brokers.servers.tell(0, &["topic", "create", kind, "--type", kind]);
@@ -132,7 +133,8 @@ fn the_rust_sdk_sends_half_messages_and_they_survive_a_backup() {
 }
 
 #[test]
-fn a_message_is_delivered_exactly_if_its_row_was_committed() {
+#[ignore = "deep tier"]
+fn deep_a_message_is_delivered_exactly_if_its_row_was_committed() {
     orders(80);
 }
 

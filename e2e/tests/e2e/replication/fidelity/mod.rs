@@ -72,7 +72,8 @@ fn skip_to_the_end(source: &mut Client, replica: &mut Client) -> Vec<String> {
 }
 
 #[test]
-fn a_replica_of_mariadb_has_the_same_rows_or_stops() {
+#[ignore = "deep tier"]
+fn deep_a_replica_of_mariadb_has_the_same_rows_or_stops() {
     let maria = mariadb_in_zone("CST-8");
     check(maria.address, "SOURCE_AUTO_POSITION = 0", [ANY_SOURCE, MARIADB]);
 }
@@ -94,7 +95,8 @@ fn a_text_of_mariadb_does_not_lose_its_end_in_a_json_column() {
 }
 
 #[test]
-fn a_replace_in_a_function_of_mariadb_does_not_pass_for_an_update() {
+#[ignore = "deep tier"]
+fn deep_a_replace_in_a_function_of_mariadb_does_not_pass_for_an_update() {
     const CASES: &[Case] = &[
         (
             "CREATE TABLE called (id INT PRIMARY KEY, a INT, n INT DEFAULT 7);
@@ -123,7 +125,8 @@ fn deep_a_replica_of_mysql_has_the_same_rows_or_stops() {
 }
 
 #[test]
-fn a_time_of_the_repeated_hour_is_the_sources_instant_or_stops_the_replica() {
+#[ignore = "deep tier"]
+fn deep_a_time_of_the_repeated_hour_is_the_sources_instant_or_stops_the_replica() {
     const CASES: &[Case] = &[
         (
             "CREATE TABLE autumn (s TEXT, t TIMESTAMP NULL DEFAULT '2024-10-27 02:30:00');
@@ -166,7 +169,8 @@ fn import(underpin: &Underpin, source: SocketAddr) {
 }
 
 #[test]
-fn a_copy_has_every_row_and_byte_or_fails() {
+#[ignore = "deep tier"]
+fn deep_a_copy_has_every_row_and_byte_or_fails() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     source.run(
@@ -188,7 +192,8 @@ fn a_copy_has_every_row_and_byte_or_fails() {
 }
 
 #[test]
-fn a_copy_tells_an_empty_label_from_a_wrong_value() {
+#[ignore = "deep tier"]
+fn deep_a_copy_tells_an_empty_label_from_a_wrong_value() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     source.run(
@@ -225,7 +230,8 @@ fn a_copy_tells_an_empty_label_from_a_wrong_value() {
 }
 
 #[test]
-fn a_prepared_cascade_does_not_reach_a_child_that_was_added_later() {
+#[ignore = "deep tier"]
+fn deep_a_prepared_cascade_does_not_reach_a_child_that_was_added_later() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     source.run(LEDGER);
