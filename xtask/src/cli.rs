@@ -1,23 +1,24 @@
 //! The commands, their help, and what each runs.
 
 use crate::deep::{beside_zookeeper, opponent};
-use crate::steps::{END_TO_END, Steps, has_nextest, tests};
+use crate::steps::{END_TO_END, END_TO_END_PACKAGE, Steps, has_nextest, tests_except};
 use crate::{
-    background, bench, cargo, chaos, counts, deep, e2e, exit, fuzz, lints, package, redis, tidy,
-    upgrade, zoo,
+    bench, cargo, chaos, counts, deep, e2e, exit, fuzz, gate, package, redis, tidy, upgrade, zoo,
 };
-use std::process::{Command, ExitCode};
-use std::thread;
+use std::process::ExitCode;
 
 /// What `cargo xtask` and `cargo xtask help` print.
 pub const HELP: &str = "\
 cargo xtask COMMAND
 
   check            format, lints, tidy rules, and every test that needs no server. Changes nothing
+  check --changed  the same for the crates that your changes can affect, which are those since the
+                   upstream branch, or else since the last commit. It skips the documentation tests
   fix              format, and rewrite the expected outputs of script tests: read the diff
   lint             only the linters and type checkers: clippy, ruff, mypy and ESLint
   ci               the gate, which .ci/run runs: check, 48 simulated clusters, and the end-to-end
-                   tests with real processes and clients
+                   tests with real processes and clients. With cargo-nextest, it writes each
+                   test's time to target/test-times.tsv
   deep [AREA…]     the deep tier, or some of its areas: simulation (250 clusters), zoo, raft (beside
                    raft-rs), chaos, counts, memcheck (unsafe code under valgrind), zookeeper (beside
                    a real one), and tests (the long tests and comparisons, named deep_…;
@@ -98,22 +99,12 @@ pub fn run(words: &[String]) -> ExitCode {
             print!("{HELP}");
             ExitCode::SUCCESS
         }
-        ["check"] => {
-            let mut steps = Steps::default();
-            lint(&mut steps);
-            if build_and_test(&mut steps) {
-                steps.run_tests("documentation tests", &mut doc_tests());
-            }
-            steps.finish()
-        }
-        ["lint"] => {
-            let mut steps = Steps::default();
-            lint(&mut steps);
-            steps.finish()
-        }
+        ["check"] => gate::check(),
+        ["check", "--changed"] => gate::check_changed(),
+        ["lint"] => gate::lint(),
         ["deep", ref areas @ ..] => deep::run(areas),
         ["fix"] => fix(),
-        ["ci"] => ci(),
+        ["ci"] => gate::ci(),
         ["tidy"] => tidy_only(),
         ["sizes"] => {
             print!("{}", tidy::sizes::report(&tidy::Repository::open().sources));
@@ -159,41 +150,6 @@ pub fn run(words: &[String]) -> ExitCode {
     }
 }
 
-/// All linters and type checkers.
-fn lint(steps: &mut Steps) {
-    steps.run("clippy", &mut lints::clippy());
-    lints::scripts(steps);
-}
-
-/// Checks the format, and runs the tests that need no server. Returns whether everything compiles.
-fn build_and_test(steps: &mut Steps) -> bool {
-    steps.run("format", &mut cargo(&["fmt", "--all", "--", "--check"]));
-    // All in one build, so that later steps find each crate built once.
-    let is_built = steps.run("build", &mut build());
-    if is_built {
-        // A third of their time is waiting.
-        let threads = thread::available_parallelism().map_or(2, usize::from) * 3 / 2;
-        let mut tests = tests("not package(underpin-e2e)", &["underpin-e2e"]);
-        steps.run_tests("tests", tests.env("NEXTEST_TEST_THREADS", threads.to_string()));
-    }
-    is_built
-}
-
-/// Programs that steps run.
-const PROGRAMS: [&str; 2] = ["underpin", "underpin-campaign"];
-
-/// Builds every library and test, and of the programs those that steps run: the linter reads all.
-fn build() -> Command {
-    let mut build = cargo(&["build", "--workspace", "--tests", "--locked", "--quiet"]);
-    build.args(PROGRAMS.iter().flat_map(|program| ["--bin", program]));
-    build
-}
-
-/// The examples in doc comments.
-fn doc_tests() -> Command {
-    cargo(&["test", "--doc", "--workspace", "--locked", "--quiet"])
-}
-
 /// Builds both, and compares them.
 fn tree(words: &[&str]) -> ExitCode {
     let packages = ["--package", "underpin", "--package", "underpin-tree"];
@@ -210,35 +166,11 @@ fn tree(words: &[&str]) -> ExitCode {
     }
 }
 
-/// The gate. Test clients are installed while the workspace compiles.
-fn ci() -> ExitCode {
-    let mut steps = Steps::default();
-    let clients = thread::spawn(e2e::prepare);
-    build_and_test(&mut steps);
-    let clients = clients.join().expect("installing fails without a panic");
-    // Clippy comes last, because it holds the lock that the test runner needs in order to start.
-    let computing = vec![
-        ("simulation", deep::simulator("48")),
-        ("documentation tests", doc_tests()),
-        ("clippy", lints::clippy()),
-    ];
-    background::run(&mut steps, computing, |steps| match clients {
-        Ok(clients) => {
-            let mut command = tests("package(underpin-e2e)", &[]);
-            clients.tell(&mut command);
-            steps.run_tests("end to end", &mut command);
-        }
-        Err(reason) => steps.fail("end to end", &reason),
-    });
-    lints::scripts(&mut steps);
-    steps.finish()
-}
-
 /// Formats, and lets script tests rewrite what they expect.
 fn fix() -> ExitCode {
     let mut steps = Steps::default();
     steps.run("format", &mut cargo(&["fmt", "--all"]));
-    let mut scripts = tests("not package(underpin-e2e) & not package(xtask)", &["underpin-e2e"]);
+    let mut scripts = tests_except(&[END_TO_END_PACKAGE, "xtask"]);
     steps.run_tests("expected outputs", scripts.env("UPDATE", "1"));
     steps.finish()
 }

@@ -1,16 +1,17 @@
 //! The project's own commands. `cargo xtask` lists them.
 //!
-//! `check` is what every change passes, and alters nothing. `ci` is the gate: `check`, some simulation
-//! and the end-to-end tests. [`deep`] has what takes longer. Everything is built once, in the `dev`
-//! profile. [`steps`] runs programs and counts their results, [`background`] does so on idle
-//! processors, [`e2e`] installs the clients and peers of the tests, [`tidy`] holds the rules of the
-//! repository that no compiler checks, and [`zoo`] builds known bugs in so that the simulator must
-//! find them.
+//! [`gate`] has what every change passes, and [`deep`] what takes longer. Everything is built once,
+//! in the `dev` profile. [`changed`] finds the crates that a change can affect. [`steps`] runs
+//! programs and counts their results, [`background`] does so on idle processors, and [`timings`]
+//! keeps the time of each test. [`e2e`] installs the clients and peers of the tests, [`tidy`] holds
+//! the rules of the repository that no compiler checks, and [`zoo`] builds known bugs in so that the
+//! simulator must find them.
 
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod background;
 pub mod bench;
+pub mod changed;
 pub mod chaos;
 pub mod cli;
 pub mod counts;
@@ -18,12 +19,14 @@ pub mod debian;
 pub mod deep;
 pub mod e2e;
 pub mod fuzz;
+pub mod gate;
 pub mod lints;
 pub mod memcheck;
 pub mod package;
 pub mod redis;
 pub mod steps;
 pub mod tidy;
+pub mod timings;
 pub mod upgrade;
 pub mod zoo;
 

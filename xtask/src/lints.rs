@@ -14,6 +14,11 @@ pub fn clippy() -> Command {
     clippy
 }
 
+/// Whether a file is Python or JavaScript, or may hold the settings of their linters.
+pub fn concerns_scripts(file: &str) -> bool {
+    [".py", ".pyi", ".js", ".cjs", ".mjs", ".toml"].iter().any(|suffix| file.ends_with(suffix))
+}
+
 /// Checks Python and JavaScript. The tools are installed with the test clients.
 pub fn scripts(steps: &mut Steps) {
     match e2e::python() {

@@ -4,11 +4,15 @@
 //! is always `N passed, N failed`, where every test counts, and every step that is not a test run.
 
 use crate::cargo;
+use crate::timings::Timings;
 use std::io::{BufRead, BufReader, IsTerminal, Read};
 use std::process::{Command, ExitCode, Output, Stdio};
 use std::sync::mpsc;
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// How often a run of tests says how far it has come.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(20);
 
 /// What has run so far.
 #[derive(Debug, Default)]
@@ -19,6 +23,8 @@ pub struct Steps {
     pub failed: u64,
     /// The names of the steps that did not pass whole.
     pub failures: Vec<String>,
+    /// How long each test took.
+    pub timings: Timings,
 }
 
 impl Steps {
@@ -51,7 +57,7 @@ impl Steps {
     /// Runs a program that runs tests, and counts these.
     pub fn run_tests(&mut self, name: &str, command: &mut Command) {
         let started = begin(name);
-        let (succeeded, mut counts) = match watch(command) {
+        let (succeeded, mut counts) = match watch(command, &mut self.timings) {
             Ok(seen) => seen,
             Err(error) => {
                 eprintln!("{command:?} does not start: {error}");
@@ -124,25 +130,23 @@ struct Counts {
     failed: u64,
 }
 
-/// The command that runs tests of the workspace: by nextest with its `filter`, or without it by
-/// `cargo test` without the `excluded` packages.
-pub fn tests(filter: &str, excluded: &[&str]) -> Command {
+/// The package of the end-to-end tests.
+pub const END_TO_END_PACKAGE: &str = "underpin-e2e";
+
+/// The command that runs the tests of all packages except these. Most tests spend their time
+/// waiting, so more of them run at once than there are processors. The harness has ports for twelve.
+pub fn tests_except(packages: &[&str]) -> Command {
     if has_nextest() {
-        let words = ["nextest", "run", "--workspace", "--locked", "--no-tests=pass"];
-        let mut command = cargo(&words);
-        command.args(["--status-level", "slow", "-E", filter]);
+        let threads = (thread::available_parallelism().map_or(2, usize::from) * 5 / 2).clamp(4, 12);
+        let filter: String = packages.iter().map(|it| format!(" - package(={it})")).collect();
+        let mut command = cargo(&["nextest", "run", "--workspace", "--locked", "--no-tests=pass"]);
+        command.args(["--status-level=pass", &format!("--test-threads={threads}")]);
+        command.args(["-E", &format!("all(){filter}")]);
         return command;
     }
-    let mut command = cargo(&["test", "--locked", "--all-targets", "--no-fail-fast"]);
-    match filter {
-        "package(underpin-e2e)" => {
-            command.args(["--package", "underpin-e2e", "--", "--test-threads=1"]);
-        }
-        _ => {
-            command.arg("--workspace");
-            command.args(excluded.iter().flat_map(|package| ["--exclude", package]));
-        }
-    }
+    let mut command = cargo(&["test", "--workspace", "--locked", "--tests", "--no-fail-fast"]);
+    command.args(packages.iter().flat_map(|package| ["--exclude", package]));
+    command.args(["--", "--test-threads=4"]);
     command
 }
 
@@ -191,8 +195,9 @@ pub fn has_nextest() -> bool {
     output.is_ok_and(|output| output.status.success())
 }
 
-/// Runs a test runner, passes on what it says, and reads its counts on the way.
-fn watch(command: &mut Command) -> std::io::Result<(bool, Counts)> {
+/// Runs a test runner, passes on what it says, and reads its counts and times on the way. The lines
+/// of the tests that pass are replaced by a line of progress now and then.
+fn watch(command: &mut Command, timings: &mut Timings) -> std::io::Result<(bool, Counts)> {
     if std::io::stderr().is_terminal() {
         command.env("CARGO_TERM_COLOR", "always");
     }
@@ -201,11 +206,20 @@ fn watch(command: &mut Command) -> std::io::Result<(bool, Counts)> {
     read_lines(child.stdout.take().expect("piped"), lines.clone());
     read_lines(child.stderr.take().expect("piped"), lines);
     let mut tally = Tally::default();
+    let (started, mut reported) = (Instant::now(), Instant::now());
     for line in said {
-        if !is_empty_run(&line) {
-            eprintln!("{line}");
+        let text = plain(&line);
+        match timings.hear(&text) {
+            Some(ended) if ended.passed => {
+                if reported.elapsed() >= PROGRESS_INTERVAL {
+                    reported = Instant::now();
+                    eprintln!("   {} tests after {} s", ended.place, started.elapsed().as_secs());
+                }
+            }
+            _ if is_empty_run(&line) => {}
+            _ => eprintln!("{line}"),
         }
-        tally.hear(&plain(&line));
+        tally.hear(&text);
     }
     Ok((child.wait()?.success(), tally.counts))
 }
