@@ -28,6 +28,7 @@ pub(super) fn allows(pattern: &[u8], permission: &str) -> bool {
     match service {
         b"files" | b"jobs" => allows_pair(rest, resource, b'/', matches),
         b"sql" => allows_pair(rest, resource, b'.', matches_sql_name),
+        _ if resource == b"*" => covers_all(rest),
         _ => matches(rest, resource),
     }
 }
@@ -55,9 +56,14 @@ fn allows_pair(
 /// SQL writes special bytes as `%XX`, and all tables of a database as `*`.
 fn matches_sql_name(pattern: &[u8], name: &[u8]) -> bool {
     match name {
-        b"*" => is_any(pattern) || pattern == br"\*",
+        b"*" => covers_all(pattern),
         _ => matches(&decode(pattern, br"\"), &decode(name, b"")),
     }
+}
+
+/// Whether a pattern allows the name `*`, which stands for all names. `?` matches only its text.
+fn covers_all(pattern: &[u8]) -> bool {
+    is_any(pattern) || pattern == br"\*"
 }
 
 /// Replaces each `%XX` by `prefix` and its byte.
@@ -122,6 +128,10 @@ fn a_wildcard_stays_within_its_part() {
         ("*:read:*", "files:read:a/b topics:read:t", "files:write:a/b:read:c"),
         ("*:orders", "", "files:write:a/b:orders"),
         ("topics:*:shop-*", "topics:group:shop-a:b", "topics:group:bank:shop-a"),
+        ("topics:manage:?", "topics:manage:t", "topics:manage:*"),
+        ("topics:*:[^a]*", "topics:manage:bank", "topics:manage:* topics:quota:*"),
+        ("topics:*:*", "topics:manage:* topics:quota:*", ""),
+        ("files:quota:?", "", "files:quota:*"),
         ("schemas:read:*/v1", "schemas:read:a/b/v1", "schemas:write:a:read:b/v1"),
         ("files:*:photos/*", "files:manage:photos/ files:read:photos/a/b", "files:read:a/photos/b"),
         (
