@@ -152,6 +152,7 @@ impl Accounts {
         Entry {
             at,
             user,
+            login: None,
             client,
             protocol: service,
             command: action,

@@ -24,6 +24,8 @@ pub struct Entry<'a> {
     pub at: Wall,
     /// The user's name.
     pub user: &'a [u8],
+    /// Who has logged in, if a stored program acts as `user` on that client's behalf.
+    pub login: Option<&'a [u8]>,
     /// The client's address.
     pub client: &'a str,
     /// `resp`, `http`, `zookeeper`, the name of a service, or `service` for a login to one.
@@ -44,9 +46,10 @@ impl Entry<'_> {
         let Some(book) = policy.book.as_ref().filter(|_| policy.audit) else { return };
         let Entry { protocol, command, allowed, .. } = self;
         let names: Vec<String> = self.about.iter().map(|name| quoted(name)).collect();
+        let login = self.login.map(|it| format!(",\"login\":{}", quoted(it))).unwrap_or_default();
         book.note(format!(
-            "{{\"time_ms\":{},\"user\":{},\"client\":{},\"door\":\"{protocol}\",\"command\":\"{command}\",\
-             \"bucket\":{},\"about\":[{}],\"allowed\":{allowed}}}\n",
+            "{{\"time_ms\":{},\"user\":{}{login},\"client\":{},\"door\":\"{protocol}\",\
+             \"command\":\"{command}\",\"bucket\":{},\"about\":[{}],\"allowed\":{allowed}}}\n",
             self.at.0 / MILLISECOND,
             quoted(self.user),
             quoted(self.client.as_bytes()),

@@ -8,6 +8,8 @@ use std::net::SocketAddr;
 pub struct AuditEntry<'a> {
     /// The user's name. It is empty for a client without a login.
     pub user: &'a [u8],
+    /// Who has logged in, if a stored program acts as `user` on that client's behalf.
+    pub login: Option<&'a [u8]>,
     /// The client's address.
     pub address: SocketAddr,
     /// What it has asked for.
@@ -21,7 +23,8 @@ pub struct AuditEntry<'a> {
 impl<'a> AuditEntry<'a> {
     /// The entry for something that a caller was allowed to do.
     pub fn of(caller: &'a Caller, action: &'static str, resources: &'a [&'a str]) -> Self {
-        AuditEntry { user: &caller.user, address: caller.address, action, resources, allowed: true }
+        let Caller { user, address, .. } = caller;
+        AuditEntry { user, login: None, address: *address, action, resources, allowed: true }
     }
 }
 

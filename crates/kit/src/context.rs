@@ -8,6 +8,7 @@ use crate::role::Role;
 use crate::service::{Action, Service};
 use crate::users::Users;
 use axum::http::{Extensions, HeaderMap};
+use base::Bytes;
 use handle::db::{Bucket, Database};
 use handle::peers::{Node, Peers, Transport};
 use handle::{Later, World};
@@ -98,6 +99,8 @@ pub struct Context {
     /// The service whose name its permissions begin with.
     authority: &'static str,
     settings: Arc<Settings>,
+    /// See [`Context::on_behalf_of`].
+    behalf: Option<Bytes>,
 }
 
 impl Context {
@@ -108,12 +111,13 @@ impl Context {
             service: service.name,
             authority: service.name,
             settings: Arc::new(settings),
+            behalf: None,
         }
     }
 
     /// The context of a part of the node that is no service.
     pub fn of_node(host: Arc<dyn Host>, name: &'static str) -> Context {
-        Context { host, service: name, authority: name, settings: Arc::default() }
+        Context { host, service: name, authority: name, settings: Arc::default(), behalf: None }
     }
 
     /// The node's number.
@@ -336,6 +340,18 @@ impl Context {
         Context { authority, ..self.clone() }
     }
 
+    /// The same context for code that runs as another user than the one who has logged in. Its
+    /// lines in the audit log name that login beside the caller.
+    #[must_use]
+    pub fn on_behalf_of(&self, login: Bytes) -> Context {
+        Context { behalf: Some(login), ..self.clone() }
+    }
+
+    /// The login that was given to [`on_behalf_of`](Context::on_behalf_of).
+    pub fn behalf(&self) -> Option<&Bytes> {
+        self.behalf.as_ref()
+    }
+
     /// Whether the caller may take an action on a resource. Use it to filter lists.
     pub fn may(&self, caller: &Caller, action: &Action, resource: &str) -> bool {
         self.host.may(caller, &self.permission(action, resource))
@@ -351,15 +367,44 @@ impl Context {
         let permission = self.permission(action, resource);
         let allowed = self.host.may(caller, &permission);
         if action.audited || !allowed {
-            self.host.audit(caller, self.authority, action, resource, allowed);
+            if self.behalf.is_some() {
+                let resources = [resource];
+                self.audit(AuditEntry {
+                    allowed,
+                    ..AuditEntry::of(caller, action.name, &resources)
+                });
+            } else {
+                self.host.audit(caller, self.authority, action, resource, allowed);
+            }
         }
         let user = || String::from_utf8_lossy(&caller.user).into_owned();
         if allowed { Ok(()) } else { Err(Denied::Permission { user: user(), permission }) }
     }
 
+    /// The same for a permission that each of several users needs. The audit log names the first,
+    /// and the error the one who lacks it.
+    pub fn authorize_all(
+        &self,
+        callers: &[Caller],
+        action: &Action,
+        resource: &str,
+    ) -> Result<(), Denied> {
+        let Some((first, others)) = callers.split_first() else { return Ok(()) };
+        let Some(lacking) = others.iter().find(|it| !self.may(it, action, resource)) else {
+            return self.authorize(first, action, resource);
+        };
+        self.audit(AuditEntry {
+            allowed: false,
+            ..AuditEntry::of(first, action.name, &[resource])
+        });
+        let user = String::from_utf8_lossy(&lacking.user).into_owned();
+        Err(Denied::Permission { user, permission: self.permission(action, resource) })
+    }
+
     /// Writes a line to the audit log, for what [`authorize`](Context::authorize) does not record.
     pub fn audit(&self, entry: AuditEntry) {
-        self.host.record(self.authority, entry);
+        let login = entry.login.or(self.behalf.as_deref());
+        self.host.record(self.authority, AuditEntry { login, ..entry });
     }
 
     /// Whether the audit log is to record writes of data, as `[audit] service_writes` says.

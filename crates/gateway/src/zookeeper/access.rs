@@ -234,6 +234,7 @@ impl Identity {
         Entry {
             at: shared.wall,
             user: if self.above { b"super" } else { self.name.as_deref().unwrap_or(DEFAULT) },
+            login: None,
             client: &self.address,
             protocol: if self.http { "http" } else { "zookeeper" },
             command,

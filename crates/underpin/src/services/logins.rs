@@ -97,7 +97,7 @@ impl Shared {
             LoginKind::Request(protocol) | LoginKind::Session(protocol) => protocol,
         };
         let (user, address, resources) = (&attempt.user[..], attempt.address, &[protocol]);
-        let entry = AuditEntry { user, address, action: "auth", resources, allowed };
+        let entry = AuditEntry { user, login: None, address, action: "auth", resources, allowed };
         record(&self.policy, "service", entry);
     }
 
@@ -143,6 +143,7 @@ pub(super) fn record(policy: &Policy, service: &'static str, entry: AuditEntry) 
     let entry = gateway::audit::Entry {
         at: Wall(wall_clock().as_nanos() as u64),
         user: entry.user,
+        login: entry.login,
         client: &entry.address.to_string(),
         protocol: service,
         command: entry.action,

@@ -180,7 +180,8 @@ impl Visit<'_> {
         let audit = |allowed| {
             let user = self.caller.as_ref().map_or(&[][..], |caller| &caller.user[..]);
             let (address, action, resources) = (self.address, action.name, &[&*resource]);
-            self.api.context.audit(AuditEntry { user, address, action, resources, allowed });
+            let entry = AuditEntry { user, login: None, address, action, resources, allowed };
+            self.api.context.audit(entry);
         };
         match (self.verdict(permission, key, details), &self.caller) {
             (Verdict::Denied(by), _) => {

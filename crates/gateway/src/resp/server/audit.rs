@@ -54,6 +54,7 @@ fn entry<'a>(conn: &'a Conn, now: Time, command: &'static str, allowed: bool) ->
     Entry {
         at: now.wall,
         user: &conn.state.user,
+        login: None,
         client: &conn.address,
         protocol: if conn.origin.http { "http" } else { "resp" },
         command,
