@@ -167,6 +167,23 @@ def test_changes_of_definitions_are_audited_and_writes_if_the_setting_asks():
     assert "a-value" not in NODE.audit()
 
 
+def test_a_program_is_audited_with_its_definer_and_the_login():
+    admin = sql(*ADA)
+    run(admin, "CREATE DATABASE lent", "CREATE USER boss IDENTIFIED BY 'own'")
+    run(admin, "GRANT ALL ON *.* TO boss")
+    boss = sql("boss", "own")
+    run(boss, "CREATE DEFINER = ada PROCEDURE lent.make() CREATE TABLE lent.t (a INT)")
+    run(boss, "CREATE DEFINER = ada PROCEDURE lent.take() ALTER USER bob IDENTIFIED BY 'x'")
+    run(boss, "CALL lent.make()", "DROP TABLE lent.t")
+    with pytest.raises(pymysql.MySQLError) as refusal:
+        run(boss, "CALL lent.take()")
+    assert refusal.value.args[0] == 1227
+    assert lines(user="ada", login="boss", command="create", about=["lent.t"], allowed=True)
+    assert lines(user="ada", login="boss", command="account", about=["bob"], allowed=False)
+    own = lines(user="boss", command="drop", about=["lent.t"])
+    assert own and not any("login" in line for line in own)
+
+
 def test_a_connection_that_logs_in_with_every_request_is_not_audited_each_time():
     client, before = objects(*BOB), len(lines(command="auth", about=["s3"]))
     began = time.monotonic()

@@ -75,6 +75,8 @@ pub struct StoredCall {
     pub program: Program,
     /// The definer of the view that calls it, if that user's privileges count.
     pub invoker: Option<String>,
+    /// The authors of the views through which its invoker calls it.
+    pub authors: crate::schema::Authors,
 }
 
 /// A trigger as a writer sees it.

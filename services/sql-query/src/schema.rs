@@ -248,6 +248,10 @@ pub struct Check {
     pub enforced: bool,
 }
 
+/// The users who have written a view or a stored program, or have chosen whom it runs as. The
+/// cluster's administrators are left out, because they lack no right.
+pub type Authors = std::collections::BTreeSet<String>;
+
 /// The definition of a view.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct View {
@@ -262,6 +266,9 @@ pub struct View {
     /// The user with whose privileges it uses its tables. Without one, they are its invoker's.
     #[serde(default)]
     pub definer: Option<String>,
+    /// The users whose rights outside SQL limit those that a definer lends to its functions.
+    #[serde(default, skip_serializing_if = "Authors::is_empty")]
+    pub authors: Authors,
     /// ALGORITHM=TEMPTABLE, which makes it read-only.
     #[serde(default)]
     pub materialized: bool,

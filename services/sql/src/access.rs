@@ -9,15 +9,21 @@
 //! GRANT adds.
 //!
 //! A role is a user too. A session may do what its own user or one of its active roles may do.
+//!
+//! SQL's superuser can name any account as a DEFINER, and may have no right outside SQL. So views
+//! and programs store their [`Authors`]. A definer lends all its privileges of SQL, but any other
+//! right only while each author has it too. Check those with [`Access::callers`] or
+//! [`Access::limiting_author`], never with the caller alone.
 
 pub use crate::text::{escape, unescape};
 
 use crate::users::{ANY_HOST, Directory, Users};
 use kit::{Action, AuditEntry, Caller, Context};
 use serde::{Deserialize, Serialize};
-use sql_query::schema::TableName;
+use sql_query::schema::{Authors, TableName};
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -198,6 +204,8 @@ pub struct Access {
     name: (String, String),
     /// The users of the active roles. One that is no longer granted has no effect.
     roles: BTreeSet<String>,
+    /// The authors of the code that runs with these rights.
+    authors: Authors,
 }
 
 impl Access {
@@ -212,7 +220,8 @@ impl Access {
             }
             (name.1, roles) = (account.host.clone(), account.default_roles.clone());
         }
-        Access { context: users.context.clone(), users, caller, user, name, roles }
+        let (context, authors) = (users.context.clone(), Authors::new());
+        Access { context, users, caller, user, name, roles, authors }
     }
 
     /// The account's name as the client knows it.
@@ -248,6 +257,46 @@ impl Access {
         self.caller.as_ref()
     }
 
+    /// The context whose lines in the audit log name the login, if this user is a definer.
+    pub fn context(&self) -> &Context {
+        &self.context
+    }
+
+    /// Leaves only those rights outside SQL that these users have too.
+    pub fn limit_to(&mut self, authors: &Authors) {
+        self.authors.extend(authors.iter().cloned());
+    }
+
+    /// The authors of what is defined with these rights.
+    pub fn authors(&self) -> Authors {
+        let mut authors = self.authors.clone();
+        if let Some(caller) = &self.caller
+            && !self.users.recent(caller).of(caller).is_some_and(|it| it.user.administrator)
+        {
+            authors.insert(self.account_name());
+        }
+        authors
+    }
+
+    /// All users who need a permission of another service, beginning with this one.
+    pub fn callers(&self) -> Vec<Caller> {
+        let author = |name: &String| {
+            // No user has this incarnation, so an author who was deleted has no permissions.
+            let incarnation = self.context.users().incarnation(name.as_bytes()).unwrap_or(u64::MAX);
+            Caller { user: name.clone().into(), incarnation, address: self.address() }
+        };
+        self.caller.iter().cloned().chain(self.authors.iter().map(author)).collect()
+    }
+
+    /// An author who may not change users in this user's name, not even this user's password.
+    pub fn limiting_author(&self) -> Option<&str> {
+        let own = self.account_name();
+        self.authors.iter().map(String::as_str).filter(|name| *name != own).find(|name| {
+            let all = self.users.recent_for(name);
+            !all.get(name).is_some_and(|it| it.user.enabled && it.user.administrator)
+        })
+    }
+
     pub fn user(&self) -> &str {
         &self.user
     }
@@ -268,7 +317,30 @@ impl Access {
         let own = self.caller.as_ref().filter(|own| own.user != name)?;
         let incarnation = self.context.users().incarnation(name.as_bytes())?;
         let caller = Caller { user: name.to_owned().into(), incarnation, address: own.address };
-        Some(Access::new(Arc::clone(&self.users), Some(caller), name.to_owned()))
+        Some(self.borrowing(Access::new(Arc::clone(&self.users), Some(caller), name.to_owned())))
+    }
+
+    /// What a routine with SQL SECURITY INVOKER may do, unless that is the same as now. `view` is
+    /// the definer of the view that calls it. A client that calls it directly lends it all rights.
+    pub fn of_invoker(&self, view: Option<&str>, authors: &Authors) -> Option<Access> {
+        let is_definer = self.context.behalf().is_some();
+        let mut user = match view {
+            Some(name) => self.of_user(name).unwrap_or_else(|| self.borrowing(self.clone())),
+            None if is_definer && !authors.is_subset(&self.authors) => self.clone(),
+            None => return None,
+        };
+        user.limit_to(authors);
+        Some(user)
+    }
+
+    /// A definer's rights, as this session's login uses them. An event has no login.
+    fn borrowing(&self, definer: Access) -> Access {
+        let login = self.context.behalf().or(self.caller.as_ref().map(|it| &it.user));
+        Access { context: self.context.on_behalf_of(login.cloned().unwrap_or_default()), ..definer }
+    }
+
+    fn address(&self) -> SocketAddr {
+        self.caller.as_ref().map_or(([127, 0, 0, 1], 0).into(), |it| it.address)
     }
 
     /// This user as the definer of a new stored program. It has the account's host even while that
@@ -301,7 +373,7 @@ impl Access {
 
     /// What the definer of a stored program may do, if there is such an account.
     pub fn of_definer(&self, Definer { user, host }: &Definer) -> Option<Access> {
-        let address = self.caller.as_ref().map_or(([127, 0, 0, 1], 0).into(), |it| it.address);
+        let address = self.address();
         // As at a login, `root` stands for the default user of a development node.
         let is_default = user == "root" && self.context.is_dev();
         let find = |all: Arc<Directory>| {
@@ -317,7 +389,7 @@ impl Access {
         if is_own {
             access.roles.clone_from(&self.roles);
         }
-        Some(access)
+        Some(self.borrowing(access))
     }
 
     pub fn is_definer(&self, definer: &Definer) -> bool {

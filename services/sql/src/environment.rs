@@ -245,11 +245,12 @@ pub fn check_privilege(
     if is_own && privilege != Privilege::Execute {
         return Ok(());
     }
+    // There are no views of topics. One whose table has become a topic borrows no permission.
+    if system_tables::has_topic_tables(&session.catalog, &table.database) {
+        return topic_tables::check_privilege(session, &session.access, privilege, table);
+    }
     let definer = definer.and_then(|definer| session.access.of_user(definer));
     let user = definer.as_ref().unwrap_or(&session.access);
-    if system_tables::has_topic_tables(&session.catalog, &table.database) {
-        return topic_tables::check_privilege(session, user, privilege, table);
-    }
     let action = match privilege {
         Privilege::Insert => &access::INSERT,
         Privilege::Update => &access::UPDATE,

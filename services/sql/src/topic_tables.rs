@@ -21,7 +21,7 @@ use topics::permissions::{GROUP, MANAGE, READ, WRITE};
 
 /// The tables as a user reaches them.
 pub fn client(session: &Session, user: &Access) -> Client {
-    Client::new(&session.engine.topic_tables, &session.engine.context, user.caller().cloned())
+    Client::new(&session.engine.topic_tables, user.context(), user.callers())
 }
 
 /// A table for the planner.

@@ -83,6 +83,7 @@ pub fn drafted_view(
         default_database: Some(name.database.clone()),
         columns,
         definer: None,
+        authors: Default::default(),
         materialized: spec.materialized,
         checks_writes: spec.checks_writes,
         collation: Some(cx.collation),

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use handle::db::{Bucket, Database};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use sql_query::schema::Authors;
 use sql_query::store_error;
 use sql_store::{Mode, Transaction, View, Wait};
 use sql_types::{Error, Result};
@@ -54,6 +55,9 @@ pub struct Source {
     pub auto_promote_seconds: u64,
     /// Which of its tables are replicated.
     pub filter: Filter,
+    /// Who has chosen it. They count as the authors of all that comes from it.
+    #[serde(skip_serializing_if = "Authors::is_empty")]
+    pub authors: Authors,
 }
 
 /// A place in the source's binlog.
@@ -162,6 +166,7 @@ impl Default for Source {
             heartbeat_ms: 10_000,
             auto_promote_seconds: 0,
             filter: Filter::default(),
+            authors: Authors::new(),
         }
     }
 }

@@ -170,6 +170,8 @@ pub(crate) struct Binder<'a> {
     edits: Option<Edits>,
     /// The user whose privileges count, if it is not the session's.
     definer: Option<String>,
+    /// The authors of the enclosing views, up to the one that names that user.
+    authors: crate::schema::Authors,
     /// The enclosing queries, innermost last.
     scopes: Vec<scope::Scope<'a>>,
     ctes: Vec<cte::Cte<'a>>,
@@ -218,6 +220,7 @@ impl<'a> Binder<'a> {
             collation: cx.collation,
             edits: None,
             definer: None,
+            authors: Default::default(),
             scopes: Vec::new(),
             ctes: Vec::new(),
 

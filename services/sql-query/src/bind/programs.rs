@@ -78,7 +78,8 @@ impl Binder<'_> {
         self.bindings.volatile_stored_count += usize::from(volatile);
         self.bindings.stored_count += 1;
         self.bindings.calls_functions = true;
-        let call = StoredCall { program: function.program, invoker: self.definer.clone() };
+        let (invoker, authors) = (self.definer.clone(), self.authors.clone());
+        let call = StoredCall { program: function.program, invoker, authors };
         Ok(Expr::with_volatility(Op::Stored(Arc::new(call)), args.collect(), ty, volatile))
     }
 }

@@ -151,6 +151,10 @@ impl Binder<'_> {
             (binder.in_view, binder.collation) = (true, collation);
             binder.prefers_aliases = view.expanded;
             binder.definer = view.definer.clone().or_else(|| outer.definer.clone());
+            binder.authors = match view.definer {
+                Some(_) => view.authors.clone(),
+                None => &view.authors | &outer.authors,
+            };
             binder.query(&query)
         });
         let (mut block, mut dependencies) = bound.map_err(|error| view.failure(error))?;

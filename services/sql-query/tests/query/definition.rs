@@ -18,6 +18,7 @@ pub fn create(sql: &str, number: usize, hides_indexes: bool) -> (String, Relatio
             default_database: Some("d".into()),
             columns,
             definer: None,
+            authors: Default::default(),
             materialized: false,
             checks_writes: false,
             collation: None,

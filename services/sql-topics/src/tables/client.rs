@@ -23,26 +23,26 @@ use topics::permissions::GROUP;
 pub struct Client {
     pub(super) tables: Arc<Tables>,
     context: kit::Context,
-    /// `None` for the node itself, which may do everything.
-    caller: Option<Caller>,
+    /// The user, and the authors of the program that runs as that user. Each needs the permission.
+    /// There are none for the node itself, which may do everything.
+    callers: Vec<Caller>,
 }
 
 impl Client {
-    /// The tables for a caller. `context` may be that of any service.
-    pub fn new(tables: &Arc<Tables>, context: &kit::Context, caller: Option<Caller>) -> Client {
+    /// The tables for what all these callers may do. `context` may be that of any service.
+    pub fn new(tables: &Arc<Tables>, context: &kit::Context, callers: Vec<Caller>) -> Client {
         let (tables, context) = (Arc::clone(tables), topics::permissions::context(context));
-        Client { tables, context, caller }
+        Client { tables, context, callers }
     }
 
     /// Whether the user has one of the [permissions](topics::permissions) of topics.
     pub fn may(&self, action: &Action, resource: &str) -> bool {
-        self.caller.as_ref().is_none_or(|caller| self.context.may(caller, action, resource))
+        self.callers.iter().all(|caller| self.context.may(caller, action, resource))
     }
 
     /// Fails unless the user has it, and records a refusal in the audit log.
     pub fn authorize(&self, action: &Action, resource: &str) -> Result<()> {
-        let Some(caller) = &self.caller else { return Ok(()) };
-        let allowed = self.context.authorize(caller, action, resource);
+        let allowed = self.context.authorize_all(&self.callers, action, resource);
         allowed.map_err(|denied| topic_error(topics::Error::Denied(denied)))
     }
 

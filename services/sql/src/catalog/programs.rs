@@ -4,7 +4,7 @@ use crate::access::Definer;
 use crate::syntax::program::event::Status;
 use crate::syntax::program::{Kind, ParameterMode};
 use serde::{Deserialize, Serialize};
-use sql_query::schema::TableName;
+use sql_query::schema::{Authors, TableName};
 use sql_query::{StoredFunction, Timing, TriggerEvent};
 use sql_types::{Collation, Error, SqlMode, Type};
 use std::collections::BTreeMap;
@@ -31,6 +31,9 @@ pub struct ProgramKey {
 pub struct StoredProgram {
     pub name: TableName,
     pub definer: Definer,
+    /// The users whose rights outside SQL limit those that a definer lends to it.
+    #[serde(default, skip_serializing_if = "Authors::is_empty")]
+    pub authors: Authors,
     /// The settings under which its text is read and run.
     pub mode: u64,
     pub client: Collation,

@@ -62,6 +62,7 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
     let worker =
         &mut Worker { session: Session::for_replication(Arc::clone(&engine)).await?, process };
     worker.session.replication.copies_rows = true;
+    worker.session.access.limit_to(&session.access.authors());
     Ok(match transfer {
         Transfer::Check => {
             let found = Copier::connect(replica).await?.obstacles(worker).await?.into_iter();
@@ -112,6 +113,8 @@ fn verdicts(other: &str, comparisons: Vec<Comparison>) -> Listing {
 impl Target for Worker {
     fn execute<'a>(&'a mut self, statement: &'a [u8]) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
+            // Another user may have changed the source before the import has excluded that.
+            self.session.limit_to_source().await?;
             execution::collect(&mut self.session, statement, &mut Collected::default()).await
         })
     }

@@ -157,7 +157,15 @@ impl Session {
         session.variables.set("sql_safe_updates", false.into());
         session.variables.set("transaction_read_only", false.into());
         session.variables.parse()?;
+        session.limit_to_source().await?;
         Ok(session)
+    }
+
+    /// Makes those who have chosen the source the authors of all that this session does.
+    pub async fn limit_to_source(&mut self) -> Result<()> {
+        let source = self.engine.replication.replica.source().await?;
+        self.access.limit_to(&source.unwrap_or_default().authors);
+        Ok(())
     }
 
     /// A new session of the same connection, user, active roles and database.

@@ -107,6 +107,17 @@ impl<'a> Accounts<'a> {
         self.access.caller().ok_or_else(|| user_error(UserError::Denied))
     }
 
+    /// The caller in whose name a user is changed or deleted.
+    fn manager(&self, user: &str) -> Result<&kit::Caller> {
+        let Some(author) = self.access.limiting_author() else { return self.caller() };
+        self.access.audit("account", user, false);
+        let message = format!(
+            "Access denied; this stored program cannot change users, because its author \
+             '{author}' is not an administrator of the cluster"
+        );
+        Err(Error::new(1227, message))
+    }
+
     pub fn require_administrator(&self) -> Result<()> {
         self.access.require_on_server(&access::ADMIN)
     }
@@ -183,7 +194,7 @@ impl<'a> Accounts<'a> {
                         REVOKE of a part of ALL";
             self.engine.require_release(NARROW_PRIVILEGES_RELEASE, what).await?;
         }
-        let changed = self.users.context.users().change(self.caller()?, user, change).await;
+        let changed = self.users.context.users().change(self.manager(user)?, user, change).await;
         self.users.forget();
         self.access.audit("account", user, changed.is_ok());
         changed.map_err(user_error)?;
@@ -219,8 +230,9 @@ impl<'a> Accounts<'a> {
     }
 
     pub async fn delete(&self, user: &str) -> Result<()> {
-        let deleted = self.users.context.users().delete(self.caller()?, user).await;
+        let deleted = self.users.context.users().delete(self.manager(user)?, user).await;
         self.users.forget();
+        self.access.audit("account", user, deleted.is_ok());
         deleted.map_err(user_error)?;
         spread::await_others(self.users, user).await;
         Ok(())

@@ -19,10 +19,9 @@ pub async fn change(session: &mut Session, change: &ChangefeedCommand) -> Result
     match change {
         ChangefeedCommand::Create { topic, tables, start } => {
             session.access.require_on_server(&access::REPLICATE)?;
-            let rules = permissions::context(&session.engine.context);
+            let rules = permissions::context(session.access.context());
             for action in [MANAGE, WRITE] {
-                let caller = session.access.caller();
-                if caller.is_some_and(|caller| rules.authorize(caller, &action, topic).is_err()) {
+                if rules.authorize_all(&session.access.callers(), &action, topic).is_err() {
                     let rule = format!("topics:{}:{topic}", action.name);
                     let message = format!("Access denied; you need the permission {rule}");
                     return Err(Error::new(1227, message));

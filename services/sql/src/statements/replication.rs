@@ -10,6 +10,7 @@ use crate::statements::set;
 use crate::syntax::replication::{Command, Rule};
 use replication::replica::{Replica, Source};
 use replication::source::{self, EventListing, Position};
+use sql_query::schema::Authors;
 use sql_query::{Outcome, store_error};
 use sql_store::Isolation;
 use sql_types::{Context, Error, Result, Value};
@@ -64,7 +65,9 @@ async fn execute(
         _ => None,
     };
     match command {
-        Command::ChangeSource(options) => change_source(replica, options, cx).await?,
+        Command::ChangeSource(options) => {
+            change_source(replica, options, session.access.authors(), cx).await?;
+        }
         Command::ChangeFilter(rules) => change_filter(replica, rules).await?,
         Command::Start(roles) => {
             if replica.status().await?.is_some() {
@@ -186,8 +189,18 @@ async fn replicas(session: &Session, old_names: bool) -> Result<Listing> {
     Ok(Listing::with(headings, rows.collect()))
 }
 
-async fn change_source(replica: &Replica, options: &[(String, Value)], cx: &Context) -> Result<()> {
+async fn change_source(
+    replica: &Replica,
+    options: &[(String, Value)],
+    authors: Authors,
+    cx: &Context,
+) -> Result<()> {
     let mut source = replica.source().await?.unwrap_or_default();
+    // Whoever names the host vouches for it. Any other change leaves an earlier choice in force.
+    if options.iter().any(|(name, _)| name == "HOST") {
+        source.authors.clear();
+    }
+    source.authors.extend(authors);
     let (file, offset) = set_options(&mut source, options, cx)?;
     let is_moved = file.is_some() || offset.is_some();
     replica.change_source(source, file, offset).await?;

@@ -2,6 +2,7 @@
 
 mod builds;
 mod changefeeds;
+mod definers;
 mod fuzz;
 mod ids;
 mod lost_locks;

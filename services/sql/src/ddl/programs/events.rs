@@ -97,6 +97,8 @@ pub async fn alter(
     if clauses.body.is_none() {
         (program.mode, program.client, program.collation) = (old.mode, old.client, old.collation);
         program.database_collation = old.database_collation;
+        // An administrator who enables an event becomes its definer, and may not have read it.
+        program.authors.extend(old.authors.iter().cloned());
     }
     if !apply(op, &mut program, clauses) {
         let message = format!(

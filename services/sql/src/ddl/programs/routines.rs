@@ -94,6 +94,9 @@ pub async fn alter(
     if takes_definer && !op.session.access.is_definer(&program.definer) {
         op.session.access.require_on_server(&access::ANY_DEFINER)?;
     }
+    if takes_definer {
+        program.authors.extend(op.session.access.authors());
+    }
     characterize(op, &mut program, given)?;
     edit.put(Record::Program(program))?;
     op.publish(edit).await

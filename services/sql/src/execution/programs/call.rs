@@ -31,7 +31,7 @@ pub async fn run(
     let routine = program.routine().ok_or_else(|| Error::internal("a procedure is no routine"))?;
     check_arguments(session, call, &program, routine)?;
     let (user, mut frame) =
-        (super::routine_user(session, &program)?, super::frame(session, &program)?);
+        (super::routine_user(session, &program, None)?, super::frame(session, &program)?);
     session.transactions.begin_parts();
     let passed = pass_arguments(session, cx, (call, values), routine, &mut frame).await;
     let placeholders = session.transactions.end_parts(passed).await?;

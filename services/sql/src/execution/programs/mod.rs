@@ -28,7 +28,7 @@ use crate::syntax::program::conditions::Target;
 use crate::syntax::program::{self, Kind, Purpose};
 use crate::{query, schema};
 use kit::resources::memory;
-use sql_query::Statement;
+use sql_query::{Statement, StoredCall};
 use sql_types::{Context, Error, Result, Type, Value};
 use std::pin::pin;
 use std::sync::Arc;
@@ -110,21 +110,31 @@ fn compile(stored: &Arc<StoredProgram>) -> Result<Compiled> {
 fn definer(session: &Session, program: &StoredProgram) -> Result<Access> {
     let found = session.access.of_definer(&program.definer);
     let mut user = found.ok_or_else(|| program.definer.missing())?;
+    user.limit_to(&program.authors);
     if user.account_name() == session.access.account_name() && session.access.caller().is_some() {
         user.set_roles(session.access.roles().clone());
     }
     Ok(user)
 }
 
-/// The user that a routine runs as, unless it is its invoker.
-fn routine_user(session: &Session, program: &StoredProgram) -> Result<Option<Access>> {
-    let runs_as_definer = program.routine().is_some_and(|it| !it.runs_as_invoker);
-    let user = runs_as_definer.then(|| definer(session, program)).transpose()?;
-    if let (Some(user), None) = (&user, program.owner(&crate::access::EXECUTE)) {
+/// The rights that a routine runs with, unless they are those of the session. Only a function has
+/// a `call`.
+fn routine_user(
+    session: &Session,
+    program: &StoredProgram,
+    call: Option<&StoredCall>,
+) -> Result<Option<Access>> {
+    if program.routine().is_none_or(|it| it.runs_as_invoker) {
+        let mut authors = program.authors.clone();
+        authors.extend(call.iter().flat_map(|it| &it.authors).cloned());
+        return Ok(session.access.of_invoker(call.and_then(|it| it.invoker.as_deref()), &authors));
+    }
+    let user = definer(session, program)?;
+    if program.owner(&crate::access::EXECUTE).is_none() {
         let routine = (program.kind().name(), &program.name);
         user.require_routine(&crate::access::EXECUTE, routine, None)?;
     }
-    Ok(user)
+    Ok(Some(user))
 }
 
 /// The value and the type of an expression. It leaves FOUND_ROWS() as it is. With `is_stored`,

@@ -59,8 +59,7 @@ impl sql_query::Programs for Session {
     ) -> BoxFuture<'a, Result<Value>> {
         Box::pin(async move {
             let program = definition(self, &call.program)?;
-            let of_view = || self.access.of_user(call.invoker.as_ref()?);
-            let user = super::routine_user(self, &program)?.or_else(of_view);
+            let user = super::routine_user(self, &program, Some(call))?;
             let mut frame = super::frame(self, &program)?;
             arguments.into_iter().enumerate().try_for_each(|(at, value)| frame.put(at, value))?;
             self.engine.statistics.program_runs[Kind::Function as usize].add(1);
