@@ -169,6 +169,23 @@ pub struct Trio {
     pub members: BTreeMap<NodeId, String>,
     pub limits: Limits,
     tls: Option<underpin_runtime::PeerTls>,
+    /// Keeps other tests away from the peer port of a node that is down.
+    _claim: TcpListener,
+}
+
+/// Returns a listener that claims the next three ports, and each node's listener on one of them.
+///
+/// A port that the system has chosen could go to any connection before its node starts again. No
+/// other tests use this range.
+fn claim_ports() -> (TcpListener, BTreeMap<NodeId, TcpListener>) {
+    let listen = |port: u16| TcpListener::bind(("127.0.0.1", port)).ok();
+    let claimed = (17_200..18_000_u16).step_by(4).find_map(|port| {
+        let claim = listen(port)?;
+        let of_node = |id: u16| listen(port + id).map(|it| (NodeId(u64::from(id)), it));
+        let listeners = (1..=3).map(of_node).collect::<Option<BTreeMap<_, _>>>()?;
+        Some((claim, listeners))
+    });
+    claimed.expect("four free ports in a row")
 }
 
 impl Trio {
@@ -187,13 +204,12 @@ impl Trio {
     ) -> Trio {
         let root = std::env::temp_dir().join(format!("underpin-{name}-{}", std::process::id()));
         let _ = std::fs::remove_dir_all(&root);
-        let listeners: BTreeMap<NodeId, TcpListener> =
-            (1..=3).map(|id| (NodeId(id), TcpListener::bind("127.0.0.1:0").unwrap())).collect();
+        let (claim, listeners) = claim_ports();
         let members = listeners
             .iter()
             .map(|(id, listener)| (*id, listener.local_addr().unwrap().to_string()))
             .collect();
-        let mut trio = Trio { root, servers: BTreeMap::new(), members, limits, tls };
+        let mut trio = Trio { root, servers: BTreeMap::new(), members, limits, tls, _claim: claim };
         for (id, listener) in listeners {
             format(&trio.directory(id), &trio.identity(id), &trio.disk()).unwrap();
             trio.run(id, Bind::Listener(listener), trio.secret());

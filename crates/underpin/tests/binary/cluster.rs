@@ -6,9 +6,9 @@ use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::Value;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 const UNDERPIN: &str = env!("CARGO_BIN_EXE_underpin");
@@ -175,17 +175,28 @@ struct Servers {
     folder: Folder,
     /// Each node's ports: Redis clients, peers, HTTP, ZooKeeper's clients.
     ports: Vec<[u16; 4]>,
+    /// Keeps other tests away from these ports, also while no server listens on them.
+    _claim: TcpListener,
+}
+
+/// Returns the first of twelve free ports, and a listener on the port before them that claims them.
+///
+/// Higher ports belong to other tests, or to the system's outgoing connections.
+fn claim_ports() -> (u16, TcpListener) {
+    let listen = |port: u16| TcpListener::bind(("127.0.0.1", port)).ok();
+    let claimed = (12_000..17_000_u16).step_by(13).find_map(|port| {
+        let claim = listen(port)?;
+        (1..=12).all(|offset| listen(port + offset).is_some()).then_some((port + 1, claim))
+    });
+    claimed.expect("thirteen free ports in a row")
 }
 
 impl Servers {
     fn new(name: &str) -> Servers {
         let folder = Folder::new(name);
-        // Below the range from which the system gives outgoing connections theirs.
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = std::process::id() + 997 * NEXT.fetch_add(1, Ordering::Relaxed);
-        let first = 10_000 + (number % 1_600) as u16 * 12;
+        let (first, claim) = claim_ports();
         let ports = (0..3).map(|n| [0, 1, 2, 3].map(|m| first + 4 * n + m)).collect();
-        let servers = Servers { folder, ports };
+        let servers = Servers { folder, ports, _claim: claim };
         assert!(servers.run(1, &["init", "--nodes", "3"]).status.success());
         servers
     }
