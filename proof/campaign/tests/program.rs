@@ -11,13 +11,33 @@ fn campaign(words: &[&str]) -> (bool, String) {
 
 #[test]
 fn the_same_seed_is_the_same_run_in_two_processes() {
-    let words =
-        ["--twice", "--seeds", "6", "--seconds", "4", "--raft-seeds", "60", "--from", "900"];
+    run_twice(2, 20);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_the_same_seed_is_the_same_run_in_two_processes() {
+    run_twice(6, 60);
+}
+
+fn run_twice(seeds: u64, raft_seeds: u64) {
+    let all = seeds + raft_seeds;
+    let (seeds, raft_seeds) = (seeds.to_string(), raft_seeds.to_string());
+    let words = [
+        "--twice",
+        "--seeds",
+        seeds.as_str(),
+        "--seconds",
+        "4",
+        "--raft-seeds",
+        raft_seeds.as_str(),
+        "--from",
+        "900",
+    ];
     let (succeeded, printed) = campaign(&words);
     assert!(succeeded, "{printed}");
-    assert!(
-        printed.contains("66 of 66 seeds ran in one process, 66 in another; 0 trace hashes differ")
-    );
+    let ran = format!("{all} of {all} seeds ran in one process, {all} in another");
+    assert!(printed.contains(&format!("{ran}; 0 trace hashes differ")), "{printed}");
 }
 
 #[test]

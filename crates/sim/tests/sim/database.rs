@@ -133,7 +133,18 @@ fn violation(seed: u64, counts: &Arc<Counts>, careless: bool) -> Option<String> 
 
 #[test]
 fn transactions_are_serializable_and_watches_lose_nothing() {
-    let seeds = std::env::var("UNDERPIN_SEEDS").map_or(8, |seeds| seeds.parse().unwrap());
+    explore(3);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_transactions_are_serializable_and_watches_lose_nothing() {
+    explore(8);
+}
+
+fn explore(default_seeds: u64) {
+    let seeds =
+        std::env::var("UNDERPIN_SEEDS").map_or(default_seeds, |seeds| seeds.parse().unwrap());
     let counts = Arc::default();
     for seed in 1..=seeds {
         assert_eq!(violation(seed, &counts, false), None, "seed {seed}");

@@ -23,8 +23,8 @@ fn world(seed: u64, beyond: bool, faults: &[(&str, &str)]) -> Report {
     replay(&script, true, None)
 }
 
-/// What these faults come to in a handful of worlds, or in as many more as it takes.
-fn felt(faults: &[(&str, &str)], expected: &[Mark]) {
+/// What these faults come to in `least` worlds, or in as many more as it takes.
+fn felt(least: u64, faults: &[(&str, &str)], expected: &[Mark]) {
     let mut marks = Marks::default();
     for seed in 1..=30 {
         let report = world(seed, false, faults);
@@ -32,7 +32,7 @@ fn felt(faults: &[(&str, &str)], expected: &[Mark]) {
         assert_eq!(*violation, None, "seed {seed}\n{tail}");
         assert!(report.totals.outcomes[0] > 200, "seed {seed}: {:?}", report.totals.outcomes);
         marks.add(&report.totals.marks);
-        if seed >= 6 && expected.iter().all(|mark| marks.count(*mark) > 0) {
+        if seed >= least && expected.iter().all(|mark| marks.count(*mark) > 0) {
             return;
         }
     }
@@ -41,47 +41,48 @@ fn felt(faults: &[(&str, &str)], expected: &[Mark]) {
     }
 }
 
-#[test]
-fn power_that_fails_during_a_sync_tears_sectors_and_tails() {
+fn power_that_fails_during_a_sync_tears_sectors_and_tails(least: u64) {
     let all = ["n1", "n2", "n3", "n4", "n5"].map(|node| format!("power-loss-in-sync {node}"));
     let faults: Vec<(&str, &str)> =
         ["2.0", "3.0", "4.0", "5.0", "6.0"].into_iter().zip(all.iter().map(|s| &s[..])).collect();
-    felt(&faults, &[Mark::PowerLost, Mark::TornSector, Mark::TornTailCut]);
+    felt(least, &faults, &[Mark::PowerLost, Mark::TornSector, Mark::TornTailCut]);
 }
 
-#[test]
-fn a_sync_or_a_read_that_fails_ends_the_process_and_no_more() {
+fn a_sync_or_a_read_that_fails_ends_the_process_and_no_more(least: u64) {
     let faults = [("2.0", "sync-error n1"), ("3.0", "read-error n2"), ("3.5", "kill n2")];
-    felt(&faults, &[Mark::SyncFailed, Mark::ReadFailed]);
+    felt(least, &faults, &[Mark::SyncFailed, Mark::ReadFailed]);
 }
 
-#[test]
-fn a_bit_that_flips_in_a_log_is_found_and_the_node_replaced() {
+fn a_bit_that_flips_in_a_log_is_found_and_the_node_replaced(least: u64) {
     let faults = [("3.0", "log-flip n2"), ("3.5", "kill n2")];
-    felt(&faults, &[Mark::LogFlipFound, Mark::NodeReplaced, Mark::ReplacedVotes, Mark::JointLeft]);
+    felt(
+        least,
+        &faults,
+        &[Mark::LogFlipFound, Mark::NodeReplaced, Mark::ReplacedVotes, Mark::JointLeft],
+    );
 }
 
-#[test]
-fn a_bit_that_flips_in_a_table_is_found_and_the_node_replaced() {
+fn a_bit_that_flips_in_a_table_is_found_and_the_node_replaced(least: u64) {
     let faults = [("3.0", "table-flip n1"), ("3.1", "table-flip n2"), ("4.0", "kill n1")];
-    felt(&faults, &[Mark::TableFlipFound, Mark::ReplacedVotes]);
+    felt(least, &faults, &[Mark::TableFlipFound, Mark::ReplacedVotes]);
 }
 
-#[test]
-fn a_write_that_lands_elsewhere_is_found_and_the_node_replaced() {
+fn a_write_that_lands_elsewhere_is_found_and_the_node_replaced(least: u64) {
     let faults = [("3.0", "misdirect n3"), ("5.0", "kill n3")];
-    felt(&faults, &[Mark::MisdirectedFound, Mark::ReplacedVotes]);
+    felt(least, &faults, &[Mark::MisdirectedFound, Mark::ReplacedVotes]);
 }
 
-#[test]
-fn two_of_five_disks_may_be_lost_at_a_time() {
+fn two_of_five_disks_may_be_lost_at_a_time(least: u64) {
     let faults = [("3.0", "disk-loss n1"), ("3.1", "disk-loss n4"), ("3.2", "disk-loss n5")];
-    felt(&faults, &[Mark::DiskLost, Mark::NodeReplaced, Mark::ReplacedVotes, Mark::JointEntered]);
+    felt(
+        least,
+        &faults,
+        &[Mark::DiskLost, Mark::NodeReplaced, Mark::ReplacedVotes, Mark::JointEntered],
+    );
 }
 
 /// Each draws how many disks become full, which may be one or all.
-#[test]
-fn disks_that_become_full_refuse_writes_take_deletes_and_recover_unaided() {
+fn disks_that_become_full_refuse_writes_take_deletes_and_recover_unaided(least: u64) {
     let faults = [("1.5", "disk-full n1"), ("4.0", "disk-full n2"), ("6.5", "disk-full n4")];
     let expected = [
         Mark::DiskFull,
@@ -92,19 +93,17 @@ fn disks_that_become_full_refuse_writes_take_deletes_and_recover_unaided() {
         Mark::ReserveWhole,
         Mark::RoomBack,
     ];
-    felt(&faults, &expected);
+    felt(least, &faults, &expected);
 }
 
-#[test]
-fn a_leader_whose_disk_stays_full_hands_over() {
+fn a_leader_whose_disk_stays_full_hands_over(least: u64) {
     let faults = ["n1", "n2", "n3", "n4", "n5"].map(|node| format!("disk-full {node}"));
     let times = ["1.5", "2.5", "3.5", "4.5", "5.5"];
     let faults: Vec<(&str, &str)> = times.into_iter().zip(faults.iter().map(|s| &s[..])).collect();
-    felt(&faults, &[Mark::LeaderLeftFull]);
+    felt(least, &faults, &[Mark::LeaderLeftFull]);
 }
 
-#[test]
-fn nodes_that_die_on_full_disks_start_there_and_go_on() {
+fn nodes_that_die_on_full_disks_start_there_and_go_on(least: u64) {
     let faults = [
         ("1.5", "disk-full n1"),
         ("2.0", "kill n1"),
@@ -114,7 +113,36 @@ fn nodes_that_die_on_full_disks_start_there_and_go_on() {
         ("4.5", "power-loss-in-sync n3"),
         ("5.0", "power-loss-of-all n1"),
     ];
-    felt(&faults, &[Mark::DiskFull, Mark::AllPowerLost, Mark::RoomBack]);
+    felt(least, &faults, &[Mark::DiskFull, Mark::AllPowerLost, Mark::RoomBack]);
+}
+
+macro_rules! in_both_tiers {
+    ($($name:ident)*) => {$(
+        mod $name {
+            #[test]
+            fn in_two_worlds() {
+                super::$name(2);
+            }
+
+            #[test]
+            #[ignore = "deep tier"]
+            fn deep_in_six_worlds() {
+                super::$name(6);
+            }
+        }
+    )*};
+}
+
+in_both_tiers! {
+    power_that_fails_during_a_sync_tears_sectors_and_tails
+    a_sync_or_a_read_that_fails_ends_the_process_and_no_more
+    a_bit_that_flips_in_a_log_is_found_and_the_node_replaced
+    a_bit_that_flips_in_a_table_is_found_and_the_node_replaced
+    a_write_that_lands_elsewhere_is_found_and_the_node_replaced
+    two_of_five_disks_may_be_lost_at_a_time
+    disks_that_become_full_refuse_writes_take_deletes_and_recover_unaided
+    a_leader_whose_disk_stays_full_hands_over
+    nodes_that_die_on_full_disks_start_there_and_go_on
 }
 
 #[test]

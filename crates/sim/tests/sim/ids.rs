@@ -2,13 +2,21 @@
 
 use underpin_sim::ids::{Bug, Tally, run};
 
-/// Worlds with every change; a billion ids; `UNDERPIN_ID_WORLDS` for more.
-const WORLDS: u64 = 20_000;
-
 #[test]
 fn no_id_comes_twice_and_each_makers_ids_grow() {
+    explore(4_000);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_no_id_comes_twice_and_each_makers_ids_grow() {
+    explore(20_000);
+}
+
+/// 20,000 worlds make a billion ids. `UNDERPIN_ID_WORLDS` sets another number.
+fn explore(default_worlds: u64) {
     let worlds = std::env::var("UNDERPIN_ID_WORLDS").ok().and_then(|worlds| worlds.parse().ok());
-    let worlds = worlds.unwrap_or(WORLDS);
+    let worlds = worlds.unwrap_or(default_worlds);
     let mut sum = Tally::default();
     for seed in 1..=worlds {
         let tally = run(seed, None).unwrap_or_else(|wrong| panic!("seed {seed}: {wrong}"));

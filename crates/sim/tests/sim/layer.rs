@@ -30,7 +30,18 @@ fn office(sum: &Arc<Mutex<Tally>>) -> impl Fn(Cluster) -> Later<Result<(), Strin
 
 #[test]
 fn a_service_holds_under_faults_and_meets_every_outcome() {
-    let seeds = std::env::var("UNDERPIN_SEEDS").map_or(8, |seeds| seeds.parse().unwrap());
+    explore(3);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_service_holds_under_faults_and_meets_every_outcome() {
+    explore(8);
+}
+
+fn explore(default_seeds: u64) {
+    let seeds =
+        std::env::var("UNDERPIN_SEEDS").map_or(default_seeds, |seeds| seeds.parse().unwrap());
     let sum = Arc::default();
     for seed in 1..=seeds {
         let report = run_layer(world(seed), &office(&sum), None);

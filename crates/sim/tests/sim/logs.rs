@@ -284,15 +284,29 @@ fn world(seed: u64, bug: Option<Bug>, reader: &mut dyn FnMut(&str)) -> (Option<S
 
 #[test]
 fn acknowledged_batches_are_kept_exactly_once_and_aborted_ones_are_hidden() {
-    let seeds = std::env::var("UNDERPIN_SEEDS").map_or(8, |seeds| seeds.parse().unwrap());
+    explore(3);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_acknowledged_batches_are_kept_exactly_once_and_aborted_ones_are_hidden() {
+    explore(8);
+}
+
+/// Few worlds flip a bit in a segment, so this runs up to eight until one has.
+fn explore(default_seeds: u64) {
+    let seeds =
+        std::env::var("UNDERPIN_SEEDS").map_or(default_seeds, |seeds| seeds.parse().unwrap());
     let (mut batches, mut rewrites, mut flips, mut wrong) = (0, 0, 0, Vec::new());
-    for seed in 1..=seeds {
+    let mut seed = 0_u64;
+    while seed < seeds || (seed < 8 && flips == 0) {
+        seed += 1;
         let mut count = |line: &str| flips += u64::from(line.contains(": segments/"));
         let (violation, facts) = world(seed, None, &mut count);
         wrong.extend(violation.map(|violation| format!("seed {seed}: {violation}")));
         (batches, rewrites) = (batches + facts.acknowledged.len(), rewrites + facts.rewrites);
     }
-    println!("{seeds} worlds: {batches} batches, {rewrites} rewrites, {flips} flipped bits");
+    println!("{seed} worlds: {batches} batches, {rewrites} rewrites, {flips} flipped bits");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(batches > 500 && rewrites > 10 && flips > 0);
 }

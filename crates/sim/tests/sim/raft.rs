@@ -6,6 +6,16 @@ use underpin_sim::script::Script;
 /// `RAFT_SEEDS=from..to` runs other seeds; `RAFT_TRACE=1` tells every event.
 #[test]
 fn raft_keeps_its_promises_under_every_seed() {
+    explore(100);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_raft_keeps_its_promises_under_every_seed() {
+    explore(500);
+}
+
+fn explore(worlds: u64) {
     let seeds = std::env::var("RAFT_SEEDS").ok().and_then(|seeds| {
         let (from, to) = seeds.split_once("..")?;
         Some(from.parse().ok()?..to.parse().ok()?)
@@ -13,7 +23,7 @@ fn raft_keeps_its_promises_under_every_seed() {
     let mut stats = Stats::default();
     #[allow(clippy::print_stderr)]
     let mut tell = |line: &str| eprintln!("{line}");
-    for seed in seeds.unwrap_or(0..500) {
+    for seed in seeds.unwrap_or(0..worlds) {
         let traced = std::env::var("RAFT_TRACE").is_ok();
         let reader: Option<&mut dyn FnMut(&str)> = if traced { Some(&mut tell) } else { None };
         let report = run(Run::of(seed), reader);

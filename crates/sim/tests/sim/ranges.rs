@@ -126,7 +126,18 @@ fn violation(seed: u64, counts: &Arc<Counts>) -> Option<String> {
 
 #[test]
 fn range_reads_miss_nothing_while_shards_change() {
-    let seeds = std::env::var("UNDERPIN_SEEDS").map_or(3, |seeds| seeds.parse().unwrap());
+    explore(1);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_range_reads_miss_nothing_while_shards_change() {
+    explore(3);
+}
+
+fn explore(default_seeds: u64) {
+    let seeds =
+        std::env::var("UNDERPIN_SEEDS").map_or(default_seeds, |seeds| seeds.parse().unwrap());
     let counts = Arc::default();
     for seed in 1..=seeds {
         assert_eq!(violation(seed, &counts), None, "seed {seed}");

@@ -23,8 +23,23 @@ fn kept() -> Vec<(String, Script)> {
 }
 
 #[test]
-fn kept_scripts_end_as_they_should() {
-    for (name, script) in kept() {
+fn the_first_third_of_the_kept_scripts_ends_as_it_should() {
+    check_third(0);
+}
+
+#[test]
+fn the_second_third_of_the_kept_scripts_ends_as_it_should() {
+    check_third(1);
+}
+
+#[test]
+fn the_last_third_of_the_kept_scripts_ends_as_it_should() {
+    check_third(2);
+}
+
+/// One test for all scripts would be too long for the gate.
+fn check_third(third: usize) {
+    for (name, script) in kept().into_iter().skip(third).step_by(3) {
         assert!(!script.comment.is_empty(), "{name} says what it found");
         let sound = Script { mutant: None, ..script.clone() };
         assert_eq!(sound.run(true, None).0, None, "{name}");

@@ -6,10 +6,10 @@ use underpin_sim::marks::Mark;
 use underpin_sim::mutant::Mutant;
 use underpin_sim::script::Script;
 use underpin_sim::workload::levels;
-use underpin_sim::{COLLECTION_SEEDS, Report, Run, replay, run};
+use underpin_sim::{COLLECTION_SEEDS, Report, Run, Totals, replay, run};
 
-fn worlds(seeds: std::ops::Range<u64>, seconds: u64, mutant: Option<Mutant>) -> Vec<Report> {
-    seeds.map(|seed| run(Run { seconds, mutant, ..Run::of(seed) }, None)).collect()
+fn world(seed: u64) -> Report {
+    run(Run { seconds: 10, mutant: None, ..Run::of(seed) }, None)
 }
 
 #[test]
@@ -39,8 +39,8 @@ fn a_script_of_all_that_happened_is_the_same_run() {
 
 #[test]
 fn a_few_worlds_hold_and_do_what_they_are_for() {
-    let reports = worlds(1..16, 10, None);
-    let mut sum = underpin_sim::Totals::default();
+    let reports = Vec::from_iter((1..16).map(world));
+    let mut sum = Totals::default();
     for report in &reports {
         let (violation, tail) = (&report.violation, report.tail.join("\n"));
         assert_eq!(*violation, None, "seed {}\n{tail}", report.seed);
@@ -69,19 +69,51 @@ fn a_few_worlds_hold_and_do_what_they_are_for() {
 
 #[test]
 fn worlds_of_shards_hold_though_their_transactions_are_ambushed() {
-    let mut sum = underpin_sim::Totals::default();
-    for report in worlds(1_000_000_001..1_000_000_009, 10, None) {
+    explore_shards(2);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_worlds_of_shards_hold_though_their_transactions_are_ambushed() {
+    explore_shards(8);
+}
+
+/// Runs `least` worlds, and up to eight until enough has happened.
+fn explore_shards(least: u64) {
+    let mut sum = Totals::default();
+    let is_enough = |sum: &Totals| sum.marks.count(Mark::Ambushed) > 5 && sum.transactions > 1_000;
+    for number in 1..=8 {
+        if number > least && is_enough(&sum) {
+            break;
+        }
+        let report = world(1_000_000_000 + number);
         let (violation, tail) = (&report.violation, report.tail.join("\n"));
         assert_eq!(*violation, None, "seed {}\n{tail}", report.seed);
         sum.add(&report.totals);
     }
-    assert!(sum.marks.count(Mark::Ambushed) > 5 && sum.transactions > 1_000, "{sum:?}");
+    assert!(is_enough(&sum), "{sum:?}");
 }
 
 #[test]
 fn large_collections_hold_though_faults_meet_their_journals() {
-    let mut sum = underpin_sim::Totals::default();
-    for report in worlds(COLLECTION_SEEDS + 1..COLLECTION_SEEDS + 9, 10, None) {
+    explore_collections(2);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_large_collections_hold_though_faults_meet_their_journals() {
+    explore_collections(8);
+}
+
+/// Runs `least` worlds, and up to eight until enough has happened.
+fn explore_collections(least: u64) {
+    let mut sum = Totals::default();
+    for number in 1..=8 {
+        let lacks_marks = sum.marks.unseen().any(|it| it.name().starts_with("journal"));
+        if number > least && !lacks_marks && sum.transactions > 1_000 {
+            break;
+        }
+        let report = world(COLLECTION_SEEDS + number);
         let (violation, tail) = (&report.violation, report.tail.join("\n"));
         assert_eq!(*violation, None, "seed {}\n{tail}", report.seed);
         sum.add(&report.totals);
@@ -117,8 +149,23 @@ fn of_levels(seed: u64) -> Script {
 /// Each world checks that no level is violated.
 #[test]
 fn each_level_excludes_what_it_says_and_the_next_one_does_not() {
-    let mut sum = underpin_sim::Totals::default();
+    explore_levels(2);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_each_level_excludes_what_it_says_and_the_next_one_does_not() {
+    explore_levels(8);
+}
+
+/// Runs `least` worlds, and up to eight until enough has happened.
+fn explore_levels(least: u64) {
+    let mut sum = Totals::default();
     for seed in 1..=8 {
+        let mut levels = WEAKER.into_iter().enumerate();
+        if seed > least && levels.all(|(level, weaker)| sum.excluded[weaker][level] > 0) {
+            break;
+        }
         let report = replay(&of_levels(seed), true, None);
         assert_eq!(report.violation, None, "{}", report.script);
         sum.add(&report.totals);

@@ -44,7 +44,8 @@ fn of_raft(mutant: Mutant) -> (Script, Violation) {
 }
 
 #[test]
-fn time_that_jumps_comes_down_to_one_clock_and_one_key() {
+#[ignore = "deep tier"]
+fn deep_time_that_jumps_comes_down_to_one_clock_and_one_key() {
     let (script, violation) = of_nodes(Mutant::JumpsToClocks, 10, 16);
     assert!(script.clients.len() > 12, "{script}");
     let small = shrunk(&script, &violation, true, 100).script;
@@ -54,7 +55,8 @@ fn time_that_jumps_comes_down_to_one_clock_and_one_key() {
 }
 
 #[test]
-fn a_log_that_acknowledges_too_early_comes_down_to_power_failures() {
+#[ignore = "deep tier"]
+fn deep_a_log_that_acknowledges_too_early_comes_down_to_power_failures() {
     let (script, violation) = of_nodes(Mutant::AcksBeforeDurable, 63, 9);
     let small = shrunk(&script, &violation, true, 200).script;
     assert!(small.planned.len() <= 2 && small.clients.len() <= 3, "{small}");

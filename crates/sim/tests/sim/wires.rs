@@ -6,8 +6,8 @@ use underpin_sim::mutant::Mutant;
 use underpin_sim::script::Script;
 use underpin_sim::{Run, replay, run};
 
-/// The worlds of a few seeds, in which all is well.
-fn felt(expected: &[Mark]) {
+/// All is well in `least` worlds, and in up to 16 until the marks are reached.
+fn felt(least: u64, expected: &[Mark]) {
     let mut marks = Marks::default();
     for seed in 1..=16 {
         let report = run(Run { seconds: 6, ..Run::of(seed) }, None);
@@ -15,6 +15,9 @@ fn felt(expected: &[Mark]) {
         assert_eq!(*violation, None, "seed {seed}\n{tail}");
         assert_eq!(report.totals.unchecked, 0, "seed {seed}");
         marks.add(&report.totals.marks);
+        if seed >= least && expected.iter().all(|mark| marks.count(*mark) > 0) {
+            return;
+        }
     }
     for mark in expected {
         assert!(marks.count(*mark) > 0, "not felt: {}; {marks:?}", mark.about());
@@ -23,12 +26,18 @@ fn felt(expected: &[Mark]) {
 
 #[test]
 fn clients_have_several_requests_under_way_and_are_cut_off_half_way() {
-    felt(&[Mark::Pipelined, Mark::PipelineAtOnce, Mark::PipelineCut]);
+    felt(4, &[Mark::Pipelined, Mark::PipelineAtOnce, Mark::PipelineCut]);
 }
 
 #[test]
 fn connections_break_within_requests_and_within_replies() {
-    felt(&[Mark::ConnCutInRequest, Mark::ConnCutInReply]);
+    felt(4, &[Mark::ConnCutInRequest, Mark::ConnCutInReply]);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_worlds_with_rough_wires_hold() {
+    felt(16, &[]);
 }
 
 /// An old script, which has no line for wires, is still the run that it was; so is one with it.

@@ -26,15 +26,17 @@ fn finds_mistakes(name: &str) {
 }
 
 macro_rules! models {
-    ($($name:ident)*) => {
+    ($($name:ident { $(#[$holds_tier:meta])* $holds:ident, $(#[$finds_tier:meta])* $finds:ident })*) => {
         $(mod $name {
             #[test]
-            fn holds_within_its_small_bounds() {
+            $(#[$holds_tier])*
+            fn $holds() {
                 super::holds(stringify!($name));
             }
 
             #[test]
-            fn finds_the_mistakes_it_is_for() {
+            $(#[$finds_tier])*
+            fn $finds() {
                 super::finds_mistakes(stringify!($name));
             }
         })*
@@ -47,4 +49,43 @@ macro_rules! models {
     };
 }
 
-models! { elections replication membership snapshots reads leases transfer late }
+// The longest searches are in the deep tier.
+models! {
+    elections {
+        holds_within_its_small_bounds,
+        #[ignore = "deep tier"]
+        deep_finds_the_mistakes_it_is_for
+    }
+    replication {
+        holds_within_its_small_bounds,
+        finds_the_mistakes_it_is_for
+    }
+    membership {
+        #[ignore = "deep tier"]
+        deep_holds_within_its_small_bounds,
+        finds_the_mistakes_it_is_for
+    }
+    snapshots {
+        holds_within_its_small_bounds,
+        finds_the_mistakes_it_is_for
+    }
+    reads {
+        holds_within_its_small_bounds,
+        finds_the_mistakes_it_is_for
+    }
+    leases {
+        holds_within_its_small_bounds,
+        #[ignore = "deep tier"]
+        deep_finds_the_mistakes_it_is_for
+    }
+    transfer {
+        #[ignore = "deep tier"]
+        deep_holds_within_its_small_bounds,
+        finds_the_mistakes_it_is_for
+    }
+    late {
+        #[ignore = "deep tier"]
+        deep_holds_within_its_small_bounds,
+        finds_the_mistakes_it_is_for
+    }
+}

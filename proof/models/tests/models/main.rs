@@ -1,4 +1,4 @@
-//! The models, within bounds that are small enough for the gate.
+//! The models, within bounds that are small enough for a test.
 
 mod cases;
 mod sql_batches;

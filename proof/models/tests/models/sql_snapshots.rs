@@ -8,7 +8,6 @@ use stateright::{Checker, Model, Property};
 use std::collections::{BTreeMap, BTreeSet};
 
 const KEYS: [usize; 2] = [0, 1];
-const COMMITS: u8 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Bug {
@@ -74,7 +73,10 @@ enum Step {
     ContinueRead,
 }
 
-struct Store(Option<Bug>);
+struct Store {
+    commits: u8,
+    bug: Option<Bug>,
+}
 
 impl State {
     fn is_committing(&self) -> bool {
@@ -106,7 +108,7 @@ impl State {
 
 impl Store {
     fn has(&self, bug: Bug) -> bool {
-        self.0 == Some(bug)
+        self.bug == Some(bug)
     }
 
     fn begin_read(&self, state: &mut State, key: usize, snapshot: u8) {
@@ -163,7 +165,7 @@ impl Model for Store {
     }
 
     fn actions(&self, state: &State, steps: &mut Vec<Step>) {
-        if !state.is_committing() && state.unwritten.is_empty() && state.applied < COMMITS {
+        if !state.is_committing() && state.unwritten.is_empty() && state.applied < self.commits {
             let kinds = [(vec![0, 1], false), (vec![0], true), (vec![1], false)];
             steps.extend(kinds.map(|(keys, deletes)| Step::Commit { keys, deletes }));
         }
@@ -226,7 +228,14 @@ const RULE: &str = "a read returns what its snapshot holds, or fails below the h
 
 #[test]
 fn every_read_sees_exactly_its_snapshot() {
-    let checker = Store(None).checker().spawn_bfs().join();
+    let checker = Store { commits: 2, bug: None }.checker().spawn_bfs().join();
+    checker.assert_properties();
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_every_read_sees_exactly_its_snapshot() {
+    let checker = Store { commits: 3, bug: None }.checker().spawn_bfs().join();
     checker.assert_properties();
     assert!(checker.unique_state_count() > 10_000, "{}", checker.unique_state_count());
 }
@@ -241,7 +250,7 @@ fn the_checker_finds_deliberate_bugs() {
         Bug::SuccessorIgnoresHalfAppliedWrites,
         Bug::CacheIgnoresWritesAfterAnOlderSnapshot,
     ] {
-        let checker = Store(Some(bug)).checker().spawn_bfs().join();
+        let checker = Store { commits: 3, bug: Some(bug) }.checker().spawn_bfs().join();
         assert!(checker.discovery(RULE).is_some(), "{bug:?} is not found");
     }
 }
