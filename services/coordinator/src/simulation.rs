@@ -191,7 +191,18 @@ fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
 
 #[test]
 fn every_transaction_is_wholly_confirmed_or_wholly_compensated() {
-    let seeds = std::env::var("UNDERPIN_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
+    explore(2);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_every_transaction_is_wholly_confirmed_or_wholly_compensated() {
+    explore(4);
+}
+
+fn explore(default_seeds: u64) {
+    let seeds =
+        std::env::var("UNDERPIN_SEEDS").map_or(default_seeds, |seeds| seeds.parse().unwrap());
     for seed in 1..=seeds {
         assert_eq!(violation(seed, None), None, "seed {seed}");
     }

@@ -266,7 +266,17 @@ fn a_key_that_was_deleted_stays_so_and_is_forgotten_once_all_know() {
 /// that was acknowledged is there in the end, on every node.
 #[test]
 fn nothing_acknowledged_is_lost_with_one_disk() {
-    let seeds = std::env::var("SEEDS").ok().and_then(|it| it.parse().ok()).unwrap_or(6);
+    add_members_and_lose_a_disk(2);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_nothing_acknowledged_is_lost_with_one_disk() {
+    add_members_and_lose_a_disk(6);
+}
+
+fn add_members_and_lose_a_disk(default_seeds: u64) {
+    let seeds = std::env::var("SEEDS").ok().and_then(|it| it.parse().ok()).unwrap_or(default_seeds);
     for seed in 0..seeds {
         let (mut cluster, bucket) = cluster(4);
         let mut random = Random::new(seed);
@@ -310,7 +320,17 @@ fn nothing_acknowledged_is_lost_with_one_disk() {
 /// disk is replaced: what was acknowledged counts once, and each answer is higher than all that were there before.
 #[test]
 fn copies_that_agree_count_every_change_once_wherever_they_are() {
-    let seeds = std::env::var("SEEDS").ok().and_then(|it| it.parse().ok()).unwrap_or(6);
+    count_under_faults(2);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_copies_that_agree_count_every_change_once_wherever_they_are() {
+    count_under_faults(6);
+}
+
+fn count_under_faults(default_seeds: u64) {
+    let seeds = std::env::var("SEEDS").ok().and_then(|it| it.parse().ok()).unwrap_or(default_seeds);
     for seed in 0..seeds {
         let (mut cluster, bucket) = cluster_with(5, true);
         let mut random = Random::new(seed);

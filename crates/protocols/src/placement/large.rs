@@ -63,7 +63,17 @@ impl Ordered {
 /// given anything; it ends near fair, and in good time.
 #[test]
 fn steps_drain_the_excess_and_never_cross_the_mean() {
-    for case in [Case::Skew, Case::Grow, Case::Zone] {
+    drain_excess(1);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_steps_drain_the_excess_and_never_cross_the_mean() {
+    drain_excess(3);
+}
+
+fn drain_excess(cases: usize) {
+    for case in [Case::Skew, Case::Grow, Case::Zone].into_iter().take(cases) {
         let mut world = World::new(case, 60, 6_000, 7);
         let sizes: BTreeMap<ShardId, u64> =
             world.shard_infos.iter().map(|(shard, info)| (*shard, info.bytes)).collect();
@@ -103,7 +113,17 @@ fn a_new_machine_fills_up_though_no_other_has_too_much() {
 
 #[test]
 fn machines_and_controllers_come_and_go() {
-    for seed in 0..8 {
+    come_and_go(2);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_machines_and_controllers_come_and_go() {
+    come_and_go(8);
+}
+
+fn come_and_go(seeds: u64) {
+    for seed in 0..seeds {
         let mut world = World::new(Case::Skew, 30, 600, seed);
         let mut random = Random::new(seed);
         let mut planner = Planner::default();

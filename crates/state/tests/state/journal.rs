@@ -284,13 +284,13 @@ fn run_against_the_model(seed: u64) {
 
 #[test]
 fn busy_values_equal_their_model() {
-    (0..2).for_each(run_against_the_model);
+    run_against_the_model(0);
 }
 
 #[test]
 #[ignore = "deep tier"]
 fn deep_busy_values_equal_their_model() {
-    (2..100).for_each(run_against_the_model);
+    (1..100).for_each(run_against_the_model);
 }
 
 #[test]

@@ -10,8 +10,6 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// Fillings that each test draws.
-const SEEDS: u64 = 10;
 /// Of so many keys one is kept.
 const KEPT: usize = 10;
 
@@ -140,11 +138,21 @@ impl Filled {
 
 #[test]
 fn deletes_in_any_order_bring_the_reserve_back() {
+    delete_from_fillings("full::deletes_in_any_order_bring_the_reserve_back", 3);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_deletes_in_any_order_bring_the_reserve_back() {
+    delete_from_fillings("full::deep_deletes_in_any_order_bring_the_reserve_back", 10);
+}
+
+fn delete_from_fillings(test: &str, seeds: u64) {
     let Some(small) = std::env::var_os("UNDERPIN_SMALL_DIR").map(PathBuf::from) else {
-        return rerun_on_a_small_file_system("full::deletes_in_any_order_bring_the_reserve_back");
+        return rerun_on_a_small_file_system(test);
     };
     let mut failed = Vec::new();
-    for seed in 0..SEEDS {
+    for seed in 0..seeds {
         let mut filled = Filled::draw(&small, seed);
         let before = filled.tables.stats().disk_bytes;
         let victims = filled.victims();

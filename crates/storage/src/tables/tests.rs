@@ -435,7 +435,7 @@ pub(super) fn rerun_on_a_small_file_system(test: &str) {
     if !unshared(mount) {
         return eprintln!("not run: no mounts here for a small file system");
     }
-    let again = format!("{mount} && exec \"$1\" --exact tables::{test}");
+    let again = format!("{mount} && exec \"$1\" --include-ignored --exact tables::{test}");
     assert!(unshared(&again), "{test} on a file system of 4 MiB");
 }
 

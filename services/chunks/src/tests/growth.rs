@@ -68,7 +68,17 @@ fn files_move_to_a_new_node_at_the_given_rate() {
 /// With one copy, any moment at which a move had less redundancy would lose a blob.
 #[test]
 fn single_copies_survive_power_failures_while_they_move() {
-    for seed in 0..6 {
+    move_single_copies(2);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_single_copies_survive_power_failures_while_they_move() {
+    move_single_copies(6);
+}
+
+fn move_single_copies(seeds: u64) {
+    for seed in 0..seeds {
         world::run(seed, async |db| {
             let options = Options { rebalance_bytes_per_second: 300_000, ..options() };
             let cluster = MemoryCluster::new(&db, 1, options);

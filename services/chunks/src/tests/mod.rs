@@ -322,7 +322,17 @@ fn damage_anywhere_in_a_volume_costs_one_record() {
 /// lose power. What was acknowledged must read back, and repair must finish between rounds.
 #[test]
 fn acknowledged_blobs_survive_random_faults() {
-    for seed in 0..8 {
+    upload_under_faults(2);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_acknowledged_blobs_survive_random_faults() {
+    upload_under_faults(8);
+}
+
+fn upload_under_faults(seeds: u64) {
+    for seed in 0..seeds {
         let (nodes, redundancy) = [(4, "3"), (6, "4+2")][seed as usize % 2];
         run(seed, nodes, async |db, cluster| {
             let random = &mut Random::new(seed);

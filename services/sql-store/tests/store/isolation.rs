@@ -55,8 +55,7 @@ fn has_all_cases(counts: &Counts) -> bool {
         && counts.managers_killed.min(counts.pauses) > 0
 }
 
-/// Runs so many seeds, and up to four times as many until all cases have occurred.
-fn explore(explorer: Explorer, seeds: u64) -> Counts {
+fn check_seed(explorer: Explorer, seed: u64, counts: &Arc<Mutex<Counts>>) {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let report = std::panic::take_hook();
@@ -65,13 +64,17 @@ fn explore(explorer: Explorer, seeds: u64) -> Counts {
             report(panic);
         }));
     });
+    assert_eq!(explorer(seed, Bug::None, counts), None, "seed {seed}");
+    assert!(!HAS_PANICKED.get(), "seed {seed}: a task has panicked");
+}
+
+/// Runs so many seeds, and up to four times as many until all cases have occurred.
+fn explore(explorer: Explorer, seeds: u64) -> Counts {
     let setting = |name, default| std::env::var(name).map_or(default, |it| it.parse().unwrap());
     let (first, seeds) = (setting("UNDERPIN_FIRST_SEED", 1), setting("UNDERPIN_SEEDS", seeds));
     let (counts, mut runs) = (Arc::<Mutex<Counts>>::default(), 0);
     while runs < seeds || (runs < 4 * seeds && !has_all_cases(&counts.lock().unwrap())) {
-        let seed = first + runs;
-        assert_eq!(explorer(seed, Bug::None, &counts), None, "seed {seed}");
-        assert!(!HAS_PANICKED.get(), "seed {seed}: a task has panicked");
+        check_seed(explorer, first + runs, &counts);
         runs += 1;
     }
     let counts = std::mem::take(&mut *counts.lock().unwrap());
@@ -80,15 +83,30 @@ fn explore(explorer: Explorer, seeds: u64) -> Counts {
     counts
 }
 
+/// The gate has time for one cluster, in which not all cases occur.
 #[test]
-fn each_isolation_level_holds_on_shards_that_split_and_move() {
+fn each_isolation_level_holds_in_a_simulated_cluster() {
+    if crate::is_zoo() {
+        explore_shards();
+    } else {
+        check_seed(on_shards, 1, &Arc::default());
+    }
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_each_isolation_level_holds_on_shards_that_split_and_move() {
+    explore_shards();
+}
+
+fn explore_shards() {
     let counts = explore(on_shards, 6);
     assert!(counts.shards_max >= 5 && counts.merges.min(counts.moves) > 0, "{counts:?}");
 }
 
 #[test]
 fn each_isolation_level_holds_while_stores_die_and_pause() {
-    explore(in_memory, 20);
+    explore(in_memory, if crate::is_zoo() { 20 } else { 5 });
 }
 
 #[test]

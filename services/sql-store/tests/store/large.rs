@@ -168,7 +168,17 @@ async fn records_of_locks(store: &Store) -> Vec<bytes::Bytes> {
 
 #[test]
 fn a_new_manager_serves_others_while_an_inherited_commit_keeps_its_locks() {
-    for (writer, spills) in [(0, false), (0, true), (1, false), (1, true)] {
+    inherit_commit(if crate::is_zoo() { 4 } else { 1 });
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_new_manager_serves_others_while_an_inherited_commit_keeps_its_locks() {
+    inherit_commit(4);
+}
+
+fn inherit_commit(cases: usize) {
+    for (writer, spills) in [(0, false), (0, true), (1, false), (1, true)].into_iter().take(cases) {
         run(async move {
             let spill_directory = spills.then(std::env::temp_dir);
             let options =
@@ -192,7 +202,8 @@ fn a_new_manager_serves_others_while_an_inherited_commit_keeps_its_locks() {
 }
 
 #[test]
-fn the_next_holder_of_a_dead_sessions_lock_sees_its_commit() {
+#[ignore = "deep tier"]
+fn deep_the_next_holder_of_a_dead_sessions_lock_sees_its_commit() {
     for node in [0, 1] {
         run(async move {
             // The commit outlasts the locks of a silent node.
@@ -208,7 +219,8 @@ fn the_next_holder_of_a_dead_sessions_lock_sees_its_commit() {
 }
 
 #[test]
-fn a_new_manager_first_finishes_a_commit_whose_locks_are_not_stored() {
+#[ignore = "deep tier"]
+fn deep_a_new_manager_first_finishes_a_commit_whose_locks_are_not_stored() {
     run(async {
         let options = Options { call_timeout: 30 * MINUTE, ..options() };
         let (_network, store) = kill_during_commit(options, 0, 0).await;

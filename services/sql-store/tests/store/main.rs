@@ -12,3 +12,9 @@ mod ranges;
 mod spilled;
 mod transactions;
 mod workload;
+
+/// Whether the zoo runs the tests against a mutant. It runs no deep tests, and needs more cases
+/// than the gate has time for.
+fn is_zoo() -> bool {
+    std::env::var_os("UNDERPIN_ZOO").is_some()
+}

@@ -24,7 +24,8 @@ const COMPILER_BYTES: usize = 320 << 10;
 const BYTE_WORK_MAX: u64 = 1000;
 
 #[test]
-fn every_function_can_be_interrupted_and_stays_within_its_memory() {
+#[ignore = "deep tier"]
+fn deep_every_function_can_be_interrupted_and_stays_within_its_memory() {
     let mut faults = Vec::new();
     let definitions = DEFINITIONS.iter().map(|(&name, &it)| (it.names, (name, it)));
     for (name, definition) in BTreeMap::from_iter(definitions).into_values() {

@@ -127,7 +127,8 @@ async fn check_no_leftovers(engine: &Arc<Engine>) {
 
 /// `SQL_REBUILD_SEEDS` sets how many seeds are run.
 #[test]
-fn rebuilds_keep_every_row_and_index_entry_while_their_nodes_are_killed() {
+#[ignore = "deep tier"]
+fn deep_rebuilds_keep_every_row_and_index_entry_while_their_nodes_are_killed() {
     let seeds = std::env::var("SQL_REBUILD_SEEDS").map_or(1, |it| it.parse().unwrap());
     for seed in 0..seeds {
         let mut runtime = tokio::runtime::Builder::new_current_thread();

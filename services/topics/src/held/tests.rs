@@ -77,7 +77,8 @@ async fn the_first_decision_wins_and_ends_the_checks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_delivered_checks_count_and_a_parked_message_can_be_resumed() {
+#[ignore = "deep tier"]
+async fn deep_only_delivered_checks_count_and_a_parked_message_can_be_resumed() {
     let cluster = kit::testing::Cluster::new(2);
     let (held, to, producers) = running(&cluster).await;
     let listed = async |state| held.list(to.topic(), state, None, 10).await.unwrap();

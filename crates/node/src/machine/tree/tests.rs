@@ -487,8 +487,21 @@ impl World {
 
 #[test]
 fn clients_of_several_nodes_are_told_the_truth_in_its_order() {
+    let Seen { replies, events, .. } = explore(10);
+    assert!(replies > 1000 && events > 100, "{replies}, {events}");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_clients_of_several_nodes_are_told_the_truth_in_its_order() {
+    let Seen { replies, events, moves, expired, unknown } = explore(60);
+    let done = [replies > 100_000, events > 10_000, moves > 1000, expired > 50, unknown > 50];
+    assert_eq!(done, [true; 5], "{replies}, {events}, {moves}, {expired}, {unknown}");
+}
+
+fn explore(seeds: u64) -> Seen {
     let mut all = Seen::default();
-    for seed in 0..60 {
+    for seed in 0..seeds {
         let mut world = World::new(seed);
         world.run(60 * SECOND);
         // Whoever is behind catches up, and all are the same.
@@ -505,7 +518,5 @@ fn clients_of_several_nodes_are_told_the_truth_in_its_order() {
         all.expired += seen.expired;
         all.unknown += seen.unknown;
     }
-    let Seen { replies, events, moves, expired, unknown } = all;
-    let done = [replies > 100_000, events > 10_000, moves > 1000, expired > 50, unknown > 50];
-    assert_eq!(done, [true; 5], "{replies}, {events}, {moves}, {expired}, {unknown}");
+    all
 }

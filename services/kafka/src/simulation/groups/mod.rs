@@ -85,7 +85,9 @@ fn explore(explorer: Explorer, seeds: u64) -> Counts {
 
 #[test]
 fn a_group_is_safe_and_converges_while_brokers_and_members_fail() {
-    let counts = explore(in_memory, 55);
+    // The zoo runs no deep tests, and hunts its mutants with more seeds than the gate has time for.
+    let seeds = if std::env::var_os("UNDERPIN_ZOO").is_some() { 55 } else { 28 };
+    let counts = explore(in_memory, seeds);
     for what in [
         "acknowledged commits",
         "refused commits",
