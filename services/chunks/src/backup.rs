@@ -7,6 +7,7 @@ use crate::placement::Node;
 use crate::writer::{self, Target};
 use crate::{Error, Reader, Store};
 use bytes::Bytes;
+use handle::Pending;
 use handle::db::{Transaction, Write};
 use std::ops::Range;
 use std::sync::atomic::Ordering::SeqCst;
@@ -58,26 +59,34 @@ impl Store {
 
     /// Restores the piece of a blob that begins at `offset`. Pieces have
     /// [`BlobInfo::piece_bytes`]. It changes no references, and skips a blob that has none.
-    pub async fn import(&self, info: BlobInfo, offset: u64, piece: Bytes) -> Result<(), Error> {
-        self.activate();
-        self.write_marker().await?;
-        let nodes = writer::candidates(self).await;
-        let Some(row) = self.place_import(info, &nodes).await? else { return Ok(()) };
-        let (size, end) = (row.redundancy.chunk_bytes(), offset.saturating_add(piece.len() as u64));
-        let is_border = |at: u64| at.is_multiple_of(size as u64);
-        let ends_well = end == row.size || end < row.size && is_border(end);
-        if row.size != info.size || !is_border(offset) || !ends_well {
-            let why = format!("bytes {offset} to {end} are not a piece of blob {}", info.id);
-            return Err(Error::Refused(why));
-        }
-        let target = Target::new(self, info.id, row, nodes.len());
-        for (chunk, start) in (offset / size as u64..).zip((0..piece.len()).step_by(size)) {
-            let bytes = piece.slice(start..piece.len().min(start + size));
-            target.write_chunk(chunk as u32, bytes).await?;
-        }
-        // Repair may have looked at the blob, or moved a slot, while it was incomplete.
-        self.0.repair_token.fetch_add(1, SeqCst);
-        Ok(())
+    pub fn import(
+        &self,
+        info: BlobInfo,
+        offset: u64,
+        piece: Bytes,
+    ) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move {
+            self.activate();
+            self.write_marker().await?;
+            let nodes = writer::candidates(self).await;
+            let Some(row) = self.place_import(info, &nodes).await? else { return Ok(()) };
+            let (size, end) =
+                (row.redundancy.chunk_bytes(), offset.saturating_add(piece.len() as u64));
+            let is_border = |at: u64| at.is_multiple_of(size as u64);
+            let ends_well = end == row.size || end < row.size && is_border(end);
+            if row.size != info.size || !is_border(offset) || !ends_well {
+                let why = format!("bytes {offset} to {end} are not a piece of blob {}", info.id);
+                return Err(Error::Refused(why));
+            }
+            let target = Target::new(self, info.id, row, nodes.len());
+            for (chunk, start) in (offset / size as u64..).zip((0..piece.len()).step_by(size)) {
+                let bytes = piece.slice(start..piece.len().min(start + size));
+                target.write_chunk(chunk as u32, bytes).await?;
+            }
+            // Repair may have looked at the blob, or moved a slot, while it was incomplete.
+            self.0.repair_token.fetch_add(1, SeqCst);
+            Ok(())
+        })
     }
 
     /// Gives nodes to a referenced blob that has none yet, or too few that are still members. A

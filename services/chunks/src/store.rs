@@ -11,8 +11,8 @@ use crate::placement::{Node, membership, situation};
 use crate::{Error, Reader, Writer, locked, maintenance, repair, transfer};
 use bytes::Bytes;
 use futures_util::future::join_all;
-use handle::Later;
 use handle::db::{Database, Transaction};
+use handle::{Later, Pending};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
@@ -140,19 +140,21 @@ impl Store {
 
     /// Fails with [`Error::Full`] if most data directories are down to their reserve. Call it
     /// before storing bytes in rows instead of a blob, since those fill the same disks.
-    pub async fn ensure_room(&self) -> Result<(), Error> {
-        self.activate();
-        let lacks_room = |nodes: Vec<Node>| {
-            let has_room = |node: &Node| node.status.map(|status| status.has_room_for_rows);
-            let with_room = nodes.iter().filter(|node| has_room(node) == Some(true)).count();
-            nodes.iter().any(|node| has_room(node) == Some(false))
-                && with_room < Redundancy::THREE_COPIES.quorum(nodes.len())
-        };
-        let is_unknown = locked(&self.0.statuses).is_empty();
-        if (is_unknown || lacks_room(self.nodes().await)) && lacks_room(self.poll().await) {
-            return Err(Error::Full);
-        }
-        Ok(())
+    pub fn ensure_room(&self) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move {
+            self.activate();
+            let lacks_room = |nodes: Vec<Node>| {
+                let has_room = |node: &Node| node.status.map(|status| status.has_room_for_rows);
+                let with_room = nodes.iter().filter(|node| has_room(node) == Some(true)).count();
+                nodes.iter().any(|node| has_room(node) == Some(false))
+                    && with_room < Redundancy::THREE_COPIES.quorum(nodes.len())
+            };
+            let is_unknown = locked(&self.0.statuses).is_empty();
+            if (is_unknown || lacks_room(self.nodes().await)) && lacks_room(self.poll().await) {
+                return Err(Error::Full);
+            }
+            Ok(())
+        })
     }
 
     /// Whether enough nodes are alive to store a blob with this redundancy.
@@ -192,18 +194,22 @@ impl Store {
     }
 
     /// Answers a call from another node's store.
-    pub async fn serve(&self, request: Bytes) -> Bytes {
-        self.activate();
-        match Request::decode(request) {
-            Ok(request) => self.answer(request).await.encode(),
-            Err(error) => Response::Failed(error.to_string()).encode(),
-        }
+    pub fn serve(&self, request: Bytes) -> Pending<'_, Bytes> {
+        Box::pin(async move {
+            self.activate();
+            match Request::decode(request) {
+                Ok(request) => self.answer(request).await.encode(),
+                Err(error) => Response::Failed(error.to_string()).encode(),
+            }
+        })
     }
 
     /// Answers a call for a fragment. The caller verifies the answer, so its way needs no checksum.
-    pub async fn serve_unchecked(&self, request: Bytes) -> Bytes {
-        self.activate();
-        transfer::serve(self, request).await
+    pub fn serve_unchecked(&self, request: Bytes) -> Pending<'_, Bytes> {
+        Box::pin(async move {
+            self.activate();
+            transfer::serve(self, request).await
+        })
     }
 
     /// All members.

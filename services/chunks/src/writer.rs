@@ -10,8 +10,8 @@ use base::Random;
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use handle::Task;
 use handle::db::Transaction;
+use handle::{Later, Pending, Task};
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::pin::pin;
@@ -103,15 +103,17 @@ impl Writer {
     }
 
     /// Waits until every chunk is durable on a quorum.
-    pub async fn finish(mut self) -> Result<Written, Error> {
-        if !self.buffer.is_empty() {
-            self.send();
-        }
-        self.wait_until(0).await?;
-        let Writer { size, chunks, .. } = self;
-        let expected = Row { size, ..self.target.row.clone() }.chunks();
-        assert_eq!(chunks, expected, "readers would expect other chunks of {size} bytes");
-        Ok(Written { target: self.target, size: self.size })
+    pub fn finish(mut self) -> Later<Result<Written, Error>> {
+        Box::pin(async move {
+            if !self.buffer.is_empty() {
+                self.send();
+            }
+            self.wait_until(0).await?;
+            let Writer { size, chunks, .. } = self;
+            let expected = Row { size, ..self.target.row.clone() }.chunks();
+            assert_eq!(chunks, expected, "readers would expect other chunks of {size} bytes");
+            Ok(Written { target: self.target, size: self.size })
+        })
     }
 
     fn send(&mut self) {
@@ -139,19 +141,21 @@ impl Written {
     }
 
     /// Gives the blob its first reference, in the transaction that stores the manifest.
-    pub async fn publish(&self, txn: &Transaction) -> Result<(), Error> {
-        let Target { id, row, quorum, .. } = &*self.target;
-        let placed = row.nodes.iter().flatten().count();
-        assert!(placed >= *quorum, "blob {id} is published on {placed} nodes, not {quorum}");
-        let unreferenced = catalog::key(catalog::UNREFERENCED, *id);
-        if txn.get(&CHUNKS, &unreferenced).await? != Some(row.encode()) {
-            let why = "the upload was collected while its node was unreachable; send it again";
-            return Err(Error::Unavailable(why.into()));
-        }
-        txn.delete(&CHUNKS, unreferenced);
-        let row = Row { references: 1, size: self.size, ..row.clone() };
-        txn.set(&CHUNKS, catalog::key(catalog::REFERENCED, *id), row.encode());
-        Ok(())
+    pub fn publish<'a>(&'a self, txn: &'a Transaction) -> Pending<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let Target { id, row, quorum, .. } = &*self.target;
+            let placed = row.nodes.iter().flatten().count();
+            assert!(placed >= *quorum, "blob {id} is published on {placed} nodes, not {quorum}");
+            let unreferenced = catalog::key(catalog::UNREFERENCED, *id);
+            if txn.get(&CHUNKS, &unreferenced).await? != Some(row.encode()) {
+                let why = "the upload was collected while its node was unreachable; send it again";
+                return Err(Error::Unavailable(why.into()));
+            }
+            txn.delete(&CHUNKS, unreferenced);
+            let row = Row { references: 1, size: self.size, ..row.clone() };
+            txn.set(&CHUNKS, catalog::key(catalog::REFERENCED, *id), row.encode());
+            Ok(())
+        })
     }
 }
 
@@ -189,51 +193,58 @@ impl Target {
         }
     }
 
-    pub async fn write_chunk(&self, chunk: u32, bytes: Bytes) -> Result<(), Error> {
-        let fragments = erasure::split(self.row.redundancy, bytes)?;
-        assert_eq!(fragments.len(), self.row.nodes.len(), "each slot has one fragment of a chunk");
-        let put = |(slot, node): (usize, u64)| {
-            let id = FragmentId { blob: self.id, slot: slot as u8, chunk };
-            let put = Request::Put(Fragment::new(id, fragments[slot].clone()));
-            let answer = self.store.call(node, put);
-            async move { (slot, node, answer.await) }
-        };
-        let slots = self.row.nodes.iter().enumerate();
-        let slots = slots.filter_map(|(slot, node)| Some((slot, (*node)?)));
-        let lagging = locked(&self.lagging).clone();
-        let (mut spare, first): (Vec<_>, Vec<_>) =
-            slots.clone().partition(|(slot, _)| lagging.contains(slot));
-        let mut calls: FuturesUnordered<_> = first.into_iter().map(put).collect();
-        let (mut stored, mut error) = (BTreeSet::new(), None);
-        loop {
-            if stored.len() + calls.len() < self.quorum {
-                calls.extend(spare.drain(..).map(put));
-            }
-            let answer = if stored.len() < self.quorum {
-                calls.next().await
-            } else {
-                let failure = pin!(self.failure_of_others(&stored));
-                match self.store.0.db.within(GRACE, select(calls.next(), failure)).await {
-                    Some(Either::Left((answer, _))) => answer,
-                    _ => None,
-                }
+    pub fn write_chunk(&self, chunk: u32, bytes: Bytes) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let fragments = erasure::split(self.row.redundancy, bytes)?;
+            assert_eq!(
+                fragments.len(),
+                self.row.nodes.len(),
+                "each slot has one fragment of a chunk"
+            );
+            let put = |(slot, node): (usize, u64)| {
+                let id = FragmentId { blob: self.id, slot: slot as u8, chunk };
+                let put = Request::Put(Fragment::new(id, fragments[slot].clone()));
+                let answer = self.store.call(node, put);
+                async move { (slot, node, answer.await) }
             };
-            match answer {
-                None => break,
-                Some((slot, _, Response::Done)) => drop(stored.insert(slot)),
-                Some((_, _, Response::Full)) => error = Some(Error::Full),
-                Some((_, node, other)) => {
-                    let why = format!("too few nodes stored a chunk; node {node} said {other:?}");
-                    error.get_or_insert(Error::Unavailable(why));
+            let slots = self.row.nodes.iter().enumerate();
+            let slots = slots.filter_map(|(slot, node)| Some((slot, (*node)?)));
+            let lagging = locked(&self.lagging).clone();
+            let (mut spare, first): (Vec<_>, Vec<_>) =
+                slots.clone().partition(|(slot, _)| lagging.contains(slot));
+            let mut calls: FuturesUnordered<_> = first.into_iter().map(put).collect();
+            let (mut stored, mut error) = (BTreeSet::new(), None);
+            loop {
+                if stored.len() + calls.len() < self.quorum {
+                    calls.extend(spare.drain(..).map(put));
+                }
+                let answer = if stored.len() < self.quorum {
+                    calls.next().await
+                } else {
+                    let failure = pin!(self.failure_of_others(&stored));
+                    match self.store.0.db.within(GRACE, select(calls.next(), failure)).await {
+                        Some(Either::Left((answer, _))) => answer,
+                        _ => None,
+                    }
+                };
+                match answer {
+                    None => break,
+                    Some((slot, _, Response::Done)) => drop(stored.insert(slot)),
+                    Some((_, _, Response::Full)) => error = Some(Error::Full),
+                    Some((_, node, other)) => {
+                        let why =
+                            format!("too few nodes stored a chunk; node {node} said {other:?}");
+                        error.get_or_insert(Error::Unavailable(why));
+                    }
                 }
             }
-        }
-        let missed = slots.map(|(slot, _)| slot).filter(|slot| !stored.contains(slot));
-        locked(&self.lagging).extend(missed);
-        if stored.len() >= self.quorum {
-            return Ok(());
-        }
-        Err(error.unwrap_or_else(|| Error::Unavailable("the blob has too few nodes".into())))
+            let missed = slots.map(|(slot, _)| slot).filter(|slot| !stored.contains(slot));
+            locked(&self.lagging).extend(missed);
+            if stored.len() >= self.quorum {
+                return Ok(());
+            }
+            Err(error.unwrap_or_else(|| Error::Unavailable("the blob has too few nodes".into())))
+        })
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use resources::compute;
 use resources::memory::charge;
 use sql_types::work::spend;
@@ -36,19 +37,21 @@ pub fn parse(sql: &[u8], mode: SqlMode) -> Result<Statement> {
 }
 
 /// Evaluates one expression, which may contain subqueries.
-pub async fn evaluate(
-    sql: &[u8],
-    environment: Environment<'_>,
-    parameters: &[Value],
-) -> Result<(Value, Type)> {
-    let cx = &*environment.context;
-    let syntax = parse_expression(sql, cx.mode)?;
-    let mut bindings = Bindings::new(parameter_types(parameters, cx), false);
-    let expr = bindings.checking_collation(cx, |bindings| {
-        Binder::new(Some(&mut *environment.session), cx, bindings).lone_expression(&syntax)
-    })?;
-    let mut run = Run::new(environment, parameters, bindings.slots.count());
-    Ok((run.evaluate(&expr).await?, expr.ty.clone()))
+pub fn evaluate<'a>(
+    sql: &'a [u8],
+    environment: Environment<'a>,
+    parameters: &'a [Value],
+) -> BoxFuture<'a, Result<(Value, Type)>> {
+    Box::pin(async move {
+        let cx = &*environment.context;
+        let syntax = parse_expression(sql, cx.mode)?;
+        let mut bindings = Bindings::new(parameter_types(parameters, cx), false);
+        let expr = bindings.checking_collation(cx, |bindings| {
+            Binder::new(Some(&mut *environment.session), cx, bindings).lone_expression(&syntax)
+        })?;
+        let mut run = Run::new(environment, parameters, bindings.slots.count());
+        Ok((run.evaluate(&expr).await?, expr.ty.clone()))
+    })
 }
 
 /// A parsed statement, with the lock that a query takes on tables without a locking clause.
@@ -408,38 +411,44 @@ impl Plan {
     }
 
     /// Runs the statement. After a failure, the caller rolls back to the statement's savepoint.
-    pub async fn execute(
-        &self,
-        environment: Environment<'_>,
-        parameters: &[Value],
-        sink: &mut dyn RowSink,
-    ) -> Result<Outcome> {
-        if parameters.len() < self.parameters.len() {
-            return Err(Error::wrong_arguments("EXECUTE"));
-        }
-        let run = &mut Run::new(environment, parameters, self.slot_count);
-        run.has_fixed_settings = !self.may_run_programs();
-        let strict = run.cx.mode.is_strict();
-        run.cx.strict = strict && run.settings.stores_result;
-        let outcome = match (&self.explain, &self.action) {
-            (Some((format, _)), _) => Box::pin(self.explain(*format, sink, run)).await,
-            (None, Action::Query(query)) if query.into.is_empty() => query.send(sink, run).await,
-            (None, Action::Query(query)) => Box::pin(query.store(run)).await,
-            (None, Action::Insert(insert)) => {
-                run.cx.strict = strict && insert.on_duplicate != OnDuplicate::Ignore;
-                Box::pin(insert.execute(run)).await
+    pub fn execute<'a>(
+        &'a self,
+        environment: Environment<'a>,
+        parameters: &'a [Value],
+        sink: &'a mut dyn RowSink,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            if parameters.len() < self.parameters.len() {
+                return Err(Error::wrong_arguments("EXECUTE"));
             }
-            (None, Action::Change(change)) => {
-                run.cx.strict = strict && !change.ignore;
-                Box::pin(change.execute(run)).await
+            let run = &mut Run::new(environment, parameters, self.slot_count);
+            run.has_fixed_settings = !self.may_run_programs();
+            let strict = run.cx.mode.is_strict();
+            run.cx.strict = strict && run.settings.stores_result;
+            let outcome = match (&self.explain, &self.action) {
+                (Some((format, _)), _) => Box::pin(self.explain(*format, sink, run)).await,
+                (None, Action::Query(query)) if query.into.is_empty() => {
+                    query.send(sink, run).await
+                }
+                (None, Action::Query(query)) => Box::pin(query.store(run)).await,
+                (None, Action::Insert(insert)) => {
+                    run.cx.strict = strict && insert.on_duplicate != OnDuplicate::Ignore;
+                    Box::pin(insert.execute(run)).await
+                }
+                (None, Action::Change(change)) => {
+                    run.cx.strict = strict && !change.ignore;
+                    Box::pin(change.execute(run)).await
+                }
+                (None, Action::Do(exprs)) => {
+                    run.evaluate_all(exprs).await.map(|_| Outcome::default())
+                }
+            };
+            run.cx.strict = false;
+            if outcome.is_err() {
+                run.session.count_examined(run.rows_examined);
             }
-            (None, Action::Do(exprs)) => run.evaluate_all(exprs).await.map(|_| Outcome::default()),
-        };
-        run.cx.strict = false;
-        if outcome.is_err() {
-            run.session.count_examined(run.rows_examined);
-        }
-        Ok(Outcome { rows_examined: run.rows_examined, ..outcome? })
+            Ok(Outcome { rows_examined: run.rows_examined, ..outcome? })
+        })
     }
 
     async fn explain(

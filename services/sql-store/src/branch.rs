@@ -21,6 +21,7 @@ use crate::{Direction, Error, Isolation, Mode, Result, Session, Store, Transacti
 use base::KeyRange;
 use bytes::Bytes;
 use handle::db::Database;
+use handle::{Later, Pending};
 
 /// No other key may begin with this.
 const PREFIX: &[u8] = b"\0branch/";
@@ -52,21 +53,25 @@ impl Branch {
 
     /// Ends the transaction, and keeps its writes and locks until [`Branch::finish`], whatever
     /// fails meanwhile. After any error but [`Error::Unknown`], it has been rolled back.
-    pub async fn prepare(self, note: Bytes) -> Result<()> {
-        let stored = self.write_record(note).await;
-        if stored.is_err() {
-            self.txn.rollback().await;
-        }
-        stored?;
-        self.txn.commit_as(BranchStep::Prepare(self.name)).await
+    pub fn prepare(self, note: Bytes) -> Later<Result<()>> {
+        Box::pin(async move {
+            let stored = self.write_record(note).await;
+            if stored.is_err() {
+                self.txn.rollback().await;
+            }
+            stored?;
+            self.txn.commit_as(BranchStep::Prepare(self.name)).await
+        })
     }
 
     /// The names and notes of all prepared branches.
-    pub async fn list(store: &Store) -> Result<Vec<(Bytes, Bytes)>> {
-        let (txn, start) = (store.begin(Isolation::RepeatableRead), key(NOTE, b""));
-        let notes = txn.scan(KeyRange::of_prefix(&start), Direction::Forward, View::Snapshot);
-        let notes = notes.collect().await?.into_iter();
-        Ok(notes.map(|(key, note)| (key.slice(start.len()..), note)).collect())
+    pub fn list(store: &Store) -> Pending<'_, Result<Vec<(Bytes, Bytes)>>> {
+        Box::pin(async move {
+            let (txn, start) = (store.begin(Isolation::RepeatableRead), key(NOTE, b""));
+            let notes = txn.scan(KeyRange::of_prefix(&start), Direction::Forward, View::Snapshot);
+            let notes = notes.collect().await?.into_iter();
+            Ok(notes.map(|(key, note)| (key.slice(start.len()..), note)).collect())
+        })
     }
 
     /// Commits or rolls back a prepared branch. Returns false if there is none with this name

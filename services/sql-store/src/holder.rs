@@ -10,6 +10,7 @@ use crate::message::{
 use crate::spill::locks::SpilledLocks;
 use crate::{Error, Mode, Result, Snapshot, Wait, locked};
 use bytes::Bytes;
+use handle::Pending;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
@@ -94,30 +95,32 @@ impl Holder {
     }
 
     /// Locks targets. If it `reads`, they must be keys.
-    pub async fn lock_and_read(
-        &self,
-        targets: &[Target],
+    pub fn lock_and_read<'a>(
+        &'a self,
+        targets: &'a [Target],
         mode: Mode,
         wait: Wait,
         reads: bool,
-    ) -> Result<Granted> {
-        let mut number = self.requests.lock().await;
-        let (mut skipped, mut versions, mut done) = (Vec::new(), Vec::new(), 0);
-        loop {
-            let piece = &targets[done..targets.len().min(done + TARGETS_IN_CALL)];
-            if self.with_held(|held| held.key_bytes > self.client.options.key_lock_bytes) {
+    ) -> Pending<'a, Result<Granted>> {
+        Box::pin(async move {
+            let mut number = self.requests.lock().await;
+            let (mut skipped, mut versions, mut done) = (Vec::new(), Vec::new(), 0);
+            loop {
+                let piece = &targets[done..targets.len().min(done + TARGETS_IN_CALL)];
+                if self.with_held(|held| held.key_bytes > self.client.options.key_lock_bytes) {
+                    *number += 1;
+                    Box::pin(self.spill(*number)).await?;
+                }
                 *number += 1;
-                Box::pin(self.spill(*number)).await?;
+                let granted = self.request(*number, piece, mode, wait, reads).await?;
+                skipped.extend(granted.skipped.iter().map(|index| done + index));
+                versions.extend(granted.versions);
+                done += piece.len();
+                if done == targets.len() {
+                    return Ok(Granted { skipped, applied: granted.applied, versions });
+                }
             }
-            *number += 1;
-            let granted = self.request(*number, piece, mode, wait, reads).await?;
-            skipped.extend(granted.skipped.iter().map(|index| done + index));
-            versions.extend(granted.versions);
-            done += piece.len();
-            if done == targets.len() {
-                return Ok(Granted { skipped, applied: granted.applied, versions });
-            }
-        }
+        })
     }
 
     /// Returns the value that the counter had before.

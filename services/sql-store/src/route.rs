@@ -6,9 +6,9 @@ use crate::message::{Reply, Request};
 use crate::signal::Stop;
 use crate::{Error, Options, Result, locked};
 use bytes::Bytes;
-use handle::Later;
 use handle::db::Database;
 use handle::peers::{CallError, Peers};
+use handle::{Later, Pending};
 use kit::Role;
 use kit::resources::tasks::contain;
 use std::pin::pin;
@@ -65,14 +65,16 @@ impl Route {
 
     /// Sends a request until a manager has answered it. A commit is sent again only if it has not
     /// arrived, so an error means that it has not happened.
-    pub async fn call(self: &Arc<Self>, request: Request) -> Result<Reply> {
-        if let Request::SnapshotWithKeys { .. } = request
-            && let Some(manager) = self.manager()
-            && let reply @ Reply::ChangesWithKeys { .. } = manager.handle(request.clone()).await
-        {
-            return Ok(reply);
-        }
-        Box::pin(self.call_with_retries(request)).await
+    pub fn call(self: &Arc<Self>, request: Request) -> Pending<'_, Result<Reply>> {
+        Box::pin(async move {
+            if let Request::SnapshotWithKeys { .. } = request
+                && let Some(manager) = self.manager()
+                && let reply @ Reply::ChangesWithKeys { .. } = manager.handle(request.clone()).await
+            {
+                return Ok(reply);
+            }
+            Box::pin(self.call_with_retries(request)).await
+        })
     }
 
     /// Answers a call from another node.

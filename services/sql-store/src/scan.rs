@@ -6,6 +6,7 @@ use crate::range_cache::{Block, Cached, Row};
 use crate::{Direction, Isolation, Mode, Result, Savepoint, Snapshot, Transaction, View, locked};
 use base::KeyRange;
 use bytes::{Buf, Bytes};
+use handle::Pending;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -175,40 +176,44 @@ impl Scan {
 
     async fn fill(&mut self) -> Result<()> {
         while self.ready.is_empty() && !self.rest.is_empty() {
-            let result = Box::pin(self.read_page()).await;
+            let result = self.read_page().await;
             self.txn.note(result)?;
         }
         Ok(())
     }
 
-    async fn read_page(&mut self) -> Result<()> {
-        if self.source.is_none() {
-            if (self.view, self.txn.isolation()) == (View::Snapshot, Isolation::Serializable) {
-                self.txn.lock_range(self.rest.clone(), Mode::Shared, self.txn.lock_wait()).await?;
+    fn read_page(&mut self) -> Pending<'_, Result<()>> {
+        Box::pin(async move {
+            if self.source.is_none() {
+                if (self.view, self.txn.isolation()) == (View::Snapshot, Isolation::Serializable) {
+                    self.txn
+                        .lock_range(self.rest.clone(), Mode::Shared, self.txn.lock_wait())
+                        .await?;
+                }
+                self.source = Some(self.txn.source(self.view).await?);
             }
-            self.source = Some(self.txn.source(self.view).await?);
-        }
-        let (own, has_more) = self.txn.with_buffer(|buffer| {
-            buffer.range(&self.rest, self.direction, self.opened_at, self.page_rows)
-        })?;
-        // The page ends where either list ends, unless that list is complete.
-        let mut covered = self.rest.clone();
-        if let Some((last, _)) = own.last().filter(|_| has_more) {
-            covered = up_to(covered, last, self.direction);
-        }
-        let Page { rows, keys: covered, read } = match self.pin() {
-            Some(pin) => self.read_cached(covered, pin).await?,
-            None => self.request(covered, self.page_rows).await?,
-        };
+            let (own, has_more) = self.txn.with_buffer(|buffer| {
+                buffer.range(&self.rest, self.direction, self.opened_at, self.page_rows)
+            })?;
+            // The page ends where either list ends, unless that list is complete.
+            let mut covered = self.rest.clone();
+            if let Some((last, _)) = own.last().filter(|_| has_more) {
+                covered = up_to(covered, last, self.direction);
+            }
+            let Page { rows, keys: covered, read } = match self.pin() {
+                Some(pin) => self.read_cached(covered, pin).await?,
+                None => self.request(covered, self.page_rows).await?,
+            };
 
-        self.read.add(read);
-        let rows_max = self.client().options.page_rows_max;
-        self.page_rows = (self.page_rows * 4).min(rows_that_fit(read)).clamp(1, rows_max);
+            self.read.add(read);
+            let rows_max = self.client().options.page_rows_max;
+            self.page_rows = (self.page_rows * 4).min(rows_that_fit(read)).clamp(1, rows_max);
 
-        let own = own.into_iter().filter(|(key, _)| covered.contains(key)).collect();
-        self.ready = merge(rows, own, self.direction, self.shows_replaced).into();
-        pass(&mut self.rest, &covered, self.direction);
-        Ok(())
+            let own = own.into_iter().filter(|(key, _)| covered.contains(key)).collect();
+            self.ready = merge(rows, own, self.direction, self.shows_replaced).into();
+            pass(&mut self.rest, &covered, self.direction);
+            Ok(())
+        })
     }
 
     /// The first committed rows of a range. Only the gaps between cached blocks are requested.

@@ -4,6 +4,7 @@ use crate::client::Client;
 use crate::holder::Holder;
 use crate::message::{Reply, Request, SessionId, Target, name_point};
 use crate::{Error, Isolation, Mode, Result, Transaction, Wait};
+use handle::{Later, Pending};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -40,18 +41,27 @@ impl Session {
     }
 
     /// Locks a name. Names and keys never conflict. A deadlock fails only this call.
-    pub async fn lock_name(&self, name: &[u8], mode: Mode, wait: Wait) -> Result<NamedLock> {
-        let holder = Arc::new(self.new_holder());
-        let granted = holder.lock(&[Target::name(name)], mode, wait.without_skip()).await?;
-        Ok(NamedLock { holder, catalog_version: granted.applied.catalog_version })
+    pub fn lock_name<'a>(
+        &'a self,
+        name: &'a [u8],
+        mode: Mode,
+        wait: Wait,
+    ) -> Pending<'a, Result<NamedLock>> {
+        Box::pin(async move {
+            let holder = Arc::new(self.new_holder());
+            let granted = holder.lock(&[Target::name(name)], mode, wait.without_skip()).await?;
+            Ok(NamedLock { holder, catalog_version: granted.applied.catalog_version })
+        })
     }
 
     /// The label of a session that holds a name.
-    pub async fn name_holder(&self, name: &[u8]) -> Result<Option<u64>> {
-        match self.client.call(Request::NameHolder(name_point(name))).await? {
-            Reply::Number(label) => Ok(label),
-            other => Err(other.into_error()),
-        }
+    pub fn name_holder<'a>(&'a self, name: &'a [u8]) -> Pending<'a, Result<Option<u64>>> {
+        Box::pin(async move {
+            match self.client.call(Request::NameHolder(name_point(name))).await? {
+                Reply::Number(label) => Ok(label),
+                other => Err(other.into_error()),
+            }
+        })
     }
 
     pub(crate) fn id(&self) -> SessionId {
@@ -84,8 +94,10 @@ impl NamedLock {
     }
 
     /// Releases it, and waits until others can take it.
-    pub async fn release(self) {
-        self.holder.abandon().await;
+    pub fn release(self) -> Later<()> {
+        Box::pin(async move {
+            self.holder.abandon().await;
+        })
     }
 }
 

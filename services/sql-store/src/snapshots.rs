@@ -8,6 +8,7 @@ use crate::message::{Reply, Request};
 use crate::range_cache::RangeCache;
 use crate::route::Route;
 use crate::{Options, Result, Snapshot, locked};
+use handle::Pending;
 use handle::db::Database;
 use kit::metrics::Registry;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -51,20 +52,23 @@ impl Snapshots {
     }
 
     /// A snapshot with every commit that has been acknowledged.
-    pub async fn take(&self) -> Result<Taken> {
-        if self.route.manager().is_some() {
-            return self.call().await;
-        }
-        let begun_before = self.calls_begun.load(SeqCst);
-        let mut last_call = self.last_call.lock().await;
-        if let Some((_, result)) = last_call.as_ref().filter(|(number, _)| *number >= begun_before)
-        {
-            return result.clone();
-        }
-        let number = self.calls_begun.fetch_add(1, SeqCst);
-        let result = self.call().await;
-        *last_call = Some((number, result.clone()));
-        result
+    pub fn take(&self) -> Pending<'_, Result<Taken>> {
+        Box::pin(async move {
+            if self.route.manager().is_some() {
+                return self.call().await;
+            }
+            let begun_before = self.calls_begun.load(SeqCst);
+            let mut last_call = self.last_call.lock().await;
+            if let Some((_, result)) =
+                last_call.as_ref().filter(|(number, _)| *number >= begun_before)
+            {
+                return result.clone();
+            }
+            let number = self.calls_begun.fetch_add(1, SeqCst);
+            let result = self.call().await;
+            *last_call = Some((number, result.clone()));
+            result
+        })
     }
 
     /// The newest snapshot that this node has taken.
@@ -96,6 +100,6 @@ impl Snapshots {
                 reply => return Ok(reply),
             }
         }
-        Box::pin(self.route.call(Request::Snapshot { since })).await
+        self.route.call(Request::Snapshot { since }).await
     }
 }

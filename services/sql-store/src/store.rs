@@ -9,6 +9,7 @@ use crate::{FeedEntry, Isolation, Options, Result, Session, Snapshot, Transactio
 use crate::{LockList, QueueWatch, Scan, Shard, Step, fragments, listing, nodes};
 use base::KeyRange;
 use bytes::Bytes;
+use handle::Pending;
 use handle::db::Database;
 use handle::peers::Peers;
 use kit::metrics::Registry;
@@ -144,11 +145,13 @@ impl Store {
 
     /// Who holds locks and who waits, in the whole cluster. This starts no manager in an unused
     /// store. It fails with [`crate::Error::Unavailable`] if the manager is of an earlier version.
-    pub async fn locks(&self) -> Result<LockList> {
-        if !self.is_used().await? {
-            return Ok(LockList::default());
-        }
-        listing::list(&self.client).await
+    pub fn locks(&self) -> Pending<'_, Result<LockList>> {
+        Box::pin(async move {
+            if !self.is_used().await? {
+                return Ok(LockList::default());
+            }
+            listing::list(&self.client).await
+        })
     }
 
     /// The last id that a counter has given out, or 0.
@@ -161,22 +164,24 @@ impl Store {
 
     /// Some entries of the feed from a sequence number on, or none if `wait` passes first. A large
     /// entry comes with only its first part.
-    pub async fn read_feed(&self, from: u64, wait: Duration) -> Result<Vec<FeedEntry>> {
-        let (db, sequence) = (self.database(), from.max(1));
-        let deadline = db.now().saturating_add(wait);
-        loop {
-            let left = deadline.saturating_sub(db.now()).as_millis();
-            let wait_ms = u64::try_from(left).unwrap_or(u64::MAX);
-            let last = match self.client.call(Request::AwaitFeed { sequence, wait_ms }).await? {
-                Reply::Snapshot(snapshot) => snapshot.feed_sequence,
-                other => return Err(other.into_error()),
-            };
-            if last >= sequence {
-                return feed::read(db, sequence, last).await;
-            } else if wait_ms == 0 {
-                return Ok(Vec::new());
+    pub fn read_feed(&self, from: u64, wait: Duration) -> Pending<'_, Result<Vec<FeedEntry>>> {
+        Box::pin(async move {
+            let (db, sequence) = (self.database(), from.max(1));
+            let deadline = db.now().saturating_add(wait);
+            loop {
+                let left = deadline.saturating_sub(db.now()).as_millis();
+                let wait_ms = u64::try_from(left).unwrap_or(u64::MAX);
+                let last = match self.client.call(Request::AwaitFeed { sequence, wait_ms }).await? {
+                    Reply::Snapshot(snapshot) => snapshot.feed_sequence,
+                    other => return Err(other.into_error()),
+                };
+                if last >= sequence {
+                    return feed::read(db, sequence, last).await;
+                } else if wait_ms == 0 {
+                    return Ok(Vec::new());
+                }
             }
-        }
+        })
     }
 
     /// The sequence number of the oldest entry of the feed, or of the next one if it is empty.
@@ -186,16 +191,21 @@ impl Store {
 
     /// The sequence number and the offset of the first entry that begins at or after an offset. If
     /// there is none, they are those of the next entry to be written.
-    pub async fn seek_feed(&self, offset: u64) -> Result<(u64, u64)> {
-        let (first, newest) = (self.feed_start().await?, self.indexed().await?);
-        let found =
-            feed::search(self.database(), first, newest.feed_sequence, |it| it.offset >= offset);
-        Ok(found.await?.unwrap_or((newest.feed_sequence + 1, newest.feed_bytes)))
+    pub fn seek_feed(&self, offset: u64) -> Pending<'_, Result<(u64, u64)>> {
+        Box::pin(async move {
+            let (first, newest) = (self.feed_start().await?, self.indexed().await?);
+            let found = feed::search(self.database(), first, newest.feed_sequence, |it| {
+                it.offset >= offset
+            });
+            Ok(found.await?.unwrap_or((newest.feed_sequence + 1, newest.feed_bytes)))
+        })
     }
 
     /// Deletes the entries of the feed before a sequence number.
-    pub async fn trim_feed(&self, before: u64) -> Result<()> {
-        feed::trim(self.database(), before.min(self.indexed().await?.feed_sequence + 1)).await
+    pub fn trim_feed(&self, before: u64) -> Pending<'_, Result<()>> {
+        Box::pin(async move {
+            feed::trim(self.database(), before.min(self.indexed().await?.feed_sequence + 1)).await
+        })
     }
 
     /// The same as [`Store::newest`], once the index of the feed has all its entries.

@@ -14,6 +14,7 @@ use crate::{
 };
 use base::KeyRange;
 use bytes::Bytes;
+use handle::Pending;
 use handle::db::Database;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -129,17 +130,19 @@ impl Transaction {
 
     /// Call this at the end of a statement. It fails if the transaction has been rolled back, or
     /// has lost a lock that it relies on. It sends no request if the statement has locked anything.
-    pub async fn check_locks(&self) -> Result<()> {
-        let holder = {
-            let state = self.open()?;
-            let is_due = !state.is_confirmed && state.relies_on_locks(self.0.isolation);
-            state.holder.clone().filter(|_| is_due)
-        };
-        if let Some(holder) = holder {
-            let applied = self.note(Box::pin(holder.check()).await)?;
-            self.open()?.confirm(applied);
-        }
-        Ok(())
+    pub fn check_locks(&self) -> Pending<'_, Result<()>> {
+        Box::pin(async move {
+            let holder = {
+                let state = self.open()?;
+                let is_due = !state.is_confirmed && state.relies_on_locks(self.0.isolation);
+                state.holder.clone().filter(|_| is_due)
+            };
+            if let Some(holder) = holder {
+                let applied = self.note(Box::pin(holder.check()).await)?;
+                self.open()?.confirm(applied);
+            }
+            Ok(())
+        })
     }
 
     /// The current state of its writes and events.
@@ -193,61 +196,71 @@ impl Transaction {
     }
 
     /// The values of several keys.
-    pub async fn get_many(&self, keys: &[Bytes], view: View) -> Result<Vec<Option<Bytes>>> {
-        if (view, self.0.isolation) == (View::Snapshot, Isolation::Serializable) {
-            self.lock(keys, Mode::Shared, self.lock_wait()).await?;
-        }
-        let pin = self.source(view).await?;
-        let mut known: Vec<_> = {
-            let State { buffer, prefetched, .. } = &*self.open()?;
-            let fetched = |key| prefetched.get(key).filter(|_| view == View::Newest).cloned();
-            let known = keys.iter().map(|key| Ok(buffer.get(key)?.or_else(|| fetched(key))));
-            known.collect::<Result<_>>()?
-        };
-        if let Some(pin) = &pin {
-            pin.fill_from_cache(keys, &mut known);
-        }
-        let missing = keys.iter().zip(&known).filter(|(_, known)| known.is_none());
-        let missing: Vec<Bytes> = missing.map(|(key, _)| key.clone()).collect();
-        let mut stored = Vec::new().into_iter();
-        if !missing.is_empty() {
-            stored = self.note(Box::pin(self.fetch(&missing, pin.as_deref())).await)?.into_iter();
-        }
-        Ok(known.into_iter().map(|known| known.or_else(|| stored.next()).flatten()).collect())
+    pub fn get_many<'a>(
+        &'a self,
+        keys: &'a [Bytes],
+        view: View,
+    ) -> Pending<'a, Result<Vec<Option<Bytes>>>> {
+        Box::pin(async move {
+            if (view, self.0.isolation) == (View::Snapshot, Isolation::Serializable) {
+                self.lock(keys, Mode::Shared, self.lock_wait()).await?;
+            }
+            let pin = self.source(view).await?;
+            let mut known: Vec<_> = {
+                let State { buffer, prefetched, .. } = &*self.open()?;
+                let fetched = |key| prefetched.get(key).filter(|_| view == View::Newest).cloned();
+                let known = keys.iter().map(|key| Ok(buffer.get(key)?.or_else(|| fetched(key))));
+                known.collect::<Result<_>>()?
+            };
+            if let Some(pin) = &pin {
+                pin.fill_from_cache(keys, &mut known);
+            }
+            let missing = keys.iter().zip(&known).filter(|(_, known)| known.is_none());
+            let missing: Vec<Bytes> = missing.map(|(key, _)| key.clone()).collect();
+            let mut stored = Vec::new().into_iter();
+            if !missing.is_empty() {
+                stored =
+                    self.note(Box::pin(self.fetch(&missing, pin.as_deref())).await)?.into_iter();
+            }
+            Ok(known.into_iter().map(|known| known.or_else(|| stored.next()).flatten()).collect())
+        })
     }
 
     /// Locks keys exclusively and keeps their newest values, so that reading them costs no request.
     /// It drops those of earlier calls if they have grown large.
-    pub async fn prefetch(&self, mut keys: Vec<Bytes>) -> Result<()> {
-        keys.sort_unstable();
-        keys.dedup();
-        self.lock(&keys, Mode::Exclusive, self.lock_wait()).await?;
-        let client = &self.0.session.client;
-        {
-            let mut state = self.open()?;
-            if state.prefetched_bytes > client.options.buffer_bytes {
-                (state.prefetched, state.prefetched_bytes) = Default::default();
-            }
-        }
-        for piece in keys.chunks(KEYS_IN_CALL) {
-            let stored = Vec::from_iter(piece.iter().map(|it| layout::data_key(it)));
-            // Whatever does not follow from the manager's answer is read from the bucket.
-            if let Ok(Reply::Versions(told)) = client.call(Request::Versions(stored.clone())).await
+    pub fn prefetch(&self, mut keys: Vec<Bytes>) -> Pending<'_, Result<()>> {
+        Box::pin(async move {
+            keys.sort_unstable();
+            keys.dedup();
+            self.lock(&keys, Mode::Exclusive, self.lock_wait()).await?;
+            let client = &self.0.session.client;
             {
-                let versions = client.newest_versions(stored.iter(), told);
                 let mut state = self.open()?;
-                for (key, version) in piece.iter().zip(versions) {
-                    let Some(version) = version else { continue };
-                    let value = state.value_of(version)?;
-                    state.keep_prefetched((key.clone(), value));
+                if state.prefetched_bytes > client.options.buffer_bytes {
+                    (state.prefetched, state.prefetched_bytes) = Default::default();
                 }
             }
-        }
-        keys.retain(|key| !self.state().prefetched.contains_key(key));
-        let values = self.note(self.fetch(&keys, None).await)?;
-        let mut state = self.open()?;
-        keys.into_iter().zip(values).for_each(|found| state.keep_prefetched(found));
-        Ok(())
+            for piece in keys.chunks(KEYS_IN_CALL) {
+                let stored = Vec::from_iter(piece.iter().map(|it| layout::data_key(it)));
+                // Whatever does not follow from the manager's answer is read from the bucket.
+                if let Ok(Reply::Versions(told)) =
+                    client.call(Request::Versions(stored.clone())).await
+                {
+                    let versions = client.newest_versions(stored.iter(), told);
+                    let mut state = self.open()?;
+                    for (key, version) in piece.iter().zip(versions) {
+                        let Some(version) = version else { continue };
+                        let value = state.value_of(version)?;
+                        state.keep_prefetched((key.clone(), value));
+                    }
+                }
+            }
+            keys.retain(|key| !self.state().prefetched.contains_key(key));
+            let values = self.note(self.fetch(&keys, None).await)?;
+            let mut state = self.open()?;
+            keys.into_iter().zip(values).for_each(|found| state.keep_prefetched(found));
+            Ok(())
+        })
     }
 
     /// Opens a scan. It reads nothing until it is asked.
@@ -256,8 +269,8 @@ impl Transaction {
     }
 
     /// Announces scans of the snapshot. Those that lie close together then share their requests.
-    pub async fn read_ahead(&self, ranges: &[&KeyRange]) -> Result<()> {
-        crate::read_ahead::read_ahead(self, ranges).await
+    pub fn read_ahead<'a>(&'a self, ranges: &'a [&KeyRange]) -> Pending<'a, Result<()>> {
+        Box::pin(async move { crate::read_ahead::read_ahead(self, ranges).await })
     }
 
     /// Locks keys in the given order, whether or not they exist. Returns for each whether it is
@@ -393,48 +406,55 @@ impl Transaction {
     }
 
     /// Commits. After any error but [`Error::Unknown`], the transaction has been rolled back.
-    pub async fn commit(&self) -> Result<Committed> {
-        let wait = self.lock_wait();
-        let state = self.end(has_ended());
-        if let Some(error) = state.ended {
-            return Err(error);
-        }
-        if !state.buffer.is_empty() || state.changes_catalog || state.changes_counter {
-            let holder = state.holder.clone().unwrap_or_else(|| self.0.session.new_holder().into());
-            let result = Box::pin(self.commit_writes(state, &holder, wait)).await;
-            match result {
-                Ok(_) => holder.mark_ended(),
-                Err(_) => Box::pin(holder.abandon()).await,
+    pub fn commit(&self) -> Pending<'_, Result<Committed>> {
+        Box::pin(async move {
+            let wait = self.lock_wait();
+            let state = self.end(has_ended());
+            if let Some(error) = state.ended {
+                return Err(error);
             }
-            return result;
-        }
-        // What it has read under its locks, and a write that changed nothing, are right only if it
-        // has kept them.
-        match &state.holder {
-            Some(holder) if state.relies_on_locks(self.0.isolation) => {
-                Box::pin(holder.release()).await?;
+            if !state.buffer.is_empty() || state.changes_catalog || state.changes_counter {
+                let holder =
+                    state.holder.clone().unwrap_or_else(|| self.0.session.new_holder().into());
+                let result = Box::pin(self.commit_writes(state, &holder, wait)).await;
+                match result {
+                    Ok(_) => holder.mark_ended(),
+                    Err(_) => Box::pin(holder.abandon()).await,
+                }
+                return result;
             }
-            Some(holder) => Box::pin(holder.abandon()).await,
-            None => {}
-        }
-        if let Some(oldest) = state.requires.values().find_map(Weak::upgrade) {
-            Box::pin(oldest.check()).await?;
-        }
-        Ok(Committed::default())
+            // What it has read under its locks, and a write that changed nothing, are right only if it
+            // has kept them.
+            match &state.holder {
+                Some(holder) if state.relies_on_locks(self.0.isolation) => {
+                    Box::pin(holder.release()).await?;
+                }
+                Some(holder) => Box::pin(holder.abandon()).await,
+                None => {}
+            }
+            if let Some(oldest) = state.requires.values().find_map(Weak::upgrade) {
+                Box::pin(oldest.check()).await?;
+            }
+            Ok(Committed::default())
+        })
     }
 
     /// Rolls back, and waits until its locks are released.
-    pub async fn rollback(&self) {
-        let holder = self.end(has_ended()).holder;
-        if let Some(holder) = holder {
-            Box::pin(holder.abandon()).await;
-        }
+    pub fn rollback(&self) -> Pending<'_, ()> {
+        Box::pin(async move {
+            let holder = self.end(has_ended()).holder;
+            if let Some(holder) = holder {
+                Box::pin(holder.abandon()).await;
+            }
+        })
     }
 
     /// Commits a step of a prepared branch, whose keys need no further locks.
-    pub(crate) async fn commit_as(&self, step: BranchStep) -> Result<()> {
-        self.state().branch = Some(step);
-        self.commit().await.map(drop)
+    pub(crate) fn commit_as(&self, step: BranchStep) -> Pending<'_, Result<()>> {
+        Box::pin(async move {
+            self.state().branch = Some(step);
+            self.commit().await.map(drop)
+        })
     }
 
     /// Makes it spill nothing.
@@ -591,50 +611,59 @@ impl Transaction {
     }
 
     /// If it `reads`, the targets are keys, and the values that are known come with the grants.
-    async fn lock_targets(
+    fn lock_targets(
         &self,
         all: Vec<Target>,
         mode: Mode,
         wait: Wait,
         reads: bool,
-    ) -> Result<Vec<Grant>> {
-        let mut grants = vec![Grant::Locked; all.len()];
-        self.open().map(drop)?;
-        if all.is_empty() {
-            return Ok(grants);
-        }
-        let holder = self.holder()?;
-        let (places, targets): (Vec<usize>, Vec<Target>) = holder.with_held(|held| {
-            all.into_iter().enumerate().filter(|(_, target)| !held.covers(target, mode)).unzip()
-        });
-        if targets.is_empty() {
-            return Ok(grants);
-        }
-        for target in &targets {
-            if let Target::Point(point) = target {
-                fits("key", point.len() - 1, KEY_BYTES_MAX)?;
+    ) -> Pending<'_, Result<Vec<Grant>>> {
+        Box::pin(async move {
+            let mut grants = vec![Grant::Locked; all.len()];
+            self.open().map(drop)?;
+            if all.is_empty() {
+                return Ok(grants);
             }
-        }
-        let (request, other) = ((&targets[..], mode, reads), self.state().while_held.clone());
-        let locking = timeouts::lock((&self.0.session, &holder), request, wait, other.as_deref());
-        let reply = self.note(Box::pin(locking).await)?;
-        self.0.session.seen.fetch_max(reply.applied.timestamp, Relaxed);
-        reply.skipped.iter().for_each(|index| grants[places[*index]] = Grant::Skipped);
-        let mut state = self.open()?;
-        state.catalog_version = state.catalog_version.max(reply.applied.catalog_version);
-        state.confirm(reply.applied);
-        for (place, version) in places.iter().zip(reply.versions) {
-            if let (Grant::Locked, Some(version)) = (&grants[*place], version) {
-                grants[*place] = Grant::Read(state.value_of(version)?);
+            let holder = self.holder()?;
+            let (places, targets): (Vec<usize>, Vec<Target>) = holder.with_held(|held| {
+                all.into_iter().enumerate().filter(|(_, target)| !held.covers(target, mode)).unzip()
+            });
+            if targets.is_empty() {
+                return Ok(grants);
             }
-        }
-        Ok(grants)
+            for target in &targets {
+                if let Target::Point(point) = target {
+                    fits("key", point.len() - 1, KEY_BYTES_MAX)?;
+                }
+            }
+            let (request, other) = ((&targets[..], mode, reads), self.state().while_held.clone());
+            let locking =
+                timeouts::lock((&self.0.session, &holder), request, wait, other.as_deref());
+            let reply = self.note(Box::pin(locking).await)?;
+            self.0.session.seen.fetch_max(reply.applied.timestamp, Relaxed);
+            reply.skipped.iter().for_each(|index| grants[places[*index]] = Grant::Skipped);
+            let mut state = self.open()?;
+            state.catalog_version = state.catalog_version.max(reply.applied.catalog_version);
+            state.confirm(reply.applied);
+            for (place, version) in places.iter().zip(reply.versions) {
+                if let (Grant::Locked, Some(version)) = (&grants[*place], version) {
+                    grants[*place] = Grant::Read(state.value_of(version)?);
+                }
+            }
+            Ok(grants)
+        })
     }
 
-    async fn change_counter(&self, name: &[u8], change: CounterChange) -> Result<u64> {
-        fits("key", name.len(), KEY_BYTES_MAX)?;
-        let holder = self.holder()?;
-        self.note(Box::pin(holder.change_counter(name, change)).await)
+    fn change_counter<'a>(
+        &'a self,
+        name: &'a [u8],
+        change: CounterChange,
+    ) -> Pending<'a, Result<u64>> {
+        Box::pin(async move {
+            fits("key", name.len(), KEY_BYTES_MAX)?;
+            let holder = self.holder()?;
+            self.note(holder.change_counter(name, change).await)
+        })
     }
 
     fn holder(&self) -> Result<Arc<Holder>> {

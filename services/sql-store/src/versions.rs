@@ -8,6 +8,7 @@ use crate::layout::{self, BUCKET, Field, Version};
 use crate::{KEY_BYTES_MAX, Result};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use handle::Pending;
 use handle::db::{Database, Range};
 use std::sync::Arc;
 
@@ -60,45 +61,47 @@ pub async fn resolve(
     if let Some(pin) = at {
         let timestamp = pin.snapshot.timestamp;
         if versions.iter().flatten().any(|version| version.timestamp > timestamp) {
-            Box::pin(go_back(db, keys, &mut versions, timestamp)).await?;
+            go_back(db, keys, &mut versions, timestamp).await?;
         }
         pin.check().await?;
     }
     Ok(versions.into_iter().map(|version| version?.value).collect())
 }
 
-async fn go_back(
-    db: &Database,
-    keys: &[Bytes],
-    versions: &mut [Option<Version>],
+fn go_back<'a>(
+    db: &'a Database,
+    keys: &'a [Bytes],
+    versions: &'a mut [Option<Version>],
     timestamp: u64,
-) -> Result<()> {
-    // Most keys were replaced only once, and one request fetches all of those.
-    for _ in 0..=ROLLBACKS_MET_MAX {
-        let (late, mut rolled_back) = (too_new(versions, timestamp), Vec::new());
-        let undo_keys =
-            late.iter().map(|(index, at)| layout::undo_key(&keys[*index], *at)).collect();
-        for ((index, _), previous) in late.into_iter().zip(fetch(db, undo_keys).await?) {
-            match previous {
-                Some(previous) => versions[index] = Some(previous),
-                None => rolled_back.push(index),
+) -> Pending<'a, Result<()>> {
+    Box::pin(async move {
+        // Most keys were replaced only once, and one request fetches all of those.
+        for _ in 0..=ROLLBACKS_MET_MAX {
+            let (late, mut rolled_back) = (too_new(versions, timestamp), Vec::new());
+            let undo_keys =
+                late.iter().map(|(index, at)| layout::undo_key(&keys[*index], *at)).collect();
+            for ((index, _), previous) in late.into_iter().zip(fetch(db, undo_keys).await?) {
+                match previous {
+                    Some(previous) => versions[index] = Some(previous),
+                    None => rolled_back.push(index),
+                }
+            }
+            if rolled_back.is_empty() {
+                break;
+            }
+            let keys = Vec::from_iter(rolled_back.iter().map(|index| keys[*index].clone()));
+            for (index, version) in rolled_back.into_iter().zip(newest(db, &keys).await?) {
+                versions[index] = version;
             }
         }
-        if rolled_back.is_empty() {
-            break;
+        for late in too_new(versions, timestamp).chunks(SEARCHES_AT_ONCE) {
+            let searches = late.iter().map(|(index, _)| search(db, &keys[*index], timestamp));
+            for ((index, _), found) in late.iter().zip(try_join_all(searches).await?) {
+                versions[*index] = Some(found);
+            }
         }
-        let keys = Vec::from_iter(rolled_back.iter().map(|index| keys[*index].clone()));
-        for (index, version) in rolled_back.into_iter().zip(newest(db, &keys).await?) {
-            versions[index] = version;
-        }
-    }
-    for late in too_new(versions, timestamp).chunks(SEARCHES_AT_ONCE) {
-        let searches = late.iter().map(|(index, _)| search(db, &keys[*index], timestamp));
-        for ((index, _), found) in late.iter().zip(try_join_all(searches).await?) {
-            versions[*index] = Some(found);
-        }
-    }
-    if too_new(versions, timestamp).is_empty() { Ok(()) } else { Err(snapshot_lost()) }
+        if too_new(versions, timestamp).is_empty() { Ok(()) } else { Err(snapshot_lost()) }
+    })
 }
 
 /// Forgets the versions of keys that did not exist yet, and returns the index and timestamp of the
@@ -122,7 +125,9 @@ async fn search(db: &Database, key: &[u8], timestamp: u64) -> Result<Version> {
     Ok(Version::decode(first)?)
 }
 
-async fn fetch(db: &Database, keys: Vec<Bytes>) -> Result<Vec<Option<Version>>> {
-    let stored = layout::read_many(db, &keys).await?.into_iter();
-    stored.map(|stored| Ok(stored.map(Version::decode).transpose()?)).collect()
+fn fetch(db: &Database, keys: Vec<Bytes>) -> Pending<'_, Result<Vec<Option<Version>>>> {
+    Box::pin(async move {
+        let stored = layout::read_many(db, &keys).await?.into_iter();
+        stored.map(|stored| Ok(stored.map(Version::decode).transpose()?)).collect()
+    })
 }

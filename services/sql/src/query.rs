@@ -371,9 +371,7 @@ async fn execute(
     session.programs.is_in_query |= is_outermost && plan.is_plain_query();
     let result = {
         let environment = Environment { session, transaction: &scope.txn, context: cx };
-        // The future is large, and each function that took it by value would copy it.
-        let work = std::pin::pin!(plan.execute(environment, values, sink));
-        let work = process.interruptible(work);
+        let work = process.interruptible(plan.execute(environment, values, sink));
         match plan.columns() {
             Some(_) if !is_in_program => process.while_connected(work).await.flatten(),
             _ => work.await,

@@ -98,7 +98,7 @@ pub async fn plan(
 /// Whether the topics among a plan's tables still exist, and have the same columns.
 pub async fn are_current(session: &mut Session, tables: &[(Arc<Table>, bool)]) -> Result<bool> {
     for (table, _) in tables.iter().filter(|it| matches!(it.0.kind, TableKind::Topic { .. })) {
-        let current = Box::pin(session.engine.topic_tables.load(&table.name.name, SCHEMA_LASTS));
+        let current = session.engine.topic_tables.load(&table.name.name, SCHEMA_LASTS);
         if current.await?.is_none_or(|current| current.kind != table.kind) {
             session.plan_epoch += 1;
             return Ok(false);

@@ -21,6 +21,7 @@ use crate::{Config, Error, Result};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use handle::Pending;
 use handle::db::log::{self, LogId, PARTITIONS_MAX, Rejection};
 use handle::db::{self, Bucket, Database, Range, Version, Write};
 use std::collections::BTreeMap;
@@ -217,26 +218,32 @@ impl Catalog {
     }
 
     /// A topic as it is now.
-    pub async fn get(&self, name: &str) -> Result<Arc<Topic>> {
-        Topic::check_name(name).map_err(|_| Error::NoSuchTopic(name.into()))?;
-        let changed = self.cache().changed.clone();
-        let row = self.db.get(&TOPICS, name_key(name)).await?;
-        let topic = row.map(|row| Topic::decode(row.value).map(Arc::new)).transpose()?;
-        self.remember(name, changed, topic.clone());
-        topic.ok_or_else(|| Error::NoSuchTopic(name.into()))
+    pub fn get<'a>(&'a self, name: &'a str) -> Pending<'a, Result<Arc<Topic>>> {
+        Box::pin(async move {
+            Topic::check_name(name).map_err(|_| Error::NoSuchTopic(name.into()))?;
+            let changed = self.cache().changed.clone();
+            let row = self.db.get(&TOPICS, name_key(name)).await?;
+            let topic = row.map(|row| Topic::decode(row.value).map(Arc::new)).transpose()?;
+            self.remember(name, changed, topic.clone());
+            topic.ok_or_else(|| Error::NoSuchTopic(name.into()))
+        })
     }
 
     /// A topic with every change that [`Topics::update`](crate::Topics::update) or
     /// [`Catalog::delete`] has finished. Use it for each message.
-    pub async fn cached(&self, name: &str) -> Result<Arc<Topic>> {
-        let changed = self.last_change().await?;
-        let known = self.cache().by_name.get(name).cloned();
-        match known {
-            Some((at, after, topic)) if after == changed && self.db.now() < at + CACHE_LASTS => {
-                Ok(topic)
+    pub fn cached<'a>(&'a self, name: &'a str) -> Pending<'a, Result<Arc<Topic>>> {
+        Box::pin(async move {
+            let changed = self.last_change().await?;
+            let known = self.cache().by_name.get(name).cloned();
+            match known {
+                Some((at, after, topic))
+                    if after == changed && self.db.now() < at + CACHE_LASTS =>
+                {
+                    Ok(topic)
+                }
+                _ => self.get(name).await,
             }
-            _ => self.get(name).await,
-        }
+        })
     }
 
     /// The row `changed`, as it was at most [`CHANGES_NOTICED`] ago.
@@ -253,87 +260,102 @@ impl Catalog {
     }
 
     /// The topic with an id, as it was at most two seconds ago.
-    pub async fn by_id(&self, id: u128) -> Result<Arc<Topic>> {
-        let missing = || Error::NoSuchTopic(format!("{id:032x}"));
-        let known = self.cache().names.get(&id).cloned();
-        let topic = match known {
-            Some(name) => self.cached(&name).await?,
-            None => {
-                let row = self.db.get(&TOPICS, id_key("id", id)).await?.ok_or_else(missing)?;
-                self.get(&decode_row("a topic's name", row.value, text)?).await?
-            }
-        };
-        if topic.id == id { Ok(topic) } else { Err(missing()) }
+    pub fn by_id(&self, id: u128) -> Pending<'_, Result<Arc<Topic>>> {
+        Box::pin(async move {
+            let missing = || Error::NoSuchTopic(format!("{id:032x}"));
+            let known = self.cache().names.get(&id).cloned();
+            let topic = match known {
+                Some(name) => self.cached(&name).await?,
+                None => {
+                    let row = self.db.get(&TOPICS, id_key("id", id)).await?.ok_or_else(missing)?;
+                    self.get(&decode_row("a topic's name", row.value, text)?).await?
+                }
+            };
+            if topic.id == id { Ok(topic) } else { Err(missing()) }
+        })
     }
 
     /// All topics as they are now, by name.
-    pub async fn list(&self) -> Result<Arc<[Arc<Topic>]>> {
-        let rows = self.db.range(&TOPICS, &Range::prefix("name/")).await?;
-        let topics = rows.into_iter().map(|(_, row)| Topic::decode(row).map(Arc::new));
-        let topics: Arc<[_]> = topics.collect::<Result<_>>()?;
-        self.cache().all = Some((self.db.now(), topics.clone()));
-        Ok(topics)
+    pub fn list(&self) -> Pending<'_, Result<Arc<[Arc<Topic>]>>> {
+        Box::pin(async move {
+            let rows = self.db.range(&TOPICS, &Range::prefix("name/")).await?;
+            let topics = rows.into_iter().map(|(_, row)| Topic::decode(row).map(Arc::new));
+            let topics: Arc<[_]> = topics.collect::<Result<_>>()?;
+            self.cache().all = Some((self.db.now(), topics.clone()));
+            Ok(topics)
+        })
     }
 
     /// All topics as they were at most two seconds ago, by name.
-    pub async fn list_cached(&self) -> Result<Arc<[Arc<Topic>]>> {
-        let known = self.cache().all.clone();
-        match known {
-            Some((read_at, topics)) if self.db.now() < read_at + CACHE_LASTS => Ok(topics),
-            _ => self.list().await,
-        }
+    pub fn list_cached(&self) -> Pending<'_, Result<Arc<[Arc<Topic>]>>> {
+        Box::pin(async move {
+            let known = self.cache().all.clone();
+            match known {
+                Some((read_at, topics)) if self.db.now() < read_at + CACHE_LASTS => Ok(topics),
+                _ => self.list().await,
+            }
+        })
     }
 
     /// Creates a topic.
-    pub async fn create(&self, name: &str, partitions: u32, config: Config) -> Result<Arc<Topic>> {
-        Topic::check_name(name)?;
-        Topic::check_partitions(partitions.into())?;
-        config.check(&Config::default())?;
-        // The time keeps ids apart even if two nodes should draw the same numbers.
-        let time_ns = self.db.time().await?.as_nanos() as u64;
-        let id = u128::from(self.db.random()) << 64 | u128::from(self.db.random() ^ time_ns);
-        let topic = &Topic {
-            name: name.into(),
-            id,
-            partitions,
-            config,
-            pending: true,
-            has_active_segment: true,
-            ahead_ms: 0,
-            config_version: 0,
-            is_recreated: false,
-            limits_ahead: true,
-        };
-        let create = |txn: db::Transaction| async move {
-            if txn.get(&TOPICS, name_key(name)).await?.is_some() {
-                return Err(Error::TopicExists(name.into()));
+    pub fn create<'a>(
+        &'a self,
+        name: &'a str,
+        partitions: u32,
+        config: Config,
+    ) -> Pending<'a, Result<Arc<Topic>>> {
+        Box::pin(async move {
+            Topic::check_name(name)?;
+            Topic::check_partitions(partitions.into())?;
+            config.check(&Config::default())?;
+            // The time keeps ids apart even if two nodes should draw the same numbers.
+            let time_ns = self.db.time().await?.as_nanos() as u64;
+            let id = u128::from(self.db.random()) << 64 | u128::from(self.db.random() ^ time_ns);
+            let topic = &Topic {
+                name: name.into(),
+                id,
+                partitions,
+                config,
+                pending: true,
+                has_active_segment: true,
+                ahead_ms: 0,
+                config_version: 0,
+                is_recreated: false,
+                limits_ahead: true,
+            };
+            let create = |txn: db::Transaction| async move {
+                if txn.get(&TOPICS, name_key(name)).await?.is_some() {
+                    return Err(Error::TopicExists(name.into()));
+                }
+                let is_recreated = txn.get(&TOPICS, former_key(name)).await?.is_some();
+                txn.set(&TOPICS, name_key(name), Topic { is_recreated, ..topic.clone() }.encode());
+                txn.set(&TOPICS, id_key("id", id), encode_row(|row| row.blob(name.as_bytes())));
+                Ok(is_recreated)
+            };
+            if self.db.transact(create).await? {
+                // No node may still have the deleted topic in its cache.
+                self.db.sleep(CHANGES_NOTICED).await;
             }
-            let is_recreated = txn.get(&TOPICS, former_key(name)).await?.is_some();
-            txn.set(&TOPICS, name_key(name), Topic { is_recreated, ..topic.clone() }.encode());
-            txn.set(&TOPICS, id_key("id", id), encode_row(|row| row.blob(name.as_bytes())));
-            Ok(is_recreated)
-        };
-        if self.db.transact(create).await? {
-            // No node may still have the deleted topic in its cache.
-            self.db.sleep(CHANGES_NOTICED).await;
-        }
-        self.provision(name).await
+            self.provision(name).await
+        })
     }
 
     /// A topic, which is created with these settings if it does not exist.
-    pub async fn get_or_create(
-        &self,
-        name: &str,
+    pub fn get_or_create<'a>(
+        &'a self,
+        name: &'a str,
         partitions: u32,
         config: Config,
-    ) -> Result<Arc<Topic>> {
-        match self.cached(name).await {
-            Err(Error::NoSuchTopic(_)) => match self.create(name, partitions, config).await {
-                Err(Error::TopicExists(_)) => self.get(name).await,
+    ) -> Pending<'a, Result<Arc<Topic>>> {
+        Box::pin(async move {
+            match self.cached(name).await {
+                Err(Error::NoSuchTopic(_)) => match self.create(name, partitions, config).await {
+                    Err(Error::TopicExists(_)) => self.get(name).await,
+                    result => result,
+                },
                 result => result,
-            },
-            result => result,
-        }
+            }
+        })
     }
 
     /// Stores a change of a topic. `change` may run several times.
@@ -370,37 +392,39 @@ impl Catalog {
 
     /// Deletes a topic with its records, and returns when no node has it in its cache. With an `id`,
     /// only the topic that has it.
-    pub async fn delete(&self, name: &str, id: Option<u128>) -> Result<Topic> {
-        let now_ms = self.db.time().await?.as_millis() as u64;
-        let delete = |txn: db::Transaction| async move {
-            let topic = read(&txn, name).await?;
-            if id.is_some_and(|id| id != topic.id) {
-                return Err(Error::NoSuchTopic(name.into()));
-            }
-            txn.delete(&TOPICS, name_key(name));
-            txn.delete(&TOPICS, id_key("id", topic.id));
-            let tombstone = Tombstone::write(&self.db, &txn, topic.id, now_ms);
-            let former = Write::set_with_ttl(encode_row(|_| {}), FORMER_NAME_LASTS);
-            txn.write(&TOPICS, former_key(name), former);
-            txn.set(&TOPICS, CHANGED, encode_row(|row| row.u64(self.db.random())));
-            Ok((topic, tombstone))
-        };
-        let (topic, tombstone) = match self.db.with_timeout(FIRST_TRY).transact(delete).await {
-            Err(Error::Failed(error @ db::Error::NotDone(_))) => {
-                // A full disk refuses the row of the deleted topic, so the records must go first.
-                if error.is_disk_full() {
-                    self.db.delete_logs(id.unwrap_or(self.get(name).await?.id)).await?;
+    pub fn delete<'a>(&'a self, name: &'a str, id: Option<u128>) -> Pending<'a, Result<Topic>> {
+        Box::pin(async move {
+            let now_ms = self.db.time().await?.as_millis() as u64;
+            let delete = |txn: db::Transaction| async move {
+                let topic = read(&txn, name).await?;
+                if id.is_some_and(|id| id != topic.id) {
+                    return Err(Error::NoSuchTopic(name.into()));
                 }
-                self.db.transact(delete).await?
-            }
-            result => result?,
-        };
-        self.remember(name, None, None);
-        self.cache().all = None;
-        let noticed_at = self.db.now() + CHANGES_NOTICED;
-        let deleted = tombstone.complete_deletion().await;
-        self.db.sleep(noticed_at.saturating_sub(self.db.now())).await;
-        deleted.map(|()| topic)
+                txn.delete(&TOPICS, name_key(name));
+                txn.delete(&TOPICS, id_key("id", topic.id));
+                let tombstone = Tombstone::write(&self.db, &txn, topic.id, now_ms);
+                let former = Write::set_with_ttl(encode_row(|_| {}), FORMER_NAME_LASTS);
+                txn.write(&TOPICS, former_key(name), former);
+                txn.set(&TOPICS, CHANGED, encode_row(|row| row.u64(self.db.random())));
+                Ok((topic, tombstone))
+            };
+            let (topic, tombstone) = match self.db.with_timeout(FIRST_TRY).transact(delete).await {
+                Err(Error::Failed(error @ db::Error::NotDone(_))) => {
+                    // A full disk refuses the row of the deleted topic, so the records must go first.
+                    if error.is_disk_full() {
+                        self.db.delete_logs(id.unwrap_or(self.get(name).await?.id)).await?;
+                    }
+                    self.db.transact(delete).await?
+                }
+                result => result?,
+            };
+            self.remember(name, None, None);
+            self.cache().all = None;
+            let noticed_at = self.db.now() + CHANGES_NOTICED;
+            let deleted = tombstone.complete_deletion().await;
+            self.db.sleep(noticed_at.saturating_sub(self.db.now())).await;
+            deleted.map(|()| topic)
+        })
     }
 
     /// Makes a topic's logs match its row. If the row changes meanwhile, it starts again.

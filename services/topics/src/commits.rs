@@ -27,6 +27,7 @@ use crate::quota::{self, Stored};
 use crate::records::{Batch, Compression, Producer};
 use crate::{Error, Partition, Record, Result, TopicType, Topics};
 use deleted::Stamped;
+use handle::Pending;
 use handle::db::Transaction;
 use handle::db::log::{self, Appended, Content, Read, Rejection};
 use std::ops::Range;
@@ -62,39 +63,47 @@ impl Stamp {
 }
 
 /// Checks a record as a producer's would be, and counts it towards the topic's quota.
-pub async fn admit(topics: &Topics, to: &Partition, record: &Record) -> Result<Admitted> {
-    let (batch, config) =
-        (Batch::encode(std::slice::from_ref(record), Compression::None), &to.topic().config);
-    to.admit(&batch).await?;
-    let (what, due_ms) = if config.topic_type() == TopicType::Delay {
-        let now_ms = topics.now_ms().await?;
-        let due_ms = held::due_ms(record, now_ms)?;
-        (Stored::Held, Some(if due_ms > now_ms { due_ms } else { 0 }))
-    } else if config.is_compacted() && record.value.is_none() {
-        (Stored::Tombstones, None)
-    } else {
-        (Stored::Records, None)
-    };
-    Box::pin(quota::charge(topics, to, what, batch.bytes().len() as u64)).await?;
-    Ok(Admitted { batch, due_ms })
+pub fn admit<'a>(
+    topics: &'a Topics,
+    to: &'a Partition,
+    record: &'a Record,
+) -> Pending<'a, Result<Admitted>> {
+    Box::pin(async move {
+        let (batch, config) =
+            (Batch::encode(std::slice::from_ref(record), Compression::None), &to.topic().config);
+        to.admit(&batch).await?;
+        let (what, due_ms) = if config.topic_type() == TopicType::Delay {
+            let now_ms = topics.now_ms().await?;
+            let due_ms = held::due_ms(record, now_ms)?;
+            (Stored::Held, Some(if due_ms > now_ms { due_ms } else { 0 }))
+        } else if config.is_compacted() && record.value.is_none() {
+            (Stored::Tombstones, None)
+        } else {
+            (Stored::Records, None)
+        };
+        Box::pin(quota::charge(topics, to, what, batch.bytes().len() as u64)).await?;
+        Ok(Admitted { batch, due_ms })
+    })
 }
 
 /// Appends admitted records as one batch of an idempotent producer.
-pub async fn append(
-    topics: &Topics,
-    to: &Partition,
-    records: &[Record],
+pub fn append<'a>(
+    topics: &'a Topics,
+    to: &'a Partition,
+    records: &'a [Record],
     stamp: Stamp,
     by: log::Producer,
-) -> Result<Appended> {
-    let id = (STAMPS.start + stamp.timestamp).cast_signed();
-    let stamp = Producer { id, epoch: 0, sequence: stamp.sequence.cast_signed() & i32::MAX };
-    let mut batch = Batch::encode(records, Compression::None).produced_by(stamp, false);
-    if to.topic().config.uses_append_time() {
-        batch = batch.with_timestamp(topics.now_ms().await? as i64, true);
-    }
-    let (count, time) = (batch.record_count(), Some(batch.max_timestamp_ms()));
-    to.send(&log::Append { body: batch.bytes().clone(), count, time, producer: Some(by) }).await
+) -> Pending<'a, Result<Appended>> {
+    Box::pin(async move {
+        let id = (STAMPS.start + stamp.timestamp).cast_signed();
+        let stamp = Producer { id, epoch: 0, sequence: stamp.sequence.cast_signed() & i32::MAX };
+        let mut batch = Batch::encode(records, Compression::None).produced_by(stamp, false);
+        if to.topic().config.uses_append_time() {
+            batch = batch.with_timestamp(topics.now_ms().await? as i64, true);
+        }
+        let (count, time) = (batch.record_count(), Some(batch.max_timestamp_ms()));
+        to.send(&log::Append { body: batch.bytes().clone(), count, time, producer: Some(by) }).await
+    })
 }
 
 /// Shows each stamp from an offset on, with the number of messages that its batch has had.

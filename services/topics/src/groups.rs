@@ -20,6 +20,7 @@
 use crate::catalog::{decode_row, encode_row, text};
 use crate::{Error, Result};
 use bytes::Bytes;
+use handle::Pending;
 use handle::db::log::LogId;
 use handle::db::{Bucket, Database, Range, Transaction, Version, Write};
 use std::collections::BTreeMap;
@@ -207,17 +208,19 @@ impl Groups {
     }
 
     /// All offsets of a group. Some may belong to topics that were deleted a moment ago.
-    pub async fn offsets(&self, name: &str) -> Result<Offsets> {
-        let prefix = offset_prefix(name)?;
-        let rows = self.db.range(&GROUPS, &Range::prefix(&prefix)).await?;
-        let decode = |(key, row): (Bytes, Bytes)| {
-            let log = LogId::of_key(&key[prefix.len()..]);
-            Ok((
-                log.ok_or_else(|| Error::Unreadable("an offset's key".into()))?,
-                Offset::decode(row)?,
-            ))
-        };
-        rows.into_iter().map(decode).collect()
+    pub fn offsets<'a>(&'a self, name: &'a str) -> Pending<'a, Result<Offsets>> {
+        Box::pin(async move {
+            let prefix = offset_prefix(name)?;
+            let rows = self.db.range(&GROUPS, &Range::prefix(&prefix)).await?;
+            let decode = |(key, row): (Bytes, Bytes)| {
+                let log = LogId::of_key(&key[prefix.len()..]);
+                Ok((
+                    log.ok_or_else(|| Error::Unreadable("an offset's key".into()))?,
+                    Offset::decode(row)?,
+                ))
+            };
+            rows.into_iter().map(decode).collect()
+        })
     }
 
     /// Commits offsets as part of a transaction, and creates the group if it is new.
@@ -274,15 +277,17 @@ impl Groups {
     }
 
     /// Sets the offsets of a group that has no members.
-    pub async fn reset(&self, name: &str, offsets: &Offsets) -> Result<()> {
-        let reset = |txn| async move {
-            unused(&txn, name).await?;
-            for key in keys(PLACED, name, offsets.keys())? {
-                txn.set(&GROUPS, key, Bytes::new());
-            }
-            Groups::commit_in(&txn, name, offsets).await
-        };
-        self.db.transact(reset).await
+    pub fn reset<'a>(&'a self, name: &'a str, offsets: &'a Offsets) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            let reset = |txn| async move {
+                unused(&txn, name).await?;
+                for key in keys(PLACED, name, offsets.keys())? {
+                    txn.set(&GROUPS, key, Bytes::new());
+                }
+                Groups::commit_in(&txn, name, offsets).await
+            };
+            self.db.transact(reset).await
+        })
     }
 
     /// Stores offsets from another cluster, except in partitions where the group has its own. Once a
@@ -346,56 +351,74 @@ impl Groups {
     }
 
     /// Sets some of a group's settings, or with `None` removes them.
-    pub async fn configure(&self, name: &str, changes: &[(String, Option<String>)]) -> Result<()> {
-        let configure = |txn: Transaction| async move {
-            let key = settings_key(name)?;
-            let mut all = decode_settings(txn.get(&GROUPS, &key).await?)?;
-            for (key, value) in changes {
-                all.remove(key);
-                all.extend(value.clone().map(|value| (key.clone(), value)));
-            }
-            let texts = all.iter().flat_map(|(key, value)| [key, value]);
-            let row = encode_row(|row| texts.for_each(|text| row.blob(text.as_bytes())));
-            txn.write(&GROUPS, key, if all.is_empty() { Write::Delete } else { Write::set(row) });
-            Ok(())
-        };
-        self.db.transact(configure).await
+    pub fn configure<'a>(
+        &'a self,
+        name: &'a str,
+        changes: &'a [(String, Option<String>)],
+    ) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            let configure = |txn: Transaction| async move {
+                let key = settings_key(name)?;
+                let mut all = decode_settings(txn.get(&GROUPS, &key).await?)?;
+                for (key, value) in changes {
+                    all.remove(key);
+                    all.extend(value.clone().map(|value| (key.clone(), value)));
+                }
+                let texts = all.iter().flat_map(|(key, value)| [key, value]);
+                let row = encode_row(|row| texts.for_each(|text| row.blob(text.as_bytes())));
+                txn.write(
+                    &GROUPS,
+                    key,
+                    if all.is_empty() { Write::Delete } else { Write::set(row) },
+                );
+                Ok(())
+            };
+            self.db.transact(configure).await
+        })
     }
 
     /// Deletes a group that has no members, with its offsets. With a `version`, only if its row
     /// still has that.
-    pub async fn delete(&self, name: &str, version: Option<Version>) -> Result<()> {
-        let delete = |txn| async move {
-            if let Some(version) = version {
-                Groups::fence(&txn, name, version).await?;
-            }
-            unused(&txn, name).await?.ok_or_else(|| Error::NoSuchGroup(name.into()))?;
-            txn.delete(&GROUPS, group_key(name)?);
-            txn.delete_range(&GROUPS, &Range::prefix(offset_prefix(name)?)).await?;
-            txn.delete_range(&GROUPS, &Range::prefix(prefix(STAGED, name)?)).await?;
-            txn.delete_range(&GROUPS, &Range::prefix(prefix(PLACED, name)?)).await?;
-            Ok(())
-        };
-        self.db.transact(delete).await
+    pub fn delete<'a>(
+        &'a self,
+        name: &'a str,
+        version: Option<Version>,
+    ) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            let delete = |txn| async move {
+                if let Some(version) = version {
+                    Groups::fence(&txn, name, version).await?;
+                }
+                unused(&txn, name).await?.ok_or_else(|| Error::NoSuchGroup(name.into()))?;
+                txn.delete(&GROUPS, group_key(name)?);
+                txn.delete_range(&GROUPS, &Range::prefix(offset_prefix(name)?)).await?;
+                txn.delete_range(&GROUPS, &Range::prefix(prefix(STAGED, name)?)).await?;
+                txn.delete_range(&GROUPS, &Range::prefix(prefix(PLACED, name)?)).await?;
+                Ok(())
+            };
+            self.db.transact(delete).await
+        })
     }
 
     /// Deletes a group if it has had no members and no commit since a time.
-    pub async fn expire(&self, name: &str, since_ms: u64) -> Result<()> {
-        let expire = |txn| async move {
-            let Some(group) = unused(&txn, name).await? else { return Ok(()) };
-            let offsets = txn.range(&GROUPS, &Range::prefix(offset_prefix(name)?)).await?;
-            let mut used_ms = group.changed_ms;
-            for (_, row) in &offsets {
-                used_ms = used_ms.max(Offset::decode(row.clone())?.committed_ms);
-            }
-            if used_ms < since_ms {
-                txn.delete(&GROUPS, group_key(name)?);
-                offsets.iter().for_each(|(key, _)| txn.delete(&GROUPS, key));
-                txn.delete_range(&GROUPS, &Range::prefix(prefix(PLACED, name)?)).await?;
-            }
-            Ok(())
-        };
-        self.db.transact(expire).await
+    pub fn expire<'a>(&'a self, name: &'a str, since_ms: u64) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            let expire = |txn| async move {
+                let Some(group) = unused(&txn, name).await? else { return Ok(()) };
+                let offsets = txn.range(&GROUPS, &Range::prefix(offset_prefix(name)?)).await?;
+                let mut used_ms = group.changed_ms;
+                for (_, row) in &offsets {
+                    used_ms = used_ms.max(Offset::decode(row.clone())?.committed_ms);
+                }
+                if used_ms < since_ms {
+                    txn.delete(&GROUPS, group_key(name)?);
+                    offsets.iter().for_each(|(key, _)| txn.delete(&GROUPS, key));
+                    txn.delete_range(&GROUPS, &Range::prefix(prefix(PLACED, name)?)).await?;
+                }
+                Ok(())
+            };
+            self.db.transact(expire).await
+        })
     }
 }
 

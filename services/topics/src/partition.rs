@@ -4,6 +4,7 @@ use crate::commits::{Stamp, deleted};
 use crate::quota::{self, Stored};
 use crate::records::{Batch, BatchError, Compression, DECOMPRESSED_BYTES_MAX, Record};
 use crate::{Error, Result, Topic, Topics, sequences, timestamps, validation};
+use handle::Pending;
 use handle::db::log::{
     self, Aborted, Appended, Bounds, Content, Log, LogError, LogId, Read, Rejection,
 };
@@ -62,16 +63,19 @@ impl Partition {
 
     /// Checks a producer's batch and appends it. A transactional batch needs its transaction's
     /// number.
-    pub async fn append(&self, batch: Batch, transaction: Option<u64>) -> Result<Appended> {
-        let latest_ms = self.admit(&batch).await?;
-        if self.topic.config.quota_bytes().is_some() {
-            let only_deletes = self.topic.config.is_compacted()
-                && batch.records(0)?.all(|record| record.is_ok_and(|it| it.value.is_none()));
-            let what = if only_deletes { Stored::Tombstones } else { Stored::Records };
-            Box::pin(quota::charge(&self.topics, self, what, batch.bytes().len() as u64)).await?;
-        }
-        // Some clients leave the header's largest timestamp unset, and lookups by time need it.
-        self.append_checked(batch.with_timestamp(latest_ms, false), transaction).await
+    pub fn append(&self, batch: Batch, transaction: Option<u64>) -> Pending<'_, Result<Appended>> {
+        Box::pin(async move {
+            let latest_ms = self.admit(&batch).await?;
+            if self.topic.config.quota_bytes().is_some() {
+                let only_deletes = self.topic.config.is_compacted()
+                    && batch.records(0)?.all(|record| record.is_ok_and(|it| it.value.is_none()));
+                let what = if only_deletes { Stored::Tombstones } else { Stored::Records };
+                Box::pin(quota::charge(&self.topics, self, what, batch.bytes().len() as u64))
+                    .await?;
+            }
+            // Some clients leave the header's largest timestamp unset, and lookups by time need it.
+            self.append_checked(batch.with_timestamp(latest_ms, false), transaction).await
+        })
     }
 
     /// Appends a record whatever the quota says, because the cluster would lose it otherwise.
@@ -117,19 +121,21 @@ impl Partition {
 
     /// Reads batches as they are stored, except for those without records. Some clients would ask
     /// for such a batch again and again.
-    pub async fn read(&self, mut read: Read) -> Result<log::Records> {
-        loop {
-            let mut found = self.read_with_emptied(read).await?;
-            let had_batches = !found.batches.is_empty();
-            found.batches.retain(|stored| match &stored.content {
-                Content::Records(body) => !Batch::is_emptied(body),
-                Content::Marker(_) => true,
-            });
-            if !had_batches || !found.batches.is_empty() || found.next <= read.offset {
-                return Ok(found);
+    pub fn read(&self, mut read: Read) -> Pending<'_, Result<log::Records>> {
+        Box::pin(async move {
+            loop {
+                let mut found = self.read_with_emptied(read).await?;
+                let had_batches = !found.batches.is_empty();
+                found.batches.retain(|stored| match &stored.content {
+                    Content::Records(body) => !Batch::is_emptied(body),
+                    Content::Marker(_) => true,
+                });
+                if !had_batches || !found.batches.is_empty() || found.next <= read.offset {
+                    return Ok(found);
+                }
+                read.offset = found.next;
             }
-            read.offset = found.next;
-        }
+        })
     }
 
     /// The same with the batches that compaction has kept only for their [`Stamp`].
@@ -146,13 +152,16 @@ impl Partition {
 
     /// Like [`Partition::fetch`], but it does not wait, and it reads about `bytes_max` or one
     /// batch.
-    pub async fn fetch_some(
+    pub fn fetch_some(
         &self,
         offset: u64,
         records_max: usize,
         bytes_max: u32,
-    ) -> Result<Fetched> {
-        self.fetch_by(Read { offset, bytes_max, committed: true, wait_ms: 0 }, records_max).await
+    ) -> Pending<'_, Result<Fetched>> {
+        Box::pin(async move {
+            self.fetch_by(Read { offset, bytes_max, committed: true, wait_ms: 0 }, records_max)
+                .await
+        })
     }
 
     async fn fetch_by(&self, mut read: Read, records_max: usize) -> Result<Fetched> {
@@ -190,37 +199,44 @@ impl Partition {
     }
 
     /// Deletes the records before an offset, unless the topic is only compacted.
-    pub async fn delete_before(&self, offset: u64) -> Result<Bounds> {
-        // The cached configuration may be from before the policy was changed.
-        let topic = self.topics.catalog().get(&self.topic.name).await?;
-        if topic.config.is_compacted() && !topic.config.deletes() {
-            return Err(Error::OnlyCompacted(topic.name.clone()));
-        }
-        Box::pin(deleted::keep_stamp(self.topics.database(), self, offset)).await?;
-        self.ask(|| self.log.delete_before(offset)).await
+    pub fn delete_before(&self, offset: u64) -> Pending<'_, Result<Bounds>> {
+        Box::pin(async move {
+            // The cached configuration may be from before the policy was changed.
+            let topic = self.topics.catalog().get(&self.topic.name).await?;
+            if topic.config.is_compacted() && !topic.config.deletes() {
+                return Err(Error::OnlyCompacted(topic.name.clone()));
+            }
+            Box::pin(deleted::keep_stamp(self.topics.database(), self, offset)).await?;
+            self.ask(|| self.log.delete_before(offset)).await
+        })
     }
 
     /// The first record whose timestamp is at least `time_ms`.
-    pub async fn at_time(&self, time_ms: i64) -> Result<Option<Record>> {
-        let Some(first) = self.ask(|| self.log.at_time(time_ms)).await? else { return Ok(None) };
-        // The batch's late records may have been deleted or compacted, so the search can go on.
-        let mut offset = first.offset.max(self.bounds().await?.start);
-        loop {
-            let found = self.read(Read { offset, bytes_max: 64 << 10, ..Read::default() }).await?;
-            for stored in found.batches.iter().filter(|stored| stored.time >= time_ms) {
-                let Some(batch) = committed(stored, &[])? else { continue };
-                for record in batch.records(stored.offset)? {
-                    let record = record?;
-                    if record.offset >= offset && record.timestamp_ms >= time_ms {
-                        return Ok(Some(record));
+    pub fn at_time(&self, time_ms: i64) -> Pending<'_, Result<Option<Record>>> {
+        Box::pin(async move {
+            let Some(first) = self.ask(|| self.log.at_time(time_ms)).await? else {
+                return Ok(None);
+            };
+            // The batch's late records may have been deleted or compacted, so the search can go on.
+            let mut offset = first.offset.max(self.bounds().await?.start);
+            loop {
+                let found =
+                    self.read(Read { offset, bytes_max: 64 << 10, ..Read::default() }).await?;
+                for stored in found.batches.iter().filter(|stored| stored.time >= time_ms) {
+                    let Some(batch) = committed(stored, &[])? else { continue };
+                    for record in batch.records(stored.offset)? {
+                        let record = record?;
+                        if record.offset >= offset && record.timestamp_ms >= time_ms {
+                            return Ok(Some(record));
+                        }
                     }
                 }
+                if found.next <= offset {
+                    return Ok(None);
+                }
+                offset = found.next;
             }
-            if found.next <= offset {
-                return Ok(None);
-            }
-            offset = found.next;
-        }
+        })
     }
 
     /// The first record that has the largest timestamp.

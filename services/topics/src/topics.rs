@@ -5,6 +5,7 @@ use crate::queue::Queues;
 use crate::quota::Meters;
 use crate::sequences::Beginnings;
 use crate::{Catalog, Groups, Partition, Result, Topic, TopicType};
+use handle::Pending;
 use handle::db::Database;
 use std::sync::Arc;
 
@@ -59,31 +60,36 @@ impl Topics {
 
     /// Changes a topic's configuration, or adds partitions, and returns when the change holds on
     /// all nodes. `change` may run several times.
-    pub async fn update(
-        &self,
-        name: &str,
-        change: &(dyn Fn(&mut Topic) -> Result<()> + Sync),
-    ) -> Result<Arc<Topic>> {
-        self.check_update(name, change).await?;
-        let topic = self.0.catalog.update(name, change).await?;
-        self.0.db.sleep(CHANGES_NOTICED).await;
-        Ok(topic)
+    pub fn update<'a>(
+        &'a self,
+        name: &'a str,
+        change: &'a (dyn Fn(&mut Topic) -> Result<()> + Sync),
+    ) -> Pending<'a, Result<Arc<Topic>>> {
+        Box::pin(async move {
+            self.check_update(name, change).await?;
+            let topic = self.0.catalog.update(name, change).await?;
+            self.0.db.sleep(CHANGES_NOTICED).await;
+            Ok(topic)
+        })
     }
 
     /// Checks that a topic could be changed so.
-    pub async fn check_update(
-        &self,
-        name: &str,
-        change: &(dyn Fn(&mut Topic) -> Result<()> + Sync),
-    ) -> Result<()> {
-        let before = self.0.catalog.get(name).await?;
-        let mut after = Topic::clone(&before);
-        change(&mut after)?;
-        after.config.check(&before.config)?;
-        if after.partitions > before.partitions && after.config.topic_type() == TopicType::Fifo {
-            Queues::new(self).check_drained(&before).await?;
-        }
-        Ok(())
+    pub fn check_update<'a>(
+        &'a self,
+        name: &'a str,
+        change: &'a (dyn Fn(&mut Topic) -> Result<()> + Sync),
+    ) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            let before = self.0.catalog.get(name).await?;
+            let mut after = Topic::clone(&before);
+            change(&mut after)?;
+            after.config.check(&before.config)?;
+            if after.partitions > before.partitions && after.config.topic_type() == TopicType::Fifo
+            {
+                Queues::new(self).check_drained(&before).await?;
+            }
+            Ok(())
+        })
     }
 
     /// A partition of a topic.

@@ -350,17 +350,19 @@ impl Database {
 
     /// The time since the Unix epoch by the median of the nodes' clocks, so that one wrong clock
     /// does not matter. It can step back a little: use it for deadlines and ages, never for safety.
-    pub async fn time(&self) -> Result<Duration, Error> {
-        let last = *locked(&self.clock);
-        if let Some((time, read_at)) = last {
-            let passed = self.now().saturating_sub(read_at);
-            if passed < CLOCK_READING_LASTS {
-                return Ok(time + passed);
+    pub fn time(&self) -> Pending<'_, Result<Duration, Error>> {
+        Box::pin(async move {
+            let last = *locked(&self.clock);
+            if let Some((time, read_at)) = last {
+                let passed = self.now().saturating_sub(read_at);
+                if passed < CLOCK_READING_LASTS {
+                    return Ok(time + passed);
+                }
             }
-        }
-        let time = self.read(|time_left| self.backend.time(time_left)).await?;
-        *locked(&self.clock) = Some((time, self.now()));
-        Ok(time)
+            let time = self.read(|time_left| self.backend.time(time_left)).await?;
+            *locked(&self.clock) = Some((time, self.now()));
+            Ok(time)
+        })
     }
 
     /// Whether this node has reached no majority of the cluster for a while. Its clients are better
@@ -478,9 +480,16 @@ impl Database {
         })
     }
 
-    async fn write_one(&self, bucket: &Bucket, key: Bytes, write: Write) -> Result<(), Error> {
-        let commit = Commit { writes: vec![(bucket.clone(), key, write)], ..Commit::default() };
-        self.commit(&commit).await
+    fn write_one<'a>(
+        &'a self,
+        bucket: &'a Bucket,
+        key: Bytes,
+        write: Write,
+    ) -> Pending<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let commit = Commit { writes: vec![(bucket.clone(), key, write)], ..Commit::default() };
+            self.commit(&commit).await
+        })
     }
 
     fn commit<'a>(&'a self, commit: &'a Commit) -> Pending<'a, Result<(), Error>> {

@@ -31,10 +31,10 @@ mod watch;
 
 use calls::Question;
 use futures_util::future::{Either, join_all, select};
-use handle::Later;
 use handle::db::election::{Election, Leader, Lease};
 use handle::db::{Bucket, Database, Error};
 use handle::peers::Peers;
+use handle::{Later, Pending};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -121,19 +121,21 @@ impl Role {
 
     /// Who holds the role. If nobody does, this node takes it. The answer is cached, so call this
     /// for each request. It is a hint: the holder may have died a moment ago.
-    pub async fn holder(&self) -> Result<Leader, Error> {
-        self.state().used_at = self.0.db.now();
-        watch::start(self);
-        if self.abstains() {
-            let holder = self.look().await?.filter(|it| it.node != self.node());
-            return holder.ok_or_else(|| {
-                Error::NotDone(format!("the role {} is being handed over", self.name()))
-            });
-        }
-        self.replace_earlier_process().await?;
-        let holder = self.0.election.leader().await?;
-        self.note(Some(holder));
-        Ok(holder)
+    pub fn holder(&self) -> Pending<'_, Result<Leader, Error>> {
+        Box::pin(async move {
+            self.state().used_at = self.0.db.now();
+            watch::start(self);
+            if self.abstains() {
+                let holder = self.look().await?.filter(|it| it.node != self.node());
+                return holder.ok_or_else(|| {
+                    Error::NotDone(format!("the role {} is being handed over", self.name()))
+                });
+            }
+            self.replace_earlier_process().await?;
+            let holder = self.0.election.leader().await?;
+            self.note(Some(holder));
+            Ok(holder)
+        })
     }
 
     /// Who holds the role according to the stored rows. It takes no part in the election.

@@ -15,6 +15,7 @@ pub use settings::{Level, Mode, Setting};
 
 use crate::error::{Code, Result};
 use crate::formats::{Footprint, Format, Import, Schema};
+use handle::Pending;
 use handle::db::{Database, Range, Transaction};
 pub(crate) use rows::BUCKET;
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,11 +74,13 @@ impl Registry {
         self.db.range(&BUCKET, &range).await?.iter().map(read).collect()
     }
 
-    pub async fn stored(&self, id: u32) -> Result<Stored> {
-        let row = self.db.get(&BUCKET, rows::schema_key(id)).await?;
-        let stored = row.map(|row| rows::decode::<Stored>(&row.value)).transpose()?;
-        let missing = || Code::NoSchema.because(format!("Schema {id} not found."));
-        stored.filter(|stored| stored.text.is_some()).ok_or_else(missing)
+    pub fn stored(&self, id: u32) -> Pending<'_, Result<Stored>> {
+        Box::pin(async move {
+            let row = self.db.get(&BUCKET, rows::schema_key(id)).await?;
+            let stored = row.map(|row| rows::decode::<Stored>(&row.value)).transpose()?;
+            let missing = || Code::NoSchema.because(format!("Schema {id} not found."));
+            stored.filter(|stored| stored.text.is_some()).ok_or_else(missing)
+        })
     }
 
     pub async fn id_of(&self, guid: &str) -> Result<u32> {
@@ -86,24 +89,26 @@ impl Registry {
     }
 
     /// A schema, parsed with everything that it refers to.
-    pub async fn schema(&self, id: u32) -> Result<Arc<Schema>> {
-        let cache = || self.cache.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(schema) = cache().schemas.get(&id) {
-            return Ok(Arc::clone(schema));
-        }
-        let stored = self.stored(id).await?;
-        let (text, imports) =
-            (stored.text.unwrap_or_default(), self.imports(&stored.references).await?);
-        let (schema, size) = parse(stored.format, &text, &imports)?;
-        let schema = Arc::new(schema);
-        let mut cache = cache();
-        if cache.bytes + size.bytes() > CACHE_BYTES_MAX {
-            *cache = Cache::default();
-        }
-        // A small Protobuf file brings its own copy of the built-in ones.
-        cache.bytes += (16 << 10) + size.bytes();
-        cache.schemas.insert(id, Arc::clone(&schema));
-        Ok(schema)
+    pub fn schema(&self, id: u32) -> Pending<'_, Result<Arc<Schema>>> {
+        Box::pin(async move {
+            let cache = || self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+            if let Some(schema) = cache().schemas.get(&id) {
+                return Ok(Arc::clone(schema));
+            }
+            let stored = self.stored(id).await?;
+            let (text, imports) =
+                (stored.text.unwrap_or_default(), self.imports(&stored.references).await?);
+            let (schema, size) = parse(stored.format, &text, &imports)?;
+            let schema = Arc::new(schema);
+            let mut cache = cache();
+            if cache.bytes + size.bytes() > CACHE_BYTES_MAX {
+                *cache = Cache::default();
+            }
+            // A small Protobuf file brings its own copy of the built-in ones.
+            cache.bytes += (16 << 10) + size.bytes();
+            cache.schemas.insert(id, Arc::clone(&schema));
+            Ok(schema)
+        })
     }
 
     /// The subjects and versions that have a schema.

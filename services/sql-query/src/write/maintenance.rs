@@ -1,6 +1,7 @@
 //! What bulk loads, schema changes, replication and checks need of a table.
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use sql_store::{Direction, Locked, Mode, View, Wait};
 use sql_types::{Context, Error, Json, Kind, Result, Value};
 
@@ -22,83 +23,87 @@ const FAULTS_MAX: usize = 100;
 impl TableWriter {
     /// Inserts rows as `INSERT INTO table (columns) VALUES rows` does. `first_row` is the number of
     /// the first row in messages. Values for generated columns are replaced.
-    pub async fn insert(
-        &self,
-        environment: Environment<'_>,
-        columns: &[usize],
+    pub fn insert<'a>(
+        &'a self,
+        environment: Environment<'a>,
+        columns: &'a [usize],
         rows: Vec<Vec<Value>>,
         on_duplicate: OnDuplicate,
         first_row: u64,
-    ) -> Result<Outcome> {
-        let run = &mut Run::new(environment, &[], self.slot_count);
-        run.cx.strict = run.cx.mode.is_strict() && on_duplicate != OnDuplicate::Ignore;
-        let mut inserter = Inserter::new(self, on_duplicate, None);
-        inserter.row_count = Some(rows.len() as u64);
-        let mut fed = Ok(());
-        for (number, values) in (first_row..).zip(rows) {
-            fed = inserter.push_values(columns, values, number, run).await;
-            if fed.is_err() {
-                break;
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let run = &mut Run::new(environment, &[], self.slot_count);
+            run.cx.strict = run.cx.mode.is_strict() && on_duplicate != OnDuplicate::Ignore;
+            let mut inserter = Inserter::new(self, on_duplicate, None);
+            inserter.row_count = Some(rows.len() as u64);
+            let mut fed = Ok(());
+            for (number, values) in (first_row..).zip(rows) {
+                fed = inserter.push_values(columns, values, number, run).await;
+                if fed.is_err() {
+                    break;
+                }
             }
-        }
-        inserter.finish(fed, run).await
+            inserter.finish(fed, run).await
+        })
     }
 
     /// Inserts, updates or deletes one whole row, as a replica does. The old row is found by its
     /// primary key, or by all its values if the table has none, and must equal `before` as far as a
     /// dump preserves values.
-    pub async fn apply_row(
-        &self,
-        environment: Environment<'_>,
-        before: Option<&[Value]>,
-        after: Option<&[Value]>,
-        finder: &mut RowFinder,
-    ) -> Result<()> {
-        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-        let mut editor = Editor::new(self);
-        let mut old = None;
-        if let Some(before) = before {
-            let before = self.whole_row(before, run)?;
-            if let Some(key) = self.find(&before, finder, run).await? {
-                old = editor.load(OWN, &key, run).await?;
+    pub fn apply_row<'a>(
+        &'a self,
+        environment: Environment<'a>,
+        before: Option<&'a [Value]>,
+        after: Option<&'a [Value]>,
+        finder: &'a mut RowFinder,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let mut editor = Editor::new(self);
+            let mut old = None;
+            if let Some(before) = before {
+                let before = self.whole_row(before, run)?;
+                if let Some(key) = self.find(&before, finder, run).await? {
+                    old = editor.load(OWN, &key, run).await?;
+                }
+                let message = || format!("Can't find record in '{}'", target.table().name.name);
+                let found = &old.as_ref().ok_or_else(|| Error::new(1032, message()))?.row.values;
+                // Loading a dump computes generated columns again, perhaps in another time zone.
+                let columns = &target.table().columns;
+                let differs = |at: &usize| {
+                    let (here, there) = (&found[*at], &before[*at]);
+                    columns[*at].generated.is_none()
+                        && differ(here, there, run.cx)
+                        && reloaded(there, run.cx).iter().all(|there| differ(here, there, run.cx))
+                };
+                if let Some(at) = (0..columns.len()).find(differs) {
+                    let name = &columns[at].name;
+                    let [here, there] = [found, &before].map(|row| row[at].to_sql(run.cx));
+                    let seen = format!("column '{name}' is {here:.80} here, and was {there:.80}");
+                    return Err(Error::new(1032, format!("{}: {seen} on the source", message())));
+                }
             }
-            let message = || format!("Can't find record in '{}'", target.table().name.name);
-            let found = &old.as_ref().ok_or_else(|| Error::new(1032, message()))?.row.values;
-            // Loading a dump computes generated columns again, perhaps in another time zone.
-            let columns = &target.table().columns;
-            let differs = |at: &usize| {
-                let (here, there) = (&found[*at], &before[*at]);
-                columns[*at].generated.is_none()
-                    && differ(here, there, run.cx)
-                    && reloaded(there, run.cx).iter().all(|there| differ(here, there, run.cx))
-            };
-            if let Some(at) = (0..columns.len()).find(differs) {
-                let name = &columns[at].name;
-                let [here, there] = [found, &before].map(|row| row[at].to_sql(run.cx));
-                let seen = format!("column '{name}' is {here:.80} here, and was {there:.80}");
-                return Err(Error::new(1032, format!("{}: {seen} on the source", message())));
+            let mut new = None;
+            if let Some(after) = after {
+                let mut key = old.as_ref().map(|old| old.row.key.clone()).unwrap_or_default();
+                if old.is_none() && target.layout.has_row_ids() {
+                    let id = run.transaction.next_ids(&row_id_counter(target.table().id), 1).await;
+                    key = target.layout.row_id_key(id.map_err(store_error)?);
+                }
+                new = Some(Image::of_values(target, self.whole_row(after, run)?, &key, run)?);
             }
-        }
-        let mut new = None;
-        if let Some(after) = after {
-            let mut key = old.as_ref().map(|old| old.row.key.clone()).unwrap_or_default();
-            if old.is_none() && target.layout.has_row_ids() {
-                let id = run.transaction.next_ids(&row_id_counter(target.table().id), 1).await;
-                key = target.layout.row_id_key(id.map_err(store_error)?);
+            editor.commit_row(Change { old: old.as_ref(), new: new.as_ref() }, false, run).await?;
+            if let Some(new) = &new {
+                finder.note_written(target.table(), &new.row, run.cx)?;
             }
-            new = Some(Image::of_values(target, self.whole_row(after, run)?, &key, run)?);
-        }
-        editor.commit_row(Change { old: old.as_ref(), new: new.as_ref() }, false, run).await?;
-        if let Some(new) = &new {
-            finder.note_written(target.table(), &new.row, run.cx)?;
-        }
-        if let (Some(mut ids), Some(new)) = (Ids::new(target.table()), &new)
-            && old.is_none_or(|old| old.row.values[ids.column] != new.row.values[ids.column])
-        {
-            ids.note(&new.row.values, run);
-            ids.flush(run).await?;
-        }
-        Ok(())
+            if let (Some(mut ids), Some(new)) = (Ids::new(target.table()), &new)
+                && old.is_none_or(|old| old.row.values[ids.column] != new.row.values[ids.column])
+            {
+                ids.note(&new.row.values, run);
+                ids.flush(run).await?;
+            }
+            Ok(())
+        })
     }
 
     /// Computes the generated columns of a row again, and returns the first of `columns` that gets
@@ -182,188 +187,217 @@ impl TableWriter {
     /// Returns up to `limit` rows after the key `after`, in the order of their keys, and fewer only
     /// at the end. With `lock` they are the newest rows under a shared lock; otherwise they are
     /// those of the snapshot.
-    pub async fn read_rows(
-        &self,
-        environment: Environment<'_>,
-        after: Option<&[u8]>,
+    pub fn read_rows<'a>(
+        &'a self,
+        environment: Environment<'a>,
+        after: Option<&'a [u8]>,
         limit: usize,
         lock: bool,
-    ) -> Result<Vec<StoredRow>> {
-        let run = &mut Run::new(environment, &[], 0);
-        let mut range = index_range(self.own().table().id, IndexId::PRIMARY);
-        if let Some(after) = after {
-            range.start = [after, &[0]].concat().into();
-        }
-        let (transaction, view) =
-            (run.transaction, if lock { View::Newest } else { View::Snapshot });
-        let mut scan = transaction.scan(range, Direction::Forward, view).expecting(limit);
-        let mut rows = Vec::new();
-        while rows.len() < limit {
-            let mut page = take(&mut scan, limit - rows.len()).await?;
-            let (Some((first, _)), Some((last, _))) = (page.first(), page.last()) else { break };
-            if lock {
-                // One lock on the page's range costs far less than one on each row.
-                let (range, wait) = (spanning(first, last), Wait::For(run.settings.lock_wait));
-                let locked = transaction.lock_range(range.clone(), Mode::Shared, wait);
-                locked.await.map_err(store_error)?;
-                let mut newest = transaction.scan(range, Direction::Forward, view).expecting(limit);
-                page = take(&mut newest, limit - rows.len()).await?;
+    ) -> BoxFuture<'a, Result<Vec<StoredRow>>> {
+        Box::pin(async move {
+            let run = &mut Run::new(environment, &[], 0);
+            let mut range = index_range(self.own().table().id, IndexId::PRIMARY);
+            if let Some(after) = after {
+                range.start = [after, &[0]].concat().into();
             }
-            for (key, data) in page {
-                rows.push(self.own().decode(key, &data, run)?);
+            let (transaction, view) =
+                (run.transaction, if lock { View::Newest } else { View::Snapshot });
+            let mut scan = transaction.scan(range, Direction::Forward, view).expecting(limit);
+            let mut rows = Vec::new();
+            while rows.len() < limit {
+                let mut page = take(&mut scan, limit - rows.len()).await?;
+                let (Some((first, _)), Some((last, _))) = (page.first(), page.last()) else {
+                    break;
+                };
+                if lock {
+                    // One lock on the page's range costs far less than one on each row.
+                    let (range, wait) = (spanning(first, last), Wait::For(run.settings.lock_wait));
+                    let locked = transaction.lock_range(range.clone(), Mode::Shared, wait);
+                    locked.await.map_err(store_error)?;
+                    let mut newest =
+                        transaction.scan(range, Direction::Forward, view).expecting(limit);
+                    page = take(&mut newest, limit - rows.len()).await?;
+                }
+                for (key, data) in page {
+                    rows.push(self.own().decode(key, &data, run)?);
+                }
             }
-        }
-        Ok(rows)
+            Ok(rows)
+        })
     }
 
     /// Returns up to `limit` rows of a table that nobody writes, in the order of a secondary
     /// index. `after` and the keys of the result are those of the index's entries.
-    pub async fn read_rows_by(
-        &self,
-        environment: Environment<'_>,
+    pub fn read_rows_by<'a>(
+        &'a self,
+        environment: Environment<'a>,
         index: IndexId,
-        after: Option<&[u8]>,
+        after: Option<&'a [u8]>,
         limit: usize,
-    ) -> Result<Vec<StoredRow>> {
-        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-        let (transaction, mut range) = (run.transaction, index_range(target.table().id, index));
-        if let Some(after) = after {
-            range.start = [after, &[0]].concat().into();
-        }
-        let mut scan = transaction.scan(range, Direction::Forward, View::Snapshot).expecting(limit);
-        let (mut entries, mut keys) = (Vec::new(), Vec::new());
-        while keys.len() < limit
-            && let Some((entry, value)) = scan.next().await.map_err(store_error)?
-        {
-            entries.push(entry);
-            keys.push(target.layout.decode_entry(&value)?.0);
-        }
-        let rows = transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
-        let decode = |(entry, data): (Bytes, Option<Bytes>)| {
-            let data = data.ok_or_else(|| target.layout.corrupt("an index entry has no row"))?;
-            target.decode(entry, &data, run)
-        };
-        entries.into_iter().zip(rows).map(decode).collect()
+    ) -> BoxFuture<'a, Result<Vec<StoredRow>>> {
+        Box::pin(async move {
+            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (transaction, mut range) = (run.transaction, index_range(target.table().id, index));
+            if let Some(after) = after {
+                range.start = [after, &[0]].concat().into();
+            }
+            let mut scan =
+                transaction.scan(range, Direction::Forward, View::Snapshot).expecting(limit);
+            let (mut entries, mut keys) = (Vec::new(), Vec::new());
+            while keys.len() < limit
+                && let Some((entry, value)) = scan.next().await.map_err(store_error)?
+            {
+                entries.push(entry);
+                keys.push(target.layout.decode_entry(&value)?.0);
+            }
+            let rows = transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
+            let decode = |(entry, data): (Bytes, Option<Bytes>)| {
+                let data =
+                    data.ok_or_else(|| target.layout.corrupt("an index entry has no row"))?;
+                target.decode(entry, &data, run)
+            };
+            entries.into_iter().zip(rows).map(decode).collect()
+        })
     }
 
     /// Adds the entries of locked rows to an index that is being built. It may be repeated.
-    pub async fn backfill(
-        &self,
-        environment: Environment<'_>,
+    pub fn backfill<'a>(
+        &'a self,
+        environment: Environment<'a>,
         index: IndexId,
-        rows: &[StoredRow],
-    ) -> Result<()> {
-        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-        let (layout, transaction) = (&target.layout, run.transaction);
-        if let Some(index) = layout.text_indexes.iter().find(|known| known.id == index) {
-            return postings::backfill(index, rows, run).await;
-        }
-        let index =
-            layout.indexes.iter().position(|known| known.id == index).filter(|&at| at != PRIMARY);
-        let index =
-            index.ok_or_else(|| Error::internal("the index to build is not in its table"))?;
-        let entries = target.entries(index, rows, run)?;
-        let unique = entries.iter().filter(|entry| entry.unique).map(|entry| entry.key.clone());
-        let (unique, wait) = (unique.collect::<Vec<Bytes>>(), Wait::For(run.settings.lock_wait));
-        let stored =
-            transaction.lock_and_get(&unique, Mode::Exclusive, wait).await.map_err(store_error)?;
-        let mut stored: std::collections::HashMap<Bytes, Locked> =
-            unique.into_iter().zip(stored).collect();
-        for (row, entry) in rows.iter().zip(entries) {
-            if let Some(known) = stored.get_mut(&entry.key)
-                && let Locked::Value(Some(other)) =
-                    std::mem::replace(known, Locked::Value(Some(entry.value.clone())))
-                && layout.decode_entry(&other)?.0 != row.key
-            {
-                return Err(duplicate_entry(target, index, &row.values, run));
+        rows: &'a [StoredRow],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (layout, transaction) = (&target.layout, run.transaction);
+            if let Some(index) = layout.text_indexes.iter().find(|known| known.id == index) {
+                return postings::backfill(index, rows, run).await;
             }
-            transaction.put(entry.key, entry.value).map_err(store_error)?;
-        }
-        Ok(())
+            let index = layout
+                .indexes
+                .iter()
+                .position(|known| known.id == index)
+                .filter(|&at| at != PRIMARY);
+            let index =
+                index.ok_or_else(|| Error::internal("the index to build is not in its table"))?;
+            let entries = target.entries(index, rows, run)?;
+            let unique = entries.iter().filter(|entry| entry.unique).map(|entry| entry.key.clone());
+            let (unique, wait) =
+                (unique.collect::<Vec<Bytes>>(), Wait::For(run.settings.lock_wait));
+            let stored = transaction
+                .lock_and_get(&unique, Mode::Exclusive, wait)
+                .await
+                .map_err(store_error)?;
+            let mut stored: std::collections::HashMap<Bytes, Locked> =
+                unique.into_iter().zip(stored).collect();
+            for (row, entry) in rows.iter().zip(entries) {
+                if let Some(known) = stored.get_mut(&entry.key)
+                    && let Locked::Value(Some(other)) =
+                        std::mem::replace(known, Locked::Value(Some(entry.value.clone())))
+                    && layout.decode_entry(&other)?.0 != row.key
+                {
+                    return Err(duplicate_entry(target, index, &row.values, run));
+                }
+                transaction.put(entry.key, entry.value).map_err(store_error)?;
+            }
+            Ok(())
+        })
     }
 
     /// Checks existing rows against the table's partitions and its NOT NULL, CHECK and foreign key
     /// constraints.
-    pub async fn validate(&self, environment: Environment<'_>, rows: &[StoredRow]) -> Result<()> {
-        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-        let mut images = Vec::new();
-        for mut row in rows.iter().cloned() {
-            let mut columns = target.table().columns.iter().zip(&row.values);
-            if columns.any(|(column, value)| value.is_null() && !column.ty.nullable) {
-                return Err(Error::new(1138, "Invalid use of NULL value"));
+    pub fn validate<'a>(
+        &'a self,
+        environment: Environment<'a>,
+        rows: &'a [StoredRow],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let mut images = Vec::new();
+            for mut row in rows.iter().cloned() {
+                let mut columns = target.table().columns.iter().zip(&row.values);
+                if columns.any(|(column, value)| value.is_null() && !column.ty.nullable) {
+                    return Err(Error::new(1138, "Invalid use of NULL value"));
+                }
+                target.check(&mut row.values, run)?;
+                target.check_partition(&row.values)?;
+                images.push(Image::new(target, row, run)?);
             }
-            target.check(&mut row.values, run)?;
-            target.check_partition(&row.values)?;
-            images.push(Image::new(target, row, run)?);
-        }
-        if run.settings.foreign_key_checks {
-            let changes: Vec<_> =
-                images.iter().map(|new| Change { old: None, new: Some(new) }).collect();
-            let mut editor = Editor::new(self);
-            foreign::find_parents(&mut editor, target, &changes, run).await?;
-            for change in changes {
-                foreign::check_parents(&mut editor, target, change, run).await?;
+            if run.settings.foreign_key_checks {
+                let changes: Vec<_> =
+                    images.iter().map(|new| Change { old: None, new: Some(new) }).collect();
+                let mut editor = Editor::new(self);
+                foreign::find_parents(&mut editor, target, &changes, run).await?;
+                for change in changes {
+                    foreign::check_parents(&mut editor, target, change, run).await?;
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Compares every public index with the rows of the snapshot, and returns the differences. The
     /// transaction must have no writes.
-    pub async fn verify(&self, environment: Environment<'_>) -> Result<Vec<String>> {
-        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-        let (layout, transaction) = (&target.layout, run.transaction);
-        let public =
-            (1..layout.indexes.len()).filter(|&at| layout.indexes[at].state == IndexState::Public);
-        let (public, mut faults, mut row_count) = (public.collect::<Vec<_>>(), Vec::new(), 0);
-        let searched = layout.text_indexes.iter().filter(|it| it.state == IndexState::Public);
-        let mut audits = Vec::from_iter(searched.map(Audit::new));
-        let mut scan = self.scan_index(PRIMARY, run);
-        while faults.len() < FAULTS_MAX {
-            run.session.check_cancelled()?;
-            let page = scan.next_page().await.map_err(store_error)?;
-            if page.is_empty() {
-                break;
-            }
-            row_count += page.len();
-            let rows = page.into_iter().map(|(key, data)| target.decode(key, &data, run));
-            let rows = rows.collect::<Result<Vec<_>>>()?;
-            for audit in &mut audits {
-                audit.check(&rows, run).await?;
-            }
-            for &index in &public {
-                let entries = target.entries(index, &rows, run)?.into_iter();
-                let (keys, values): (Vec<_>, Vec<_>) =
-                    entries.map(|e| (e.key, Some(e.value))).unzip();
-                let stored =
-                    transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
-                let wrong = values.iter().zip(&stored).filter(|(a, b)| a != b).count();
-                if wrong > 0 {
-                    let name = &layout.indexes[index].name;
-                    faults.push(format!("Index '{name}' lacks the entries of {wrong} rows"));
+    pub fn verify<'a>(
+        &'a self,
+        environment: Environment<'a>,
+    ) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (layout, transaction) = (&target.layout, run.transaction);
+            let public = (1..layout.indexes.len())
+                .filter(|&at| layout.indexes[at].state == IndexState::Public);
+            let (public, mut faults, mut row_count) = (public.collect::<Vec<_>>(), Vec::new(), 0);
+            let searched = layout.text_indexes.iter().filter(|it| it.state == IndexState::Public);
+            let mut audits = Vec::from_iter(searched.map(Audit::new));
+            let mut scan = self.scan_index(PRIMARY, run);
+            while faults.len() < FAULTS_MAX {
+                run.session.check_cancelled()?;
+                let page = scan.next_page().await.map_err(store_error)?;
+                if page.is_empty() {
+                    break;
+                }
+                row_count += page.len();
+                let rows = page.into_iter().map(|(key, data)| target.decode(key, &data, run));
+                let rows = rows.collect::<Result<Vec<_>>>()?;
+                for audit in &mut audits {
+                    audit.check(&rows, run).await?;
+                }
+                for &index in &public {
+                    let entries = target.entries(index, &rows, run)?.into_iter();
+                    let (keys, values): (Vec<_>, Vec<_>) =
+                        entries.map(|e| (e.key, Some(e.value))).unzip();
+                    let stored =
+                        transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
+                    let wrong = values.iter().zip(&stored).filter(|(a, b)| a != b).count();
+                    if wrong > 0 {
+                        let name = &layout.indexes[index].name;
+                        faults.push(format!("Index '{name}' lacks the entries of {wrong} rows"));
+                    }
                 }
             }
-        }
-        for index in public.into_iter().filter(|_| faults.is_empty()).collect::<Vec<_>>() {
-            let (count, name) =
-                (self.count_entries(index, run).await?, &layout.indexes[index].name);
-            if count != row_count as u64 {
-                faults.push(format!("Index '{name}' has {count} entries for {row_count} rows"));
+            for index in public.into_iter().filter(|_| faults.is_empty()).collect::<Vec<_>>() {
+                let (count, name) =
+                    (self.count_entries(index, run).await?, &layout.indexes[index].name);
+                if count != row_count as u64 {
+                    faults.push(format!("Index '{name}' has {count} entries for {row_count} rows"));
+                }
             }
-        }
-        for audit in audits.into_iter().take(if faults.len() < FAULTS_MAX { usize::MAX } else { 0 })
-        {
-            faults.extend(audit.finish(run).await?);
-        }
-        let has_faults = !faults.is_empty();
-        for index in layout.indexes.iter().filter(|index| index.is_outdated && has_faults) {
-            faults.push(format!(
+            for audit in
+                audits.into_iter().take(if faults.len() < FAULTS_MAX { usize::MAX } else { 0 })
+            {
+                faults.extend(audit.finish(run).await?);
+            }
+            let has_faults = !faults.is_empty();
+            for index in layout.indexes.iter().filter(|index| index.is_outdated && has_faults) {
+                faults.push(format!(
                 "Index '{}' is from an earlier version. It is repaired once all nodes are up and \
                  upgraded, unless it is unique and rows have equal values, which the log names",
                 index.name
             ));
-        }
-        Ok(faults)
+            }
+            Ok(faults)
+        })
     }
 
     fn scan_index(&self, index: usize, run: &Run<'_>) -> sql_store::Scan {

@@ -10,6 +10,7 @@
 //! A copy usually has the key of its original. Where it does not, both keys are recorded.
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use sql_store::{Direction, KeyRange, Locked, Mode, View, Wait};
 use sql_types::Result;
 
@@ -37,123 +38,147 @@ pub struct ChangedRows {
 impl TableWriter {
     /// Takes up to `limit` rows of this table out of a range of its change log. They cannot change
     /// until the transaction ends.
-    pub async fn take_changed(
-        &self,
-        environment: Environment<'_>,
+    pub fn take_changed<'a>(
+        &'a self,
+        environment: Environment<'a>,
         range: KeyRange,
         limit: usize,
         wait: Wait,
-    ) -> Result<ChangedRows> {
-        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-        let transaction = run.transaction;
-        let mut scan = transaction.scan(range, Direction::Forward, View::Newest).expecting(limit);
-        let noted = Vec::from_iter(take(&mut scan, limit).await?.into_iter().map(|(key, _)| key));
-        let mut changed = ChangedRows { last: noted.last().cloned(), ..ChangedRows::default() };
-        let locked = transaction.lock_and_get(&noted, Mode::Exclusive, wait).await;
-        for (key, locked) in noted.into_iter().zip(locked.map_err(store_error)?) {
-            if let Locked::Value(Some(_)) = locked {
-                changed.keys.push(moved_key(&key, target.table().id, IndexId::PRIMARY));
-                transaction.delete(key).map_err(store_error)?;
+    ) -> BoxFuture<'a, Result<ChangedRows>> {
+        Box::pin(async move {
+            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let transaction = run.transaction;
+            let mut scan =
+                transaction.scan(range, Direction::Forward, View::Newest).expecting(limit);
+            let noted =
+                Vec::from_iter(take(&mut scan, limit).await?.into_iter().map(|(key, _)| key));
+            let mut changed = ChangedRows { last: noted.last().cloned(), ..ChangedRows::default() };
+            let locked = transaction.lock_and_get(&noted, Mode::Exclusive, wait).await;
+            for (key, locked) in noted.into_iter().zip(locked.map_err(store_error)?) {
+                if let Locked::Value(Some(_)) = locked {
+                    changed.keys.push(moved_key(&key, target.table().id, IndexId::PRIMARY));
+                    transaction.delete(key).map_err(store_error)?;
+                }
             }
-        }
-        for (key, data) in changed.keys.iter().zip(newest(&changed.keys, run).await?) {
-            changed.rows.extend(data.map(|it| target.decode(key.clone(), &it, run)).transpose()?);
-        }
-        Ok(changed)
+            for (key, data) in changed.keys.iter().zip(newest(&changed.keys, run).await?) {
+                changed
+                    .rows
+                    .extend(data.map(|it| target.decode(key.clone(), &it, run)).transpose()?);
+            }
+            Ok(changed)
+        })
     }
 
     /// Makes whole and valid rows from values for `columns`, as [`TableWriter::insert`] does, but
     /// generates no ids.
-    pub async fn complete_rows(
-        &self,
-        environment: Environment<'_>,
-        columns: &[usize],
-        rows: &mut [StoredRow],
+    pub fn complete_rows<'a>(
+        &'a self,
+        environment: Environment<'a>,
+        columns: &'a [usize],
+        rows: &'a mut [StoredRow],
         first_row: u64,
-    ) -> Result<()> {
-        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-        for (number, row) in (first_row..).zip(rows) {
-            let place = Place { number, refuses_null: false };
-            let given =
-                target.convert_row(columns, std::mem::take(&mut row.values), &[], place, run)?;
-            row.values = target.complete(given, place, run).await?;
-            target.check(&mut row.values, run)?;
-            run.pause().await?;
-        }
-        Ok(())
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            for (number, row) in (first_row..).zip(rows) {
+                let place = Place { number, refuses_null: false };
+                let given = target.convert_row(
+                    columns,
+                    std::mem::take(&mut row.values),
+                    &[],
+                    place,
+                    run,
+                )?;
+                row.values = target.complete(given, place, run).await?;
+                target.check(&mut row.values, run)?;
+                run.pause().await?;
+            }
+            Ok(())
+        })
     }
 
     /// Adds whole rows to this table, which is a copy. They have the keys of their originals, which
     /// are row ids if `has_row_ids`.
-    pub async fn add_copies(
-        &self,
-        environment: Environment<'_>,
+    pub fn add_copies<'a>(
+        &'a self,
+        environment: Environment<'a>,
         rows: Vec<StoredRow>,
         has_row_ids: bool,
-    ) -> Result<()> {
-        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-        let (id, mut new_ids) = (target.table().id, None);
-        if target.layout.has_row_ids() && !has_row_ids && !rows.is_empty() {
-            let first = run.transaction.next_ids(&row_id_counter(id), rows.len() as u64).await;
-            new_ids = Some(first.map_err(store_error)?..);
-        }
-        let mut copies = Vec::with_capacity(rows.len());
-        for StoredRow { key, values } in rows {
-            let same_key = moved_key(&key, id, IndexId::PRIMARY);
-            let new_id = new_ids.as_mut().and_then(Iterator::next);
-            let row_id_key = new_id.map(|it| target.layout.row_id_key(it));
-            let image =
-                Image::of_values(target, values, row_id_key.as_ref().unwrap_or(&same_key), run)?;
-            copies.push((same_key, image));
-        }
-        let changes = copies.iter().map(|(_, new)| Change { old: None, new: Some(new) });
-        let mut editor = Editor::new(self);
-        editor.prepare(OWN, &Vec::from_iter(changes), run).await?;
-        for (original, copy) in &copies {
-            let change = Change { old: None, new: Some(copy) };
-            if editor.insert_prepared(copy, run)? {
-                run.pause().await?;
-            } else {
-                while let Some((index, other)) = editor.duplicate(OWN, change, run).await? {
-                    if !self.remove_if_stale(&mut editor, &other, run).await? {
-                        return Err(duplicate_entry(target, index, &copy.row.values, run));
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (id, mut new_ids) = (target.table().id, None);
+            if target.layout.has_row_ids() && !has_row_ids && !rows.is_empty() {
+                let first = run.transaction.next_ids(&row_id_counter(id), rows.len() as u64).await;
+                new_ids = Some(first.map_err(store_error)?..);
+            }
+            let mut copies = Vec::with_capacity(rows.len());
+            for StoredRow { key, values } in rows {
+                let same_key = moved_key(&key, id, IndexId::PRIMARY);
+                let new_id = new_ids.as_mut().and_then(Iterator::next);
+                let row_id_key = new_id.map(|it| target.layout.row_id_key(it));
+                let image = Image::of_values(
+                    target,
+                    values,
+                    row_id_key.as_ref().unwrap_or(&same_key),
+                    run,
+                )?;
+                copies.push((same_key, image));
+            }
+            let changes = copies.iter().map(|(_, new)| Change { old: None, new: Some(new) });
+            let mut editor = Editor::new(self);
+            editor.prepare(OWN, &Vec::from_iter(changes), run).await?;
+            for (original, copy) in &copies {
+                let change = Change { old: None, new: Some(copy) };
+                if editor.insert_prepared(copy, run)? {
+                    run.pause().await?;
+                } else {
+                    while let Some((index, other)) = editor.duplicate(OWN, change, run).await? {
+                        if !self.remove_if_stale(&mut editor, &other, run).await? {
+                            return Err(duplicate_entry(target, index, &copy.row.values, run));
+                        }
                     }
+                    editor.commit_row(change, false, run).await?;
                 }
-                editor.commit_row(change, false, run).await?;
+                if copy.row.key != *original {
+                    let [forth, back] = key_records(id, original, &copy.row.key);
+                    run.transaction.put(forth, copy.row.key.clone()).map_err(store_error)?;
+                    run.transaction.put(back, original.clone()).map_err(store_error)?;
+                }
             }
-            if copy.row.key != *original {
-                let [forth, back] = key_records(id, original, &copy.row.key);
-                run.transaction.put(forth, copy.row.key.clone()).map_err(store_error)?;
-                run.transaction.put(back, original.clone()).map_err(store_error)?;
-            }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Removes from this table the copies that the rows with these keys have.
-    pub async fn remove_copies(
-        &self,
-        environment: Environment<'_>,
-        originals: &[Bytes],
-    ) -> Result<()> {
-        let (run, id) = (&mut Run::new(environment, &[], 0), self.own().table().id);
-        let records = Vec::from_iter(originals.iter().flat_map(|key| key_records(id, key, key)));
-        let (records, mut pairs) = (newest(&records, run).await?, Vec::new());
-        for (original, records) in originals.iter().zip(records.as_chunks().0) {
-            let original = moved_key(original, id, IndexId::PRIMARY);
-            match records {
-                [Some(copy), _] => pairs.push((original, copy.clone())),
-                [None, None] => pairs.push((original.clone(), original)),
-                // The row has no copy, and that of another row has its key.
-                [None, Some(_)] => {}
+    pub fn remove_copies<'a>(
+        &'a self,
+        environment: Environment<'a>,
+        originals: &'a [Bytes],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (run, id) = (&mut Run::new(environment, &[], 0), self.own().table().id);
+            let records =
+                Vec::from_iter(originals.iter().flat_map(|key| key_records(id, key, key)));
+            let (records, mut pairs) = (newest(&records, run).await?, Vec::new());
+            for (original, records) in originals.iter().zip(records.as_chunks().0) {
+                let original = moved_key(original, id, IndexId::PRIMARY);
+                match records {
+                    [Some(copy), _] => pairs.push((original, copy.clone())),
+                    [None, None] => pairs.push((original.clone(), original)),
+                    // The row has no copy, and that of another row has its key.
+                    [None, Some(_)] => {}
+                }
             }
-        }
-        let mut editor = Editor::new(self);
-        editor.prefetch(&Vec::from_iter(pairs.iter().map(|(_, copy)| copy.clone())), run).await?;
-        for (original, copy) in &pairs {
-            self.remove_copy(&mut editor, original, copy, run).await?;
-        }
-        Ok(())
+            let mut editor = Editor::new(self);
+            editor
+                .prefetch(&Vec::from_iter(pairs.iter().map(|(_, copy)| copy.clone())), run)
+                .await?;
+            for (original, copy) in &pairs {
+                self.remove_copy(&mut editor, original, copy, run).await?;
+            }
+            Ok(())
+        })
     }
 
     /// Removes a copy if its original has changed since, and returns whether it did.

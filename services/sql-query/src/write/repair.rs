@@ -4,6 +4,7 @@
 //! entries that are wrong in it are locked and read again.
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use sql_store::{Direction, Mode, View, Wait};
 use sql_types::{Error, Result};
 
@@ -17,40 +18,45 @@ use crate::session::Environment;
 impl TableWriter {
     /// Looks at up to `limit` entries after the key `after`, and deletes those that no row has.
     /// Returns the key of the last one, or `None` at the end of the index.
-    pub async fn remove_stale_entries(
-        &self,
-        environment: Environment<'_>,
+    pub fn remove_stale_entries<'a>(
+        &'a self,
+        environment: Environment<'a>,
         index: IndexId,
-        after: Option<&[u8]>,
+        after: Option<&'a [u8]>,
         limit: usize,
-    ) -> Result<Option<Bytes>> {
-        let run = &mut Run::new(environment, &[], 0);
-        let (transaction, mut range) = (run.transaction, index_range(self.own().table().id, index));
-        if let Some(after) = after {
-            range.start = [after, &[0]].concat().into();
-        }
-        let mut scan = transaction.scan(range, Direction::Forward, View::Snapshot).expecting(limit);
-        let mut entries = Vec::new();
-        while entries.len() < limit
-            && let Some(entry) = scan.next().await.map_err(store_error)?
-        {
-            entries.push(entry);
-        }
-        let last = entries.last().map(|(key, _)| key.clone());
-        let suspects = self.stale_among(index, entries, View::Snapshot, run).await?;
-        if suspects.is_empty() {
-            return Ok(last);
-        }
-        // A writer that gives a row one of these keys must lock it too.
-        let wait = Wait::For(run.settings.lock_wait);
-        transaction.lock(&suspects, Mode::Exclusive, wait).await.map_err(store_error)?;
-        let values = transaction.get_many(&suspects, View::Newest).await.map_err(store_error)?;
-        let entries = suspects.into_iter().zip(values);
-        let entries: Vec<_> = entries.filter_map(|(key, value)| Some((key, value?))).collect();
-        for key in self.stale_among(index, entries, View::Newest, run).await? {
-            transaction.delete(key).map_err(store_error)?;
-        }
-        Ok(last)
+    ) -> BoxFuture<'a, Result<Option<Bytes>>> {
+        Box::pin(async move {
+            let run = &mut Run::new(environment, &[], 0);
+            let (transaction, mut range) =
+                (run.transaction, index_range(self.own().table().id, index));
+            if let Some(after) = after {
+                range.start = [after, &[0]].concat().into();
+            }
+            let mut scan =
+                transaction.scan(range, Direction::Forward, View::Snapshot).expecting(limit);
+            let mut entries = Vec::new();
+            while entries.len() < limit
+                && let Some(entry) = scan.next().await.map_err(store_error)?
+            {
+                entries.push(entry);
+            }
+            let last = entries.last().map(|(key, _)| key.clone());
+            let suspects = self.stale_among(index, entries, View::Snapshot, run).await?;
+            if suspects.is_empty() {
+                return Ok(last);
+            }
+            // A writer that gives a row one of these keys must lock it too.
+            let wait = Wait::For(run.settings.lock_wait);
+            transaction.lock(&suspects, Mode::Exclusive, wait).await.map_err(store_error)?;
+            let values =
+                transaction.get_many(&suspects, View::Newest).await.map_err(store_error)?;
+            let entries = suspects.into_iter().zip(values);
+            let entries: Vec<_> = entries.filter_map(|(key, value)| Some((key, value?))).collect();
+            for key in self.stale_among(index, entries, View::Newest, run).await? {
+                transaction.delete(key).map_err(store_error)?;
+            }
+            Ok(last)
+        })
     }
 
     /// Returns the keys of the entries whose rows are gone or belong under another key.
@@ -78,30 +84,33 @@ impl TableWriter {
 
     /// Locks those of the snapshot's `rows` that lack their entry, and returns their newest
     /// versions for [`TableWriter::backfill`].
-    pub async fn lock_unindexed(
-        &self,
-        environment: Environment<'_>,
+    pub fn lock_unindexed<'a>(
+        &'a self,
+        environment: Environment<'a>,
         index: IndexId,
-        rows: &[StoredRow],
-    ) -> Result<Vec<StoredRow>> {
-        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-        let (transaction, index) = (run.transaction, self.position_of(index)?);
-        let (mut keys, mut values) = (Vec::new(), Vec::new());
-        for entry in target.entries(index, rows, run)? {
-            keys.push(entry.key);
-            values.push(Some(entry.value));
-        }
-        let stored = transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
-        let wrong = (0..rows.len()).filter(|&at| stored[at] != values[at]);
-        let keys: Vec<Bytes> = wrong.map(|at| rows[at].key.clone()).collect();
-        if keys.is_empty() {
-            return Ok(Vec::new());
-        }
-        let wait = Wait::For(run.settings.lock_wait);
-        transaction.lock(&keys, Mode::Shared, wait).await.map_err(store_error)?;
-        let newest = transaction.get_many(&keys, View::Newest).await.map_err(store_error)?;
-        let existing = keys.into_iter().zip(newest).filter_map(|(key, data)| Some((key, data?)));
-        existing.map(|(key, data)| target.decode(key, &data, run)).collect()
+        rows: &'a [StoredRow],
+    ) -> BoxFuture<'a, Result<Vec<StoredRow>>> {
+        Box::pin(async move {
+            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (transaction, index) = (run.transaction, self.position_of(index)?);
+            let (mut keys, mut values) = (Vec::new(), Vec::new());
+            for entry in target.entries(index, rows, run)? {
+                keys.push(entry.key);
+                values.push(Some(entry.value));
+            }
+            let stored = transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
+            let wrong = (0..rows.len()).filter(|&at| stored[at] != values[at]);
+            let keys: Vec<Bytes> = wrong.map(|at| rows[at].key.clone()).collect();
+            if keys.is_empty() {
+                return Ok(Vec::new());
+            }
+            let wait = Wait::For(run.settings.lock_wait);
+            transaction.lock(&keys, Mode::Shared, wait).await.map_err(store_error)?;
+            let newest = transaction.get_many(&keys, View::Newest).await.map_err(store_error)?;
+            let existing =
+                keys.into_iter().zip(newest).filter_map(|(key, data)| Some((key, data?)));
+            existing.map(|(key, data)| target.decode(key, &data, run)).collect()
+        })
     }
 
     fn position_of(&self, index: IndexId) -> Result<usize> {

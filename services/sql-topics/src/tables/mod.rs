@@ -28,6 +28,7 @@ use crate::delivery::Delivery;
 use crate::locked;
 use errors::{schema_error, topic_error};
 use futures_util::future::BoxFuture;
+use handle::Pending;
 use schemas::Decoder;
 use sql_query::schema::{Table, TableKind};
 use sql_types::{Error, Result};
@@ -70,30 +71,37 @@ impl Tables {
     }
 
     /// The table of a topic, if that exists. Its schema was the newest at most `age` ago.
-    pub async fn load(&self, topic: &str, age: Duration) -> Result<Option<Arc<Table>>> {
-        let topics = self.delivery.topics();
-        match topics.catalog().cached(topic).await {
-            Err(topics::Error::NoSuchTopic(_)) => {
-                locked(&self.known).remove(topic);
-                return Ok(None);
+    pub fn load<'a>(
+        &'a self,
+        topic: &'a str,
+        age: Duration,
+    ) -> Pending<'a, Result<Option<Arc<Table>>>> {
+        Box::pin(async move {
+            let topics = self.delivery.topics();
+            match topics.catalog().cached(topic).await {
+                Err(topics::Error::NoSuchTopic(_)) => {
+                    locked(&self.known).remove(topic);
+                    return Ok(None);
+                }
+                found => drop(found.map_err(topic_error)?),
             }
-            found => drop(found.map_err(topic_error)?),
-        }
-        let (now, known) = (topics.database().now(), locked(&self.known).get(topic).cloned());
-        if let Some((table, _)) = known.as_ref().filter(|(_, read_at)| now < *read_at + age) {
-            return Ok(Some(Arc::clone(table)));
-        }
-        let schema = self.decoder.newest(&format!("{topic}-value")).await.map_err(schema_error)?;
-        let table = match known.filter(|(table, _)| table.kind == TableKind::Topic { schema }) {
-            Some((unchanged, _)) => unchanged,
-            None => definition::topic_table(topic, schema, &self.fields(schema).await?),
-        };
-        let mut known = locked(&self.known);
-        if known.len() >= KNOWN_MAX {
-            known.clear();
-        }
-        known.insert(topic.to_owned(), (Arc::clone(&table), now));
-        Ok(Some(table))
+            let (now, known) = (topics.database().now(), locked(&self.known).get(topic).cloned());
+            if let Some((table, _)) = known.as_ref().filter(|(_, read_at)| now < *read_at + age) {
+                return Ok(Some(Arc::clone(table)));
+            }
+            let schema =
+                self.decoder.newest(&format!("{topic}-value")).await.map_err(schema_error)?;
+            let table = match known.filter(|(table, _)| table.kind == TableKind::Topic { schema }) {
+                Some((unchanged, _)) => unchanged,
+                None => definition::topic_table(topic, schema, &self.fields(schema).await?),
+            };
+            let mut known = locked(&self.known);
+            if known.len() >= KNOWN_MAX {
+                known.clear();
+            }
+            known.insert(topic.to_owned(), (Arc::clone(&table), now));
+            Ok(Some(table))
+        })
     }
 
     /// The names of all topics.

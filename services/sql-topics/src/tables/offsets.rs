@@ -7,6 +7,7 @@ use super::client::Client;
 use super::errors::{refused, topic_error};
 use crate::delivery::Delivery;
 use bytes::Bytes;
+use handle::Pending;
 use handle::db::log::LogId;
 use sql_query::store_error;
 use sql_store::{Transaction, View};
@@ -24,40 +25,43 @@ struct Row<'a> {
     offset: i64,
 }
 
-pub async fn change(
-    client: &Client,
-    txn: &Transaction,
-    before: Option<&[Value]>,
-    after: Option<&[Value]>,
-) -> Result<()> {
-    let (before, after) = (before.map(Row::of).transpose()?, after.map(Row::of).transpose()?);
-    for row in before.iter().chain(&after) {
-        client.authorize(&GROUP, row.group)?;
-    }
-    client.tables.require_enabled().await?;
-    let mut topic_id = None;
-    if let Some(old) = &before {
-        let log = old.stored_log(txn).await?;
-        let log = log.ok_or_else(|| Error::internal("the topic of an offset is not recorded"))?;
-        topic_id = after.as_ref().filter(|new| new.topic == old.topic).map(|_| log.set);
-        if after.as_ref().is_none_or(|new| new.key() != old.key()) {
-            txn.delete(old.key()).map_err(store_error)?;
-            Delivery::send_offset(txn, old.group, log, None).map_err(store_error)?;
+pub fn change<'a>(
+    client: &'a Client,
+    txn: &'a Transaction,
+    before: Option<&'a [Value]>,
+    after: Option<&'a [Value]>,
+) -> Pending<'a, Result<()>> {
+    Box::pin(async move {
+        let (before, after) = (before.map(Row::of).transpose()?, after.map(Row::of).transpose()?);
+        for row in before.iter().chain(&after) {
+            client.authorize(&GROUP, row.group)?;
         }
-    }
-    match after {
-        Some(new) => {
-            let log = current_log(client, &new).await?;
-            if topic_id.is_some_and(|id| id != log.set) {
-                return Err(outdated(&new));
-            } else if before.is_none_or(|old| old.key() != new.key()) {
-                let value = [&[FORMAT][..], &log.key()[..]].concat();
-                txn.put(new.key(), value.into()).map_err(store_error)?;
+        client.tables.require_enabled().await?;
+        let mut topic_id = None;
+        if let Some(old) = &before {
+            let log = old.stored_log(txn).await?;
+            let log =
+                log.ok_or_else(|| Error::internal("the topic of an offset is not recorded"))?;
+            topic_id = after.as_ref().filter(|new| new.topic == old.topic).map(|_| log.set);
+            if after.as_ref().is_none_or(|new| new.key() != old.key()) {
+                txn.delete(old.key()).map_err(store_error)?;
+                Delivery::send_offset(txn, old.group, log, None).map_err(store_error)?;
             }
-            Delivery::send_offset(txn, new.group, log, Some(new.offset)).map_err(store_error)
         }
-        None => Ok(()),
-    }
+        match after {
+            Some(new) => {
+                let log = current_log(client, &new).await?;
+                if topic_id.is_some_and(|id| id != log.set) {
+                    return Err(outdated(&new));
+                } else if before.is_none_or(|old| old.key() != new.key()) {
+                    let value = [&[FORMAT][..], &log.key()[..]].concat();
+                    txn.put(new.key(), value.into()).map_err(store_error)?;
+                }
+                Delivery::send_offset(txn, new.group, log, Some(new.offset)).map_err(store_error)
+            }
+            None => Ok(()),
+        }
+    })
 }
 
 /// Fails if the stored row with this key is of an earlier topic than the one that has its name.

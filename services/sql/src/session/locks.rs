@@ -108,7 +108,7 @@ impl Locks {
     pub async fn unlock_named_tables(&mut self) {
         if let Some(txn) = self.unmark.take() {
             // If this fails, the marks stay until the tables are locked again.
-            let _ = Box::pin(txn.commit()).await;
+            let _ = txn.commit().await;
         }
         if let Some((txn, _)) = self.tables.take() {
             txn.rollback().await;

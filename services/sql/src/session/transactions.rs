@@ -291,9 +291,9 @@ impl Transactions {
             Parts::Autocommit => {
                 self.open = None;
                 if result.is_ok() {
-                    Box::pin(txn.commit()).await.map_err(store_error)?;
+                    txn.commit().await.map_err(store_error)?;
                 } else {
-                    Box::pin(txn.rollback()).await;
+                    txn.rollback().await;
                 }
             }
             Parts::Since(savepoint) if result.is_err() => txn.rollback_to(savepoint),

@@ -44,6 +44,7 @@ pub(crate) use snapshot::Snapshot;
 use crate::quota::{self, Stored};
 use crate::records::{Batch, BatchError, Compression, Record};
 use crate::{Error, Partition, Result, Topic, Topics};
+use handle::Pending;
 use handle::db::{self, Database, Range, Transaction, Version};
 use recent::Recent;
 use rows::{Clock, Timer};
@@ -139,17 +140,19 @@ impl Held {
     }
 
     /// Stores a message until `due_ms`, unless its id is known.
-    pub async fn delay(
-        &self,
-        to: &Partition,
+    pub fn delay<'a>(
+        &'a self,
+        to: &'a Partition,
         id: u128,
-        record: &Record,
+        record: &'a Record,
         due_ms: u64,
-    ) -> Result<()> {
-        let stored_ms = self.topics.now_ms().await?;
-        let waiting = waiting(to, id, State::Delayed, stored_ms, due_ms.max(stored_ms));
-        self.charge(to, || Ok(stored_size(record))).await?;
-        self.store(to, vec![(waiting, record)]).await.map(drop)
+    ) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            let stored_ms = self.topics.now_ms().await?;
+            let waiting = waiting(to, id, State::Delayed, stored_ms, due_ms.max(stored_ms));
+            self.charge(to, || Ok(stored_size(record))).await?;
+            self.store(to, vec![(waiting, record)]).await.map(drop)
+        })
     }
 
     /// Stores a message unless its id is known, and waits until its place in the partition is fixed.
@@ -170,121 +173,142 @@ impl Held {
 
     /// Stores a Kafka batch for a topic of the type `delay`. Each record waits as long as its
     /// header says. The records of an idempotent producer's repeated batch are stored once.
-    pub async fn delay_batch(&self, to: &Partition, batch: &Batch) -> Result<()> {
-        if batch.is_transactional() {
-            let why = "a topic of the type delay takes no transactions";
-            return Err(BatchError::Invalid(why.into()).into());
-        }
-        to.admit(batch).await?;
-        let now_ms = self.topics.now_ms().await?;
-        let origin = match batch.producer() {
-            Some(by) => format!("{} {} {} {}", to.index(), by.id, by.epoch, by.sequence),
-            None => self.random_id().to_string(),
-        };
-        // With the index in their low bits, records that are due together keep their order.
-        let first_id = Held::id_of(&[origin.as_bytes()]) << 32;
-        for record in batch.records(0)? {
-            due_ms(&record?, now_ms)?;
-        }
-        self.charge(to, || batch.records(0)?.map(|record| Ok(stored_size(&record?))).sum()).await?;
-        let mut records = batch.records(0)?;
-        loop {
-            let some = records.by_ref().take(MESSAGES_PER_COMMIT);
-            let some: Vec<Record> = some.collect::<std::result::Result<_, _>>()?;
-            let mut messages = Vec::new();
-            for record in &some {
-                let (id, due_ms) = (first_id | u128::from(record.offset), due_ms(record, now_ms)?);
-                messages.push((waiting(to, id, State::Delayed, now_ms, due_ms), record));
+    pub fn delay_batch<'a>(
+        &'a self,
+        to: &'a Partition,
+        batch: &'a Batch,
+    ) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            if batch.is_transactional() {
+                let why = "a topic of the type delay takes no transactions";
+                return Err(BatchError::Invalid(why.into()).into());
             }
-            if messages.is_empty() {
-                return Ok(());
+            to.admit(batch).await?;
+            let now_ms = self.topics.now_ms().await?;
+            let origin = match batch.producer() {
+                Some(by) => format!("{} {} {} {}", to.index(), by.id, by.epoch, by.sequence),
+                None => self.random_id().to_string(),
+            };
+            // With the index in their low bits, records that are due together keep their order.
+            let first_id = Held::id_of(&[origin.as_bytes()]) << 32;
+            for record in batch.records(0)? {
+                due_ms(&record?, now_ms)?;
             }
-            self.store(to, messages).await?;
-        }
+            self.charge(to, || batch.records(0)?.map(|record| Ok(stored_size(&record?))).sum())
+                .await?;
+            let mut records = batch.records(0)?;
+            loop {
+                let some = records.by_ref().take(MESSAGES_PER_COMMIT);
+                let some: Vec<Record> = some.collect::<std::result::Result<_, _>>()?;
+                let mut messages = Vec::new();
+                for record in &some {
+                    let (id, due_ms) =
+                        (first_id | u128::from(record.offset), due_ms(record, now_ms)?);
+                    messages.push((waiting(to, id, State::Delayed, now_ms, due_ms), record));
+                }
+                if messages.is_empty() {
+                    return Ok(());
+                }
+                self.store(to, messages).await?;
+            }
+        })
     }
 
     /// Stores a half message, unless its id is known. Its first check comes after `wait_ms`. If the
     /// id was rolled back, the outcome says so, and the producer must not commit its own
     /// transaction.
-    pub async fn prepare(
-        &self,
-        to: &Partition,
+    pub fn prepare<'a>(
+        &'a self,
+        to: &'a Partition,
         id: u128,
-        record: &Record,
+        record: &'a Record,
         wait_ms: u64,
-        check_url: &str,
-    ) -> Result<Outcome> {
-        let now_ms = self.topics.now_ms().await?;
-        let half = waiting(to, id, State::Half, now_ms, now_ms.saturating_add(wait_ms));
-        self.charge(to, || Ok(stored_size(record))).await?;
-        self.store(to, vec![(Waiting { check_url: check_url.into(), ..half }, record)]).await
+        check_url: &'a str,
+    ) -> Pending<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let now_ms = self.topics.now_ms().await?;
+            let half = waiting(to, id, State::Half, now_ms, now_ms.saturating_add(wait_ms));
+            self.charge(to, || Ok(stored_size(record))).await?;
+            self.store(to, vec![(Waiting { check_url: check_url.into(), ..half }, record)]).await
+        })
     }
 
     /// Decides a message. For a delayed one, a rollback recalls it and a commit releases it now.
-    pub async fn decide(&self, topic: &Topic, id: u128, decision: Decision) -> Result<Outcome> {
-        let now_ms = self.topics.now_ms().await?;
-        let apply = &|txn: &Transaction, waiting: &Waiting| {
-            rows::remove(txn, topic.id, waiting);
-            rows::remember(txn, topic.id, waiting, decision);
-            // A delayed message that is due already keeps its place.
-            let is_due = waiting.state == State::Delayed && waiting.due_ms < now_ms;
-            let due_ms = if is_due { waiting.due_ms } else { now_ms };
-            let timer = Timer { due_ms, ..Timer::of(topic.id, waiting) };
-            match decision {
-                Decision::Commit => timer.set(txn, Clock::Release),
-                Decision::Rollback => timer.delete_body(txn),
+    pub fn decide<'a>(
+        &'a self,
+        topic: &'a Topic,
+        id: u128,
+        decision: Decision,
+    ) -> Pending<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let now_ms = self.topics.now_ms().await?;
+            let apply = &|txn: &Transaction, waiting: &Waiting| {
+                rows::remove(txn, topic.id, waiting);
+                rows::remember(txn, topic.id, waiting, decision);
+                // A delayed message that is due already keeps its place.
+                let is_due = waiting.state == State::Delayed && waiting.due_ms < now_ms;
+                let due_ms = if is_due { waiting.due_ms } else { now_ms };
+                let timer = Timer { due_ms, ..Timer::of(topic.id, waiting) };
+                match decision {
+                    Decision::Commit => timer.set(txn, Clock::Release),
+                    Decision::Rollback => timer.delete_body(txn),
+                }
+            };
+            if let Some((half, version)) = self.recent.take(topic.id, id) {
+                let unchanged = [(rows::key(half.state.tag(), topic.id, id), version)];
+                match self.db().commit_if(&BUCKET, &unchanged, |txn| apply(txn, &half)).await {
+                    Err(db::Error::Conflict) => {}
+                    result => return Ok(result.map(|_| Outcome::Done)?),
+                }
             }
-        };
-        if let Some((half, version)) = self.recent.take(topic.id, id) {
-            let unchanged = [(rows::key(half.state.tag(), topic.id, id), version)];
-            match self.db().commit_if(&BUCKET, &unchanged, |txn| apply(txn, &half)).await {
-                Err(db::Error::Conflict) => {}
-                result => return Ok(result.map(|_| Outcome::Done)?),
-            }
-        }
-        let decide = |txn: Transaction| async move {
-            match rows::find(&txn, topic.id, id).await? {
-                Ok(waiting) => apply(&txn, &waiting),
-                Err(Outcome::Decided(earlier)) if earlier == decision => {}
-                Err(outcome) => return Ok(outcome),
-            }
-            Ok(Outcome::Done)
-        };
-        self.db().transact(decide).await
+            let decide = |txn: Transaction| async move {
+                match rows::find(&txn, topic.id, id).await? {
+                    Ok(waiting) => apply(&txn, &waiting),
+                    Err(Outcome::Decided(earlier)) if earlier == decision => {}
+                    Err(outcome) => return Ok(outcome),
+                }
+                Ok(Outcome::Done)
+            };
+            self.db().transact(decide).await
+        })
     }
 
     /// Starts the checks of a half or parked message again, with the first one now.
-    pub async fn check_again(&self, topic: &Topic, id: u128) -> Result<Outcome> {
-        let due_ms = self.topics.now_ms().await?;
-        let resume = |txn: Transaction| async move {
-            match rows::find(&txn, topic.id, id).await? {
-                Ok(Waiting { state: State::Delayed, .. }) => Ok(Outcome::NotFound),
-                Ok(waiting) => {
-                    rows::remove(&txn, topic.id, &waiting);
-                    let half = Waiting { state: State::Half, checks: 0, due_ms, ..waiting };
-                    rows::insert(&txn, topic.id, &half);
-                    Ok(Outcome::Done)
+    pub fn check_again<'a>(&'a self, topic: &'a Topic, id: u128) -> Pending<'a, Result<Outcome>> {
+        Box::pin(async move {
+            let due_ms = self.topics.now_ms().await?;
+            let resume = |txn: Transaction| async move {
+                match rows::find(&txn, topic.id, id).await? {
+                    Ok(Waiting { state: State::Delayed, .. }) => Ok(Outcome::NotFound),
+                    Ok(waiting) => {
+                        rows::remove(&txn, topic.id, &waiting);
+                        let half = Waiting { state: State::Half, checks: 0, due_ms, ..waiting };
+                        rows::insert(&txn, topic.id, &half);
+                        Ok(Outcome::Done)
+                    }
+                    Err(outcome) => Ok(outcome),
                 }
-                Err(outcome) => Ok(outcome),
-            }
-        };
-        self.db().transact(resume).await
+            };
+            self.db().transact(resume).await
+        })
     }
 
     /// Up to `limit` messages in a state, in the order of their ids.
-    pub async fn list(
-        &self,
-        topic: &Topic,
+    pub fn list<'a>(
+        &'a self,
+        topic: &'a Topic,
         state: State,
         after: Option<u128>,
         limit: usize,
-    ) -> Result<Vec<Waiting>> {
-        let mut range = Range::prefix(rows::prefix(state.tag(), topic.id)).limit(limit);
-        if let Some(id) = after {
-            range = range.after(rows::key(state.tag(), topic.id, id));
-        }
-        let found = self.db().range(&BUCKET, &range).await?;
-        found.into_iter().map(|(_, row)| Waiting::decode(state, row)).collect()
+    ) -> Pending<'a, Result<Vec<Waiting>>> {
+        Box::pin(async move {
+            let mut range = Range::prefix(rows::prefix(state.tag(), topic.id)).limit(limit);
+            if let Some(id) = after {
+                range = range.after(rows::key(state.tag(), topic.id, id));
+            }
+            let found = self.db().range(&BUCKET, &range).await?;
+            found.into_iter().map(|(_, row)| Waiting::decode(state, row)).collect()
+        })
     }
 
     /// The record of a message, unless it has just been released or dropped.

@@ -23,6 +23,7 @@ mod tests;
 use crate::quota::{self, Stored};
 use crate::records::{Batch, Compression};
 use crate::{Partition, Record, Result, Topics};
+use handle::Pending;
 use handle::db::Transaction;
 use rows::Id;
 
@@ -39,8 +40,8 @@ impl Outbox {
     }
 
     /// Checks that a topic exists, and that its configuration allows such a record.
-    pub async fn check(&self, topic: &str, record: &Record) -> Result<()> {
-        self.admit(topic, record).await.map(drop)
+    pub fn check<'a>(&'a self, topic: &'a str, record: &'a Record) -> Pending<'a, Result<()>> {
+        Box::pin(async move { self.admit(topic, record).await.map(drop) })
     }
 
     /// Sends a record to the partition of its key if the transaction commits. Records without a key
@@ -50,17 +51,26 @@ impl Outbox {
     ///
     /// If the topic is missing or full, or does not allow the record. Once the transaction has
     /// committed, only the deletion of the topic can keep the record from its partition.
-    pub async fn send(&self, txn: &Transaction, topic: &str, record: &Record) -> Result<()> {
-        let (to, batch) = self.admit(topic, record).await?;
-        let bytes = batch.bytes().len() as u64;
-        Box::pin(quota::charge(&self.topics, &to, Stored::Held, bytes)).await?;
-        let key = record.key.as_deref().unwrap_or_default();
-        let id = match rows::last_waiting(txn, &to, key).await? {
-            Some(last) => last.next()?,
-            None => Id::first(key, self.topics.now_ms().await?, self.topics.database().random()),
-        };
-        rows::insert(txn, &to, id, &batch);
-        Ok(())
+    pub fn send<'a>(
+        &'a self,
+        txn: &'a Transaction,
+        topic: &'a str,
+        record: &'a Record,
+    ) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            let (to, batch) = self.admit(topic, record).await?;
+            let bytes = batch.bytes().len() as u64;
+            Box::pin(quota::charge(&self.topics, &to, Stored::Held, bytes)).await?;
+            let key = record.key.as_deref().unwrap_or_default();
+            let id = match rows::last_waiting(txn, &to, key).await? {
+                Some(last) => last.next()?,
+                None => {
+                    Id::first(key, self.topics.now_ms().await?, self.topics.database().random())
+                }
+            };
+            rows::insert(txn, &to, id, &batch);
+            Ok(())
+        })
     }
 
     async fn admit(&self, topic: &str, record: &Record) -> Result<(Partition, Batch)> {

@@ -9,6 +9,7 @@ use crate::catalog::{decode_row, encode_row};
 use crate::{Config, Error, Record, Result, Topic};
 use base::codec::Writer;
 use bytes::Bytes;
+use handle::Pending;
 use handle::db::log::Rejection;
 use handle::db::{Range, Transaction, Write};
 use std::sync::Arc;
@@ -32,16 +33,23 @@ pub struct DeadLetter {
 
 impl Queue {
     /// Up to `limit` dead letters, in the order of their positions.
-    pub async fn dead_letters(
+    pub fn dead_letters(
         &self,
         after: Option<Position>,
         limit: usize,
-    ) -> Result<Vec<DeadLetter>> {
-        let mut range = Range::prefix(self.keys.prefix(rows::DEAD)).limit(limit);
-        if let Some(position) = after {
-            range = range.after(self.keys.dead(position));
-        }
-        self.db().range(&BUCKET, &range).await?.into_iter().map(|(_, row)| decode(row)).collect()
+    ) -> Pending<'_, Result<Vec<DeadLetter>>> {
+        Box::pin(async move {
+            let mut range = Range::prefix(self.keys.prefix(rows::DEAD)).limit(limit);
+            if let Some(position) = after {
+                range = range.after(self.keys.dead(position));
+            }
+            self.db()
+                .range(&BUCKET, &range)
+                .await?
+                .into_iter()
+                .map(|(_, row)| decode(row))
+                .collect()
+        })
     }
 
     /// A dead letter's record, unless retention has deleted both it and its copy.
@@ -51,28 +59,34 @@ impl Queue {
 
     /// Takes dead letters off the list. With `replay`, the group receives them again, outside the
     /// order of their keys. Returns how many of them there were.
-    pub async fn resolve(&self, positions: &[Position], replay: bool) -> Result<usize> {
-        let visible_ms = Some(self.queues.topics.now_ms().await?);
-        let resolve = |txn: Transaction| async move {
-            let keys = positions.iter().map(|position| self.keys.dead(*position));
-            let rows: Vec<Bytes> =
-                txn.get_many(&BUCKET, keys.collect()).await?.into_iter().flatten().collect();
-            for row in &rows {
-                let DeadLetter { position, copy, .. } = decode(row.clone())?;
-                txn.delete(&BUCKET, self.keys.dead(position));
-                if replay {
-                    self.keys.write(
-                        &txn,
-                        None,
-                        &Entry { visible_ms, copy, ..Entry::new(position) },
-                    );
+    pub fn resolve<'a>(
+        &'a self,
+        positions: &'a [Position],
+        replay: bool,
+    ) -> Pending<'a, Result<usize>> {
+        Box::pin(async move {
+            let visible_ms = Some(self.queues.topics.now_ms().await?);
+            let resolve = |txn: Transaction| async move {
+                let keys = positions.iter().map(|position| self.keys.dead(*position));
+                let rows: Vec<Bytes> =
+                    txn.get_many(&BUCKET, keys.collect()).await?.into_iter().flatten().collect();
+                for row in &rows {
+                    let DeadLetter { position, copy, .. } = decode(row.clone())?;
+                    txn.delete(&BUCKET, self.keys.dead(position));
+                    if replay {
+                        self.keys.write(
+                            &txn,
+                            None,
+                            &Entry { visible_ms, copy, ..Entry::new(position) },
+                        );
+                    }
                 }
-            }
-            Result::Ok(rows.len())
-        };
-        let count = self.db().transact(resolve).await?;
-        self.wake();
-        Ok(count)
+                Result::Ok(rows.len())
+            };
+            let count = self.db().transact(resolve).await?;
+            self.wake();
+            Ok(count)
+        })
     }
 
     pub(super) async fn reject(&self, receipts: &[Receipt], now_ms: u64) -> Result<Vec<bool>> {

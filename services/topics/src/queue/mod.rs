@@ -39,6 +39,7 @@ pub use standing::Standing;
 use crate::catalog::decode_row;
 use crate::{Error, Result, Topic, Topics, lag};
 use base::codec::Reader;
+use handle::Pending;
 use handle::db::{Database, Range, Transaction};
 pub(crate) use rows::BUCKET;
 use rows::{Entry, Keys};
@@ -141,25 +142,29 @@ impl Queues {
     }
 
     /// The groups that have received from a topic.
-    pub async fn progress(&self, topic: &Arc<Topic>) -> Result<Vec<Progress>> {
-        let db = self.topics.database();
-        let mut bounds = Vec::new();
-        for partition in self.topics.partitions(topic) {
-            bounds.push(partition.bounds().await?);
-        }
-        let mut list = Vec::new();
-        for group in rows::groups(db, topic.id).await? {
-            let queue = self.queue(topic, &group)?;
-            let cursors = queue.cursors().await?.into_iter().map(|at| at.unwrap_or(0)).zip(&bounds);
-            let backlog = cursors.map(|(at, it)| it.stable.saturating_sub(at.max(it.start))).sum();
-            let count = async |tag| {
-                let range = Range::prefix(queue.keys.prefix(tag)).limit(Progress::COUNT_MAX);
-                db.range(&BUCKET, &range).await.map(|rows| rows.len())
-            };
-            let (unacknowledged, dead) = (count(rows::ENTRY).await?, count(rows::DEAD).await?);
-            list.push(Progress { group, backlog, unacknowledged, dead });
-        }
-        Ok(list)
+    pub fn progress<'a>(&'a self, topic: &'a Arc<Topic>) -> Pending<'a, Result<Vec<Progress>>> {
+        Box::pin(async move {
+            let db = self.topics.database();
+            let mut bounds = Vec::new();
+            for partition in self.topics.partitions(topic) {
+                bounds.push(partition.bounds().await?);
+            }
+            let mut list = Vec::new();
+            for group in rows::groups(db, topic.id).await? {
+                let queue = self.queue(topic, &group)?;
+                let cursors =
+                    queue.cursors().await?.into_iter().map(|at| at.unwrap_or(0)).zip(&bounds);
+                let backlog =
+                    cursors.map(|(at, it)| it.stable.saturating_sub(at.max(it.start))).sum();
+                let count = async |tag| {
+                    let range = Range::prefix(queue.keys.prefix(tag)).limit(Progress::COUNT_MAX);
+                    db.range(&BUCKET, &range).await.map(|rows| rows.len())
+                };
+                let (unacknowledged, dead) = (count(rows::ENTRY).await?, count(rows::DEAD).await?);
+                list.push(Progress { group, backlog, unacknowledged, dead });
+            }
+            Ok(list)
+        })
     }
 
     /// Checks that no message still waits for a group. New partitions move keys, so a key's next
@@ -192,41 +197,47 @@ impl Queue {
     }
 
     /// Settles deliveries with one transaction. Returns for each whether its receipt was valid.
-    pub async fn settle(&self, receipts: &[Receipt], how: Settlement) -> Result<Vec<bool>> {
-        let now_ms = self.queues.topics.now_ms().await?;
-        if how == Settlement::Reject {
-            return self.reject(receipts, now_ms).await;
-        }
-        let settle = |txn: Transaction| async move {
-            let keys = receipts.iter().map(|receipt| self.keys.entry(receipt.position));
-            txn.get_many(&BUCKET, keys.collect()).await?;
-            let (mut valid, mut is_due) = (Vec::new(), false);
-            for receipt in receipts {
-                let Some(entry) = self.keys.read(&txn, receipt.position).await? else {
-                    valid.push(how == Settlement::Acknowledge);
-                    continue;
-                };
-                let is_renewal = matches!(how, Settlement::Renew(_));
-                let is_valid = entry.is_held_by(receipt) && (entry.renewable || !is_renewal);
-                valid.push(is_valid);
-                match how {
-                    _ if !is_valid => {}
-                    Settlement::Hide(wait_ms) | Settlement::Renew(wait_ms) => {
-                        let visible_ms = Some(now_ms.saturating_add(wait_ms));
-                        let hidden = Entry { visible_ms, renewable: is_renewal, ..entry };
-                        self.keys.write(&txn, Some(&entry), &hidden);
-                        is_due |= wait_ms == 0;
-                    }
-                    _ => is_due |= self.keys.remove(&txn, &entry, now_ms).await?,
-                }
+    pub fn settle<'a>(
+        &'a self,
+        receipts: &'a [Receipt],
+        how: Settlement,
+    ) -> Pending<'a, Result<Vec<bool>>> {
+        Box::pin(async move {
+            let now_ms = self.queues.topics.now_ms().await?;
+            if how == Settlement::Reject {
+                return self.reject(receipts, now_ms).await;
             }
-            Result::Ok((valid, is_due))
-        };
-        let (valid, is_due) = self.db().transact(settle).await?;
-        if is_due {
-            self.wake();
-        }
-        Ok(valid)
+            let settle = |txn: Transaction| async move {
+                let keys = receipts.iter().map(|receipt| self.keys.entry(receipt.position));
+                txn.get_many(&BUCKET, keys.collect()).await?;
+                let (mut valid, mut is_due) = (Vec::new(), false);
+                for receipt in receipts {
+                    let Some(entry) = self.keys.read(&txn, receipt.position).await? else {
+                        valid.push(how == Settlement::Acknowledge);
+                        continue;
+                    };
+                    let is_renewal = matches!(how, Settlement::Renew(_));
+                    let is_valid = entry.is_held_by(receipt) && (entry.renewable || !is_renewal);
+                    valid.push(is_valid);
+                    match how {
+                        _ if !is_valid => {}
+                        Settlement::Hide(wait_ms) | Settlement::Renew(wait_ms) => {
+                            let visible_ms = Some(now_ms.saturating_add(wait_ms));
+                            let hidden = Entry { visible_ms, renewable: is_renewal, ..entry };
+                            self.keys.write(&txn, Some(&entry), &hidden);
+                            is_due |= wait_ms == 0;
+                        }
+                        _ => is_due |= self.keys.remove(&txn, &entry, now_ms).await?,
+                    }
+                }
+                Result::Ok((valid, is_due))
+            };
+            let (valid, is_due) = self.db().transact(settle).await?;
+            if is_due {
+                self.wake();
+            }
+            Ok(valid)
+        })
     }
 
     /// Forgets the group's progress and its dead letters, so that it begins again with the oldest

@@ -5,6 +5,7 @@ use super::tail::{Tail, Turn};
 use super::{Position, Queue, Receipt, decode_cursor};
 use crate::catalog::encode_row;
 use crate::{Error, Record, Result, TopicType};
+use handle::Pending;
 use handle::db::log::Rejection;
 use handle::db::{Range, Transaction};
 use std::sync::atomic::Ordering::Relaxed;
@@ -61,30 +62,32 @@ struct Found {
 
 impl Queue {
     /// Receives messages. It returns as soon as there is at least one.
-    pub async fn receive(&self, request: Request<'_>) -> Result<Vec<Delivery>> {
-        let (db, tail) = (self.db(), self.queues.tail(&self.topic));
-        let (deadline, turn) = (db.now() + request.wait.min(WAIT_MAX), tail.turn(self));
-        let mut changed = tail.subscribe();
-        loop {
-            // Only the consumer whose turn it is waits for messages, and the others wait for it.
-            let left = || deadline.saturating_sub(db.now());
-            let Some(mut turn) = db.within(left() + POLL, turn.lock()).await else {
-                return Ok(Vec::new());
-            };
-            changed.mark_unchanged();
-            let mut found = Found::default();
-            let result = self.look(&tail, &mut turn, request, &mut found).await;
-            if !found.deliveries.is_empty() {
-                return Ok(found.deliveries);
+    pub fn receive<'a>(&'a self, request: Request<'a>) -> Pending<'a, Result<Vec<Delivery>>> {
+        Box::pin(async move {
+            let (db, tail) = (self.db(), self.queues.tail(&self.topic));
+            let (deadline, turn) = (db.now() + request.wait.min(WAIT_MAX), tail.turn(self));
+            let mut changed = tail.subscribe();
+            loop {
+                // Only the consumer whose turn it is waits for messages, and the others wait for it.
+                let left = || deadline.saturating_sub(db.now());
+                let Some(mut turn) = db.within(left() + POLL, turn.lock()).await else {
+                    return Ok(Vec::new());
+                };
+                changed.mark_unchanged();
+                let mut found = Found::default();
+                let result = self.look(&tail, &mut turn, request, &mut found).await;
+                if !found.deliveries.is_empty() {
+                    return Ok(found.deliveries);
+                }
+                result?;
+                if left().is_zero() {
+                    return Ok(Vec::new());
+                }
+                if !found.has_moved {
+                    db.within(left().min(POLL), changed.changed()).await;
+                }
             }
-            result?;
-            if left().is_zero() {
-                return Ok(Vec::new());
-            }
-            if !found.has_moved {
-                db.within(left().min(POLL), changed.changed()).await;
-            }
-        }
+        })
     }
 
     async fn look(

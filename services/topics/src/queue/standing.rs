@@ -4,6 +4,7 @@ use super::rows::{BUCKET, ENTRY, Entry};
 use super::{Position, Progress, Queue, Queues, decode_cursor};
 use crate::Result;
 use crate::catalog::encode_row;
+use handle::Pending;
 use handle::db::{Range, Transaction};
 use std::collections::BTreeMap;
 
@@ -57,28 +58,30 @@ impl Queue {
 
     /// Makes a partition continue at an offset, or at its end if that comes first. Its
     /// unacknowledged messages are forgotten. The group's consumers must be stopped.
-    pub async fn seek(&self, to: Position) -> Result<()> {
-        let topics = &self.queues.topics;
-        let end = topics.partition(&self.topic, to.partition)?.bounds().await?.stable;
-        if !self.has_begun().await? {
-            self.begin().await?;
-        }
-        let now_ms = topics.now_ms().await?;
-        let step = |txn: Transaction| async move {
-            let page = txn.range(&BUCKET, &self.entries(to.partition, PAGE)).await?;
-            for (_, row) in &page {
-                // Removing an entry changes the next one with its key.
-                let position = Entry::decode(row.clone())?.position;
-                if let Some(entry) = self.keys.read(&txn, position).await? {
-                    self.keys.remove(&txn, &entry, now_ms).await?;
-                }
+    pub fn seek(&self, to: Position) -> Pending<'_, Result<()>> {
+        Box::pin(async move {
+            let topics = &self.queues.topics;
+            let end = topics.partition(&self.topic, to.partition)?.bounds().await?.stable;
+            if !self.has_begun().await? {
+                self.begin().await?;
             }
-            let cursor = encode_row(|row| row.u64(to.offset.min(end)));
-            txn.set(&BUCKET, self.keys.cursor(to.partition), cursor);
-            Result::Ok(page.len() < PAGE)
-        };
-        while !self.db().transact(step).await? {}
-        Ok(())
+            let now_ms = topics.now_ms().await?;
+            let step = |txn: Transaction| async move {
+                let page = txn.range(&BUCKET, &self.entries(to.partition, PAGE)).await?;
+                for (_, row) in &page {
+                    // Removing an entry changes the next one with its key.
+                    let position = Entry::decode(row.clone())?.position;
+                    if let Some(entry) = self.keys.read(&txn, position).await? {
+                        self.keys.remove(&txn, &entry, now_ms).await?;
+                    }
+                }
+                let cursor = encode_row(|row| row.u64(to.offset.min(end)));
+                txn.set(&BUCKET, self.keys.cursor(to.partition), cursor);
+                Result::Ok(page.len() < PAGE)
+            };
+            while !self.db().transact(step).await? {}
+            Ok(())
+        })
     }
 
     /// Forgets that the group has read this topic, so that its start applies again.
