@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 
 /// Tests to run: a crate's folder, the root file of a test program in it, and a filter on their names.
 const SUITES: [(&str, &str, &str); 3] = [
-    ("crates/underpin", "src/main.rs", "memory::reuse::"),
+    ("crates/host", "src/lib.rs", "memory::reuse::"),
     ("crates/lua", "src/lib.rs", ""),
     ("crates/lua", "tests/lua/main.rs", ""),
 ];

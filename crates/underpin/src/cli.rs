@@ -4,9 +4,9 @@ use crate::grammar::{grammar, in_order};
 use crate::report::Exit;
 use crate::services::hooks::{WithBackupHooks, all_backup_hooks};
 use crate::{
-    bench, bucket, completions, config_command, dev, format, health, id, import, init, kv, levels,
-    lock, manual, node_command, rebalance, recover, replicas, report, ring, server, shard, status,
-    tls, traces, tree, users,
+    bench, bucket, certificates, completions, config_command, dev, format, health, id, import,
+    init, kv, levels, lock, manual, node_command, rebalance, recover, replicas, report, ring,
+    server, shard, status, traces, tree, users,
 };
 use clap::{FromArgMatches, Parser, Subcommand};
 use sql::saved_binlog;
@@ -72,7 +72,7 @@ enum Noun {
     #[command(subcommand)]
     User(users::Verb),
     #[command(subcommand)]
-    Cert(tls::create::Verb),
+    Cert(certificates::Verb),
     Ring(ring::Args),
     Rebalance(rebalance::Args),
     Levels(levels::Args),
@@ -182,7 +182,7 @@ fn run(noun: Noun) -> Done {
         Noun::Lock(args) => lock::run(&args),
         Noun::Id(verb) => id::run(&verb),
         Noun::Tree(verb) => tree::run(&verb),
-        Noun::Cert(verb) => tls::create::run(&verb),
+        Noun::Cert(verb) => certificates::run(&verb),
         Noun::User(verb) => users::run(&verb),
         Noun::Ring(args) => ring::run(&args),
         Noun::Rebalance(args) => rebalance::run(&args),

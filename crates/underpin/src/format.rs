@@ -4,7 +4,6 @@ use crate::cli::Done;
 use crate::config::Config;
 use crate::config_command::Files;
 use crate::init::random;
-use crate::local::Tuning;
 use crate::node_command::read_identity;
 use crate::report::{Exit, Failed, put, shell_word};
 use base::{ClusterId, Incarnation, NodeId};
@@ -69,17 +68,17 @@ pub fn format(path: &Path, founding: Founding, disk: &DiskOptions) -> Result<Inc
 
 /// The same for the node of a configuration.
 pub fn format_founder(config: &Config) -> Result<Incarnation, Failed> {
-    format(&config.data, founding(config), &Tuning::of(config).disk)
+    format(&config.data, founding(config), &crate::tuning::of(config).disk)
 }
 
 /// Makes the directory of a node that had another one before.
 pub fn format_again(config: &Config) -> Result<Incarnation, Failed> {
-    make(&config.data, founding(config), &Tuning::of(config).disk, false)
+    make(&config.data, founding(config), &crate::tuning::of(config).disk, false)
 }
 
 /// Makes the directory of a node that joins under an incarnation which the cluster knows.
 pub fn format_joining(config: &Config, incarnation: Incarnation) -> Done {
-    let disk = &Tuning::of(config).disk;
+    let disk = &crate::tuning::of(config).disk;
     make_as(&config.data, founding(config), disk, false, incarnation)
 }
 

@@ -1,5 +1,7 @@
 //! The binary: flags, config and wiring. A noun of the command line is a file here.
 //!
+//! Release builds do not optimise this crate. What runs for a client's request belongs in `host`.
+//!
 //! # Where things are
 //!
 //! | topic | files |
@@ -7,19 +9,18 @@
 //! | the list of commands | `cli.rs` |
 //! | the table of settings | `config/settings.rs` |
 //! | the files of a new cluster | `init/` |
-//! | several nodes in one process | `server/group.rs`, `server/zones.rs`, `sizing.rs` |
-//! | users and TLS in a running node | `users/`, `tls/` |
+//! | several nodes in one process | `server/group.rs`, `server/zones.rs` |
 //! | adding, removing and replacing nodes | `node_command/`, `recover.rs` |
 //! | sending traces to a collector | `traces/export.rs` |
 
 mod availability;
 mod bench;
 mod bucket;
+mod certificates;
 mod cli;
 mod completions;
 mod config;
 mod config_command;
-mod descriptors;
 mod dev;
 mod format;
 mod grammar;
@@ -29,11 +30,9 @@ mod import;
 mod init;
 mod kv;
 mod levels;
-mod local;
 mod lock;
 mod lockout;
 mod manual;
-mod memory;
 mod node_command;
 mod rebalance;
 mod recover;
@@ -44,11 +43,10 @@ mod ring;
 mod server;
 mod services;
 mod shard;
-mod sizing;
 mod status;
-mod tls;
 mod traces;
 mod tree;
+mod tuning;
 mod users;
 mod version;
 

@@ -5,10 +5,10 @@ use super::problem::{Place, Problem, lookalike, suggest_key, suggest_section};
 use super::settings::{Kind, SETTINGS, Setting, find, sections};
 use super::{Address, Config, PeerTls, Tls, Value};
 use crate::services;
-use crate::sizing::{self, Sharing, Sizes};
 use crate::text;
 use crate::traces::Collector;
 use base::{ClusterId, NodeId};
+use host::sizing::{self, Sharing, Sizes};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -294,7 +294,7 @@ impl Loaded {
         let tls = self.tls(closed, &mut problems);
         let peer_tls = self.peer_tls(&mut problems);
         let resp_advertised = self.advertised(&mut problems);
-        let advertised = services::Advertised {
+        let advertised = host::services::Advertised {
             plain: self.advertised_in("listen", &mut problems),
             tls: self.advertised_in("tls", &mut problems),
         };
@@ -401,7 +401,7 @@ impl Loaded {
             return None;
         };
         Some(Tls {
-            files: crate::tls::Files { certificate, key, client_ca },
+            files: host::tls::Files { certificate, key, client_ca },
             names_users,
             listeners,
         })
@@ -432,7 +432,7 @@ impl Loaded {
             problems.push(self.about(MODE, what, "`underpin cert create` makes them".to_owned()));
             return None;
         };
-        let files = crate::tls::Files { certificate, key, client_ca: Some(ca) };
+        let files = host::tls::Files { certificate, key, client_ca: Some(ca) };
         Some(PeerTls { files, required: self.text(MODE) == "require" })
     }
 

@@ -67,7 +67,7 @@ pub struct Config {
     /// The services' listeners without TLS, by name.
     pub listeners: BTreeMap<&'static str, Address>,
     /// The addresses that clients are told instead of those of the listeners.
-    pub advertised: crate::services::Advertised,
+    pub advertised: host::services::Advertised,
     /// The values of each service's settings.
     pub services: BTreeMap<&'static str, kit::Settings>,
     /// The cluster.
@@ -118,7 +118,7 @@ pub struct Config {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls {
     /// Certificates and keys.
-    pub files: crate::tls::Files,
+    pub files: host::tls::Files,
     /// Whether a client is the user that its certificate names.
     pub names_users: bool,
     /// The listeners by name: `resp`, `zookeeper`, `http` and those of services.
@@ -129,7 +129,7 @@ pub struct Tls {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerTls {
     /// This node's certificate and key, and who vouches for the others.
-    pub files: crate::tls::Files,
+    pub files: host::tls::Files,
     /// Whether links without it are refused.
     pub required: bool,
 }

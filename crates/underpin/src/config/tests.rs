@@ -1,7 +1,7 @@
 //! Configurations, right and wrong.
 
 use super::{Config, Loaded, Problem, Sources};
-use crate::local::Tuning;
+use host::local::Tuning;
 use std::path::PathBuf;
 
 /// A folder of its own with a secret, removed at the end.
@@ -72,7 +72,7 @@ fn the_defaults_of_the_table_are_those_of_the_parts() {
     let config = Folder::new("defaults", &toml).load().ok().unwrap();
     let said = |tuning: &Tuning| format!("{tuning:#?}");
     assert_eq!(
-        said(&Tuning::of(&config)),
+        said(&crate::tuning::of(&config)),
         said(&Tuning {
             request_memory_bytes: 256 << 20,
             drain: std::time::Duration::from_secs(2),
@@ -88,7 +88,7 @@ fn log_storage_and_raft_can_be_set() {
                row_cache_bytes = 0\nblock_cache_bytes = \"2 MiB\"\n\
                [raft]\nsupport_ms = 1000\nelection_ms = 200\n";
     let config = Folder::new("tuning", &format!("{MINIMAL}{set}")).load().ok().unwrap();
-    let Tuning { node, disk, .. } = Tuning::of(&config);
+    let Tuning { node, disk, .. } = crate::tuning::of(&config);
     assert_eq!((disk.wal.segment_bytes, node.raft.retain_bytes_max), (10 << 20, 0));
     assert_eq!((node.engine.memtable_bytes, node.flush_log_bytes), (1 << 20, 512 << 10));
     assert_eq!(node.memtables_bytes_max, 4 << 20);

@@ -121,7 +121,7 @@ impl Card {
         if self.password {
             line(out, "  export UNDERPIN_PASSWORD=PASSWORD");
         } else if self.nodes[0].services.iter().any(|(listener, _)| listener.name == "s3") {
-            let (id, secret) = crate::services::DEV_KEY;
+            let (id, secret) = host::services::DEV_KEY;
             line(out, &format!("  export AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY={secret}"));
         }
         line(out, "  underpin status             underpin kv put hello world");

@@ -5,14 +5,14 @@ use super::card::{Addresses, Card};
 use super::events::{Lead, Watch};
 use super::place::{NODES, Place};
 use super::ports::{self, Bound};
-use crate::descriptors::Connections;
-use crate::local::{self, Local, Setup, Tuning};
 use crate::report::{Exit, Failed};
-use crate::services::Threads;
-use crate::sizing::{self, Sharing, Sizes};
 use api::Status;
 use base::NodeId;
 use gateway::zookeeper;
+use host::descriptors::Connections;
+use host::local::{self, Local, Setup, Tuning};
+use host::services::Threads;
+use host::sizing::{self, Sharing, Sizes};
 use kit::Listener;
 use runtime::{Bind, ClockTest, Exit as End};
 use std::collections::BTreeMap;
@@ -72,7 +72,7 @@ impl Cluster {
             watch: Watch::default(),
             tuning: Tuning::default().sized(sizes),
             services,
-            connections: Connections::of_process(nodes),
+            connections: Connections::of_process(nodes, crate::services::ALL),
             place,
         };
         let mut listeners = Vec::new();
@@ -142,8 +142,9 @@ impl Cluster {
             peer,
             listeners,
             tls: None,
-            advertised: crate::services::Advertised::default(),
+            advertised: host::services::Advertised::default(),
             dev: true,
+            declarations: crate::services::ALL,
             services: self.services.clone(),
             peers: peers.collect(),
             client_address: self.members[&id].resp.to_string(),

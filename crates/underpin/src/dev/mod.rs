@@ -17,11 +17,11 @@ pub use temporary::with_temporary_node;
 
 use crate::cli::Done;
 use crate::logs::Tape;
-use crate::memory;
 use crate::report::{put, say};
 use crate::signals::{self, Hangups};
 use card::KEYS;
 use cluster::Cluster;
+use host::memory;
 use keys::Keys;
 use std::path::PathBuf;
 use std::sync::mpsc::{RecvTimeoutError, channel};

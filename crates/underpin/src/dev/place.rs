@@ -5,9 +5,9 @@
 //! a lost disk, and pretending that the node is new could lose what it had promised.
 
 use crate::format::{Founding, draw_cluster, draw_secret, format};
-use crate::local::Tuning;
 use crate::report::{Exit, Failed};
 use base::{ClusterId, NodeId};
+use host::local::Tuning;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Write;

@@ -4,9 +4,9 @@
 mod layout;
 mod settings;
 
+use crate::certificates::{DAYS, issue};
 use crate::cli::Done;
 use crate::report::{Exit, Failed, put, say, shell_word};
-use crate::tls::create::{DAYS, issue};
 use clap::builder::PossibleValuesParser;
 use layout::Node;
 use std::io::{Read, Write};

@@ -5,9 +5,9 @@
 //! alone.
 
 use crate::cli::Done;
-use crate::local::{self, Local, Setup};
 use crate::report::{Exit, Failed};
 use base::NodeId;
+use host::local::{self, Local, Setup};
 use runtime::{Cluster, Exit as End, Server};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender};

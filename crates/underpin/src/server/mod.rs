@@ -6,17 +6,17 @@ mod zones;
 use crate::cli::Done;
 use crate::config::{Address, Config, Tls};
 use crate::config_command::Files;
-use crate::descriptors::Connections;
-use crate::local::{Setup, Tuning};
 use crate::logs::Tape;
-use crate::memory;
 use crate::report::{Exit, Failed};
-use crate::services::Threads;
 use crate::signals::{self, Hangups};
-use crate::tls::{self, peers};
 use crate::traces;
 use gateway::zookeeper;
 use group::{Event, Group};
+use host::descriptors::Connections;
+use host::local::Setup;
+use host::memory;
+use host::services::Threads;
+use host::tls::{self, peers};
 use resources::tasks;
 use runtime::{Bind, ClockTest};
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -69,7 +69,7 @@ pub fn run(args: &Args) -> Done {
     signals::watch(events_in.clone(), Hangups::AsInherited, || Event::Signal)?;
     let threads = Threads::start()?;
     let nodes = configs.len() as u64;
-    let connections = Connections::of_process(nodes);
+    let connections = Connections::of_process(nodes, crate::services::ALL);
     let setups = configs.iter().map(|config| setup(config, nodes, &threads, &connections, clock));
     let group = Group::start(setups.collect::<Result<_, Failed>>()?, &events_in)?;
     for (config, cluster) in configs.iter().zip(group.clusters()) {
@@ -130,6 +130,7 @@ fn setup(
         tls: config.tls.as_ref().map(|tls| tls_setup(tls, config)).transpose()?,
         advertised: config.advertised.clone(),
         dev: false,
+        declarations: crate::services::ALL,
         services: config.services.clone(),
         peers: config.peers.iter().map(|(node, peer)| (*node, peer.to_string())).collect(),
         client_address: config.resp_advertised.as_ref().map(Address::to_string).unwrap_or_default(),
@@ -141,7 +142,7 @@ fn setup(
         audit_service_writes: config.audit_service_writes,
         traces,
         tree: zookeeper(config),
-        tuning: Tuning::among(config, nodes),
+        tuning: crate::tuning::among(config, nodes),
         connections: connections.clone(),
         threads: threads.clone(),
         clock,

@@ -25,7 +25,7 @@ pub fn run(matches: &ArgMatches) -> Option<Done> {
     let command = all().find(|command| (command.grammar)().get_name() == name)?;
     // The others include the balancer, which is a server and keeps the allocator's default.
     if command.connects {
-        crate::memory::give_back_soon();
+        host::memory::give_back_soon();
     }
     let mut verb = matches;
     while let Some((_, below)) = verb.subcommand() {

@@ -1,10 +1,11 @@
 //! `underpin user key`: the access keys of S3 and RocketMQ clients.
 
-use super::{line, seal};
+use super::line;
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed, list, put, say};
 use client::{Client, Command, ErrorReason};
+use host::users::seal;
 use state::users::{Users, decode};
 
 /// Manage access keys, with which S3 and RocketMQ clients act as a user

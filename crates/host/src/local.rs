@@ -1,19 +1,17 @@
 //! A node in this process: the one place where storage, node, gateway and runtime are put together.
 
-use crate::config::Config;
 use crate::descriptors::Connections;
 use crate::memory;
-use crate::report::{Exit, Failed};
 use crate::services::{self, Access, LoginQueues, Running, Sockets, Threads};
 use crate::sizing::{Sharing, Sizes};
 use crate::tls;
 use crate::users::{self, sync, sync::UserSync};
 use api::trace::Span;
-use base::time::MILLISECOND;
 use bytes::Bytes;
 use gateway::guard::Policy;
 use gateway::resp::{self, Resp};
 use gateway::zookeeper::{self, ZooKeeper};
+use kit::cli::report::{Exit, Failed};
 use runtime::{Bind, ClockTest, DiskOptions, PeerTls, Secret, Server, ServerOptions};
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -43,6 +41,8 @@ pub struct Setup {
     pub advertised: services::Advertised,
     /// Whether it belongs to `underpin dev`.
     pub dev: bool,
+    /// The declarations of its services.
+    pub declarations: &'static [kit::Service],
     /// The values of each service's settings.
     pub services: BTreeMap<&'static str, kit::Settings>,
     /// Peer addresses that the cluster may not know.
@@ -209,6 +209,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         .map_err(|error| Failed::new(Exit::No, format!("starting a thread: {error}")))?;
     let services = Running::start(services::Start {
         server: &server,
+        all: setup.declarations,
         threads: setup.threads,
         access,
         sockets,
@@ -242,49 +243,6 @@ fn bind(listeners: BTreeMap<&'static str, Bind>) -> Result<Sockets, Failed> {
 }
 
 impl Tuning {
-    /// What a configuration says, for a node that has its process to itself.
-    pub fn of(config: &Config) -> Tuning {
-        Tuning::among(config, 1)
-    }
-
-    /// The same for one of `nodes` nodes in a process.
-    pub fn among(config: &Config, nodes: u64) -> Tuning {
-        let size = |name| usize::try_from(config.number(name)).unwrap_or(usize::MAX);
-        let ns = |name| config.number(name) * MILLISECOND;
-        let mut tuning = Tuning::default();
-        let Tuning { node, limits, disk, timeout, drain, traced_one_in, .. } = &mut tuning;
-        *traced_one_in = config.number("traces.one_in");
-        node.limits.value_bytes_max = size("limits.value_bytes_max");
-        node.multicast_channels =
-            config.multicast_channels.iter().map(|it| it.clone().into()).collect();
-        node.requests_max = size("limits.requests_max");
-        limits.connections_max = size("limits.connections_max");
-        limits.client_bytes_max = size("limits.client_bytes_max");
-        limits.keepalive_s = config.number("limits.keepalive_s");
-        *timeout = Duration::from_secs(config.number("limits.timeout_s"));
-        *drain = Duration::from_secs(config.number("limits.drain_s"));
-        disk.wal.segment_bytes = config.number("log.segment_bytes");
-        node.raft.retain_bytes_max = size("log.retention_bytes");
-        node.catch_up_bytes_max = size("log.catch_up_bytes");
-        node.flush_log_bytes = config.number("storage.flush_log_bytes");
-        disk.tables.compresses = config.compresses_tables;
-        node.liveness.support_ns = ns("raft.support_ms");
-        node.raft.lease_reads = config.lease_reads;
-        node.raft.election_ns_min = ns("raft.election_ms");
-        node.raft.election_ns_max = node.raft.election_ns_min * 5 / 2;
-        let set = |name: &str| config.numbers.get(name).copied();
-        let merge_after = Duration::from_secs(config.number("storage.merge_after_s"));
-        node.merge_after = Some(merge_after).filter(|it| !it.is_zero());
-        node.move_bytes_per_second = config.number("storage.move_bytes_per_s");
-        node.root_ranges_max = size("storage.root_shards");
-        limits.capacity_bytes = set("storage.capacity_bytes");
-        let sharing = Sharing::of(config.node, &config.peers, nodes);
-        let io_threads = set(crate::sizing::IO_THREADS);
-        limits.io_threads =
-            io_threads.unwrap_or_else(|| crate::sizing::io_threads(sharing)) as usize;
-        tuning.sized(Sizes::configured(set, sharing))
-    }
-
     /// This, with caches and memtables of these sizes.
     pub fn sized(mut self, sizes: Sizes) -> Tuning {
         let size = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);

@@ -14,7 +14,7 @@ mod reuse;
 
 pub use reuse::reuse_on_this_thread;
 
-use crate::report::{Exit, Failed};
+use kit::cli::report::{Exit, Failed};
 use std::ffi::c_long;
 use std::time::Duration;
 

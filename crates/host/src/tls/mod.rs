@@ -14,7 +14,6 @@
 //! clients. Certificates are reloaded when their files change. If the new ones are unusable, the
 //! old ones stay in use and the log says why.
 
-pub mod create;
 mod files;
 mod listener;
 mod name;

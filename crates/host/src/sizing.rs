@@ -1,7 +1,7 @@
 //! The sizes of a node's caches and of its budget for requests, derived from the memory that it may use,
 //! and the number of its I/O threads, derived from its cores.
 
-use crate::config::Address;
+use crate::Address;
 use base::NodeId;
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -2,11 +2,11 @@
 
 use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
-use super::{ALL, Port, Threads, usage};
-use crate::report::{Exit, Failed};
+use super::{Port, Threads, usage};
 use crate::tls::{self, Handler, ListenerConfig, Protocol};
 use axum::Router;
-use kit::{Context, GRPC, Host, Listener, Peers, Settings};
+use kit::cli::report::{Exit, Failed};
+use kit::{Context, GRPC, Host, Listener, Peers, Service, Settings};
 use resources::Resources;
 use resources::connections::Pool;
 use std::collections::BTreeMap;
@@ -32,6 +32,8 @@ pub type Sockets = BTreeMap<&'static str, TcpListener>;
 pub struct Start<'a> {
     /// The node.
     pub server: &'a runtime::Server,
+    /// The services' declarations.
+    pub all: &'static [Service],
     /// The threads that run them.
     pub threads: Threads,
     /// Who may connect.
@@ -104,7 +106,7 @@ impl std::fmt::Debug for Running {
 }
 
 fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed> {
-    let Start { server, access, sockets, tls, advertised, directory, dev, .. } = start;
+    let Start { server, all, access, sockets, tls, advertised, directory, dev, .. } = start;
     let Start { mut settings, web, connections, connections_max, keepalive_s, .. } = start;
     let gateways = ["resp", "zookeeper"].into_iter().zip(server.client_addresses().iter().copied());
     let bound = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
@@ -114,21 +116,21 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
         advertised,
     };
     let book = access.policy.book.clone();
-    let declared = Vec::from_iter(super::listeners().into_iter().chain([HTTP]));
+    let declared = Vec::from_iter(super::listeners(all).into_iter().chain([HTTP]));
     let resources = Resources::new(start.request_memory_bytes, declared.len());
     let port = |listener: Listener| {
         let (share, resources) = (connections.share(connections_max), resources.clone());
         (listener.name, Port { listener, share, resources })
     };
     let ports: BTreeMap<_, _> = declared.into_iter().map(port).collect();
-    let host = NodeHost::new(server, access, &listeners, directory, dev, resources.clone());
+    let host = NodeHost::new(server, all, access, &listeners, directory, dev, resources.clone());
     let host = Arc::new(host);
     tasks.spawn(usage::watch(host.metrics(), resources, ports.values()));
     book.into_iter().for_each(|book| crate::users::usage::report(book, host.metrics()));
 
     let (mut http, mut grpc, mut handlers) = (Router::new(), Router::new(), BTreeMap::new());
     let mut preambles = BTreeMap::new();
-    for service in ALL {
+    for service in all {
         let settings = settings.remove(service.name).unwrap_or_default();
         let context = Context::new(Arc::clone(&host) as Arc<dyn Host>, service, settings);
         let started = (service.start)(&context)
@@ -140,7 +142,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     }
     let (metrics, peers) = (host.metrics().clone(), Some(Peers::new(host.transport(), "web")));
     let context = Some(Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "web"));
-    let services = web::Services { all: ALL, routes: http, metrics, peers, context };
+    let services = web::Services { all, routes: http, metrics, peers, context };
     handlers.insert(HTTP.name, web::serve::handler(web::site(server.cluster(), web, services)));
     handlers.insert(GRPC.name, super::cut_off::grpc_handler(host.database(), grpc));
 

@@ -4,8 +4,7 @@
 //! hard limit is what the administrator allows. A server raises the one to the other. All listeners
 //! of the process take their connections from what is left after the nodes' files and peers.
 
-pub use cmdline::descriptors::raise;
-
+use cmdline::descriptors::raise;
 use resources::connections::Pool;
 
 /// What each node keeps for its files and its peers.
@@ -21,11 +20,11 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// For a process with so many nodes.
-    pub fn of_process(nodes: u64) -> Connections {
+    /// For a process with so many nodes, which each run these services.
+    pub fn of_process(nodes: u64, services: &[kit::Service]) -> Connections {
         let capacity = capacity(raise(), nodes);
         // HTTP, Redis and ZooKeeper have listeners too.
-        let listeners = (crate::services::listeners().len() + 3) * nodes as usize;
+        let listeners = (crate::services::listeners(services).len() + 3) * nodes as usize;
         Connections { pool: Pool::new(capacity, listeners), capacity }
     }
 

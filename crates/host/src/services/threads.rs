@@ -1,6 +1,6 @@
 //! The threads that run HTTP, TLS and the services.
 
-use crate::report::{Exit, Failed};
+use kit::cli::report::{Exit, Failed};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};

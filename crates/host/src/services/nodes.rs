@@ -47,9 +47,9 @@ pub struct Listeners {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Advertised {
     /// For listeners without TLS.
-    pub plain: BTreeMap<&'static str, crate::config::Address>,
+    pub plain: BTreeMap<&'static str, crate::Address>,
     /// For listeners with TLS.
-    pub tls: BTreeMap<&'static str, crate::config::Address>,
+    pub tls: BTreeMap<&'static str, crate::Address>,
 }
 
 /// The [`Transport`] of a real node.
@@ -155,7 +155,7 @@ impl Nodes {
                 && let Ok(Ok(answer)) = question.await
                 && let Ok(answer) = serde_json::from_slice::<Value>(&answer)
             {
-                let peer = crate::config::Address::parse(&member.address);
+                let peer = crate::Address::parse(&member.address);
                 let host = peer.map_or_else(|_| "localhost".into(), |peer| peer.host);
                 node.listeners = decode(&answer["plain"], &host);
                 node.tls_listeners = decode(&answer["tls"], &host);
@@ -214,7 +214,7 @@ impl Listeners {
     /// address is null.
     fn encode(&self, is_stopping: bool) -> Bytes {
         let section = |bound: &BTreeMap<&str, SocketAddr>,
-                       advertised: &BTreeMap<&str, crate::config::Address>| {
+                       advertised: &BTreeMap<&str, crate::Address>| {
             let entry = |(name, at): (&&str, &SocketAddr)| match advertised.get(name) {
                 Some(told) => (name.to_string(), json!([told.host, told.port])),
                 None if at.ip().is_unspecified() => (name.to_string(), json!([null, at.port()])),
@@ -246,7 +246,7 @@ mod tests {
         let plain = [("http", "10.0.0.1:80"), ("kafka", "0.0.0.0:9092"), ("s3", "[::]:9000")];
         let plain = plain.map(|(name, at)| (name, at.parse().unwrap())).into();
         let mut listeners = Listeners { plain, ..Listeners::default() };
-        let outside = crate::config::Address::parse("files.example:443").unwrap();
+        let outside = crate::Address::parse("files.example:443").unwrap();
         listeners.advertised.plain.insert("s3", outside);
         let answer: Value = serde_json::from_slice(&listeners.encode(false)).unwrap();
         let told: Vec<_> =

@@ -45,6 +45,7 @@ pub struct Access {
 /// One node's side of the kit.
 pub struct NodeHost {
     node: runtime::Cluster,
+    services: &'static [Service],
     database: Database,
     metrics: Registry,
     resources: Resources,
@@ -65,6 +66,7 @@ impl NodeHost {
     /// Call it inside the runtime that is to run the services' tasks.
     pub fn new(
         server: &runtime::Server,
+        services: &'static [Service],
         access: Access,
         listeners: &Listeners,
         directory: PathBuf,
@@ -83,6 +85,7 @@ impl NodeHost {
             users: NodeUsers::new(node.clone(), accounts.clone(), access.clone(), dev),
             nodes: Nodes::start(node.clone(), listeners, &directory),
             node,
+            services,
             metrics,
             resources,
             hooks: Hooks::default(),
@@ -148,7 +151,7 @@ impl kit::Host for NodeHost {
     }
 
     fn services(&self) -> &'static [Service] {
-        super::ALL
+        self.services
     }
 
     fn database(&self) -> &Database {

@@ -1,0 +1,24 @@
+//! Hosts a node in a process: its gateways, its services, its users and its listeners with TLS.
+//!
+//! This is the part of the server that requests pass through. It is a crate of its own so that it is
+//! optimised, while the binary's commands and configuration are not. It knows no particular service.
+//!
+//! | module | what it is about |
+//! | --- | --- |
+//! | [`local`] | puts storage, node, gateways and runtime together, and starts them |
+//! | [`services`] | the node as services see it, and their listeners |
+//! | [`tls`] | TLS for clients and between nodes |
+//! | [`users`] | keeps the users current, and hashes their passwords |
+//! | [`sizing`], [`descriptors`] | a node's share of the memory, the cores and the file descriptors |
+//! | [`memory`] | the allocator of the process |
+
+mod address;
+pub mod descriptors;
+pub mod local;
+pub mod memory;
+pub mod services;
+pub mod sizing;
+pub mod tls;
+pub mod users;
+
+pub use address::Address;

@@ -1,0 +1,45 @@
+//! What runs the services of a node. `kit` is their side of it.
+//!
+//! | file | what it is about |
+//! | --- | --- |
+//! | `host` | the node as services see it: database, logins, permissions |
+//! | `nodes` | the other nodes with their listeners, and calls to them |
+//! | `address_book` | keeps those listeners' addresses across a restart |
+//! | `users` | verifiers, access keys and changes of users |
+//! | `running`, `threads` | the listeners, and the threads that serve them |
+//! | `port`, `socket` | admit a listener's clients, and watch their streams |
+//! | `cut_off` | sends the gRPC port's clients away from a node without a majority |
+//! | `usage` | the metrics of memory, connections and panics |
+
+mod address_book;
+mod cut_off;
+mod host;
+mod logins;
+mod nodes;
+mod port;
+mod running;
+mod socket;
+mod threads;
+mod usage;
+mod users;
+
+pub use host::Access;
+pub use logins::LoginQueues;
+pub use nodes::Advertised;
+pub use port::{Arrival, Port};
+pub use running::{Running, Sockets, Start};
+pub use threads::Threads;
+pub use users::DEV_KEY;
+
+use kit::{Listener, Service};
+
+/// The listeners that these services declare, each once.
+pub fn listeners(services: &[Service]) -> Vec<Listener> {
+    let mut listeners: Vec<Listener> = Vec::new();
+    for listener in services.iter().flat_map(|service| service.listeners) {
+        if !listeners.contains(listener) {
+            listeners.push(*listener);
+        }
+    }
+    listeners
+}
