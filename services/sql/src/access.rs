@@ -262,9 +262,15 @@ impl Access {
         &self.context
     }
 
-    /// Leaves only those rights outside SQL that these users have too.
-    pub fn limit_to(&mut self, authors: &Authors) {
-        self.authors.extend(authors.iter().cloned());
+    /// Leaves only those rights outside SQL that these users have too. Returns the earlier authors.
+    pub fn limit_to(&mut self, authors: &Authors) -> Authors {
+        let all = &self.authors | authors;
+        std::mem::replace(&mut self.authors, all)
+    }
+
+    /// Undoes [`limit_to`](Access::limit_to) with what that has returned.
+    pub fn restore_limit(&mut self, authors: Authors) {
+        self.authors = authors;
     }
 
     /// The authors of what is defined with these rights.

@@ -58,7 +58,14 @@ pub fn check_privilege(
         }
     };
     let allowed = client(session, user).authorize(&action, &table.name);
-    allowed.map_err(|_| user.table_denied(verb, &table.name))
+    allowed.map_err(|cause| {
+        let denied = user.table_denied(verb, &table.name);
+        match user.limiting_author() {
+            // The one who lacks the permission may be a program's author.
+            Some(_) => Error::new(denied.code, format!("{}; {}", denied.message, cause.message)),
+            None => denied,
+        }
+    })
 }
 
 /// Whether the user sees the offsets of the group that is the only argument.

@@ -200,6 +200,7 @@ async fn execute(
     if !session.programs.is_running() {
         session.work.shape = Some(Arc::clone(&prepared.shape));
     }
+    let outer_authors = session.access.limit_to(&prepared.authors);
     let result = match values.len() == prepared.parameter_count() {
         true if matches!(prepared.statement, Statement::Call(_)) => {
             let called = call_prepared(session, cx, &mut prepared, &values, sink).await;
@@ -210,6 +211,7 @@ async fn execute(
         true => run_prepared(session, cx, &mut prepared, &values, sink).await,
         false => Err(Error::wrong_arguments("EXECUTE")),
     };
+    session.access.restore_limit(outer_authors);
     // A procedure that it has called may have prepared another statement under this name.
     session.prepared.entry(name.to_owned()).or_insert(prepared);
     result

@@ -54,7 +54,10 @@ pub async fn prepare(session: &mut Session, text: &[u8]) -> Result<(Prepared, Ve
     let _charge = memory::charge(STATEMENT_BYTES + 2 * text.len() + TOKEN_BYTES * tokens.len())?;
     let (text, database, mode) = (text.to_vec(), session.database.clone(), cx.mode);
     let (shape, plan) = (std::sync::Arc::new(crate::digests::Shape::of(&text, mode)), None);
-    Ok((Prepared { text, shape, statement, placeholders, database, mode, plan, _charge }, columns))
+    let authors = session.access.authors();
+    let prepared =
+        Prepared { text, shape, statement, placeholders, database, mode, authors, plan, _charge };
+    Ok((prepared, columns))
 }
 
 /// Runs a prepared query or change of rows in the database that it was prepared in.

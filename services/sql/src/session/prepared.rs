@@ -2,7 +2,7 @@
 
 use crate::syntax::Statement;
 use kit::resources::memory::Charge;
-use sql_query::schema::TableName;
+use sql_query::schema::{Authors, TableName};
 use sql_query::{Plan, Privilege};
 use sql_types::{Error, SqlMode};
 use std::ops::Range;
@@ -20,6 +20,8 @@ pub struct Prepared {
     pub database: Option<String>,
     /// The `sql_mode` then, which decides how its text is read.
     pub mode: SqlMode,
+    /// Who has written its text. A program with more rights may be the one that executes it.
+    pub authors: Authors,
     pub plan: Option<CachedPlan>,
     pub _charge: Charge,
 }

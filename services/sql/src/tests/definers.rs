@@ -131,6 +131,24 @@ async fn a_routine_does_not_gain_rights_from_its_caller_or_by_being_altered() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_prepared_statement_keeps_the_limits_of_whoever_has_prepared_it() {
+    let (_cluster, mut admin, mut boss) = start().await;
+    let prepare = format!("PREPARE s FROM \"{TAKE_OVER}\"");
+    ok(&mut admin, "CREATE PROCEDURE run() EXECUTE s").await;
+    ok(&mut boss, &prepare).await;
+    refused(&mut boss, "CALL run()", 1227).await;
+
+    ok(&mut boss, &format!("CREATE PROCEDURE hook() {prepare}")).await;
+    ok(&mut admin, "CREATE PROCEDURE job() BEGIN CALL hook(); EXECUTE s; END").await;
+    refused(&mut admin, "CALL job()", 1227).await;
+
+    // The limit ends with the statement.
+    let hire = "BEGIN EXECUTE s; PREPARE s FROM 'CREATE USER other'; EXECUTE s; END";
+    ok(&mut admin, &format!("CREATE PROCEDURE hire() {hire}")).await;
+    ok(&mut boss, "PREPARE s FROM 'DO 1'; CALL hire()").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_view_lends_its_functions_no_more_than_its_author_has() {
     let (_cluster, mut admin, mut boss) = start().await;
     ok(&mut admin, &sender("CREATE", "f", "INVOKER")).await;
