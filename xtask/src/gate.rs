@@ -7,8 +7,8 @@ use std::thread;
 use std::time::Instant;
 
 /// The first thing that the gate says.
-const USUAL_TIME: &str = "On two cores, the gate takes about 30 minutes in a new clone, and about \
-                          10 minutes once everything is built.";
+const USUAL_TIME: &str =
+    "On two cores, the gate takes about 35 minutes in a new clone, 13 of them for the tests.";
 
 /// Programs that steps run.
 const PROGRAMS: [&str; 2] = ["underpin", "underpin-campaign"];
