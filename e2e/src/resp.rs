@@ -176,7 +176,13 @@ pub fn ask<W: AsRef<[u8]>>(address: SocketAddr, words: &[W]) -> io::Result<Reply
     Conn::open(address, Duration::from_secs(2))?.call(words)
 }
 
-/// The same for a command that must be answered, however slow the machine is.
+/// The reply of a node that is up, however slow the machine is. It may be an error.
+pub fn reply<W: AsRef<[u8]>>(address: SocketAddr, words: &[W]) -> Reply {
+    let mut conn = Conn::open(address, crate::wait::READY).expect("the node takes clients");
+    conn.call(words).expect("the node replies")
+}
+
+/// The same for a command that must be accepted, however slow the machine is.
 pub fn ask_patiently<W: AsRef<[u8]>>(address: SocketAddr, words: &[W]) -> Reply {
     Conn::open(address, crate::wait::READY).expect("the node takes clients").accepted(words)
 }

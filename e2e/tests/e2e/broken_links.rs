@@ -71,7 +71,7 @@ fn deep_a_broken_link_is_bypassed_and_a_node_without_links_sends_its_clients_awa
     let of_other = wires.iter().filter(|((from, to), _)| [from, to].contains(&&other));
     of_other.for_each(|(_, wire)| wire.set_broken(true));
     wait_for(&servers, other, "underpin_cut_off", 1.0);
-    let refused = resp::ask(servers.address(other), &["SET", "late", "1"]).unwrap().text();
+    let refused = resp::reply(servers.address(other), &["SET", "late", "1"]).text();
     assert!(refused.starts_with("CLUSTERDOWN"), "{refused}");
     wires.values().for_each(|wire| wire.set_broken(false));
     cluster::ready(&servers);

@@ -21,7 +21,7 @@ fn commands_reach_the_named_cluster_as_the_named_user() {
 
     let traced = underpin("127.0.0.1:1", &format!("trace rpush q job --endpoint {at}"));
     assert_eq!(traced.0, 0, "{traced:?}");
-    assert_eq!(resp::ask(at, &["LLEN", "q"]).unwrap().number(), Some(1));
+    assert_eq!(resp::reply(at, &["LLEN", "q"]).number(), Some(1));
 
     assert_eq!(run("user set ann on >p@ss ~ann:* +@all").0, 0);
     assert_eq!(run("user set guest on nopass ~guest:* +@all").0, 0);

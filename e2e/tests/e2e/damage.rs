@@ -122,7 +122,7 @@ fn a_directory_belongs_to_one_process_and_one_life_of_a_node() {
     let mut cluster = Servers::start(3);
     cluster::registered(&cluster);
     let node = follower(&cluster);
-    assert_eq!(resp::ask(cluster.addresses()[0], &["SET", "a", "1"]).unwrap().text(), "OK");
+    assert_eq!(resp::reply(cluster.addresses()[0], &["SET", "a", "1"]).text(), "OK");
 
     let mut second = cluster.command(node, "server");
     for name in ["resp", "peer", "http"] {
@@ -155,5 +155,5 @@ fn a_directory_belongs_to_one_process_and_one_life_of_a_node() {
     cluster::ready(&cluster);
     voters(&cluster);
     cluster::agree(&cluster);
-    assert_eq!(resp::ask(cluster.addresses()[node], &["GET", "a"]).unwrap().text(), "1");
+    assert_eq!(resp::reply(cluster.addresses()[node], &["GET", "a"]).text(), "1");
 }

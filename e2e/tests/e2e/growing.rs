@@ -40,7 +40,7 @@ pub(crate) fn spread(cluster: &Servers, at: usize, copies: usize, without: &[i64
 pub(crate) fn move_shards(cluster: &Servers, time: Duration) {
     let (until, mut moved) = (Instant::now() + time, 0);
     while Instant::now() < until {
-        let listed = resp::ask(cluster.address(1), &["UNDERPIN.SHARD", "LIST"]).expect("a list");
+        let listed = resp::reply(cluster.address(1), &["UNDERPIN.SHARD", "LIST"]);
         let shard = &listed.items()[moved % listed.items().len()];
         let nodes = shard.field("nodes").expect("its nodes").items();
         let nodes: Vec<i64> = nodes.iter().filter_map(Reply::number).collect();
@@ -118,7 +118,7 @@ fn deep_whoever_works_while_nodes_come_and_go_notices_little() {
     let mut cluster = Servers::start_of(1, 5);
     let all: Vec<_> = (0..5).map(|node| cluster.address(node)).collect();
     let words = ["UNDERPIN.BUCKET", "CREATE", "growth", "SHARDS", SHARDS];
-    let made = resp::ask(cluster.address(0), &words).expect("an answer");
+    let made = resp::reply(cluster.address(0), &words);
     let bucket = made.number().unwrap_or_else(|| panic!("{made:?}")).to_string();
     let mut pace = Pace::start(&bucket, &all);
     let sdk = serial::Clients::start(&bucket, &all, 4, Duration::from_millis(50));

@@ -61,7 +61,7 @@ fn deep_the_index_moves_to_meta_and_survives_kills_and_a_backup() {
 
     let mut conn = Conn::open(cluster.address(0), wait::READY).unwrap();
     conn.accepted(&["SELECT", "more"]);
-    resp::ask(cluster.address(0), &["UNDERPIN.BUCKET", "DROP", "more"]).unwrap();
+    resp::reply(cluster.address(0), &["UNDERPIN.BUCKET", "DROP", "more"]);
     let refusal = conn.call(&["UNDERPIN.SHARD", "LOCATE", "key7"]).unwrap();
     assert!(refusal.text().contains("it has been dropped"), "{refusal:?}");
 }
@@ -84,8 +84,7 @@ fn deep_the_ninth_node_serves_without_the_databases_and_gets_the_tree_for_a_clie
     until_done(&mut conn, &["SET", "k", "v"]);
     until_done(&mut conn, &["ID.NEXT", "default"]);
     assert_eq!(until_done(&mut conn, &["GET", "k"]).text(), "v");
-    resp::ask(cluster.address(0), &["ACL", "SETUSER", "ann", "on", ">sesame", "+@all", "~*"])
-        .unwrap();
+    resp::reply(cluster.address(0), &["ACL", "SETUSER", "ann", "on", ">sesame", "+@all", "~*"]);
     wait::until("the new user", wait::READY, || {
         resp::ask(cluster.address(8), &["AUTH", "ann", "sesame"])
             .ok()

@@ -29,7 +29,7 @@ fn a_redis_user_needs_no_channels() {
     let (redis, servers) = (Redis::start(&[]), Servers::start(1));
     for address in [redis.address, servers.address(0)] {
         let rules = ["ACL", "SETUSER", "app", "on", ">pw", "~*", "resetchannels", "+@all"];
-        assert_eq!(resp::ask(address, &rules).unwrap().text(), "OK");
+        assert_eq!(resp::reply(address, &rules).text(), "OK");
         let (user, password) = (Some("app".into()), Some("pw".into()));
         let defaults = Options::new([address.to_string()]);
         let options = Options { user, password, timeout: wait::READY, ..defaults };

@@ -27,8 +27,7 @@ fn expect_same(compare: Compare, one: SocketAddr, other: SocketAddr) {
         let first: Vec<_> = different.iter().take(20).cloned().collect();
         assert!(different.is_empty() && keys > 0, "{}", first.join("\n"));
     }
-    let function =
-        |address| resp::ask(address, &["FCALL", "one", "0"]).expect("an answer").number();
+    let function = |address| resp::reply(address, &["FCALL", "one", "0"]).number();
     assert_eq!((function(one), function(other)), (Some(1), Some(1)));
 }
 
@@ -51,7 +50,7 @@ fn move_there_and_back(keys: u64) {
     busy::fill(redis.address, keys, (keys / 2).min(50_000)).expect("it takes them");
     let dev = Dev::start();
     let ours = dev.addresses()[0];
-    resp::ask(ours, &["FLUSHALL"]).expect("an empty cluster");
+    resp::reply(ours, &["FLUSHALL"]);
 
     let writer = Writer::start(redis.address, keys);
     let from = format!("redis://{}", redis.address);
@@ -66,7 +65,7 @@ fn move_there_and_back(keys: u64) {
         })
     };
     reach("the first keys", &["DBSIZE"]);
-    resp::ask(redis.address, &["SET", "followed", "1"]).expect("it takes it");
+    resp::reply(redis.address, &["SET", "followed", "1"]);
     reach("a change", &["EXISTS", "followed"]);
     // Longer than the sessions live.
     std::thread::sleep(Duration::from_secs(1));
@@ -126,8 +125,7 @@ fn deep_one_database_of_a_replica_moves_and_outlives_it() {
     let [primary, replica] = [(); 2].map(|()| Redis::start(&["--repl-diskless-sync-delay", "0"]));
     let [mut there, mut here] =
         [primary.address, ours].map(|at| resp::Conn::open(at, PATIENCE).unwrap());
-    resp::ask(replica.address, &["REPLICAOF", "127.0.0.1", &primary.address.port().to_string()])
-        .unwrap();
+    resp::reply(replica.address, &["REPLICAOF", "127.0.0.1", &primary.address.port().to_string()]);
     for words in [&["FLUSHALL"][..], &["SELECT", "3"]] {
         here.accepted(words);
         there.accepted(words);

@@ -63,7 +63,7 @@ fn ids_keep_their_meaning_across_failovers_and_a_restore() {
     let backup = backup.to_str().unwrap();
     servers.tell(0, &["backup", backup, "--without-tree"]);
     let restored = Servers::start(1);
-    resp::ask(restored.address(0), &["FLUSHALL"]).unwrap();
+    resp::reply(restored.address(0), &["FLUSHALL"]);
     restored.tell(0, &["restore", backup, "--without-tree"]);
     for node in nodes.into_iter().chain([restored.http(0)]) {
         for (size, id) in &ids {
@@ -78,7 +78,7 @@ fn ids_keep_their_meaning_across_failovers_and_a_restore() {
 fn permissions_name_subjects() {
     let servers = Servers::start(1);
     let rules = ["ACL", "SETUSER", "shop", "on", ">secret", "%S~schemas:read:shop-*"];
-    assert_eq!(resp::ask(servers.address(0), &rules).unwrap().text(), "OK");
+    assert_eq!(resp::reply(servers.address(0), &rules).text(), "OK");
     let ask = |login, method, path: &str, schema: &str| {
         call(servers.http(0), method, path, login, &json!({"schema": schema})).unwrap()
     };

@@ -47,7 +47,7 @@ fn deep_losing_the_majority_or_all_nodes_shows_as_an_outage_of_that_length() {
     assert_outage(&mut servers, &[0, 1], 4, 1);
     assert_outage(&mut servers, &[0, 1, 2], 2, 2);
     assert!(servers.tell(0, &["status"]).contains("OUTAGE BEGAN"));
-    assert_eq!(resp::ask(servers.address(0), &["EXISTS", "underpin:probe"]).unwrap().text(), "0");
+    assert_eq!(resp::reply(servers.address(0), &["EXISTS", "underpin:probe"]).text(), "0");
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn deep_bench_measures_every_workload_and_leaves_nothing_behind() {
     assert!(strong["level"] == "strong" && strong["nodes"] == 3, "{report}");
     assert_eq!(strong["stale_reads"], 0, "{report}");
 
-    let keyspace = resp::ask(servers.address(0), &["INFO", "keyspace"]).unwrap().text();
+    let keyspace = resp::reply(servers.address(0), &["INFO", "keyspace"]).text();
     assert!(!keyspace.contains("db15"), "{keyspace}");
     for list in [&["topic", "list"][..], &["fs", "ls"], &["sql", "SHOW DATABASES"]] {
         assert!(!servers.tell(0, list).contains("bench"), "{list:?}");

@@ -83,13 +83,13 @@ fn split_shards(cluster: &Servers, written: &BTreeSet<String>, time: Duration) {
     let mut keys = written.iter().cycle().step_by(37);
     for _ in 0..time.as_secs() {
         let key = keys.next().expect("they go round").clone();
-        let listed = resp::ask(cluster.address(0), &["UNDERPIN.SHARD", "LIST"]).expect("a list");
+        let listed = resp::reply(cluster.address(0), &["UNDERPIN.SHARD", "LIST"]);
         let start = |shard: &&Reply| shard.field("from").map(Reply::text).filter(|it| *it < key);
         let shard =
             listed.items().iter().max_by_key(start).and_then(|it| it.field("shard")?.number());
         // One that is being split already refuses.
         let words = ["UNDERPIN.SHARD", "SPLIT", &shard.expect("one has it").to_string(), &key];
-        resp::ask(cluster.address(0), &words).expect("an answer");
+        resp::reply(cluster.address(0), &words);
         thread::sleep(Duration::from_secs(1));
     }
 }

@@ -246,7 +246,7 @@ fn a_large_transaction_a_rebuild_and_numbers_of_replicas_open_whole() {
 fn locks_acls_and_notifications_of_files_open_whole() {
     let dev = opened("files-2.tar.gz", 2_004);
     assert_eq!(output_of(&dev, &["fs", "cat", "s3://vault/kept"]), "tea\n");
-    let info = resp::ask(dev.addresses()[0], &["INFO", "server"]).unwrap().text();
+    let info = resp::reply(dev.addresses()[0], &["INFO", "server"]).text();
     let port = info.lines().find_map(|line| line.strip_prefix("http_port:")?.parse().ok());
     let http = (dev.addresses()[0].ip(), port.unwrap()).into();
     for (query, stored) in [
@@ -398,14 +398,14 @@ fn what_the_first_release_stored_opens_whole() {
     // 2,000 keys, and four more.
     let dev = opened("format-1.tar.gz", 2_004);
     // Types that the release did not know live beside what it stored.
-    assert_eq!(resp::ask(dev.addresses()[0], &["HSET", "h", "f", "v"]).unwrap().number(), Some(1));
+    assert_eq!(resp::reply(dev.addresses()[0], &["HSET", "h", "f", "v"]).number(), Some(1));
 }
 
 #[test]
 fn all_types_of_format_2_open_whole() {
     let dev = opened("format-2.tar.gz", 2_013);
     for address in dev.addresses() {
-        let ask = |words: &[&str]| resp::ask(address, words).unwrap();
+        let ask = |words: &[&str]| resp::reply(address, words);
         let number = |words: &[&str]| ask(words).number();
         assert_eq!(ask(&["HGET", "hash", "b"]).text(), "2");
         assert_eq!(number(&["HLEN", "hash"]), Some(2));
@@ -423,11 +423,8 @@ fn all_types_of_format_2_open_whole() {
     }
     let first = dev.addresses()[0];
     // The group knows who has the first entry, and the function is still there.
-    assert_eq!(resp::ask(first, &["XACK", "stream", "group", "1-1"]).unwrap().number(), Some(1));
-    assert_eq!(
-        resp::ask(first, &["FCALL", "add", "1", "by-function", "2"]).unwrap().number(),
-        Some(7)
-    );
+    assert_eq!(resp::reply(first, &["XACK", "stream", "group", "1-1"]).number(), Some(1));
+    assert_eq!(resp::reply(first, &["FCALL", "add", "1", "by-function", "2"]).number(), Some(7));
 }
 
 #[test]
@@ -487,7 +484,7 @@ fn opened(archive: &str, keys: i64) -> Dev {
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/stored");
     let dev = Dev::start_with(&stored.join(archive));
     for address in dev.addresses() {
-        let ask = |words: &[&str]| resp::ask(address, words).unwrap();
+        let ask = |words: &[&str]| resp::reply(address, words);
         assert_eq!(ask(&["GET", "text"]).text(), "hello");
         assert_eq!(ask(&["PEXPIRETIME", "ends"]).number(), Some(4_102_444_800_000));
         assert_eq!(ask(&["GET", "n"]).text(), "41");
@@ -499,9 +496,9 @@ fn opened(archive: &str, keys: i64) -> Dev {
     }
     let first = dev.addresses()[0];
     // One more is the key by which the harness sees that the cluster serves.
-    assert_eq!(resp::ask(first, &["DBSIZE"]).unwrap().number(), Some(keys + 1));
-    assert_eq!(resp::ask(first, &["INCR", "n"]).unwrap().number(), Some(42));
-    let id = |words: &[&str]| resp::ask(first, words).unwrap().text().parse::<u64>().unwrap();
+    assert_eq!(resp::reply(first, &["DBSIZE"]).number(), Some(keys + 1));
+    assert_eq!(resp::reply(first, &["INCR", "n"]).number(), Some(42));
+    let id = |words: &[&str]| resp::reply(first, words).text().parse::<u64>().unwrap();
     assert!(id(&["ID.NEXT", "default"]) > id(&["GET", "last-id"]));
     dev
 }

@@ -59,7 +59,7 @@ fn a_cluster_is_upgraded_node_by_node_under_load() {
     cluster.kill_all();
     let cluster = cluster.started();
     stored.look(&cluster);
-    assert_eq!(resp::ask(cluster.address(0), &["LLEN", "list"]).unwrap().number(), Some(4));
+    assert_eq!(resp::reply(cluster.address(0), &["LLEN", "list"]).number(), Some(4));
 }
 
 #[test]

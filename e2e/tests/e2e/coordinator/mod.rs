@@ -122,8 +122,8 @@ fn a_server_calls_no_host_until_it_is_configured() {
 fn finished_transactions_expire_and_permissions_name_gids() {
     let servers = coordinators(1).set("coordinator.retention_ms=300").started();
     let rules = ["on", ">secret", "%S~coordinator:run:shop-*"];
-    let made = resp::ask(servers.address(0), &[&["ACL", "SETUSER", "shop"], &rules[..]].concat());
-    assert_eq!(made.unwrap().text(), "OK");
+    let made = resp::reply(servers.address(0), &[&["ACL", "SETUSER", "shop"], &rules[..]].concat());
+    assert_eq!(made.text(), "OK");
     let login = "Authorization: Bearer shop:secret\r\n";
     wait::until("the user", wait::READY, || {
         submit(&servers, "shop-1", "", login).starts_with("HTTP/1.1 200").then_some(())

@@ -57,7 +57,7 @@ fn deep_current_redis_and_valkey_are_followed() {
         let mut import = target.follow(&redis);
         run(redis.address, &writes.replace('#', "followed:"));
         let Reply::Bulk(payload) = run(redis.address, "DUMP followed:soon") else { panic!() };
-        resp::ask(redis.address, &[&b"RESTORE"[..], b"restored:soon", b"0", &payload]).unwrap();
+        resp::reply(redis.address, &[&b"RESTORE"[..], b"restored:soon", b"0", &payload]);
         run(redis.address, "SET last 1");
         target.wait_for("last");
 

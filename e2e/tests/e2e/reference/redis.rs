@@ -14,7 +14,7 @@ A map is returned as an array of names and values in RESP2.
 ";
 
 pub fn markdown(dev: &Dev) -> String {
-    let ask = |words: &[&str]| resp::ask(dev.addresses()[0], words).expect("the node answers");
+    let ask = |words: &[&str]| resp::reply(dev.addresses()[0], words);
     let file = std::fs::read_to_string(root().join(DESCRIPTIONS)).unwrap();
     let mut descriptions: BTreeMap<&str, &str> =
         file.split("\n## ").skip(1).filter_map(|section| section.split_once('\n')).collect();

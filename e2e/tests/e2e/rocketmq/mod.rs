@@ -126,7 +126,7 @@ fn the_rust_sdk_sends_half_messages_and_they_survive_a_backup() {
     let backup = servers.home(0).join("messages.backup");
     servers.tell(0, &["backup", backup.to_str().unwrap(), "--without-tree"]);
     let restored = Servers::start(1);
-    resp::ask(restored.address(0), &["FLUSHALL"]).unwrap();
+    resp::reply(restored.address(0), &["FLUSHALL"]);
     restored.tell(0, &["restore", backup.to_str().unwrap(), "--without-tree"]);
     restored.tell(0, &["message", "commit", "open", id.trim()]);
     assert_eq!(restored.tell(0, &receive("open")).trim(), "after");
